@@ -69,6 +69,9 @@ pub struct Arguments {
     /// Run each seed once only: faster, and does not see whether a seed always tells the same story
     #[arg(long)]
     once: bool,
+    /// Go on after a seed in which something is wrong, and tell of each
+    #[arg(long, conflicts_with = "seed")]
+    keep_going: bool,
 }
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
@@ -139,7 +142,12 @@ impl Arguments {
 fn one(arguments: &Arguments, seed: u64) -> Result<(), Failure> {
     if let Some(filter) = &arguments.log {
         let filter = tracing_subscriber::EnvFilter::try_new(filter)?;
-        tracing_subscriber::fmt().with_env_filter(filter).without_time().with_writer(std::io::stderr).init();
+        tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .without_time()
+            .with_ansi(std::io::stderr().is_terminal())
+            .with_writer(std::io::stderr)
+            .init();
     }
     let begin = Instant::now();
     let report = arguments.simulate(seed);
@@ -240,7 +248,11 @@ fn many(arguments: &Arguments) -> Result<(), Failure> {
                 }
             };
             if let Err(failure) = verdict {
-                stop.store(true, Ordering::Relaxed);
+                if arguments.keep_going {
+                    progress.bar.suspend(|| eprintln!("{}", failure.0.lines().next().unwrap_or_default()));
+                } else {
+                    stop.store(true, Ordering::Relaxed);
+                }
                 bad.insert(seed, failure);
             }
         }

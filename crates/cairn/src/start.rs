@@ -79,6 +79,10 @@ pub struct Arguments {
     /// [default: 10000]
     #[arg(long, env = "CAIRN_RANGE_LOAD_MAX", value_name = "KEYS")]
     range_load_max: Option<u64>,
+    /// How much this node sends in a second to fill new replicas: more repairs sooner, less leaves more to clients
+    /// [default: 64MiB]
+    #[arg(long, env = "CAIRN_SNAPSHOT_RATE", value_name = "SIZE", value_parser = parse_size)]
+    snapshot_rate: Option<u64>,
     /// A TOML file with the same settings: data = "…", join = ["…"], sql-addr = "…"
     #[arg(long, env = "CAIRN_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
@@ -120,6 +124,7 @@ struct File {
     disk_reserve: Option<String>,
     range_bytes_max: Option<String>,
     range_load_max: Option<u64>,
+    snapshot_rate: Option<String>,
 }
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
@@ -167,6 +172,8 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let in_file = file.range_bytes_max.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
     knobs.range_bytes_max = arguments.range_bytes_max.or(in_file).unwrap_or(knobs.range_bytes_max);
     knobs.range_load_max = arguments.range_load_max.or(file.range_load_max).unwrap_or(knobs.range_load_max);
+    let in_file = file.snapshot_rate.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
+    knobs.snapshot_rate = arguments.snapshot_rate.or(in_file).unwrap_or(knobs.snapshot_rate);
     if let Some(ranges) = arguments.split_new_tables {
         knobs.split_new_tables = ranges.max(1);
     }

@@ -37,6 +37,10 @@ pub struct Knobs {
     pub log_keep_bytes: u64,
     /// Bytes of applied data after which the data engine is flushed so that the log can be cut.
     pub flush_bytes: u64,
+    /// Bytes in one part of a snapshot, about.
+    pub snapshot_part_bytes: usize,
+    /// Bytes of snapshots that a node sends in a second, to all others together.
+    pub snapshot_rate: u64,
     /// Bytes in one page of a scan's answer.
     pub scan_page_bytes: usize,
     /// Rows in one page of a scan's answer.
@@ -116,6 +120,8 @@ impl Default for Knobs {
             inline_sync_entries: 16,
             log_keep_bytes: 64 << 20,
             flush_bytes: 256 << 20,
+            snapshot_part_bytes: 512 << 10,
+            snapshot_rate: 64 << 20,
             scan_page_bytes: 1 << 20,
             scan_page_rows: 10_000,
             read_cache_spans: 4096,

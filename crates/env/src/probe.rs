@@ -41,6 +41,19 @@ pub const PROBES: &[&str] = &[
     "merged_with_intents",
     "ranges_were_merged",
     "waited_for_a_new_leader_to_be_ready",
+    // members, sleep, disks
+    "a_full_disk_took_no_entries",
+    "a_later_replica_waited_for_the_split",
+    "a_leader_was_not_taken_over_from",
+    "a_range_fell_asleep",
+    "a_replica_differed",
+    "a_snapshot_took_ranges_in",
+    "a_snapshot_was_throttled",
+    "an_election_after_sleep",
+    "load_moves_on",
+    "no_room_for_a_snapshot",
+    "removed_replica_learnt_it_from_a_peer",
+    "replica_replaced_by_introduction",
     // reads
     "a_follower_answered",
     "a_follower_could_not_answer",
@@ -100,27 +113,16 @@ pub const PROBES: &[&str] = &[
     "an_unreachable_span_was_cleared",
 ];
 
-/// Rare paths of SQL sessions and of changes of members, which the simulator does not have.
+/// Rare paths that simulations are not judged by: those of SQL sessions, of large data, and of threads.
 pub const PROBES_ELSEWHERE: &[&str] = &[
-    "a_full_disk_took_no_entries",
-    "a_leader_was_not_taken_over_from",
-    "a_later_replica_waited_for_the_split",
     "applied_a_backlog_before_an_election",
     "a_one_range_commit_was_not_aborted",
     "a_write_under_a_lost_lock_was_under_way",
     "advisory_lock_outlived_its_queue",
     "ended_the_locks_of_a_committed_transaction",
-    "a_range_fell_asleep",
-    "a_replica_differed",
-    "a_snapshot_took_ranges_in",
-    "an_election_after_sleep",
-    "no_room_for_a_snapshot",
     "notification_dropped",
     "passed_over_an_undecided_transaction",
-    "load_moves_on",
     "locked_while_many_keys_were_announced",
-    "removed_replica_learnt_it_from_a_peer",
-    "replica_replaced_by_introduction",
     "rows_ahead_of_a_failed_commit",
     "sabotage_reached",
     "statement_ran_again",

@@ -41,7 +41,7 @@ impl GarbageCollection {
                 continue;
             }
             let led = self.store.leading();
-            looked.retain(|range, _| led.iter().any(|status| status.descriptor.id == *range));
+            looked.retain(|range, _| led.binary_search_by_key(range, |status| status.descriptor.id).is_ok());
             for status in led {
                 self.look_through(&status, floor, &mut looked).await;
             }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::{Env, Mono, probe};
+use env::{Env, Mono, buggify, hesitate, moment, probe};
 use futures::future::{join, join_all};
 use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE};
 use placement::Placement;
@@ -31,6 +31,7 @@ const VERSION: u32 = 2;
 /// Age of an attempt from which on others end it: before those who wait for the right range give up
 /// (`Knobs::range_unavailable`).
 const PATIENCE: Duration = Duration::from_secs(7);
+const LOOK_FOR_ATTEMPTS: Duration = Duration::from_secs(1);
 /// How long the replicas of a range may take to get to the point at which it was frozen, and to make that durable.
 const SETTLING: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(20);
@@ -78,7 +79,7 @@ impl Merges {
 
     async fn end_attempts(&self, mut stopping: watch::Receiver<bool>) {
         let mut seen = BTreeMap::new();
-        while self.pause(self.env.knobs().node_heartbeat, &mut stopping).await {
+        while self.pause(LOOK_FOR_ATTEMPTS, &mut stopping).await {
             self.end_what_was_left(&mut seen).await;
         }
     }
@@ -205,10 +206,12 @@ impl Merges {
             attempt: number,
         };
         let frozen = self.ask_for(right.id, &attempt.right_start, freeze).await?;
+        moment!(&self.env, "frozen");
         if !env::sabotage("take_in_before_all_have_frozen") {
             self.settle(&frozen).await?;
         }
         let low_water = self.placement.timestamps().fresh().await?.first;
+        hesitate!(&self.env, "hesitated_before_taking_in", 0.3);
         self.ask(&attempt.left_start, MergeStep::TakeIn { right: frozen, low_water, attempt: number }).await?;
         Ok(())
     }
@@ -279,7 +282,7 @@ impl Merges {
         seen.retain(|key, _| attempts.iter().any(|(range, attempt)| (*range, attempt.number) == *key));
         let is_old = |(range, attempt): &(RangeId, Attempt)| {
             let since = seen.entry((*range, attempt.number)).or_insert(now);
-            let is_old = now.since(*since) >= PATIENCE;
+            let is_old = now.since(*since) >= PATIENCE || buggify!(&self.env, "a_merge_is_ended_early", 0.5);
             *since = if is_old { now } else { *since };
             is_old
         };

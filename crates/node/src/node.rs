@@ -420,12 +420,8 @@ impl Node {
     }
 
     fn local_ranges(&self) -> Vec<RangeSurvey> {
-        let leaders = self.0.store.local_descriptors();
         let survey = |status: ReplicaStatus| {
-            let leader = leaders
-                .iter()
-                .find(|(descriptor, _)| descriptor.id == status.descriptor.id)
-                .and_then(|(_, leader)| *leader);
+            let leader = self.0.store.leader_view(status.descriptor.id).and_then(|view| view.leader);
             RangeSurvey { leader, size_bytes: status.size_bytes, keys: status.keys, descriptor: status.descriptor }
         };
         self.0.store.statuses().into_iter().map(survey).collect()

@@ -7,7 +7,7 @@
 //!   somebody else votes, who could lead one of the sides: on a single node two ranges are no faster than one.
 //!
 //! The range's leader decides by itself, as only it knows; the ids of the new range come from the system range's leader.
-//! A split that fails is decided anew.
+//! A split that fails is decided anew. What was counted is also told to placement, which spreads leaders by it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use placement::Placement;
 use ranges::Store;
 use ranges::load::{Window, halves, halving_key};
 use rpc::KvResult;
-use rpc::cluster::ReplicaStatus;
+use rpc::cluster::{ClusterRequest, ReplicaStatus};
 use rpc::range::ReplicaRole;
 use tokio::sync::watch;
 use txn::TxnClient;
@@ -39,6 +39,8 @@ struct Seen {
     stuck_bytes: Option<u64>,
     /// When its requests were last taken.
     load_since: Option<Mono>,
+    /// Requests that placement has not been told of.
+    untold: u64,
     /// The last seconds, while each of them was too busy.
     busy: VecDeque<Window>,
 }
@@ -55,36 +57,35 @@ fn voters(status: &ReplicaStatus) -> usize {
 impl Splits {
     pub async fn run(self, mut stopping: watch::Receiver<bool>) {
         let mut seen: BTreeMap<RangeId, Seen> = BTreeMap::new();
-        let mut window_began = self.env.now();
         loop {
             tokio::select! {
                 biased;
                 _stopped = stopping.wait_for(|stopping| *stopping) => return,
-                () = self.env.sleep(self.env.knobs().node_heartbeat) => {}
+                () = self.env.sleep(LOAD_WINDOW) => {}
             }
-            let load_is_due = self.load_is_due(&mut window_began);
             let led = self.store.leading();
             seen.retain(|range, _| led.binary_search_by_key(range, |status| status.descriptor.id).is_ok());
             for status in led {
                 let range = status.descriptor.id;
-                let outcome = self.consider(&status, seen.entry(range).or_default(), load_is_due).await;
+                let outcome = self.consider(&status, seen.entry(range).or_default()).await;
                 if let Err(error) = outcome {
                     tracing::debug!(%range, %error, "the range is looked at again later");
                 }
             }
+            self.tell_loads(&mut seen).await;
         }
     }
 
-    fn load_is_due(&self, window_began: &mut Mono) -> bool {
-        let now = self.env.now();
-        let is_due = now.since(*window_began) >= LOAD_WINDOW;
-        if is_due {
-            *window_began = now;
+    /// What gets lost is not told again: it would look like a burst.
+    async fn tell_loads(&self, seen: &mut BTreeMap<RangeId, Seen>) {
+        let used = seen.iter_mut().filter(|(_, seen)| seen.untold > 0);
+        let counted: Vec<_> = used.map(|(range, seen)| (*range, std::mem::take(&mut seen.untold))).collect();
+        if !counted.is_empty() {
+            self.placement.leader().tell(ClusterRequest::Loads { counted }).await;
         }
-        is_due
     }
 
-    async fn consider(&self, status: &ReplicaStatus, seen: &mut Seen, load_is_due: bool) -> KvResult<()> {
+    async fn consider(&self, status: &ReplicaStatus, seen: &mut Seen) -> KvResult<()> {
         let range = status.descriptor.id;
         let mut bytes = status.size_bytes;
         let span = status.descriptor.epoch.span;
@@ -97,9 +98,7 @@ impl Splits {
         if range == SYSTEM_RANGE {
             return Ok(());
         }
-        if load_is_due {
-            self.note_load(range, seen);
-        }
+        self.note_load(range, seen);
         if bytes > self.env.knobs().range_bytes_max {
             self.split_by_size(range, seen, bytes).await?;
         } else if seen.busy.len() >= self.env.knobs().range_load_seconds && voters(status) > 1 {
@@ -112,6 +111,7 @@ impl Splits {
         let (window, now) = (self.store.take_load(range), self.env.now());
         // What came before it was looked at first came in nobody knows how long, in part to a follower.
         let Some(since) = seen.load_since.replace(now) else { return };
+        seen.untold += window.requests;
         let seconds = now.since(since).as_secs_f64().max(LOAD_WINDOW.as_secs_f64());
         if window.requests as f64 / seconds <= self.env.knobs().range_load_max as f64 {
             seen.busy.clear();

@@ -507,3 +507,30 @@ async fn replicas_and_leaders_are_moved_by_hand() {
     assert!(actions.contains(&format!("{to} in place of {from}").as_str()), "{actions:?}");
     cluster.shut_down().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn busy_ranges_come_to_be_led_from_different_nodes() {
+    let mut options = options(3);
+    options.knobs.range_load_max = 20;
+    let cluster = limited("starting", Cluster::start(options)).await.unwrap();
+    let rows = ["a", "b", "c", "d", "e", "f", "g"];
+    for at in rows {
+        cluster.node(0).txn().split_at(key(at)).await.unwrap();
+    }
+    let leader = |row: &str| user_ranges(&cluster).iter().find(|range| range.descriptor.span.start == key(row))?.leader;
+    let spread = async {
+        while (1..=3).any(|node| holds(&cluster, node).0 != 3) {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        let busy: Vec<&str> = rows.into_iter().filter(|row| leader(row) == Some(NodeId(2))).take(2).collect();
+        let is_for_load = |line: &rpc::cluster::PlacementLine| line.why.contains("keys a second and");
+        let is_told = || cluster.running().any(|node| node.placement().log().iter().any(is_for_load));
+        while leader(busy[0]) == leader(busy[1]) || !is_told() {
+            for row in &busy {
+                read(&cluster, 0, row).await;
+            }
+        }
+    };
+    limited("spreading the leaders", spread).await;
+    cluster.shut_down().await;
+}

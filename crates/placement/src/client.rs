@@ -118,6 +118,13 @@ impl LeaderClient {
         }
     }
 
+    /// Says what may get lost, once. A leader of an older version may refuse it: that is no reason to look for another.
+    pub async fn tell(&self, request: ClusterRequest) {
+        if let Some(leader) = self.leader() {
+            let _may_be_lost = self.ask_node(leader, request).await;
+        }
+    }
+
     async fn ask_node(&self, node: NodeId, request: ClusterRequest) -> Result<KvResult<ClusterReply>, NetworkError> {
         let Shared { env, network, range, .. } = &*self.0;
         // A node that stands still does not say that another one leads now.

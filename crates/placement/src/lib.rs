@@ -24,6 +24,7 @@ mod client;
 mod deadlocks;
 mod directory;
 mod ids;
+mod loads;
 mod oracle;
 mod placement;
 pub mod recovery;

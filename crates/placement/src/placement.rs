@@ -174,6 +174,10 @@ impl Shared {
                 self.must_lead()?.report_waits(from, edges, self.env.now());
                 Ok(ClusterReply::Done)
             }
+            ClusterRequest::Loads { counted } => {
+                self.must_lead()?.note_loads(&counted, self.env.now());
+                Ok(ClusterReply::Done)
+            }
             ClusterRequest::Damaged { replicas } => {
                 if self.must_lead()?.note_damaged(&replicas) {
                     self.news.notify_one();
@@ -305,6 +309,9 @@ impl Shared {
         while self.still_leads(&leading) {
             if let Err(error) = leading.settle_version(self).await {
                 tracing::debug!(%error, "the cluster's version is looked at again later");
+            }
+            if let Err(error) = leading.settle_members(self).await {
+                tracing::debug!(%error, "the members are written down later");
             }
             let decisions = leading.plan(self);
             futures::future::join_all(decisions.into_iter().map(|decision| self.carry_out(&leading, decision))).await;

@@ -103,7 +103,7 @@ impl Registry {
         codec::encode_record(&self.nodes.values().map(member).collect::<Vec<_>>())
     }
 
-    /// What [`Registry::encode_duties`] made.
+    /// A list of what [`Registry::duties`] gave.
     pub fn load_duties(&mut self, persisted: Bytes) -> Result<(), DecodeError> {
         let duties: Vec<(NodeId, Duty)> = codec::decode_record(persisted)?;
         for (node, duty) in duties {
@@ -112,10 +112,6 @@ impl Registry {
             }
         }
         Ok(())
-    }
-
-    pub fn encode_duties(&self) -> Bytes {
-        codec::encode_record(&self.duties().into_iter().collect::<Vec<_>>())
     }
 
     /// What [`Registry::encode_given_up`] made.
@@ -491,7 +487,7 @@ mod tests {
         assert_eq!(registry.set_duty(NodeId(3), Duty::Leaves), None);
 
         let mut loaded = Registry::load(Some(registry.encode()), expiry, Mono(0)).unwrap();
-        loaded.load_duties(registry.encode_duties()).unwrap();
+        loaded.load_duties(codec::encode_record(&Vec::from_iter(registry.duties()))).unwrap();
         assert_eq!(loaded.duties(), registry.duties());
         assert_eq!(loaded.heartbeat(&status(1, 10), Mono(0)), Some(News::default()));
         assert_eq!(loaded.duties()[&NodeId(1)], Duty::Drains { life: Timestamp(10) });

@@ -12,12 +12,14 @@
 //! * What an operator asked for goes before balance (`Wish`).
 //! * Replicas lie where the rules of their table want them, and apart from each other (`terrain`): in different zones,
 //!   where there are so many. What could lie better is moved.
-//! * Replicas are spread over nodes by number and by size, leaders by number (`spread`), where none lies worse for it.
+//! * Replicas are spread over nodes by number and by size (`spread`), where none lies worse for it; leaders by load and
+//!   by number (`leaders`).
 //!
 //! Every action says why, for the placement log. At most one is made for a range at a time, and each is
 //! decided anew from what nodes report, so a lost or repeated one does no harm. A learner that a plan began
 //! and nobody remembers is either put to use or removed: nothing is kept but what ranges say of themselves.
 
+mod leaders;
 mod spread;
 mod survey;
 mod terrain;
@@ -101,6 +103,8 @@ pub struct Situation<'a> {
     /// Of tables that have some, in the order of their keys. They hold for ranges that belong to one table as a whole.
     pub rules: &'a [(Span, PlacementRules)],
     pub directory: &'a Directory,
+    /// Keys that ranges have lately been asked for in a second.
+    pub loads: &'a BTreeMap<RangeId, u64>,
     /// A node that is silent for so long is not waited for any longer.
     pub repair_after: Duration,
     /// Where an operator wants a replica: from the first node to the second.
@@ -121,11 +125,13 @@ pub struct Limits {
     pub leader_moves: usize,
     /// Leaders that are moved in one plan because their node is to lead no more: somebody waits for it.
     pub drain_moves: usize,
+    /// Keys a second by which a node may always be above the mean: no leader is moved for a load that nobody feels.
+    pub load_margin: u64,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { arrivals: 4, leader_moves: 16, drain_moves: 256 }
+        Limits { arrivals: 4, leader_moves: 128, drain_moves: 256, load_margin: 1_000 }
     }
 }
 

@@ -13,7 +13,9 @@ use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM
 use parking_lot::Mutex;
 use placement::version::VERSIONS;
 use placement::{CatalogKey, Neighbours, Placement, SystemRange};
-use rpc::cluster::{ClusterReply, ClusterRequest, IdKind, JoinRequest, NodeInfo, NodeStatus, ReplicaStatus, Versions};
+use rpc::cluster::{
+    ClusterReply, ClusterRequest, Duty, IdKind, JoinRequest, NodeInfo, NodeStatus, ReplicaStatus, Versions,
+};
 use rpc::range::RangeDescriptor;
 use rpc::{KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
 use tokio::sync::watch;
@@ -24,6 +26,8 @@ struct Group {
     leader: Mutex<Option<(NodeId, u64)>>,
     registers: Mutex<BTreeMap<String, Bytes>>,
     catalog: Mutex<(CatalogKey, Timestamp)>,
+    /// The next write of this register fails, and the term goes on.
+    refused: Mutex<Option<&'static str>>,
 }
 
 struct Replica {
@@ -48,6 +52,9 @@ impl Replica {
     ) -> KvResult<()> {
         tokio::time::sleep(Duration::from_micros(200)).await;
         self.must_lead(term)?;
+        if self.group.refused.lock().take_if(|refused| *refused == name).is_some() {
+            return Err(KvError::NotLeader { range: SYSTEM_RANGE, leader: None });
+        }
         let mut registers = self.group.registers.lock();
         let value = change(registers.get(&name));
         registers.insert(name, value);
@@ -423,4 +430,32 @@ async fn a_catalog_change_is_unsettled_until_it_shows() {
     cluster.group.catalog.lock().0 = CatalogKey { newest: number.first, writer: TxnId(5), pending: None };
     let after = clock.fresh().await.unwrap();
     assert_eq!((after.unsettled, after.catalog), (false, number.first));
+}
+
+#[tokio::test]
+async fn who_is_let_in_at_the_second_try_is_known_to_the_next_leader() {
+    let cluster = Cluster::start(2);
+    cluster.elect(1).await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    *cluster.group.refused.lock() = Some("nodes");
+    let NodeInfo { rpc_address, sql_address, http_address, .. } = info(2);
+    let request = JoinRequest { token: 77, rpc_address, sql_address, http_address, versions: VERSIONS };
+    let leader = cluster.placements[0].leader();
+    let reply = leader.ask(|| ClusterRequest::Join(request.clone())).await.unwrap();
+    let ClusterReply::Joined { node, .. } = reply else { panic!("{reply:?}") };
+    cluster.elect(2).await;
+    let Ok(ClusterReply::Survey(survey)) = leader.ask(|| ClusterRequest::Survey).await else { panic!("no survey") };
+    assert!(survey.nodes.iter().any(|info| info.node == node), "{survey:?}");
+}
+
+#[tokio::test]
+async fn a_deposed_leader_does_not_agree_to_what_it_takes_for_settled() {
+    let cluster = Cluster::start(2);
+    cluster.elect(1).await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    let serve =
+        || cluster.placements[0].call(NodeId(1), ClusterRequest::SetDuty { node: NodeId(1), duty: Duty::Serves });
+    serve().await.unwrap();
+    *cluster.group.leader.lock() = Some((NodeId(2), 99));
+    assert!(matches!(serve().await, Err(KvError::NotLeader { .. })));
 }

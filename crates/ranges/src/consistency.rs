@@ -242,7 +242,9 @@ fn judge(answers: &[(ReplicaDescriptor, Option<u64>)]) -> Option<Comparison> {
     for (replica, hash) in answers {
         let list = match hash {
             None => &mut comparison.silent,
-            Some(_) if majority.is_none() || *hash == majority => &mut comparison.agree,
+            Some(_) if majority.is_none() || *hash == majority || env::sabotage("keep_who_differs") => {
+                &mut comparison.agree
+            }
             Some(_) => &mut comparison.differ,
         };
         list.push(replica.replica);

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use env::{Counter, Env, Histogram, Metrics, Mono};
+use env::{Counter, Env, Gauge, Histogram, Metrics, Mono};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Timestamp, TxnId};
@@ -122,6 +122,7 @@ pub struct StoreMetrics {
     pub entries_applied: Counter,
     pub messages_dropped: Counter,
     pub follower_reads: Counter,
+    pub replicas_awake: Gauge,
 }
 
 impl StoreMetrics {
@@ -132,6 +133,7 @@ impl StoreMetrics {
             entries_applied: metrics.counter("log_entries_applied", "Raft log entries applied"),
             messages_dropped: metrics
                 .counter("raft_messages_dropped", "Raft messages dropped because too many were waiting"),
+            replicas_awake: metrics.gauge("replicas_awake", "Replicas on this node that do not sleep"),
             follower_reads: metrics
                 .counter("follower_reads", "Reads of the past answered by replicas that do not lead"),
         }
@@ -279,13 +281,17 @@ impl Store {
     /// What is another one when a replica's status has changed: thousands of these cost little, and nobody has to say when
     /// he changes something.
     pub fn marks(&self) -> Vec<(RangeId, StatusMark)> {
-        self.replicas(|_| true).iter().map(|replica| (replica.range, replica.status_mark())).collect()
+        let replicas = self.shared.replicas.read();
+        let mut marks: Vec<_> = replicas.by_id.iter().map(|(range, replica)| (*range, replica.status_mark())).collect();
+        drop(replicas);
+        marks.sort_by_cached_key(|(range, _)| *range);
+        marks
     }
 
     fn replicas(&self, counts: impl Fn(&Replica) -> bool) -> Vec<Arc<Replica>> {
         let replicas = self.shared.replicas.read();
         let mut replicas: Vec<_> = replicas.by_id.values().filter(|replica| counts(replica)).cloned().collect();
-        replicas.sort_unstable_by_key(|replica| replica.range);
+        replicas.sort_by_cached_key(|replica| replica.range);
         replicas
     }
 
@@ -433,9 +439,14 @@ impl Store {
     pub async fn hand_over(&self, limit: Duration) -> usize {
         let env = self.shared.env.clone();
         let deadline = env.now() + limit;
+        let _stopped = self.shared.send(Input::Leave);
+        // Other leaders hear of it with the answer to their next heartbeat; until then they may hand over to this node.
+        let is_alone = self.replicas(|replica| replica.descriptor().replicas.len() > 1).is_empty();
+        let ticks = if is_alone { 0 } else { env.knobs().heartbeat_ticks as u32 + 1 };
+        let known_at = env.now() + env.knobs().raft_tick * ticks;
         loop {
             let left = self.ask_others_to_lead();
-            if left == 0 || env.now() >= deadline {
+            if left == 0 && env.now() >= known_at || env.now() >= deadline {
                 return left;
             }
             env.sleep(HAND_OVER_RETRY).await;
@@ -443,7 +454,7 @@ impl Store {
     }
 
     fn ask_others_to_lead(&self) -> usize {
-        let mut left = 0;
+        let (mut left, mut given) = (0, BTreeMap::<NodeId, usize>::new());
         for status in self.leading() {
             let others = status
                 .descriptor
@@ -452,7 +463,8 @@ impl Store {
                 .filter(|other| other.replica != status.replica && other.role == ReplicaRole::Voter);
             left += usize::from(others.clone().next().is_some());
             let ready = others.filter(|other| status.caught_up.contains(&other.replica));
-            if let Some(to) = ready.min_by_key(|other| self.shared.room.is_low(other.node)) {
+            if let Some(to) = ready.min_by_key(|other| (self.shared.room.is_low(other.node), given.get(&other.node))) {
+                *given.entry(to.node).or_default() += 1;
                 let _stopped = self.shared.send(Input::Transfer { range: status.descriptor.id, to: to.replica });
             }
         }
@@ -513,7 +525,10 @@ impl Shared {
     /// Descriptors here that overlap `span`: what a sender with an outdated one should know.
     pub fn descriptors_in(&self, span: &keyspace::Span) -> Vec<RangeDescriptor> {
         let replicas = self.replicas.read();
-        let all = replicas.by_start.values().filter_map(|range| replicas.by_id.get(range));
+        let first =
+            replicas.by_start.range::<Key, _>(..=&span.start).next_back().map_or(&span.start, |(start, _)| start);
+        let near = replicas.by_start.range::<Key, _>(first..).take_while(|(start, _)| **start < span.end);
+        let all = near.filter_map(|(_, range)| replicas.by_id.get(range));
         all.map(|replica| replica.descriptor())
             .filter(|descriptor| descriptor.span.overlaps(span))
             .map(|descriptor| (*descriptor).clone())
@@ -549,18 +564,18 @@ impl Shared {
         replica
     }
 
-    /// The span of a replica has changed.
+    /// A replica has a state, or another one. No range gives its first key away, so it is under no other.
     pub(crate) fn reindex(&self, replica: &Replica) {
         let start = replica.descriptor().span.start.clone();
-        let mut replicas = self.replicas.write();
-        replicas.by_start.retain(|_, range| *range != replica.range);
-        replicas.by_start.insert(start, replica.range);
+        self.replicas.write().by_start.insert(start, replica.range);
     }
 
     pub(crate) fn remove_replica(&self, range: RangeId) {
         let mut replicas = self.replicas.write();
-        replicas.by_id.remove(&range);
-        replicas.by_start.retain(|_, known| *known != range);
+        let Some(descriptor) = replicas.by_id.remove(&range).map(|replica| replica.descriptor()) else { return };
+        if replicas.by_start.get(&descriptor.span.start) == Some(&range) {
+            replicas.by_start.remove(&descriptor.span.start);
+        }
     }
 }
 

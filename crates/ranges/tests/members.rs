@@ -231,3 +231,28 @@ async fn who_is_replaced_stays_until_the_others_know_it_for_good() {
         assert!(cluster.store(replaced).is_empty(), "seed {seed}: it goes in the end");
     }
 }
+
+/// The range would answer nothing until the hand-over is given up, after an election timeout.
+#[tokio::test(start_paused = true)]
+async fn nobody_hands_over_to_a_node_that_has_just_stopped() {
+    hand_over_to_who_has_stopped(1_000).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn nor_does_a_leader_that_slept_while_it_stopped() {
+    hand_over_to_who_has_stopped(5).await;
+}
+
+async fn hand_over_to_who_has_stopped(sleep_ticks: u64) {
+    let mut cluster = Cluster::new(9, 3, |knobs| knobs.sleep_ticks = sleep_ticks);
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    client.put("k", "before").await.unwrap();
+    let [leaves, _] = others(cluster.leader("k").await);
+    sleep(Duration::from_secs(4)).await;
+    assert_eq!(cluster.store(leaves).hand_over(Duration::from_secs(3)).await, 0);
+    cluster.crash(leaves);
+    sleep(Duration::from_millis(200)).await;
+    client.admin("k", AdminRequest::TransferLeader { to: NodeId(leaves) }).await.unwrap();
+    timeout(Duration::from_millis(100), client.put("k", "after")).await.expect("it does not stand still").unwrap();
+}

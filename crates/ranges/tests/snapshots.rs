@@ -132,3 +132,67 @@ async fn parts_of_a_snapshot_that_comes_to_nothing_go() {
     until("removing its parts", || !cluster.has_parts(2, LEFT)).await;
     cluster.check_replicas_agree("k").await;
 }
+
+/// Node 3 misses a split and gets the left side as it is afterwards. Before anybody tells it of the right side, the leader
+/// of that is lost.
+#[tokio::test(start_paused = true)]
+async fn who_has_missed_a_split_is_asked_for_its_vote() {
+    let mut cluster = Cluster::new(5, 3, |knobs| (knobs.log_keep_bytes, knobs.flush_bytes) = (0, 1));
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    cluster.crash(3);
+    client.put("k7", "value").await.unwrap();
+    let right_replicas = vec![ReplicaId(301), ReplicaId(302), ReplicaId(303)];
+    client.admin("k", AdminRequest::Split { at: "k5".into(), right: RangeId(RIGHT), right_replicas }).await.unwrap();
+    for _ in 0..5 {
+        sleep(Duration::from_secs(1)).await;
+        client.put("k1", "so that the log is cut").await.unwrap();
+    }
+    let leader = cluster.leader("k7").await;
+    cluster.crash(leader);
+    cluster.start(3);
+    until("an election", || cluster.elected(3 - leader, RIGHT).is_some()).await;
+    assert_eq!(client.get("k7").await.unwrap().as_deref(), Some("value"));
+}
+
+/// Node 1 has 600 kB, which it has begun to send to node 2 at 100 kB a second.
+async fn begin_slowly(seed: u64) -> (Cluster, Client) {
+    let cluster = Cluster::new(seed, 2, |knobs| {
+        (knobs.snapshot_part_bytes, knobs.snapshot_rate) = (10_000, 100_000);
+        (knobs.log_keep_bytes, knobs.flush_bytes) = (0, 1);
+    });
+    cluster.bootstrap(1).await;
+    let client = cluster.client();
+    for n in 0..60 {
+        client.put(&format!("k{n}"), &"v".repeat(10_000)).await.unwrap();
+    }
+    add_learner(&client, "k", 202).await;
+    until("a part", || cluster.has_parts(2, LEFT)).await;
+    (cluster, client)
+}
+
+fn applied(cluster: &Cluster, node: u64) -> u64 {
+    cluster.replica(node, LEFT).map_or(0, |(_, applied)| applied)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_keeps_to_its_rate_and_goes_on_where_it_was_interrupted() {
+    let (cluster, _client) = begin_slowly(6).await;
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(applied(&cluster, 2), 0, "it takes six seconds");
+    cluster.cut(1, 2, true);
+    sleep(Duration::from_secs(5)).await;
+    cluster.cut(1, 2, false);
+    sleep(Duration::from_secs(4)).await;
+    assert!(applied(&cluster, 2) > 0, "only the last sixth was missing");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_log_behind_a_snapshot_is_kept_until_that_has_arrived() {
+    let (cluster, client) = begin_slowly(7).await;
+    for _ in 0..80 {
+        sleep(Duration::from_millis(100)).await;
+        client.put("busy", "value").await.unwrap();
+    }
+    assert!(applied(&cluster, 2) + 2 >= applied(&cluster, 1), "it would need one snapshot after the other");
+}

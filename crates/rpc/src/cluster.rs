@@ -48,6 +48,8 @@ pub enum ClusterRequest {
     RefuseSessions,
     /// Replicas of the asking node whose state cannot be relied on: others are to be made in their place.
     Damaged { replicas: Vec<(RangeId, ReplicaId)> },
+    /// Keys that ranges led from the asking node were asked for since it last said so.
+    Loads { counted: Vec<(RangeId, u64)> },
     /// Where a node is, as it says itself. The answer is where all nodes are.
     Locality { node: NodeId, locality: Locality },
     /// Ranges that are not as the rules of their tables want them.

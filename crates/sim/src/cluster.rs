@@ -4,20 +4,25 @@
 //! node on it.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use env::{Knobs, Metrics, Mono};
-use node::{Addresses, Formation, MemoryHome, Node, NodeConfig};
+use keyspace::NodeId;
+use node::{Addresses, Formation, Home, MemoryHome, Node, NodeConfig};
 use parking_lot::Mutex;
 use rpc::cluster::Survey;
 use rpc::range::ReplicaRole;
 use storage::memory::Faults as DiskFaults;
-use storage::{MemoryDisk, MemoryEngine};
+use storage::{Batch, Durability, Engine, MemoryDisk, MemoryEngine, Room};
 
 use crate::gateway::{Gateway, Gateways};
 use crate::host::{Ambush, DiskDelay};
 use crate::world::spawn;
 use crate::{ClockFaults, Random, SimHost, SimNetwork, World};
+
+/// What a disk says of its size.
+pub const DISK_BYTES: u64 = 1 << 30;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -33,19 +38,24 @@ struct Inner {
     seats: Vec<Seat>,
     /// Of every process that ever ran.
     metrics: Mutex<Vec<Metrics>>,
+    /// Nodes whose disks are gone.
+    lost: Mutex<Vec<NodeId>>,
     random: Mutex<Random>,
 }
 
 struct Seat {
     address: String,
     disk: MemoryDisk,
-    home: MemoryHome,
+    home: Mutex<MemoryHome>,
+    /// No process has been started here yet.
+    is_vacant: AtomicBool,
     clocks: ClockFaults,
     process: Mutex<Option<Process>>,
 }
 
 struct Process {
     host: Arc<SimHost>,
+    engine: Arc<MemoryEngine>,
     /// Once it has found its cluster.
     node: Arc<Mutex<Option<Node>>>,
 }
@@ -56,7 +66,8 @@ impl SimCluster {
         let seat = |(number, clocks): (usize, &ClockFaults)| Seat {
             address: format!("node{}", number + 1),
             disk: MemoryDisk::new(),
-            home: MemoryHome::default(),
+            home: Mutex::default(),
+            is_vacant: AtomicBool::new(true),
             clocks: *clocks,
             process: Mutex::default(),
         };
@@ -67,12 +78,15 @@ impl SimCluster {
             gateways: Gateways::default(),
             seats: clocks.iter().enumerate().map(seat).collect(),
             metrics: Mutex::default(),
+            lost: Mutex::default(),
             random: Mutex::new(world.split_random()),
         };
+        let cluster = SimCluster { inner: Arc::new(inner) };
         for number in 0..clocks.len() {
-            inner.gateways.set(number, None);
+            cluster.inner.gateways.set(number, None);
+            cluster.set_free_bytes(number, DISK_BYTES);
         }
-        SimCluster { inner: Arc::new(inner) }
+        cluster
     }
 
     pub fn len(&self) -> usize {
@@ -100,14 +114,15 @@ impl SimCluster {
         let seat = &self.inner.seats[node];
         let host = SimHost::start(&self.inner.world, &seat.address, seat.clocks);
         let running = Arc::new(Mutex::new(None));
-        let process = Process { host: host.clone(), node: running.clone() };
+        seat.is_vacant.store(false, Ordering::Relaxed);
+        let engine = Arc::new(MemoryEngine::open(&seat.disk));
+        let process = Process { host: host.clone(), engine: engine.clone(), node: running.clone() };
         let before = seat.process.lock().replace(process);
         assert!(before.is_none_or(|process| !process.host.is_running()), "a seat has one process at a time");
         let env = host.env(self.inner.knobs.clone());
         self.inner.metrics.lock().push(env.metrics().clone());
-        let engine = Arc::new(MemoryEngine::open(&seat.disk));
         let transport = self.inner.network.endpoint(&seat.address, &host);
-        let (config, home) = (self.config(node), Arc::new(seat.home.clone()));
+        let (config, home) = (self.config(node), Arc::new(seat.home.lock().clone()));
         let (cluster, life) = (self.clone(), host.clone());
         let work = async move {
             match Node::start(config, env, engine, home, transport).await {
@@ -141,10 +156,12 @@ impl SimCluster {
         let address = |number: usize, part: &str| format!("{}{part}", self.inner.seats[number].address);
         let addresses = Addresses { rpc: address(node, ""), sql: address(node, "-sql"), http: address(node, "-http") };
         let formation = match node {
-            0 => Formation::Alone,
+            0 if self.lost().is_empty() => Formation::Alone,
             _ => Formation::Join((0..self.len()).map(|other| address(other, "")).collect()),
         };
-        NodeConfig { addresses, formation, ..NodeConfig::default() }
+        // Of five nodes two and two share a zone, so that some places are better for a replica than others.
+        let zone = (self.len() == 5).then(|| format!("zone=z{}", node % 3).parse().expect("it is a locality"));
+        NodeConfig { addresses, formation, locality: zone.unwrap_or_default(), ..NodeConfig::default() }
     }
 
     /// `kill -9` and a power failure. The disk keeps what the contract says and no more.
@@ -161,6 +178,35 @@ impl SimCluster {
         seat.disk.crash(&mut |bound| random.below(bound));
     }
 
+    /// The process ends, and the next one finds an empty disk.
+    pub fn wipe(&self, node: usize) {
+        self.crash(node);
+        self.inner.world.milestone(format!("the disk of {} is gone", self.address(node)));
+        self.inner.lost.lock().extend(self.id(node));
+        let seat = &self.inner.seats[node];
+        seat.disk.wipe();
+        *seat.home.lock() = MemoryHome::default();
+    }
+
+    /// Nodes whose disks are gone.
+    pub fn lost(&self) -> Vec<NodeId> {
+        self.inner.lost.lock().clone()
+    }
+
+    /// The node that a seat's disk belongs to.
+    pub fn id(&self, node: usize) -> Option<NodeId> {
+        Some(NodeId(self.inner.seats[node].home.lock().identity()?.member?.node))
+    }
+
+    /// Seats on which nothing has been started yet.
+    pub fn vacant(&self) -> impl Iterator<Item = usize> {
+        (0..self.len()).filter(|node| self.is_vacant(*node))
+    }
+
+    fn is_vacant(&self, node: usize) -> bool {
+        self.inner.seats[node].is_vacant.load(Ordering::Relaxed)
+    }
+
     /// The run is over.
     pub fn end(&self) {
         (0..self.len()).for_each(|node| self.crash(node));
@@ -173,7 +219,7 @@ impl SimCluster {
 
     /// Starts what is not running: after a fault, or because it ended by itself.
     pub fn revive(&self, node: usize) {
-        if !self.is_running(node) {
+        if !self.is_running(node) && !self.is_vacant(node) {
             self.crash(node);
             self.start(node);
         }
@@ -211,6 +257,17 @@ impl SimCluster {
 
     pub fn set_disk_faults(&self, node: usize, faults: DiskFaults) {
         self.inner.seats[node].disk.set_faults(faults);
+    }
+
+    pub fn set_free_bytes(&self, node: usize, free_bytes: u64) {
+        self.disk(node).set_room(Room { free_bytes, total_bytes: DISK_BYTES });
+    }
+
+    /// Changes what a running node has without its knowing.
+    pub fn write_behind_its_back(&self, node: usize, batch: &Batch) {
+        if let Some(process) = &*self.inner.seats[node].process.lock() {
+            let _its_disk_has_failed = process.engine.write(batch, Durability::Logged);
+        }
     }
 
     pub fn disk(&self, node: usize) -> &MemoryDisk {
@@ -252,7 +309,7 @@ impl SimCluster {
         gateway.run(work).await
     }
 
-    /// Every replica as its node sees it, for the report of a failure.
+    /// Every replica as its node sees it, for the report of a failure. Learners have a question mark.
     pub fn describe(&self) -> String {
         let mut text = String::new();
         for number in 0..self.len() {
@@ -260,11 +317,17 @@ impl SimCluster {
                 text += &format!("\n  node {}: no process", number + 1);
                 continue;
             };
-            text += &format!("\n  node {}: {:?}", number + 1, node.ready());
+            text += &format!("\n  node {} is {}: {:?}", number + 1, node.id(), node.ready());
             for status in node.store().statuses() {
                 let leads = if status.is_leader { " leads" } else { "" };
-                let members: Vec<String> =
-                    status.descriptor.replicas.iter().map(|one| format!("{}/{}", one.node, one.replica)).collect();
+                let members: Vec<String> = status
+                    .descriptor
+                    .replicas
+                    .iter()
+                    .map(|one| {
+                        format!("{}/{}{}", one.node, one.replica, if one.role == ReplicaRole::Voter { "" } else { "?" })
+                    })
+                    .collect();
                 text += &format!(
                     "\n    {} {} term {} applied {}{leads}, {} of {}",
                     status.descriptor.id,
@@ -290,13 +353,15 @@ impl SimCluster {
         self.nodes().find_map(|(_, node)| node.placement().survey())
     }
 
-    /// Every node takes clients, and every range has a leader and `voters` voters.
+    /// Every node takes clients, and every range has a leader and `voters` voters, and no replica on a disk that is gone.
     pub fn is_whole(&self, voters: usize) -> bool {
-        let all_ready = (0..self.len()).all(|node| self.inner.gateways.get(node).is_some());
+        let all_ready = (0..self.len()).all(|node| self.is_vacant(node) || self.inner.gateways.get(node).is_some());
+        let lost = self.lost();
         let Some(survey) = self.survey().filter(|survey| all_ready && survey.ranges.len() >= 2) else { return false };
         survey.ranges.iter().all(|range| {
             let voting = range.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
-            range.leader.is_some() && voting.count() >= voters
+            let is_repaired = range.descriptor.replicas.iter().all(|replica| !lost.contains(&replica.node));
+            range.leader.is_some() && voting.count() >= voters && is_repaired
         })
     }
 

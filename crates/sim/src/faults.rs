@@ -1,9 +1,11 @@
 //! What goes wrong: faults drawn from the seed, several at a time, each with an end.
 
 mod elections;
+mod operations;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use keyspace::{Key, NodeId};
@@ -14,7 +16,7 @@ use rpc::range::{AdminRequest, RangeBody, RangeRequest};
 use storage::memory::Faults as DiskFaults;
 use tokio::sync::{oneshot, watch};
 
-use crate::cluster::SimCluster;
+use crate::cluster::{DISK_BYTES, SimCluster};
 use crate::host::{Ambush, DiskDelay};
 use crate::rhythm::Rhythm;
 use crate::workload::Shift;
@@ -61,11 +63,28 @@ pub enum Fault {
     LonelyReboot,
     /// A voter loses power right after its vote, and the first it hears of then is another candidate.
     ForgottenVote,
+    /// A process gets a processor now and then only.
+    Starve,
+    /// Hardly any room is left on a disk for a while.
+    LowDisk,
+    /// SIGTERM, which hands leaders over, and a start.
+    Restart,
+    Drain,
+    /// Only where there are more than three.
+    Decommission,
+    /// A node more; not drawn, but due as long as a seat is vacant.
+    Join,
+    /// A node comes back empty, as a new one, and the old one is decommissioned.
+    LostDisk,
+    /// A read meets a bad checksum.
+    BadBlock,
+    /// One replica gets a row that the others do not have.
+    StrayRow,
 }
 
 impl Fault {
     /// From which the next one is drawn.
-    pub const ALL: [Fault; 29] = [
+    pub const ALL: [Fault; 36] = [
         Fault::Crash,
         Fault::CrashAll,
         Fault::Pause,
@@ -96,10 +115,20 @@ impl Fault {
         Fault::LonelyReboot,
         Fault::ForgottenVote,
         Fault::ForgottenVote,
+        Fault::Starve,
+        Fault::LowDisk,
+        Fault::Restart,
+        Fault::Drain,
+        Fault::LostDisk,
+        Fault::BadBlock,
+        Fault::StrayRow,
     ];
-}
 
-impl Fault {
+    /// Does it take something for good?
+    fn is_a_loss(self) -> bool {
+        matches!(self, Fault::LostDisk | Fault::BadBlock | Fault::StrayRow)
+    }
+
     /// How long nobody rests from its begin on.
     fn rush(self) -> Duration {
         // What it is about comes late, and is seen only by those who ask then.
@@ -118,6 +147,8 @@ pub struct Saboteur {
     only: Option<Arc<BTreeSet<FaultNumber>>>,
     done: Arc<Mutex<Vec<(FaultNumber, Fault)>>>,
     healed: Arc<watch::Sender<bool>>,
+    /// Everything has three replicas, of which none was lost yet.
+    may_lose: Arc<AtomicBool>,
 }
 
 /// How long nobody rests from a little before a fault on, and from its end on.
@@ -132,9 +163,18 @@ impl Saboteur {
         cluster: &SimCluster,
         split_keys: Vec<Key>,
         only: Option<BTreeSet<FaultNumber>>,
+        may_lose: bool,
     ) -> Saboteur {
         let (only, done, healed) = (only.map(Arc::new), Arc::default(), Arc::default());
-        Saboteur { world: world.clone(), cluster: cluster.clone(), split_keys, only, done, healed }
+        Saboteur {
+            world: world.clone(),
+            cluster: cluster.clone(),
+            split_keys,
+            only,
+            done,
+            healed,
+            may_lose: Arc::new(may_lose.into()),
+        }
     }
 
     /// Faults that have begun.
@@ -158,6 +198,8 @@ impl Saboteur {
                 if saboteur.only.as_ref().is_some_and(|only| !only.contains(&number)) {
                     continue;
                 }
+                let fault = saboteur.in_place_of(fault, &mut dice);
+                saboteur.world.note_fault(fault);
                 saboteur.done.lock().push((number, fault));
                 spawn(async move {
                     let breaking = async {
@@ -178,6 +220,14 @@ impl Saboteur {
         });
     }
 
+    /// What happens when `drawn` was drawn.
+    fn in_place_of(&self, drawn: Fault, random: &mut Random) -> Fault {
+        if self.cluster.vacant().next().is_some() && random.chance(0.6) {
+            return Fault::Join;
+        }
+        if drawn.is_a_loss() && !self.take_the_loss() { Fault::Crash } else { drawn }
+    }
+
     /// Ends everything that has not ended: the network carries, every process runs.
     pub fn heal(&self) {
         self.healed.send_replace(true);
@@ -188,7 +238,9 @@ impl Saboteur {
             self.cluster.set_ambush(node, None);
             self.cluster.resume(node);
             self.cluster.revive(node);
+            self.cluster.set_free_bytes(node, DISK_BYTES);
         }
+        self.cluster.vacant().for_each(|node| self.cluster.start(node));
     }
 
     async fn until_healed(&self) {
@@ -197,7 +249,9 @@ impl Saboteur {
     }
 
     async fn carry_out(&self, number: FaultNumber, fault: Fault, random: &mut Random) {
-        let node = random.below(self.cluster.len() as u64) as usize;
+        // Seats are taken in their order.
+        let taken = self.cluster.len() - self.cluster.vacant().count();
+        let node = random.below(taken as u64) as usize;
         self.world.milestone(format!("fault {number}: {fault:?} at node {}", node + 1));
         match fault {
             Fault::Crash => self.crash(&[node], random).await,
@@ -287,6 +341,15 @@ impl Saboteur {
             Fault::DeafLeader => self.deaf_leader(node, random).await,
             Fault::LonelyReboot => self.lonely_reboot(node, random).await,
             Fault::ForgottenVote => self.forgotten_vote(node, random).await,
+            Fault::Starve => self.starve(node, random).await,
+            Fault::LowDisk => self.low_disk(node, random).await,
+            Fault::Restart => self.restart(node, random).await,
+            Fault::Drain => self.drain(node, random).await,
+            Fault::Decommission => self.decommission(node, random).await,
+            Fault::Join => self.cluster.vacant().take(1).for_each(|node| self.cluster.start(node)),
+            Fault::LostDisk => self.lose_disk(node, random).await,
+            Fault::BadBlock => self.spoil_a_block(node, random),
+            Fault::StrayRow => self.add_a_stray_row(node),
         }
     }
 

@@ -23,6 +23,8 @@ pub struct SimOptions {
     /// Simulated time during which things go wrong.
     pub duration: Duration,
     pub nodes: usize,
+    /// Those of them that are there before the faults begin; the others join in the middle of them.
+    pub first_nodes: usize,
     pub faults: Vec<Fault>,
     /// Of the faults of the seed's story only these; all if there is nothing here.
     pub only_faults: Option<BTreeSet<FaultNumber>>,
@@ -37,12 +39,28 @@ pub struct SimOptions {
 impl SimOptions {
     pub fn new(seed: u64) -> SimOptions {
         let (duration, mut faults) = (Duration::from_secs(60), Fault::ALL.to_vec());
-        // Where there is one node more than a range has replicas, they move.
-        let nodes = if seed.is_multiple_of(4) { 4 } else { 3 };
+        let (first_nodes, nodes) = match seed % 16 {
+            0 | 8 => (4, 4),
+            4 | 12 => (3, 5),
+            10 => (1, 3),
+            _ => (3, 3),
+        };
+        // Where there are more nodes than a range has replicas, they move.
         if nodes > 3 {
             faults.extend([Fault::MoveReplica; 5]);
+            faults.extend([Fault::Decommission; 3]);
         }
-        SimOptions { seed, duration, nodes, faults, only_faults: None, wild: true, workloads: None, sabotage: None }
+        SimOptions {
+            seed,
+            duration,
+            nodes,
+            first_nodes,
+            faults,
+            only_faults: None,
+            wild: true,
+            workloads: None,
+            sabotage: None,
+        }
     }
 }
 
@@ -128,7 +146,7 @@ impl Run {
         Run {
             world: world.clone(),
             options: options.clone(),
-            saboteur: Saboteur::new(world, &cluster, split_keys, options.only_faults.clone()),
+            saboteur: Saboteur::new(world, &cluster, split_keys, options.only_faults.clone(), options.first_nodes >= 3),
             cluster,
             bank,
             on_call,
@@ -186,14 +204,14 @@ impl Run {
 
     /// Starts the nodes one after the other and lets the tables be split.
     async fn form(&self) -> bool {
-        for node in 0..self.cluster.len() {
+        for node in 0..self.options.first_nodes {
             self.cluster.start(node);
             if !self.until(FORMATION, || self.cluster.gateways().get(node).is_some()).await {
                 self.world.violation("formation", format!("node {} does not become ready", node + 1));
                 return false;
             }
         }
-        if !self.cluster.until_whole(self.options.nodes.min(3), FORMATION).await {
+        if !self.cluster.until_whole(self.options.first_nodes.min(3), FORMATION).await {
             self.world.violation("formation", format!("the ranges are not replicated: {}", self.cluster.describe()));
             return false;
         }
@@ -211,7 +229,7 @@ impl Run {
                 return false;
             }
         }
-        self.cluster.until_whole(self.options.nodes.min(3), FORMATION).await
+        self.cluster.until_whole(self.options.first_nodes.min(3), FORMATION).await
     }
 
     /// A run in which too little has happened by the end of its time gets as much again.
@@ -236,6 +254,13 @@ impl Run {
         if self.world.elapsed().as_millis() % 2_000 < LOOK.as_millis() {
             self.log_matching.check(&self.world, &self.cluster, &self.ranges());
         }
+        // Else it would be made anew, and nobody would know that something had gone wrong.
+        if ![Fault::BadBlock, Fault::StrayRow, Fault::FailedSync, Fault::FullDisk]
+            .into_iter()
+            .any(|it| self.world.had(it))
+        {
+            self.check_defects();
+        }
     }
 
     fn ranges(&self) -> Vec<u64> {
@@ -258,7 +283,7 @@ impl Run {
         self.world.milestone("faults end");
         self.saboteur.heal();
         self.cluster.supervise(clients.clone());
-        if !self.cluster.until_whole(self.options.nodes.min(3), HEALING).await {
+        if !self.until_repaired().await {
             return self
                 .world
                 .violation("healing", format!("the cluster is not whole again: {}", self.cluster.describe()));
@@ -276,6 +301,7 @@ impl Run {
         self.audit().await;
         self.until_cleared().await;
         self.look();
+        self.until_damage_is_mended().await;
         self.check_defects();
         // Ranges may still be split, one after the other, until none is too large.
         self.until(SETTLING, || self.cluster.survey().is_some_and(|survey| gap(&survey).is_none())).await;
@@ -283,6 +309,34 @@ impl Run {
             check_tiling(&self.world, &survey);
         }
         self.compare().await;
+    }
+
+    /// With the little that an operator has to do for it.
+    async fn until_repaired(&self) -> bool {
+        let deadline = self.world.elapsed() + HEALING;
+        while self.world.elapsed() < deadline {
+            self.saboteur.put_duties_right().await;
+            if self.cluster.until_whole(self.options.nodes.min(3), Duration::from_secs(1)).await {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Replicas that differ are found when they are compared next; what is damaged is made anew.
+    async fn until_damage_is_mended(&self) {
+        if !self.world.had(Fault::BadBlock) && !self.world.had(Fault::StrayRow) {
+            return;
+        }
+        let deadline = self.world.elapsed() + 2 * HEALING;
+        let is_mended = || {
+            self.cluster.nodes().all(|(_, node)| node.store().defects().is_empty())
+                && self.cluster.is_whole(3)
+                && compare_replicas(&self.cluster) == Ok(Agreement::Reached)
+        };
+        while !is_mended() && self.world.elapsed() < deadline {
+            self.world.sleep(Duration::from_secs(2)).await;
+        }
     }
 
     async fn audit(&self) {
@@ -336,7 +390,7 @@ impl Run {
         true
     }
 
-    /// No disk has lost or spoilt anything that it had promised to keep, so every replica has to be of use.
+    /// A replica is out of use only where a disk has spoilt something, and only until it is made anew.
     fn check_defects(&self) {
         for (number, node) in self.cluster.nodes() {
             for (range, replica, why) in node.store().defects() {
@@ -468,5 +522,12 @@ fn draw_knobs(random: &mut Random) -> Knobs {
     knobs.compare_every = Duration::from_millis(random.between(3_000, 60_000));
     // Among those who write, or well behind them.
     knobs.follower_read_age = Duration::from_millis(random.between(0, 3_000));
+    if random.chance(0.5) {
+        knobs.snapshot_part_bytes = random.between(1_000, 20_000) as usize;
+        knobs.snapshot_rate = random.between(100_000, 2_000_000);
+    }
+    if random.chance(0.1) {
+        knobs.merge_after = Duration::from_millis(random.between(2_000, 6_000));
+    }
     knobs
 }

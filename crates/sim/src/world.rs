@@ -1,5 +1,6 @@
 //! One run: the runtime with paused time, the seed, the trace, and what was found to be wrong.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::future::Future;
 use std::hash::BuildHasher;
@@ -13,7 +14,7 @@ use tokio::runtime::{Builder, RngSeed};
 use tokio::time::Instant;
 
 use crate::trace::Trace;
-use crate::{Event, Happening, Random, TraceHash};
+use crate::{Event, Fault, Happening, Random, TraceHash};
 
 /// A promise that was broken.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +48,8 @@ struct State {
     random: Random,
     trace: Trace,
     violations: Vec<Violation>,
+    /// Kinds of which one has begun.
+    faults: BTreeSet<Fault>,
 }
 
 /// One in so many.
@@ -63,7 +66,7 @@ impl World {
             .build()
             .expect("a runtime without input and output needs nothing of the system");
         runtime.block_on(async {
-            let state = State { random, trace: Trace::default(), violations: Vec::new() };
+            let state = State { random, trace: Trace::default(), violations: Vec::new(), faults: BTreeSet::new() };
             let world = World {
                 inner: Arc::new(Inner {
                     begin: Instant::now(),
@@ -115,6 +118,15 @@ impl World {
     /// A fault, or what became of a process.
     pub fn milestone(&self, what: impl Into<String>) {
         self.record(Happening::Milestone(what.into().into()));
+    }
+
+    pub(crate) fn note_fault(&self, fault: Fault) {
+        self.inner.state.lock().faults.insert(fault);
+    }
+
+    /// Has there been such a fault? Some errors are right after it, and wrong without it.
+    pub(crate) fn had(&self, fault: Fault) -> bool {
+        self.inner.state.lock().faults.contains(&fault)
     }
 
     pub fn violation(&self, invariant: &'static str, what: impl Into<String>) {

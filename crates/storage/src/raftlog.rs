@@ -200,7 +200,10 @@ impl RaftLog {
 
     /// Empties the log and lets it begin after `index`: a snapshot at that index was taken in.
     pub fn reset(&mut self, index: u64, term: u64, batch: &mut Batch) {
-        batch.delete_range(Family::Log, entry_key(self.range, 0), state_key(self.range, ENTRY + 1));
+        // Each split begins a log, and RocksDB sorts all its deleted spans anew for the next read when there is one more.
+        if self.last > self.begin.0 {
+            batch.delete_range(Family::Log, entry_key(self.range, 0), state_key(self.range, ENTRY + 1));
+        }
         self.put_begin((index, term), batch);
         self.last = index;
         self.cache.clear();

@@ -16,10 +16,12 @@ use std::iter::StepBy;
 use std::ops::RangeFrom;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use rand::{Rng, SeedableRng, rngs::StdRng};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio_postgres::{Client, Config};
 
@@ -27,6 +29,7 @@ use crate::connect::{self, Target};
 use crate::{Failure, SECONDS_MAX};
 
 const FIRST_BALANCE: i64 = 1000;
+const CATCH_UP_MAX: Duration = Duration::from_millis(500);
 
 #[derive(clap::Args)]
 pub struct InitArguments {
@@ -44,7 +47,7 @@ pub struct RunArguments {
     /// Concurrent connections
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..))]
     clients: u32,
-    /// Seconds to run
+    /// Seconds to run; Ctrl-C ends it sooner, with all checks
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=SECONDS_MAX))]
     seconds: u64,
     /// Transfers begun per second at most, by all clients together
@@ -108,7 +111,7 @@ pub async fn run(arguments: RunArguments) -> Result<(), Failure> {
     let config = Arc::new(arguments.target.config()?);
     let accounts = count_accounts(&connect::connect(&config).await?).await?;
     let (report, attempts) = mpsc::unbounded_channel();
-    let end = Instant::now() + Duration::from_secs(arguments.seconds);
+    let end = End::after(Duration::from_secs(arguments.seconds))?;
     let begun_ms = unix_ms();
     let workers: Vec<_> = (0..arguments.clients)
         .map(|number| {
@@ -117,7 +120,7 @@ pub async fn run(arguments: RunArguments) -> Result<(), Failure> {
                 accounts,
                 rng: StdRng::seed_from_u64(arguments.seed << 16 | u64::from(number)),
                 ids: transfer_ids(begun_ms, number, arguments.clients),
-                end,
+                end: end.clone(),
                 pace: arguments.rate.map(|rate| Duration::from_secs(1) * arguments.clients / rate),
                 report: report.clone(),
             };
@@ -166,12 +169,35 @@ pub async fn check(arguments: CheckArguments) -> Result<(), Failure> {
     verify(&arguments.target.config()?, &history).await
 }
 
+/// When the time is up, or at Ctrl-C. One more ends the process.
+#[derive(Clone, Default)]
+struct End(Arc<AtomicBool>);
+
+impl End {
+    fn after(time: Duration) -> Result<End, Failure> {
+        let (end, mut interrupt) = (End::default(), signal(SignalKind::interrupt())?);
+        let End(has_come) = end.clone();
+        tokio::spawn(async move {
+            let _either = tokio::time::timeout(time, interrupt.recv()).await;
+            has_come.store(true, Ordering::Relaxed);
+            if interrupt.recv().await.is_some() {
+                crate::end(130);
+            }
+        });
+        Ok(end)
+    }
+
+    fn has_come(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 struct Worker {
     config: Arc<Config>,
     accounts: i32,
     rng: StdRng,
     ids: StepBy<RangeFrom<i64>>,
-    end: Instant,
+    end: End,
     /// Time between the begins of two transfers.
     pace: Option<Duration>,
     report: mpsc::UnboundedSender<Attempt>,
@@ -180,10 +206,11 @@ struct Worker {
 impl Worker {
     async fn run(mut self) {
         let (mut client, mut next) = (None, Instant::now());
-        while Instant::now() < self.end {
+        while !self.end.has_come() {
             if let Some(pace) = self.pace {
                 tokio::time::sleep_until(next.into()).await;
-                next = Instant::now().max(next + pace);
+                // What a slow transfer has cost is made up for, a long outage is not.
+                next = (Instant::now() - CATCH_UP_MAX).max(next + pace);
             }
             let connected = match client.take() {
                 Some(client) => client,
@@ -260,14 +287,14 @@ async fn transfer(client: &Client, id: i64, source: i32, target: i32, amount: i6
 }
 
 /// Reads the sum again and again until the end; how many reads succeeded.
-async fn watch_sum(config: Arc<Config>, expected: i64, end: Instant) -> Result<u64, Failure> {
+async fn watch_sum(config: Arc<Config>, expected: i64, end: End) -> Result<u64, Failure> {
     let mut reads = 0;
-    while Instant::now() < end {
+    while !end.has_come() {
         let Ok(Ok(client)) = tokio::time::timeout(Duration::from_secs(5), connect::connect(&config)).await else {
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
-        while Instant::now() < end {
+        while !end.has_come() {
             let read = tokio::time::timeout(
                 Duration::from_secs(10),
                 client.query_one("SELECT sum(balance)::bigint FROM bank_accounts", &[]),

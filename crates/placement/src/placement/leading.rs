@@ -17,6 +17,7 @@ use rpc::{KvError, KvResult};
 use super::Shared;
 use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
+use crate::loads::Loads;
 use crate::registry::{DUTIES, GIVEN_UP, LOCALITIES, NODES};
 use crate::replicas::{rules_for, violations, why_it_stays};
 use crate::version::{self, VERSION};
@@ -34,6 +35,9 @@ const BY_HAND: Duration = Duration::from_secs(600);
 /// knew.
 const RULES: &str = "rules";
 
+/// Of the load at which a range is split, so much is worth the move of a leader.
+const LOAD_MARGIN_DIVISOR: u64 = 10;
+
 /// Ids in one request at most.
 const IDS_MAX: u32 = 1 << 20;
 
@@ -49,6 +53,7 @@ struct State {
     ids: Ids,
     registry: Registry,
     directory: Directory,
+    loads: Loads,
     deadlocks: Deadlocks,
     /// Replicas that an operator moves, and since when. They are not persisted: with the leader's term they end.
     wishes: BTreeMap<RangeId, (NodeId, NodeId, Mono)>,
@@ -87,13 +92,17 @@ impl State {
             unheard: &self.registry.unheard(),
             rules: &self.rules,
             directory: &self.directory,
+            loads: &self.loads.rates(shared.env.now()),
             repair_after: shared.env.knobs().repair_after,
             wishes: &wishes,
             pinned: &pinned,
             // A leader that has just begun is told of some ranges later than of others.
             may_balance: self.registry.has_heard_everybody(shared.env.now())
                 && self.directory.entries().all(|entry| entry.leader.is_some()),
-            limits: Limits::default(),
+            limits: Limits {
+                load_margin: shared.env.knobs().range_load_max / LOAD_MARGIN_DIVISOR,
+                ..Limits::default()
+            },
         })
     }
 
@@ -151,6 +160,7 @@ impl Leading {
             ids,
             registry,
             directory,
+            loads: Loads::default(),
             deadlocks: Deadlocks::default(),
             wishes: BTreeMap::new(),
             pinned: BTreeMap::new(),
@@ -194,6 +204,13 @@ impl Leading {
         Ok(())
     }
 
+    /// Writes down what is known of the members, unless it is written. A write fails also in a term that goes on: while
+    /// the range changes its replicas, or tries to hand over.
+    pub async fn settle_members(&self, shared: &Shared) -> KvResult<()> {
+        self.persist_registry(shared).await?;
+        self.persist_duties(shared).await
+    }
+
     /// Whom the recovered nodes have given up, all later leaders have to know, too.
     pub async fn settle_given_up(&self, shared: &Shared) -> KvResult<()> {
         let given_up = self.state.lock().registry.encode_given_up();
@@ -222,8 +239,9 @@ impl Leading {
             let node = registry.with_token(request.token).unwrap_or(node);
             (node, registry.join(node, &request, shared.env.now()))
         };
+        // Also where it is no news: an earlier try may have ended before it was written.
+        self.persist_registry(shared).await?;
         if is_news {
-            self.persist_registry(shared).await?;
             tracing::info!(%node, address = request.rpc_address, "a node joined");
         }
         let nodes = self.state.lock().registry.list(shared.env.now());
@@ -249,11 +267,8 @@ impl Leading {
         let Some((addresses_are_news, duties_are_news)) = is_member else {
             return Err(not_a_member(status.node));
         };
-        if addresses_are_news {
-            self.persist_registry(shared).await?;
-        }
-        if duties_are_news {
-            self.persist_duties(shared).await?;
+        if addresses_are_news || duties_are_news {
+            self.settle_members(shared).await?;
         }
         let mut changed = Vec::new();
         // What was readable `gc_ttl` ago is below this, as near as the numbers tell the time.
@@ -365,6 +380,7 @@ impl Leading {
     pub fn plan(&self, shared: &Shared) -> Vec<Decision> {
         let mut state = self.state.lock();
         state.tidy(shared.env.now());
+        state.loads.forget_the_idle(shared.env.now());
         state.situation(shared, plan)
     }
 
@@ -384,6 +400,8 @@ impl Leading {
         }
         // Also where it is no news: an earlier try may have ended before it was written.
         self.persist_duties(shared).await?;
+        // Where nothing had to be written, nothing has shown that no later leader has decided otherwise.
+        shared.range.confirm(self.term).await?;
         shared.news.notify_one();
         Ok(ClusterReply::Done)
     }
@@ -516,6 +534,10 @@ impl Leading {
         replicas.iter().filter(|(range, replica)| directory.note_damaged(*range, *replica)).count() > 0
     }
 
+    pub fn note_loads(&self, counted: &[(RangeId, u64)], now: Mono) {
+        self.state.lock().loads.add(counted, now);
+    }
+
     pub fn report_waits(&self, node: NodeId, edges: Vec<WaitEdge>, now: Mono) {
         self.state.lock().deadlocks.report(node, edges, now);
     }
@@ -540,13 +562,14 @@ impl Leading {
     async fn persist_registry(&self, shared: &Shared) -> KvResult<()> {
         let _one_at_a_time = self.changing.lock().await;
         let nodes = self.state.lock().registry.encode();
+        if shared.range.register(NODES)?.as_ref() == Some(&nodes) {
+            return Ok(());
+        }
         shared.range.put(self.term, NODES.into(), nodes).await
     }
 
     async fn persist_duties(&self, shared: &Shared) -> KvResult<()> {
-        let _one_at_a_time = self.changing.lock().await;
-        let duties = self.state.lock().registry.encode_duties();
-        shared.range.put(self.term, DUTIES.into(), duties).await
+        self.keep(shared, DUTIES, |state| state.registry.duties().into_iter().collect()).await
     }
 
     async fn persist_gone(&self, shared: &Shared) -> KvResult<()> {
@@ -567,13 +590,12 @@ impl Leading {
             return Ok(());
         }
         let _one_at_a_time = self.changing.lock().await;
-        for descriptor in changed {
-            // The newest that is known, which a concurrent report may have replaced.
-            let Some(entry) = self.range(descriptor.id) else { continue };
-            let record = codec::encode_record(&entry.descriptor);
-            shared.range.put(self.term, Directory::register(descriptor.id), record).await?;
-        }
-        Ok(())
+        // The newest that is known, which a concurrent report may have replaced.
+        let newest = changed.iter().filter_map(|descriptor| self.range(descriptor.id)).map(|entry| entry.descriptor);
+        let put =
+            |now: RangeDescriptor| shared.range.put(self.term, Directory::register(now.id), codec::encode_record(&now));
+        // In one round: a heartbeat that waited for thousands, one after the other, would come too late.
+        futures::future::join_all(newest.map(put)).await.into_iter().collect()
     }
 }
 

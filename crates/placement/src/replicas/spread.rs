@@ -1,5 +1,5 @@
 //! Replicas that lie badly are moved where they lie better (`terrain`); then comes balance: replicas by number and by
-//! size, leaders by number.
+//! size.
 //!
 //! No move for balance makes any range lie worse, and each of the others makes one lie better, so neither undoes what
 //! the other did. Where localities differ in their number of nodes, those of the small ones stay fuller.
@@ -23,7 +23,7 @@ use super::{Action, Decision, leads_all};
 use crate::directory::Entry;
 
 /// Of the mean: nodes that differ by less are even.
-const TOLERANCE: f64 = 0.06;
+pub(super) const TOLERANCE: f64 = 0.06;
 
 /// Ranges that wait for a node which takes no replicas just now, in one plan: the others are looked at when these have
 /// moved.
@@ -273,74 +273,5 @@ impl<'a> Survey<'a> {
         let (id, replicas) = (entry.descriptor.id, &entry.descriptor.replicas);
         let now = self.terrain.misfit(id, replicas.iter().map(|replica| replica.node));
         self.terrain.misfit(id, after_move(replicas, from, to)) <= now
-    }
-
-    /// Moves leaders from the nodes with the most to those with the fewest, where that helps.
-    pub(super) fn spread_leaders(&mut self, busy: &BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
-        let mut led: BTreeMap<NodeId, Vec<&'a Entry>> = BTreeMap::new();
-        for entry in self.situation.directory.entries() {
-            let id = entry.descriptor.id;
-            // Where a replica is being moved, its leader may just have made way for that.
-            let moves = self.situation.wishes.contains_key(&id)
-                || entry.descriptor.replicas.iter().any(|replica| replica.role == ReplicaRole::Learner);
-            let stays = id == SYSTEM_RANGE || busy.contains(&id) || moves || self.situation.pinned.contains(&id);
-            let Some(leader) = self.live_leader(entry).filter(|_| !stays) else { continue };
-            match self.preferred_leader(entry, leader).filter(|_| self.leader_moves_left > 0) {
-                Some(to) => {
-                    let preference = self.terrain.rules(id).map(|ruled| ruled.rules.leader_preference.to_string());
-                    let why = format!("its table prefers {}", preference.unwrap_or_default());
-                    let action = Action::TransferLeader { to };
-                    self.note(entry, leader, &action);
-                    decisions.push(Decision { range: id, leader, action, why });
-                }
-                None => led.entry(leader).or_default().push(entry),
-            }
-        }
-        while self.leader_moves_left > 0 {
-            let Some((entry, from, to)) = self.best_leader_move(&led) else { return };
-            let why = format!("{from} leads {} ranges and {to} {}", self.seats[&from].leaders, self.seats[&to].leaders);
-            let action = Action::TransferLeader { to };
-            self.note(entry, from, &action);
-            led.entry(from).or_default().retain(|other| other.descriptor.id != entry.descriptor.id);
-            decisions.push(Decision { range: entry.descriptor.id, leader: from, action, why });
-        }
-    }
-
-    /// Who could lead a range from where its table prefers it, if `leader` does not.
-    fn preferred_leader(&self, entry: &Entry, leader: NodeId) -> Option<NodeId> {
-        let id = entry.descriptor.id;
-        if self.terrain.may_lead(id, leader) {
-            return None;
-        }
-        self.successor(entry, leader).filter(|to| self.takes_leaders(*to) && self.terrain.may_lead(id, *to))
-    }
-
-    fn best_leader_move(&self, led: &BTreeMap<NodeId, Vec<&'a Entry>>) -> Option<(&'a Entry, NodeId, NodeId)> {
-        let in_use: Vec<(NodeId, usize)> =
-            self.seats.iter().filter(|(_, seat)| seat.is_in_use()).map(|(node, seat)| (*node, seat.leaders)).collect();
-        let mean = in_use.iter().map(|(_, leaders)| *leaders as f64).sum::<f64>() / in_use.len().max(1) as f64;
-        let gap = (TOLERANCE * mean).max(2.0);
-        let mut donors = in_use.clone();
-        donors.sort_by_key(|(node, leaders)| (Reverse(*leaders), *node));
-        let mut targets = in_use;
-        targets.retain(|(node, _)| self.takes_leaders(*node));
-        targets.sort_by_key(|(node, leaders)| (*leaders, *node));
-        let pairs = donors.iter().flat_map(|from| targets.iter().map(move |to| (*from, *to)));
-        pairs.filter(|((_, most), (_, fewest))| *most as f64 - *fewest as f64 >= gap).find_map(
-            |((from, _), (to, _))| {
-                let follows = |replica: &ReplicaDescriptor, entry: &Entry| {
-                    let is_preferred = |node: NodeId| self.terrain.may_lead(entry.descriptor.id, node);
-                    replica.node == to
-                        && replica.role == ReplicaRole::Voter
-                        && entry.caught_up.contains(&replica.replica)
-                        && (is_preferred(to) || !is_preferred(from))
-                };
-                let of_donor = led.get(&from)?;
-                let entry = of_donor
-                    .iter()
-                    .find(|entry| entry.descriptor.replicas.iter().any(|replica| follows(replica, entry)))?;
-                Some((*entry, from, to))
-            },
-        )
     }
 }

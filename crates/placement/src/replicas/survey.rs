@@ -40,6 +40,8 @@ pub(super) struct Seat {
     pub replicas: usize,
     pub bytes: u64,
     pub leaders: usize,
+    /// Keys that its leaders are asked for in a second.
+    pub load: u64,
     /// Learners that have not caught up.
     pub arriving: usize,
 }
@@ -74,6 +76,7 @@ impl<'a> Survey<'a> {
                 replicas: 0,
                 bytes: 0,
                 leaders: 0,
+                load: 0,
                 arriving: 0,
             };
             (node.node, seat)
@@ -102,8 +105,10 @@ impl<'a> Survey<'a> {
                 let arrives = replica.role == ReplicaRole::Learner && !entry.caught_up.contains(&replica.replica);
                 seat.arriving += usize::from(arrives);
             }
+            let load = self.load(entry);
             if let Some(seat) = entry.leader.and_then(|(_, node)| self.seats.get_mut(&node)) {
                 seat.leaders += 1;
+                seat.load += load;
             }
         }
         let in_use: Vec<&Seat> = self.seats.values().filter(|seat| seat.is_in_use()).collect();
@@ -136,9 +141,11 @@ impl<'a> Survey<'a> {
                     false => &mut self.drain_moves_left,
                 };
                 *left = left.saturating_sub(1);
+                let load = self.load(entry).cast_signed();
                 for (node, change) in [(leader, -1), (*to, 1)] {
                     if let Some(seat) = self.seats.get_mut(&node) {
                         seat.leaders = seat.leaders.saturating_add_signed(change);
+                        seat.load = seat.load.saturating_add_signed(change as i64 * load);
                     }
                 }
             }
@@ -205,6 +212,11 @@ impl<'a> Survey<'a> {
     }
 
     // ---- of a range ----
+
+    /// Keys a second.
+    pub fn load(&self, entry: &Entry) -> u64 {
+        self.situation.loads.get(&entry.descriptor.id).copied().unwrap_or(0)
+    }
 
     pub fn live_leader(&self, entry: &Entry) -> Option<NodeId> {
         entry.leader.map(|(_, node)| node).filter(|node| self.is_live(*node))

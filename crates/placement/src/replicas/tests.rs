@@ -24,6 +24,7 @@ struct Cluster {
     wishes: BTreeMap<RangeId, (NodeId, NodeId)>,
     pinned: BTreeSet<RangeId>,
     limits: Limits,
+    rates: BTreeMap<RangeId, u64>,
     /// In the order of their ids, from 1 on.
     ranges: Vec<Range>,
     directory: Directory,
@@ -58,6 +59,7 @@ impl Cluster {
             wishes: BTreeMap::new(),
             pinned: BTreeSet::new(),
             limits: Limits::default(),
+            rates: BTreeMap::new(),
             ranges: Vec::new(),
             directory: Directory::default(),
             next_replica: 1_000_000,
@@ -182,6 +184,7 @@ impl Cluster {
             low_disks: &self.low_disks,
             rules: &self.rules,
             directory: &self.directory,
+            loads: &self.rates,
             repair_after: REPAIR,
             wishes: &self.wishes,
             pinned: &self.pinned,
@@ -265,6 +268,21 @@ impl Cluster {
             let furthest = values.iter().map(|value| (value - mean).abs()).fold(0.0, f64::max);
             (furthest * 100.0 / mean) as u64
         })
+    }
+
+    /// Keys a second that each node's leaders are asked for.
+    fn asked(&self) -> Vec<u64> {
+        let mut asked = vec![0; self.nodes.len()];
+        for (range, rate) in &self.rates {
+            asked[self.ranges[range.0 as usize - 1].leader.0 as usize - 1] += rate;
+        }
+        asked
+    }
+
+    /// The first ranges that `node` leads get these loads.
+    fn heat(&mut self, node: u64, rates: &[u64]) {
+        let led = self.ranges[1..].iter().filter(|range| range.leader.0 == node);
+        self.rates.extend(led.map(|range| range.descriptor.id).zip(rates.iter().copied()));
     }
 
     fn holds(&self, node: u64) -> bool {
@@ -819,4 +837,43 @@ fn settle_quietly(cluster: &mut Cluster) -> (usize, usize) {
         }
     }
     panic!("it never comes to rest: {:?}", cluster.plan());
+}
+
+#[test]
+fn busy_leaders_are_spread_and_idle_ones_make_up_for_their_number() {
+    let mut cluster = Cluster::new(3, 12);
+    cluster.settle();
+    cluster.heat(2, &[5_000; 3]);
+    let done = cluster.settle();
+    assert!(done[0].contains("because n2 is asked for 15000 keys a second"), "{done:?}");
+    assert_eq!(cluster.asked(), [5_000; 3]);
+    assert_eq!(cluster.unevenness(0..3)[0], 0);
+}
+
+#[test]
+fn no_leader_moves_for_a_small_load_or_for_one_that_it_would_take_along() {
+    for rates in [&[400, 400, 400][..], &[50_000]] {
+        let mut cluster = Cluster::new(3, 12);
+        cluster.settle();
+        cluster.heat(2, rates);
+        assert_eq!(cluster.settle(), [""; 0], "{rates:?}");
+    }
+}
+
+#[test]
+fn loads_that_waver_do_not_keep_leaders_moving() {
+    let mut cluster = Cluster::new(20, 600);
+    cluster.settle();
+    let zipf: Vec<u64> = (3..30).map(|rank| 30_000 / rank).collect();
+    (1..=6).for_each(|node| cluster.heat(node, &zipf));
+    let (busiest, steady) = (cluster.asked().into_iter().max().unwrap(), cluster.rates.clone());
+    cluster.settle();
+    assert!(cluster.asked().into_iter().all(|asked| asked < busiest * 2 / 3), "{:?}", cluster.asked());
+    let mut waver = |round: u64| {
+        let percent = |range: &RangeId| 95 + (range.0 * 7 + round * range.0 / 3) % 11;
+        cluster.rates = steady.iter().map(|(range, rate)| (*range, rate * percent(range) / 100)).collect();
+        cluster.settle().len()
+    };
+    let _at_first: usize = (0..100).map(&mut waver).sum();
+    assert_eq!((100..200).map(waver).sum::<usize>(), 0);
 }

@@ -480,6 +480,11 @@ impl Consensus {
 
     // ---- effects ----
 
+    /// Would [`poll`](Consensus::poll) have something to say?
+    pub fn has_output(&self) -> bool {
+        self.defect.is_some() || self.known.is_due || self.raft.has_ready()
+    }
+
     /// What has come of the events. What has to be written goes into `batch`.
     pub fn poll(&mut self, batch: &mut Batch) -> Result<Option<Output>, Defect> {
         if let Some(defect) = self.defect.clone() {

@@ -509,7 +509,7 @@ fn begin_right_side(
     state::put_identity(&mut changes.batch, &identity);
     state::put_applied(&mut changes.batch, range, &applied);
     let mut log = RaftLog::open(engine.clone(), range.0).map_err(unreadable)?;
-    if log.last_index() == 0 {
+    if log.last_index() == 0 || env::sabotage("begin_the_right_log_again") {
         begin_log(&mut log, &mut changes.logs);
     }
     Ok(())

@@ -29,7 +29,8 @@ impl LogLoop {
         let before = self.shared.engine.snapshot();
         for identity in state::identities(&*self.shared.engine)? {
             let range = identity.descriptor.id;
-            let identity = match state::installing(&*self.shared.engine, range)? {
+            let installing = state::installing(&*self.shared.engine, range)?;
+            let identity = match installing.filter(|_| !env::sabotage("forget_an_interrupted_snapshot")) {
                 None => {
                     if state::has_chunks(&*before, range)? {
                         // Whoever was sending them begins anew.
@@ -227,7 +228,9 @@ impl LogLoop {
         }
         let now = self.shared.env.now();
         let peer = self.touch(range).expect("it was just added");
-        peer.replica.intents.replace(left_replica.intents.split_off(&at));
+        if !env::sabotage("split_without_intents") {
+            peer.replica.intents.replace(left_replica.intents.split_off(&at));
+        }
         if !peer.replica.intents.is_empty() {
             probe!("split_with_intents");
         }
@@ -276,9 +279,11 @@ impl LogLoop {
                 || peer.consensus.only_listens_in_vain()
                 || !peer.is_member()
                 || peer.is_told_to_go()
-                || sleepers_ask && peer.is_asleep() && !peer.consensus.is_leader()
         };
-        let asking = self.peers.values().filter(asks).map(|peer| (&peer.identity, peer.others()));
+        let awake = self.awake.iter().filter_map(|range| self.peers.get(range)).filter(asks);
+        let all = sleepers_ask.then(|| self.peers.values()).into_iter().flatten();
+        let sleepers = all.filter(|peer| peer.is_asleep() && !peer.consensus.is_leader());
+        let asking = awake.chain(sleepers).map(|peer| (&peer.identity, peer.others()));
         let broken = self.broken.values().map(|identity| (identity, &identity.descriptor));
         for (identity, others) in asking.chain(broken) {
             let mut alone = identity.descriptor.clone();
@@ -318,10 +323,11 @@ impl LogLoop {
         let is_in = descriptor.replicas.iter().any(|member| member.replica == replica);
         // A range without replicas is part of another one. What is here of it may still have to become so.
         let is_needed = descriptor.replicas.is_empty() && self.heir(range, descriptor.epoch.span).is_some();
-        if !is_current || is_in || is_needed {
+        if !is_current || is_in || is_needed || env::sabotage("stay_when_removed") {
             return;
         }
         probe!("removed_replica_learnt_it_from_a_peer");
+        self.stir(range);
         if self.peers.get_mut(&range).is_none_or(|peer| peer.release(from, descriptor)) {
             self.destroy(range);
         }

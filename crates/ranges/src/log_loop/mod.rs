@@ -118,6 +118,8 @@ pub enum Input {
         replica: ReplicaId,
         why: String,
     },
+    /// The node is about to stop: nobody is to hand over to it.
+    Leave,
     /// Make all durable and end.
     Stop(oneshot::Sender<()>),
 }
@@ -161,6 +163,7 @@ pub struct LogLoop {
     early: early::Early,
     ticks: u64,
     ticked_at: Mono,
+    is_leaving: bool,
     stopping: Option<oneshot::Sender<()>>,
 }
 
@@ -223,6 +226,7 @@ impl LogLoop {
             early: early::Early::default(),
             ticks: 0,
             ticked_at,
+            is_leaving: false,
             stopping: None,
         }
     }
@@ -247,20 +251,20 @@ impl LogLoop {
         let tick = self.shared.env.knobs().raft_tick;
         let mut next_tick = self.shared.env.sleep(tick);
         loop {
-            if self.dirty.is_empty() {
-                let event = self.next_event(&mut next_tick).await;
-                if matches!(event, Event::Tick) {
-                    next_tick = self.shared.env.sleep(tick);
-                }
-                self.take_event(event)?;
-            } else if let Some(event) = self.ready_event(&mut next_tick).await {
-                if matches!(event, Event::Tick) {
-                    next_tick = self.shared.env.sleep(tick);
-                }
+            let event = match self.dirty.is_empty() {
+                true => Some(self.next_event(&mut next_tick).await),
+                false => self.ready_event(&mut next_tick).await,
+            };
+            let ticks = matches!(event, Some(Event::Tick));
+            if let Some(event) = event {
                 self.take_event(event)?;
             }
             self.drain();
             self.turn()?;
+            if ticks {
+                // From the end of its work: where thousands are awake, each turn would else begin with another tick.
+                next_tick = self.shared.env.sleep(tick);
+            }
             if self.stopping.is_some() && self.dirty.is_empty() && self.syncing.is_none() {
                 return self.shared.engine.flush();
             }
@@ -370,6 +374,7 @@ impl LogLoop {
                     self.quarantine(range, &Defect::Damaged(why));
                 }
             }
+            Input::Leave => self.announce_leaving(),
             Input::Stop(reply) => self.stopping = Some(reply),
         }
     }
@@ -559,6 +564,7 @@ impl LogLoop {
         let housekeeping = self.ticks.is_multiple_of(HOUSEKEEPING_TICKS);
         if housekeeping {
             self.shared.engine.let_go();
+            self.shared.metrics.replicas_awake.set(self.awake.len() as i64);
         }
         let ranges: Vec<RangeId> = self.awake.iter().copied().collect();
         for range in ranges {
@@ -569,7 +575,7 @@ impl LogLoop {
             self.tell_the_departed();
             self.drop_abandoned_parts(now);
         }
-        self.beat(housekeeping);
+        self.beat();
         self.send();
     }
 
@@ -584,10 +590,9 @@ impl LogLoop {
             self.awake.remove(&range);
             return;
         };
-        if peer.halted.is_some() {
+        if peer.halted.is_some() || peer.awaits_sleepers() {
             return;
         }
-        peer.end_round();
         peer.replica.announcements.expire(now);
         let is_alone =
             peer.consensus.is_leader() && peer.consensus.is_sole_voter() && peer.consensus.peers().is_empty();
@@ -601,9 +606,10 @@ impl LogLoop {
             if let Err(defect) = outcome {
                 return self.quarantine(range, &defect);
             }
-            self.dirty.insert(range);
+            if peer.consensus.is_leader() || peer.consensus.has_output() {
+                self.dirty.insert(range);
+            }
         }
-        let Some(peer) = self.peers.get_mut(&range) else { return };
         if stalled && !peer.consensus.is_sole_voter() {
             peer.void_lease();
             peer.consensus.step_down();
@@ -705,7 +711,7 @@ impl LogLoop {
         }
         self.tell_if_stranger(range, from);
         self.wake_for(range, &message);
-        let hears = |peer: &Peer| peer.consensus.may_take_over(now);
+        let hears = |peer: &Peer| peer.consensus.may_take_over(now) && !self.is_leaving;
         if is_from_a_leader(&message) && !self.peers.get(&range).is_some_and(hears) {
             // Before the answer, by which the leader knows that we are here.
             self.enqueue(range, from, &PeerMessage::Unready);
@@ -713,6 +719,16 @@ impl LogLoop {
         let Some(peer) = self.touch(range) else { return };
         if let Err(defect) = peer.consensus.step(message, now) {
             self.quarantine(range, &defect);
+        }
+    }
+
+    /// Leaders that sleep send no heartbeat, with whose answer they would hear of it.
+    fn announce_leaving(&mut self) {
+        self.is_leaving = true;
+        let sleepers = self.peers.iter().filter(|(_, peer)| peer.is_asleep() && !peer.consensus.is_leader());
+        let leaders = sleepers.filter_map(|(range, peer)| Some((*range, peer.consensus.standing().leader?)));
+        for (range, leader) in leaders.collect::<Vec<_>>() {
+            self.enqueue(range, leader, &PeerMessage::Unready);
         }
     }
 
@@ -771,6 +787,7 @@ impl LogLoop {
     fn quarantine(&mut self, range: RangeId, defect: &Defect) {
         let Some(peer) = self.peers.get_mut(&range) else { return };
         peer.quarantine(defect);
+        self.awake.insert(range);
         let mut note = Batch::new();
         state::put_defect(&mut note, range, &defect.to_string());
         let noted = self.shared.engine.write(&note, Durability::Logged).and_then(|()| self.shared.engine.sync());

@@ -15,7 +15,7 @@ use super::confirms::Confirms;
 use super::hand_over::HandOver;
 use super::sleep::Sleep;
 use crate::command;
-use crate::consensus::{Consensus, Content, Defect, Draw, MemberStep, NotProposed};
+use crate::consensus::{Consensus, Content, Defect, Draw, MemberStep, NotProposed, Role};
 use crate::merging::Merging;
 use crate::peer_message::PeerMessage;
 use crate::proposal::{Completion, Proposal};
@@ -31,6 +31,8 @@ pub struct Peer {
     /// Applied up to here, and flushed: the log below is not needed for this replica's own sake.
     pub durable: u64,
     pub incoming: Option<Incoming>,
+    /// Replicas that were sent a snapshot by this leader, and its index.
+    pub snapshots_sent: BTreeMap<ReplicaId, u64>,
     /// Why the replica is not driven now.
     pub halted: Option<Halt>,
     /// Set when it must not answer for its range: until the entry at this index is applied (rule 26).
@@ -102,6 +104,7 @@ impl Peer {
             applied,
             consensus,
             incoming: None,
+            snapshots_sent: BTreeMap::new(),
             halted: None,
             paused_until: None,
             may_serve: None,
@@ -201,7 +204,7 @@ impl Peer {
         self.released.1.as_ref().unwrap_or(&self.identity.descriptor)
     }
 
-    /// The replica has just come back, and would not hear that it is to lead.
+    /// The replica has just come back, and would not hear that it is to lead; or it is about to go.
     pub fn note_unready(&mut self, replica: ReplicaId, silence: u64) {
         self.unready.insert(replica, self.ticks);
         self.note_caught_up(silence);
@@ -212,8 +215,9 @@ impl Peer {
         !self.is_unready(replica) && self.is_heard(replica, LATELY_TICKS)
     }
 
+    /// Until it answers the next heartbeat without saying so: who has said it and falls silent is gone.
     fn is_unready(&self, replica: ReplicaId) -> bool {
-        self.unready.get(&replica).is_some_and(|tick| self.ticks <= tick + UNREADY_TICKS)
+        self.unready.get(&replica).is_some_and(|tick| self.heard.get(&replica).is_none_or(|heard| *heard <= tick + 1))
     }
 
     pub fn ticks(&self) -> u64 {
@@ -383,7 +387,7 @@ impl Peer {
             && self.paused_until.is_none()
             && self.hand_over.is_none()
             && self.halted.is_none()
-            && !self.identity.merging.as_ref().is_some_and(Merging::is_frozen);
+            && (!self.identity.merging.as_ref().is_some_and(Merging::is_frozen) || env::sabotage("serve_while_frozen"));
         if may {
             self.replica.leadership.serve(term, self.descriptor().epoch, self.consensus.is_sole_voter());
         }
@@ -403,6 +407,7 @@ impl Peer {
         self.hand_over = None;
         self.sequence = 0;
         self.confirms.clear();
+        self.snapshots_sent.clear();
         for Proposal { completion, .. } in self.queue.drain(..) {
             completion.failed(self.replica.not_leader());
         }
@@ -486,10 +491,30 @@ impl Peer {
 
     // ---- the others ----
 
-    /// Messages to replicas that have not been heard of: perhaps their nodes do not have them.
+    /// Messages to replicas that have not been heard of: perhaps their nodes do not have them. From a candidate, too:
+    /// a node that was sent a snapshot from beyond a split knows nothing of the right side, and its vote may be needed.
     pub fn introductions(&self, silence: u64) -> Vec<(ReplicaId, PeerMessage)> {
-        let silent = self.consensus.peers().into_keys().filter(|id| !self.is_heard(*id, silence));
+        let mut others: Vec<ReplicaId> = self.consensus.peers().into_keys().collect();
+        if self.consensus.standing().role == Role::Candidate
+            && self.ticks > silence
+            && !env::sabotage("only_leaders_introduce")
+        {
+            others.extend(
+                self.descriptor().replicas.iter().map(|other| other.replica).filter(|id| *id != self.replica.id),
+            );
+        }
+        let silent = others.into_iter().filter(|id| !self.is_heard(*id, silence));
         silent.map(|id| (id, PeerMessage::Introduce(self.descriptor().clone()))).collect()
+    }
+
+    /// The entry behind which the slowest of those who are catching up goes on: they answer, or are busy with a snapshot.
+    pub fn slowest_to_catch_up(&self, silence: u64) -> Option<u64> {
+        let place = |id: ReplicaId, matched: u64| match self.snapshots_sent.get(&id) {
+            Some(index) if *index > matched => Some(*index),
+            _ => self.is_heard(id, silence).then_some(matched),
+        };
+        let places = self.consensus.peers().into_iter().filter_map(|(id, peer)| place(id, peer.matched));
+        places.filter(|place| place + 1 >= self.consensus.first_index()).min()
     }
 
     /// Tells the registry whose log is close behind.
@@ -509,8 +534,6 @@ impl Peer {
     }
 }
 
-/// It says so with each answer to a heartbeat: who has not for so long is ready.
-const UNREADY_TICKS: u64 = 2;
 /// Ticks in which a replica that is there answers at least twice.
 const LATELY_TICKS: u64 = 5;
 

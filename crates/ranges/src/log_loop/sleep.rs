@@ -12,7 +12,7 @@
 //!
 //! * Whatever is asked of a sleeping leader wakes it, and its first message wakes the followers. Its lease is long over by
 //!   then, so the first read asks a quorum.
-//! * Between two heartbeats all followers have to answer, else the next heartbeat wakes those that sleep.
+//! * All followers have to answer before the next heartbeat, which waits a little for them; else it wakes those that sleep.
 //! * Followers of a node that is silent for an election timeout, or that lives another life, wake and elect another leader; leaders
 //!   wake when a follower's node does. Nothing else may wake a follower without its leader: it would stand for election, which does no harm but costs the range a
 //!   moment.
@@ -36,8 +36,16 @@ pub struct Sleep {
     is_asleep: bool,
     /// The tick of the replica at which it was last of use to anybody.
     stirred_at: u64,
-    /// What the leader has asked for, and who sleeps for it.
-    round: Option<(u64, BTreeSet<ReplicaId>)>,
+    round: Option<Round>,
+}
+
+/// What a leader has asked for, and who sleeps for it.
+#[derive(Debug)]
+struct Round {
+    number: u64,
+    sleeping: BTreeSet<ReplicaId>,
+    /// Which it leaves out for the others.
+    ticks_left: u64,
 }
 
 /// Of the node.
@@ -54,6 +62,9 @@ struct Heard {
     tick: u64,
     life: Option<u64>,
 }
+
+/// Ticks between two looks at all sleepers, for nodes that need no beats any more.
+const COMPANY_TICKS: u64 = 100;
 
 /// The range and the replica of a message that is of nodes.
 const NOBODY: (RangeId, ReplicaId) = (RangeId(0), ReplicaId(0));
@@ -111,7 +122,8 @@ impl LogLoop {
         }
         self.beats.rounds += 1;
         let round = self.beats.rounds;
-        peer.sleep.round = Some((round, BTreeSet::new()));
+        peer.sleep.round =
+            Some(Round { number: round, sleeping: BTreeSet::new(), ticks_left: knobs.election_ticks / 4 });
         let (term, index) = (peer.consensus.term(), peer.consensus.last_index());
         for follower in peer.consensus.peers().into_keys() {
             self.enqueue(range, follower, &PeerMessage::Sleep { round, term, index });
@@ -124,7 +136,8 @@ impl LogLoop {
         let standing = peer.consensus.standing();
         let is_same = !peer.consensus.is_leader() && (standing.term, standing.leader) == (term, Some(leader));
         let is_there = (peer.applied.index, peer.consensus.committed_index(), peer.consensus.last_index());
-        if !is_same || is_there != (index, index, index) || peer.halted.is_some() || self.dirty.contains(&range) {
+        let is_busy = peer.halted.is_some() || peer.incoming.is_some() || peer.consensus.has_output();
+        if !is_same || is_there != (index, index, index) || is_busy {
             return;
         }
         peer.sleep.is_asleep = true;
@@ -139,7 +152,9 @@ impl LogLoop {
         let knobs = self.shared.env.knobs();
         let Some(peer) = self.peers.get_mut(&range) else { return };
         let followers = peer.consensus.peers().len();
-        let Some((_, sleeping)) = peer.sleep.round.as_mut().filter(|(current, _)| *current == round) else { return };
+        let Some(Round { sleeping, .. }) = peer.sleep.round.as_mut().filter(|current| current.number == round) else {
+            return;
+        };
         sleeping.insert(follower);
         if sleeping.len() == followers && peer.may_sleep(knobs.sleep_ticks, knobs.election_ticks) {
             probe!("a_range_fell_asleep");
@@ -155,9 +170,9 @@ impl LogLoop {
     // ---- nodes ----
 
     /// Tells the others that this node lives, and looks whether they do.
-    pub(super) fn beat(&mut self, housekeeping: bool) {
+    pub(super) fn beat(&mut self) {
         let knobs = self.shared.env.knobs();
-        if housekeeping {
+        if self.ticks.is_multiple_of(COMPANY_TICKS) {
             let asleep = self.peers.values().filter(|peer| peer.sleep.is_asleep);
             let nodes = asleep.flat_map(|peer| &peer.descriptor().replicas).map(|replica| replica.node);
             self.beats.company = nodes.filter(|node| *node != self.shared.node).collect();
@@ -222,9 +237,12 @@ impl Peer {
         self.sleep.stirred_at = self.ticks();
     }
 
-    /// A heartbeat is on its way: whoever sleeps wakes.
-    pub fn end_round(&mut self) {
-        self.sleep.round = None;
+    /// Is this tick left out? If not, a heartbeat may be on its way, and whoever sleeps wakes.
+    pub fn awaits_sleepers(&mut self) -> bool {
+        self.sleep.round.take_if(|round| round.ticks_left == 0);
+        let Some(round) = &mut self.sleep.round else { return false };
+        round.ticks_left -= 1;
+        true
     }
 
     /// Does this leader do nothing, and has nobody anything left to do? `silence`: see [`Peer::close`].

@@ -11,19 +11,22 @@
 //!     ◄─────────────────────── Received ∞ ──  clear the span, copy the chunks, flush   (not on the loop)
 //! ```
 //!
-//! * The old state is valid until everything has arrived; a lost chunk is sent again, a broken transfer
-//!   starts anew. What has arrived of one that comes to nothing goes: when the snapshot is declined, when nothing more
-//!   arrives, or at the next start.
+//! * The old state is valid until everything has arrived. After an interruption the transfer goes on with the part that is
+//!   missing; it starts anew after ten seconds without an answer, a restart or an election.
+//! * What has arrived of one that comes to nothing goes: when the snapshot is declined, when nothing more arrives, or at
+//!   the next start.
 //! * Putting it in place is several steps; the durable marker has them redone on start (rule 28).
 //! * The flush before it: a range that gave up these keys by a split must not do so again after a crash, over the snapshot.
-//! * Few snapshots are on their way at a time, and neither side's loop waits for one.
+//! * Few snapshots are on their way at a time, together no faster than `Knobs::snapshot_rate`, and neither side's loop waits for one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use env::{Mono, hesitate, probe};
+use env::{Mono, hesitate, moment, probe};
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
+use parking_lot::Mutex;
 use rpc::RaftEnvelope;
 use storage::{Batch, Durability, Engine};
 use tokio::sync::mpsc;
@@ -37,7 +40,6 @@ use crate::store::Shared;
 
 /// Snapshots that a node sends at a time.
 const TRANSFERS_MAX: usize = 2;
-const CHUNK_BYTES: usize = 512 << 10;
 /// Times that a part is sent before the transfer is given up.
 const TRIES_MAX: u32 = 5;
 /// Times the patience of a sender with one answer after which it is certain that it sends no more.
@@ -49,6 +51,8 @@ const ALL: u64 = u64::MAX;
 #[derive(Default)]
 pub struct Transfers {
     next_id: u64,
+    /// When the next part of any of them may leave.
+    next_turn: Arc<Mutex<Mono>>,
     under_way: BTreeMap<u64, mpsc::UnboundedSender<Option<u64>>>,
 }
 
@@ -82,6 +86,7 @@ impl LogLoop {
             peer.consensus.report_snapshot(to, false);
             return self.mark_dirty(range);
         };
+        peer.snapshots_sent.insert(to, head.index);
         self.transfers.next_id += 1;
         // Told apart from transfers of this node's earlier lives, whose answers may still be on their way.
         let id = self.shared.env.random_u64() & (u64::MAX << 16) | self.transfers.next_id & 0xffff;
@@ -95,6 +100,7 @@ impl LogLoop {
             id,
             head,
             acknowledged,
+            next_turn: self.transfers.next_turn.clone(),
         };
         tracing::info!(%range, %to, index = transfer.head.index, "sending a snapshot");
         self.allow_snapshots();
@@ -107,6 +113,9 @@ impl LogLoop {
         tracing::info!(%range, %to, arrived, "a snapshot has been sent");
         if let Some(peer) = self.touch(range) {
             peer.consensus.report_snapshot(to, arrived);
+            if !arrived {
+                peer.snapshots_sent.remove(&to);
+            }
         }
     }
 
@@ -120,6 +129,7 @@ impl LogLoop {
     /// A part of a snapshot arrives. Parts come in order; what does not fit is answered with what is wanted.
     pub(super) fn chunk(&mut self, range: RangeId, from: ReplicaId, id: u64, number: u64, data: Bytes) {
         let heard_at = self.shared.env.now();
+        self.stir(range);
         let Some(peer) = self.peers.get_mut(&range) else { return };
         if range != SYSTEM_RANGE && self.shared.room.low().is_some() {
             probe!("no_room_for_a_snapshot");
@@ -250,7 +260,7 @@ impl LogLoop {
         let patience = self.shared.env.knobs().rpc_timeout * ABANDONED_AFTER;
         let is_abandoned =
             |peer: &Peer| peer.incoming.as_ref().is_some_and(|incoming| now.since(incoming.heard_at) > patience);
-        let abandoned = self.peers.iter().filter(|(_, peer)| is_abandoned(peer)).map(|(range, _)| *range);
+        let abandoned = self.awake.iter().copied().filter(|range| self.peers.get(range).is_some_and(is_abandoned));
         for range in abandoned.collect::<Vec<_>>() {
             self.drop_parts(range);
         }
@@ -260,7 +270,7 @@ impl LogLoop {
     fn has_room_for(&self, range: RangeId, head: &Installing) -> bool {
         let is_us = head.identity.descriptor.id == range
             && self.peers.get(&range).is_some_and(|peer| peer.replica.id == head.identity.replica);
-        is_us && self.outlived_by(&head.identity.descriptor).is_some()
+        is_us && (self.outlived_by(&head.identity.descriptor).is_some() || env::sabotage("snapshot_over_other_ranges"))
     }
 
     /// raft accepted: the marker goes into the batch that resets the log.
@@ -290,6 +300,7 @@ impl LogLoop {
             self.peers.get(&range).filter(|peer| peer.is_initialized()).map(|peer| peer.descriptor().span.clone());
         let (shared, env) = (self.shared.clone(), self.shared.env.clone());
         self.shared.env.spawn("install snapshot", async move {
+            moment!(&env, "snapshot_accepted");
             hesitate!(&env, "hesitated_with_a_snapshot", 0.1);
             let engine = shared.engine.clone();
             let outcome =
@@ -321,7 +332,9 @@ impl LogLoop {
         peer.applied = installing.applied;
         peer.identity = installing.identity;
         peer.learn_addresses();
-        peer.replica.intents.replace(intents);
+        if !env::sabotage("overlook_the_intents_of_a_snapshot") {
+            peer.replica.intents.replace(intents);
+        }
         peer.replica.set_merging(peer.identity.merging.clone());
         peer.replica.set_descriptor(peer.identity.descriptor.clone());
         peer.replica.set_garbage_floor(peer.identity.garbage_floor);
@@ -352,7 +365,7 @@ fn head_of(
 }
 
 fn clear(engine: &dyn Engine, span: Option<&keyspace::Span>) -> storage::Result<()> {
-    let Some(span) = span else { return Ok(()) };
+    let Some(span) = span.filter(|_| !env::sabotage("keep_what_a_snapshot_replaces")) else { return Ok(()) };
     let mut batch = Batch::new();
     mvcc::clear_span(span, &mut batch);
     engine.write(&batch, Durability::Unlogged)
@@ -378,7 +391,9 @@ pub fn put_in_place(
     let mut batch = Batch::new();
     state::put_identity(&mut batch, &installing.identity);
     state::put_applied(&mut batch, range, &installing.applied);
-    state::replace_registers(&mut batch, range, &installing.registers);
+    if !env::sabotage("leave_registers_out_of_snapshots") {
+        state::replace_registers(&mut batch, range, &installing.registers);
+    }
     state::clear_installing(&mut batch, range);
     engine.write(&batch, Durability::Unlogged)?;
     engine.flush()
@@ -393,6 +408,7 @@ struct Transfer {
     id: u64,
     head: Installing,
     acknowledged: mpsc::UnboundedReceiver<Option<u64>>,
+    next_turn: Arc<Mutex<Mono>>,
 }
 
 impl Transfer {
@@ -405,11 +421,12 @@ impl Transfer {
     async fn send_all(&mut self, state: Arc<dyn storage::Snapshot>, accept: RaftMessage) -> bool {
         let span = self.head.identity.descriptor.span.clone();
         let mut cursor = Some(mvcc::Cursor::start(&span));
-        let mut number = 0;
+        let (mut number, part_bytes) = (0, self.shared.env.knobs().snapshot_part_bytes.min(self.bytes_a_second()));
         while let Some(at) = cursor {
             let (state, span) = (state.clone(), span.clone());
-            let exported = self.shared.env.blocking(move || mvcc::export_chunk(&*state, &span, &at, CHUNK_BYTES)).await;
+            let exported = self.shared.env.blocking(move || mvcc::export_chunk(&*state, &span, &at, part_bytes)).await;
             let Ok((data, next)) = exported else { return false };
+            self.take_turn(data.len()).await;
             if !self.send(&PeerMessage::Chunk { id: self.id, number, data }, number + 1).await {
                 return false;
             }
@@ -419,6 +436,26 @@ impl Transfer {
         self.head.chunks = number;
         let head = self.head.encode().into();
         self.send(&PeerMessage::Finish { id: self.id, chunks: number, head, accept }, ALL).await
+    }
+
+    fn bytes_a_second(&self) -> usize {
+        usize::try_from(self.shared.env.knobs().snapshot_rate).unwrap_or(usize::MAX)
+    }
+
+    /// Waits until what has left before has had its time; not so long that the receiver gives up, whatever a row's size.
+    async fn take_turn(&self, bytes: usize) {
+        let (env, now) = (&self.shared.env, self.shared.env.now());
+        let takes = Duration::from_secs_f64(bytes as f64 / self.bytes_a_second() as f64).min(env.knobs().rpc_timeout);
+        let turn = {
+            let mut next_turn = self.next_turn.lock();
+            let turn = now.max(*next_turn);
+            *next_turn = turn + takes;
+            turn
+        };
+        if turn > now {
+            probe!("a_snapshot_was_throttled");
+            env.sleep(turn.since(now)).await;
+        }
     }
 
     /// Sends a part until everything below `wanted` is acknowledged.

@@ -1,12 +1,13 @@
 //! Cutting off the log. Only what a flush has made durable in the applied state may go: the log is the
 //! write-ahead log of everything else. Followers that lag are given some rope before they need a snapshot.
 
-use env::{buggify, probe};
+use env::{Knobs, buggify, probe};
 use keyspace::RangeId;
 use storage::{Batch, RaftLog};
 
 use super::peer::Peer;
 use super::{Input, LogLoop};
+use crate::room::Rooms;
 
 impl LogLoop {
     /// Begins a flush of the engine when enough has been applied since the last one.
@@ -60,9 +61,8 @@ impl LogLoop {
             RaftLog::erase(range.0, batch);
             self.going.remove(&range);
         }
-        let keep_bytes = self.shared.env.knobs().log_keep_bytes;
         for peer in self.peers.values_mut().filter(|peer| peer.halted.is_none()) {
-            let through = cut_point(peer, keep_bytes);
+            let through = cut_point(peer, self.shared.env.knobs(), &self.shared.room);
             if through >= peer.consensus.first_index() {
                 probe!("log_cut_by_a_flush");
                 peer.consensus.truncate_log(through, batch)?;
@@ -74,18 +74,26 @@ impl LogLoop {
 }
 
 /// The last entry that may go.
-fn cut_point(peer: &Peer, keep_bytes: u64) -> u64 {
+fn cut_point(peer: &Peer, knobs: &Knobs, rooms: &Rooms) -> u64 {
     let mut durable = peer.durable.min(peer.applied.index);
     if env::sabotage("cut_the_unflushed_log") {
         durable = peer.applied.index;
     }
     // Those who have not been heard of may come back, too.
     let slowest = peer.consensus.peers().values().map(|peer| peer.matched).min();
-    if peer.log_size.bytes() > keep_bytes {
-        if slowest.is_some_and(|slowest| slowest < durable) {
-            probe!("log_cut_below_a_slow_follower");
+    // A node with a full disk answers and does not catch up: it must not fill the others.
+    let all_have_room = || !peer.descriptor().replicas.iter().any(|replica| rooms.is_low(replica.node));
+    let needed = match peer.log_size.bytes().saturating_sub(knobs.log_keep_bytes) {
+        0 => slowest,
+        // The log is still cheaper than a snapshot, and under a steady load each of those would come too late.
+        excess if excess <= knobs.flush_bytes.saturating_add(peer.applied.bytes) && all_have_room() => {
+            peer.slowest_to_catch_up(knobs.election_ticks)
         }
-        return durable;
+        _ => None,
+    };
+    let through = needed.map_or(durable, |needed| needed.min(durable));
+    if slowest.is_some_and(|slowest| slowest < through) {
+        probe!("log_cut_below_a_slow_follower");
     }
-    durable.min(slowest.unwrap_or(durable))
+    through
 }

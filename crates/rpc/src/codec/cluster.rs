@@ -29,6 +29,7 @@ wire_enum!(ClusterRequest {
     23 => Violations,
     24 => Disk { node, free_bytes },
     25 => PassOn { from, to, request },
+    26 => Loads { counted },
 });
 wire_enum!(ClusterReply {
     1 => Timestamps(reply),

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use keyspace::{IndexId, Key, Span, TableId, encoding, index_span};
 use txn::{KeyValue, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnError, TxnResult, Visible};
 
-use crate::World;
+use crate::{Fault, World};
 
 pub(super) fn row_key(table: TableId, columns: &[i64]) -> Key {
     let mut key = index_span(table, IndexId::PRIMARY).start.to_vec();
@@ -120,7 +120,12 @@ pub(super) fn check_failure(world: &World, invariant: &'static str, error: &TxnE
             | TxnError::KeyExists { .. }
             | TxnError::SnapshotTooOld { .. }
     );
-    if !is_everyday {
+    let has_its_cause = match error {
+        TxnError::DiskFull { .. } => world.had(Fault::LowDisk),
+        TxnError::Corrupt { what } => world.had(Fault::BadBlock) && what.contains("simulated"),
+        _ => false,
+    };
+    if !is_everyday && !has_its_cause {
         world.violation(invariant, error.to_string());
     }
 }

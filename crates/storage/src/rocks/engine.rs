@@ -15,7 +15,7 @@ use super::directory::StoreDirectory;
 use super::options::{database_options, family_descriptors, family_name};
 use super::poison::{Poison, disk_error};
 use super::snapshot::RocksSnapshot;
-use super::synced::{self, Synced};
+use super::synced::{self, Synced, WHAT_TO_DO};
 use crate::{
     Batch, DiskUsage, Durability, Engine, Error, Family, Operation, Result, RocksOptions, Room, SUFFIX_LEN, Snapshot,
 };
@@ -104,7 +104,7 @@ impl RocksEngine {
 pub(super) fn open_failed(path: &Path, error: &rocksdb::Error) -> Error {
     let message = format!("{}: {error}", path.display());
     match error.kind() {
-        rocksdb::ErrorKind::Corruption => Error::Corrupt(message),
+        rocksdb::ErrorKind::Corruption => Error::Corrupt(format!("{}. {WHAT_TO_DO}", message.trim_end_matches('.'))),
         _ => disk_error(&message),
     }
 }

@@ -65,13 +65,11 @@ pub(super) fn check(directory: &StoreDirectory, options: &RocksOptions, is_accep
     }
 }
 
+pub(super) const WHAT_TO_DO: &str = "What to do is said in docs/operating.md, under \"Disks\"";
 pub(super) const TOO_SHORT: &str = "its log ends too early";
 
 pub(super) fn incomplete(directory: &StoreDirectory, why: &str) -> Error {
-    Error::Corrupt(format!(
-        "{} lacks writes that were acknowledged: {why}. What to do is said in docs/operating.md, under \"Disks\"",
-        directory.path().display()
-    ))
+    Error::Corrupt(format!("{} lacks writes that were acknowledged: {why}. {WHAT_TO_DO}", directory.path().display()))
 }
 
 /// Numbers logged batches, and keeps the file.

@@ -113,7 +113,9 @@ impl LogLoop {
         if !intents.is_empty() {
             probe!("merged_with_intents");
         }
-        peer.replica.intents.extend(intents);
+        if !env::sabotage("merge_without_intents") {
+            peer.replica.intents.extend(intents);
+        }
         if !env::sabotage("forget_reads_of_the_right_range") {
             peer.replica.cache.raise_low_water(low_water);
         }

@@ -1,0 +1,122 @@
+//! Leaders go where their tables prefer them; then they are spread by load, and last by number.
+//!
+//! A node is *busy* if its leaders are asked for more than the mean and a margin. It gives away the leader that evens it
+//! out best with another node, and none that would only take the trouble there. Moves by number take the idlest range, and
+//! leave the taker within half the margin. So each move by load lowers the sum of the squares of what busy nodes have too
+//! much, no move by number raises it, and a load that wavers a little moves nothing.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
+use rpc::range::ReplicaRole;
+
+use super::spread::TOLERANCE;
+use super::survey::{Survey, has_replica};
+use super::{Action, Decision};
+use crate::directory::Entry;
+
+/// Of the mean load: the margin, unless `Limits::load_margin` is more.
+const LOAD_MARGIN_PERCENT: u64 = 20;
+
+/// Ranges whose leaders may be moved, by who leads them; the idlest first.
+type Led<'a> = BTreeMap<NodeId, Vec<&'a Entry>>;
+
+struct Move<'a> {
+    entry: &'a Entry,
+    from: NodeId,
+    to: NodeId,
+    why: String,
+}
+
+impl<'a> Survey<'a> {
+    pub(super) fn spread_leaders(&mut self, busy: &BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
+        let mut led = Led::new();
+        for entry in self.situation.directory.entries() {
+            let id = entry.descriptor.id;
+            // Where a replica is being moved, its leader may just have made way for that.
+            let moves = self.situation.wishes.contains_key(&id)
+                || entry.descriptor.replicas.iter().any(|replica| replica.role == ReplicaRole::Learner);
+            let stays = id == SYSTEM_RANGE || busy.contains(&id) || moves || self.situation.pinned.contains(&id);
+            let Some(leader) = self.live_leader(entry).filter(|_| !stays) else { continue };
+            match self.move_by_preference(entry, leader).filter(|_| self.leader_moves_left > 0) {
+                Some(next) => decisions.push(self.decide(next)),
+                None => led.entry(leader).or_default().push(entry),
+            }
+        }
+        led.values_mut().for_each(|entries| entries.sort_by_cached_key(|entry| self.load(entry)));
+        while self.leader_moves_left > 0 {
+            let Some(next) = self.move_by_load(&led).or_else(|| self.move_by_number(&led)) else { return };
+            led.entry(next.from).or_default().retain(|other| other.descriptor.id != next.entry.descriptor.id);
+            decisions.push(self.decide(next));
+        }
+    }
+
+    fn decide(&mut self, Move { entry, from, to, why }: Move<'_>) -> Decision {
+        let action = Action::TransferLeader { to };
+        self.note(entry, from, &action);
+        Decision { range: entry.descriptor.id, leader: from, action, why }
+    }
+
+    fn move_by_preference(&self, entry: &'a Entry, from: NodeId) -> Option<Move<'a>> {
+        let id = entry.descriptor.id;
+        if self.terrain.may_lead(id, from) {
+            return None;
+        }
+        let to = self.successor(entry, from).filter(|to| self.takes_leaders(*to) && self.terrain.may_lead(id, *to))?;
+        let why = format!("its table prefers {}", self.terrain.rules(id)?.rules.leader_preference);
+        Some(Move { entry, from, to, why })
+    }
+
+    fn move_by_load(&self, led: &Led<'a>) -> Option<Move<'a>> {
+        let (mean, margin) = self.mean_load_and_margin();
+        let load = |node: NodeId| self.seats[&node].load;
+        let mut busy: Vec<NodeId> = led.keys().copied().filter(|node| load(*node) > mean + margin).collect();
+        busy.sort_by_key(|node| Reverse(load(*node)));
+        busy.into_iter().find_map(|from| {
+            let used = led[&from].iter().rev().take_while(|entry| self.load(entry) > 0);
+            let moves = used.flat_map(|entry| self.takers(entry, from).map(move |to| (*entry, to)));
+            let gain = |entry: &Entry, to: NodeId| {
+                let (gap, moved) = (load(from).saturating_sub(load(to)), self.load(entry));
+                (gap > margin && 3 * moved <= 2 * gap).then(|| moved.saturating_mul(gap - moved))
+            };
+            let gains = moves.filter_map(|(entry, to)| Some((gain(entry, to)?, entry, to)));
+            let (_, entry, to) = gains.max_by_key(|(gain, ..)| *gain)?;
+            let why = format!("{from} is asked for {} keys a second and {to} for {}", load(from), load(to));
+            Some(Move { entry, from, to, why })
+        })
+    }
+
+    fn move_by_number(&self, led: &Led<'a>) -> Option<Move<'a>> {
+        let in_use: Vec<(NodeId, usize)> =
+            self.seats.iter().filter(|(_, seat)| seat.is_in_use()).map(|(node, seat)| (*node, seat.leaders)).collect();
+        let mean = in_use.iter().map(|(_, leaders)| *leaders as f64).sum::<f64>() / in_use.len().max(1) as f64;
+        let gap = (TOLERANCE * mean).max(2.0);
+        let (mut donors, mut targets) = (in_use.clone(), in_use);
+        donors.sort_by_key(|(node, leaders)| (Reverse(*leaders), *node));
+        targets.sort_by_key(|(node, leaders)| (*leaders, *node));
+        let (mean_load, margin) = self.mean_load_and_margin();
+        let pairs = donors.iter().flat_map(|from| targets.iter().map(move |to| (*from, *to)));
+        let mut uneven = pairs.filter(|((_, most), (_, fewest))| *most as f64 - *fewest as f64 >= gap);
+        uneven.find_map(|((from, most), (to, fewest))| {
+            let spare = (mean_load + margin / 2).saturating_sub(self.seats[&to].load);
+            let mut light = led.get(&from)?.iter().take_while(|entry| self.load(entry) <= spare);
+            let entry = light.find(|entry| has_replica(entry, to) && self.takers(entry, from).any(|it| it == to))?;
+            Some(Move { entry, from, to, why: format!("{from} leads {most} ranges and {to} {fewest}") })
+        })
+    }
+
+    /// Who can lead a range in place of `from`, and is no less preferred.
+    fn takers(&self, entry: &Entry, from: NodeId) -> impl Iterator<Item = NodeId> {
+        let is_preferred = |node: NodeId| self.terrain.may_lead(entry.descriptor.id, node);
+        let able = entry.descriptor.replicas.iter().filter(|replica| self.can_lead(entry, replica));
+        able.map(|replica| replica.node)
+            .filter(move |to| *to != from && self.takes_leaders(*to) && (is_preferred(*to) || !is_preferred(from)))
+    }
+
+    fn mean_load_and_margin(&self) -> (u64, u64) {
+        let leading = self.seats.values().filter(|seat| seat.takes_leaders());
+        let mean = leading.clone().map(|seat| seat.load).sum::<u64>() / leading.count().max(1) as u64;
+        (mean, (mean * LOAD_MARGIN_PERCENT / 100).max(self.situation.limits.load_margin))
+    }
+}

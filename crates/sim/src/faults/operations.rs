@@ -1,0 +1,133 @@
+//! What operators do, and what machines make them do: nodes come, rest, go and lose their disks.
+//!
+//! Three replicas survive the loss of one, so a seed has one loss for good at most: a disk, a block or a row.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use keyspace::{IndexId, NodeId, TableId, Timestamp, TxnId, index_span};
+use rpc::cluster::{ClusterReply, ClusterRequest, Duty, Survey};
+use storage::Batch;
+use storage::memory::Faults as DiskFaults;
+
+use super::Saboteur;
+use crate::Random;
+use crate::cluster::DISK_BYTES;
+
+/// No workload has it: only the comparison of replicas can notice a row there.
+const UNREAD_TABLE: TableId = TableId(999_999);
+
+impl Saboteur {
+    /// SIGTERM, and a start.
+    pub(super) async fn restart(&self, node: usize, random: &mut Random) {
+        if let Some(running) = self.cluster.node(node) {
+            let Some(gateway) = self.cluster.gateways().get(node) else { return };
+            let host = gateway.host.clone();
+            // Its process ends also if nobody waits for that any more.
+            let stop = async move {
+                running.stop().await;
+                host.crash();
+            };
+            gateway.run(stop).await;
+        }
+        self.crash(&[node], random).await;
+    }
+
+    pub(super) async fn drain(&self, node: usize, random: &mut Random) {
+        let Some(id) = self.cluster.id(node) else { return };
+        self.set_duty(id, Duty::Drains { life: Timestamp::ZERO }).await;
+        self.last(random, 500, 4_000).await;
+        if random.chance(0.5) { self.restart(node, random).await } else { self.set_duty(id, Duty::Serves).await }
+    }
+
+    /// As soon as the cluster says that the node holds nothing its machine is given away, and another one joins. If that
+    /// takes too long it is recommissioned, in the middle of whatever moves.
+    pub(super) async fn decommission(&self, node: usize, random: &mut Random) {
+        let Some(id) = self.cluster.id(node) else { return };
+        self.set_duty(id, Duty::Leaves).await;
+        let is_empty = |survey: Survey| {
+            survey.ranges.iter().flat_map(|range| &range.descriptor.replicas).all(|replica| replica.node != id)
+        };
+        for _ in 0..random.between(10, 100) {
+            self.last(random, 200, 200).await;
+            if self.cluster.survey().is_some_and(is_empty) && self.take_the_loss() {
+                return self.replace(node, random).await;
+            }
+        }
+        self.set_duty(id, Duty::Serves).await;
+    }
+
+    pub(super) async fn lose_disk(&self, node: usize, random: &mut Random) {
+        let id = self.cluster.id(node);
+        self.replace(node, random).await;
+        if let Some(id) = id {
+            self.set_duty(id, Duty::Leaves).await;
+        }
+    }
+
+    async fn replace(&self, node: usize, random: &mut Random) {
+        self.cluster.wipe(node);
+        self.last(random, 0, 3_000).await;
+        self.cluster.revive(node);
+    }
+
+    pub(super) fn spoil_a_block(&self, node: usize, random: &mut Random) {
+        let faults = DiskFaults { corrupt_read: Some(random.between(1, 200)), ..DiskFaults::default() };
+        self.cluster.set_disk_faults(node, faults);
+    }
+
+    pub(super) fn add_a_stray_row(&self, node: usize) {
+        let (mut batch, key) = (Batch::new(), index_span(UNREAD_TABLE, IndexId::PRIMARY).start);
+        mvcc::put_version(&mut batch, &key, Timestamp(1), TxnId(1), Some(b"stray"), false);
+        self.cluster.write_behind_its_back(node, &batch);
+    }
+
+    /// Something else takes the room on the disk for a while.
+    pub(super) async fn low_disk(&self, node: usize, random: &mut Random) {
+        self.cluster.set_free_bytes(node, random.below(DISK_BYTES / 16));
+        self.last(random, 1_500, 8_000).await;
+        self.cluster.set_free_bytes(node, DISK_BYTES);
+    }
+
+    /// The process gets a processor now and then only.
+    pub(super) async fn starve(&self, node: usize, random: &mut Random) {
+        let until = self.world.elapsed() + Duration::from_millis(random.between(1_000, 8_000));
+        let wait_ms_max = random.between(50, 1_500);
+        while self.world.elapsed() < until {
+            self.cluster.pause(node);
+            self.last(random, 10, wait_ms_max).await;
+            self.cluster.resume(node);
+            self.last(random, 1, 10).await;
+        }
+    }
+
+    /// May something be lost for good now? Only once.
+    pub(super) fn take_the_loss(&self) -> bool {
+        self.may_lose.swap(false, Ordering::Relaxed)
+    }
+
+    /// What an operator does when all is over: nodes that are there serve, those whose disks are gone are decommissioned.
+    pub async fn put_duties_right(&self) {
+        let Some(ClusterReply::Duties { duties }) = self.ask(ClusterRequest::Duties).await else { return };
+        let lost = self.cluster.lost();
+        for status in duties.iter().filter(|status| !lost.contains(&status.node)) {
+            self.set_duty(status.node, Duty::Serves).await;
+        }
+        for node in lost {
+            if !duties.iter().any(|status| (status.node, status.duty) == (node, Duty::Leaves)) {
+                self.set_duty(node, Duty::Leaves).await;
+            }
+        }
+    }
+
+    async fn set_duty(&self, node: NodeId, duty: Duty) {
+        let _may_be_lost = self.ask(ClusterRequest::SetDuty { node, duty }).await;
+    }
+
+    /// Asks the leader of the system range through any node that takes clients.
+    async fn ask(&self, request: ClusterRequest) -> Option<ClusterReply> {
+        let (node, running) = self.cluster.nodes().find(|(node, _)| self.cluster.gateways().get(*node).is_some())?;
+        let leader = running.placement().leader().clone();
+        self.cluster.run_on(node, async move { leader.ask(|| request.clone()).await.ok() }).await?
+    }
+}
