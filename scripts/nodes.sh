@@ -16,4 +16,4 @@ metric() {
     for i in $(seq "$1"); do curl -s "http://127.0.0.1:$((BASE + 200 + i))/metrics"; done | awk -v name="cairn_$2_total" '$1 == name {sum += $2} END {print sum + 0}'
 }
 
-trap 'code=$?; "$cluster" down --keep; [ $code = 0 ] && rm -rf "$work" || echo "kept: $work"' EXIT
+trap 'code=$?; jobs -p | xargs -r kill 2>/dev/null || true; "$cluster" down --keep; [ $code = 0 ] && rm -rf "$work" || echo "kept: $work"' EXIT
