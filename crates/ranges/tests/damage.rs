@@ -92,6 +92,18 @@ async fn a_leader_that_cannot_read_gives_way() {
     assert_eq!(cluster.store(leader).defects().len(), 1);
 }
 
+#[tokio::test(start_paused = true)]
+async fn so_does_one_that_has_only_just_been_elected() {
+    let (cluster, client) = three_nodes(321).await;
+    let next = 1 + cluster.leader("k").await % 3;
+    client.admin("k", AdminRequest::TransferLeader { to: NodeId(next) }).await.unwrap();
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    assert_eq!(cluster.leader("k").await, next);
+    cluster.damage_next_read(next);
+    assert_eq!(client.get("k07").await.unwrap().as_deref(), Some("7"));
+    assert_eq!(cluster.store(next).defects().len(), 1);
+}
+
 /// It is made again elsewhere: what is left of it goes, although it hears nothing of its range.
 #[tokio::test(start_paused = true)]
 async fn a_damaged_replica_that_is_not_wanted_goes() {

@@ -44,7 +44,7 @@ use crate::announcements::Waiting;
 use crate::command::Body;
 use crate::intents::IntentHead;
 use crate::leadership::Ticket;
-use crate::log_loop::Input;
+use crate::log_loop::{HOUSEKEEPING_TICKS, Input};
 use crate::proposal::{Completion, Held, Proposal};
 use crate::replica::Replica;
 use crate::store::{Shared, Store, stopping};
@@ -56,19 +56,28 @@ pub async fn handle(store: &Store, from: NodeId, request: RangeRequest) -> Range
     // The point read that nothing is in the way of needs none of the machinery below, which lives on the heap.
     let body = match body {
         RangeBody::Read(read) => match read::at_once(&request, &read) {
-            Some(answer) => return answer.map(RangeReply::Read).map_err(|error| damage(store, range, error)),
+            Some(Err(KvError::Corrupt { what })) => return Err(Box::pin(damage(store, range, what)).await),
+            Some(answer) => return answer.map(RangeReply::Read),
             None => RangeBody::Read(read),
         },
         other => other,
     };
     note_load(&request, &body);
-    Box::pin(request.answer(body)).await.map_err(|error| damage(store, range, error))
+    let what = match Box::pin(request.answer(body)).await {
+        Err(KvError::Corrupt { what }) => what,
+        answer => return answer,
+    };
+    Err(Box::pin(damage(store, range, what)).await)
 }
 
 /// Who cannot read what it has is of no use where others have it, too: they are to be asked.
-fn damage(store: &Store, range: RangeId, error: KvError) -> KvError {
-    let KvError::Corrupt { what } = error else { return error };
+async fn damage(store: &Store, range: RangeId, what: String) -> KvError {
     let Some(replica) = store.shared.replica(range) else { return KvError::Corrupt { what } };
+    if !replica.can_be_spared() && replica.descriptor().replicas.len() > 2 {
+        // Damage is most often met by a new leader, which has not noted yet who is there.
+        let env = &store.shared.env;
+        env.sleep(env.knobs().raft_tick * (HOUSEKEEPING_TICKS as u32 + 2)).await;
+    }
     if !replica.can_be_spared() {
         return KvError::Corrupt { what };
     }

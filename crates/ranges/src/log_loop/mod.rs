@@ -195,7 +195,7 @@ enum Event {
 /// Inputs taken in one turn at most, so that ticks and syncs get their turn too.
 const INPUTS_PER_TURN: usize = 1024;
 /// Ticks between two rounds of housekeeping.
-const HOUSEKEEPING_TICKS: u64 = 10;
+pub const HOUSEKEEPING_TICKS: u64 = 10;
 
 impl LogLoop {
     pub fn new(shared: Arc<Shared>, inbox: mpsc::UnboundedReceiver<Input>) -> LogLoop {
