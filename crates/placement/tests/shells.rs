@@ -453,8 +453,11 @@ async fn a_deposed_leader_does_not_agree_to_what_it_takes_for_settled() {
     let cluster = Cluster::start(2);
     cluster.elect(1).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
-    let serve =
-        || cluster.placements[0].call(NodeId(1), ClusterRequest::SetDuty { node: NodeId(1), duty: Duty::Serves });
+    let NodeInfo { rpc_address, sql_address, http_address, .. } = info(2);
+    let request = JoinRequest { token: 77, rpc_address, sql_address, http_address, versions: VERSIONS };
+    let reply = cluster.placements[0].call(NodeId(1), ClusterRequest::Join(request)).await;
+    let Ok(ClusterReply::Joined { node, .. }) = reply else { panic!("{reply:?}") };
+    let serve = || cluster.placements[0].call(NodeId(1), ClusterRequest::SetDuty { node, duty: Duty::Serves });
     serve().await.unwrap();
     *cluster.group.leader.lock() = Some((NodeId(2), 99));
     assert!(matches!(serve().await, Err(KvError::NotLeader { .. })));

@@ -118,3 +118,15 @@ async fn a_damaged_replica_that_is_not_wanted_goes() {
     assert!(cluster.store(follower).is_empty(), "{:?}", cluster.store(follower).statuses());
     assert_eq!(cluster.store(leader).lookup(&"k".into()).unwrap().1, Some(NodeId(leader)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_ends_if_a_bad_block_is_in_the_way_of_a_new_replica() {
+    let cluster = Cluster::new(340, 2, |_| {});
+    cluster.bootstrap(1).await;
+    cluster.damage_next_read(2);
+    let add = vec![replica(2, 202, ReplicaRole::Learner)];
+    cluster.client().admin("k", AdminRequest::ChangeReplicas { add, remove: vec![] }).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    let ended = cluster.world.ended.lock().concat();
+    assert!(ended.contains("no replica of r2 can be made"), "{ended:?}");
+}

@@ -119,8 +119,10 @@ impl LogLoop {
             return Err(refused(range, "the log of an earlier replica is still here"));
         }
         let engine = self.shared.engine.clone();
-        let stopping = |error: storage::Error| KvError::Stopping { why: error.to_string() };
-        if state::gone(&*engine, range).map_err(stopping)?.is_some_and(|gone| gone >= replica) {
+        if state::gone(&*engine, range)
+            .map_err(|error| self.cannot_create(range, error))?
+            .is_some_and(|gone| gone >= replica)
+        {
             return Err(refused(range, "this replica was here and left"));
         }
         // Whoever waits may do so beside what the first snapshot is going to replace.
@@ -128,7 +130,7 @@ impl LogLoop {
         if in_its_place.is_none_or(|ranges| identity.has_state() && !ranges.is_empty()) {
             return Err(refused(range, "its keys still belong to another range on this node"));
         }
-        let mut log = RaftLog::open(engine.clone(), range.0).map_err(stopping)?;
+        let mut log = RaftLog::open(engine.clone(), range.0).map_err(|error| self.cannot_create(range, error))?;
         let mut batch = Batch::new();
         if applied.index == INITIAL_INDEX && log.last_index() == 0 {
             begin_log(&mut log, &mut batch);
@@ -137,10 +139,23 @@ impl LogLoop {
         state::put_applied(&mut batch, range, &applied);
         // Logged: whatever this replica says later is written behind it.
         let written = engine.write(&batch, Durability::Logged).and_then(|()| engine.sync());
-        written.map_err(stopping)?;
+        written.map_err(|error| self.cannot_create(range, error))?;
         self.add_peer(identity, applied, log).map_err(|defect| refused(range, &defect.to_string()))?;
         self.campaign_if_alone(range);
         Ok(())
+    }
+
+    /// Ends the node. A bad block outlasts the replica that it held, and is in the way of each next one: the range would
+    /// wait for this node for ever, a voter short.
+    fn cannot_create(&mut self, range: RangeId, error: storage::Error) -> KvError {
+        let why = error.to_string();
+        self.fatal = Some(match error {
+            storage::Error::Corrupt(what) => storage::Error::Corrupt(format!(
+                "no replica of {range} can be made in these files (see docs/operating.md, \"Disks\"): {what}"
+            )),
+            other => other,
+        });
+        KvError::Stopping { why }
     }
 
     /// The leader of a range says that `replica` of it should be here.

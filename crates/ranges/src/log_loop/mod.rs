@@ -164,6 +164,8 @@ pub struct LogLoop {
     ticks: u64,
     ticked_at: Mono,
     is_leaving: bool,
+    /// What ends the loop before its next turn.
+    fatal: Option<storage::Error>,
     stopping: Option<oneshot::Sender<()>>,
 }
 
@@ -227,6 +229,7 @@ impl LogLoop {
             ticks: 0,
             ticked_at,
             is_leaving: false,
+            fatal: None,
             stopping: None,
         }
     }
@@ -260,6 +263,7 @@ impl LogLoop {
                 self.take_event(event)?;
             }
             self.drain();
+            self.fatal.take().map_or(Ok(()), Err)?;
             self.turn()?;
             if ticks {
                 // From the end of its work: where thousands are awake, each turn would else begin with another tick.

@@ -27,6 +27,8 @@ use storage::{Batch, Durability, Engine as _, Family, MemoryDisk, MemoryEngine, 
 /// What all nodes share.
 pub struct World {
     stores: Mutex<BTreeMap<NodeId, Store>>,
+    /// Why nodes have ended by themselves.
+    pub ended: Mutex<Vec<String>>,
     random: Mutex<SmallRng>,
     loss_permille: AtomicU64,
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
@@ -204,6 +206,7 @@ impl Cluster {
         knobs(&mut all);
         let world = Arc::new(World {
             stores: Mutex::default(),
+            ended: Mutex::default(),
             random: Mutex::new(SmallRng::seed_from_u64(seed)),
             loss_permille: AtomicU64::new(0),
             cut: Mutex::default(),
@@ -231,12 +234,16 @@ impl Cluster {
         let host = Arc::new(TestHost::new(seed));
         let engine = Arc::new(MemoryEngine::open(&entry.disk));
         entry.engine = Some(engine.clone());
+        let world = self.world.clone();
         let config = StoreConfig {
             env: Env::new(host.clone(), self.knobs.clone()),
             node: id,
             engine,
             network: Arc::new(Wires { from: id, world: self.world.clone() }),
-            on_fatal: Box::new(move |error| panic!("node {node}: {error}")),
+            on_fatal: Box::new(move |error| {
+                world.ended.lock().push(error.to_string());
+                panic!("node {node}: {error}")
+            }),
         };
         entry.host = Some(host);
         let store = Store::open(config).expect("the store opens");
