@@ -123,10 +123,11 @@ async fn a_damaged_replica_that_is_not_wanted_goes() {
 async fn a_node_ends_if_a_bad_block_is_in_the_way_of_a_new_replica() {
     let cluster = Cluster::new(340, 2, |_| {});
     cluster.bootstrap(1).await;
+    *cluster.world.ended.lock() = Some(Vec::new());
     cluster.damage_next_read(2);
     let add = vec![replica(2, 202, ReplicaRole::Learner)];
     cluster.client().admin("k", AdminRequest::ChangeReplicas { add, remove: vec![] }).await.unwrap();
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let ended = cluster.world.ended.lock().concat();
+    let ended = cluster.world.ended.lock().take().unwrap().concat();
     assert!(ended.contains("no replica of r2 can be made"), "{ended:?}");
 }

@@ -27,8 +27,8 @@ use storage::{Batch, Durability, Engine as _, Family, MemoryDisk, MemoryEngine, 
 /// What all nodes share.
 pub struct World {
     stores: Mutex<BTreeMap<NodeId, Store>>,
-    /// Why nodes have ended by themselves.
-    pub ended: Mutex<Vec<String>>,
+    /// Why nodes have ended by themselves. Unless a test has put a list here, none may.
+    pub ended: Mutex<Option<Vec<String>>>,
     random: Mutex<SmallRng>,
     loss_permille: AtomicU64,
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
@@ -240,9 +240,9 @@ impl Cluster {
             node: id,
             engine,
             network: Arc::new(Wires { from: id, world: self.world.clone() }),
-            on_fatal: Box::new(move |error| {
-                world.ended.lock().push(error.to_string());
-                panic!("node {node}: {error}")
+            on_fatal: Box::new(move |error| match &mut *world.ended.lock() {
+                Some(ended) => ended.push(error.to_string()),
+                None => panic!("node {node}: {error}"),
             }),
         };
         entry.host = Some(host);
