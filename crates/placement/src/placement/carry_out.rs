@@ -65,17 +65,21 @@ impl Shared {
             _ => None,
         };
         self.ask_range(leading, &entry, decision.leader, admin).await?;
-        if let Some(ReplicaDescriptor { node, replica, .. }) = new {
-            // Only now: one that is made and does not become a member would stay. Its leader introduces it too, a little later.
-            let create = ClusterRequest::CreateReplica { range: entry.descriptor.clone(), replica };
-            let _its_leader_does_it_too = self.ask_node(node, create).await;
-        }
         if is_membership {
             // The next decision should know of this one: either answer says what the range is now.
             match self.ask_range(leading, &entry, decision.leader, AdminRequest::Describe).await {
                 Ok(()) | Err(KvError::StaleEpoch { .. }) => {}
                 Err(error) => return Err(error),
             }
+        }
+        // Only now: one that is made and does not become a member would stay. And only with a descriptor that names it: else it
+        // would believe followers who have not heard of it yet that it was removed, and go for good.
+        if let Some(new) = new
+            && let Some(Entry { descriptor, .. }) = leading.range(decision.range)
+            && descriptor.replicas.contains(&new)
+        {
+            let create = ClusterRequest::CreateReplica { range: descriptor, replica: new.replica };
+            let _its_leader_does_it_too = self.ask_node(new.node, create).await;
         }
         Ok(())
     }
