@@ -136,8 +136,8 @@ fn a_thousand_that_stall_keep_nobody_out_and_are_closed_at_the_deadline() {
     is_well(&node);
     assert!(resident(&node) < before + 100, "{before} MiB, then {} MiB", resident(&node));
     // One that sends a byte now and then has the same deadline.
-    let mut slow = Wire::connect(&node.sql);
-    while begun.elapsed() < Duration::from_secs(7) {
+    let (mut slow, connected) = (stall(&node, 1), Instant::now());
+    while connected.elapsed() < Duration::from_secs(7) {
         slow.send(&[0]);
         std::thread::sleep(Duration::from_millis(700));
     }
