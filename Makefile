@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 # Workspace crates of different clones have different names in it, registry crates are shared.
-CACHE := $(or $(CAIRN_CACHE),$(if $(XDG_CACHE_HOME),$(XDG_CACHE_HOME)/cairn,$(HOME)/.cache/cairn))
+CACHE := $(or $(CAIRN_BUILD_CACHE),$(if $(XDG_CACHE_HOME),$(XDG_CACHE_HOME)/cairn,$(HOME)/.cache/cairn))
 export CARGO_TARGET_DIR ?= $(CACHE)/target
 
 # Sets ROCKSDB_LIB_DIR if the shared library can be had; otherwise cargo builds RocksDB itself.
