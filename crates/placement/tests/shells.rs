@@ -432,16 +432,20 @@ async fn a_catalog_change_is_unsettled_until_it_shows() {
     assert_eq!((after.unsettled, after.catalog), (false, number.first));
 }
 
+/// Of one and the same process.
+fn join() -> ClusterRequest {
+    let NodeInfo { rpc_address, sql_address, http_address, .. } = info(2);
+    ClusterRequest::Join(JoinRequest { token: 77, rpc_address, sql_address, http_address, versions: VERSIONS })
+}
+
 #[tokio::test]
 async fn who_is_let_in_at_the_second_try_is_known_to_the_next_leader() {
     let cluster = Cluster::start(2);
     cluster.elect(1).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     *cluster.group.refused.lock() = Some("nodes");
-    let NodeInfo { rpc_address, sql_address, http_address, .. } = info(2);
-    let request = JoinRequest { token: 77, rpc_address, sql_address, http_address, versions: VERSIONS };
     let leader = cluster.placements[0].leader();
-    let reply = leader.ask(|| ClusterRequest::Join(request.clone())).await.unwrap();
+    let reply = leader.ask(join).await.unwrap();
     let ClusterReply::Joined { node, .. } = reply else { panic!("{reply:?}") };
     cluster.elect(2).await;
     let Ok(ClusterReply::Survey(survey)) = leader.ask(|| ClusterRequest::Survey).await else { panic!("no survey") };
@@ -453,9 +457,7 @@ async fn a_deposed_leader_does_not_agree_to_what_it_takes_for_settled() {
     let cluster = Cluster::start(2);
     cluster.elect(1).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
-    let NodeInfo { rpc_address, sql_address, http_address, .. } = info(2);
-    let request = JoinRequest { token: 77, rpc_address, sql_address, http_address, versions: VERSIONS };
-    let reply = cluster.placements[0].call(NodeId(1), ClusterRequest::Join(request)).await;
+    let reply = cluster.placements[0].call(NodeId(1), join()).await;
     let Ok(ClusterReply::Joined { node, .. }) = reply else { panic!("{reply:?}") };
     let serve = || cluster.placements[0].call(NodeId(1), ClusterRequest::SetDuty { node, duty: Duty::Serves });
     serve().await.unwrap();
