@@ -120,7 +120,8 @@ impl Acceptor {
             return Err(Status::failed_precondition("it did not greet"));
         };
         self.shared.identity().accept_node(&greeting).map_err(|why| {
-            tracing::warn!(peer = greeting.node, why, "refused a peer");
+            // It tries again every second, and has the reason in its own log.
+            tracing::debug!(peer = greeting.node, why, "refused a peer");
             Status::failed_precondition(why)
         })
     }

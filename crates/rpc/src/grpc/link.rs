@@ -36,6 +36,8 @@ pub struct Link {
     class: Class,
     state: watch::Sender<State>,
     next_rest: Mutex<Duration>,
+    /// Why the peer refused us last. Where a node was replaced, it is the same for ever.
+    refusal: Mutex<Option<String>>,
 }
 
 #[derive(Clone)]
@@ -62,7 +64,7 @@ enum Answer {
 impl Link {
     pub fn new(shared: &Arc<Shared>, peer: NodeId, class: Class) -> Link {
         let (shared, state) = (Arc::downgrade(shared), watch::Sender::new(State::Idle));
-        Link { shared, peer, class, state, next_rest: Mutex::new(REST_MIN) }
+        Link { shared, peer, class, state, next_rest: Mutex::new(REST_MIN), refusal: Mutex::default() }
     }
 
     pub async fn call(self: &Arc<Self>, request: Request) -> Result<Response, NetworkError> {
@@ -135,6 +137,7 @@ impl Link {
     async fn run(self: Arc<Self>) {
         let (error, rest) = match self.connect().await {
             Ok((connection, incoming)) => {
+                *self.refusal.lock() = None;
                 self.state.send_replace(State::Up(connection.clone()));
                 self.serve(&connection, incoming).await;
                 connection.end();
@@ -180,8 +183,11 @@ impl Link {
         let greeted = scheduler.timeout(GREETING_TIMEOUT, greet).await.ok_or(NetworkError::Timeout(self.peer))?;
         let (first, incoming) = greeted.map_err(|status| match status.code() {
             tonic::Code::FailedPrecondition => {
-                tracing::warn!(peer = %self.peer, %address, why = status.message(), "a peer refused us");
-                self.refused(status.message().to_owned())
+                let why = status.message();
+                if self.refusal.lock().replace(why.to_owned()).as_deref() != Some(why) {
+                    tracing::warn!(peer = %self.peer, %address, why, "a peer refused us");
+                }
+                self.refused(why.to_owned())
             }
             _ => unreachable.clone(),
         })?;
