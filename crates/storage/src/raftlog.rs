@@ -52,6 +52,8 @@ pub struct RaftLog {
     /// Index and term of the entry before the first.
     begin: (u64, u64),
     last: u64,
+    /// Entries from this index on have this term. raft asks for terms with every message, and entries may be large.
+    last_term: (u64, u64),
     /// The newest entries, contiguous, ending at `last`.
     cache: VecDeque<LogEntry>,
     cache_bytes: usize,
@@ -77,6 +79,7 @@ impl RaftLog {
             range,
             begin,
             last: begin.0,
+            last_term: begin,
             cache: VecDeque::new(),
             cache_bytes: 0,
             hard_state,
@@ -89,7 +92,7 @@ impl RaftLog {
             if entry.index != log.last + 1 {
                 return Err(log.gap(log.last + 1, entry.index));
             }
-            log.last = entry.index;
+            log.end_with(&entry);
             log.cache_bytes += entry.data.len();
             log.cache.push_back(entry);
             while log.cache_bytes > CACHE_BYTES_AT_OPEN && log.cache.len() > 1 {
@@ -118,6 +121,9 @@ impl RaftLog {
         }
         if index < self.begin.0 || index > self.last {
             return Ok(None);
+        }
+        if index >= self.last_term.0 {
+            return Ok(Some(self.last_term.1));
         }
         match self.cached(index) {
             Some(entry) => Ok(Some(entry.term)),
@@ -167,7 +173,7 @@ impl RaftLog {
             batch.put(Family::Log, entry_key(self.range, entry.index), encode_entry(self.range, entry));
             self.cache_bytes += entry.data.len();
             self.cache.push_back(entry.clone());
-            self.last = entry.index;
+            self.end_with(entry);
         }
         if self.last < old_last {
             batch.delete_range(Family::Log, entry_key(self.range, self.last + 1), entry_key(self.range, old_last + 1));
@@ -206,6 +212,7 @@ impl RaftLog {
         }
         self.put_begin((index, term), batch);
         self.last = index;
+        self.last_term = (index, term);
         self.cache.clear();
         self.cache_bytes = 0;
         self.check_invariants();
@@ -236,6 +243,13 @@ impl RaftLog {
     /// Bytes of data of the entries in memory.
     pub fn cache_bytes(&self) -> usize {
         self.cache_bytes
+    }
+
+    fn end_with(&mut self, entry: &LogEntry) {
+        self.last = entry.index;
+        if entry.term != self.last_term.1 || entry.index < self.last_term.0 {
+            self.last_term = (entry.index, entry.term);
+        }
     }
 
     fn put_begin(&mut self, begin: (u64, u64), batch: &mut Batch) {
@@ -483,6 +497,19 @@ mod tests {
             assert_eq!(log.term(3).unwrap(), None);
             assert_eq!(data_of(&log.entries(1..3, u64::MAX).unwrap()), ["a", "B"]);
         }
+    }
+
+    #[test]
+    fn the_last_term_is_known_without_the_disk() {
+        let disk = MemoryDisk::new();
+        let (engine, mut log) = filled(&disk);
+        let mut batch = Batch::new();
+        log.append(&[entry(4, 3, "d"), entry(5, 3, "e")], &mut batch);
+        log.append(&[entry(3, 2, "C"), entry(4, 2, "D")], &mut batch);
+        batch.delete(Family::Log, entry_key(7, 4));
+        engine.write(&batch, Durability::Logged).unwrap();
+        log.shrink_cache(4);
+        assert_eq!([2, 3, 4, 5].map(|index| log.term(index).unwrap()), [Some(1), Some(2), Some(2), None]);
     }
 
     #[test]
