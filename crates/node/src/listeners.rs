@@ -110,7 +110,7 @@ impl Listeners {
         });
 
         let (path, token) = (data.to_owned(), env.random_u64().max(1));
-        let options = RocksOptions { cache_bytes: config.cache_bytes / 2, ..RocksOptions::default() };
+        let options = RocksOptions::with_cache(config.cache_bytes / 2);
         let opening = env.blocking(move || {
             let mut directory = StoreDirectory::open(&path)?;
             if directory.identity().is_none() {

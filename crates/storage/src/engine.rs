@@ -71,6 +71,11 @@ pub trait Engine: Send + Sync + 'static {
         None
     }
 
+    /// Is so much waiting to be flushed or compacted that all writes would soon have to wait?
+    fn is_behind(&self) -> bool {
+        false
+    }
+
     /// What is free where this engine lives. Cheap, unlike [`Engine::disk_usage`].
     fn room(&self) -> Option<Room> {
         None

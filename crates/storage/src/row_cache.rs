@@ -226,6 +226,10 @@ impl Engine for RowCache {
         self.watch(self.engine.health())
     }
 
+    fn is_behind(&self) -> bool {
+        self.engine.is_behind()
+    }
+
     fn room(&self) -> Option<Room> {
         self.engine.room()
     }

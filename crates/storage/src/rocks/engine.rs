@@ -12,7 +12,7 @@ use rocksdb::{
 
 use super::cursors::Cursors;
 use super::directory::StoreDirectory;
-use super::options::{database_options, family_descriptors, family_name};
+use super::options::{BEHIND_FILES, BEHIND_MEMTABLES, database_options, family_descriptors, family_name};
 use super::poison::{Poison, disk_error};
 use super::snapshot::RocksSnapshot;
 use super::synced::{self, Synced, WHAT_TO_DO};
@@ -170,6 +170,15 @@ impl Engine for RocksEngine {
     fn health(&self) -> Result<()> {
         self.inner.poison.check()?;
         self.inner.check_background()
+    }
+
+    fn is_behind(&self) -> bool {
+        let Inner { db, .. } = &*self.inner;
+        Family::ALL.into_iter().map(|family| self.inner.family(family)).any(|family| {
+            let count = |property| db.property_int_value_cf(family, property).ok().flatten().unwrap_or(0);
+            count("rocksdb.num-immutable-mem-table") >= BEHIND_MEMTABLES
+                || count("rocksdb.num-files-at-level0") >= BEHIND_FILES
+        })
     }
 
     fn room(&self) -> Option<Room> {

@@ -18,11 +18,34 @@ pub struct RocksOptions {
     pub background_jobs: i32,
 }
 
-impl Default for RocksOptions {
-    fn default() -> RocksOptions {
-        RocksOptions { cache_bytes: 256 << 20, memtable_bytes: 64 << 20, background_jobs: 2 }
+impl RocksOptions {
+    /// Who has little memory for the cache has little for memtables.
+    pub fn with_cache(cache_bytes: usize) -> RocksOptions {
+        let defaults = RocksOptions::default();
+        RocksOptions {
+            cache_bytes,
+            memtable_bytes: (cache_bytes / 3).clamp(4 << 20, defaults.memtable_bytes),
+            ..defaults
+        }
     }
 }
+
+impl Default for RocksOptions {
+    fn default() -> RocksOptions {
+        RocksOptions { cache_bytes: 256 << 20, memtable_bytes: 64 << 20, background_jobs: 3 }
+    }
+}
+
+/// Full memtables of a family, and its files in level 0, from which on large writes are held back. RocksDB itself slows all
+/// writers down at one less than [`MEMTABLES_MAX`] and at 20 files.
+pub const BEHIND_MEMTABLES: u64 = 2;
+pub const BEHIND_FILES: u64 = 12;
+
+/// The same for all families: they are flushed together, and the first that has too many stops all writes.
+const MEMTABLES_MAX: i32 = 6;
+
+/// Entries of the log from this size on are kept beside its sorted files, where compaction does not copy them.
+const BLOB_BYTES_MIN: u64 = 32 << 10;
 
 pub const fn family_name(family: Family) -> &'static str {
     match family {
@@ -72,6 +95,7 @@ fn options_for_numbers(options: &RocksOptions) -> Options {
     let mut cf = Options::default();
     // If it were full earlier than the others, all of them would be flushed.
     cf.set_write_buffer_size(options.memtable_bytes);
+    cf.set_max_write_buffer_number(MEMTABLES_MAX);
     cf.set_arena_block_size(16 << 10);
     cf
 }
@@ -94,10 +118,10 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
 
     let mut cf = Options::default();
     cf.set_write_buffer_size(options.memtable_bytes);
-    cf.set_max_write_buffer_number(4);
+    cf.set_max_write_buffer_number(MEMTABLES_MAX);
     cf.set_level_compaction_dynamic_level_bytes(true);
     cf.set_compression_type(match family {
-        Family::Log => DBCompressionType::None, // written once, cut off soon, hardly read
+        Family::Log | Family::Intents => DBCompressionType::None, // written once, gone soon
         _ => DBCompressionType::Lz4,
     });
     match family {
@@ -113,7 +137,11 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
             cf.set_memtable_whole_key_filtering(true);
             cf.set_memtable_prefix_bloom_ratio(0.02);
         }
-        Family::Local | Family::Log => {}
+        Family::Log => {
+            cf.set_enable_blob_files(true);
+            cf.set_min_blob_size(BLOB_BYTES_MIN);
+        }
+        Family::Local => {}
     }
     cf.set_block_based_table_factory(&table);
     cf
