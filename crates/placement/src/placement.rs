@@ -22,6 +22,10 @@ use crate::timestamps::LocalOracle;
 use crate::{LeaderClient, Neighbours, SystemRange, TimestampClient};
 use leading::Leading;
 
+/// Where a look at very many ranges has found nothing to do, the next one waits so many times as long as it took, or for news.
+const REST_FACTOR: u32 = 400;
+const REST_MAX: Duration = Duration::from_secs(4);
+
 /// Decisions that are remembered.
 const LOG_LENGTH: usize = 1000;
 
@@ -313,9 +317,12 @@ impl Shared {
             if let Err(error) = leading.settle_members(self).await {
                 tracing::debug!(%error, "the members are written down later");
             }
+            let began = self.env.now();
             let decisions = leading.plan(self);
+            let in_vain = if decisions.is_empty() { self.env.now().since(began) } else { Duration::ZERO };
+            let rest = (in_vain * REST_FACTOR).min(REST_MAX).max(self.env.knobs().node_heartbeat);
             futures::future::join_all(decisions.into_iter().map(|decision| self.carry_out(&leading, decision))).await;
-            let _news = self.env.timeout(self.env.knobs().node_heartbeat, self.news.notified()).await;
+            let _news = self.env.timeout(rest, self.news.notified()).await;
         }
     }
 
