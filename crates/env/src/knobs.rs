@@ -30,6 +30,8 @@ pub struct Knobs {
     pub oracle_window: Duration,
     /// Bytes in one raft log entry at most; a larger commit is cut into pieces.
     pub entry_bytes_max: usize,
+    /// Locks go to the next leader in log entries of about this size.
+    pub lock_part_bytes: usize,
     /// Log entries in one turn of the log loop up to which it syncs by itself, where nobody else votes; more are
     /// synced on another thread while the loop goes on. Zero: always on another thread.
     pub inline_sync_entries: usize,
@@ -117,6 +119,7 @@ impl Default for Knobs {
             clock_drift_permille: 100,
             oracle_window: Duration::from_secs(3),
             entry_bytes_max: 1 << 20,
+            lock_part_bytes: 512 << 10,
             inline_sync_entries: 16,
             log_keep_bytes: 64 << 20,
             flush_bytes: 256 << 20,

@@ -126,7 +126,6 @@ pub const PROBES_ELSEWHERE: &[&str] = &[
     "rows_ahead_of_a_failed_commit",
     "sabotage_reached",
     "statement_ran_again",
-    "too_many_locks_to_hand_over",
     "transaction_started_over",
 ];
 

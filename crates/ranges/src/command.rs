@@ -50,7 +50,7 @@ pub enum Body {
     },
     /// Nothing at or below this number is read or written any more: what nobody above it can see may go.
     GarbageFloor(Timestamp),
-    /// The locks of a leader that goes, for the next one; nothing if it stays after all. Changes no state.
+    /// A part of the locks of a leader that goes, for the next one; nothing if it stays after all. Changes no state.
     Locks(Bytes),
     /// The replicas the range has from now on; the entry is a configuration change of raft, too.
     Members {

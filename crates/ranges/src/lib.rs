@@ -18,7 +18,7 @@
 //!   [`records`]; and what a follower knows of the past it may read in: [`closed`].
 //! * [`log_loop`]: drives all replicas, persists, applies; [`consensus`]: raft behind a plain struct.
 //! * [`size`] and [`load`]: what splits are decided on; `consistency`: whether replicas are the same.
-//! * [`room`]: who has too little of it on the disk to take more in.
+//! * [`room`]: who has too little of it on the disk to take more in; `admission`: when large writes may go in.
 //! * [`merging`]: how two ranges become one. [`recovery`]: how one goes on that has lost its quorum for good.
 //! * [`command`], [`state`], [`peer_message`]: what is in the log, on disk and on the wire.
 //!
@@ -30,6 +30,7 @@
 //! * Applied data and applied index are one batch; what is acknowledged is synced in the log before.
 //! * An entry that cannot be applied stops its replica; the first error of the engine stops the node.
 
+mod admission;
 pub mod announcements;
 pub mod closed;
 pub mod codec;
@@ -52,6 +53,7 @@ pub mod records;
 pub mod recovery;
 pub mod registers;
 pub mod replica;
+mod roll;
 pub mod room;
 pub mod size;
 pub mod state;

@@ -18,12 +18,13 @@ use crate::announcements::Announcements;
 use crate::closed::{ClosedPast, Closings};
 use crate::consistency::{Comparisons, LastChecksum};
 use crate::intents::IntentIndex;
-use crate::leadership::Leadership;
+use crate::leadership::{LeaderView, Leadership};
 use crate::load::Load;
 use crate::locks::{Deadlocks, Locks};
 use crate::merging::Merging;
 use crate::read_cache::ReadCache;
 use crate::records::Records;
+use crate::roll::Notice;
 use crate::state::{Applied, Identity};
 
 /// See [`Store::marks`](crate::Store::marks).
@@ -33,7 +34,7 @@ pub struct StatusMark {
     /// Another one whenever something in the descriptor is.
     epoch: Epoch,
     term: u64,
-    leads: bool,
+    pub(crate) leads: bool,
     applied: u64,
     bytes: u64,
     versions: u64,
@@ -55,6 +56,7 @@ pub struct Replica {
     pub comparisons: Comparisons,
     pub closed: ClosedPast,
     pub closings: Closings,
+    pub(crate) notice: Notice,
     descriptor: RwLock<Arc<RangeDescriptor>>,
     garbage_floor: AtomicU64,
     applied: AtomicU64,
@@ -69,11 +71,12 @@ pub struct Replica {
 
 impl Replica {
     /// `leading` is told in which term the replica leads.
-    pub fn new(
+    pub(crate) fn new(
         env: &Env,
         identity: &Identity,
         deadlocks: Arc<Deadlocks>,
         leading: Arc<watch::Sender<Option<u64>>>,
+        notice: Notice,
     ) -> Replica {
         let range = identity.descriptor.id;
         Replica {
@@ -90,6 +93,7 @@ impl Replica {
             comparisons: Comparisons::default(),
             closed: ClosedPast::default(),
             closings: Closings::default(),
+            notice,
             descriptor: RwLock::new(Arc::new(identity.descriptor.clone())),
             garbage_floor: AtomicU64::new(identity.garbage_floor.0),
             applied: AtomicU64::new(0),
@@ -213,6 +217,12 @@ impl Replica {
     pub(crate) fn set_descriptor(&self, descriptor: RangeDescriptor) {
         assert!(self.leadership.ticket().is_none(), "the range does not change while it is served");
         *self.descriptor.write() = Arc::new(descriptor);
+        self.notice.give();
+    }
+
+    pub(crate) fn change_view(&self, change: impl FnOnce(&mut LeaderView)) {
+        self.leadership.change_view(change);
+        self.notice.give();
     }
 
     pub(crate) fn set_merging(&self, merging: Option<Merging>) {
@@ -227,15 +237,18 @@ impl Replica {
         self.applied.store(applied.index, Ordering::Relaxed);
         self.bytes.store(applied.bytes, Ordering::Relaxed);
         self.versions.store(applied.versions, Ordering::Relaxed);
+        self.notice.give();
         self.applied_more.notify_waiters();
     }
 
     pub(crate) fn set_caught_up(&self, replicas: Vec<ReplicaId>) {
         *self.caught_up.write() = replicas;
+        self.notice.give();
     }
 
     pub(crate) fn set_defect(&self, defect: String) {
         *self.defect.write() = Some(defect);
+        self.notice.give();
     }
 
     /// Leadership is gone, and with it what only a leader keeps.

@@ -20,6 +20,7 @@ use rpc::{BoxFuture, KvError, KvResult, Network, RaftEnvelope};
 use storage::Engine;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::admission::Admission;
 use crate::committed::Committed;
 use crate::consensus::Timing;
 use crate::leadership::LeaderView;
@@ -27,6 +28,7 @@ use crate::locks::Deadlocks;
 use crate::log_loop::{Input, LogLoop, waiting_identity};
 use crate::merging::Merging;
 use crate::replica::{Replica, StatusMark};
+use crate::roll::{Line, Roll};
 use crate::room::{self, Rooms};
 use crate::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 
@@ -93,7 +95,9 @@ pub struct Shared {
     pub given_up: BTreeSet<NodeId>,
     /// Held while the size of a range is put right: see `size.rs`.
     pub counting: tokio::sync::Mutex<()>,
+    pub admission: Admission,
     replicas: RwLock<Replicas>,
+    roll: Roll,
 }
 
 /// A disk that hangs gives no error, and a node that waits for it looks alive to others: its replicas would not be replaced.
@@ -249,7 +253,13 @@ impl Store {
     }
 
     /// Creates a replica that waits for its first snapshot. Repeating it is harmless.
+    ///
+    /// # Errors
+    /// `Refused` if `range` does not name it: it would believe peers who have not heard of it yet that it was removed.
     pub async fn create_replica(&self, range: RangeDescriptor, replica: ReplicaId) -> KvResult<()> {
+        if !range.replicas.iter().any(|known| known.replica == replica) {
+            return Err(KvError::Refused { why: format!("{replica} is no replica of {}", range.id) });
+        }
         self.create(waiting_identity(&range, replica), Applied::default()).await
     }
 
@@ -266,7 +276,7 @@ impl Store {
 
     /// Those that lead.
     pub fn leading(&self) -> Vec<ReplicaStatus> {
-        self.replicas(Replica::leads).iter().map(|replica| replica.status()).collect()
+        self.replicas(|line| line.mark.leads).iter().map(|replica| replica.status()).collect()
     }
 
     pub fn status(&self, range: RangeId) -> Option<ReplicaStatus> {
@@ -278,33 +288,21 @@ impl Store {
         Some(self.shared.replica(range)?.applied())
     }
 
-    /// What is another one when a replica's status has changed: thousands of these cost little, and nobody has to say when
-    /// he changes something.
+    /// What is another one when a replica's status has changed: thousands of these cost little.
     pub fn marks(&self) -> Vec<(RangeId, StatusMark)> {
-        let replicas = self.shared.replicas.read();
-        let mut marks: Vec<_> = replicas.by_id.iter().map(|(range, replica)| (*range, replica.status_mark())).collect();
-        drop(replicas);
-        marks.sort_by_cached_key(|(range, _)| *range);
-        marks
+        let lines = self.shared.roll.lines(|range| self.shared.replica(range));
+        lines.iter().map(|(range, line)| (*range, line.mark.clone())).collect()
     }
 
-    fn replicas(&self, counts: impl Fn(&Replica) -> bool) -> Vec<Arc<Replica>> {
-        let replicas = self.shared.replicas.read();
-        let mut replicas: Vec<_> = replicas.by_id.values().filter(|replica| counts(replica)).cloned().collect();
-        replicas.sort_by_cached_key(|replica| replica.range);
-        replicas
+    fn replicas(&self, counts: impl Fn(&Line) -> bool) -> Vec<Arc<Replica>> {
+        let lines = self.shared.roll.lines(|range| self.shared.replica(range));
+        lines.iter().filter(|(_, line)| counts(line)).filter_map(|(range, _)| self.shared.replica(*range)).collect()
     }
 
     /// Replicas that are out of use, and why.
     pub fn defects(&self) -> Vec<(RangeId, ReplicaId, String)> {
-        let replicas = self.shared.replicas.read();
-        let mut defects: Vec<_> = replicas
-            .by_id
-            .values()
-            .filter_map(|replica| Some((replica.range, replica.id, replica.defect()?)))
-            .collect();
-        defects.sort_unstable();
-        defects
+        let replicas = self.replicas(|line| line.has_defect);
+        replicas.iter().filter_map(|replica| Some((replica.range, replica.id, replica.defect()?))).collect()
     }
 
     /// The ranges that have a replica here, by their first keys, each with its leader as far as it is known.
@@ -441,7 +439,7 @@ impl Store {
         let deadline = env.now() + limit;
         let _stopped = self.shared.send(Input::Leave);
         // Other leaders hear of it with the answer to their next heartbeat; until then they may hand over to this node.
-        let is_alone = self.replicas(|replica| replica.descriptor().replicas.len() > 1).is_empty();
+        let is_alone = self.replicas(|_| true).iter().all(|replica| replica.descriptor().replicas.len() <= 1);
         let ticks = if is_alone { 0 } else { env.knobs().heartbeat_ticks as u32 + 1 };
         let known_at = env.now() + env.knobs().raft_tick * ticks;
         loop {
@@ -505,8 +503,10 @@ impl Shared {
             messages_waiting: AtomicUsize::new(0),
             metrics,
             room: Rooms::new(node),
+            admission: Admission::default(),
             counting: tokio::sync::Mutex::default(),
             replicas: RwLock::default(),
+            roll: Roll::default(),
         });
         Ok((shared, inputs))
     }
@@ -556,8 +556,10 @@ impl Shared {
     pub(crate) fn add_replica(&self, identity: &Identity) -> Arc<Replica> {
         let is_system = identity.descriptor.id == SYSTEM_RANGE;
         let leading = if is_system { self.system_term.clone() } else { Arc::new(watch::Sender::new(None)) };
-        let replica = Arc::new(Replica::new(&self.env, identity, self.deadlocks.clone(), leading));
+        let notice = self.roll.notice(identity.descriptor.id);
+        let replica = Arc::new(Replica::new(&self.env, identity, self.deadlocks.clone(), leading, notice));
         self.replicas.write().by_id.insert(replica.range, replica.clone());
+        self.roll.note(replica.range);
         if !identity.members.voters.is_empty() {
             self.reindex(&replica);
         }
@@ -573,6 +575,7 @@ impl Shared {
     pub(crate) fn remove_replica(&self, range: RangeId) {
         let mut replicas = self.replicas.write();
         let Some(descriptor) = replicas.by_id.remove(&range).map(|replica| replica.descriptor()) else { return };
+        self.roll.note(range);
         if replicas.by_start.get(&descriptor.span.start) == Some(&range) {
             replicas.by_start.remove(&descriptor.span.start);
         }

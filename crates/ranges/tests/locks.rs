@@ -28,6 +28,18 @@ async fn update_lock(client: &Client, txn: TxnId) -> LockTableId {
     client.lock(txn, "parent", LockMode::Update, BLOCK).await.unwrap().lock_table
 }
 
+/// Asks until it has moved.
+async fn move_leader(cluster: &Cluster, to: u64) {
+    for _ in 0..1000 {
+        if cluster.leader("parent").await == to {
+            return;
+        }
+        cluster.client().admin("parent", AdminRequest::TransferLeader { to: NodeId(to) }).await.unwrap();
+        sleep(Duration::from_millis(5)).await;
+    }
+    panic!("the leader does not move to {to}");
+}
+
 /// A DELETE that found no children while it had the row locked.
 fn delete(txn: TxnId, at: Timestamp, lock_table: LockTableId) -> RangeBody {
     let mut writes = writes(txn, at, &[("parent", None)]);
@@ -70,17 +82,45 @@ async fn a_leader_that_goes_on_purpose_hands_its_locks_over() {
         let (cluster, client, leader) = three_nodes(seed).await;
         let deleter = client.0.txn();
         let table = update_lock(&client, deleter).await;
-        let to = NodeId(other(leader));
-        client.admin("parent", AdminRequest::TransferLeader { to }).await.unwrap();
-        while cluster.leader("parent").await != to.0 {
-            sleep(Duration::from_millis(5)).await;
-        }
+        move_leader(&cluster, other(leader)).await;
         let waits = timeout(Duration::from_secs(2), adopt(&client)).await;
         assert!(waits.is_err(), "the row is locked still: {waits:?}");
         assert_eq!(update_lock(&client, deleter).await, table, "it has been held all along");
         client.0.ask(&"parent".into(), delete(deleter, client.0.now(), table)).await.unwrap();
         assert_eq!(client.get("parent").await.unwrap(), None);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn more_locks_than_fit_into_an_entry_are_handed_over() {
+    let (cluster, client, leader) = three_nodes(2).await;
+    let loader = client.0.txn();
+    let table = update_lock(&client, loader).await;
+    let keys: Vec<String> = (0..2000).map(|row| format!("row {row:01000}")).collect();
+    for key in &keys {
+        client.lock(loader, key, LockMode::Update, BLOCK).await.unwrap();
+    }
+    move_leader(&cluster, other(leader)).await;
+    assert_eq!(update_lock(&client, loader).await, table);
+    for key in keys.iter().step_by(99) {
+        let taken = client.lock(client.0.txn(), key, LockMode::Update, LockWait::NoWait).await;
+        assert!(matches!(taken, Err(KvError::LockNotAvailable { holder, .. }) if holder == loader));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn locks_are_handed_over_to_who_has_to_catch_up_first() {
+    let (cluster, client, leader) = three_nodes(4).await;
+    let (deleter, to) = (client.0.txn(), other(leader));
+    let table = update_lock(&client, deleter).await;
+    sleep(Duration::from_secs(2)).await;
+    // Too short to be missed, and long enough to be far behind.
+    cluster.cut(leader, to, true);
+    let keys: Vec<String> = (0..300).map(|row| format!("row {row}")).collect();
+    futures::future::try_join_all(keys.iter().map(|key| client.put(key, "1"))).await.unwrap();
+    cluster.cut(leader, to, false);
+    move_leader(&cluster, to).await;
+    assert_eq!(update_lock(&client, deleter).await, table);
 }
 
 #[tokio::test(start_paused = true)]

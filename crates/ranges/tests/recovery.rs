@@ -123,7 +123,9 @@ async fn replicas_come_again_and_those_that_left_do_not() {
     assert!(cluster.store(2).is_empty());
     assert_eq!(cluster.leader("k").await, 1);
     let (descriptor, _) = cluster.store(1).lookup(&Key::from("k")).unwrap();
-    let old = cluster.store(2).create_replica((*descriptor).clone(), ReplicaId(202)).await;
+    let mut descriptor = (*descriptor).clone();
+    descriptor.replicas.push(replica(2, 202, ReplicaRole::Learner));
+    let old = cluster.store(2).create_replica(descriptor, ReplicaId(202)).await;
     assert!(old.is_err(), "it was removed");
 
     let add = vec![replica(2, 900, ReplicaRole::Learner)];

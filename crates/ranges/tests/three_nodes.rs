@@ -185,7 +185,11 @@ async fn a_removed_replica_finds_out_and_goes() {
     assert!(cluster.store(away).is_empty());
     let (descriptor, _) = cluster.store(leader).lookup(&"a".into()).unwrap();
     assert_eq!(descriptor.replicas.len(), 2);
-    assert!(cluster.store(away).create_replica((*descriptor).clone(), ReplicaId(200 + away)).await.is_err());
+    let mut descriptor = (*descriptor).clone();
+    let unnamed = cluster.store(away).create_replica(descriptor.clone(), ReplicaId(900)).await;
+    assert!(unnamed.is_err(), "it would take itself for removed");
+    descriptor.replicas.push(replica(away, 200 + away, ReplicaRole::Learner));
+    assert!(cluster.store(away).create_replica(descriptor, ReplicaId(200 + away)).await.is_err());
     assert_eq!(client.get("a").await.unwrap().as_deref(), Some("2"));
 }
 

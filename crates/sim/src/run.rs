@@ -529,5 +529,6 @@ fn draw_knobs(random: &mut Random) -> Knobs {
     if random.chance(0.1) {
         knobs.merge_after = Duration::from_millis(random.between(2_000, 6_000));
     }
+    knobs.lock_part_bytes = random.between(0, 200) as usize;
     knobs
 }

@@ -330,6 +330,8 @@ impl Evaluation<'_> {
         if encoded.len() > bytes_max {
             return Err(KvError::TooLarge { bytes: encoded.len() });
         }
+        let shared = self.shared;
+        let _turn = shared.admission.admit(&shared.env, encoded.len(), || shared.engine.is_behind()).await;
         self.send_proposal(ticket, encoded, held, Input::Propose).await
     }
 

@@ -10,21 +10,45 @@ use super::{LockTable, Locks, Outcome};
 /// One lock: who holds it, from which node, and how.
 pub(super) type Held = (TxnId, (NodeId, LockMode));
 
-type Written = (LockTableId, Vec<(Key, Vec<Held>)>);
+type Holders = Vec<(Key, Vec<Held>)>;
+
+/// Of which table, which has how many parts.
+type Part = ((LockTableId, u64), Holders);
+
+/// What one lock takes beside its key, at most.
+const HELD_BYTES: usize = 24;
 
 impl Locks {
-    pub fn encode(&self) -> Vec<u8> {
+    /// In parts of about `part_bytes`; one at least.
+    pub fn encode(&self, part_bytes: usize) -> Vec<Bytes> {
         let state = self.state.lock();
-        let written: Written = (state.id, state.table.holders());
-        encode_record(&written).into()
+        let (mut parts, mut part, mut bytes) = (Vec::new(), Holders::new(), 0);
+        for (key, held) in state.table.holders() {
+            if bytes > part_bytes {
+                parts.push(std::mem::take(&mut part));
+                bytes = 0;
+            }
+            bytes += key.len() + held.len() * HELD_BYTES;
+            part.push((key, held));
+        }
+        parts.push(part);
+        let head = (state.id, parts.len() as u64);
+        parts.into_iter().map(|holders| encode_record(&(head, holders))).collect()
     }
 
     /// Continues the table, under its number: whoever has a lock in it has held it all along.
-    pub fn adopt(&self, table: Bytes) -> Result<(), DecodeError> {
-        let (id, holders): Written = decode_record(table)?;
+    ///
+    /// `false`, and nothing is done, if a part is missing: a lock of that could be taken by somebody else and then again by its
+    /// holder, and would look held.
+    pub fn adopt(&self, parts: Vec<Bytes>) -> Result<bool, DecodeError> {
+        let parts: Vec<Part> = parts.into_iter().map(decode_record).collect::<Result<_, _>>()?;
+        let Some(&((id, count), _)) = parts.first() else { return Ok(false) };
+        if parts.len() as u64 != count {
+            return Ok(false);
+        }
         let mut state = self.state.lock();
         let mut table = LockTable::default();
-        for (key, held) in holders {
+        for (key, held) in parts.into_iter().flat_map(|(_, holders)| holders) {
             for (txn, (node, mode)) in held {
                 if !state.is_over(txn, node) {
                     let _granted = table.acquire(txn, node, &key, mode, None);
@@ -38,6 +62,6 @@ impl Locks {
         for wait in waits {
             self.deadlocks.end(wait, Outcome::Gone);
         }
-        Ok(())
+        Ok(true)
     }
 }

@@ -196,3 +196,19 @@ async fn a_session_that_is_over_takes_no_lock() {
     locks.end(TxnId(7));
     assert!(!lock(11, 1).await.unwrap(), "the node's next life");
 }
+
+#[tokio::test]
+async fn a_table_is_adopted_whole_or_not_at_all() {
+    let [old, new] = [(); 2].map(|()| Locks::new(Env::os(), RangeId(1), Arc::default()));
+    for key in ["a", "b", "c"] {
+        old.acquire_now(TxnId(7), NodeId(1), &key.into(), LockMode::Update).unwrap();
+    }
+    let parts = old.encode(0);
+    // The old leader has crashed in the middle, or the new one has restarted there.
+    for some in [&parts[..2], &parts[1..]] {
+        assert!(!new.adopt(some.to_vec()).unwrap());
+        assert!(new.is_empty() && new.table() != old.table());
+    }
+    assert!(new.adopt(parts).unwrap());
+    assert_eq!((new.len(), new.table()), (3, old.table()));
+}

@@ -258,7 +258,7 @@ fn apply_entry(
     let Some(command) = command else { return Ok(Answer::Applied) };
     match command.body {
         Body::Writes(writes) => apply_writes(peer, writes, changes)?,
-        Body::Locks(table) => peer.left_locks = Some((entry.index, table)).filter(|(_, table)| !table.is_empty()),
+        Body::Locks(part) => peer.note_left_locks(entry.index, part),
         Body::Register { name, change } => apply_register(engine, peer, &name, change, changes)?,
         Body::Split { at, right, right_replicas } => {
             return apply_split(engine, peer, entry, at, right, &right_replicas, changes);

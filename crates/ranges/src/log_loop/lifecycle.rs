@@ -391,7 +391,7 @@ impl LogLoop {
         self.unsynced.remove(&range);
         let mut peer = self.peers.remove(&range)?;
         peer.lose_leadership();
-        peer.replica.leadership.change_view(|view| *view = Default::default());
+        peer.replica.change_view(|view| *view = Default::default());
         Some(peer)
     }
 

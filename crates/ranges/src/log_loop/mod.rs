@@ -348,10 +348,9 @@ impl LogLoop {
                 }
             }
             Input::Transfer { range, to } => {
-                let silence = self.shared.env.knobs().election_ticks;
                 self.stir(range);
                 if let Some(peer) = self.touch(range) {
-                    peer.hand_over(to, silence);
+                    peer.hand_over(to);
                 }
             }
             Input::LowWaterSet { range, term } => {
@@ -431,7 +430,7 @@ impl LogLoop {
         if peer.halted.is_some() {
             return;
         }
-        peer.advance_hand_over(self.shared.env.knobs().entry_bytes_max);
+        peer.advance_hand_over(self.shared.env.knobs());
         peer.ask_for_confirmation(now);
         match peer.consensus.poll(log) {
             Ok(None) => {}
@@ -621,6 +620,7 @@ impl LogLoop {
         if housekeeping {
             let silence = env.knobs().election_ticks;
             peer.note_caught_up(silence);
+            peer.forget_left_locks();
             peer.replica.records.forget_older_than(RECORD_SIGNS_KEPT, now);
             for (replica, message) in peer.introductions(silence) {
                 self.enqueue(range, replica, &message);
@@ -817,7 +817,7 @@ impl LogLoop {
         }
         let leader =
             if leads { Some(self.shared.node) } else { standing.leader.and_then(|leader| peer.node_of(leader)) };
-        peer.replica.leadership.change_view(|view| {
+        peer.replica.change_view(|view| {
             let same = view.term == standing.term && view.elected && leads;
             view.leads = view.leads && same;
             view.term = standing.term;
@@ -834,7 +834,7 @@ impl LogLoop {
     fn own_entry_applied(&mut self, range: RangeId, term: u64, index: u64) {
         let Some(peer) = self.peers.get_mut(&range) else { return };
         peer.adopt_locks(index);
-        peer.replica.leadership.change_view(|view| view.leads = true);
+        peer.replica.change_view(|view| view.leads = true);
         let (shared, replica) = (self.shared.clone(), peer.replica.clone());
         self.shared.env.spawn("low-water mark", async move {
             hesitate!(&shared.env, "hesitated_before_the_low_water_mark", 0.05);
@@ -861,7 +861,7 @@ impl LogLoop {
     fn abandon(&mut self) {
         for peer in self.peers.values_mut() {
             peer.lose_leadership();
-            peer.replica.leadership.change_view(|view| *view = Default::default());
+            peer.replica.change_view(|view| *view = Default::default());
         }
     }
 

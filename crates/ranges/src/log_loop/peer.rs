@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use env::{Mono, probe};
 use keyspace::{NodeId, ReplicaId};
 use rpc::KvError;
@@ -12,7 +11,7 @@ use rpc::range::{RangeDescriptor, ReplicaRole};
 use tokio::sync::oneshot;
 
 use super::confirms::Confirms;
-use super::hand_over::HandOver;
+use super::hand_over::{HandOver, LeftLocks};
 use super::sleep::Sleep;
 use crate::command;
 use crate::consensus::{Consensus, Content, Defect, Draw, MemberStep, NotProposed, Role};
@@ -44,8 +43,7 @@ pub struct Peer {
     /// Leadership is on its way to another replica.
     pub hand_over: Option<HandOver>,
     pub sleep: Sleep,
-    /// What the last leader that went on purpose had locked, and the index of the entry that says so.
-    pub left_locks: Option<(u64, Bytes)>,
+    pub left_locks: Option<LeftLocks>,
     /// Nodes of replicas, of those that are about to leave too.
     addresses: BTreeMap<ReplicaId, NodeId>,
     /// Ticks of this replica, and at which of them each other one was heard of last. (raft forgets whom it has
@@ -333,7 +331,7 @@ impl Peer {
 
     fn obstacle(&self, term: u64, epoch: keyspace::Epoch) -> Option<KvError> {
         let leads = self.consensus.is_leader() && self.consensus.term() == term;
-        let is_paused = self.paused_until.is_some() || self.hand_over.is_some() || self.halted.is_some();
+        let is_paused = self.paused_until.is_some() || self.is_handing_over() || self.halted.is_some();
         if !(leads || env::sabotage("forward_proposals")) || is_paused {
             return Some(self.replica.not_leader());
         }
@@ -385,7 +383,7 @@ impl Peer {
         let may = self.consensus.is_leader()
             && self.may_serve == Some(term)
             && self.paused_until.is_none()
-            && self.hand_over.is_none()
+            && !self.is_handing_over()
             && self.halted.is_none()
             && (!self.identity.merging.as_ref().is_some_and(Merging::is_frozen) || env::sabotage("serve_while_frozen"));
         if may {
@@ -430,7 +428,7 @@ impl Peer {
         tracing::error!(range = %self.replica.range, replica = %self.replica.id, %defect, "a replica is out of use");
         self.replica.set_defect(defect.to_string());
         self.lose_leadership();
-        self.replica.leadership.change_view(|view| *view = Default::default());
+        self.replica.change_view(|view| *view = Default::default());
         self.halted = Some(Halt::Defect);
         self.stir();
     }

@@ -1,0 +1,70 @@
+//! Admission control: large writes wait outside of the log, so that small ones do not wait inside.
+//!
+//! All ranges of a node share one loop, one sync and one connection to each peer. What a bulk load has under way stands
+//! before everybody's next commit and before the heartbeats; and an engine that is given more than it can flush stops all
+//! writers at once. So large entries go in a few at a time, and slowly while the engine is behind.
+//!
+//! Only the leader's engine is asked. Followers slow a load down by answering late.
+
+use std::time::Duration;
+
+use env::Env;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// Entries from this size on are large.
+const LARGE_BYTES: usize = 64 << 10;
+/// Of them, between proposal and application on one node.
+const UNDER_WAY_BYTES: usize = 2 << 20;
+/// How long one waits for the engine at most: a request that is not answered is sent again, which would add to the load.
+const PATIENCE: Duration = Duration::from_millis(250);
+const LOOK_AGAIN: Duration = Duration::from_millis(10);
+
+pub struct Admission(Semaphore);
+
+impl Default for Admission {
+    fn default() -> Admission {
+        Admission(Semaphore::new(UNDER_WAY_BYTES))
+    }
+}
+
+impl Admission {
+    /// Waits for the turn of an entry of `bytes`. What it returns is kept until the entry is applied.
+    pub async fn admit(&self, env: &Env, bytes: usize, is_behind: impl Fn() -> bool) -> Option<SemaphorePermit<'_>> {
+        if bytes < LARGE_BYTES {
+            return None;
+        }
+        let turn = self.0.acquire_many(bytes.min(UNDER_WAY_BYTES) as u32).await.expect("it is never closed");
+        let until = env.now() + PATIENCE;
+        while is_behind() && env.now() < until {
+            env.sleep(LOOK_AGAIN).await;
+        }
+        Some(turn)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn large_entries_take_turns_and_small_ones_pass() {
+        let (env, admission) = (Env::os(), Admission::default());
+        let at_once = |bytes| admission.admit(&env, bytes, || false).now_or_never();
+        let huge = at_once(10 * UNDER_WAY_BYTES).expect("it goes in alone");
+        assert!(at_once(LARGE_BYTES).is_none());
+        assert!(at_once(LARGE_BYTES - 1).is_some());
+        drop(huge);
+        assert!(at_once(LARGE_BYTES).is_some());
+    }
+
+    #[tokio::test]
+    async fn an_engine_that_is_behind_delays_large_entries_for_a_while() {
+        let (env, admission) = (Env::os(), Admission::default());
+        assert!(admission.admit(&env, 100, || true).now_or_never().is_some());
+        let began = env.now();
+        let _turn = admission.admit(&env, LARGE_BYTES, || true).await;
+        assert!(env.now().since(began) >= PATIENCE);
+    }
+}
