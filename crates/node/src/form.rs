@@ -56,7 +56,7 @@ pub struct Place {
     pub founder: bool,
 }
 
-/// Finds this process' place and writes it down (a founder's is left to [`settle`]). The transport must answer `Hello` meanwhile.
+/// Finds this process' place; a new one is written down by [`settle`]. The transport must answer `Hello` meanwhile.
 pub async fn find_place(
     config: &NodeConfig,
     env: &Env,
@@ -75,15 +75,11 @@ pub async fn find_place(
         return Ok(Place { cluster, node: NodeId(node), nodes: Vec::new(), founder: false });
     }
     let seeker = Seeker { config, env, transport, token: identity.token };
-    let place = match &config.formation {
+    Ok(match &config.formation {
         Formation::Alone => seeker.found(),
         Formation::Join(addresses) => seeker.join(addresses).await?,
         Formation::Together(addresses) => seeker.form(addresses).await?,
-    };
-    if !place.founder {
-        settle(home, &place)?;
-    }
-    Ok(place)
+    })
 }
 
 /// Refuses the directory of another node: one that belongs to another cluster than the addresses to join, and a copy of one whose

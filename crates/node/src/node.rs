@@ -99,6 +99,8 @@ impl Node {
         transport.learn(&neighbours.list());
         if !place.nodes.is_empty() {
             keep_neighbours(&env, engine.clone(), &neighbours).await?;
+            // Only now: a member does not ask to join again, and after a crash it would know nobody.
+            form::settle(&*home, &place)?;
         }
 
         let (failed, failure) = watch::channel(None);

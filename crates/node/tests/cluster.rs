@@ -1,16 +1,19 @@
 //! Whole nodes in one process: they form a cluster, elect, hand out numbers, replicate, and go on when one stops.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::Knobs;
+use env::{Env, Knobs, Os};
 use keyspace::{Key, NodeId, TableId, Timestamp, table_span};
-use node::{Cluster, ClusterOptions, Disk};
+use node::{Cluster, ClusterOptions, Disk, Formation, MemoryHome, Node, NodeConfig};
 use placement::version::VERSIONS;
 use rpc::cluster::{ClusterReply, ClusterRequest, Duty, RangeSurvey, Versions, Wish};
 use rpc::range::{LockMode, LockSpec, LockWait};
 use rpc::{Fate, KvResult};
 use sql::session::Startup;
+use storage::memory::Faults;
+use storage::{MemoryDisk, MemoryEngine};
 use txn::{Isolation, Transaction, TxnError, TxnOptions, Visible};
 
 fn quick() -> Knobs {
@@ -532,5 +535,25 @@ async fn busy_ranges_come_to_be_led_from_different_nodes() {
         }
     };
     limited("spreading the leaders", spread).await;
+    cluster.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_node_that_loses_power_as_it_joins_finds_its_cluster_again() {
+    let cluster = Cluster::start(options(1)).await.unwrap();
+    let (disk, home) = (MemoryDisk::new(), MemoryHome::default());
+    let start = |faults| {
+        let formation = Formation::Join(vec![cluster.address(0).to_owned()]);
+        let config = NodeConfig { formation, ..NodeConfig::default() };
+        let (engine, transport) = (MemoryEngine::open(&disk), cluster.network().endpoint(&config.addresses.rpc));
+        disk.set_faults(faults);
+        Node::start(config, Env::new(Arc::new(Os::new()), quick()), Arc::new(engine), Arc::new(home.clone()), transport)
+    };
+    assert!(start(Faults { fail_sync: Some(1), ..Faults::default() }).await.is_err());
+    disk.crash(&mut |_| 0);
+    let node = start(Faults::default()).await.unwrap();
+    tokio::time::timeout(Duration::from_secs(20), node.until_ready()).await.expect("it knows whom to ask");
+    assert_eq!(node.id(), NodeId(2));
+    node.stop().await;
     cluster.shut_down().await;
 }
