@@ -294,6 +294,7 @@ impl Consensus {
             }
             // The leader finds out that its word came to nothing, and goes on.
             MessageType::MsgTimeoutNow if self.has_backlog() => return Ok(()),
+            MessageType::MsgTimeoutNow => self.commit_earlier_changes()?,
             // Entries that do not follow the place they are said to follow would be acknowledged wrongly.
             MessageType::MsgAppend if !is_contiguous(&message) => return Ok(()),
             // The leader tells us at most what we acknowledged. If we have less, we lost it.
@@ -364,11 +365,26 @@ impl Consensus {
             self.election_timeout = 0;
             return Ok(());
         }
+        self.commit_earlier_changes()?;
         probe!("campaigned");
         self.raft.raft.election_elapsed = 0;
         self.elapsed = 0;
         let raft = &mut self.raft;
         guarded(|| drop(raft.campaign()))
+    }
+
+    /// Who is two changes of the members behind can be elected by a majority that shares nobody with the present one. raft
+    /// does not stand for election before it has applied the changes that it knows to be committed, and counts on having been
+    /// told. The log itself proves it: a change is proposed only when the one before it is applied.
+    fn commit_earlier_changes(&mut self) -> Result<(), Defect> {
+        let log = &mut self.raft.raft.raft_log;
+        let open = guarded(|| log.entries(log.committed + 1, None, raft::GetEntriesContext::empty(false)))?;
+        let open = open.map_err(|error| Defect::Unreadable(error.to_string()))?;
+        let mut changes = open.iter().filter(|entry| entry.entry_type() != EntryType::EntryNormal);
+        if let Some(last_but_one) = changes.nth_back(1) {
+            log.commit_to(last_but_one.index);
+        }
+        Ok(())
     }
 
     fn may_campaign(&self, now: Mono) -> bool {

@@ -318,3 +318,21 @@ fn a_backlog_is_applied_before_an_election() {
     member.consensus.tick(now + TICK, &mut draw(1)).unwrap();
     assert!(member.consensus.is_leader(), "and then it waits for nothing more");
 }
+
+#[test]
+fn nobody_stands_for_election_two_changes_of_members_behind() {
+    for (changes, stands) in [(1, true), (2, false)] {
+        let Member { mut consensus, now, .. } =
+            Member::open(2, &[1, 2, 3], MemoryDisk::new(), Mono::default()).unwrap();
+        let (index, log_term, term) = (INITIAL_INDEX, INITIAL_TERM, INITIAL_TERM + 1);
+        let entry_type = EntryType::EntryConfChangeV2.into();
+        let change = |nth| raft::prelude::Entry { index: index + nth, term, entry_type, ..Default::default() };
+        // It says nothing of what is committed.
+        let (entries, msg_type) = ((1..=changes).map(change).collect(), MessageType::MsgAppend.into());
+        let append = Message { msg_type, from: 1, to: 2, term, index, log_term, entries, ..Message::default() };
+        consensus.step(append, now).unwrap();
+        consensus.campaign(now + TIMING.silence).unwrap();
+        assert_eq!(consensus.raft.raft.state == StateRole::PreCandidate, stands);
+        assert_eq!(consensus.committed_index(), index + changes - 1);
+    }
+}
