@@ -18,6 +18,7 @@ use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse, PlacementLine,
 use rpc::{KvError, KvResult, Network};
 use tokio::sync::{Notify, watch};
 
+use crate::registry::LastNumbers;
 use crate::timestamps::LocalOracle;
 use crate::{LeaderClient, Neighbours, SystemRange, TimestampClient};
 use leading::Leading;
@@ -52,6 +53,8 @@ struct Shared {
     log: Mutex<VecDeque<PlacementLine>>,
     /// Something happened that may call for a decision.
     news: Notify,
+    /// Apart from the state of the leader, which is locked for as long as it plans.
+    last_numbers: Mutex<LastNumbers>,
     stopping: watch::Sender<bool>,
 }
 
@@ -86,6 +89,7 @@ impl Placement {
             leading,
             log,
             news,
+            last_numbers: Mutex::default(),
             stopping,
         }))
     }
@@ -145,7 +149,11 @@ impl Shared {
     async fn answer(&self, from: NodeId, request: ClusterRequest) -> ClusterResponse {
         match request {
             ClusterRequest::Timestamps { count } if count <= TIMESTAMPS_MAX => {
-                self.oracle.timestamps(count).await.map(ClusterReply::Timestamps)
+                let reply = self.oracle.timestamps(count).await?;
+                let mut last_numbers = self.last_numbers.lock();
+                let last = last_numbers.entry(from).or_default();
+                *last = (reply.first.max(last.0), self.env.now());
+                Ok(ClusterReply::Timestamps(reply))
             }
             ClusterRequest::Timestamps { .. } => {
                 Err(KvError::NotSupported { what: "so many timestamps at once".into() })
@@ -328,7 +336,8 @@ impl Shared {
 
     /// Nodes that are silent for too long lose their sessions. What they began before a number taken now is over.
     async fn bury_the_dead(&self, leading: &Leading) {
-        let dead = leading.newly_dead(self.env.now());
+        let last_numbers = self.last_numbers.lock().clone();
+        let dead = leading.newly_dead(&last_numbers, self.env.now());
         if dead.is_empty() {
             return;
         }

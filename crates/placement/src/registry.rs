@@ -17,6 +17,9 @@ use keyspace::{Locality, NodeId, Timestamp};
 use rpc::cluster::{Duty, JoinRequest, NodeInfo, NodeStatus, Versions};
 use rpc::codec::{self, DecodeError};
 
+/// The highest number that each node was given by the oracle here, and when it asked last.
+pub type LastNumbers = BTreeMap<NodeId, (Timestamp, Mono)>;
+
 pub const NODES: &str = "nodes";
 
 /// What operators decided about nodes. A register of its own: a leader of a version that does not know it does without.
@@ -279,9 +282,15 @@ impl Registry {
         self.nodes.iter().filter(|(_, member)| member.reads.is_none()).map(|(node, _)| *node).collect()
     }
 
-    /// Nodes that have been silent for too long and are not declared dead yet.
-    pub fn newly_dead(&self, now: Mono) -> Vec<NodeId> {
-        let is_dead = |member: &&Member| !member.is_buried && now.since(member.heard) >= self.expiry;
+    /// Nodes that have been silent for too long and are not declared dead yet. One that was may have come back for less than a
+    /// heartbeat and begun transactions, whose locks nobody else would ever end: it dies once more.
+    pub fn newly_dead(&self, last_numbers: &LastNumbers, now: Mono) -> Vec<NodeId> {
+        let has_expired = |sign: Mono| now.since(sign) >= self.expiry;
+        let was_back = |member: &Member| {
+            let last = last_numbers.get(&member.info.node);
+            last.is_some_and(|(number, at)| *number >= member.sessions_over && has_expired(*at))
+        };
+        let is_dead = |member: &&Member| has_expired(member.heard) && (!member.is_buried || was_back(member));
         self.nodes.values().filter(is_dead).map(|member| member.info.node).collect()
     }
 
@@ -453,12 +462,18 @@ mod tests {
         assert_eq!(registry.sessions_over(), [(NodeId(1), Timestamp(100)), (NodeId(2), Timestamp(200))]);
 
         let later = Mono(0) + expiry;
+        let asked = |number| LastNumbers::from([(NodeId(2), (Timestamp(number), later))]);
         registry.heartbeat(&status(1, 100, None), later);
-        assert_eq!(registry.newly_dead(later), [NodeId(2)]);
+        assert_eq!(registry.newly_dead(&asked(700), later), [NodeId(2)]);
         registry.bury(&[NodeId(2)], Timestamp(800), later);
-        assert!(registry.newly_dead(later).is_empty());
+        assert!(registry.newly_dead(&asked(700), later).is_empty());
         assert_eq!(registry.sessions_over()[1], (NodeId(2), Timestamp(800)));
         assert_eq!(registry.garbage_floor(Timestamp(900)), Timestamp(900));
+
+        let dies_again = |number, now| registry.newly_dead(&asked(number), now).contains(&NodeId(2));
+        assert!(!dies_again(700, later + expiry), "it has begun nothing since");
+        assert!(!dies_again(810, later), "its heartbeat may still come");
+        assert!(dies_again(810, later + expiry));
 
         registry.heartbeat(&status(2, 850, None), later);
         assert_eq!(registry.sessions_over()[1], (NodeId(2), Timestamp(850)), "it lives another life");

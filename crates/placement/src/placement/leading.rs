@@ -18,7 +18,7 @@ use super::Shared;
 use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
 use crate::loads::Loads;
-use crate::registry::{DUTIES, GIVEN_UP, LOCALITIES, NODES};
+use crate::registry::{DUTIES, GIVEN_UP, LOCALITIES, LastNumbers, NODES};
 use crate::replicas::{rules_for, violations, why_it_stays};
 use crate::version::{self, VERSION};
 use crate::{
@@ -349,8 +349,8 @@ impl Leading {
         self.state.lock().situation(shared, violations)
     }
 
-    pub fn newly_dead(&self, now: Mono) -> Vec<NodeId> {
-        self.state.lock().registry.newly_dead(now)
+    pub fn newly_dead(&self, last_numbers: &LastNumbers, now: Mono) -> Vec<NodeId> {
+        self.state.lock().registry.newly_dead(last_numbers, now)
     }
 
     pub fn bury(&self, dead: &[NodeId], before: Timestamp, now: Mono) {
