@@ -16,6 +16,7 @@
 //! * [`replica`]: what a leader keeps in memory, shared by both sides: [`leadership`] (who may answer),
 //!   [`read_cache`] and [`announcements`] (the handshake of readers and writers), [`intents`], [`locks`],
 //!   [`records`]; and what a follower knows of the past it may read in: [`closed`].
+//! * `roll`: a line for each replica, for those who poll all of them.
 //! * [`log_loop`]: drives all replicas, persists, applies; [`consensus`]: raft behind a plain struct.
 //! * [`size`] and [`load`]: what splits are decided on; `consistency`: whether replicas are the same.
 //! * [`room`]: who has too little of it on the disk to take more in; `admission`: when large writes may go in.
