@@ -4,7 +4,7 @@
 //!   leader:  register "compared" = id  ──► log ──► every replica: a snapshot of its engine at this very entry,
 //!                                                   and beside its work a checksum of it
 //!            Comparison { id } to each ◄── its checksum
-//!            Condemn to those that differ from a majority
+//!            Condemn to one that differs from a majority; several are removed through the log
 //! ```
 //!
 //! A replica that was condemned, or that could not read its own state, is out of use for good: a durable note says so
@@ -40,6 +40,9 @@ const PATIENCE: Duration = Duration::from_secs(600);
 const SILENCE_MAX: u32 = 10;
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// Replicas that differ are removed within so many tries, with this pause between them, or stay until the next comparison.
+const REMOVAL_TRIES: u32 = 40;
+const REMOVAL_PAUSE: Duration = Duration::from_millis(250);
 /// Comparisons whose outcome is kept for those who asked.
 const OUTCOMES_MAX: usize = 16;
 
@@ -161,7 +164,8 @@ impl Store {
     /// Compares the replicas of a range that is led from here; takes as long as it takes to read all of it.
     ///
     /// # Errors
-    /// `NotLeader`, and what may happen to any write; `Corrupt` if replicas differ and none has a majority.
+    /// `NotLeader`, and what may happen to any write; `Corrupt` if replicas differ and none has a majority, or several
+    /// differ and their removal is not confirmed.
     pub async fn compare_replicas(&self, range: RangeId) -> KvResult<Comparison> {
         let request = self.led(range)?;
         let replica = request.replica.clone();
@@ -178,14 +182,46 @@ impl Store {
         let Some(comparison) = judge(&answers) else {
             return Err(KvError::Corrupt { what: format!("{range} differs from replica to replica: {answers:?}") });
         };
+        let why = "its data differs from that of the other replicas";
         for (replica, _) in answers.iter().filter(|(replica, _)| comparison.differ.contains(&replica.replica)) {
             probe!("a_replica_differed");
-            let why = "its data differs from that of the other replicas".to_owned();
             tracing::error!(%range, replica = %replica.replica, node = %replica.node, why, "a replica is damaged");
-            let condemn = AdminRequest::Condemn { replica: replica.replica, why };
-            let _it_is_found_again_the_next_time = self.ask_replica(range, *replica, condemn).await;
+            if comparison.differ.len() == 1 {
+                let condemn = AdminRequest::Condemn { replica: replica.replica, why: why.to_owned() };
+                let _it_is_found_again_the_next_time = self.ask_replica(range, *replica, condemn).await;
+            }
+        }
+        if comparison.differ.len() > 1 {
+            self.remove_who_differs(&replica, &comparison).await?;
         }
         Ok(comparison)
+    }
+
+    /// Several that fall silent at once may take the quorum with them: a learner has the damage of who sent its snapshot, and may
+    /// have become a voter since it was counted. So they vote for their own removal, under a leader that has the right data.
+    async fn remove_who_differs(&self, replica: &Replica, found: &Comparison) -> KvResult<()> {
+        let range = replica.range;
+        for _ in 0..REMOVAL_TRIES {
+            let descriptor = replica.descriptor();
+            let voters = || descriptor.replicas.iter().filter(|member| member.role == ReplicaRole::Voter);
+            let Some(sound) = voters().find(|voter| found.agree.contains(&voter.replica)) else { break };
+            match voters().find(|voter| Some(voter.node) == replica.leader()) {
+                Some(leader) if found.agree.contains(&leader.replica) => {
+                    let removal = AdminRequest::ChangeReplicas { add: Vec::new(), remove: found.differ.clone() };
+                    if self.ask_replica(range, *leader, removal).await.is_ok() {
+                        return Ok(());
+                    }
+                }
+                Some(leader) => {
+                    let transfer = AdminRequest::TransferLeader { to: sound.node };
+                    let _the_next_try_shows = self.ask_replica(range, *leader, transfer).await;
+                }
+                None => {}
+            }
+            self.shared.env.sleep(REMOVAL_PAUSE).await;
+        }
+        let what = format!("several replicas of {range} differ and may still be in use; check it again");
+        Err(KvError::Corrupt { what })
     }
 
     async fn checksum_of(&self, range: RangeId, replica: ReplicaDescriptor, id: u64) -> Option<u64> {

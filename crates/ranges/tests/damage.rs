@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Client, Cluster, replica};
+use crate::cluster::{Client, Cluster, replica, until};
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::*;
 
@@ -80,6 +80,35 @@ async fn a_leader_that_differs_gives_way() {
     assert_eq!(client.get("k07").await.unwrap().as_deref(), Some("7"), "another one answers");
     assert_ne!(cluster.leader("k").await, leader);
     make_anew(&cluster, &client, leader, 910).await;
+}
+
+/// The leader's damage goes to a learner with the snapshot, and the learner takes the place of a sound voter while they are compared.
+#[tokio::test(start_paused = true)]
+async fn two_that_differ_do_not_take_the_quorum_with_them() {
+    let cluster = Cluster::new(311, 4, |_| {});
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    client.put("k", "right").await.unwrap();
+    let leader = cluster.leader("k").await;
+    let (leaves, stays) = (1 + leader % 3, 1 + (leader + 1) % 3);
+    cluster.falsify(leader, "k");
+    let add = vec![replica(4, 204, ReplicaRole::Learner)];
+    client.admin("k", AdminRequest::ChangeReplicas { add, remove: vec![] }).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(5)).await;
+
+    cluster.slow_down(stays, Duration::from_secs(2));
+    let replace = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        cluster.slow_down(stays, Duration::ZERO);
+        let (add, remove) = (vec![replica(4, 204, ReplicaRole::Voter)], vec![ReplicaId(200 + leaves)]);
+        client.admin("k", AdminRequest::ChangeReplicas { add, remove }).await.unwrap();
+    };
+    let store = cluster.store(leader);
+    let (found, ()) = tokio::join!(store.compare_replicas(RANGE), replace);
+    assert_eq!(found.unwrap().differ, [ReplicaId(200 + leader), ReplicaId(204)]);
+    until("removing both", || [leader, 4].iter().all(|node| cluster.store(*node).is_empty())).await;
+    assert_eq!(client.get("k").await.unwrap().as_deref(), Some("right"));
+    client.put("k", "after").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
