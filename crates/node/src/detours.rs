@@ -17,7 +17,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -52,6 +52,8 @@ pub struct Detours {
 
 struct Peer {
     node: NodeId,
+    /// As the system range's leader last said.
+    is_live: AtomicBool,
     /// Direct calls since the process began, those that were answered, and those that wait now.
     calls: AtomicU64,
     answers: AtomicU64,
@@ -119,11 +121,9 @@ impl Detours {
         {
             return true;
         }
-        let others: Vec<NodeId> = self.peers.read().keys().copied().filter(|other| *other != peer.node).collect();
-        let first = self.env.random_below(others.len() as u64) as usize;
-        let asked = others.iter().cycle().skip(first).take(others.len().min(ASKED_MAX));
+        let asked = self.go_betweens(peer.node);
         let mut answers: FuturesUnordered<_> =
-            asked.map(|via| async { self.is_reached_over(*via, peer.node).await.then_some(*via) }).collect();
+            asked.iter().map(|via| async { self.is_reached_over(*via, peer.node).await.then_some(*via) }).collect();
         while let Some(answer) = answers.next().await {
             if let Some(via) = answer {
                 tracing::warn!(node = %peer.node, %via, "it does not answer directly: requests take another way");
@@ -135,6 +135,16 @@ impl Detours {
         }
         peer.set_via(None);
         false
+    }
+
+    /// Some nodes that might reach `silent`, others each time. The dead come last: in an old cluster they are the most.
+    fn go_betweens(&self, silent: NodeId) -> Vec<NodeId> {
+        let peers = self.peers.read();
+        let mut others: Vec<&Arc<Peer>> = peers.values().filter(|other| other.node != silent).collect();
+        let first = self.env.random_below(others.len() as u64) as usize;
+        others.rotate_left(first);
+        others.sort_by_cached_key(|other| !other.is_live.load(Ordering::Relaxed));
+        others.iter().take(ASKED_MAX).map(|other| other.node).collect()
     }
 
     async fn is_reached_over(&self, via: NodeId, node: NodeId) -> bool {
@@ -217,7 +227,15 @@ fn greeting() -> Request {
 impl Peer {
     fn new(node: NodeId) -> Peer {
         let none = || AtomicU64::new(0);
-        Peer { node, calls: none(), answers: none(), waiting: none(), via: none(), found_a_way: Notify::new() }
+        Peer {
+            node,
+            is_live: AtomicBool::new(true),
+            calls: none(),
+            answers: none(),
+            waiting: none(),
+            via: none(),
+            found_a_way: Notify::new(),
+        }
     }
 
     fn via(&self) -> Option<NodeId> {
@@ -288,10 +306,10 @@ impl Transport for Detours {
     }
 
     fn learn(&self, nodes: &[NodeInfo]) {
-        let is_new = |node: &NodeId| *node != self.this_node() && !self.peers.read().contains_key(node);
-        let new: Vec<NodeId> = nodes.iter().map(|info| info.node).filter(is_new).collect();
-        for node in new {
-            self.peers.write().entry(node).or_insert_with(|| Arc::new(Peer::new(node)));
+        for info in nodes.iter().filter(|info| info.node != self.this_node()) {
+            let mut peers = self.peers.write();
+            let peer = peers.entry(info.node).or_insert_with(|| Arc::new(Peer::new(info.node)));
+            peer.is_live.store(info.live, Ordering::Relaxed);
         }
         self.transport.learn(nodes);
     }
@@ -302,5 +320,28 @@ impl Transport for Detours {
 
     fn close(&self) {
         self.transport.close();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_living_are_asked_for_a_way_however_many_have_died() {
+        let env = Env::os();
+        let detours = Detours::new(env.clone(), rpc::InProcessNetwork::new(crate::scheduler(&env)).endpoint("here"));
+        for living in [100, 3] {
+            let info = |node| NodeInfo {
+                node: NodeId(node),
+                rpc_address: String::new(),
+                sql_address: String::new(),
+                http_address: String::new(),
+                silent_ms: 0,
+                live: node <= living,
+            };
+            detours.learn(&(2..=100).map(info).collect::<Vec<_>>());
+        }
+        assert!((0..10).all(|_| detours.go_betweens(NodeId(2)).contains(&NodeId(3))));
     }
 }

@@ -272,10 +272,10 @@ impl Heartbeat {
     }
 
     async fn learn(&self, nodes: &[NodeInfo]) {
+        self.transport.learn(nodes);
         if !self.neighbours.learn(nodes) {
             return;
         }
-        self.transport.learn(nodes);
         if let Err(error) = keep_neighbours(&self.env, self.engine.clone(), &self.neighbours).await {
             // The log loop meets the same disk and stops the node.
             tracing::error!(%error, "the list of nodes could not be written");

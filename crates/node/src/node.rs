@@ -9,7 +9,7 @@ use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Span, syste
 use parking_lot::Mutex;
 use placement::{Neighbours, Placement, version};
 use ranges::{Store, StoreConfig};
-use rpc::cluster::{ClusterRequest, NodeInfo, RangeSurvey, ReplicaStatus, Survey};
+use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, RangeSurvey, ReplicaStatus, Survey};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvResult, Network, Request, Transport, codec};
 use storage::{Engine, RowCache};
@@ -318,10 +318,20 @@ impl Node {
             .unwrap_or_else(|| Survey { nodes: self.0.neighbours.list(), ranges: self.local_ranges() })
     }
 
-    /// For `/status.json`: what this node knows, and who answers it at this moment.
+    /// As the system range's leader has it, if that says so at once. Only it knows all ranges, and which nodes have left for good.
+    async fn best_survey(&self) -> Survey {
+        let limit = self.0.env.knobs().node_heartbeat;
+        let ask = self.0.placement.leader().ask_within(limit, || ClusterRequest::Survey);
+        match self.0.env.timeout(limit, ask).await {
+            Some(Ok(ClusterReply::Survey(survey))) => survey,
+            _ => self.survey(),
+        }
+    }
+
+    /// For `/status.json`: what this node can find out, and who answers it at this moment.
     pub async fn status(&self) -> serde_json::Value {
         let expiry = self.0.env.knobs().node_expiry;
-        let mut survey = self.survey();
+        let mut survey = self.best_survey().await;
         let answers = join_all(survey.nodes.iter().map(|info| self.is_answered_by(info.node))).await;
         let silence = self.0.contact.last().map(|last| self.0.env.now().since(last));
         let has_leader = silence.is_some_and(|silence| silence < expiry);

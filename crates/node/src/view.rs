@@ -47,9 +47,10 @@ impl ClusterSight {
         }
     }
 
+    /// Without the dead: their sessions are over, and every look at the cluster would wait for them.
     fn others(&self) -> impl Iterator<Item = NodeId> {
         let own = self.node;
-        self.neighbours.list().into_iter().map(|info| info.node).filter(move |node| *node != own)
+        self.neighbours.list().into_iter().filter(move |info| info.live && info.node != own).map(|info| info.node)
     }
 
     /// What operators decided about nodes. A leader of an older version knows of none, and does not answer.
@@ -165,8 +166,7 @@ impl ClusterView for ClusterSight {
 
     fn placement_log(&self) -> BoxFuture<'_, SqlResult<Vec<PlacementRow>>> {
         Box::pin(async move {
-            let others = self.neighbours.list().into_iter().map(|info| info.node).filter(|node| *node != self.node);
-            let told = join_all(others.map(|node| self.placement_log_of(node))).await;
+            let told = join_all(self.others().map(|node| self.placement_log_of(node))).await;
             let mut lines: Vec<_> = self.placement.log().into_iter().chain(told.into_iter().flatten()).collect();
             lines.sort_by_key(|line| line.wall_ms);
             Ok(lines.into_iter().map(placement_row).collect())

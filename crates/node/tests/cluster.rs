@@ -378,6 +378,14 @@ async fn nodes_are_drained_and_decommissioned() {
     assert!(survey(&cluster).ranges.iter().all(|range| range.descriptor.replicas.len() == 3));
     cluster.stop(3).await;
     until("forgetting it", || survey(&cluster).nodes.len() == 3).await;
+    for node in cluster.running() {
+        let is_content = async {
+            while !node.status().await["summary"].to_string().contains("Healthy.") {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        limited("missing it no more, on every node", is_content).await;
+    }
     set_duty(&cluster, 3, Duty::Leaves).await;
     until("giving the leaders away", || holds(&cluster, 3).0 == 0).await;
     let Ok(ClusterReply::Duties { duties }) = ask(&cluster, ClusterRequest::Duties).await else { panic!() };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::Env;
+use env::{Env, Mono};
 use keyspace::{NodeId, SYSTEM_RANGE};
 use parking_lot::{Mutex, RwLock};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo};
@@ -36,11 +36,11 @@ impl Neighbours {
         is_news
     }
 
-    /// The first node after `node`, in a circle.
-    fn after(&self, node: Option<NodeId>) -> Option<NodeId> {
+    /// The first node after `node`, in a circle. `living_first`: one that was last said to be dead only if all were.
+    fn after(&self, node: Option<NodeId>, living_first: bool) -> Option<NodeId> {
         let known = self.0.read();
-        let next = node.and_then(|node| known.keys().find(|other| **other > node));
-        next.or_else(|| known.keys().next()).copied()
+        let next = known.values().min_by_key(|info| (living_first && !info.live, Some(info.node) <= node, info.node));
+        next.map(|info| info.node)
     }
 }
 
@@ -60,8 +60,15 @@ struct Shared {
     network: Arc<dyn Network>,
     neighbours: Neighbours,
     range: Arc<dyn SystemRange>,
-    /// Who led when we last heard.
-    leader: Mutex<Option<NodeId>>,
+    guess: Mutex<Guess>,
+}
+
+#[derive(Default)]
+struct Guess {
+    /// Who led when we last heard, or is asked next.
+    leader: Option<NodeId>,
+    /// When the first request failed, if none has been answered since.
+    lost_at: Option<Mono>,
 }
 
 impl LeaderClient {
@@ -71,16 +78,16 @@ impl LeaderClient {
         neighbours: Neighbours,
         range: Arc<dyn SystemRange>,
     ) -> LeaderClient {
-        LeaderClient(Arc::new(Shared { env, network, neighbours, range, leader: Mutex::new(None) }))
+        LeaderClient(Arc::new(Shared { env, network, neighbours, range, guess: Mutex::default() }))
     }
 
     pub fn leader(&self) -> Option<NodeId> {
-        *self.0.leader.lock()
+        self.0.guess.lock().leader
     }
 
     /// A replica of the system range on this node knows who leads.
     pub fn hint(&self, leader: NodeId) {
-        *self.0.leader.lock() = Some(leader);
+        self.0.guess.lock().leader = Some(leader);
     }
 
     /// Asks again, and others, until there is an answer or `range_unavailable` has passed. `request` must be
@@ -94,10 +101,11 @@ impl LeaderClient {
         let deadline = shared.env.now() + limit;
         let mut pause = PAUSE_MIN;
         loop {
-            let asked = self.leader().or_else(|| shared.neighbours.after(None)).ok_or(KvError::OracleUnavailable)?;
+            let asked =
+                self.leader().or_else(|| shared.neighbours.after(None, true)).ok_or(KvError::OracleUnavailable)?;
             match self.ask_node(asked, request()).await {
                 Ok(Ok(reply)) => {
-                    *shared.leader.lock() = Some(asked);
+                    *shared.guess.lock() = Guess { leader: Some(asked), lost_at: None };
                     return Ok(reply);
                 }
                 Ok(Err(KvError::NotLeader { leader, .. })) => self.try_next(asked, leader),
@@ -139,11 +147,16 @@ impl LeaderClient {
         }
     }
 
+    /// A cluster remembers every node that it ever had, and each that is gone costs a timeout. So the dead are left out, until
+    /// the search has taken so long that what was last said of them is out of date.
     fn try_next(&self, asked: NodeId, leader: Option<NodeId>) {
-        let mut guess = self.0.leader.lock();
+        let Shared { env, neighbours, guess, .. } = &*self.0;
+        let (mut guess, now) = (guess.lock(), env.now());
         // Somebody else may have found it meanwhile.
-        if guess.is_none_or(|guess| guess == asked) {
-            *guess = leader.filter(|leader| *leader != asked).or_else(|| self.0.neighbours.after(Some(asked)));
+        if guess.leader.is_none_or(|guess| guess == asked) {
+            let living_first = now.since(*guess.lost_at.get_or_insert(now)) < env.knobs().node_expiry;
+            guess.leader =
+                leader.filter(|leader| *leader != asked).or_else(|| neighbours.after(Some(asked), living_first));
         }
     }
 }

@@ -324,6 +324,8 @@ impl Registry {
         limits.fold(wanted, Timestamp::min)
     }
 
+    /// Who is not `live` has no sessions: table locks rely on that. So for a new leader everybody lives until it has waited in
+    /// vain, also who was decommissioned long ago.
     pub fn list(&self, now: Mono) -> Vec<NodeInfo> {
         let seen_now = |member: &Member| {
             let silent = now.since(member.heard);

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{BoxFuture, Env};
+use env::{BoxFuture, Env, Knobs, Os};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use placement::version::VERSIONS;
-use placement::{CatalogKey, Neighbours, Placement, SystemRange};
+use placement::{CatalogKey, LeaderClient, Neighbours, Placement, SystemRange};
 use rpc::cluster::{
     ClusterReply, ClusterRequest, Duty, IdKind, JoinRequest, NodeInfo, NodeStatus, ReplicaStatus, Versions,
 };
@@ -164,7 +164,10 @@ impl Cluster {
     }
 
     fn of_builds(builds: &[Versions]) -> Cluster {
-        let env = Env::os();
+        Cluster::new(&Env::os(), builds)
+    }
+
+    fn new(env: &Env, builds: &[Versions]) -> Cluster {
         let (group, wires) = (Arc::new(Group::default()), Arc::new(Wires::default()));
         let mut cluster = Cluster {
             group: group.clone(),
@@ -463,4 +466,64 @@ async fn a_deposed_leader_does_not_agree_to_what_it_takes_for_settled() {
     serve().await.unwrap();
     *cluster.group.leader.lock() = Some((NodeId(2), 99));
     assert!(matches!(serve().await, Err(KvError::NotLeader { .. })));
+}
+
+fn impatient() -> Env {
+    let (node_heartbeat, node_expiry) = (Duration::from_millis(10), Duration::from_millis(200));
+    Env::new(Arc::new(Os::new()), Knobs { node_heartbeat, node_expiry, ..Knobs::default() })
+}
+
+#[tokio::test]
+async fn a_dead_node_that_takes_a_number_dies_again() {
+    let cluster = Cluster::new(&impatient(), &[VERSIONS; 2]);
+    cluster.elect(1).await;
+    let leader = cluster.placements[0].leader();
+    leader.ask(join).await.unwrap();
+    let (replicas, life, oldest_read) = (vec![], Timestamp::ZERO, None);
+    let status = NodeStatus { node: NodeId(1), info: info(1), replicas, life, oldest_read, versions: VERSIONS };
+    let until_over = async |began: Timestamp| {
+        for _ in 0..1000 {
+            let reply = leader.ask(|| ClusterRequest::Heartbeat(status.clone())).await.unwrap();
+            let ClusterReply::Heartbeat { sessions_over, .. } = reply else { panic!("{reply:?}") };
+            if sessions_over.iter().any(|(node, before)| *node == NodeId(2) && began < *before) {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        panic!("what began at {began} would keep its locks for ever");
+    };
+    until_over(Timestamp::ZERO).await;
+    until_over(cluster.placements[1].timestamps().fresh().await.unwrap().first).await;
+}
+
+/// One node answers.
+struct Graveyard {
+    leader: NodeId,
+    asked: Mutex<Vec<u64>>,
+}
+
+impl Network for Graveyard {
+    fn call(&self, to: NodeId, _request: Request) -> rpc::BoxFuture<'_, Result<Response, NetworkError>> {
+        self.asked.lock().push(to.0);
+        let answer = (to == self.leader).then_some(Response::Cluster(Ok(ClusterReply::Done)));
+        Box::pin(std::future::ready(answer.ok_or(NetworkError::Unreachable(to))))
+    }
+
+    fn send_raft(&self, _to: NodeId, _envelopes: Vec<RaftEnvelope>) {}
+}
+
+#[tokio::test]
+async fn a_leader_is_looked_for_among_the_living_first() {
+    let asked = async |env: Env, leader: u64| {
+        let neighbours = Neighbours::default();
+        neighbours.learn(&(1..=9).map(|node| NodeInfo { live: node % 3 == 0, ..info(node) }).collect::<Vec<_>>());
+        let network = Arc::new(Graveyard { leader: NodeId(leader), asked: Mutex::default() });
+        let range = Replica { node: NodeId(3), group: Arc::default(), term: watch::Sender::new(None), is_sole: false };
+        let client = LeaderClient::new(env, network.clone(), neighbours, Arc::new(range));
+        client.hint(NodeId(9));
+        client.ask(|| ClusterRequest::Survey).await.unwrap();
+        network.asked.lock().clone()
+    };
+    assert_eq!(asked(Env::os(), 6).await, [9, 3, 6]);
+    assert_eq!(asked(impatient(), 5).await.last(), Some(&5), "who was dead may have come back");
 }

@@ -58,7 +58,7 @@ pub trait Transport: Network {
     /// This process is `node` of `cluster`. Until then it can only [`Transport::ask`] and answer such questions.
     fn identify(&self, cluster: u64, node: NodeId);
 
-    /// Where nodes listen. A later address of a node replaces an earlier one.
+    /// Where nodes listen, and whether they live. A later address of a node replaces an earlier one.
     fn learn(&self, nodes: &[NodeInfo]);
 
     /// Asks whoever listens at `address`: `Hello`, `Join` or `Survey`, before node ids are known.
