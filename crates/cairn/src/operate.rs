@@ -40,8 +40,8 @@ enum NodeVerb {
     },
     /// Move all replicas of a node elsewhere, for good
     ///
-    /// Ends when it holds nothing: then it can be stopped and its data removed. If that is not possible it says why; the
-    /// node goes on giving away what it can until `cairn node recommission`.
+    /// Ends when it holds nothing and no range is short of a voter: then it can be stopped and its data removed. If that is
+    /// not possible it says why; the node goes on giving away what it can until `cairn node recommission`.
     Decommission {
         /// Number of the node, as `cairn node ls` has it
         node: u64,
@@ -141,7 +141,7 @@ pub fn run_node(arguments: NodeArguments) -> Result<(), Failure> {
         }),
         NodeVerb::Decommission { node, wait, target } => with_client(&target, async |client| {
             say(client, &format!("decommission_node({node})")).await?;
-            await_node(client, node, &wait, |progress| progress.state == "decommissioned").await
+            await_node(client, node, &wait, is_decommissioned).await
         }),
     }
 }
@@ -220,6 +220,20 @@ fn is_drained(progress: &Progress) -> bool {
     progress.leaders == 0 && lets_nobody_in
 }
 
+fn is_decommissioned(progress: &Progress) -> bool {
+    progress.state == "decommissioned" && progress.remaining.is_empty()
+}
+
+/// A damaged replica leaves its range before another one takes its place, so an empty node does not prove that the next one may go.
+/// Voters are an odd number, except on the way from one to another.
+async fn ranges_short_of_a_voter(client: &Client) -> Result<String, Failure> {
+    let found = rows(client, "SELECT count(*) FROM cairn.ranges WHERE cardinality(voters) % 2 = 0").await?;
+    Ok(match found.first().and_then(|row| row.get(0)) {
+        None | Some("0") => String::new(),
+        Some(short) => format!("{short} ranges are still short of a voter; if no node is free for it, start one more"),
+    })
+}
+
 const LOOK: Duration = Duration::from_millis(250);
 
 async fn await_node(
@@ -234,7 +248,10 @@ async fn await_node(
         let query = format!("SELECT state, replicas, leaders, remaining FROM cairn.nodes WHERE node_id = {node}");
         let found = rows(client, &query).await?;
         // A node that holds nothing and is stopped is no longer shown.
-        let progress = found.first().map_or_else(|| gone("decommissioned"), progress_of);
+        let mut progress = found.first().map_or_else(|| gone("decommissioned"), progress_of);
+        if progress.state == "decommissioned" {
+            progress.remaining = ranges_short_of_a_voter(client).await?;
+        }
         let line = describe(node, &progress);
         if last.as_ref() != Some(&line) {
             println!("{line}");
