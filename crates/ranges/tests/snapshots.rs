@@ -82,6 +82,18 @@ async fn snapshots_that_hold_the_same_keys_take_turns() {
     until_both_are_there(&cluster).await;
 }
 
+/// The snapshot of the whole arrives late, and is older than what the right side has by then.
+#[tokio::test(start_paused = true)]
+async fn a_late_snapshot_does_not_take_back_what_another_range_has_written() {
+    let (cluster, client) = begin(8).await;
+    split(&client).await;
+    client.put("k7", "newer").await.unwrap();
+    until("the right side", || cluster.replica(2, RIGHT).is_some_and(|(_, applied)| applied > 0)).await;
+    cluster.check_replicas_agree("k5").await;
+    cluster.lose_snapshots(LEFT, false);
+    until_both_are_there(&cluster).await;
+}
+
 /// The replica that the split names was removed before it ever came to be, and another one waits in its place.
 #[tokio::test(start_paused = true)]
 async fn a_later_replica_of_the_right_side_waits_for_the_split() {

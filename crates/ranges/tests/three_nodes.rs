@@ -363,3 +363,24 @@ async fn a_range_that_nobody_uses_sleeps() {
         assert!(began.elapsed() < Duration::from_secs(6), "{:?}", began.elapsed());
     }
 }
+
+/// Seen by the order in which they are answered, which is that of the log.
+#[tokio::test(start_paused = true)]
+async fn a_small_write_overtakes_a_bulk_load() {
+    let cluster = Cluster::new(70, 3, |_| {});
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    client.put("small", "1").await.unwrap();
+    let (large, loaded) = ("v".repeat(500_000), std::cell::Cell::new(0));
+    let load = async |part| {
+        client.put(&format!("large {part}"), &large).await.unwrap();
+        loaded.set(loaded.get() + 1);
+    };
+    let small = async {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        client.put("small", "2").await.unwrap();
+        loaded.get()
+    };
+    let (_, before_it) = tokio::join!(futures::future::join_all((0..28).map(load)), small);
+    assert!(before_it <= 12, "it has waited for {before_it} of 28");
+}

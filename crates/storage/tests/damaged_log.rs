@@ -213,3 +213,36 @@ fn a_loss_can_be_accepted() {
     drop(engine);
     assert_eq!(found(&open(folder.path()).unwrap()), 50);
 }
+
+/// Once they are flushed, large entries of the raft log lie in files of another kind than everything else.
+#[test]
+fn a_damaged_blob_file_gives_no_wrong_entry() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = open(folder.path()).unwrap();
+    write(&engine, 3..4);
+    engine.flush().unwrap();
+    drop(engine);
+    let mut files = fs::read_dir(folder.path().join("data")).unwrap().map(|file| file.unwrap().path());
+    let blob = files.find(|file| file.extension().is_some_and(|extension| extension == "blob")).unwrap();
+    let (whole, key) = (fs::read(&blob).unwrap(), 3_u32.to_be_bytes());
+    let is_noticed = |bytes: &[u8]| {
+        fs::write(&blob, bytes).unwrap();
+        let engine = match open(folder.path()) {
+            Ok(engine) => engine,
+            Err(error) => return matches!(error, Error::Corrupt(_)),
+        };
+        let snapshot = engine.snapshot();
+        let mut iter = snapshot.iter(Family::Log, &key, &[0xff]);
+        let scanned = iter.seek(&key).map(|()| iter.value().to_vec());
+        let reads = [engine.get(Family::Log, &key).map(|entry| entry.unwrap().to_vec()), scanned];
+        assert!(reads.iter().flatten().all(|entry| *entry == [7; 40_000]), "a wrong entry");
+        reads.iter().all(|read| matches!(read, Err(Error::Corrupt(_))))
+    };
+    for at in [0, 35, 63, 100, whole.len() / 2, whole.len() - 40, whole.len() - 1] {
+        let mut flipped = whole.clone();
+        flipped[at] ^= 4;
+        assert!(is_noticed(&flipped), "a bit in byte {at}");
+        assert!(is_noticed(&whole[..at]), "only {at} bytes");
+    }
+    assert!(!is_noticed(&whole));
+}

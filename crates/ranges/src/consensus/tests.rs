@@ -321,7 +321,7 @@ fn a_backlog_is_applied_before_an_election() {
 
 #[test]
 fn nobody_stands_for_election_two_changes_of_members_behind() {
-    for (changes, stands) in [(1, true), (2, false)] {
+    for (changes, is_told_to) in [(1, false), (2, false), (1, true), (2, true)] {
         let Member { mut consensus, now, .. } =
             Member::open(2, &[1, 2, 3], MemoryDisk::new(), Mono::default()).unwrap();
         let (index, log_term, term) = (INITIAL_INDEX, INITIAL_TERM, INITIAL_TERM + 1);
@@ -331,8 +331,15 @@ fn nobody_stands_for_election_two_changes_of_members_behind() {
         let (entries, msg_type) = ((1..=changes).map(change).collect(), MessageType::MsgAppend.into());
         let append = Message { msg_type, from: 1, to: 2, term, index, log_term, entries, ..Message::default() };
         consensus.step(append, now).unwrap();
-        consensus.campaign(now + TIMING.silence).unwrap();
-        assert_eq!(consensus.raft.raft.state == StateRole::PreCandidate, stands);
+        if is_told_to {
+            let msg_type = MessageType::MsgTimeoutNow.into();
+            consensus
+                .step(Message { msg_type, from: 1, to: 2, term, ..Message::default() }, now + TIMING.silence)
+                .unwrap();
+        } else {
+            consensus.campaign(now + TIMING.silence).unwrap();
+        }
+        assert_eq!(consensus.raft.raft.state != StateRole::Follower, changes == 1);
         assert_eq!(consensus.committed_index(), index + changes - 1);
     }
 }

@@ -281,3 +281,28 @@ impl Inner {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_is_behind_while_files_wait_for_compaction() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut directory = StoreDirectory::open(folder.path()).unwrap();
+        directory.set_identity(crate::Identity { token: 1, member: None }).unwrap();
+        let engine = RocksEngine::open(directory, &RocksOptions::default()).unwrap();
+        let (db, family) = (&engine.inner.db, engine.inner.family(Family::Intents));
+        db.set_options_cf(family, &[("disable_auto_compactions", "true")]).unwrap();
+        for _ in 0..BEHIND_FILES {
+            assert!(!engine.is_behind());
+            let mut batch = Batch::new();
+            batch.put(Family::Intents, b"key".to_vec(), b"value".to_vec());
+            engine.write(&batch, Durability::Unlogged).unwrap();
+            engine.flush().unwrap();
+        }
+        assert!(engine.is_behind());
+        db.compact_range_cf(family, None::<&[u8]>, None::<&[u8]>);
+        assert!(!engine.is_behind());
+    }
+}
