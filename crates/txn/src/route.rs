@@ -385,11 +385,12 @@ impl Router {
             }
             Failure::Range(KvError::StaleEpoch { current }) => {
                 self.metrics.route_corrections.inc();
-                let is_newer = current.iter().any(|now| now.id != range || now.epoch > route.descriptor.epoch);
                 for descriptor in current {
                     self.learn(descriptor, None);
                 }
-                if is_newer {
+                // A leader that does not know of its successor is behind us. To ask it again without a pause would never end
+                // where it is on this node: nothing on that way waits.
+                if self.is_outdated(route) {
                     return Ok(true);
                 }
                 route.set_leader(None);
@@ -458,8 +459,11 @@ impl Router {
         {
             self.learn(descriptor, leader);
         }
-        let cached = self.cached(&route.span().start);
-        Ok(!cached.is_some_and(|cached| cached.descriptor == route.descriptor))
+        Ok(self.is_outdated(route))
+    }
+
+    fn is_outdated(&self, route: &Route) -> bool {
+        self.cached(&route.span().start).is_none_or(|cached| cached.descriptor != route.descriptor)
     }
 
     /// Is it silent because the request waits there for others? Then it is only sent again: what it waits for may take
@@ -661,6 +665,35 @@ mod tests {
         let sent = router.send(&route, &mut Patience::new(), describe).await;
         assert!(matches!(sent, Ok(Sent::Answer(_))));
         assert!(env.now().since(began) < env.knobs().rpc_timeout / 2);
+    }
+
+    /// Node 1 believes that it leads, under an epoch that is over.
+    struct OneIsDeposed;
+
+    impl Network for OneIsDeposed {
+        fn call(&self, to: NodeId, _: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
+            let current = vec![descriptor(2, 1, ("a", "m")), descriptor(5, 1, ("m", "z"))];
+            let answer = match to {
+                NodeId(1) => Err(KvError::StaleEpoch { current }),
+                _ => Ok(RangeReply::Admin(AdminReply::Done)),
+            };
+            Box::pin(std::future::ready(Ok(Response::Range(answer))))
+        }
+
+        fn send_raft(&self, _: NodeId, _: Vec<RaftEnvelope>) {}
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn who_is_behind_is_left_although_it_tells_of_a_neighbour() {
+        let env = crate::fake::env();
+        let metrics = Arc::new(Metrics::new(env.metrics()));
+        let router = Router::new(env, NodeId(1), Arc::new(OneIsDeposed), Arc::new(Nowhere), metrics);
+        let mut range = descriptor(2, 2, ("a", "g"));
+        range.replicas.push(ReplicaDescriptor { node: NodeId(2), ..range.replicas[0] });
+        router.learn(range, Some(NodeId(1)));
+        let describe = || RangeBody::Admin(AdminRequest::Describe);
+        let sent = router.send(&router.cached(b"b").unwrap(), &mut Patience::new(), describe).await;
+        assert!(matches!(sent, Ok(Sent::Answer(_))), "the caller would come back with the same route");
     }
 
     fn descriptor(id: u64, version: u64, span: (&str, &str)) -> RangeDescriptor {
