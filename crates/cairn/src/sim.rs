@@ -226,6 +226,7 @@ fn many(arguments: &Arguments) -> Result<(), Failure> {
                         return;
                     }
                     let seed = arguments.first.wrapping_add(number);
+                    let _watchdog = watchdog(arguments, seed);
                     let run = catch_unwind(AssertUnwindSafe(|| arguments.simulate(seed)));
                     if send.send(run.map_err(|_| seed)).is_err() {
                         return;
@@ -270,6 +271,26 @@ fn many(arguments: &Arguments) -> Result<(), Failure> {
         return Err(Failure::new(format!("interrupted; go on with --first {first} --seeds {left}")));
     }
     Ok(())
+}
+
+/// Real time that a seed may take for each simulated minute: about a hundred times what is usual.
+const PATIENCE: Duration = Duration::from_secs(300);
+
+/// Ends the process unless what it returns is dropped in time. A task that never waits stops simulated time, so nothing inside
+/// of the simulation can notice it, and its thread cannot be ended alone.
+fn watchdog(arguments: &Arguments, seed: u64) -> mpsc::Sender<()> {
+    let (running, ended) = mpsc::channel();
+    let (limit, again) = (PATIENCE.mul_f64(arguments.minutes.max(1.0)), arguments.again(seed));
+    thread::spawn(move || {
+        if ended.recv_timeout(limit) == Err(mpsc::RecvTimeoutError::Timeout) {
+            let seconds = limit.as_secs();
+            eprintln!(
+                "cairn: seed {seed} has not ended after {seconds} s; a task may spin: run `{again}` in a debugger"
+            );
+            std::process::exit(1);
+        }
+    });
+    running
 }
 
 /// Ctrl-C ends the run after the seeds that are under way, so that what was found is told. The second one ends it at once.
