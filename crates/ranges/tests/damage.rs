@@ -160,3 +160,17 @@ async fn a_node_ends_if_a_bad_block_is_in_the_way_of_a_new_replica() {
     let ended = cluster.world.ended.lock().take().unwrap().concat();
     assert!(ended.contains("no replica of r2 can be made"), "{ended:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_comparison_without_a_majority_does_not_condemn_the_leader() {
+    let (cluster, client) = three_nodes(350).await;
+    let leader = cluster.leader("k").await;
+    cluster.falsify(1 + leader % 3, "k07");
+    cluster.falsify(1 + (leader + 1) % 3, "k08");
+    client.admin("k", AdminRequest::Compare { id: 1 }).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let outcome = client.admin("k", AdminRequest::Compare { id: 1 }).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(cluster.store(leader).defects(), []);
+    assert!(matches!(outcome, Err(rpc::KvError::Corrupt { .. })), "{outcome:?}");
+}

@@ -33,8 +33,8 @@ use std::time::Duration;
 use env::{buggify, hesitate, moment, probe};
 use keyspace::{Epoch, Key, NodeId, RangeId, Span, TxnId};
 use rpc::range::{
-    CommitRequest, Mutation, PrewriteRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, RangeResponse,
-    ReadOp,
+    AdminRequest, CommitRequest, Mutation, PrewriteRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest,
+    RangeResponse, ReadOp,
 };
 use rpc::{KvError, KvResult};
 use storage::Batch;
@@ -63,8 +63,10 @@ pub async fn handle(store: &Store, from: NodeId, request: RangeRequest) -> Range
         other => other,
     };
     note_load(&request, &body);
+    // What a comparison finds is said of the range: this replica may be the only sound one.
+    let is_comparison = matches!(body, RangeBody::Admin(AdminRequest::Compare { .. }));
     let what = match Box::pin(request.answer(body)).await {
-        Err(KvError::Corrupt { what }) => what,
+        Err(KvError::Corrupt { what }) if !is_comparison => what,
         answer => return answer,
     };
     Err(Box::pin(damage(store, range, what)).await)
