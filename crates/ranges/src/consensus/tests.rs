@@ -339,7 +339,8 @@ fn nobody_stands_for_election_two_changes_of_members_behind() {
         } else {
             consensus.campaign(now + TIMING.silence).unwrap();
         }
-        assert_eq!(consensus.raft.raft.state != StateRole::Follower, changes == 1);
+        let standing = if is_told_to { StateRole::Candidate } else { StateRole::PreCandidate };
+        assert_eq!(consensus.raft.raft.state, if changes == 1 { standing } else { StateRole::Follower });
         assert_eq!(consensus.committed_index(), index + changes - 1);
     }
 }
