@@ -40,8 +40,8 @@ enum NodeVerb {
     },
     /// Move all replicas of a node elsewhere, for good
     ///
-    /// Ends when it holds nothing and no range is short of a voter: then it can be stopped and its data removed. If that is
-    /// not possible it says why; the node goes on giving away what it can until `cairn node recommission`.
+    /// Ends when it holds nothing and every range has an odd number of voters: then it can be stopped and its data removed. If
+    /// that is not possible it says why; the node goes on giving away what it can until `cairn node recommission`.
     Decommission {
         /// Number of the node, as `cairn node ls` has it
         node: u64,
