@@ -512,18 +512,33 @@ impl Network for Graveyard {
     fn send_raft(&self, _to: NodeId, _envelopes: Vec<RaftEnvelope>) {}
 }
 
+/// Of nine nodes every third lives.
+fn graveyard(env: Env, leader: u64) -> (LeaderClient, Arc<Graveyard>) {
+    let neighbours = Neighbours::default();
+    neighbours.learn(&(1..=9).map(|node| NodeInfo { live: node % 3 == 0, ..info(node) }).collect::<Vec<_>>());
+    let network = Arc::new(Graveyard { leader: NodeId(leader), asked: Mutex::default() });
+    let range = Replica { node: NodeId(3), group: Arc::default(), term: watch::Sender::new(None), is_sole: false };
+    (LeaderClient::new(env, network.clone(), neighbours, Arc::new(range)), network)
+}
+
+/// Who is asked, beginning with the last node.
+async fn search((client, network): &(LeaderClient, Arc<Graveyard>)) -> Vec<u64> {
+    client.hint(NodeId(9));
+    client.ask(|| ClusterRequest::Survey).await.unwrap();
+    std::mem::take(&mut network.asked.lock())
+}
+
 #[tokio::test]
 async fn a_leader_is_looked_for_among_the_living_first() {
-    let asked = async |env: Env, leader: u64| {
-        let neighbours = Neighbours::default();
-        neighbours.learn(&(1..=9).map(|node| NodeInfo { live: node % 3 == 0, ..info(node) }).collect::<Vec<_>>());
-        let network = Arc::new(Graveyard { leader: NodeId(leader), asked: Mutex::default() });
-        let range = Replica { node: NodeId(3), group: Arc::default(), term: watch::Sender::new(None), is_sole: false };
-        let client = LeaderClient::new(env, network.clone(), neighbours, Arc::new(range));
-        client.hint(NodeId(9));
-        client.ask(|| ClusterRequest::Survey).await.unwrap();
-        network.asked.lock().clone()
-    };
-    assert_eq!(asked(Env::os(), 6).await, [9, 3, 6]);
-    assert_eq!(asked(impatient(), 5).await.last(), Some(&5), "who was dead may have come back");
+    assert_eq!(search(&graveyard(Env::os(), 6)).await, [9, 3, 6]);
+    assert_eq!(search(&graveyard(impatient(), 5)).await.last(), Some(&5), "who was dead may have come back");
+}
+
+#[tokio::test]
+async fn each_search_for_a_leader_begins_with_the_living() {
+    let env = impatient();
+    let nodes = graveyard(env.clone(), 3);
+    assert_eq!(search(&nodes).await, [9, 3]);
+    env.sleep(env.knobs().node_expiry * 2).await;
+    assert_eq!(search(&nodes).await, [9, 3]);
 }

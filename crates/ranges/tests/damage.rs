@@ -112,6 +112,28 @@ async fn two_that_differ_do_not_take_the_quorum_with_them() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_removal_of_who_differs_that_fails_is_an_error() {
+    let cluster = Cluster::new(312, 5, |_| {});
+    cluster.bootstrap(5).await;
+    cluster.client().put("k", "right").await.unwrap();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let leader = cluster.leader("k").await;
+    let others: Vec<u64> = (1..=5).filter(|node| *node != leader).collect();
+    cluster.falsify(others[0], "k");
+    cluster.falsify(others[1], "k");
+
+    // The quorum is lost while the last checksum is waited for.
+    cluster.slow_down(others[0], Duration::from_secs(2));
+    let lose_quorum = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        others[1..].iter().for_each(|node| cluster.isolate(*node, true));
+    };
+    let store = cluster.store(leader);
+    let (found, ()) = tokio::join!(store.compare_replicas(RANGE), lose_quorum);
+    assert!(matches!(&found, Err(rpc::KvError::Corrupt { what }) if what.contains("may still be in use")), "{found:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_cannot_read_gives_way() {
     let (cluster, client) = three_nodes(320).await;
     let leader = cluster.leader("k").await;
