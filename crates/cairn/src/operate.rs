@@ -40,7 +40,7 @@ enum NodeVerb {
     },
     /// Move all replicas of a node elsewhere, for good
     ///
-    /// Ends when it holds nothing and every range has an odd number of voters: then it can be stopped and its data removed. If
+    /// Ends when it holds nothing and no range lacks a voter: then it can be stopped and its data removed. If
     /// that is not possible it says why; the node goes on giving away what it can until `cairn node recommission`.
     Decommission {
         /// Number of the node, as `cairn node ls` has it
@@ -225,9 +225,8 @@ fn is_decommissioned(progress: &Progress) -> bool {
 }
 
 /// A damaged replica leaves its range before another one takes its place, so an empty node does not prove that the next one may go.
-/// Voters are an odd number, except on the way from one to another.
 async fn ranges_short_of_a_voter(client: &Client) -> Result<String, Failure> {
-    let found = rows(client, "SELECT count(*) FROM cairn.ranges WHERE cardinality(voters) % 2 = 0").await?;
+    let found = rows(client, "SELECT count(*) FROM cairn.ranges WHERE lacking_voters IS DISTINCT FROM 0").await?;
     Ok(match found.first().and_then(|row| row.get(0)) {
         None | Some("0") => String::new(),
         Some(short) => format!("{short} ranges are still short of a voter; if no node is free for it, start one more"),

@@ -297,3 +297,24 @@ fn an_operator_looks_at_nodes_and_ranges_and_moves_them() {
     assert!(log.contains("split at") && log.contains("an operator moves it") && log.contains("votes for"), "{log}");
     fails_with(&["sql", url, "-c", "call cairn.fly(1)"], 1, "a statement failed");
 }
+
+#[test]
+fn decommission_waits_for_ranges_that_lack_voters() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let first = process::Node::start(&folder.path().join("1"), &[]);
+    let join = |name: &str| process::Node::start(&folder.path().join(name), &["--join", &first.rpc]);
+    let url = first.url.as_str();
+    let _second = join("2");
+    says(&["node", "decommission", "2", "--timeout", "30", url]);
+
+    // Three nodes are to stay, and as one of them is dead the first goes on voting alone.
+    drop(join("3"));
+    comes_to_say(&["node", "ls", url], "| dead ");
+    let _fourth = join("4");
+    fails_with(&["node", "decommission", "2", "--timeout", "1", url], 1, "2 ranges are still short of a voter");
+
+    let _fifth = join("5");
+    says(&["node", "decommission", "3", "--timeout", "60", url]);
+    let fewest = says(&["sql", url, "-c", "select min(cardinality(voters)) from cairn.ranges"]);
+    assert!(fewest.contains("3\n(1 row)"), "{fewest}");
+}

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{BoxFuture, Env};
-use futures::future::{join_all, join3};
+use futures::future::{join, join_all, join3};
 use keyspace::{Locality, NodeId, RangeId, TableId, Timestamp, TxnId, table_span};
 use placement::{Neighbours, Placement};
 use ranges::Store;
@@ -90,6 +90,14 @@ impl ClusterSight {
         }
     }
 
+    /// `None` without an answer: decommission must not take that for "none are lacking".
+    async fn lacking_voters(&self) -> Option<BTreeMap<RangeId, u64>> {
+        match self.placement.leader().ask_within(self.env.knobs().rpc_timeout, || ClusterRequest::LackingVoters).await {
+            Ok(ClusterReply::LackingVoters { ranges }) => Some(ranges.into_iter().collect()),
+            Ok(_) | Err(_) => None,
+        }
+    }
+
     async fn placement_log_of(&self, node: NodeId) -> Vec<PlacementLine> {
         let call = self.network.call(node, Request::Cluster(ClusterRequest::PlacementLog));
         match self.env.timeout(self.env.knobs().node_heartbeat, call).await {
@@ -125,8 +133,12 @@ impl ClusterView for ClusterSight {
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>> {
         Box::pin(async move {
             let survey = self.survey().await?;
-            let mut violations = self.violations().await;
-            let row = |range: &RangeSurvey| range_row(range, &survey.nodes, violations.remove(&range.descriptor.id));
+            let (mut violations, lacking) = join(self.violations(), self.lacking_voters()).await;
+            let row = |range: &RangeSurvey| {
+                let id = range.descriptor.id;
+                let lacking = lacking.as_ref().map(|lacking| lacking.get(&id).copied().unwrap_or(0));
+                range_row(range, &survey.nodes, violations.remove(&id), lacking)
+            };
             Ok(survey.ranges.iter().map(row).collect())
         })
     }
@@ -256,7 +268,12 @@ fn progress(live: bool, duty: Option<&DutyStatus>, replicas: u64, leaders: u64) 
     }
 }
 
-fn range_row(range: &RangeSurvey, nodes: &[NodeInfo], violation: Option<String>) -> RangeRow {
+fn range_row(
+    range: &RangeSurvey,
+    nodes: &[NodeInfo],
+    violation: Option<String>,
+    lacking_voters: Option<u64>,
+) -> RangeRow {
     let descriptor = &range.descriptor;
     let in_role =
         |role| descriptor.replicas.iter().filter(move |replica| replica.role == role).map(|replica| replica.node.0);
@@ -271,5 +288,6 @@ fn range_row(range: &RangeSurvey, nodes: &[NodeInfo], violation: Option<String>)
         size_bytes: range.size_bytes,
         keys: range.keys,
         violation,
+        lacking_voters,
     }
 }

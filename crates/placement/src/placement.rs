@@ -199,6 +199,9 @@ impl Shared {
             ClusterRequest::Locality { node, locality } => self.must_lead()?.set_locality(self, node, locality).await,
             ClusterRequest::Disk { node, free_bytes } => self.must_lead()?.note_disk(self, node, free_bytes),
             ClusterRequest::Violations => Ok(ClusterReply::Violations { ranges: self.must_lead()?.violations(self) }),
+            ClusterRequest::LackingVoters => {
+                Ok(ClusterReply::LackingVoters { ranges: self.must_lead()?.lacking_voters(self) })
+            }
             ClusterRequest::SetDuty { node, duty } => self.must_lead()?.set_duty(self, node, duty).await,
             ClusterRequest::Duties => Ok(ClusterReply::Duties { duties: self.must_lead()?.duties(self) }),
             ClusterRequest::Move { range, wish } => self.take_wish(range, wish).await,

@@ -187,6 +187,14 @@ pub fn violations(situation: &Situation<'_>) -> Vec<(RangeId, String)> {
     situation.directory.entries().filter_map(violation).collect()
 }
 
+/// Ranges that have fewer voters than they should, and how many they lack. A damaged replica does not count as a voter; one on a
+/// silent node does, until it is replaced.
+pub fn lacking_voters(situation: &Situation<'_>) -> Vec<(RangeId, u64)> {
+    let survey = Survey::new(situation);
+    let lacking = |entry: &Entry| (entry.descriptor.id, survey.lacking(entry) as u64);
+    situation.directory.entries().map(lacking).filter(|(_, lacking)| *lacking > 0).collect()
+}
+
 type Step = Option<(Action, String)>;
 
 impl Survey<'_> {
@@ -482,9 +490,19 @@ impl Survey<'_> {
 
     /// More than three only where so many nodes can have them, and always an odd number.
     fn wanted(&self, entry: &Entry) -> usize {
-        let rules = self.terrain.rules(entry.descriptor.id);
-        let members = rules.map_or(self.members_that_stay, |ruled| ruled.members_that_stay);
-        self.asked(entry).min(REPLICAS.max(members.saturating_sub(1) | 1))
+        self.asked(entry).min(REPLICAS.max(self.eligible_nodes(entry).saturating_sub(1) | 1))
+    }
+
+    /// How many of the nodes that are to stay, live or not, may hold it.
+    fn eligible_nodes(&self, entry: &Entry) -> usize {
+        self.terrain.rules(entry.descriptor.id).map_or(self.members_that_stay, |ruled| ruled.members_that_stay)
+    }
+
+    fn lacking(&self, entry: &Entry) -> usize {
+        let voters = self.members(entry).voters;
+        let stays_alone = voters.len() == 1 && self.eligible_nodes(entry) < REPLICAS;
+        let wanted = if stays_alone { 1 } else { self.wanted(entry) };
+        wanted.saturating_sub(voters.iter().filter(|voter| !entry.damaged.contains(&voter.replica)).count())
     }
 }
 

@@ -54,6 +54,8 @@ pub enum ClusterRequest {
     Locality { node: NodeId, locality: Locality },
     /// Ranges that are not as the rules of their tables want them.
     Violations,
+    /// Ranges that have fewer voters than they should.
+    LackingVoters,
     /// The bytes that are free on a node's disk, if that is nearly full. The answer is all such disks.
     Disk { node: NodeId, free_bytes: Option<u64> },
     /// To a node: a question to its sessions, in `sql`'s own words.
@@ -130,6 +132,10 @@ pub enum ClusterReply {
     /// With the reason.
     Violations {
         ranges: Vec<(RangeId, String)>,
+    },
+    /// With how many each lacks.
+    LackingVoters {
+        ranges: Vec<(RangeId, u64)>,
     },
     /// Nodes whose disks are nearly full, and the bytes that are free there.
     LowDisks {

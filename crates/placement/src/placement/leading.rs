@@ -19,7 +19,7 @@ use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
 use crate::loads::Loads;
 use crate::registry::{DUTIES, GIVEN_UP, LOCALITIES, LastNumbers, NODES};
-use crate::replicas::{rules_for, violations, why_it_stays};
+use crate::replicas::{lacking_voters, rules_for, violations, why_it_stays};
 use crate::version::{self, VERSION};
 use crate::{
     Action, Cycle, Deadlocks, Decision, Directory, Ids, Limits, Registry, Situation, SystemRange, plan, recovery,
@@ -347,6 +347,10 @@ impl Leading {
 
     pub fn violations(&self, shared: &Shared) -> Vec<(RangeId, String)> {
         self.state.lock().situation(shared, violations)
+    }
+
+    pub fn lacking_voters(&self, shared: &Shared) -> Vec<(RangeId, u64)> {
+        self.state.lock().situation(shared, lacking_voters)
     }
 
     pub fn newly_dead(&self, last_numbers: &LastNumbers, now: Mono) -> Vec<NodeId> {

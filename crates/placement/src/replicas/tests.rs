@@ -8,7 +8,7 @@ use keyspace::{Epoch, Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId,
 use rpc::cluster::{Duty, NodeInfo, ReplicaStatus};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
-use super::{Action, Decision, Limits, Situation, plan, violations, why_it_stays};
+use super::{Action, Decision, Limits, Situation, lacking_voters, plan, violations, why_it_stays};
 use crate::Directory;
 
 const REPAIR: Duration = Duration::from_secs(300);
@@ -353,6 +353,32 @@ fn a_damaged_replica_is_made_again_on_its_node() {
         ]
     );
     assert!(cluster.ranges[0].descriptor.replicas.iter().all(|replica| replica.replica != damaged));
+}
+
+#[test]
+fn a_range_lacks_voters_until_it_is_whole() {
+    let lacking = |cluster: &Cluster| lacking_voters(&cluster.situation());
+    let mut cluster = Cluster::new(2, 1);
+    cluster.settle();
+    assert_eq!(lacking(&cluster), [], "of two nodes one votes");
+    cluster.grow(1);
+    assert_eq!(lacking(&cluster), [(RangeId(1), 2)]);
+    cluster.settle();
+    assert_eq!(lacking(&cluster), []);
+
+    let damaged = cluster.ranges[0].descriptor.replicas.iter().find(|replica| replica.node.0 == 3).unwrap().replica;
+    cluster.directory.note_damaged(RangeId(1), damaged);
+    assert_eq!(lacking(&cluster), [(RangeId(1), 1)]);
+    cluster.duties.insert(NodeId(3), Duty::Leaves);
+    cluster.settle();
+    assert_eq!(lacking(&cluster), [(RangeId(1), 1)], "two are left, and no node for the third");
+    cluster.grow(1);
+    cluster.settle();
+    assert_eq!(lacking(&cluster), []);
+
+    cluster.add_range(&[1], 0);
+    cluster.govern(2, Some(1), "", "");
+    assert_eq!(lacking(&cluster), [], "its table wants no more");
 }
 
 #[test]

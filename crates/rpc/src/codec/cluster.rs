@@ -30,6 +30,7 @@ wire_enum!(ClusterRequest {
     24 => Disk { node, free_bytes },
     25 => PassOn { from, to, request },
     26 => Loads { counted },
+    27 => LackingVoters,
 });
 wire_enum!(ClusterReply {
     1 => Timestamps(reply),
@@ -51,6 +52,7 @@ wire_enum!(ClusterReply {
     17 => Violations { ranges },
     18 => LowDisks { nodes },
     19 => PassedOn { response },
+    20 => LackingVoters { ranges },
 });
 
 wire_struct!(TimestampReply { first, count, catalog, unsettled });

@@ -164,6 +164,8 @@ pub struct RangeRow {
     pub voters: Vec<u64>,
     /// Nodes of voters that do not answer, if they are so many that the range cannot, either.
     pub missing: Vec<u64>,
+    /// How many more voters it should have; `None` if that could not be found out.
+    pub lacking_voters: Option<u64>,
     pub size_bytes: u64,
     pub keys: u64,
     /// What its table's storage parameters ask for and is not so, and why.

@@ -58,6 +58,7 @@ async fn ranges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row
             keys: range.keys as i64,
             violation: range.violation,
             missing: range.missing.iter().map(|node| *node as i64).collect::<Vec<i64>>(),
+            lacking_voters: range.lacking_voters.map(|voters| voters as i64),
         }
     });
     Ok(ranges.collect())
