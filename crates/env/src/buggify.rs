@@ -33,7 +33,9 @@ pub const BUGGIFIED: &[&str] = &[
     "hesitated_in_recovery",
     "hesitated_in_refresh",
     "hesitated_with_a_snapshot",
+    "no_hope_for_the_next_number",
     "no_sign_of_life",
+    "one_key_fills_a_request",
     "the_commit_is_told_late",
 ];
 

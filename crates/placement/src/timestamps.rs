@@ -183,7 +183,7 @@ impl Shared {
     /// One request at a time, for all who wait when it leaves.
     async fn fetch_while_asked(&self) {
         loop {
-            let asked: Vec<_> = {
+            let mut asked: Vec<_> = {
                 let mut queue = self.queue.lock();
                 let count = queue.waiting.len().min(BATCH_MAX);
                 if count == 0 {
@@ -193,7 +193,11 @@ impl Shared {
                 queue.waiting.drain(..count).collect()
             };
             let count = u32::try_from(asked.len()).expect("a batch is small");
-            let batch = self.fetch(count).await;
+            let for_latecomers = u32::from(env::sabotage("share_a_batch_with_latecomers"));
+            let batch = self.fetch(count + for_latecomers).await;
+            if for_latecomers > 0 {
+                asked.extend(self.queue.lock().waiting.pop_front());
+            }
             for (place, asker) in asked.into_iter().enumerate() {
                 let _gave_up = asker.send(share(&batch, place));
             }

@@ -16,10 +16,7 @@
 //! what was in the log before the index is applied at the index. docs/decisions/0014-follower-reads.md goes through it
 //! case by case.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
-
-use env::{Mono, probe};
+use env::Mono;
 use keyspace::Timestamp;
 use parking_lot::Mutex;
 
@@ -53,42 +50,6 @@ impl ClosedPast {
     }
 }
 
-/// What a leader remembers of closing its range for others: not to do it to somebody's harm.
-///
-/// Who commits at an old number for a good reason, as it was long under way, fetches a fresh one and succeeds. But a
-/// commit that is so large that each of its numbers is old when it arrives here would never come to an end.
-#[derive(Debug, Default)]
-pub struct Closings {
-    up_to: AtomicU64,
-    /// A moment on this node's clock.
-    suspended_until: AtomicU64,
-}
-
-/// Refusals that a transaction puts up with.
-const REFUSALS_MAX: u32 = 2;
-
-impl Closings {
-    /// May the range be closed further?
-    pub fn are_welcome(&self, now: Mono) -> bool {
-        now.0 >= self.suspended_until.load(Ordering::Relaxed)
-    }
-
-    /// The range is about to be closed up to `at`.
-    pub fn note(&self, at: Timestamp) {
-        self.up_to.fetch_max(at.0, Ordering::Relaxed);
-    }
-
-    /// A transaction was refused its number of this attempt by a read at `above`. If that was a closing, there will be
-    /// none for a while: each time for longer, until it was long enough.
-    pub fn note_refusal(&self, above: Timestamp, attempt: u32, now: Mono) {
-        if attempt > REFUSALS_MAX && above.0 == self.up_to.load(Ordering::Relaxed) {
-            probe!("closings_gave_way_to_a_writer");
-            let pause = Duration::from_secs(1 << attempt.min(10));
-            self.suspended_until.fetch_max((now + pause).0, Ordering::Relaxed);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -105,18 +66,5 @@ mod tests {
         past.learn(Timestamp(15), 2);
         past.learn(Timestamp(30), 1);
         assert!(past.covers(Timestamp(15), 2) && !past.covers(Timestamp(16), 2), "what is late is of an older span");
-    }
-
-    #[test]
-    fn who_is_refused_again_and_again_gets_time() {
-        let closings = Closings::default();
-        let second = Duration::from_secs(1);
-        closings.note(Timestamp(50));
-        closings.note_refusal(Timestamp(50), 2, Mono(0));
-        closings.note_refusal(Timestamp(60), 9, Mono(0));
-        assert!(closings.are_welcome(Mono(0)), "once or twice, or because of another read");
-        closings.note_refusal(Timestamp(50), 3, Mono(0));
-        assert!(!closings.are_welcome(Mono(0) + 7 * second));
-        assert!(closings.are_welcome(Mono(0) + 8 * second));
     }
 }

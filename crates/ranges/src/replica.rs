@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 use tokio::sync::{Notify, watch};
 
 use crate::announcements::Announcements;
-use crate::closed::{ClosedPast, Closings};
+use crate::closed::ClosedPast;
 use crate::consistency::{Comparisons, LastChecksum};
 use crate::intents::IntentIndex;
 use crate::leadership::{LeaderView, Leadership};
@@ -55,7 +55,6 @@ pub struct Replica {
     pub checksum: LastChecksum,
     pub comparisons: Comparisons,
     pub closed: ClosedPast,
-    pub closings: Closings,
     pub(crate) notice: Notice,
     descriptor: RwLock<Arc<RangeDescriptor>>,
     garbage_floor: AtomicU64,
@@ -92,7 +91,6 @@ impl Replica {
             checksum: LastChecksum::default(),
             comparisons: Comparisons::default(),
             closed: ClosedPast::default(),
-            closings: Closings::default(),
             notice,
             descriptor: RwLock::new(Arc::new(identity.descriptor.clone())),
             garbage_floor: AtomicU64::new(identity.garbage_floor.0),

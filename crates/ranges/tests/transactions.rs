@@ -187,10 +187,12 @@ async fn recovery_does_not_take_an_older_attempt_for_the_one_that_was_staged() {
     let second = client.0.now();
     let attempt = |number, at, key| Writes { attempt: number, ..writes(txn, at, &[(key, Some("1"))]) };
     client.prewrite(attempt(2, second, "a"), "a", Some(&["a", "z"])).await.unwrap();
+    // Only the transaction itself gets past its intent to raise the cache there; for others the low-water mark would.
+    let op = ReadOp::Get { key: "z".into(), program: None };
+    client.read(Some(txn), client.0.now(), vec![op], None).await.unwrap();
     let reader = client.get_at("z", client.0.now());
     let coordinator = async {
         settle().await;
-        // The reader waits for the intent, and has forbidden the second number.
         let refused = client.prewrite(attempt(2, second, "z"), "a", None).await;
         assert!(matches!(refused, Err(KvError::Pushed { .. })), "{refused:?}");
         let third = client.0.now();
@@ -204,6 +206,44 @@ async fn recovery_does_not_take_an_older_attempt_for_the_one_that_was_staged() {
     assert_eq!(client.get("a").await.unwrap().as_deref(), Some("0"));
 }
 
+/// Rule 11. Readers come with higher numbers than the writer's fresh one, and before it.
+#[tokio::test(start_paused = true)]
+async fn who_waits_for_a_refused_writer_does_not_refuse_it_again() {
+    let (_cluster, client) = two_ranges(56, 1).await;
+    let (writer, refresher) = (client.0.txn(), client.0.txn());
+    client.get("a").await.unwrap();
+    let refused = client.commit_at(writer, writer.start(), &[("a", Some("1"))]).await;
+    assert!(matches!(refused, Err(KvError::Pushed { .. })), "{refused:?}");
+    let fresh = client.0.now();
+    let write = async {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        client.commit_at(writer, fresh, &[("a", Some("1"))]).await
+    };
+    let refresh = client.refresh(refresher, "a", "b", refresher.start(), client.0.now());
+    let (got, scanned, refreshed, written) = tokio::join!(client.get("a"), client.scan("a", "b"), refresh, write);
+    assert_eq!(written, Ok(fresh));
+    assert_eq!(got.unwrap().as_deref(), Some("1"));
+    assert_eq!(scanned.unwrap(), [("a".to_owned(), "1".to_owned())]);
+    assert!(matches!(refreshed, Err(KvError::ReadChanged { .. })), "{refreshed:?}");
+}
+
+/// Two rounds keep their intents when the number moves, also after a first attempt in one round.
+#[tokio::test(start_paused = true)]
+async fn intents_become_versions_at_a_later_number() {
+    let (_cluster, client) = two_ranges(57, 1).await;
+    let txn = client.0.txn();
+    client.prewrite(writes(txn, txn.start(), &[("a", Some("1"))]), "a", Some(&["a", "z"])).await.unwrap();
+    let (between, at) = (client.0.now(), client.0.now());
+    let coordinator = async {
+        settle().await;
+        client.prewrite(Writes { attempt: 2, ..writes(txn, at, &[("z", Some("1"))]) }, "a", None).await.unwrap();
+        client.record(txn, "a", RecordOp::Commit { at, attempt: 2 }).await
+    };
+    let (before, after, state) = tokio::join!(client.get_at("a", between), client.get("a"), coordinator);
+    assert_eq!(state, Ok(TxnState::Committed { at }));
+    assert_eq!((before.unwrap().as_deref(), after.unwrap().as_deref()), (Some("0"), Some("1")));
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_younger_gives_way_in_the_commit_phase() {
     let (_cluster, client) = two_ranges(60, 1).await;
@@ -213,6 +253,18 @@ async fn the_younger_gives_way_in_the_commit_phase() {
     client.record(older, "a", RecordOp::Heartbeat).await.unwrap();
     let gave_way = client.prewrite(writes(younger, client.0.now(), &[("z", Some("younger"))]), "a", None).await;
     assert_eq!(gave_way, Err(KvError::GaveWay { key: "z".into(), holder: older }));
+}
+
+/// The younger one may be a READ COMMITTED commit that waits for an intent of the older one.
+#[tokio::test(start_paused = true)]
+async fn a_refresh_does_not_wait_long_for_a_younger_commit() {
+    let (_cluster, client) = two_ranges(64, 1).await;
+    let (older, younger) = (client.0.txn(), client.0.txn());
+    client.prewrite(writes(younger, younger.start(), &[("b", Some("1"))]), "b", None).await.unwrap();
+    let begin = tokio::time::Instant::now();
+    let changed = client.refresh(older, "b", "c", older.start(), client.0.now()).await;
+    assert_eq!(changed, Err(KvError::ReadChanged { key: "b".into(), at: younger.start(), by: younger }));
+    assert!(begin.elapsed() < Duration::from_secs(1));
 }
 
 #[tokio::test(start_paused = true)]

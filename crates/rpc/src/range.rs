@@ -408,7 +408,8 @@ pub struct RecordRequest {
 
 #[derive(Clone, Debug)]
 pub enum RecordOp {
-    /// Pending → Committed (two rounds), or Staging of this attempt and number → Committed.
+    /// Pending → Committed (two rounds); so does Staging of this attempt and number, or of an earlier attempt. `at` is not below
+    /// the number of any intent.
     Commit { at: Timestamp, attempt: u32 },
     /// Anything undecided → Aborted. Answers with the record as it then is: it may say Committed.
     Abort,

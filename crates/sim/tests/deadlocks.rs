@@ -1,64 +1,14 @@
 //! Deadlocks over several nodes: whoever looks for them may be gone, and with it all it was told.
 
+mod support;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
-use keyspace::{Key, TableId, table_span};
-use sim::{ClockFaults, Gateway, SimCluster, World};
+use sim::{DiskDelay, Outcome, SimCluster, World};
+use support::{MINUTE, form, gateway, key};
 use txn::{LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult, Visible};
-
-const MINUTE: Duration = Duration::from_secs(60);
-
-fn key(name: &str) -> Key {
-    let start = table_span(TableId(1000)).start;
-    Key::from([&start[..], name.as_bytes()].concat())
-}
-
-/// Three nodes, of which the first leads the system range, the second that of `a` and the third that of `z`.
-async fn form(world: &World) -> SimCluster {
-    let cluster = SimCluster::new(world, Knobs::default(), &[ClockFaults::default(); 3]);
-    for node in 0..3 {
-        cluster.start(node);
-        until(world, "starting", || cluster.gateways().get(node).is_some()).await;
-    }
-    assert!(cluster.until_whole(3, MINUTE).await, "{}", cluster.describe());
-    let client = gateway(&cluster, 0).txn;
-    let split = cluster.run_on(0, async move { client.split_at(key("m")).await }).await;
-    assert_eq!(split, Some(Ok(())));
-    assert!(cluster.until_whole(3, MINUTE).await, "{}", cluster.describe());
-    let places = [(0, Key::MIN), (1, key("a")), (2, key("z"))];
-    until(world, "spreading the leaders", || {
-        let Some(survey) = cluster.survey() else { return false };
-        places.iter().all(|(node, key)| {
-            let range = survey.ranges.iter().find(|range| range.descriptor.span.contains(key));
-            let to = cluster.node(*node).map(|node| node.id());
-            let is_there = range.is_some_and(|range| range.leader == to);
-            if !is_there && let Some(to) = to {
-                let (client, key) = (gateway(&cluster, 0).txn, key.clone());
-                let moving = async move { drop(client.move_leader(&key, to).await) };
-                gateway(&cluster, 0).host.spawn("move a leader", Box::pin(moving));
-            }
-            is_there
-        })
-    })
-    .await;
-    cluster
-}
-
-async fn until(world: &World, what: &str, mut is_so: impl FnMut() -> bool) {
-    for _ in 0..120 {
-        if is_so() {
-            return;
-        }
-        world.sleep(Duration::from_millis(500)).await;
-    }
-    panic!("{what} takes too long");
-}
-
-fn gateway(cluster: &SimCluster, node: usize) -> Gateway {
-    cluster.gateways().get(node).expect("the node takes clients")
-}
 
 async fn lock(txn: &Transaction, name: &str) -> TxnResult<()> {
     let spec = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
@@ -81,7 +31,7 @@ async fn begin(cluster: &SimCluster, node: usize, name: &'static str) -> Arc<Tra
 #[test]
 fn a_deadlock_is_found_by_who_comes_next() {
     World::run(1, |world| async move {
-        let cluster = form(&world).await;
+        let cluster = form(&world, Knobs::default()).await;
         let (one, two) = (begin(&cluster, 1, "a").await, begin(&cluster, 2, "z").await);
         let waits = {
             let one = one.clone();
@@ -109,6 +59,29 @@ fn a_deadlock_is_found_by_who_comes_next() {
         assert_eq!(first, Some(Ok(())), "the older one goes on");
         drop(one);
         assert_eq!(world.violations(), []);
+        cluster.end();
+    });
+}
+
+/// The heartbeat runs at a leader on the coordinator's own node, and stands in line for the record behind the last prewrite.
+#[test]
+fn a_commit_does_not_wait_for_its_own_heartbeat() {
+    const SYNC: Duration = Duration::from_millis(10);
+    World::run(1, |world| async move {
+        let cluster = form(&world, Knobs { txn_heartbeat: Duration::from_millis(1), ..Knobs::default() }).await;
+        (0..3).for_each(|node| cluster.set_disk_delay(node, DiskDelay { min: SYNC, max: SYNC }));
+        let gateway = gateway(&cluster, 1);
+        for _ in 0..20 {
+            // Too much for one request.
+            let commit = gateway.transact(TxnOptions::default(), async |txn| {
+                ["a", "b"].iter().try_for_each(|name| txn.put(key(name), Some(vec![0; 300 << 10].into()), false))
+            });
+            tokio::select! {
+                biased;
+                outcome = commit => assert_eq!(outcome, Outcome::Committed(())),
+                () = world.sleep(MINUTE) => panic!("it hangs"),
+            }
+        }
         cluster.end();
     });
 }

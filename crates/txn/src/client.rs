@@ -94,6 +94,11 @@ impl TxnClient {
         self
     }
 
+    /// For others who have more than fits into memory.
+    pub fn scratch(&self) -> Option<Arc<dyn Scratch>> {
+        self.shared.scratch.clone()
+    }
+
     /// What the write buffers of all transactions together may hold in memory.
     pub fn with_budget(mut self, budget: Budget) -> TxnClient {
         self.before_use().budget = Some(budget);

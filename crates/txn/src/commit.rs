@@ -10,7 +10,8 @@
 //!
 //! Whatever the way, a commit tries a number until a range refuses it for a reason that cannot go away
 //! ([`KvError::Pushed`], [`KvError::WriteTooOld`]), then fetches a fresh one, makes sure that everything the
-//! transaction used holds there too, and tries again.
+//! transaction used holds there too, and tries again. Where that takes so long that each number is old when it arrives, the order is
+//! turned round: intents first, which keep readers away, and the refresh behind them (several.rs).
 //!
 //! ## When may a failure be told?
 //!
@@ -23,6 +24,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use env::buggify;
 use keyspace::{Key, Span, Timestamp};
 use parking_lot::Mutex;
 use rpc::KvError;
@@ -31,7 +33,7 @@ use rpc::range::{CommitRequest, LockTableId, LockedKey, Mutation, RangeBody, Ran
 use crate::buffer::{Batch, Write};
 use crate::route::{Route, Shardable};
 use crate::transaction::{Core, Phase};
-use crate::{Conflict, Isolation, Stamp, TxnError, TxnResult, release};
+use crate::{Isolation, Stamp, TxnError, TxnResult, release};
 
 mod ahead;
 mod one_range;
@@ -39,8 +41,11 @@ mod several;
 
 pub(crate) use several::{Written, record};
 
-/// Numbers that one commit tries.
-const ATTEMPTS_MAX: u32 = 16;
+/// Numbers in a row with which a commit gets no further, before it gives up.
+const REFUSALS_MAX: u32 = 16;
+
+/// Numbers that a commit tries in one round each, before it takes two.
+const HOPEFUL_ATTEMPTS: u32 = 3;
 
 /// What goes into one request at most, so that its log entry stays below [`env::Knobs::entry_bytes_max`].
 const REQUEST_BYTES_MAX: usize = 512 << 10;
@@ -58,7 +63,14 @@ pub(crate) async fn commit(core: &Arc<Core>) -> TxnResult<Timestamp> {
             core,
             stamp: state.stamp,
             snapshot: state.stamp.at,
+            is_behind: false,
             attempt: 0,
+            refusals: 0,
+            request_bytes: if buggify!(&core.client.env, "one_key_fills_a_request", 0.1) {
+                0
+            } else {
+                REQUEST_BYTES_MAX
+            },
             was_pushed: false,
             version_key: state.catalog_change.clone(),
             doubt: Mutex::new(None),
@@ -88,7 +100,14 @@ struct Commit<'a> {
     stamp: Stamp,
     /// See [`Writes::snapshot`].
     snapshot: Timestamp,
+    /// The number has moved, and what was read or locked is not known to hold there yet: nothing may be staged or decided.
+    is_behind: bool,
+    /// Rounds of writes or validations so far; see [`Writes::attempt`].
     attempt: u32,
+    /// Of numbers, since a range has last taken an intent that stays.
+    refusals: u32,
+    /// What goes into one request.
+    request_bytes: usize,
     /// A range that refuses a number because of a read keeps others waiting for a while, for the sake of who comes back.
     was_pushed: bool,
     version_key: Option<Key>,
@@ -162,36 +181,56 @@ impl Commit<'_> {
         self.version_key.is_some() || is_below || !state.pins.is_empty()
     }
 
-    /// Fetches the next number to try, and makes what was used hold there. `above`: what refused the last one.
+    /// Is the next number worth a try in one round?
+    fn is_hopeful(&self) -> bool {
+        self.attempt < HOPEFUL_ATTEMPTS && !buggify!(&self.core.client.env, "no_hope_for_the_next_number", 0.4)
+    }
+
+    /// Fetches the next number to try, and makes what was read hold there. `refused`: what became of the last one.
     async fn move_on(&mut self, refused: Option<KvError>) -> TxnResult<()> {
-        if self.attempt >= ATTEMPTS_MAX {
-            return Err(refused.map_or_else(|| TxnError::serialization(Conflict::Attempts, None, None), TxnError::from));
+        self.take_number(refused).await?;
+        if env::sabotage("refresh_after_staging") {
+            self.is_behind = false;
+            return Ok(());
         }
+        self.catch_up().await
+    }
+
+    /// Fetches the next number to try, and no more: [`Commit::catch_up`] is due before the decision.
+    async fn take_number(&mut self, refused: Option<KvError>) -> TxnResult<()> {
         if let Some(refused) = &refused {
             self.was_pushed |= matches!(refused, KvError::Pushed { .. });
             self.may_move_past(refused)?;
+            self.refusals += 1;
+            if self.refusals >= REFUSALS_MAX {
+                return Err(refused.clone().into());
+            }
         }
         if self.version_key.is_some() {
             self.core.client.oracle.announce_catalog_change(self.core.id).await?;
         }
-        let stamp = self.core.fresh_stamp().await?;
-        if !env::sabotage("refresh_after_staging") {
-            self.core.refresh(stamp.at).await?;
-        }
-        self.stamp = stamp;
-        match self.core.isolation {
-            Isolation::Serializable => {
-                self.snapshot = stamp.at;
-                if !env::sabotage("refresh_after_staging") {
-                    self.core.state.lock().stamp = stamp;
-                }
-            }
+        self.stamp = self.core.fresh_stamp().await?;
+        self.is_behind = true;
+        let may_write_over = match self.core.isolation {
+            // If it was read, the refresh fails.
+            Isolation::Serializable => true,
             // What is written unread may be written over anything; what was locked is validated.
-            Isolation::ReadCommitted if matches!(refused, Some(KvError::WriteTooOld { .. })) => {
-                self.snapshot = stamp.at;
-            }
-            Isolation::ReadCommitted | Isolation::RepeatableRead => {}
+            Isolation::ReadCommitted => matches!(refused, Some(KvError::WriteTooOld { .. })),
+            Isolation::RepeatableRead => false,
+        };
+        if may_write_over {
+            self.snapshot = self.stamp.at;
         }
+        Ok(())
+    }
+
+    /// Makes sure that what was read holds at the number that is tried now.
+    async fn catch_up(&mut self) -> TxnResult<()> {
+        self.core.refresh(self.stamp.at).await?;
+        if self.core.isolation == Isolation::Serializable {
+            self.core.state.lock().stamp = self.stamp;
+        }
+        self.is_behind = false;
         Ok(())
     }
 
@@ -219,7 +258,7 @@ impl Commit<'_> {
         let is_repeatable_read = self.core.isolation == Isolation::RepeatableRead;
         let mutation = |key: Key, write: Write| {
             let is_version = self.version_key.as_ref() == Some(&key);
-            let value = if is_version { Some(self.stamp.at.0.to_be_bytes().to_vec().into()) } else { write.value };
+            let value = if is_version { Some(self.version()) } else { write.value };
             let (lock_table, seen) = state.locks.table_of(&key).unzip();
             let seen = match state.locks.seen_now(&key) {
                 // Blind: whoever changed the catalog last has changed something else (rule 33).
@@ -237,7 +276,7 @@ impl Commit<'_> {
                 seen,
             }
         };
-        let mut batch = Batch::new(REQUEST_BYTES_MAX);
+        let mut batch = Batch::new(self.request_bytes);
         let mut from = from;
         for done in self.dealt_with.iter().filter(|done| done.end > *from) {
             let gap = Span::new(from.clone(), done.start.clone());
@@ -250,6 +289,11 @@ impl Commit<'_> {
         }
         let rest = state.buffer.fill_batch(&Span::new(from.clone(), Key::MAX), &mut batch, mutation)?;
         Ok((batch.writes, rest))
+    }
+
+    /// The value of the version key: the commit number.
+    fn version(&self) -> Bytes {
+        self.stamp.at.0.to_be_bytes().to_vec().into()
     }
 
     /// The locks to validate, in key order. Keys that are written are left out where the write says in which table its lock is, or

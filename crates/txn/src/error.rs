@@ -75,8 +75,6 @@ pub enum Conflict {
     Aborted,
     #[error("Every number that was tried was overtaken.")]
     Attempts,
-    #[error("Ranges were split during the commit.")]
-    Splits,
 }
 
 impl TxnError {

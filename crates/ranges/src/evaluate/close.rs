@@ -13,25 +13,21 @@ use crate::state;
 /// The same handshake as that of a reader of the whole range (rule 12), but for the reading.
 ///
 /// # Errors
-/// `Unavailable` if a transaction is not done that far back, or needs peace.
+/// `Unavailable` if a transaction is not done that far back.
 pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<RangeReply> {
     let CloseRequest { at, further } = close;
     let (replica, env) = (&request.replica, &request.shared.env);
     let until = env.now() + AT_ONCE;
     loop {
         let ticket = request.admit().await?;
-        if !replica.closings.are_welcome(env.now()) {
-            return Err(not_now(request));
-        }
         let span = replica.descriptor().span.clone();
         let in_the_way = |at: Timestamp| request.obstacle(&span, at, None);
-        // Whoever is committing down there goes first: a large commit that is refused its number begins all over.
+        // Whoever is committing down there goes first, and keeps its number.
         if let Some(obstacle) = in_the_way(at) {
             wait_out(request, obstacle, until).await?;
             continue;
         }
         let up_to = if in_the_way(further).is_none() { at.max(further) } else { at };
-        replica.closings.note(up_to);
         replica.cache.raise_low_water(up_to);
         if let Some(obstacle) = in_the_way(up_to) {
             wait_out(request, obstacle, until).await?;

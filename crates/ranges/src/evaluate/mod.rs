@@ -238,7 +238,8 @@ impl Evaluation<'_> {
 
     // ---- obstacles ----
 
-    /// Announced writers and foreign intents in `span` at or below `at`. The cache was raised before.
+    /// Announced writers and foreign intents in `span` at or below `at`. That there are none counts only if the cache was
+    /// raised before.
     pub fn obstacle(&self, span: &Span, at: keyspace::Timestamp, reader: Option<TxnId>) -> Option<Obstacle> {
         self.obstacle_besides(span, at, reader, &[])
     }

@@ -76,7 +76,8 @@ impl Piece<'_> {
             if self.is_done(&ticket).await? {
                 return Ok(());
             }
-            let cleared = match request.clear_the_way(writes, Patience::WaitDie, &mut own).await {
+            let patience = if env::sabotage("wait_for_older_commits") { Patience::Wait } else { Patience::WaitDie };
+            let cleared = match request.clear_the_way(writes, patience, &mut own).await {
                 Err(KvError::TxnAborted) => return Err(self.why_it_ended()?),
                 // The table went elsewhere while this waited, and the lock with it.
                 Err(KvError::LockLost { .. }) if !request.replica.leadership.holds(&ticket) => continue,

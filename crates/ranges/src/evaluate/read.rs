@@ -2,6 +2,9 @@
 //!
 //! The order is the guarantee: raise the cache over everything that is read, look at announced writers and
 //! intents, take the snapshot, read, look at the garbage floor, and ask whether the ticket still holds.
+//!
+//! One more look comes before all that, and is no part of the guarantee: a reader that has to wait does so without having raised
+//! the cache. It would refuse the next number of the very writer that it waits for (rule 11).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,10 +48,14 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> Option<KvResult<
     if !(ticket.sole_voter || leadership.may_be_leased()) || !replica.contains(key) {
         return None;
     }
+    let now = || request.shared.env.now();
+    let may_have_to_wait =
+        || replica.announcements.below(key, read.at, read.txn, now).is_some() || !replica.intents.is_empty();
+    if !env::sabotage("raise_before_waiting") && may_have_to_wait() {
+        return None;
+    }
     replica.cache.raise_point(key, Read { at: read.at, reader: read.txn });
-    if replica.announcements.below(key, read.at, read.txn, || request.shared.env.now()).is_some()
-        || !replica.intents.is_empty()
-    {
+    if may_have_to_wait() {
         return None;
     }
     // The state is taken here, after the look at announcements and intents: it has whatever they had become.
@@ -59,7 +66,7 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> Option<KvResult<
     if let Err(error) = replica.check_floor(read.at) {
         return Some(Err(error));
     }
-    let is_certain = ticket.sole_voter || leadership.is_leased(|| request.shared.env.now());
+    let is_certain = ticket.sole_voter || leadership.is_leased(now);
     if !is_certain || !leadership.holds(&ticket) {
         return None;
     }
@@ -266,34 +273,62 @@ fn attempt(
     programs: &mut [Sieve],
     passed_over: &[TxnId],
 ) -> KvResult<Attempt> {
+    if !env::sabotage("raise_before_waiting")
+        && let Err(obstacle) = look(request, read, reads, passed_over)
+    {
+        return Ok(Attempt::Obstacle(obstacle));
+    }
     for Narrowed { span, .. } in reads {
         request.replica.cache.raise(span, Read { at: read.at, reader: read.txn });
     }
-    let mut decided = BTreeMap::new();
-    let mut skipped = BTreeSet::new();
+    let intents = match look(request, read, reads, passed_over) {
+        Ok(intents) => intents,
+        Err(obstacle) => return Ok(Attempt::Obstacle(obstacle)),
+    };
+    let snapshot = request.shared.engine.snapshot();
+    let page = Page { request, read, snapshot: &*snapshot, intents, bytes: 0 };
+    Ok(Attempt::Done(page.fill(reads, programs)?))
+}
+
+/// Intents of others that a reader does not wait for.
+#[derive(Default)]
+struct NotWaitedFor {
+    /// Keys that had an intent of a committed transaction, and its number, before the snapshot was taken: the snapshot
+    /// has either the intent or the version that it became.
+    decided: BTreeMap<Key, (TxnId, Timestamp)>,
+    /// Keys with an intent that is passed over: whatever becomes of it, no version below it may be shown.
+    skipped: BTreeSet<Key>,
+}
+
+/// The first writer that has to be waited for, if there is one.
+fn look(
+    request: &Evaluation<'_>,
+    read: &ReadRequest,
+    reads: &[Narrowed<'_>],
+    passed_over: &[TxnId],
+) -> Result<NotWaitedFor, Obstacle> {
+    let mut intents = NotWaitedFor::default();
     for Narrowed { op, span } in reads {
         let obstacle = request.obstacle_besides(span, read.at, read.txn, passed_over);
         for txn in passed_over {
-            skipped.extend(request.replica.intents.of_txn(span, *txn, usize::MAX));
+            intents.skipped.extend(request.replica.intents.of_txn(span, *txn, usize::MAX));
         }
         let Some(obstacle) = obstacle else { continue };
         match (op, decided_intent(request, read, &obstacle)) {
             (ReadOp::Get { key, .. } | ReadOp::Writer { key }, Some(intent)) => {
-                decided.insert(key.clone(), intent);
+                intents.decided.insert(key.clone(), intent);
             }
-            _ => return Ok(Attempt::Obstacle(obstacle)),
+            _ => return Err(obstacle),
         }
     }
-    let snapshot = request.shared.engine.snapshot();
-    let page = Page { request, read, snapshot: &*snapshot, decided, skipped, bytes: 0 };
-    Ok(Attempt::Done(page.fill(reads, programs)?))
+    Ok(intents)
 }
 
 /// Reads at a number at which nothing changes any more (`follower.rs`): nobody has to be told, or waited for.
 pub fn read_final(request: &Evaluation<'_>, read: &ReadRequest, snapshot: &dyn Snapshot) -> KvResult<ReadReply> {
     let mut programs = read.reads.iter().map(Sieve::of).collect::<KvResult<Vec<Sieve>>>()?;
     let reads: Vec<Narrowed<'_>> = read.reads.iter().map(|op| Narrowed { op, span: span_of(op) }).collect();
-    let page = Page { request, read, snapshot, decided: BTreeMap::new(), skipped: BTreeSet::new(), bytes: 0 };
+    let page = Page { request, read, snapshot, intents: NotWaitedFor::default(), bytes: 0 };
     Ok(ReadReply { results: page.fill(&reads, &mut programs)?, ..ReadReply::default() })
 }
 
@@ -312,11 +347,7 @@ struct Page<'p> {
     request: &'p Evaluation<'p>,
     read: &'p ReadRequest,
     snapshot: &'p dyn Snapshot,
-    /// Keys that had an intent of a committed transaction, and its number, before the snapshot was taken: the snapshot
-    /// has either the intent or the version that it became.
-    decided: BTreeMap<Key, (TxnId, Timestamp)>,
-    /// Keys with an intent that nobody waits for: whatever becomes of it, no version below it may be shown.
-    skipped: BTreeSet<Key>,
+    intents: NotWaitedFor,
     bytes: usize,
 }
 
@@ -341,7 +372,7 @@ impl Page<'_> {
     }
 
     fn get(&mut self, key: &Key, program: &mut Sieve) -> KvResult<ReadResult> {
-        if self.skipped.contains(key) {
+        if self.intents.skipped.contains(key) {
             return Ok(ReadResult::default());
         }
         let intent = match self.own_intent(key)? {
@@ -367,13 +398,13 @@ impl Page<'_> {
 
     /// The writer of what `get` finds.
     fn writer(&mut self, key: &Key) -> KvResult<ReadResult> {
-        if self.skipped.contains(key) {
+        if self.intents.skipped.contains(key) {
             return Ok(ReadResult::default());
         }
         let writer = if let Some(own) = self.own_intent(key)? {
             own.map(|row| row.at)
         } else if let Some(decided) = self.decided_intent(key)? {
-            decided.map(|_| self.decided[key].0.start())
+            decided.map(|_| self.intents.decided[key].0.start())
         } else {
             mvcc::get(self.snapshot, key, self.read.at).map_err(engine_error)?.map(|version| version.writer.start())
         };
@@ -383,7 +414,7 @@ impl Page<'_> {
     }
 
     fn decided_intent(&self, key: &Key) -> KvResult<Option<Option<KeyValue>>> {
-        let Some((txn, at)) = self.decided.get(key).copied().filter(|(_, at)| *at <= self.read.at) else {
+        let Some((txn, at)) = self.intents.decided.get(key).copied().filter(|(_, at)| *at <= self.read.at) else {
             return Ok(None);
         };
         let intent = mvcc::get_intent(self.snapshot, key).map_err(engine_error)?.filter(|intent| intent.txn == txn);
@@ -418,7 +449,7 @@ impl Page<'_> {
         let bytes_left = if self.read.bytes_max == 0 { 0 } else { (self.read.bytes_max - self.bytes).max(1) };
         let limits = Limits { rows: scan.rows_max, bytes: bytes_left };
         let mut rows: Vec<KeyValue> = Vec::new();
-        let (request, read, skipped) = (self.request, self.read, &self.skipped);
+        let (request, read, skipped) = (self.request, self.read, &self.intents.skipped);
         let mut visited = 0;
         let visit = |row: Row<'_>| {
             if visited >= VISITED_BYTES_MAX {

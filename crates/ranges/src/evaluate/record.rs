@@ -33,6 +33,11 @@ pub async fn record(request: &Evaluation<'_>, record: RecordRequest) -> KvResult
                 {
                     Verdict::Write(Record::Committed { at, resolved: false })
                 }
+                // Its coordinator has gone on to two rounds: the staged number is dead (rule 4).
+                Some(Record::Staging { attempt: staged, .. }) if *staged < attempt => {
+                    probe!("a_record_was_committed_above_its_staging");
+                    Verdict::Write(Record::Committed { at, resolved: false })
+                }
                 Some(_) => Verdict::Keep,
             })
             .await
@@ -110,12 +115,12 @@ async fn change(
     }
 }
 
-/// Waits for a decision while the transaction is alive. One that is not is aborted where that can be done
-/// without asking anybody; a staging one is handed to the asker for recovery. While a staging one is alive
-/// the answer is "pending".
 /// For a decision that is one entry away.
 const STAGED_WAIT: Duration = Duration::from_millis(50);
 
+/// Waits for a decision while the transaction is alive. One that is not is aborted where that can be done
+/// without asking anybody; a staging one is handed to the asker for recovery. While a staging one is alive
+/// the answer is "pending".
 async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duration) -> KvResult<TxnRecord> {
     let env = &request.shared.env;
     let began = env.now();

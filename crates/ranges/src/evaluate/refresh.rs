@@ -1,5 +1,7 @@
 //! Refreshing: is what was read at one number still what one would read at a later one?
 
+use std::time::Duration;
+
 use env::{hesitate, probe};
 use keyspace::{Span, TxnId};
 use rpc::range::RefreshRequest;
@@ -8,18 +10,28 @@ use rpc::{KvError, KvResult};
 use super::{Evaluation, Obstacle, Patience, engine_error, recovery};
 use crate::read_cache::Read;
 
+/// How long a refresh waits for a younger commit in what it has read, which will most likely fail it anyway. That one may be waiting in
+/// turn, for longer: READ COMMITTED does not give way at once.
+const WAIT_MAX: Duration = Duration::from_millis(500);
+
 /// Rule 14: the cache is raised first, so that nobody commits into the spans behind our back; then whoever is
-/// about to, or has left an intent, is waited for; then versions are looked at.
+/// about to, or has left an intent, is waited for; then versions are looked at. As a reader does, it waits for
+/// what it sees coming before it raises anything (rule 11).
 pub async fn refresh(request: &Evaluation<'_>, refresh: RefreshRequest) -> KvResult<()> {
     let RefreshRequest { txn, spans, from, to } = refresh;
     loop {
         let ticket = request.admit().await?;
         check_inside(request, &spans)?;
-        for span in spans.iter().filter(|_| !env::sabotage("refresh_without_raising")) {
-            request.replica.cache.raise(span, Read { at: to, reader: Some(txn) });
+        let look = || spans.iter().find_map(|span| request.obstacle_to_refresh(span, to, txn));
+        let mut obstacle = look().filter(|_| !env::sabotage("raise_before_waiting"));
+        if obstacle.is_none() {
+            for span in spans.iter().filter(|_| !env::sabotage("refresh_without_raising")) {
+                request.replica.cache.raise(span, Read { at: to, reader: Some(txn) });
+            }
+            hesitate!(&request.shared.env, "hesitated_in_refresh", 0.01);
+            obstacle = look();
         }
-        hesitate!(&request.shared.env, "hesitated_in_refresh", 0.01);
-        if let Some(obstacle) = spans.iter().find_map(|span| request.obstacle_to_refresh(span, to, txn)) {
+        if let Some(obstacle) = obstacle {
             probe!("a_refresh_met_an_obstacle");
             wait_or_die(request, obstacle, txn).await?;
             continue;
@@ -47,8 +59,8 @@ pub async fn refresh(request: &Evaluation<'_>, refresh: RefreshRequest) -> KvRes
     }
 }
 
-/// The refresher may hold intents that others wait for: it waits only for younger transactions (rule 10). What an
-/// older one is about to write counts as changed.
+/// The refresher may hold intents that others wait for: it waits only for younger transactions (rule 10), and not for long. What
+/// the other one is about to write counts as changed otherwise.
 async fn wait_or_die(request: &Evaluation<'_>, obstacle: Obstacle, txn: TxnId) -> KvResult<()> {
     let (key, intent, until) = match obstacle {
         Obstacle::Announced(waiting) => {
@@ -58,9 +70,12 @@ async fn wait_or_die(request: &Evaluation<'_>, obstacle: Obstacle, txn: TxnId) -
         Obstacle::Intent { key, intent, until } => (key, intent, until),
     };
     let (at, by) = (intent.at, intent.txn);
-    match recovery::settle(request, &key, &until, intent, Some(txn), Patience::WaitDie).await {
-        Err(KvError::GaveWay { .. } | KvError::Deadlock { .. }) => Err(KvError::ReadChanged { key, at, by }),
-        outcome => outcome,
+    let settled = recovery::settle(request, &key, &until, intent, Some(txn), Patience::WaitDie);
+    match request.shared.env.timeout(WAIT_MAX, settled).await {
+        None | Some(Err(KvError::GaveWay { .. } | KvError::Deadlock { .. })) => {
+            Err(KvError::ReadChanged { key, at, by })
+        }
+        Some(outcome) => outcome,
     }
 }
 

@@ -299,7 +299,6 @@ impl Evaluation<'_> {
             }
             if let Some(above) = self.replica.cache.obstacle(key, writes.at, writes.txn) {
                 probe!("a_number_was_refused_by_a_read");
-                self.replica.closings.note_refusal(above, writes.attempt, self.shared.env.now());
                 push(key, above);
             }
         }
@@ -373,7 +372,9 @@ impl Evaluation<'_> {
 
     /// After a refusal: a writer that only needs a fresh number stays announced until it comes back with one.
     pub fn refuse(&self, announced: Announced, error: KvError) -> KvError {
-        if let KvError::Pushed { above, .. } = &error {
+        if let KvError::Pushed { above, .. } = &error
+            && !env::sabotage("forget_refused_writers")
+        {
             announced.refuse(*above, self.shared.env.now() + REFUSED_HOLD);
         }
         error

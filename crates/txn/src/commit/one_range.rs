@@ -10,7 +10,7 @@ use crate::route::{Patience, Sent};
 use crate::{TxnError, TxnResult};
 
 impl Commit<'_> {
-    /// `None`: the keys lie in several ranges, and nothing of this has happened or will.
+    /// `None`: the keys lie in several ranges, or are refused again and again, and nothing of this has happened or will.
     pub(super) async fn in_one_range(&mut self, mut mutations: Vec<Mutation>) -> TxnResult<Option<Timestamp>> {
         let router = &self.core.client.router;
         let mut patience = Patience::new();
@@ -45,6 +45,9 @@ impl Commit<'_> {
                 // of this transaction, and whatever is sent next finds it (rule 7).
                 Ok(Sent::Rerouted) => {}
                 Err(refused @ (KvError::Pushed { .. } | KvError::WriteTooOld { .. })) => {
+                    if !self.is_hopeful() {
+                        return self.take_number(Some(refused)).await.map(|()| None);
+                    }
                     self.move_on(Some(refused)).await?;
                     mutations = self.batch(&Key::MIN)?.0;
                 }

@@ -10,13 +10,20 @@
 //! and only then are intents resolved (rule 2). Whoever finds the record Staging and the coordinator silent looks for the
 //! listed intents, forbids those that are absent, and decides.
 //!
+//! **A refused number.** One round is staged anew at the next number, with all its intents. Two rounds keep the intents that they
+//! have: whoever reads at or above an intent waits for it, so it may become a version at any later number. Only what was refused, or
+//! not sent yet, is prewritten at the next one. Reads are refreshed and locks validated once, at the last number, before the decision.
+//! So a commit that takes longer than a number stays good still gets on. One round that is refused again and again goes on in
+//! this way, too.
+//!
 //! Between the first prewrite and the decision the transaction shows signs of life at its record. Whoever meets an intent
 //! and finds that they have stopped aborts the transaction at its record first, or recovers it; a later attempt to
 //! commit it finds that.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use env::{buggify, hesitate, moment, probe};
+use env::{Mono, buggify, hesitate, moment, probe};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::range::{
@@ -30,13 +37,18 @@ use crate::read::unexpected;
 use crate::resolve;
 use crate::route::{Patience, Route, Sent};
 use crate::transaction::Core;
-use crate::{Conflict, TxnError, TxnResult};
+use crate::{Conflict, Isolation, TxnError, TxnResult};
 
 /// Prewrites that one commit has under way at once: with [`super::REQUEST_BYTES_MAX`] this bounds its memory.
 const PARALLEL_MAX: usize = 16;
 
 /// Keys that a Staging record lists at most.
 const STAGED_KEYS_MAX: usize = 128;
+
+/// How long a READ COMMITTED commit asks again before it gives way to an older one (rule 10), and how often. Mostly that one is about to be
+/// decided; if it waits for this one in turn, both stand still for so long.
+const GIVE_WAY_AFTER: Duration = Duration::from_secs(2);
+const ASK_AGAIN: Duration = Duration::from_millis(20);
 
 /// What lies about, or may, while a commit is not decided.
 #[derive(Clone, Debug)]
@@ -71,6 +83,20 @@ struct Share {
 
 type Routed = (Arc<Route>, Share, Patience);
 
+/// What is not prewritten yet.
+#[derive(Default)]
+struct Work {
+    shares: Vec<Routed>,
+    /// Where in the buffer the next batch begins.
+    rest: Option<Key>,
+    /// Batches that were taken from the buffer.
+    batches: usize,
+    /// The anchor's share stages the record: one round.
+    is_staged: bool,
+    /// A range has taken intents in the last round.
+    has_got_on: bool,
+}
+
 /// How the prewrites of one number ended.
 enum Round {
     Done,
@@ -84,63 +110,71 @@ enum Round {
 impl Commit<'_> {
     pub(super) async fn over_several_ranges(&mut self, anchor: Key) -> TxnResult<Timestamp> {
         *self.doubt.get_mut() = Some(Doubt { anchor: anchor.clone(), written: Vec::new(), may_be_committed: false });
-        // A record that was staged once is staged again, so that it never says less than what is true.
-        let mut one_round = None;
+        let env = &self.core.client.env;
+        let mut beat_due = env.now() + env.knobs().txn_heartbeat;
+        let mut kept = None;
         loop {
             self.attempt += 1;
-            self.core.client.metrics.commit_rounds.inc();
-            let failure = match self.round(&anchor, &mut one_round).await {
+            let mut work = match kept.take() {
+                Some(work) => work,
+                None => match self.all_work(&anchor).await {
+                    Ok(work) => work,
+                    Err(error) => return self.kill(error).await,
+                },
+            };
+            let next = match self.round(&anchor, &mut work, &mut beat_due).await {
                 Round::Committed(at) => return Ok(self.is_committed(at)),
-                Round::Done if one_round == Some(true) => {
-                    hesitate!(&self.core.client.env, "hesitated_before_telling", 0.005);
+                Round::Done if work.is_staged => {
+                    hesitate!(env, "hesitated_before_telling", 0.005);
                     match self.refresh_late().await {
                         Ok(()) => return Ok(self.is_staged()),
-                        Err(error) => error,
+                        Err(error) => Err(error),
                     }
                 }
+                Round::Done if self.is_behind && !env::sabotage("decide_without_catching_up") => {
+                    SignsOfLife::new(self.core, &anchor, &mut beat_due).beside(self.last_validations()).await.map(Some)
+                }
                 Round::Done => {
-                    hesitate!(&self.core.client.env, "hesitated_before_the_decision", 0.005);
+                    hesitate!(env, "hesitated_before_the_decision", 0.005);
                     return self.decide().await;
                 }
                 // A range may have refused it for its session's sake, and its record not say so yet (rule 3).
-                Round::Aborted => KvError::TxnAborted.into(),
-                Round::Refused(refused) => match self.move_on(Some(refused)).await {
-                    Ok(()) => continue,
-                    Err(error) => error,
-                },
-                Round::Failed(error) => error,
+                Round::Aborted => Err(KvError::TxnAborted.into()),
+                Round::Refused(refused) if work.is_staged && self.is_hopeful() => {
+                    self.move_on(Some(refused)).await.map(|()| None)
+                }
+                Round::Refused(refused) => self.what_is_left(work, refused).await.map(Some),
+                Round::Failed(error) => Err(error),
             };
-            return self.kill(failure).await;
+            match next {
+                Ok(next) => kept = next,
+                Err(failure) => return self.kill(failure).await,
+            }
         }
     }
 
-    // ---- the first round ----
+    // ---- prewrites ----
 
-    /// Prewrites everything at the number as it is now.
-    async fn round(&self, anchor: &Key, one_round: &mut Option<bool>) -> Round {
-        let first = match self.first_shares(anchor, one_round).await {
-            Ok(first) => first,
-            Err(error) => return Round::Failed(error),
-        };
-        let (shares, mut rest) = first;
-        let core = self.core;
-        let mut signs_of_life = SignsOfLife::new(core, anchor);
-        let mut waiting = shares;
+    /// Prewrites `work` at the number as it is now. What is refused stays in it.
+    async fn round(&self, anchor: &Key, work: &mut Work, beat_due: &mut Mono) -> Round {
+        let env = &self.core.client.env;
+        let mut signs_of_life = SignsOfLife::new(self.core, anchor, beat_due);
+        if !work.shares.is_empty() {
+            self.core.client.metrics.commit_rounds.inc();
+        }
         let mut open = FuturesUnordered::new();
         let mut refused = None;
-        let mut batches = 1;
         loop {
-            while refused.is_none() && waiting.is_empty() && open.len() < PARALLEL_MAX {
-                let Some(from) = rest.take() else { break };
-                match self.next_shares(&from, batches).await {
-                    Ok((shares, next)) => (waiting, rest) = (shares, next),
-                    Err(error) => return Round::Failed(error),
+            while refused.is_none() && open.len() < PARALLEL_MAX {
+                if let Some(share) = work.shares.pop() {
+                    open.push(self.prewrite(anchor, share));
+                } else if let Some(from) = work.rest.take() {
+                    if let Err(error) = self.add_batch(work, &from, Vec::new()).await {
+                        return Round::Failed(error);
+                    }
+                } else {
+                    break;
                 }
-                batches += 1;
-            }
-            while open.len() < PARALLEL_MAX {
-                let Some(share) = waiting.pop() else { break };
-                open.push(self.prewrite(anchor, share));
             }
             if open.is_empty() {
                 return refused.map_or(Round::Done, Round::Refused);
@@ -150,7 +184,7 @@ impl Commit<'_> {
                 answer = open.next() => answer.expect("prewrites are open"),
                 alive = signs_of_life.next() => match alive {
                     Ok(()) => {
-                        moment!(&core.client.env, "prewrites_take_long");
+                        moment!(env, "prewrites_take_long");
                         continue;
                     }
                     Err(KvError::TxnAborted) => return Round::Aborted,
@@ -159,56 +193,84 @@ impl Commit<'_> {
             };
             match answer {
                 Ok(Sent::Answer(RangeReply::Prewritten)) => {
+                    work.has_got_on |= share.1.mutations.iter().any(|mutation| !self.is_version(mutation));
                     if !open.is_empty() {
-                        moment!(&core.client.env, "some_prewrites_done");
+                        moment!(env, "some_prewrites_done");
                     }
                 }
                 Ok(Sent::Answer(RangeReply::Committed { at })) | Err(KvError::TxnCommitted { at }) => {
                     return Round::Committed(at);
                 }
                 Ok(Sent::Answer(other)) => return Round::Failed(unexpected(&other)),
-                Ok(Sent::Rerouted) => match self.divide_again(anchor, share).await {
-                    Ok(shares) => waiting.extend(shares),
-                    Err(error) => return Round::Failed(error),
-                },
+                Ok(Sent::Rerouted) => {
+                    if let Err(error) = self.divide_again(anchor, share, work).await {
+                        return Round::Failed(error);
+                    }
+                }
                 Err(KvError::TxnAborted) => return Round::Aborted,
                 Err(error @ (KvError::Pushed { .. } | KvError::WriteTooOld { .. })) => {
                     refused = Some(worse(refused, error));
-                    waiting.clear();
+                    work.shares.push(share);
                 }
                 Err(error) => return Round::Failed(error.into()),
             }
         }
     }
 
-    /// The first batch, all validations, and the record if one round will do.
-    async fn first_shares(&self, anchor: &Key, one_round: &mut Option<bool>) -> TxnResult<(Vec<Routed>, Option<Key>)> {
-        let (mutations, rest) = self.batch(&Key::MIN)?;
-        let keys: Vec<Key> = mutations.iter().map(|mutation| mutation.key.clone()).collect();
-        self.note_sent(0, Written::of(&mutations));
-        let mut shares = self.divide(mutations, self.locked()?, Patience::new()).await?;
-        let is_simple = rest.is_none()
-            && keys.len() <= STAGED_KEYS_MAX
-            && shares.iter().all(|(route, share, _)| share.locked.is_empty() || route.contains(anchor));
-        match one_round {
-            Some(true) if !is_simple => {
-                return Err(TxnError::serialization(Conflict::Splits, Some(anchor.clone()), None));
-            }
-            Some(_) => {}
-            None => *one_round = Some(is_simple),
+    /// Everything from the first key on, with all validations, and the record if one round will do.
+    async fn all_work(&self, anchor: &Key) -> TxnResult<Work> {
+        let mut work = Work::default();
+        let locked = if self.is_behind { Vec::new() } else { self.locked()? };
+        self.add_batch(&mut work, &Key::MIN, locked).await?;
+        let written = || work.shares.iter().flat_map(|(_, share, _)| &share.mutations);
+        let is_few =
+            (work.rest.is_none() || env::sabotage("stage_a_large_commit")) && written().count() <= STAGED_KEYS_MAX;
+        if is_few && !self.is_behind {
+            let record = StageRecord { keys: written().map(|mutation| mutation.key.clone()).collect() };
+            work.is_staged = stage(&mut work.shares, anchor, record);
+            self.doubt.lock().as_mut().expect(IN_DOUBT).may_be_committed |= work.is_staged;
         }
-        if *one_round == Some(true) {
-            self.doubt.lock().as_mut().expect(IN_DOUBT).may_be_committed = true;
-            let at_anchor = shares.iter_mut().find(|(route, _, _)| route.contains(anchor));
-            at_anchor.expect("the anchor is among the keys written").1.stage = Some(StageRecord { keys });
-        }
-        Ok((shares, rest))
+        Ok(work)
     }
 
-    async fn next_shares(&self, from: &Key, batch: usize) -> TxnResult<(Vec<Routed>, Option<Key>)> {
+    async fn add_batch(&self, work: &mut Work, from: &Key, locked: Vec<LockedKey>) -> TxnResult<()> {
         let (mutations, rest) = self.batch(from)?;
-        self.note_sent(batch, Written::of(&mutations));
-        Ok((self.divide(mutations, Vec::new(), Patience::new()).await?, rest))
+        self.note_sent(work.batches, Written::of(&mutations));
+        work.shares.extend(self.divide(mutations, locked, Patience::new()).await?);
+        (work.rest, work.batches) = (rest, work.batches + 1);
+        Ok(())
+    }
+
+    /// After a refusal: the next number, and what has no intent yet. No lock is validated and nothing staged with it.
+    async fn what_is_left(&mut self, mut work: Work, refused: KvError) -> TxnResult<Work> {
+        probe!("a_commit_kept_its_intents");
+        if std::mem::take(&mut work.has_got_on) {
+            self.refusals = 0;
+        }
+        self.take_number(Some(refused)).await?;
+        work.is_staged = false;
+        for (_, share, patience) in &mut work.shares {
+            share.mutations.retain(|mutation| !self.is_version(mutation));
+            (share.locked, share.stage, *patience) = (Vec::new(), None, Patience::new());
+        }
+        work.shares.retain(|(_, share, _)| !share.mutations.is_empty());
+        // The version key says the number, so it is written with each one.
+        if let Some(key) = self.version_key.as_ref().filter(|key| work.rest.as_ref().is_none_or(|rest| *key < rest)) {
+            let mut version = self.batch(key)?.0;
+            version.truncate(1);
+            work.shares.extend(self.divide(version, Vec::new(), Patience::new()).await?);
+        }
+        Ok(work)
+    }
+
+    /// All intents are there, at this number or below: refreshes the reads, and gives the locks to validate.
+    async fn last_validations(&mut self) -> TxnResult<Work> {
+        self.catch_up().await?;
+        Ok(Work { shares: self.divide(Vec::new(), self.locked()?, Patience::new()).await?, ..Work::default() })
+    }
+
+    fn is_version(&self, mutation: &Mutation) -> bool {
+        self.version_key.as_ref() == Some(&mutation.key)
     }
 
     fn note_sent(&self, batch: usize, written: Written) {
@@ -221,13 +283,26 @@ impl Commit<'_> {
 
     async fn prewrite(&self, anchor: &Key, share: Routed) -> (Routed, KvResult<Sent>) {
         let (route, share, mut patience) = share;
-        self.core.client.metrics.intents.inc_by(share.mutations.len() as u64);
+        let client = &self.core.client;
+        client.metrics.intents.inc_by(share.mutations.len() as u64);
         let request = || {
             let writes = self.writes(share.mutations.clone(), share.locked.clone());
-            RangeBody::Prewrite(PrewriteRequest { writes, anchor: anchor.clone(), stage: share.stage.clone() })
+            let own = share.mutations.first().filter(|_| env::sabotage("an_anchor_in_each_range"));
+            let anchor = own.map_or(anchor, |first| &first.key).clone();
+            RangeBody::Prewrite(PrewriteRequest { writes, anchor, stage: share.stage.clone() })
         };
-        let sent = self.core.client.router.send(&route, &mut patience, request).await;
-        ((route, share, patience), sent)
+        let mut gives_way_at = None;
+        loop {
+            let sent = client.router.send(&route, &mut patience, request).await;
+            let asks_again = self.core.isolation == Isolation::ReadCommitted
+                && matches!(sent, Err(KvError::GaveWay { .. }))
+                && client.env.now() < *gives_way_at.get_or_insert(client.env.now() + GIVE_WAY_AFTER);
+            if !asks_again {
+                return ((route, share, patience), sent);
+            }
+            probe!("read_committed_did_not_give_way_at_once");
+            client.env.sleep(ASK_AGAIN).await;
+        }
     }
 
     /// One share per range.
@@ -251,21 +326,20 @@ impl Commit<'_> {
         Ok(shares.into_iter().map(|(route, share)| (route, share, patience.clone())).collect())
     }
 
-    /// A share whose range is another one now. The record stays with its anchor.
-    async fn divide_again(&self, anchor: &Key, share: Routed) -> TxnResult<Vec<Routed>> {
+    /// A share whose range is another one now. The record stays with its anchor, or is not staged any more.
+    async fn divide_again(&self, anchor: &Key, share: Routed, work: &mut Work) -> TxnResult<()> {
         probe!("a_share_was_divided_again");
         let (_, share, patience) = share;
-        let stage = share.stage;
         let mut shares = self.divide(share.mutations, share.locked, patience).await?;
-        if stage.is_some() {
-            // What recovery cannot see has to be in the command that stages (rule 5).
-            if shares.iter().any(|(route, share, _)| !share.locked.is_empty() && !route.contains(anchor)) {
-                return Err(TxnError::serialization(Conflict::Splits, Some(anchor.clone()), None));
-            }
-            let at_anchor = shares.iter_mut().find(|(route, _, _)| route.contains(anchor));
-            at_anchor.expect("the share that stages holds the anchor").1.stage = stage;
+        if let Some(record) = share.stage
+            && !stage(&mut shares, anchor, record)
+        {
+            // A copy that was staged before the split has validated everything, and the decision finds its number.
+            probe!("a_split_made_two_rounds_of_one");
+            work.is_staged = false;
         }
-        Ok(shares)
+        work.shares.extend(shares);
+        Ok(())
     }
 
     // ---- the decision ----
@@ -284,6 +358,8 @@ impl Commit<'_> {
                 Ok(self.is_committed(at))
             }
             Ok(TxnState::Aborted) | Err(KvError::TxnAborted) => Err(self.is_aborted(KvError::TxnAborted.into())),
+            // A leader of an older version commits a staged record at its own number only.
+            Ok(TxnState::Staging { .. }) => self.kill(TxnError::serialization(Conflict::Attempts, None, None)).await,
             Ok(other) => {
                 let what = format!("the record of {} is {other:?} after its commit", self.core.id);
                 self.kill(TxnError::Corrupt { what }).await
@@ -378,6 +454,17 @@ impl Commit<'_> {
     }
 }
 
+/// Has the anchor's share stage the record, unless locks are to be validated elsewhere: what recovery cannot see has to be in the
+/// command that stages (rule 5).
+fn stage(shares: &mut [Routed], anchor: &Key, record: StageRecord) -> bool {
+    if shares.iter().any(|(route, share, _)| !share.locked.is_empty() && !route.contains(anchor)) {
+        return false;
+    }
+    let at_anchor = shares.iter_mut().find(|(route, _, _)| route.contains(anchor));
+    at_anchor.expect("the anchor is among the keys written").1.stage = Some(record);
+    true
+}
+
 impl Written {
     fn of(mutations: &[Mutation]) -> Written {
         match mutations {
@@ -428,25 +515,40 @@ pub(crate) async fn record(client: &Client, txn: TxnId, anchor: &Key, op: Record
     }
 }
 
-/// Heartbeats of the record while prewrites are under way.
+/// Heartbeats of the record while prewrites are under way. It must not outlive the loop that polls it: a heartbeat at a leader on this
+/// node runs within it, and may hold the record's latch.
 struct SignsOfLife<'a> {
     core: &'a Core,
     anchor: &'a Key,
+    /// When the next one is to be sent; of the whole commit, whose rounds may each be shorter than a pause.
+    due: &'a mut Mono,
     /// A pause and a heartbeat, kept across polls.
     beat: Option<env::BoxFuture<'a, KvResult<TxnState>>>,
 }
 
 impl<'a> SignsOfLife<'a> {
-    fn new(core: &'a Core, anchor: &'a Key) -> SignsOfLife<'a> {
-        SignsOfLife { core, anchor, beat: None }
+    fn new(core: &'a Core, anchor: &'a Key, due: &'a mut Mono) -> SignsOfLife<'a> {
+        SignsOfLife { core, anchor, due, beat: None }
+    }
+
+    /// For as long as `work` takes.
+    async fn beside<T>(mut self, work: impl Future<Output = TxnResult<T>>) -> TxnResult<T> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            tokio::select! {
+                biased;
+                done = &mut work => return done,
+                alive = self.next() => alive?,
+            }
+        }
     }
 
     /// Dropping the future loses nothing: the next call goes on where this one was.
     async fn next(&mut self) -> KvResult<()> {
-        let (client, txn, anchor) = (&self.core.client, self.core.id, self.anchor);
+        let (client, txn, anchor, due) = (&self.core.client, self.core.id, self.anchor, *self.due);
         let beat = self.beat.get_or_insert_with(|| {
             Box::pin(async move {
-                client.env.sleep(client.env.knobs().txn_heartbeat).await;
+                client.env.sleep(due.since(client.env.now())).await;
                 if buggify!(&client.env, "no_sign_of_life", 0.8) {
                     std::future::pending::<()>().await;
                 }
@@ -454,7 +556,7 @@ impl<'a> SignsOfLife<'a> {
             })
         });
         let state = beat.await;
-        self.beat = None;
+        (self.beat, *self.due) = (None, client.env.now() + client.env.knobs().txn_heartbeat);
         match state? {
             TxnState::Aborted => Err(KvError::TxnAborted),
             _ => Ok(()),

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use env::Mono;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::range::{
-    CheckKeysReply, CheckKeysRequest, KeyValue, LockMode, LockSpec, LockWait, LockedKey, Mutation, Newer,
+    CheckKeysReply, CheckKeysRequest, KeyValue, LockMode, LockSpec, LockTableId, LockWait, LockedKey, Mutation, Newer,
     PrewriteRequest, RangeReply, ReadOp, ReadReply, ReadRequest, ReadResult, RecordOp, RecordRequest, RefreshRequest,
     ResolveKeys, ResolveRequest, ScanOp, TxnRecord, TxnState, Writes,
 };
@@ -93,7 +93,9 @@ impl Store {
     // ---- reads ----
 
     pub fn read(&mut self, request: &ReadRequest) -> Outcome<RangeReply> {
-        let mut reply = ReadReply::default();
+        // There is one table of locks, for ever: what is lost from it is noticed by the versions that follow.
+        let lock_table = request.lock.map_or(LockTableId::NONE, |_| LockTableId(1));
+        let mut reply = ReadReply { lock_table, ..ReadReply::default() };
         let mut bytes = 0;
         for op in &request.reads {
             if bytes >= request.bytes_max {
@@ -390,6 +392,9 @@ impl Store {
         let newest = self.versions.get(key).and_then(|versions| versions.first());
         let known = mutation.seen.unwrap_or(writes.snapshot);
         if let Some(newest) = newest.filter(|version| version.at > known) {
+            if mutation.seen.is_some() {
+                return Err(KvError::LockLost { key: key.clone(), by: newest.start }.into());
+            }
             return Err(KvError::WriteTooOld { key: key.clone(), newest: newest.at, by: newest.start }.into());
         }
         if let Some(newest) = newest.filter(|version| version.at >= writes.at) {
@@ -478,7 +483,9 @@ impl Store {
         let state = match &request.op {
             RecordOp::Commit { at, attempt } => match state {
                 TxnState::Missing | TxnState::Pending => TxnState::Committed { at: *at },
-                TxnState::Staging { at: staged, attempt: of, .. } if (staged, of) == (*at, *attempt) => {
+                TxnState::Staging { at: staged, attempt: of, .. }
+                    if (staged, of) == (*at, *attempt) || of < *attempt =>
+                {
                     TxnState::Committed { at: *at }
                 }
                 other => other,

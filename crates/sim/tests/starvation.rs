@@ -1,0 +1,113 @@
+//! Writers get through crowds of readers. These readers come at a fixed rate, however many are waiting already, as the sessions of a large
+//! application do: a few that wait for each answer would soon all be waiting for the writer, and leave it alone.
+
+mod support;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use env::Knobs;
+use keyspace::{Key, Timestamp};
+use sim::{LinkFaults, Outcome, SimCluster, World};
+use support::{form, gateway, key};
+use txn::{Isolation, Transaction, TxnOptions, TxnResult, Visible};
+
+const LEVELS: [Isolation; 3] = [Isolation::Serializable, Isolation::RepeatableRead, Isolation::ReadCommitted];
+
+/// From now on each node begins so many reads every millisecond, of the keys that `name` gives for their running numbers.
+fn start_readers(world: &World, cluster: &SimCluster, per_ms: u64, name: fn(u64) -> String) {
+    for node in 0..3 {
+        let (world, gateway) = (world.clone(), gateway(cluster, node));
+        let host = gateway.host.clone();
+        let readers = async move {
+            for number in 0.. {
+                if number % per_ms == 0 {
+                    world.sleep(Duration::from_millis(1)).await;
+                }
+                let client = gateway.txn.clone();
+                let read = async move {
+                    let txn = client.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await.unwrap();
+                    get(&txn, key(&name(3 * number + node as u64))).await.unwrap();
+                };
+                gateway.host.spawn("reader", Box::pin(read));
+            }
+        };
+        host.spawn("readers", Box::pin(readers));
+    }
+}
+
+async fn get(txn: &Transaction, key: Key) -> TxnResult<Option<Bytes>> {
+    Ok(txn.get_many(&[key], None, Visible::EarlierStatements, false).await?.remove(0))
+}
+
+/// One transaction at the node that leads neither of the ranges; it must commit.
+async fn commit<F>(
+    cluster: &SimCluster,
+    isolation: Isolation,
+    body: impl FnOnce(Arc<Transaction>) -> F + Send + 'static,
+) -> Timestamp
+where
+    F: Future<Output = TxnResult<()>> + Send,
+{
+    match gateway(cluster, 0).work(TxnOptions { isolation, ..TxnOptions::default() }, body).await {
+        Outcome::Committed(((), at)) => at,
+        other => panic!("{isolation:?}: {other:?}"),
+    }
+}
+
+/// Rule 11, in one range and over two.
+#[test]
+fn keys_that_everybody_reads_are_written() {
+    World::run(1, |world| async move {
+        let cluster = form(&world, Knobs::default()).await;
+        start_readers(&world, &cluster, 2, |number| ["a", "z"][number as usize % 2].to_owned());
+        for names in [&["a"][..], &["a", "z"]] {
+            for isolation in LEVELS.repeat(5) {
+                world.sleep(Duration::from_millis(10)).await;
+                let began = world.elapsed();
+                commit(&cluster, isolation, async move |txn| {
+                    get(&txn, key("a")).await?;
+                    names.iter().try_for_each(|name| txn.put(key(name), Some(Bytes::from("new")), false))
+                })
+                .await;
+                let took = world.elapsed() - began;
+                assert!(took < Duration::from_millis(50), "{names:?} at {isolation:?}: {took:?}");
+            }
+        }
+        cluster.end();
+    });
+}
+
+/// So many other keys are read that the cache forgets them within a few milliseconds, and refuses numbers that old for all keys.
+/// A commit that takes longer must not begin all over each time.
+#[test]
+fn a_long_commit_gets_through_a_range_whose_other_keys_are_read() {
+    World::run(2, |world| async move {
+        let cluster = form(&world, Knobs { read_cache_spans: 64, ..Knobs::default() }).await;
+        let delay = Duration::from_millis(1);
+        cluster.network().set_faults(LinkFaults { delay_min: delay, delay_max: delay, ..LinkFaults::default() });
+        start_readers(&world, &cluster, 1, |number| format!("c{number}"));
+        for isolation in LEVELS {
+            // Each is a request of its own.
+            let value = Bytes::from(vec![isolation as u8; 300 << 10]);
+            let rows = || (0..100).map(|row| key(&format!("b{row}")));
+            let written = value.clone();
+            let at = commit(&cluster, isolation, async move |txn| {
+                rows().try_for_each(|key| txn.put(key, Some(written.clone()), false))
+            })
+            .await;
+            // All of it at one number, whatever numbers its intents had.
+            for (at, is_there) in [(at.before(), false), (at, true)] {
+                let options = TxnOptions { as_of: Some(at), ..TxnOptions::default() };
+                let reader = gateway(&cluster, 1);
+                let seen = reader.transact(options, move |txn| async move {
+                    txn.get_many(&rows().collect::<Vec<_>>(), None, Visible::EarlierStatements, false).await
+                });
+                let Outcome::Committed(seen) = seen.await else { panic!("the past can be read") };
+                assert!(seen.iter().all(|row| (row.as_ref() == Some(&value)) == is_there), "{isolation:?} at {at}");
+            }
+        }
+        cluster.end();
+    });
+}
