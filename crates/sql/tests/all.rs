@@ -7,6 +7,7 @@ mod loads;
 mod pair;
 mod plans;
 mod psql;
+mod read_committed;
 mod repeatable_read_ddl;
 mod sessions;
 mod sharded;

@@ -3,8 +3,8 @@
 //! Invariant: a transaction commits at a number at which the schema that it used is the schema. When it has to move to
 //! a number with another catalog version, each table it used is compared with what the table is there. Changes that
 //! make no difference to what was done with it (a new name, an owner, an index that a reader did not use) are
-//! no reason to fail. Nor is anything that happens to a table that a REPEATABLE READ transaction has only read: it read
-//! at its snapshot, under the schema of that, and does not claim that it would read the same later.
+//! no reason to fail. Nor is anything that happens to a table that a transaction below SERIALIZABLE has only read: it read
+//! at a snapshot, under the schema of that, and does not claim that it would read the same later.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ pub struct TableModes {
 
 impl UsedTables {
     pub fn new(cache: Arc<CatalogCache>, isolation: Isolation) -> Arc<UsedTables> {
-        let from = if isolation == Isolation::RepeatableRead { TableUse::Lock } else { TableUse::Read };
+        let from = if isolation == Isolation::Serializable { TableUse::Read } else { TableUse::Lock };
         Arc::new(UsedTables { cache, from, used: Mutex::default(), locks: Mutex::default() })
     }
 
@@ -173,16 +173,16 @@ fn has_same_rows(then: &TableDescriptor, now: &TableDescriptor) -> bool {
         })
 }
 
-/// What a writer relies on besides: every index it keeps up, every condition it checks.
+/// What a writer relies on besides: every index it keeps up, every condition it checks. A foreign key that has gone is one
+/// that it has checked to no harm; it goes with the table at its other end, which does not wait for the writers of this one.
 fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor) -> bool {
     then.indexes.len() == now.indexes.len()
         && then.indexes.iter().zip(&now.indexes).all(|(then, now)| then.unique == now.unique)
         && then.columns.iter().zip(&now.columns).all(|(then, now)| then.not_null == now.not_null)
         && then.checks.len() == now.checks.len()
         && then.checks.iter().zip(&now.checks).all(|(then, now)| then.oid == now.oid && then.condition == now.condition)
-        && then.foreign_keys.len() == now.foreign_keys.len()
-        && then.foreign_keys.iter().zip(&now.foreign_keys).all(|(then, now)| then.oid == now.oid)
-        && then.referenced_by == now.referenced_by
+        && now.foreign_keys.iter().all(|now| then.foreign_keys.iter().any(|then| then.oid == now.oid))
+        && now.referenced_by.iter().all(|child| then.referenced_by.contains(child))
 }
 
 #[cfg(test)]

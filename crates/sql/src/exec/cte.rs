@@ -10,7 +10,7 @@ use expr::{Row, SqlType};
 use parking_lot::Mutex;
 
 use super::hash_key::KeySet;
-use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, Operator, Profile, open_for};
+use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, OnNewer, Operator, Profile, open_for};
 use crate::SqlResult;
 use crate::plan::{Cte, Node, Plan};
 
@@ -20,6 +20,7 @@ pub(crate) struct Scope<'p> {
     entry: Option<Arc<Entry<'p>>>,
     /// Where operators leave what they have done, for EXPLAIN ANALYZE.
     profile: Option<&'p Profile>,
+    pub(super) on_newer: OnNewer,
 }
 
 struct Entry<'p> {
@@ -35,7 +36,11 @@ enum Source<'p> {
 
 impl<'p> Scope<'p> {
     pub fn profiled(profile: &'p Profile) -> Scope<'p> {
-        Scope { entry: None, profile: Some(profile) }
+        Scope { profile: Some(profile), ..Scope::default() }
+    }
+
+    pub fn with_on_newer(self, on_newer: OnNewer) -> Scope<'p> {
+        Scope { on_newer, ..self }
     }
 
     /// The operator of `plan`, watched if that is wanted.
@@ -48,7 +53,7 @@ impl<'p> Scope<'p> {
 
     fn with(&self, id: usize, what: Source<'p>) -> Scope<'p> {
         let entry = Entry { id, what, outer: self.clone() };
-        Scope { entry: Some(Arc::new(entry)), profile: self.profile }
+        Scope { entry: Some(Arc::new(entry)), profile: self.profile, on_newer: self.on_newer }
     }
 
     /// For a plan that reads these rows as its working table.

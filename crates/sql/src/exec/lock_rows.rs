@@ -2,10 +2,11 @@
 
 use async_trait::async_trait;
 use expr::{Datum, Expr, Row};
-use txn::{LockMode, LockSpec, Visible};
+use txn::{LockMode, LockSpec};
 
 use super::demand::Pieces;
 use super::limit::row_count;
+use super::row_locks::{Locked, RowLocks};
 use super::{Context, Demand, Operator, Scope, open_for};
 use crate::plan::{ApplyKind, JoinKind, LockTarget, Node, Plan};
 use crate::{SqlError, SqlResult};
@@ -13,6 +14,7 @@ use crate::{SqlError, SqlResult};
 pub(crate) struct LockRows<'p> {
     input: Pieces<'p>,
     targets: &'p [LockTarget],
+    locks: RowLocks<'p>,
     limit: Option<&'p Expr>,
     /// Rows that may still be locked; `None`: all that come.
     left: Option<u64>,
@@ -32,8 +34,9 @@ impl<'p> LockRows<'p> {
             let message = format!("{} cannot be applied to the nullable side of an outer join", clause(target.mode));
             return Err(SqlError::new("0A000", message));
         }
+        let locks = RowLocks::new(input, scope.on_newer);
         let input = Pieces::new(open_for(input, scope, demand)?);
-        Ok(LockRows { input, targets, limit, left: None, demand: demand.clone(), is_started: false })
+        Ok(LockRows { input, targets, locks, limit, left: None, demand: demand.clone(), is_started: false })
     }
 
     /// As many rows as may be locked now; `None` at the end.
@@ -54,8 +57,12 @@ impl Operator for LockRows<'_> {
         }
         while let Some(mut rows) = self.rows(ctx).await? {
             ctx.breathe().await?;
+            let wants_all = self.left.is_none() && self.demand.rows() == usize::MAX;
             for target in self.targets {
-                lock_target(ctx, target, &mut rows).await?;
+                rows = lock_target(ctx, &mut self.locks, target, rows, wants_all).await?;
+            }
+            if self.locks.is_in_vain() {
+                continue;
             }
             if let Some(left) = &mut self.left {
                 *left -= rows.len() as u64;
@@ -64,7 +71,7 @@ impl Operator for LockRows<'_> {
                 return Ok(Some(rows));
             }
         }
-        Ok(None)
+        self.locks.finish().map(|()| None)
     }
 }
 
@@ -106,13 +113,19 @@ fn clause(mode: LockMode) -> &'static str {
 }
 
 /// Locks one table's rows; drops those that SKIP LOCKED passes over. The nullable side of an outer join has no row to lock.
-async fn lock_target(ctx: &Context, target: &LockTarget, rows: &mut Vec<Row>) -> SqlResult<()> {
+async fn lock_target(
+    ctx: &Context,
+    locks: &mut RowLocks<'_>,
+    target: &LockTarget,
+    rows: Vec<Row>,
+    wants_all: bool,
+) -> SqlResult<Vec<Row>> {
     let format = ctx.shared.formats.of(&target.table)?;
     let primary = format.primary();
     let mut keys = Vec::with_capacity(rows.len());
     let mut has_row = Vec::with_capacity(rows.len());
     let mut sparse = vec![Datum::Null; format.columns.len()];
-    for row in rows.iter() {
+    for row in &rows {
         let parts = || target.key.iter().map(|at| &row[*at]);
         let is_there = !parts().any(Datum::is_null);
         has_row.push(is_there);
@@ -124,8 +137,7 @@ async fn lock_target(ctx: &Context, target: &LockTarget, rows: &mut Vec<Row>) ->
         }
     }
     let lock = LockSpec { mode: target.mode, wait: target.wait, absent_too: false };
-    let found = ctx.txn().get_many(&keys, Some(lock), Visible::EarlierStatements, false).await?;
-    let (mut found, mut has_row) = (found.into_iter(), has_row.into_iter());
-    rows.retain(|_| !has_row.next().unwrap_or(false) || found.next().flatten().is_some());
-    Ok(())
+    let mut locked = locks.lock(ctx, &keys, lock, wants_all).await?.into_iter();
+    let kept = |(row, has_row)| if has_row { locked.next().unwrap_or(Locked::Gone).row(row) } else { Some(row) };
+    Ok(rows.into_iter().zip(has_row).filter_map(kept).collect())
 }

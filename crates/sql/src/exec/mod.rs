@@ -30,6 +30,7 @@ mod profile;
 mod project;
 mod project_set;
 mod row_format;
+mod row_locks;
 mod row_places;
 mod scan;
 mod set_operation;
@@ -50,11 +51,11 @@ use expr::{Row, SqlType};
 pub(crate) use point::PointRead;
 pub(crate) use profile::Profile;
 pub(crate) use row_format::{Formats, TableFormat};
+pub(crate) use row_locks::{OnNewer, rechecks_all};
 pub(crate) use row_places::RowPlaces;
 use txn::LockMode;
 
 use crate::SqlResult;
-use crate::catalog::Table;
 use crate::plan::{Node, Plan, Scan, SetKind};
 use crate::session::Answer;
 
@@ -101,12 +102,10 @@ fn open_node<'p>(plan: &'p Plan, scope: &Scope<'p>, demand: &Demand) -> SqlResul
         Node::Insert(node) => Box::new(write::Insert::new(node, open(&node.input, scope)?, scope)),
         Node::Update(node) => {
             let mode = write::update_lock(node);
-            let (input, is_locked) = open_target(&node.input, &node.table, mode, scope)?;
-            Box::new(write::Update::new(node, input, mode, is_locked))
+            Box::new(write::Update::new(node, write::Target::open(&node.input, &node.table, mode, scope)?))
         }
         Node::Delete(node) => {
-            let (input, is_locked) = open_target(&node.input, &node.table, LockMode::Update, scope)?;
-            Box::new(write::Delete::new(node, input, is_locked))
+            Box::new(write::Delete::new(node, write::Target::open(&node.input, &node.table, LockMode::Update, scope)?))
         }
         Node::Filter { input, condition } => {
             Box::new(filter::Filter::new(open_for(input, scope, demand)?, condition, demand))
@@ -162,31 +161,14 @@ fn open_scan<'p>(node: &'p Scan, demand: &Demand) -> BoxOperator<'p> {
     }
 }
 
-/// The rows of a table that are about to be changed; and whether they come locked.
-fn open_target<'p>(
-    input: &'p Plan,
-    table: &Table,
-    mode: LockMode,
-    scope: &Scope<'p>,
-) -> SqlResult<(BoxOperator<'p>, bool)> {
-    match &input.node {
-        // The lock goes along with the request that reads.
-        Node::Scan(node) if node.table.oid == table.oid => {
-            let scan: BoxOperator<'p> = Box::new(scan::Scan::locking(node, mode));
-            Ok((scope.measured(input, scan), true))
-        }
-        _ => Ok((open(input, scope)?, false)),
-    }
-}
-
 fn types_of(plan: &Plan) -> Vec<SqlType> {
     plan.fields.iter().map(|field| field.ty).collect()
 }
 
 /// Runs a plan to its end. Gives the number of rows: those that were changed for a statement that changes rows, else
 /// those that were answered.
-pub(crate) async fn run(plan: &Plan, ctx: &Context, answer: &mut Answer<'_>) -> SqlResult<u64> {
-    let mut root = open(plan, &Scope::default())?;
+pub(crate) async fn run(plan: &Plan, ctx: &Context, on_newer: OnNewer, answer: &mut Answer<'_>) -> SqlResult<u64> {
+    let mut root = open(plan, &Scope::default().with_on_newer(on_newer))?;
     let mut answered = 0;
     while let Some(rows) = root.next(ctx).await? {
         answered += rows.len() as u64;

@@ -1,17 +1,17 @@
 //! The answer to one statement on its way to the client.
 //!
-//! Rows of a statement that may have to run again (it locks or writes) are held until it has ended, or until they are
-//! too many; as long as nothing has left, the server can run the statement again by itself.
+//! Rows of a statement that may have to run again (it locks or writes) are held until it has ended, however many they are:
+//! as long as nothing has left, the server can run the statement again by itself (protocol.md, rule 21).
+
+use std::sync::Arc;
 
 use expr::{EvalContext, Row};
+use txn::Scratch;
 
 use super::Output;
+use super::held::Held;
 use crate::SqlResult;
-use crate::exec::row_bytes;
 use crate::plan::Field;
-
-/// Bytes of rows that are held before they leave.
-const HELD_BYTES_MAX: usize = 4 << 20;
 
 pub(crate) struct Answer<'a> {
     out: &'a mut dyn Output,
@@ -19,19 +19,19 @@ pub(crate) struct Answer<'a> {
     describes: bool,
     described: bool,
     holds: bool,
-    held: Vec<Row>,
-    held_bytes: usize,
+    held: Held,
+    scratch: Option<Arc<dyn Scratch>>,
     has_left: bool,
 }
 
 impl<'a> Answer<'a> {
     pub fn new(out: &'a mut dyn Output, describes: bool) -> Answer<'a> {
-        Answer { out, describes, described: false, holds: false, held: Vec::new(), held_bytes: 0, has_left: false }
+        Answer { out, describes, described: false, holds: false, held: Held::default(), scratch: None, has_left: false }
     }
 
-    /// Rows are held from here on.
-    pub fn hold(&mut self) {
-        self.holds = true;
+    /// Rows are held from here on, in `scratch` if they are many.
+    pub fn hold(&mut self, scratch: Option<Arc<dyn Scratch>>) {
+        (self.holds, self.scratch) = (true, scratch);
     }
 
     pub fn out(&mut self) -> &mut dyn Output {
@@ -46,8 +46,7 @@ impl<'a> Answer<'a> {
     /// Forgets what is held.
     pub fn start_over(&mut self) {
         assert!(!self.has_left, "rows that have left cannot be taken back");
-        self.held.clear();
-        self.held_bytes = 0;
+        self.held = Held::default();
     }
 
     pub fn has_held(&self) -> bool {
@@ -59,20 +58,18 @@ impl<'a> Answer<'a> {
         if !self.holds {
             return self.send(fields, &rows, eval).await;
         }
-        self.held_bytes += rows.iter().map(row_bytes).sum::<usize>();
-        self.held.extend(rows);
-        if self.held_bytes > HELD_BYTES_MAX {
-            self.holds = false;
-            self.release(fields, eval).await?;
-        }
-        Ok(())
+        self.held.push(rows, self.scratch.as_ref())
     }
 
     /// The statement has come to its end: describes it and sends what is held.
     pub async fn release(&mut self, fields: &[Field], eval: &EvalContext<'_>) -> SqlResult<()> {
-        let rows = std::mem::take(&mut self.held);
-        self.held_bytes = 0;
-        self.send(fields, &rows, eval).await
+        loop {
+            let rows = self.held.pop()?;
+            self.send(fields, &rows, eval).await?;
+            if self.held.is_empty() {
+                return Ok(());
+            }
+        }
     }
 
     /// COPY has started to talk to the client, or something else that cannot be taken back.

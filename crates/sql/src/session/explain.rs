@@ -51,13 +51,12 @@ impl Session {
         let mut execution = None;
         if statement.analyze {
             let started = env.now();
-            let mut slots = params.to_vec();
-            slots.resize(planned.slots.max(params.len()), Datum::Null);
-            let ctx = self.context_of(&planned, &open, catalog, slots);
+            let ctx = self.context_of(&planned, &open, catalog, params);
             let mut tries = 0;
             loop {
                 let work = async {
-                    let mut root = exec::open(&planned.plan, &Scope::profiled(&profile))?;
+                    let on_newer = exec::OnNewer::after(tries, open.txn.isolation());
+                    let mut root = exec::open(&planned.plan, &Scope::profiled(&profile).with_on_newer(on_newer))?;
                     while root.next(&ctx).await?.is_some() {}
                     SqlResult::Ok(())
                 };

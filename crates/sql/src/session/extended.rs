@@ -7,7 +7,7 @@ use expr::{Datum, EvalContext, Oid};
 
 use super::answer::Answer;
 use super::parameters::read_parameter;
-use super::portal::{Portal, Progress, RunningQuery};
+use super::portal::{Portal, Progress};
 use super::prepared::{Planned, Prepared};
 use super::run::{Place, tag};
 use super::{Output, Session};
@@ -188,7 +188,7 @@ impl Session {
                 Ok(())
             }
             Progress::NotStarted => {
-                self.start_portal(portal).await?;
+                self.start_portal(portal, max_rows).await?;
                 self.fetch_portal(portal, max_rows, out).await
             }
             Progress::Running { .. } => self.fetch_portal(portal, max_rows, out).await,
@@ -197,18 +197,16 @@ impl Session {
         }
     }
 
-    /// Its operators are made; nothing has run yet.
-    pub(super) async fn start_portal(&mut self, name: &str) -> SqlResult<()> {
+    /// `max_rows` are about to be fetched.
+    async fn start_portal(&mut self, name: &str, max_rows: u32) -> SqlResult<()> {
         let limit = self.limit();
-        let prepared = self.portal(name)?.prepared.clone();
-        let (open, catalog, planned) = self.start_planned(&prepared, &limit).await?;
         let portal = self.portal(name)?;
-        let (promised, mut params) = (portal.promised.clone(), std::mem::take(&mut portal.params));
-        check_result_type(promised.as_deref(), &planned)?;
-        params.resize(planned.slots.max(params.len()), Datum::Null);
-        let ctx = self.context_of(&planned, &open, catalog, params);
-        let query = RunningQuery::start(planned.clone(), ctx);
-        self.portal(name)?.progress = Progress::Running { query, planned };
+        let (prepared, promised) = (portal.prepared.clone(), portal.promised.clone());
+        let params = std::mem::take(&mut portal.params);
+        let mut started = self.start_planned(&prepared, promised.as_deref(), &limit).await?;
+        // Boxed, so that the future of an Execute without a limit stays small.
+        let query = Box::pin(self.start_query(&mut started, &params, max_rows as usize, &limit)).await?;
+        self.portal(name)?.progress = Progress::Running { query, planned: started.planned };
         Ok(())
     }
 

@@ -33,6 +33,7 @@ mod ddl;
 mod explain;
 mod extended;
 mod functions;
+mod held;
 mod history;
 pub(crate) mod neighbours;
 mod notify;

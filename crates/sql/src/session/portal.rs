@@ -4,6 +4,9 @@
 //! and hands over batches ([`RunningQuery`]). Between them it stands still: rows that nobody asks for are not locked.
 //! Statements that change rows run to their end at the first Execute.
 //!
+//! A query that locks cannot run again once a row of it has left. Under READ COMMITTED, which is not to fail for a newer version,
+//! it rechecks such rows one by one; if it joins tables, it locks all its rows before the first one leaves ([`Session::start_query`]).
+//!
 //! Later statements of the transaction must not change what a portal still reads. Its scans keep their view of the
 //! transaction's own writes, but operators that have not started have none yet: before a statement writes, or reads at
 //! another number, open portals are read to their end into memory ([`RunningQuery::settle`]).
@@ -15,13 +18,14 @@ use std::sync::Arc;
 use env::Budget;
 use expr::{Datum, Row};
 use tokio::sync::{Notify, mpsc};
+use txn::Isolation;
 
 use super::Session;
 use super::prepared::{Planned, Prepared};
-use super::run::Limit;
-use crate::exec::{self, Context, Demand, HeldRows};
+use super::run::{Limit, Started, TRIES_MAX};
+use crate::exec::{self, Context, Demand, HeldRows, OnNewer};
 use crate::plan::Field;
-use crate::{SqlError, SqlResult};
+use crate::{Retry, SqlError, SqlResult};
 
 pub(super) struct Portal {
     pub prepared: Arc<Prepared>,
@@ -101,13 +105,13 @@ pub(super) struct RunningQuery {
 }
 
 impl RunningQuery {
-    pub fn start(planned: Arc<Planned>, ctx: Context) -> RunningQuery {
+    fn start(planned: Arc<Planned>, ctx: Context, on_newer: OnNewer) -> RunningQuery {
         let (send, batches) = mpsc::channel(1);
         let memory = ctx.shared.memory.clone();
         let (demand, go_on) = (Demand::stated(), Arc::new(Notify::new()));
         let (wanted, asked) = (demand.clone(), go_on.clone());
         let work = Box::pin(async move {
-            let mut root = exec::open_for(&planned.plan, &exec::Scope::default(), &wanted)?;
+            let mut root = exec::open_for(&planned.plan, &exec::Scope::default().with_on_newer(on_newer), &wanted)?;
             asked.notified().await;
             while let Some(rows) = root.next(&ctx).await? {
                 // Nobody listens any more when the portal is closed; the future is dropped then.
@@ -119,16 +123,26 @@ impl RunningQuery {
         RunningQuery { work: Some(work), demand, go_on, batches, ready: VecDeque::new(), settled: None, memory }
     }
 
+    /// Room for rows that is charged to this query.
+    pub fn held_rows(&self) -> HeldRows {
+        HeldRows::charged_to(self.memory.reservation())
+    }
+
     /// At most `count` rows; fewer only at the end.
     pub async fn fetch(&mut self, count: usize) -> SqlResult<Vec<Row>> {
+        self.make_ready(count).await?;
+        let count = count.min(self.ready.len());
+        Ok(self.ready.drain(..count).collect())
+    }
+
+    async fn make_ready(&mut self, count: usize) -> SqlResult<()> {
         while self.ready.len() < count {
             match self.next_batch(count - self.ready.len()).await? {
                 Some(rows) => self.ready.extend(rows),
                 None => break,
             }
         }
-        let count = count.min(self.ready.len());
-        Ok(self.ready.drain(..count).collect())
+        Ok(())
     }
 
     /// Reads everything that is left into memory.
@@ -136,7 +150,7 @@ impl RunningQuery {
         if self.work.is_none() {
             return Ok(());
         }
-        let mut held = HeldRows::charged_to(self.memory.reservation());
+        let mut held = self.held_rows();
         while let Some(rows) = self.next_batch(usize::MAX).await? {
             held.extend(rows)?;
         }
@@ -163,6 +177,41 @@ impl RunningQuery {
 }
 
 impl Session {
+    /// Starts the query of a portal, or of COPY, of which `first` rows are about to be fetched. If it locks they are made here, where it can
+    /// still run again.
+    pub(super) async fn start_query(
+        &mut self,
+        started: &mut Started<'_>,
+        params: &[Datum],
+        first: usize,
+        limit: &Limit,
+    ) -> SqlResult<RunningQuery> {
+        let mut tries = 0;
+        loop {
+            let Started { open, catalog, planned, .. } = &*started;
+            let isolation = open.txn.isolation();
+            let must_not_fail = planned.locks && isolation == Isolation::ReadCommitted;
+            let wants_all = first == usize::MAX;
+            let rechecks = must_not_fail && !wants_all && exec::rechecks_all(&planned.plan);
+            let on_newer = if rechecks { OnNewer::Recheck } else { OnNewer::after(tries, isolation) };
+            let ctx = self.context_of(planned, open, catalog.clone(), params);
+            let mut query = RunningQuery::start(planned.clone(), ctx, on_newer);
+            let made = if (must_not_fail && !rechecks) || (planned.locks && wants_all) {
+                limit.run(query.settle()).await
+            } else {
+                limit.run(query.make_ready(if planned.locks { first } else { 0 })).await
+            };
+            match made {
+                Err(error) if error.0.retry == Retry::Statement && tries < TRIES_MAX => {
+                    tries += 1;
+                    drop(query);
+                    self.restart_planned(started, limit).await?;
+                }
+                made => return made.map(|()| query),
+            }
+        }
+    }
+
     pub(super) fn depth(&self) -> usize {
         self.block.as_ref().map_or(0, |block| block.depth())
     }

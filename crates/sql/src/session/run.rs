@@ -10,13 +10,12 @@ use txn::{Isolation, TxnError, TxnOptions, Waits};
 use super::advisory::AdvisoryLocks;
 use super::answer::Answer;
 use super::block::{Block, Open};
-use super::extended::check_result_type;
 use super::prepared::{Planned, Prepared};
 use super::table_locks::Announcer;
 use super::{Active, Functions, Session, Sharing, TransactionStatus, Watch, block};
 use crate::catalog::providers::{CursorRow, PreparedRow};
 use crate::catalog::{Catalog, Recorded, UsedTables};
-use crate::exec::{self, Context};
+use crate::exec::{self, Context, OnNewer};
 use crate::parse::ast::Statement;
 use crate::plan::{Field, Node, Plan};
 use crate::{Retry, SqlError, SqlResult};
@@ -94,6 +93,16 @@ impl Limit {
             () = over => Err(SqlError::new("57014", "canceling statement due to statement timeout")),
         }
     }
+}
+
+/// A statement whose tables are open to it ([`Session::enter`]).
+pub(super) struct Started<'s> {
+    pub prepared: &'s Prepared,
+    /// What the client was told of its columns.
+    pub promised: Option<&'s Planned>,
+    pub open: Open,
+    pub catalog: Arc<Catalog>,
+    pub planned: Arc<Planned>,
 }
 
 /// Tries of one statement, or of one transaction, before its error is the client's.
@@ -354,9 +363,11 @@ impl Session {
         planned: &Planned,
         open: &Open,
         catalog: Arc<Catalog>,
-        params: Vec<Datum>,
+        params: &[Datum],
     ) -> Context {
-        self.context_with(open, catalog, params, planned.formats.clone())
+        let mut slots = params.to_vec();
+        slots.resize(planned.slots.max(params.len()), Datum::Null);
+        self.context_with(open, catalog, slots, planned.formats.clone())
     }
 
     pub(super) fn context(&self, open: &Open, catalog: Arc<Catalog>) -> Context {
@@ -431,53 +442,59 @@ impl Session {
         answer: &mut Answer<'_>,
         limit: &Limit,
     ) -> SqlResult<Outcome> {
-        let (open, catalog, planned) = self.start_planned(prepared, limit).await?;
-        check_result_type(promised.map(|planned| &**planned), &planned)?;
-        if planned.shows_session {
+        let mut started = self.start_planned(prepared, promised.map(|planned| &**planned), limit).await?;
+        if started.planned.shows_session {
             self.publish_lists();
         }
-        let rows = self.run_plan(&planned, open, catalog, params, answer, limit).await?;
+        let rows = self.run_plan(&mut started, params, answer, limit).await?;
         for (channel, payload) in self.state.take_notifies() {
             self.notify(&channel, &payload)?;
         }
-        Ok(Outcome { tag: tag(prepared, rows), columns: Columns::Planned(planned) })
+        Ok(Outcome { tag: tag(prepared, rows), columns: Columns::Planned(started.planned) })
     }
 
-    /// Runs a plan that may ([`Session::enter`]) to its end in the block's transaction, again as often as locks say so. Gives the number of rows.
+    /// Runs a plan to its end in the block's transaction, again as often as locks say so. Gives the number of rows.
     pub(super) async fn run_plan(
         &mut self,
-        planned: &Planned,
-        open: Open,
-        catalog: Arc<Catalog>,
+        started: &mut Started<'_>,
         params: &[Datum],
         answer: &mut Answer<'_>,
         limit: &Limit,
     ) -> SqlResult<u64> {
-        if planned.locks {
-            answer.hold();
-            if planned.writes {
+        if started.planned.locks {
+            answer.hold(self.server.config.txn.scratch());
+            if started.planned.writes {
                 self.settle_portals(limit).await?;
             }
         }
-        let mut slots = params.to_vec();
-        slots.resize(planned.slots.max(params.len()), Datum::Null);
-        let ctx = self.context_of(planned, &open, catalog, slots);
         let mut tries = 0;
         loop {
-            let result = limit.run(exec::run(&planned.plan, &ctx, answer)).await;
-            match result {
-                Err(error) if error.0.retry == Retry::Statement => {
-                    if !answer.may_start_over() || tries >= TRIES_MAX {
-                        return Err(error);
-                    }
-                    env::probe!("statement_ran_again");
+            let Started { open, catalog, planned, .. } = &*started;
+            let ctx = self.context_of(planned, open, catalog.clone(), params);
+            let on_newer = OnNewer::after(tries, open.txn.isolation());
+            match limit.run(exec::run(&planned.plan, &ctx, on_newer, answer)).await {
+                Err(error) if error.0.retry == Retry::Statement && answer.may_start_over() && tries < TRIES_MAX => {
                     tries += 1;
                     answer.start_over();
-                    self.restart_statement(&open, limit).await?;
+                    Box::pin(self.restart_planned(started, limit)).await?;
                 }
                 result => return result,
             }
         }
+    }
+
+    /// [`Session::restart_statement`], and another plan if the fresh number has another catalog: schema changes do not wait for
+    /// those who only read their tables.
+    pub(super) async fn restart_planned(&mut self, started: &mut Started<'_>, limit: &Limit) -> SqlResult<()> {
+        env::probe!("statement_ran_again");
+        let open = started.open.clone();
+        self.restart_statement(&open, limit).await?;
+        let catalog = limit.run(self.server.catalogs.at(open.txn.stamp(), self.catalog.as_ref())).await?;
+        if !Arc::ptr_eq(&catalog, &started.catalog) {
+            self.catalog = Some(catalog.clone());
+            *started = self.plan_and_enter(started.prepared, started.promised, open, catalog, limit).await?;
+        }
+        Ok(())
     }
 
     /// Undoes what the running statement has done, for another try at a fresh number.
@@ -499,7 +516,7 @@ impl Session {
         catalog: &Arc<Catalog>,
         limit: &Limit,
     ) -> SqlResult<Row> {
-        let ctx = self.context_of(planned, open, catalog.clone(), vec![Datum::Null; planned.slots]);
+        let ctx = self.context_of(planned, open, catalog.clone(), &[]);
         let work = async {
             let mut root = exec::open(&planned.plan, &exec::Scope::default())?;
             exec::collect(&mut *root, &ctx).await

@@ -1,22 +1,17 @@
 //! DELETE.
 
 use async_trait::async_trait;
-use expr::{Row, SqlType};
-use txn::LockMode;
+use expr::Row;
 
-use super::Writer;
 use super::foreign_key::ForeignKeys;
-use super::update::lock_input;
+use super::{Target, Writer};
 use crate::SqlResult;
-use crate::exec::hash_key::KeySet;
-use crate::exec::{BoxOperator, Context, Operator};
+use crate::exec::{Context, Operator};
 use crate::plan;
 
 pub(crate) struct Delete<'p> {
     node: &'p plan::Delete,
-    input: BoxOperator<'p>,
-    /// The input's rows come locked.
-    is_locked: bool,
+    target: Target<'p>,
     work: Option<Work>,
     done: bool,
     changed: u64,
@@ -25,19 +20,15 @@ pub(crate) struct Delete<'p> {
 struct Work {
     writer: Writer,
     foreign: ForeignKeys,
-    seen: Option<KeySet>,
 }
 
 impl<'p> Delete<'p> {
-    pub fn new(node: &'p plan::Delete, input: BoxOperator<'p>, is_locked: bool) -> Delete<'p> {
-        Delete { node, input, is_locked, work: None, done: false, changed: 0 }
+    pub fn new(node: &'p plan::Delete, target: Target<'p>) -> Delete<'p> {
+        Delete { node, target, work: None, done: false, changed: 0 }
     }
 
     fn start(&self, ctx: &Context) -> SqlResult<Work> {
-        let writer = Writer::new(&self.node.table, ctx)?;
-        let is_join = self.node.input.fields.len() > writer.format.columns.len();
-        let seen = is_join.then(|| KeySet::new(ctx, [SqlType::BYTEA]));
-        Ok(Work { writer, foreign: ForeignKeys::new(ctx), seen })
+        Ok(Work { writer: Writer::new(&self.node.table, ctx)?, foreign: ForeignKeys::new(ctx) })
     }
 }
 
@@ -51,10 +42,7 @@ impl Operator for Delete<'_> {
             Some(work) => work,
             None => self.start(ctx)?,
         };
-        while let Some(input) = self.input.next(ctx).await? {
-            ctx.breathe().await?;
-            let mode = (!self.is_locked).then_some(LockMode::Update);
-            let mut rows = lock_input(ctx, &work.writer, work.seen.as_mut(), input, mode).await?;
+        while let Some(mut rows) = self.target.next(ctx, &work.writer).await? {
             self.changed += rows.len() as u64;
             let mut out = Vec::new();
             if !self.node.returning.is_empty() {

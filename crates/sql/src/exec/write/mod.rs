@@ -13,9 +13,8 @@ mod deferred;
 mod delete;
 mod foreign_key;
 mod insert;
+mod target;
 mod unique;
-
-pub(crate) use unique::NamedKey;
 mod update;
 
 use std::sync::Arc;
@@ -28,6 +27,8 @@ use expr::{Datum, Row};
 pub(crate) use insert::Insert;
 use keyspace::{IndexId, Key, TxnId};
 use smallvec::SmallVec;
+pub(crate) use target::Target;
+pub(crate) use unique::NamedKey;
 pub(crate) use update::{Update, update_lock};
 
 use self::foreign_key::ForeignKeys;

@@ -66,7 +66,7 @@ impl Session {
             not_null: options.force_not_null.flags("FORCE_NOT_NULL", &names)?,
             null: options.force_null.flags("FORCE_NULL", &names)?,
         };
-        let ctx = self.context_of(&planned, &open, catalog, vec![Datum::Null; planned.slots]);
+        let ctx = self.context_of(&planned, &open, catalog, &[]);
         answer.leave();
         let work = async {
             let out = answer.out();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use expr::{Datum, EvalContext, Row};
+use expr::{EvalContext, Row};
 
 use super::options::Options;
 use super::{binary, csv, text};
@@ -15,7 +15,7 @@ use crate::parse::ast::{
 use crate::plan::Field;
 use crate::session::answer::Answer;
 use crate::session::prepared::Prepared;
-use crate::session::run::{Limit, Outcome};
+use crate::session::run::{Limit, Outcome, Started};
 use crate::session::{CopyFormat, Session};
 use crate::{SqlError, SqlResult};
 
@@ -36,12 +36,12 @@ impl Session {
             CopySource::Table { .. } => None,
         };
         let (open, mut catalog) = self.start_statement_at(system_time, limit).await?;
-        let planned = loop {
+        let (prepared, planned) = loop {
             let statement = self.copied(copy, &catalog)?;
             let prepared = Arc::new(Prepared::new(within.source.clone(), Some(statement), Vec::new(), 0));
             let planned = self.plan(&prepared, &catalog)?;
             match self.enter(&planned, &open, limit).await? {
-                None => break planned,
+                None => break (prepared, planned),
                 Some(changed) => catalog = changed,
             }
         };
@@ -51,18 +51,24 @@ impl Session {
         let names: Vec<String> = fields.iter().map(|field| field.name.clone()).collect();
         let force = options.force_quote.flags("FORCE_QUOTE", &names)?;
         let mut writer = Writer { options, fields: &fields, force, form: Vec::new() };
-        let ctx = self.context_of(&planned, &open, catalog, vec![Datum::Null; planned.slots]);
+        let promised = planned.clone();
+        let mut started = Started { prepared: &prepared, promised: Some(&promised), open, catalog, planned };
+        let mut query = self.start_query(&mut started, &[], usize::MAX, limit).await?;
+        let surroundings = self.surroundings();
         answer.leave();
         let work = async {
             let out = answer.out();
             out.copy_out(options.format, fields.len())?;
             let mut piece = Piece { data: Vec::with_capacity(PIECE_BYTES), ends: Vec::new() };
             writer.begin(&mut piece);
-            let mut root = exec::open(&planned.plan, &exec::Scope::default())?;
             let mut count = 0_u64;
-            while let Some(rows) = root.next(&ctx).await? {
+            loop {
+                let rows = query.fetch(exec::BATCH_ROWS).await?;
+                if rows.is_empty() {
+                    break;
+                }
                 for row in &rows {
-                    writer.put(&mut piece.data, row, &ctx.eval())?;
+                    writer.put(&mut piece.data, row, &surroundings.eval())?;
                     piece.end_message();
                     count += 1;
                     if piece.data.len() >= PIECE_BYTES {

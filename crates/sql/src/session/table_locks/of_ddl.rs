@@ -9,8 +9,8 @@ use txn::LockMode;
 use crate::SqlResult;
 use crate::catalog::{Catalog, RelationKind, Table};
 use crate::parse::ast::{
-    AlterTableAction, ColumnConstraintKind, ColumnDefinition, Ddl, ObjectKind, ObjectName, TableConstraint,
-    TableConstraintKind, TableElement,
+    AlterTableAction, ColumnConstraintKind, ColumnDefinition, Ddl, DropBehavior, ObjectKind, ObjectName,
+    TableConstraint, TableConstraintKind, TableElement,
 };
 use crate::session::Session;
 use crate::session::block::Open;
@@ -37,6 +37,9 @@ impl Session {
                     waited |= self.lock_table(open, &table, *mode, false, limit).await?;
                 }
             }
+            for table in self.reached_by_cascade(statement, &catalog) {
+                waited |= self.lock_table(open, &table, CHANGE, false, limit).await?;
+            }
             if !waited {
                 break;
             }
@@ -46,6 +49,34 @@ impl Session {
             block.has_queried = true;
         }
         Ok(catalog)
+    }
+
+    /// Tables that lose their rows without being named.
+    fn reached_by_cascade(&self, statement: &Ddl, catalog: &Arc<Catalog>) -> Vec<Table> {
+        match statement {
+            Ddl::Truncate(truncate) if truncate.behavior == DropBehavior::Cascade => {
+                let mut tables: Vec<Table> =
+                    truncate.tables.iter().filter_map(|name| self.table_behind(catalog, name)).collect();
+                let named = tables.len();
+                let mut next = 0;
+                while let Some(parent) = tables.get(next).cloned() {
+                    for child in parent.referenced_by.iter().filter_map(|child| catalog.table(*child)) {
+                        if tables.iter().all(|known| known.oid != child.oid) {
+                            tables.push(child.clone());
+                        }
+                    }
+                    next += 1;
+                }
+                tables.split_off(named)
+            }
+            Ddl::Drop(drop) if drop.kind == ObjectKind::Schema && drop.behavior == DropBehavior::Cascade => {
+                let schema = |name: &ObjectName| catalog.schema(self.state.database.oid, name.name.as_str());
+                let relations =
+                    drop.names.iter().filter_map(schema).flat_map(|schema| catalog.relations_in(schema.oid));
+                relations.filter(|table| matches!(table.kind, RelationKind::Table { .. })).cloned().collect()
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// A table by its name or by that of an index. What is not there is for the statement to complain about.

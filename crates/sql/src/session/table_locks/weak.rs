@@ -9,8 +9,9 @@ use crate::SqlResult;
 use crate::catalog::{Catalog, Table, TableUse};
 use crate::session::Session;
 use crate::session::block::{Block, Open};
+use crate::session::extended::check_result_type;
 use crate::session::prepared::{Planned, Prepared};
-use crate::session::run::Limit;
+use crate::session::run::{Limit, Started};
 
 /// The tables that a use of `table` touches, and how: checks of foreign keys look for rows of the other table.
 pub(crate) fn modes_of(table: &Table, how: TableUse) -> impl Iterator<Item = (Oid, LockMode)> {
@@ -25,16 +26,31 @@ pub(crate) fn modes_of(table: &Table, how: TableUse) -> impl Iterator<Item = (Oi
 
 impl Session {
     /// A statement's transaction, catalog and plan, once its tables are open to it.
-    pub(in crate::session) async fn start_planned(
+    pub(in crate::session) async fn start_planned<'s>(
         &mut self,
-        prepared: &Prepared,
+        prepared: &'s Prepared,
+        promised: Option<&'s Planned>,
         limit: &Limit,
-    ) -> SqlResult<(Open, Arc<Catalog>, Arc<Planned>)> {
-        let (open, mut catalog) = self.start_prepared(prepared, limit).await?;
+    ) -> SqlResult<Started<'s>> {
+        let (open, catalog) = self.start_prepared(prepared, limit).await?;
+        self.plan_and_enter(prepared, promised, open, catalog, limit).await
+    }
+
+    pub(in crate::session) async fn plan_and_enter<'s>(
+        &mut self,
+        prepared: &'s Prepared,
+        promised: Option<&'s Planned>,
+        open: Open,
+        mut catalog: Arc<Catalog>,
+        limit: &Limit,
+    ) -> SqlResult<Started<'s>> {
         loop {
             let planned = self.plan(prepared, &catalog)?;
             match self.enter(&planned, &open, limit).await? {
-                None => return Ok((open, catalog, planned)),
+                None => {
+                    check_result_type(promised, &planned)?;
+                    return Ok(Started { prepared, promised, open, catalog, planned });
+                }
                 Some(changed) => catalog = changed,
             }
         }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use expr::{Datum, Row};
 
-use crate::exec::HeldRows;
 use crate::parse::ast::{DeclareCursor, Fetch, FetchDirection, Name, Statement};
 use crate::session::Session;
 use crate::session::answer::Answer;
@@ -35,14 +34,13 @@ impl Session {
         let query = Statement::Query(declare.query.clone());
         let now = self.server.now_micros();
         let prepared = Arc::new(Prepared::new(within.source.clone(), Some(query), within.declared.clone(), now));
-        let (open, catalog, planned) = self.start_planned(&prepared, limit).await?;
-        if planned.writes {
+        let mut started = self.start_planned(&prepared, None, limit).await?;
+        if started.planned.writes {
             return Err(SqlError::new("0A000", "DECLARE CURSOR must not contain data-modifying statements in WITH"));
         }
         check_locking(declare)?;
-        let mut slots = params.to_vec();
-        slots.resize(planned.slots.max(params.len()), Datum::Null);
-        let ctx = self.context_of(&planned, &open, catalog, slots);
+        let query = self.start_query(&mut started, params, 0, limit).await?;
+        let planned = started.planned;
         let mut portal = Portal::new(prepared, Some(planned.clone()), Vec::new(), self.depth());
         let scroll = declare.scroll.unwrap_or(!planned.locks);
         portal.cursor = Some(Cursor {
@@ -50,11 +48,11 @@ impl Session {
             scroll,
             binary: declare.binary,
             declared_at: now,
-            seen: scroll.then(|| HeldRows::new(&ctx)),
+            seen: scroll.then(|| query.held_rows()),
             position: 0,
             fields: planned.plan.fields.clone(),
         });
-        portal.progress = Progress::Running { query: RunningQuery::start(planned.clone(), ctx), planned };
+        portal.progress = Progress::Running { query, planned };
         self.portals.insert(name.to_owned(), portal);
         Ok(())
     }

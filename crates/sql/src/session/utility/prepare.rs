@@ -8,7 +8,7 @@ use super::no_such_statement;
 use crate::parse::ast::{Expr, ExprKind, Name, Query, QueryBody, Statement, TypeName};
 use crate::session::Session;
 use crate::session::answer::Answer;
-use crate::session::extended::{NamedStatement, check_result_type};
+use crate::session::extended::NamedStatement;
 use crate::session::prepared::Prepared;
 use crate::session::run::{Columns, Limit, Outcome, tag};
 use crate::{SqlError, SqlResult};
@@ -53,18 +53,17 @@ impl Session {
             let detail = format!("Expected {} parameters but got {}.", types.len(), args.len());
             return Err(SqlError::new("42601", message).with_detail(detail));
         }
-        let (open, catalog, planned) = self.start_planned(&prepared, limit).await?;
+        let mut started = self.start_planned(&prepared, promised.as_deref(), limit).await?;
         let params = if args.is_empty() {
             Vec::new()
         } else {
             let list = Statement::Query(Box::new(values_query(args, &types)));
             let list = Arc::new(Prepared::new(within.source.clone(), Some(list), Vec::new(), 0));
-            let values = self.plan(&list, &catalog)?;
-            self.compute_row(&values, &open, &catalog, limit).await?
+            let values = self.plan(&list, &started.catalog)?;
+            self.compute_row(&values, &started.open, &started.catalog, limit).await?
         };
-        check_result_type(promised.as_deref(), &planned)?;
-        let rows = self.run_plan(&planned, open, catalog, &params, answer, limit).await?;
-        Ok(Outcome { tag: tag(&prepared, rows), columns: Columns::Planned(planned) })
+        let rows = self.run_plan(&mut started, &params, answer, limit).await?;
+        Ok(Outcome { tag: tag(&prepared, rows), columns: Columns::Planned(started.planned) })
     }
 
     pub(super) fn deallocate(&mut self, name: Option<&Name>) -> SqlResult<Outcome> {

@@ -1,0 +1,78 @@
+//! Rows that wait for the end of their statement: in memory, and what is too much for that in a temporary file.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+
+use expr::Row;
+use expr::rows::{put_tuple, take_tuple};
+use txn::{Scratch, ScratchFile};
+
+use crate::exec::row_bytes;
+use crate::{SqlError, SqlResult};
+
+/// Bytes of rows that are in memory at a time.
+const BYTES_MAX: usize = 4 << 20;
+
+/// A queue of rows of one width.
+#[derive(Default)]
+pub(super) struct Held {
+    file: Option<Box<dyn ScratchFile>>,
+    /// They come before `rows`.
+    blocks: VecDeque<Block>,
+    rows: Vec<Row>,
+    bytes: usize,
+}
+
+/// Values in the file, row after row.
+struct Block {
+    offset: u64,
+    bytes: usize,
+    rows: usize,
+    width: usize,
+}
+
+impl Held {
+    pub fn is_empty(&self) -> bool {
+        self.rows.is_empty() && self.blocks.is_empty()
+    }
+
+    /// # Errors
+    /// 53200 if there are too many rows and no `scratch`; 53100 or 58030 if the file cannot be written.
+    pub fn push(&mut self, rows: Vec<Row>, scratch: Option<&Arc<dyn Scratch>>) -> SqlResult<()> {
+        self.bytes += rows.iter().map(row_bytes).sum::<usize>();
+        self.rows.extend(rows);
+        if self.bytes <= BYTES_MAX {
+            return Ok(());
+        }
+        let file = match (&mut self.file, scratch) {
+            (Some(file), _) => file,
+            (None, Some(scratch)) => self.file.insert(scratch.create().map_err(file_error)?),
+            (None, None) => return Err(SqlError::new("53200", "out of memory for the rows of a statement that locks")),
+        };
+        let mut encoded = Vec::new();
+        self.rows.iter().for_each(|row| put_tuple(&mut encoded, row));
+        let offset = file.append(&encoded).map_err(file_error)?;
+        self.blocks.push_back(Block { offset, bytes: encoded.len(), rows: self.rows.len(), width: self.rows[0].len() });
+        self.rows.clear();
+        self.bytes = 0;
+        Ok(())
+    }
+
+    /// The first rows; none at the end.
+    pub fn pop(&mut self) -> SqlResult<Vec<Row>> {
+        let (Some(block), Some(file)) = (self.blocks.pop_front(), &self.file) else {
+            self.bytes = 0;
+            return Ok(std::mem::take(&mut self.rows));
+        };
+        let encoded = file.read(block.offset, block.bytes).map_err(file_error)?;
+        let values = take_tuple(&encoded, block.rows * block.width);
+        let mut values = values.map_err(|_| SqlError::new("XX001", "a temporary file is damaged"))?.into_iter();
+        Ok((0..block.rows).map(|_| values.by_ref().take(block.width).collect()).collect())
+    }
+}
+
+fn file_error(error: io::Error) -> SqlError {
+    let state = if error.kind() == io::ErrorKind::StorageFull { "53100" } else { "58030" };
+    SqlError::new(state, format!("could not use a temporary file: {error}"))
+}
