@@ -102,6 +102,8 @@ fn main() {
     if !matches!(verb, Verb::Start(_) | Verb::Demo(_)) {
         end_when_nobody_reads();
     }
+    // A simulation has no RocksDB, and its profile is written by an exit handler (scripts/fast-sim).
+    let end = if matches!(verb, Verb::Sim(_)) { std::process::exit } else { end };
     let result = match verb {
         Verb::Start(arguments) => start::run(*arguments),
         Verb::Sql(arguments) => shell::run(arguments),
