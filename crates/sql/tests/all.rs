@@ -16,3 +16,4 @@ mod signals;
 mod slt;
 mod support;
 mod system_time;
+mod ways;

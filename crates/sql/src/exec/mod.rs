@@ -166,13 +166,21 @@ fn types_of(plan: &Plan) -> Vec<SqlType> {
 }
 
 /// Runs a plan to its end. Gives the number of rows: those that were changed for a statement that changes rows, else
-/// those that were answered.
-pub(crate) async fn run(plan: &Plan, ctx: &Context, on_newer: OnNewer, answer: &mut Answer<'_>) -> SqlResult<u64> {
-    let mut root = open(plan, &Scope::default().with_on_newer(on_newer))?;
+/// those that it gave. With a `profile` they are only counted.
+pub(crate) async fn run(
+    plan: &Plan,
+    ctx: &Context,
+    on_newer: OnNewer,
+    profile: Option<&Profile>,
+    answer: &mut Answer<'_>,
+) -> SqlResult<u64> {
+    let mut root = open(plan, &profile.map(Scope::profiled).unwrap_or_default().with_on_newer(on_newer))?;
     let mut answered = 0;
     while let Some(rows) = root.next(ctx).await? {
         answered += rows.len() as u64;
-        answer.rows(&plan.fields, rows, &ctx.eval()).await?;
+        if profile.is_none() {
+            answer.rows(&plan.fields, rows, &ctx.eval()).await?;
+        }
     }
     Ok(root.changed().unwrap_or(answered))
 }

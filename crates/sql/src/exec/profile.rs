@@ -29,6 +29,11 @@ impl Profile {
         self.0.lock().get(&address(plan)).copied()
     }
 
+    /// Before another try, whose figures would be added.
+    pub fn clear(&self) {
+        self.0.lock().clear();
+    }
+
     pub fn watch<'p>(&'p self, plan: &'p Plan, operator: BoxOperator<'p>) -> BoxOperator<'p> {
         self.0.lock().entry(address(plan)).or_default().loops += 1;
         Box::new(Watched { profile: self, plan: address(plan), operator })

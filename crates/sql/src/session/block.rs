@@ -92,6 +92,17 @@ pub(crate) struct Modes {
 }
 
 impl Modes {
+    /// `transaction_isolation` and its relatives. `None`: another setting.
+    pub fn setting(&self, name: &str) -> Option<&'static str> {
+        let flag = |on: bool| if on { "on" } else { "off" };
+        match name.to_ascii_lowercase().as_str() {
+            "transaction_isolation" => Some(self.isolation.sql()),
+            "transaction_read_only" => Some(flag(self.read_only)),
+            "transaction_deferrable" => Some(flag(self.deferrable)),
+            _ => None,
+        }
+    }
+
     pub fn of(defaults: &Active) -> Modes {
         Modes {
             isolation: defaults.default_isolation,

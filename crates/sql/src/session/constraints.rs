@@ -81,13 +81,14 @@ impl Session {
 
     async fn check_now(&mut self, due: Due, limit: &Limit) -> SqlResult<()> {
         let (open, catalog) = self.start_statement(limit).await?;
-        let ctx = self.context(&open, catalog);
+        let mut ctx = self.context(&open, catalog);
         let mut tries = 0;
         loop {
             match limit.run(due.check(&ctx)).await {
                 Err(error) if error.0.retry == Retry::Statement && tries < TRIES_MAX => {
                     tries += 1;
-                    self.restart_statement(&open, limit).await?;
+                    let catalog = self.restart_statement(&open, limit).await?;
+                    ctx = self.context(&open, catalog);
                 }
                 result => return result,
             }

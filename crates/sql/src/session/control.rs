@@ -258,13 +258,7 @@ impl Session {
             Some(block) => block.modes,
             None => Modes::of(&self.state.active()),
         };
-        let flag = |on: bool| if on { "on" } else { "off" }.to_owned();
-        match name.to_ascii_lowercase().as_str() {
-            "transaction_isolation" => Some(modes.isolation.sql().to_owned()),
-            "transaction_read_only" => Some(flag(modes.read_only)),
-            "transaction_deferrable" => Some(flag(modes.deferrable)),
-            _ => None,
-        }
+        modes.setting(name).map(str::to_owned)
     }
 
     /// `SET transaction_isolation = …` is `SET TRANSACTION`. `None`: another setting.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use env::BoxFuture;
 use expr::{Datum, EvalContext, Expr, Oid, Row, SqlType};
 use keyspace::{IndexId, Key, Timestamp, TxnId};
+use parking_lot::Mutex;
 use txn::Isolation;
 
 use super::block::Open;
@@ -14,7 +15,7 @@ use super::{Notice, Server, Session};
 use crate::catalog::ddl::{self, AfterCommit, DdlContext, DdlHost};
 use crate::catalog::{Catalog, Table};
 use crate::error::{SCHEMA_CHANGED, TRY_AGAIN};
-use crate::exec::{self, Context};
+use crate::exec::{self, Context, Profile, Scope};
 use crate::parse::ast::{Ddl, GrantObjects, ObjectKind, TypeName};
 use crate::plan::Plan;
 use crate::{Retry, SqlError, SqlResult};
@@ -119,15 +120,16 @@ impl Session {
         if matches!(statement, Ddl::CreateIndex(create) if create.concurrently) {
             return self.create_index_online(statement, prepared, place, limit).await;
         }
-        let changed = self.change_catalog(&Change::Statement(statement), &prepared.source, limit).await?;
+        let changed = self.change_catalog(&Change::Statement(statement), &prepared.source, None, limit).await?;
         Ok(Outcome::done(changed.tag))
     }
 
-    /// In the block's transaction.
+    /// In the block's transaction. `analysis` gets the last plan that it runs.
     pub(super) async fn change_catalog(
         &mut self,
         change: &Change<'_>,
         source: &str,
+        analysis: Option<&Mutex<Option<Analysed>>>,
         limit: &Limit,
     ) -> SqlResult<Changed> {
         let mut tries = 0;
@@ -152,7 +154,7 @@ impl Session {
             self.settle_portals(limit).await?;
             let path = self.search_path(&catalog);
             let ctx = self.context(&open, catalog.clone());
-            let host = Host { ctx: &ctx };
+            let host = Host { ctx: &ctx, analysis };
             let context = DdlContext {
                 txn: &open.txn,
                 source,
@@ -172,9 +174,7 @@ impl Session {
             match result {
                 Err(error) if error.0.retry == Retry::Statement && tries < TRIES_MAX => {
                     tries += 1;
-                    limit.run(open.txn.restart_statement()).await?;
-                    catalog = limit.run(self.server.catalogs.at(open.txn.stamp(), self.catalog.as_ref())).await?;
-                    self.catalog = Some(catalog.clone());
+                    catalog = self.restart_statement(&open, limit).await?;
                 }
                 Err(error) => return Err(error),
                 Ok(outcome) => {
@@ -296,9 +296,32 @@ async fn split_at(server: &Server, keys: Vec<Key>) {
     }
 }
 
+/// A plan that a schema change has run, and what its operators did.
+pub(super) struct Analysed {
+    /// Boxed: the profile knows its nodes by their addresses.
+    pub plan: Box<Plan>,
+    pub profile: Profile,
+}
+
+async fn drain<'p>(
+    plan: &'p Plan,
+    scope: &Scope<'p>,
+    ctx: &Context,
+    each: &mut (dyn FnMut(Vec<Row>) -> SqlResult<()> + Send),
+) -> SqlResult<u64> {
+    let mut root = exec::open(plan, scope)?;
+    let mut rows = 0;
+    while let Some(batch) = root.next(ctx).await? {
+        rows += batch.len() as u64;
+        each(batch)?;
+    }
+    Ok(root.changed().unwrap_or(rows))
+}
+
 /// What the session lends to DDL.
 struct Host<'a> {
     ctx: &'a Context,
+    analysis: Option<&'a Mutex<Option<Analysed>>>,
 }
 
 impl DdlHost for Host<'_> {
@@ -314,13 +337,11 @@ impl DdlHost for Host<'_> {
     ) -> BoxFuture<'a, SqlResult<u64>> {
         let ctx = self.ctx.with_catalog(catalog.clone());
         Box::pin(async move {
-            let mut root = exec::open(plan, &exec::Scope::default())?;
-            let mut rows = 0;
-            while let Some(batch) = root.next(&ctx).await? {
-                rows += batch.len() as u64;
-                each(batch)?;
-            }
-            Ok(root.changed().unwrap_or(rows))
+            let Some(analysis) = self.analysis else { return drain(plan, &Scope::default(), &ctx, each).await };
+            let analysed = Analysed { plan: Box::new(plan.clone()), profile: Profile::default() };
+            let rows = drain(&analysed.plan, &Scope::profiled(&analysed.profile), &ctx, each).await?;
+            *analysis.lock() = Some(analysed);
+            Ok(rows)
         })
     }
 

@@ -4,127 +4,111 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use expr::{Datum, EvalContext, SqlType};
+use parking_lot::Mutex;
+use txn::Waits;
 
 use super::Session;
 use super::answer::Answer;
-use super::prepared::{Planned, Prepared};
-use super::run::{Columns, Limit, Outcome, TRIES_MAX};
+use super::block::Block;
+use super::ddl::{Analysed, Change};
+use super::extended::NamedStatement;
+use super::prepared::{Planned, Prepared, planned_part};
+use super::run::{Columns, Limit, Outcome};
 use super::utility::text_field;
-use crate::catalog::Catalog;
-use crate::exec::{self, Profile, Scope};
-use crate::parse::ast::{Ddl, Explain, ExplainFormat, Statement, Utility};
+use crate::exec::Profile;
+use crate::parse::ast::{Explain, ExplainFormat, Expr, Statement, Utility};
 use crate::plan::explain::json::{Object, Value, document};
 use crate::plan::explain::{Actual, explain_json};
-use crate::plan::{ExplainStyle, Field, Plan, explain};
-use crate::{Retry, SqlError, SqlResult};
+use crate::plan::{ExplainStyle, Field, Node, Plan, explain};
+use crate::{SqlError, SqlResult};
+
+/// The part of a statement that has a plan.
+struct Explained<'s> {
+    prepared: Arc<Prepared>,
+    promised: Option<Arc<Planned>>,
+    /// EXECUTE: its parameters are these, not the client's.
+    args: Option<&'s [Expr]>,
+}
 
 impl Session {
     pub(super) async fn explain(
         &mut self,
         statement: &Explain,
-        within: &Arc<Prepared>,
+        within: &Prepared,
         params: &[Datum],
         answer: &mut Answer<'_>,
         limit: &Limit,
     ) -> SqlResult<Outcome> {
         check_options(statement)?;
-        let (open, mut catalog) = self.start_statement_at(statement.statement.system_time(), limit).await?;
-        let (waits_before, restarts_before) = open.txn.waits();
-        let env = self.server.config.env.clone();
-        let planning = env.now();
-        let planned = loop {
-            let Some(planned) = self.plan_explained(&statement.statement, within, &catalog)? else {
-                let nothing = match statement.format {
-                    ExplainFormat::Json => "[\n  \"Utility Statement\"\n]",
-                    _ => "Utility statements have no plan structure",
-                };
-                return send(answer, statement, vec![nothing.to_owned()]).await;
+        let Some(Explained { prepared, promised, args }) = self.explained(&statement.statement, within)? else {
+            let nothing = match statement.format {
+                ExplainFormat::Json => "[\n  \"Utility Statement\"\n]",
+                _ => "Utility statements have no plan structure",
             };
-            let entered = if statement.analyze { self.enter(&planned, &open, limit).await? } else { None };
-            match entered {
-                None => break planned,
-                Some(changed) => catalog = changed,
-            }
+            return send(answer, statement, vec![nothing.to_owned()]).await;
         };
-        let planning = env.now().since(planning);
-        let mut profile = Profile::default();
-        let mut execution = None;
-        if statement.analyze {
-            let started = env.now();
-            let ctx = self.context_of(&planned, &open, catalog, params);
-            let mut tries = 0;
-            loop {
-                let work = async {
-                    let on_newer = exec::OnNewer::after(tries, open.txn.isolation());
-                    let mut root = exec::open(&planned.plan, &Scope::profiled(&profile).with_on_newer(on_newer))?;
-                    while root.next(&ctx).await?.is_some() {}
-                    SqlResult::Ok(())
-                };
-                match limit.run(work).await {
-                    Err(error) if error.0.retry == Retry::Statement && tries < TRIES_MAX => {
-                        tries += 1;
-                        // The figures of a first try would be counted again.
-                        profile = Profile::default();
-                        self.restart_statement(&open, limit).await?;
-                    }
-                    result => break result?,
-                }
-            }
-            execution = Some(env.now().since(started));
-        }
+        let env = self.server.config.env.clone();
+        let (open, catalog) = self.start_prepared(&prepared, limit).await?;
+        let before = open.txn.waits();
+        let began = env.now();
+        let mut planned = self.plan(&prepared, &catalog)?;
         let mut summary = Summary::default();
+        let wants_times = statement.summary.unwrap_or(statement.analyze);
+        summary.planning = wants_times.then(|| ms(env.now().since(began)));
+        let (profile, analysis) = (Profile::default(), Mutex::new(None));
         if statement.analyze {
-            let (mut waits, restarts) = open.txn.waits();
-            waits += self.spent.waits;
-            let in_this = |total: Duration, before: Duration| ms(total.saturating_sub(before));
-            let locks = in_this(waits.locks, waits_before.locks);
-            let writers = in_this(waits.writers, waits_before.writers);
-            summary.waits = (statement.timing && locks + writers > 0.0).then_some((locks, writers));
-            summary.restarts = restarts + self.spent.restarts - restarts_before;
+            let began = env.now();
+            if let Statement::Ddl(create) = &statement.statement {
+                self.change_catalog(&Change::Statement(create), &within.source, Some(&analysis), limit).await?;
+            } else {
+                let mut started = self.plan_and_enter(&prepared, promised.as_deref(), open, catalog, limit).await?;
+                let params = match args {
+                    Some(args) => self.arguments(args, within, &started, limit).await?,
+                    None => params.to_vec(),
+                };
+                self.run_plan(&mut started, &params, answer, Some(&profile), limit).await?;
+                planned = started.planned;
+            }
+            summary.execution = wants_times.then(|| ms(env.now().since(began)));
+            self.add_waits(&mut summary, before, statement.timing);
         }
-        if statement.summary.unwrap_or(statement.analyze) {
-            (summary.planning, summary.execution) = (Some(ms(planning)), execution.map(ms));
-        }
-        send(answer, statement, describe(&planned.plan, statement, &profile, &summary)).await
+        let lines = match analysis.into_inner() {
+            Some(Analysed { plan, profile }) => describe(query_of(&plan), statement, &profile, &summary),
+            None => describe(&planned.plan, statement, &profile, &summary),
+        };
+        send(answer, statement, lines).await
     }
 
     /// `None` for a statement that has no plan.
-    fn plan_explained(
-        &mut self,
-        statement: &Statement,
-        within: &Arc<Prepared>,
-        catalog: &Arc<Catalog>,
-    ) -> SqlResult<Option<Arc<Planned>>> {
-        let planned = match statement {
-            Statement::Query(_) | Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) => {
-                let validity = self.validity(catalog);
-                self.make_plan(statement, within, catalog, validity)?
-            }
-            Statement::Ddl(ddl) => match &**ddl {
-                Ddl::CreateTableAs(create) => {
-                    let query = Statement::Query(Box::new(create.query.query.clone()));
-                    let validity = self.validity(catalog);
-                    self.make_plan(&query, within, catalog, validity)?
-                }
-                _ => return Ok(None),
-            },
-            Statement::Utility(utility) => match &**utility {
-                Utility::Execute { name, .. } => {
-                    let found = self.statements.get(name.as_str());
-                    let found = found.ok_or_else(|| super::utility::no_such_statement(name.as_str()))?;
-                    let prepared = found.prepared.clone();
-                    return self.plan(&prepared, catalog).map(Some);
-                }
-                Utility::DeclareCursor(declare) => {
-                    let query = Statement::Query(declare.query.clone());
-                    let validity = self.validity(catalog);
-                    self.make_plan(&query, within, catalog, validity)?
-                }
-                _ => return Ok(None),
-            },
-            _ => return Ok(None),
-        };
-        Ok(Some(Arc::new(planned)))
+    fn explained<'s>(&self, statement: &'s Statement, within: &Prepared) -> SqlResult<Option<Explained<'s>>> {
+        if let Statement::Utility(utility) = statement
+            && let Utility::Execute { name, args } = &**utility
+        {
+            let NamedStatement { prepared, promised, .. } = self.named(name.as_str(), args)?;
+            return Ok(Some(Explained { prepared, promised, args: Some(args) }));
+        }
+        let prepared = planned_part(statement).map(|part| Arc::new(within.part(part)));
+        Ok(prepared.map(|prepared| Explained { prepared, promised: None, args: None }))
+    }
+
+    /// What the statement has waited, and how often it ran again: its transaction had these figures before it.
+    fn add_waits(&self, summary: &mut Summary, (waits_before, restarts_before): (Waits, u64), timing: bool) {
+        let Some(open) = self.block.as_ref().and_then(Block::open) else { return };
+        let (mut waits, restarts) = open.txn.waits();
+        waits += self.spent.waits;
+        let in_this = |total: Duration, before: Duration| ms(total.saturating_sub(before));
+        let locks = in_this(waits.locks, waits_before.locks);
+        let writers = in_this(waits.writers, waits_before.writers);
+        summary.waits = (timing && locks + writers > 0.0).then_some((locks, writers));
+        summary.restarts = restarts + self.spent.restarts - restarts_before;
+    }
+}
+
+/// Of CREATE TABLE AS, PostgreSQL shows the query and not how its rows are written.
+fn query_of(plan: &Plan) -> &Plan {
+    match &plan.node {
+        Node::Insert(insert) => &insert.input,
+        _ => plan,
     }
 }
 

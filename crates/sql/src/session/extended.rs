@@ -3,24 +3,34 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use expr::{Datum, EvalContext, Oid};
+use expr::{Datum, EvalContext, Oid, SqlType};
 
 use super::answer::Answer;
 use super::parameters::read_parameter;
 use super::portal::{Portal, Progress};
-use super::prepared::{Planned, Prepared};
-use super::run::{Place, tag};
+use super::prepared::{Planned, Prepared, planned_part};
+use super::run::{Limit, Place, tag};
 use super::{Output, Session};
 use crate::exec;
 use crate::parse;
+use crate::parse::ast::{Ddl, Statement};
 use crate::plan::Field;
 use crate::{SqlError, SqlResult};
 
 /// A statement by the name the client gave it.
+#[derive(Clone)]
 pub(super) struct NamedStatement {
     pub prepared: Arc<Prepared>,
     /// What the client may have been told of its columns and parameters.
     pub promised: Option<Arc<Planned>>,
+    /// EXPLAIN and DECLARE with parameters: the plan of the statement in them, which knows their types.
+    pub inner: Option<Arc<Planned>>,
+}
+
+impl NamedStatement {
+    pub fn param_types(&self) -> &[SqlType] {
+        self.promised.as_ref().or(self.inner.as_ref()).map_or(&[], |planned| &planned.params)
+    }
 }
 
 impl Session {
@@ -33,7 +43,11 @@ impl Session {
             return Err(SqlError::new("42P05", format!("prepared statement \"{name}\" already exists")));
         }
         let promised = self.promise(&prepared).await?;
-        self.statements.insert(name.to_owned(), NamedStatement { prepared, promised });
+        let inner = match inner_statement(&prepared)? {
+            Some(inner) => Box::pin(self.promise(&Arc::new(prepared.part(inner)))).await?,
+            None => None,
+        };
+        self.statements.insert(name.to_owned(), NamedStatement { prepared, promised, inner });
         Ok(())
     }
 
@@ -80,14 +94,12 @@ impl Session {
         let statement = self.statement(name)?;
         self.check_block(&statement.prepared)?;
         let statement = self.statement(name)?;
+        let params = statement.param_types().iter().map(|ty| ty.oid).collect();
         match &statement.promised {
-            Some(planned) => {
-                let params = planned.params.iter().map(|ty| ty.oid).collect();
-                Ok((params, planned.fields().map(<[Field]>::to_vec)))
-            }
+            Some(planned) => Ok((params, planned.fields().map(<[Field]>::to_vec))),
             None => {
                 let prepared = statement.prepared.clone();
-                Ok((prepared.declared.clone(), self.fields_of_unplanned(&prepared)?))
+                Ok((params, self.fields_of_unplanned(&prepared)?))
             }
         }
     }
@@ -102,10 +114,9 @@ impl Session {
         param_formats: &[i16],
     ) -> SqlResult<()> {
         self.watch.start_statement();
-        let NamedStatement { prepared, promised } = self.statement(statement)?;
-        let (prepared, promised) = (prepared.clone(), promised.clone());
-        self.check_block(&prepared)?;
-        let types = promised.as_ref().map_or(&[][..], |planned| &planned.params);
+        let named = self.statement(statement)?.clone();
+        self.check_block(&named.prepared)?;
+        let types = named.param_types();
         if params.len() != types.len() {
             let message = format!(
                 "bind message supplies {} parameters, but prepared statement \"{statement}\" requires {}",
@@ -140,7 +151,7 @@ impl Session {
             });
         }
         let depth = self.depth();
-        self.portals.insert(portal.to_owned(), Portal::new(prepared, promised, values, depth));
+        self.portals.insert(portal.to_owned(), Portal::new(named.prepared, named.promised, values, depth));
         Ok(())
     }
 
@@ -168,12 +179,12 @@ impl Session {
             return out.empty_query();
         }
         self.check_block(&prepared)?;
+        let alone = commits && self.block.is_none();
         let found = self.portal(portal)?;
         let piecemeal = max_rows > 0 && promised.as_ref().is_some_and(|planned| !planned.writes);
         match &found.progress {
             Progress::NotStarted if !piecemeal => {
                 let params = std::mem::take(&mut self.portal(portal)?.params);
-                let alone = commits && self.block.is_none();
                 let is_done = match &promised {
                     Some(planned) if alone => self.run_point(&prepared, planned, &params, out).await?,
                     _ => false,
@@ -187,31 +198,55 @@ impl Session {
                 }
                 Ok(())
             }
-            Progress::NotStarted => {
-                self.start_portal(portal, max_rows).await?;
-                self.fetch_portal(portal, max_rows, out).await
+            Progress::NotStarted | Progress::Running { .. } => {
+                self.state.begin_query(&prepared.source, self.server.now_micros());
+                // Boxed, so that the future of an Execute without a limit stays small.
+                let result = Box::pin(self.execute_piece(portal, max_rows, alone, out)).await;
+                self.end_statement(result).await
             }
-            Progress::Running { .. } => self.fetch_portal(portal, max_rows, out).await,
             Progress::Done if promised.as_ref().is_some_and(|planned| !planned.writes) => out.complete("SELECT 0"),
             Progress::Done => Err(SqlError::new("55000", format!("portal \"{portal}\" cannot be run"))),
         }
     }
 
-    /// `max_rows` are about to be fetched.
-    async fn start_portal(&mut self, name: &str, max_rows: u32) -> SqlResult<()> {
+    /// The next rows of a query, which starts if it has not yet.
+    async fn execute_piece(&mut self, name: &str, max_rows: u32, alone: bool, out: &mut dyn Output) -> SqlResult<()> {
         let limit = self.limit();
-        let portal = self.portal(name)?;
-        let (prepared, promised) = (portal.prepared.clone(), portal.promised.clone());
-        let params = std::mem::take(&mut portal.params);
-        let mut started = self.start_planned(&prepared, promised.as_deref(), &limit).await?;
-        // Boxed, so that the future of an Execute without a limit stays small.
-        let query = Box::pin(self.start_query(&mut started, &params, max_rows as usize, &limit)).await?;
-        self.portal(name)?.progress = Progress::Running { query, planned: started.planned };
-        Ok(())
+        if matches!(self.portal(name)?.progress, Progress::NotStarted) {
+            // Set aside: it is to outlive a transaction that starts over.
+            let Some((name, mut portal)) = self.portals.remove_entry(name) else { unreachable!("it was just there") };
+            let started = self.start_portal(&mut portal, max_rows, alone, &limit).await;
+            self.portals.insert(name, portal);
+            started?;
+        } else {
+            self.resume_statement();
+        }
+        self.fetch_portal(name, max_rows, &limit, out).await
     }
 
-    async fn fetch_portal(&mut self, name: &str, max_rows: u32, out: &mut dyn Output) -> SqlResult<()> {
-        let limit = self.limit();
+    /// `max_rows` are about to be fetched.
+    async fn start_portal(&mut self, portal: &mut Portal, max_rows: u32, alone: bool, limit: &Limit) -> SqlResult<()> {
+        let Portal { prepared, promised, params, progress, .. } = portal;
+        let mut tries = 0;
+        loop {
+            let before = self.before_try(alone);
+            let attempt = async {
+                let mut started = self.start_planned(prepared, promised.as_deref(), limit).await?;
+                let query = self.start_query(&mut started, params, max_rows as usize, limit).await?;
+                *progress = Progress::Running { query, planned: started.planned };
+                Ok(())
+            };
+            match attempt.await {
+                Err(error) if self.may_start_over(&error, before, tries) => {
+                    tries += 1;
+                    self.start_over(before, tries, limit).await?;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn fetch_portal(&mut self, name: &str, max_rows: u32, limit: &Limit, out: &mut dyn Output) -> SqlResult<()> {
         let surroundings = self.surroundings();
         let portal = self.portal(name)?;
         let Progress::Running { query, planned } = &mut portal.progress else {
@@ -228,9 +263,11 @@ impl Session {
             sent += rows.len();
             limit.run(out.rows(&planned.plan.fields, &rows, &surroundings.eval())).await?;
         }
+        self.queue_notifies()?;
         if sent == most && most != usize::MAX {
             return out.suspended();
         }
+        let portal = self.portal(name)?;
         portal.progress = Progress::Done;
         let tag = tag(&portal.prepared, sent as u64);
         self.report(out)?;
@@ -279,6 +316,23 @@ impl Session {
         let portal = self.portals.get_mut(name);
         portal.ok_or_else(|| SqlError::new("34000", format!("portal \"{name}\" does not exist")))
     }
+}
+
+/// The statement in EXPLAIN or DECLARE, if it has parameters. 0A000 for CREATE TABLE AS that has some.
+fn inner_statement(prepared: &Prepared) -> SqlResult<Option<Statement>> {
+    let (Some(outer), Some(_)) = (&prepared.statement, prepared.parameter) else { return Ok(None) };
+    if prepared.is_planned() {
+        return Ok(None);
+    }
+    let statement = match outer {
+        Statement::Explain(explain) => &explain.statement,
+        other => other,
+    };
+    if matches!(statement, Statement::Ddl(ddl) if matches!(**ddl, Ddl::CreateTableAs(_))) {
+        return Err(SqlError::not_supported("a parameter in CREATE TABLE AS")
+            .with_hint("Create the table, and fill it with INSERT ... SELECT."));
+    }
+    Ok(planned_part(statement))
 }
 
 /// The client was told of columns that the statement no longer has.

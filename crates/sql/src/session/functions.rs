@@ -270,6 +270,9 @@ impl Functions {
     }
 
     fn current_setting(&self, name: &str, missing_ok: bool) -> EvalResult<Datum> {
+        if let Some(value) = self.state.transaction_setting(name) {
+            return Ok(Datum::text(value));
+        }
         match self.state.settings(|settings| settings.show(name)) {
             Ok(value) => Ok(Datum::text(value)),
             Err(_) if missing_ok => Ok(Datum::Null),
@@ -278,10 +281,17 @@ impl Functions {
     }
 
     fn set_config(&self, name: &str, value: &str, local: bool) -> EvalResult<Datum> {
-        let set = self.state.settings(|settings| {
-            settings.set(name, value, local)?;
-            settings.show(name)
-        });
+        let set = match self.state.transaction_setting(name) {
+            Some(now) if now.eq_ignore_ascii_case(value) => Ok(now.to_owned()),
+            // The modes are the block's, and this statement has begun under them.
+            Some(_) => {
+                Err(SqlError::not_supported(format!("changing {name} by set_config")).with_hint("Use SET TRANSACTION."))
+            }
+            None => self.state.settings(|settings| {
+                settings.set(name, value, local)?;
+                settings.show(name)
+            }),
+        };
         set.map(Datum::text).map_err(|error| {
             let mut out = EvalError::new("XX000", error.0.message);
             (out.0.state, out.0.detail, out.0.hint) = (error.0.state, error.0.detail, error.0.hint);

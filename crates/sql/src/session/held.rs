@@ -76,3 +76,43 @@ fn file_error(error: io::Error) -> SqlError {
     let state = if error.kind() == io::ErrorKind::StorageFull { "53100" } else { "58030" };
     SqlError::new(state, format!("could not use a temporary file: {error}"))
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use expr::Datum;
+
+    use super::*;
+
+    /// Takes so many bytes, and gives back something else.
+    #[derive(Clone, Copy)]
+    struct Broken(usize);
+
+    impl Scratch for Broken {
+        fn create(&self) -> io::Result<Box<dyn ScratchFile>> {
+            Ok(Box::new(*self))
+        }
+    }
+
+    impl ScratchFile for Broken {
+        fn append(&mut self, bytes: &[u8]) -> io::Result<u64> {
+            self.0 = self.0.checked_sub(bytes.len()).ok_or(io::ErrorKind::StorageFull)?;
+            Ok(0)
+        }
+
+        fn read(&self, _offset: u64, _bytes: usize) -> io::Result<Bytes> {
+            Ok(Bytes::new())
+        }
+    }
+
+    #[test]
+    fn rows_that_cannot_be_kept_are_an_error_and_not_fewer_rows() {
+        let too_many = || vec![vec![Datum::text("x".repeat(BYTES_MAX))]];
+        let disk = |room| Some(Arc::new(Broken(room)) as Arc<dyn Scratch>);
+        assert_eq!(Held::default().push(too_many(), None).unwrap_err().state(), "53200");
+        assert_eq!(Held::default().push(too_many(), disk(0).as_ref()).unwrap_err().state(), "53100");
+        let mut held = Held::default();
+        held.push(too_many(), disk(usize::MAX).as_ref()).unwrap();
+        assert_eq!(held.pop().unwrap_err().state(), "XX001");
+    }
+}

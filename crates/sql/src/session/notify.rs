@@ -122,6 +122,11 @@ impl Session {
         Ok(())
     }
 
+    /// What `pg_notify` was called with so far is the transaction's, as if NOTIFY had said it.
+    pub(super) fn queue_notifies(&mut self) -> SqlResult<()> {
+        self.state.take_notifies().iter().try_for_each(|(channel, payload)| self.notify(channel, payload))
+    }
+
     /// The transaction has committed.
     pub(super) fn carry_out(&mut self, after: &AfterEnd) {
         let (id, channels) = (self.state.id, &self.server.channels);

@@ -217,7 +217,7 @@ impl Session {
                 };
             }
         };
-        let outcome = self.change_catalog(&change, source, limit).await?;
+        let outcome = self.change_catalog(&change, source, None, limit).await?;
         Ok(Done { tag: outcome.tag, index: outcome.unfinished, ..Done::default() })
     }
 }

@@ -59,7 +59,7 @@ impl Session {
         Ok(planned)
     }
 
-    pub(super) fn make_plan(
+    fn make_plan(
         &self,
         statement: &Statement,
         prepared: &Prepared,

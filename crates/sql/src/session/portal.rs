@@ -21,6 +21,7 @@ use tokio::sync::{Notify, mpsc};
 use txn::Isolation;
 
 use super::Session;
+use super::block::Block;
 use super::prepared::{Planned, Prepared};
 use super::run::{Limit, Started, TRIES_MAX};
 use crate::exec::{self, Context, Demand, HeldRows, OnNewer};
@@ -94,6 +95,8 @@ impl Portal {
 pub(super) struct RunningQuery {
     /// `None`: it has come to its end.
     work: Option<Pin<Box<dyn Future<Output = SqlResult<()>> + Send>>>,
+    /// A call ended with an error, or was given up: rows that it had taken are lost.
+    is_broken: bool,
     /// How many rows the next batch is to have at most, where that matters; and the word to make it.
     demand: Demand,
     go_on: Arc<Notify>,
@@ -120,7 +123,16 @@ impl RunningQuery {
             }
             Ok(())
         });
-        RunningQuery { work: Some(work), demand, go_on, batches, ready: VecDeque::new(), settled: None, memory }
+        RunningQuery {
+            work: Some(work),
+            is_broken: false,
+            demand,
+            go_on,
+            batches,
+            ready: VecDeque::new(),
+            settled: None,
+            memory,
+        }
     }
 
     /// Room for rows that is charged to this query.
@@ -130,9 +142,19 @@ impl RunningQuery {
 
     /// At most `count` rows; fewer only at the end.
     pub async fn fetch(&mut self, count: usize) -> SqlResult<Vec<Row>> {
+        self.begin_call()?;
         self.make_ready(count).await?;
+        self.is_broken = false;
         let count = count.min(self.ready.len());
         Ok(self.ready.drain(..count).collect())
+    }
+
+    /// After ROLLBACK TO a portal may be asked again that has failed. It must not look as if it had come to its end.
+    fn begin_call(&mut self) -> SqlResult<()> {
+        match std::mem::replace(&mut self.is_broken, true) {
+            true => Err(SqlError::new("55000", "portal cannot be run").with_detail("It has failed before.")),
+            false => Ok(()),
+        }
     }
 
     async fn make_ready(&mut self, count: usize) -> SqlResult<()> {
@@ -147,15 +169,16 @@ impl RunningQuery {
 
     /// Reads everything that is left into memory.
     pub async fn settle(&mut self) -> SqlResult<()> {
-        if self.work.is_none() {
+        if self.work.is_none() || self.is_broken {
             return Ok(());
         }
+        self.begin_call()?;
         let mut held = self.held_rows();
         while let Some(rows) = self.next_batch(usize::MAX).await? {
             held.extend(rows)?;
         }
         self.ready.extend(held.rows().iter().cloned());
-        self.settled = Some(held);
+        (self.settled, self.is_broken) = (Some(held), false);
         Ok(())
     }
 
@@ -237,23 +260,36 @@ impl Session {
 
     /// Before COMMIT: cursors WITH HOLD read what they have not read yet.
     pub(super) async fn keep_held_cursors(&mut self) -> SqlResult<()> {
-        let limit = self.limit();
-        for portal in self.portals.values_mut() {
-            if let (true, Progress::Running { query, .. }) = (portal.is_held(), &mut portal.progress) {
-                limit.run(query.settle()).await?;
-            }
-        }
-        Ok(())
+        self.settle(Portal::is_held, &self.limit()).await
     }
 
     /// Before the transaction changes under them: open portals read what they have not read yet.
     pub(super) async fn settle_portals(&mut self, limit: &Limit) -> SqlResult<()> {
-        for portal in self.portals.values_mut() {
+        self.settle(|_| true, limit).await
+    }
+
+    async fn settle(&mut self, is_meant: fn(&Portal) -> bool, limit: &Limit) -> SqlResult<()> {
+        let mut has_run = false;
+        for portal in self.portals.values_mut().filter(|portal| is_meant(portal)) {
             if let Progress::Running { query, .. } = &mut portal.progress {
+                has_run |= query.work.is_some();
                 limit.run(query.settle()).await?;
             }
         }
+        if has_run {
+            // Their calls are not those of the statement that made them run, and stand if that runs again.
+            self.queue_notifies()?;
+            self.state.advisory.end_statement(&self.server, false).await?;
+            self.resume_statement();
+        }
         Ok(())
+    }
+
+    /// A statement that began earlier goes on, and may wait: whoever waits for the session's advisory locks waits for it, too.
+    pub(super) fn resume_statement(&self) {
+        if let Some(open) = self.block.as_ref().and_then(Block::open) {
+            self.state.advisory.begin_statement(&self.server, open.txn.id());
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use crate::bind::Bound;
 use crate::catalog::{Table, TableUse};
 use crate::exec;
-use crate::parse::ast::{At, Statement, Utility};
+use crate::parse::ast::{At, Ddl, Statement, Utility};
 use crate::plan::{Field, Node, Plan};
 
 /// A statement of the client's, by the extended protocol, by PREPARE, or one of a simple message.
@@ -76,6 +76,11 @@ impl Validity {
 impl Prepared {
     pub fn new(source: Arc<str>, statement: Option<Statement>, declared: Vec<Oid>, prepared_at: i64) -> Prepared {
         Prepared { source, statement, declared, from_sql: false, parameter: None, prepared_at, plan: Mutex::new(None) }
+    }
+
+    /// A statement that stands in this one, with the same text and parameters.
+    pub fn part(&self, statement: Statement) -> Prepared {
+        Prepared::new(self.source.clone(), Some(statement), self.declared.clone(), self.prepared_at)
     }
 
     pub fn plan_for(&self, now: &Validity) -> Option<Arc<Planned>> {
@@ -162,6 +167,25 @@ impl Planned {
     pub fn fields(&self) -> Option<&[Field]> {
         returns_rows(&self.plan).then_some(&self.plan.fields)
     }
+}
+
+/// What the planner gets of a statement: all of it, or the query of DECLARE or of CREATE TABLE AS.
+pub(super) fn planned_part(statement: &Statement) -> Option<Statement> {
+    let query = match statement {
+        Statement::Query(_) | Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) => {
+            return Some(statement.clone());
+        }
+        Statement::Ddl(ddl) => match &**ddl {
+            Ddl::CreateTableAs(create) => &create.query.query,
+            _ => return None,
+        },
+        Statement::Utility(utility) => match &**utility {
+            Utility::DeclareCursor(declare) => &declare.query,
+            _ => return None,
+        },
+        _ => return None,
+    };
+    Some(Statement::Query(Box::new(query.clone())))
 }
 
 fn returns_rows(plan: &Plan) -> bool {

@@ -203,7 +203,14 @@ impl SessionView for Registry {
     fn settings(&self, session: u32) -> Vec<SettingRow> {
         let Some(session) = self.find(session) else { return Vec::new() };
         let visible = settings::definitions().iter().enumerate().filter(|(_, definition)| !definition.hidden);
-        session.settings(|settings| visible.map(|(at, _)| setting_row(settings, SettingId(at as u16))).collect())
+        let mut rows: Vec<SettingRow> =
+            session.settings(|settings| visible.map(|(at, _)| setting_row(settings, SettingId(at as u16))).collect());
+        for row in &mut rows {
+            if let Some(value) = session.transaction_setting(&row.name) {
+                value.clone_into(&mut row.setting);
+            }
+        }
+        rows
     }
 
     fn prepared_statements(&self, session: u32) -> Vec<PreparedRow> {

@@ -15,7 +15,7 @@ use super::table_locks::Announcer;
 use super::{Active, Functions, Session, Sharing, TransactionStatus, Watch, block};
 use crate::catalog::providers::{CursorRow, PreparedRow};
 use crate::catalog::{Catalog, Recorded, UsedTables};
-use crate::exec::{self, Context, OnNewer};
+use crate::exec::{self, Context, OnNewer, Profile};
 use crate::parse::ast::Statement;
 use crate::plan::{Field, Node, Plan};
 use crate::{Retry, SqlError, SqlResult};
@@ -29,6 +29,15 @@ pub(super) struct Place {
     pub commits: bool,
     /// Its message has other statements: the implicit transaction of them all counts as a block where one is needed.
     pub in_message: bool,
+}
+
+/// Where a statement stands in its transaction. Looked at before each try: a COMMIT that fails has closed its block, and must not be
+/// taken for a statement outside one, which would be run again and succeed at nothing.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BeforeTry {
+    in_block: bool,
+    /// It is all that the transaction has done, which can therefore start over.
+    is_all: bool,
 }
 
 /// What the tries of a statement have cost that were given up together with their transaction.
@@ -121,6 +130,12 @@ impl Session {
         self.check_block(prepared)?;
         self.state.begin_query(&prepared.source, self.server.now_micros());
         let result = self.run_and_answer(prepared, promised, params, &mut answer, place).await;
+        self.end_statement(result).await
+    }
+
+    /// What follows every statement, and every piece that is fetched of a portal. From here on its calls stand: a later statement
+    /// that runs again takes back only its own.
+    pub(super) async fn end_statement(&mut self, result: SqlResult<()>) -> SqlResult<()> {
         let result = result.map_err(|error| self.name_place(error));
         if result.is_err() {
             self.state.take_notifies();
@@ -159,10 +174,7 @@ impl Session {
         let mut tries = 0;
         let mut duplicate: Option<SqlError> = None;
         loop {
-            let is_first = self.block.as_ref().is_none_or(|block| !block.has_read && !block.has_savepoints());
-            // Looked at before the try: a COMMIT that fails has closed its block, and must not be taken for a statement
-            // outside one, which would be run again and succeed at nothing.
-            let in_block = self.block.as_ref().is_some_and(|block| block.explicit);
+            let before = self.before_try(place.alone);
             let result = self.attempt(prepared, promised, params, answer, place, &limit).await;
             let result = match result {
                 // The same one again was there before this try began, and is no conflict, whatever else has changed.
@@ -183,21 +195,10 @@ impl Session {
                     self.report(answer.out())?;
                     return answer.out().complete(&outcome.tag);
                 }
-                Err(error) if error.0.retry == Retry::Transaction && answer.may_start_over() && tries < TRIES_MAX => {
-                    // A block can start over while this statement is all it has done.
-                    let may_retry = if in_block { is_first && self.block.is_some() } else { place.alone };
-                    if !may_retry {
-                        return Err(error);
-                    }
-                    env::probe!("transaction_started_over");
+                Err(error) if answer.may_start_over() && self.may_start_over(&error, before, tries) => {
                     tries += 1;
                     answer.start_over();
-                    self.state.take_notices();
-                    self.state.take_notifies();
-                    self.state.advisory.end_statement(&self.server, true).await?;
-                    self.start_over(in_block).await;
-                    let pause = self.back_off(tries);
-                    limit.run(pause).await?;
+                    self.start_over(before, tries, &limit).await?;
                 }
                 Err(error) => return Err(error),
             }
@@ -215,6 +216,7 @@ impl Session {
         limit: &Limit,
     ) -> SqlResult<(Outcome, Option<Surroundings>)> {
         let outcome = self.dispatch(prepared, promised, params, answer, place, limit).await?;
+        self.queue_notifies()?;
         let surroundings = answer.has_held().then(|| self.surroundings());
         if place.commits && self.block.as_ref().is_some_and(|block| !block.explicit) {
             self.commit_block().await?;
@@ -281,22 +283,41 @@ impl Session {
         Limit { watch: self.watch.clone(), env, advisory: self.state.advisory.clone(), deadline }
     }
 
-    /// Gives up the transaction and keeps the block, if there is one, for another try.
-    async fn start_over(&mut self, in_block: bool) {
+    /// `alone`: [`Place::alone`].
+    pub(super) fn before_try(&self, alone: bool) -> BeforeTry {
+        match self.block.as_ref().filter(|block| block.explicit) {
+            Some(block) => BeforeTry { in_block: true, is_all: !block.has_read && !block.has_savepoints() },
+            None => BeforeTry { in_block: false, is_all: alone },
+        }
+    }
+
+    /// May a statement of which nothing has left run again in another transaction, after so many tries?
+    pub(super) fn may_start_over(&self, error: &SqlError, before: BeforeTry, tries: u32) -> bool {
+        let has_lost_its_block = before.in_block && self.block.is_none();
+        error.0.retry == Retry::Transaction && tries < TRIES_MAX && before.is_all && !has_lost_its_block
+    }
+
+    /// Gives up the transaction and keeps the block, if there is one, for another try after a pause.
+    pub(super) async fn start_over(&mut self, before: BeforeTry, tries: u32, limit: &Limit) -> SqlResult<()> {
+        env::probe!("transaction_started_over");
+        self.state.take_notices();
+        self.state.take_notifies();
+        self.state.advisory.end_statement(&self.server, true).await?;
         if let Some(open) = self.block.as_ref().and_then(Block::open) {
             let (waits, restarts) = open.txn.waits();
             self.spent.waits += waits;
             self.spent.restarts += restarts + 1;
         }
-        if !in_block {
-            return self.end_block_badly().await;
-        }
-        if let Some(block) = &mut self.block {
+        if !before.in_block {
+            self.end_block_badly().await;
+        } else if let Some(block) = &mut self.block {
             block.has_read = false;
             if let Some(open) = block.take_open() {
                 block::end(open).await;
             }
         }
+        let pause = self.back_off(tries);
+        limit.run(pause).await
     }
 
     /// A short random pause, longer with each try, so that those who met do not meet again.
@@ -322,13 +343,13 @@ impl Session {
         self.state.advisory.begin_statement(&self.server, open.txn.id());
         let Some(block) = &self.block else { unreachable!("it has a transaction") };
         block.deferred.begin_statement();
+        self.state.set_modes(block.modes);
         if block.modes.level() == Isolation::ReadCommitted {
             // Portals that are still open read at the number they began with.
             self.settle_portals(limit).await?;
         }
         limit.run(open.txn.begin_statement()).await?;
-        let catalog = limit.run(self.server.catalogs.at(open.txn.stamp(), self.catalog.as_ref())).await?;
-        self.catalog = Some(catalog.clone());
+        let catalog = self.catalog_of(&open, limit).await?;
         Ok((open, catalog))
     }
 
@@ -404,12 +425,12 @@ impl Session {
     }
 
     /// For `pg_prepared_statements` and `pg_cursors`, which show the session that asks.
-    fn publish_lists(&self) {
+    pub(super) fn publish_lists(&self) {
         let prepared = self.statements.iter().map(|(name, statement)| PreparedRow {
             name: name.clone(),
             statement: statement.prepared.source.to_string(),
             prepared_at: statement.prepared.prepared_at,
-            parameter_types: statement.promised.iter().flat_map(|planned| &planned.params).map(|ty| ty.oid).collect(),
+            parameter_types: statement.param_types().iter().map(|ty| ty.oid).collect(),
             from_sql: statement.prepared.from_sql,
         });
         let cursor = |(name, portal): (&String, &super::portal::Portal)| {
@@ -443,22 +464,18 @@ impl Session {
         limit: &Limit,
     ) -> SqlResult<Outcome> {
         let mut started = self.start_planned(prepared, promised.map(|planned| &**planned), limit).await?;
-        if started.planned.shows_session {
-            self.publish_lists();
-        }
-        let rows = self.run_plan(&mut started, params, answer, limit).await?;
-        for (channel, payload) in self.state.take_notifies() {
-            self.notify(&channel, &payload)?;
-        }
+        let rows = self.run_plan(&mut started, params, answer, None, limit).await?;
         Ok(Outcome { tag: tag(prepared, rows), columns: Columns::Planned(started.planned) })
     }
 
     /// Runs a plan to its end in the block's transaction, again as often as locks say so. Gives the number of rows.
+    /// With a `profile` they are not answered, and it has the figures of the last try.
     pub(super) async fn run_plan(
         &mut self,
         started: &mut Started<'_>,
         params: &[Datum],
         answer: &mut Answer<'_>,
+        profile: Option<&Profile>,
         limit: &Limit,
     ) -> SqlResult<u64> {
         if started.planned.locks {
@@ -472,10 +489,11 @@ impl Session {
             let Started { open, catalog, planned, .. } = &*started;
             let ctx = self.context_of(planned, open, catalog.clone(), params);
             let on_newer = OnNewer::after(tries, open.txn.isolation());
-            match limit.run(exec::run(&planned.plan, &ctx, on_newer, answer)).await {
+            match limit.run(exec::run(&planned.plan, &ctx, on_newer, profile, answer)).await {
                 Err(error) if error.0.retry == Retry::Statement && answer.may_start_over() && tries < TRIES_MAX => {
                     tries += 1;
                     answer.start_over();
+                    profile.inspect(|profile| profile.clear());
                     Box::pin(self.restart_planned(started, limit)).await?;
                 }
                 result => return result,
@@ -483,29 +501,35 @@ impl Session {
         }
     }
 
-    /// [`Session::restart_statement`], and another plan if the fresh number has another catalog: schema changes do not wait for
-    /// those who only read their tables.
+    /// [`Session::restart_statement`], and another plan if the catalog is another.
     pub(super) async fn restart_planned(&mut self, started: &mut Started<'_>, limit: &Limit) -> SqlResult<()> {
         env::probe!("statement_ran_again");
         let open = started.open.clone();
-        self.restart_statement(&open, limit).await?;
-        let catalog = limit.run(self.server.catalogs.at(open.txn.stamp(), self.catalog.as_ref())).await?;
+        let catalog = self.restart_statement(&open, limit).await?;
         if !Arc::ptr_eq(&catalog, &started.catalog) {
-            self.catalog = Some(catalog.clone());
             *started = self.plan_and_enter(started.prepared, started.promised, open, catalog, limit).await?;
         }
         Ok(())
     }
 
-    /// Undoes what the running statement has done, for another try at a fresh number.
-    pub(super) async fn restart_statement(&mut self, open: &Open, limit: &Limit) -> SqlResult<()> {
+    /// Undoes what the running statement has done, for another try at a fresh number. Gives the catalog of that number: schema
+    /// changes do not wait for those who only read their tables.
+    pub(super) async fn restart_statement(&mut self, open: &Open, limit: &Limit) -> SqlResult<Arc<Catalog>> {
         self.state.take_notifies();
         self.state.advisory.end_statement(&self.server, true).await?;
         self.state.advisory.begin_statement(&self.server, open.txn.id());
         if let Some(block) = &self.block {
             block.deferred.restart_statement();
         }
-        limit.run(open.txn.restart_statement()).await
+        limit.run(open.txn.restart_statement()).await?;
+        self.catalog_of(open, limit).await
+    }
+
+    /// The catalog as the transaction sees it now, which the session keeps.
+    pub(super) async fn catalog_of(&mut self, open: &Open, limit: &Limit) -> SqlResult<Arc<Catalog>> {
+        let catalog = limit.run(self.server.catalogs.at(open.txn.stamp(), self.catalog.as_ref())).await?;
+        self.catalog = Some(catalog.clone());
+        Ok(catalog)
     }
 
     /// The one row of a plan that only computes.

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use txn::{LockHandle, Transaction};
 
 use super::advisory::AdvisoryLocks;
+use super::block::Modes;
 use super::settings::{Active, Settings};
 use super::shared_snapshot::SharedSnapshot;
 use super::{Notice, Watch};
@@ -52,6 +53,8 @@ pub(crate) struct Identity {
 
 struct Inner {
     settings: Settings,
+    /// Of the transaction of the statement that began last.
+    modes: Option<Modes>,
     notices: Vec<Notice>,
     /// What `pg_notify` was called with in the running statement.
     notifies: Vec<(String, String)>,
@@ -99,6 +102,7 @@ impl SessionState {
         };
         let inner = Inner {
             settings,
+            modes: None,
             notices: Vec::new(),
             notifies: Vec::new(),
             activity,
@@ -156,6 +160,15 @@ impl SessionState {
     /// Since it was last asked for.
     pub fn take_acts(&self) -> bool {
         std::mem::take(&mut self.inner.lock().has_acted)
+    }
+
+    pub fn set_modes(&self, modes: Modes) {
+        self.inner.lock().modes = Some(modes);
+    }
+
+    /// [`Modes::setting`], as the running statement sees it.
+    pub fn transaction_setting(&self, name: &str) -> Option<&'static str> {
+        self.inner.lock().modes?.setting(name)
     }
 
     pub fn notify(&self, channel: &str, payload: &str) {

@@ -219,9 +219,7 @@ impl Session {
         } else if !open.txn.keeps_snapshot() {
             limit.run(open.txn.restart_statement()).await?;
         }
-        let catalog = limit.run(self.server.catalogs.at(open.txn.stamp(), self.catalog.as_ref())).await?;
-        self.catalog = Some(catalog.clone());
-        Ok(catalog)
+        self.catalog_of(open, limit).await
     }
 }
 

@@ -81,6 +81,9 @@ impl Session {
         if let Some(block) = &mut self.block {
             block.has_queried = true;
         }
+        if planned.shows_session {
+            self.publish_lists();
+        }
         Ok(None)
     }
 

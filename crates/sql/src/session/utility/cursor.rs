@@ -65,6 +65,7 @@ impl Session {
     ) -> SqlResult<Outcome> {
         let name = fetch.cursor.as_str();
         let surroundings = self.surroundings();
+        self.resume_statement();
         let portal = self.portals.get_mut(name).ok_or_else(|| no_such_cursor(name))?;
         let (Some(cursor), Progress::Running { query, .. }) = (&mut portal.cursor, &mut portal.progress) else {
             return Err(SqlError::new("24000", format!("portal \"{name}\" cannot be fetched from by SQL")));

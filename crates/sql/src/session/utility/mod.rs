@@ -148,6 +148,6 @@ async fn send_texts(
     Ok(Outcome { tag: tag.to_owned(), columns: Columns::Own(fields) })
 }
 
-pub(super) fn no_such_statement(name: &str) -> SqlError {
+fn no_such_statement(name: &str) -> SqlError {
     SqlError::new("26000", format!("prepared statement \"{name}\" does not exist"))
 }

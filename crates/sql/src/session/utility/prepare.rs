@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use expr::Oid;
+use expr::{Oid, Row};
 
 use super::no_such_statement;
 use crate::parse::ast::{Expr, ExprKind, Name, Query, QueryBody, Statement, TypeName};
@@ -10,7 +10,7 @@ use crate::session::Session;
 use crate::session::answer::Answer;
 use crate::session::extended::NamedStatement;
 use crate::session::prepared::Prepared;
-use crate::session::run::{Columns, Limit, Outcome, tag};
+use crate::session::run::{Columns, Limit, Outcome, Started, tag};
 use crate::{SqlError, SqlResult};
 
 impl Session {
@@ -33,7 +33,7 @@ impl Session {
         prepared.from_sql = true;
         let prepared = Arc::new(prepared);
         let promised = self.promise(&prepared).await?;
-        self.statements.insert(name.to_owned(), NamedStatement { prepared, promised });
+        self.statements.insert(name.to_owned(), NamedStatement { prepared, promised, inner: None });
         Ok(())
     }
 
@@ -45,25 +45,41 @@ impl Session {
         answer: &mut Answer<'_>,
         limit: &Limit,
     ) -> SqlResult<Outcome> {
+        let NamedStatement { prepared, promised, .. } = self.named(name, args)?;
+        let mut started = self.start_planned(&prepared, promised.as_deref(), limit).await?;
+        let params = self.arguments(args, within, &started, limit).await?;
+        let rows = self.run_plan(&mut started, &params, answer, None, limit).await?;
+        Ok(Outcome { tag: tag(&prepared, rows), columns: Columns::Planned(started.planned) })
+    }
+
+    /// What EXECUTE names. 26000 if there is none, 42601 if it has another number of parameters.
+    pub(in crate::session) fn named(&self, name: &str, args: &[Expr]) -> SqlResult<NamedStatement> {
         let statement = self.statements.get(name).ok_or_else(|| no_such_statement(name))?;
-        let (prepared, promised) = (statement.prepared.clone(), statement.promised.clone());
-        let types: Vec<Oid> = promised.iter().flat_map(|planned| &planned.params).map(|ty| ty.oid).collect();
-        if args.len() != types.len() {
+        let expected = statement.param_types().len();
+        if args.len() != expected {
             let message = format!("wrong number of parameters for prepared statement \"{name}\"");
-            let detail = format!("Expected {} parameters but got {}.", types.len(), args.len());
+            let detail = format!("Expected {expected} parameters but got {}.", args.len());
             return Err(SqlError::new("42601", message).with_detail(detail));
         }
-        let mut started = self.start_planned(&prepared, promised.as_deref(), limit).await?;
-        let params = if args.is_empty() {
-            Vec::new()
-        } else {
-            let list = Statement::Query(Box::new(values_query(args, &types)));
-            let list = Arc::new(Prepared::new(within.source.clone(), Some(list), Vec::new(), 0));
-            let values = self.plan(&list, &started.catalog)?;
-            self.compute_row(&values, &started.open, &started.catalog, limit).await?
-        };
-        let rows = self.run_plan(&mut started, &params, answer, limit).await?;
-        Ok(Outcome { tag: tag(&prepared, rows), columns: Columns::Planned(started.planned) })
+        Ok(statement.clone())
+    }
+
+    /// The values of EXECUTE's arguments, as the types of the statement's parameters.
+    pub(in crate::session) async fn arguments(
+        &mut self,
+        args: &[Expr],
+        within: &Prepared,
+        started: &Started<'_>,
+        limit: &Limit,
+    ) -> SqlResult<Row> {
+        if args.is_empty() {
+            return Ok(Row::new());
+        }
+        let types: Vec<Oid> = started.promised.iter().flat_map(|planned| &planned.params).map(|ty| ty.oid).collect();
+        let list = Statement::Query(Box::new(values_query(args, &types)));
+        let list = Prepared::new(within.source.clone(), Some(list), Vec::new(), 0);
+        let values = self.plan(&list, &started.catalog)?;
+        self.compute_row(&values, &started.open, &started.catalog, limit).await
     }
 
     pub(super) fn deallocate(&mut self, name: Option<&Name>) -> SqlResult<Outcome> {
