@@ -1,12 +1,13 @@
 //! A transaction larger than its buffer: written out, read back, undone, committed piece by piece over several ranges.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use env::Knobs;
 use keyspace::{Key, NodeId, Span};
-use txn::fake::{self, Fake};
-use txn::{AheadRows, Isolation, ScanSpec, Transaction, TxnClient, TxnOptions, Visible};
+use txn::fake::{self, Fake, Fault, Step};
+use txn::{AheadRows, Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions, Visible};
 
 const ROWS: u32 = 200_000;
 const BUFFER_BYTES: usize = 4 << 20;
@@ -55,7 +56,7 @@ async fn a_large_transaction_stays_within_its_buffer() {
         assert!(matches!(again, Err(txn::TxnError::KeyExists { .. })), "{again:?}");
         txn.commit().await.unwrap();
 
-        env.sleep(std::time::Duration::from_secs(1)).await;
+        env.sleep(Duration::from_secs(1)).await;
         assert!(fake.take_traffic().iter().filter(|message| message.starts_with("Prewrite")).count() > 50);
         let check = client.begin(TxnOptions::default()).await.unwrap();
         assert_eq!(count(&check, true).await, ROWS as usize);
@@ -195,4 +196,38 @@ async fn owned_rows(txn: &Transaction) -> usize {
             more => rows += more,
         }
     }
+}
+
+/// Each round lays down one intent more and is refused for the others: more refusals than a commit takes in a row, in more time than
+/// it may be silent, and no round is as long as the pause between two heartbeats.
+#[tokio::test(start_paused = true)]
+async fn a_commit_that_gets_on_outlasts_its_refusals_and_gives_signs_of_life() {
+    const KEYS: u32 = 17;
+    const ROUND: Duration = Duration::from_millis(400);
+    let env = fake::env();
+    let fake = Fake::new(env.clone(), 1, (1..KEYS).map(|range| key(range * 10)));
+    let client = fake.client(NodeId(1));
+    let writer = client.begin(TxnOptions::default()).await.unwrap();
+    // A lock outside the anchor's range: the commit is not staged.
+    let lock = LockSpec { mode: LockMode::Share, wait: LockWait::Block { timeout: None }, absent_too: true };
+    writer.get_many(&[key(11)], Some(lock), Visible::EarlierStatements, false).await.unwrap();
+    for range in 0..KEYS {
+        writer.put(key(range * 10), Some(value(range)), false).unwrap();
+        (0..range).for_each(|_| fake.inject(Step::Prewrite, Some(key(range * 10)), Fault::Delay(ROUND)));
+    }
+    let read_what_is_late = async {
+        env.sleep(ROUND / 2).await;
+        for round in 1..KEYS {
+            let reader = client.begin(TxnOptions::default()).await.unwrap();
+            let late: Vec<Key> = (round..KEYS).map(|range| key(range * 10)).collect();
+            reader.get_many(&late, None, Visible::EarlierStatements, false).await.unwrap();
+            env.sleep(ROUND).await;
+        }
+    };
+    let (committed, ()) = tokio::join!(writer.commit(), read_what_is_late);
+    committed.unwrap();
+    let traffic = fake.take_traffic();
+    let count = |kind| traffic.iter().filter(|message| message.starts_with(kind)).count();
+    assert!(count("Prewrite") >= (1..=KEYS as usize).sum(), "every round was refused: {traffic:?}");
+    assert!(count("Heartbeat") >= 5, "{traffic:?}");
 }
