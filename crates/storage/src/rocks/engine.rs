@@ -286,6 +286,34 @@ impl Inner {
 mod tests {
     use super::*;
 
+    /// Two files in level 0 are no reason for a compaction by themselves.
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "RocksDB's threads run in real time")]
+    fn what_is_deleted_in_bulk_is_freed_without_further_writes() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut directory = StoreDirectory::open(folder.path()).unwrap();
+        directory.set_identity(crate::Identity { token: 1, member: None }).unwrap();
+        let engine = RocksEngine::open(directory, &RocksOptions::default()).unwrap();
+        for family in [Family::Data, Family::Intents] {
+            let (mut puts, mut deletes) = (Batch::new(), Batch::new());
+            for key in (0..10_000).map(|number| format!("{number:020}")) {
+                puts.put(family, key.clone(), "value");
+                deletes.delete(family, key);
+            }
+            for batch in [puts, deletes] {
+                engine.write(&batch, Durability::Unlogged).unwrap();
+                engine.flush().unwrap();
+            }
+            let bytes =
+                || engine.inner.db.property_int_value_cf(engine.inner.family(family), "rocksdb.live-sst-files-size");
+            let is_freed = (0..300).any(|_| {
+                std::thread::sleep(std::time::Duration::from_millis(100));
+                bytes().unwrap() == Some(0)
+            });
+            assert!(is_freed, "{family:?}");
+        }
+    }
+
     #[test]
     fn it_is_behind_while_files_wait_for_compaction() {
         let folder = tempfile::tempdir().unwrap();

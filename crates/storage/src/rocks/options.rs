@@ -129,9 +129,6 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
             let key_of_version = SliceTransform::create("cairn.key_of_version", without_suffix, Some(has_suffix));
             cf.set_prefix_extractor(key_of_version);
             cf.set_memtable_prefix_bloom_ratio(0.05);
-            // What a dropped table took is free only when compaction has carried the deletions down to it, and where nobody
-            // writes any more none would come by itself.
-            cf.add_compact_on_deletion_collector_factory(DELETIONS_WINDOW, DELETIONS_IN_WINDOW, 0.0);
         }
         Family::Intents | Family::Txns => {
             cf.set_memtable_whole_key_filtering(true);
@@ -142,6 +139,11 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
             cf.set_min_blob_size(BLOB_BYTES_MIN);
         }
         Family::Local => {}
+    }
+    if matches!(family, Family::Data | Family::Intents) {
+        // What a dropped table or the intents of a large commit took is free only when compaction has carried the deletions down
+        // to it, and where nobody writes any more none would come by itself.
+        cf.add_compact_on_deletion_collector_factory(DELETIONS_WINDOW, DELETIONS_IN_WINDOW, 0.0);
     }
     cf.set_block_based_table_factory(&table);
     cf
