@@ -14,7 +14,8 @@ use rpc::cluster::Versions;
 /// | 1 | the first release |
 /// | 2 | ranges can be merged: new log entries, and a new form of a replica's identity |
 /// | 2 | hash-sharded indexes: a shard in front of the columns of a key (`sql/src/catalog/ddl/index_options.rs`) |
-pub const VERSIONS: Versions = Versions { min: 1, max: 2 };
+/// | 3 | range requests for sequences and `SKIP LOCKED`; whatever else `sql` gates on `cluster_version::V3` |
+pub const VERSIONS: Versions = Versions { min: 1, max: 3 };
 
 /// The register, from the first leader of a cluster on.
 pub const VERSION: &str = "version";

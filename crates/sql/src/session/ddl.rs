@@ -274,20 +274,6 @@ fn shard_borders(table: &Table, index: IndexId, ranges: usize) -> SqlResult<Vec<
     Ok(starts.chain([Key::from(index.prefix()).prefix_end()]).collect())
 }
 
-/// Is everybody at this version of the cluster? A node that has begun just now is told of it with its first heartbeat.
-async fn works_at(server: &Server, version: u32) -> bool {
-    let env = &server.config.env;
-    let Some(cluster) = &server.views().cluster else { return true };
-    let give_up = env.now() + env.knobs().node_expiry;
-    loop {
-        match cluster.version() {
-            Some(known) => return known >= version,
-            None if env.now() >= give_up => return false,
-            None => env.sleep(env.knobs().node_heartbeat / 10).await,
-        }
-    }
-}
-
 async fn split_at(server: &Server, keys: Vec<Key>) {
     for key in keys {
         if let Err(error) = server.config.txn.split_and_keep_at(key.clone()).await {
@@ -369,6 +355,6 @@ impl DdlHost for Host<'_> {
     }
 
     fn works_at(&self, version: u32) -> BoxFuture<'_, bool> {
-        Box::pin(works_at(&self.ctx.shared.functions.server, version))
+        Box::pin(self.ctx.shared.functions.server.is_version_active(version))
     }
 }

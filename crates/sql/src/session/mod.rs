@@ -26,6 +26,7 @@ mod answer;
 mod block;
 mod cancel;
 mod catalog_functions;
+pub(crate) mod cluster_version;
 mod constraints;
 mod control;
 mod copy;

@@ -14,6 +14,16 @@ use crate::{Retry, SqlError, SqlResult};
 /// Times to try while others draw too.
 const TRIES_MAX: u32 = 100;
 
+impl Server {
+    /// The sequence's `last_value` and `is_called` at this moment, whatever the caller's snapshot is.
+    pub(crate) async fn sequence_state(&self, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {
+        let client = &self.config.txn;
+        let stored = client.read_one(client.stamp().await?.at, &value_key(sequence.storage)).await?;
+        let Some(stored) = stored else { return Ok(SequenceState::initial(sequence)) };
+        SequenceState::decode(&stored).ok_or_else(|| SqlError::new("XX001", "a sequence's value cannot be read"))
+    }
+}
+
 /// Up to `count` numbers, or as many as the sequence's CACHE says if that is more; one at least.
 pub(super) async fn draw(server: &Server, catalog: &Arc<Catalog>, oid: Oid, count: u64) -> SqlResult<VecDeque<i64>> {
     let mut tries = 0;

@@ -38,6 +38,10 @@ impl ClusterView for Both {
         Box::pin(async { Ok(Vec::new()) })
     }
 
+    fn version(&self) -> Option<u32> {
+        Some(u32::MAX)
+    }
+
     fn ask_sessions(&self, node: NodeId, question: Bytes) -> BoxFuture<'_, SqlResult<Bytes>> {
         let server = self.0[node.0 as usize - 1].get().expect("both are there").clone();
         Box::pin(async move { Ok(server.answer(question).await) })
