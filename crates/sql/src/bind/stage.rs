@@ -1,14 +1,13 @@
 //! Putting operators on a plan, stage by stage, and replacing the marks of what they compute.
 
-use std::collections::BTreeMap;
+mod apply;
 
 use expr::{Expr, SortKey, SqlType};
 
-use super::marks::Mark;
-use super::subquery::PendingSubquery;
+pub(super) use self::apply::{Applied, apply_subqueries};
 pub(super) use crate::plan::expression::same;
 use crate::plan::expression::{contains, type_of};
-use crate::plan::{Apply, ApplyKind, Field, Node, Plan};
+use crate::plan::{Field, Node, Plan};
 
 impl Plan {
     pub(crate) fn new(node: Node, fields: Vec<Field>) -> Plan {
@@ -65,71 +64,6 @@ impl Plan {
 
 fn unnamed(expr: &Expr) -> Field {
     Field { name: "?column?".to_owned(), ty: type_of(expr), origin: None }
-}
-
-/// Subqueries that were put on the plan, by number, and the columns they gave.
-#[derive(Default)]
-pub(super) struct Applied(BTreeMap<usize, usize>);
-
-impl Applied {
-    pub fn has(&self, number: usize) -> bool {
-        self.0.contains_key(&number)
-    }
-}
-
-/// Puts an `Apply` on the plan for each subquery that is marked in `exprs` and has none yet, and replaces the marks.
-/// `bound` adapts what a subquery refers to (columns of FROM) to the plan's row.
-pub(super) fn apply_subqueries<'e>(
-    mut plan: Plan,
-    exprs: impl IntoIterator<Item = &'e mut Expr>,
-    subqueries: &[PendingSubquery],
-    applied: &mut Applied,
-) -> Plan {
-    for expr in exprs {
-        if subqueries.is_empty() {
-            break;
-        }
-        plan = apply_in(plan, expr, subqueries, applied);
-    }
-    plan
-}
-
-fn apply_in(mut plan: Plan, expr: &mut Expr, subqueries: &[PendingSubquery], applied: &mut Applied) -> Plan {
-    if let Expr::Column { index, .. } = expr {
-        let Some(Mark::Subquery(number)) = Mark::of(*index) else { return plan };
-        if let Some(column) = applied.0.get(&number) {
-            *index = *column;
-            return plan;
-        }
-        let subquery = &subqueries[number];
-        let mut kind = subquery.kind.clone();
-        if let ApplyKind::Compare { left, .. } = &mut kind {
-            for operand in left {
-                plan = apply_in(plan, operand, subqueries, applied);
-            }
-        }
-        *index = plan.width();
-        applied.0.insert(number, *index);
-        let mut fields = plan.fields.clone();
-        let name = match &kind {
-            ApplyKind::Exists => "exists",
-            ApplyKind::Array => "array",
-            _ => subquery.inner.fields.first().map_or("?column?", |field| &field.name),
-        };
-        fields.push(Field { name: name.to_owned(), ty: subquery.ty, origin: None });
-        let apply = Apply {
-            outer: Box::new(plan),
-            inner: Box::new(subquery.inner.clone()),
-            bindings: subquery.bindings.clone(),
-            kind,
-            guard: None,
-        };
-        return Plan::new(Node::Apply(apply), fields);
-    }
-    for child in children(expr) {
-        plan = apply_in(plan, child, subqueries, applied);
-    }
-    plan
 }
 
 /// The expressions directly below this one.

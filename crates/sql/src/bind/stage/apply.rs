@@ -1,0 +1,175 @@
+//! Turns the subqueries of an expression into `Apply` nodes below it.
+//!
+//! A subquery is evaluated before the expression that contains it. To keep the short circuits of CASE, COALESCE, OR and
+//! AND, its `Apply` gets a guard: the condition under which evaluation of the expression reaches the subquery.
+
+use std::collections::BTreeMap;
+
+use expr::Expr;
+
+use super::{any_column, children};
+use crate::bind::marks::Mark;
+use crate::bind::subquery::PendingSubquery;
+use crate::plan::expression::{conjunction, is_volatile, same};
+use crate::plan::{Apply, ApplyKind, Field, Node, Plan};
+
+/// The subqueries that have an `Apply` already, by number.
+#[derive(Default)]
+pub(in crate::bind) struct Applied(BTreeMap<usize, Output>);
+
+/// The column that holds a subquery's value, in the rows for which all conditions of `guard` hold.
+struct Output {
+    column: usize,
+    guard: Vec<Expr>,
+}
+
+impl Applied {
+    pub fn has(&self, number: usize) -> bool {
+        self.0.contains_key(&number)
+    }
+}
+
+/// Puts an `Apply` on the plan for each subquery that is marked in `exprs`, and replaces the marks by columns.
+pub(in crate::bind) fn apply_subqueries<'e>(
+    mut plan: Plan,
+    exprs: impl IntoIterator<Item = &'e mut Expr>,
+    subqueries: &[PendingSubquery],
+    applied: &mut Applied,
+) -> Plan {
+    if subqueries.is_empty() {
+        return plan;
+    }
+    let mut planner = Planner { subqueries, applied, guard: Vec::new() };
+    for expr in exprs {
+        plan = planner.conjuncts(plan, expr);
+    }
+    plan
+}
+
+struct Planner<'a> {
+    subqueries: &'a [PendingSubquery],
+    applied: &'a mut Applied,
+    /// All of these hold where evaluation reaches the expression being visited.
+    guard: Vec<Expr>,
+}
+
+impl Planner<'_> {
+    /// The terms of a top-level AND have no order of evaluation. Without guards their subqueries can become joins.
+    fn conjuncts(&mut self, plan: Plan, expr: &mut Expr) -> Plan {
+        match expr {
+            Expr::And(terms) => terms.iter_mut().fold(plan, |plan, term| self.conjuncts(plan, term)),
+            other => self.visit(plan, other),
+        }
+    }
+
+    fn visit(&mut self, plan: Plan, expr: &mut Expr) -> Plan {
+        let depth = self.guard.len();
+        let plan = match expr {
+            Expr::Column { index, .. } => match Mark::of(*index) {
+                Some(Mark::Subquery(number)) => self.apply(plan, number, index),
+                _ => plan,
+            },
+            Expr::Case { whens, otherwise, .. } => self.case(plan, whens, otherwise.as_deref_mut()),
+            Expr::And(terms) => self.in_turn(plan, terms, |term| is_not(term, false)),
+            Expr::Or(terms) => self.in_turn(plan, terms, |term| is_not(term, true)),
+            Expr::Coalesce { args, .. } => self.in_turn(plan, args, is_null),
+            other => children(other).into_iter().fold(plan, |plan, child| self.visit(plan, child)),
+        };
+        self.guard.truncate(depth);
+        plan
+    }
+
+    /// Visits operands of which each is evaluated only if `goes_on` holds for all before it.
+    fn in_turn(&mut self, mut plan: Plan, operands: &mut [Expr], goes_on: fn(Expr) -> Expr) -> Plan {
+        let Some(last) = operands.iter().rposition(has_subquery) else { return plan };
+        for operand in &mut operands[..last] {
+            plan = self.deciding(plan, operand);
+            self.guard.push(goes_on(operand.clone()));
+        }
+        self.visit(plan, &mut operands[last])
+    }
+
+    fn case(&mut self, mut plan: Plan, whens: &mut [(Expr, Expr)], otherwise: Option<&mut Expr>) -> Plan {
+        let otherwise = otherwise.filter(|otherwise| has_subquery(otherwise));
+        let needed = match otherwise {
+            Some(_) => whens.len(),
+            None => {
+                whens.iter().rposition(|(when, then)| has_subquery(when) || has_subquery(then)).map_or(0, |at| at + 1)
+            }
+        };
+        for (when, then) in &mut whens[..needed] {
+            plan = self.deciding(plan, when);
+            self.guard.push(Expr::IsBool { arg: Box::new(when.clone()), value: Some(true), negated: false });
+            plan = self.visit(plan, then);
+            self.guard.pop();
+            self.guard.push(is_not(when.clone(), true));
+        }
+        match otherwise {
+            Some(otherwise) => self.visit(plan, otherwise),
+            None => plan,
+        }
+    }
+
+    /// Visits an operand that is about to be copied into a guard. A volatile one is computed once, as a column.
+    fn deciding(&mut self, plan: Plan, operand: &mut Expr) -> Plan {
+        let plan = self.visit(plan, operand);
+        if !is_volatile(operand) {
+            return plan;
+        }
+        let ty = operand.ty();
+        let value = std::mem::replace(operand, Expr::Column { index: plan.width(), ty });
+        let value = match conjunction(self.guard.iter().cloned()) {
+            Some(reached) => Expr::Case { whens: vec![(reached, value)], otherwise: None, ty },
+            None => value,
+        };
+        let columns = plan.fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty });
+        let exprs = columns.chain([value]).collect();
+        plan.project(exprs)
+    }
+
+    /// Sets `column` to where the value of subquery `number` is.
+    fn apply(&mut self, mut plan: Plan, number: usize, column: &mut usize) -> Plan {
+        if let Some(output) = self.applied.0.get(&number)
+            && output.guard.len() <= self.guard.len()
+            && output.guard.iter().zip(&self.guard).all(|(earlier, now)| same(earlier, now))
+        {
+            *column = output.column;
+            return plan;
+        }
+        let subquery = &self.subqueries[number];
+        let mut kind = subquery.kind.clone();
+        if let ApplyKind::Compare { left, .. } = &mut kind {
+            plan = left.iter_mut().fold(plan, |plan, operand| self.visit(plan, operand));
+        }
+        *column = plan.width();
+        self.applied.0.insert(number, Output { column: *column, guard: self.guard.clone() });
+        let name = match &kind {
+            ApplyKind::Exists => "exists",
+            ApplyKind::Array => "array",
+            _ => subquery.inner.fields.first().map_or("?column?", |field| &field.name),
+        };
+        let mut fields = plan.fields.clone();
+        fields.push(Field { name: name.to_owned(), ty: subquery.ty, origin: None });
+        let apply = Apply {
+            outer: Box::new(plan),
+            inner: Box::new(subquery.inner.clone()),
+            bindings: subquery.bindings.clone(),
+            kind,
+            guard: conjunction(self.guard.iter().cloned()),
+        };
+        Plan::new(Node::Apply(apply), fields)
+    }
+}
+
+fn has_subquery(expr: &Expr) -> bool {
+    any_column(expr, &mut |index| matches!(Mark::of(index), Some(Mark::Subquery(_))))
+}
+
+fn is_not(condition: Expr, value: bool) -> Expr {
+    Expr::IsBool { arg: Box::new(condition), value: Some(value), negated: true }
+}
+
+/// True for the NULL value only. `IS NULL` also holds for a row of NULLs, which costs a needless evaluation at worst.
+fn is_null(value: Expr) -> Expr {
+    Expr::IsNull { arg: Box::new(value), negated: false }
+}
