@@ -289,12 +289,25 @@ fn any_all(
         _ => return Ok(None),
     };
     let value = left.operand(row, ctx)?;
+    if quantifier == Quantifier::AnyOfSorted {
+        return Ok(search(value.get(), elements));
+    }
     let types = [left.ty(), elements.element];
     let info = Call::new(ctx, &types, SqlType::BOOL);
     quantified(
         elements.elements.iter().map(|element| truth(&functions::call(operator, &info, &[value.get(), element])?)),
         quantifier,
     )
+}
+
+/// `value = ANY (array)` for a sorted array, in which NULLs come last.
+fn search(value: &Datum, array: &ArrayValue) -> Option<bool> {
+    let Some(last) = array.elements.last() else { return Some(false) };
+    if value.is_null() {
+        return None;
+    }
+    let found = array.elements.binary_search_by(|element| compare(element, value, array.element)).is_ok();
+    (found || !last.is_null()).then_some(found)
 }
 
 fn in_list(

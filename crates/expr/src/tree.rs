@@ -83,7 +83,7 @@ pub enum Expr {
         operator: FunctionId,
         quantifier: Quantifier,
     },
-    /// `left IN (list)` with equality `equals`; long lists of constants are probed, not walked.
+    /// `left IN (list)` with equality `equals`. The list is walked for each row.
     InList {
         left: Box<Expr>,
         list: Vec<Expr>,
@@ -122,6 +122,9 @@ pub enum Expr {
 pub enum Quantifier {
     Any,
     All,
+    /// `= ANY` over an array whose elements are in the order of [`compare`](crate::compare), which agrees with the
+    /// operator. It is evaluated by binary search.
+    AnyOfSorted,
 }
 
 /// How `pg_cast` says a conversion is done.

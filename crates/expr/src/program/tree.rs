@@ -95,6 +95,7 @@ pub(super) fn put(out: &mut Vec<u8>, expr: &Expr) {
             put_list(out, args);
         }
         Expr::AnyAll { left, array, operator, quantifier } => {
+            // The format has no sorted arrays: a range walks them.
             out.extend_from_slice(&[tag::ANY_ALL, u8::from(*quantifier == Quantifier::All)]);
             stored::put_uint(out, u64::from(operator.0));
             put(out, left);

@@ -94,7 +94,7 @@ impl Deparse<'_> {
                 format!("{}({})", if *greatest { "GREATEST" } else { "LEAST" }, self.list(args))
             }
             Expr::AnyAll { left, array, operator, quantifier } => {
-                let word = if *quantifier == Quantifier::Any { "ANY" } else { "ALL" };
+                let word = if *quantifier == Quantifier::All { "ALL" } else { "ANY" };
                 format!("({} {} {word} ({}))", self.expr(left), symbol(*operator), self.expr(array))
             }
             Expr::InList { left, list, negated, .. } => {
