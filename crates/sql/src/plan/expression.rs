@@ -280,7 +280,8 @@ fn same_datum(a: &Datum, b: &Datum) -> bool {
         (D::Int8(a), D::Int8(b)) => a == b,
         (D::Float4(a), D::Float4(b)) => a.to_bits() == b.to_bits(),
         (D::Float8(a), D::Float8(b)) => a.to_bits() == b.to_bits(),
-        (D::Numeric(a), D::Numeric(b)) => a == b,
+        // Equal numbers of different scales are printed differently.
+        (D::Numeric(a), D::Numeric(b)) => a == b && a.scale() == b.scale(),
         (D::Text(a), D::Text(b)) => a == b,
         (D::Bytea(a), D::Bytea(b)) => a == b,
         (D::Date(a), D::Date(b)) => a == b,
@@ -291,7 +292,7 @@ fn same_datum(a: &Datum, b: &Datum) -> bool {
         (D::Interval(a), D::Interval(b)) => a == b,
         (D::Uuid(a), D::Uuid(b)) => a == b,
         (D::Oid(a), D::Oid(b)) => a == b,
-        (D::Jsonb(a), D::Jsonb(b)) => a == b,
+        (D::Jsonb(a), D::Jsonb(b)) => a == b && a.to_string() == b.to_string(),
         (D::Array(a), D::Array(b)) => {
             a.element == b.element
                 && a.dimensions == b.dimensions
