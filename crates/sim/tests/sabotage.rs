@@ -1,5 +1,4 @@
-//! Each guard of docs/sabotage.md is taken away in turn, and the simulator must notice: by the seed that is written
-//! down there, or, as the story of a seed changes with the code, by one of those after it.
+//! Applies each mutation of docs/sabotage.md in turn and tries seeds until the simulator detects it.
 //! Runs with `cargo test --release -p sim --features sabotage --test sabotage`; without the feature there is
 //! nothing to take away. `CAIRN_GUARDS=skip_sync,forget_votes` takes only these away.
 #![cfg(feature = "sabotage")]
@@ -11,15 +10,15 @@ use std::path::Path;
 use sim::workload::Kind;
 use sim::{SimOptions, simulate};
 
-/// Seeds that are tried for one guard.
-const TRIES: u64 = 40;
+/// The most seeds tried for one mutation. Most are detected within ten; the rarest needs over a hundred.
+const TRIES: u64 = 500;
 
 /// A row of docs/sabotage.md.
 #[derive(Debug)]
 struct Row {
     guard: &'static str,
-    /// Nothing if no seed has been found yet.
-    seed: Option<u64>,
+    /// Whether the simulator is expected to detect the mutation.
+    detected: bool,
     /// What has to run, where the draw of the seed does not do.
     workloads: Option<Vec<Kind>>,
 }
@@ -29,11 +28,10 @@ fn listed() -> Vec<Row> {
     let row = |line: &str| {
         let mut cells = line.strip_prefix("| `")?.split('|').map(str::trim);
         let guard: &'static str = cells.next()?.trim_end_matches('`').to_owned().leak();
-        let seed = cells.next()?;
+        let detected = cells.next()? == "yes";
         let workload = cells.next()?;
         let workloads = (!workload.is_empty()).then(|| workload.split(',').map(|name| name.parse().unwrap()).collect());
-        let seed = (!seed.is_empty()).then(|| seed.parse().unwrap());
-        Some(Row { guard, seed, workloads })
+        Some(Row { guard, detected, workloads })
     };
     text.lines().filter_map(row).collect()
 }
@@ -41,14 +39,13 @@ fn listed() -> Vec<Row> {
 #[test]
 fn every_listed_breakage_is_found() {
     let only = std::env::var("CAIRN_GUARDS").unwrap_or_default();
-    let chosen = |row: &Row| row.seed.is_some() && (only.is_empty() || only.split(',').any(|guard| guard == row.guard));
+    let chosen = |row: &Row| row.detected && (only.is_empty() || only.split(',').any(|guard| guard == row.guard));
     let missed: Vec<Row> = listed().into_iter().filter(chosen).filter(|row| !is_found(row)).collect();
     assert!(missed.is_empty(), "these breakages go unnoticed: {missed:?}");
 }
 
 fn is_found(row: &Row) -> bool {
-    let first = row.seed.expect("only rows with a seed are tried");
-    (first..first + TRIES).any(|seed| {
+    (1..=TRIES).any(|seed| {
         let (sabotage, workloads) = (Some(row.guard), row.workloads.clone());
         let report = simulate(&SimOptions { sabotage, workloads, ..SimOptions::new(seed) });
         let Some(violation) = report.violations.first() else { return false };
