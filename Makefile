@@ -12,10 +12,10 @@ export CARGO_TARGET_DIR ?= $(CACHE)/target
 # Sets ROCKSDB_LIB_DIR if the shared library can be had; otherwise cargo builds RocksDB itself.
 PREPARE := scripts/setup; lib=$$(scripts/rocksdb || true); if [ -n "$$lib" ]; then export ROCKSDB_LIB_DIR="$$lib" ROCKSDB_STATIC=1; fi;
 
-.PHONY: help setup build demo test lint bench pgbench sim soak nemesis
+.PHONY: help setup build demo test lint lint-scripts bench pgbench sim soak nemesis
 
 help: ## this list
-	@sed -n 's/^\([a-z]*\):.*## /make \1\t/p' $(MAKEFILE_LIST) | expand -t 14
+	@sed -n 's/^\([a-z-]*\):.*## /make \1\t/p' $(MAKEFILE_LIST) | expand -t 19
 
 setup: ## install what is missing
 	@scripts/setup
@@ -29,11 +29,14 @@ demo: ## three nodes on this machine, sample data, a SQL shell
 test: ## all tests that CI runs
 	@$(PREPARE) scripts/test
 
-lint: ## formatting and clippy
+lint: lint-scripts ## formatting, clippy and lint-scripts
 	@cargo fmt --all --check; $(PREPARE) cargo clippy --workspace --all-targets -- -D warnings
 
-bench: ## pgbench against Cairn and PostgreSQL 15 in one run; a table of ratios
-	@$(PREPARE) cargo build --release --bin cairn && scripts/bench
+lint-scripts: ## shellcheck, ruff and mypy
+	@scripts/lint
+
+bench: ## Cairn and PostgreSQL 15 in one run, a table of ratios: BENCH="--nodes 3 orm queue"
+	@$(PREPARE) cargo build --release --bin cairn && scripts/bench $(BENCH)
 
 pgbench: ## pgbench's scripts on one node and on three, checked: SECONDS_EACH=60 SCALE=10
 	@$(PREPARE) cargo build --release --bin cairn && scripts/pgbench

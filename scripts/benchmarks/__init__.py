@@ -1,0 +1,1 @@
+"""Benchmarks of Cairn beside PostgreSQL. scripts/bench is the entry point."""

@@ -1,0 +1,44 @@
+# shellcheck shell=bash
+# Sourced: functions that install the tools of the benchmarks, the fuzzer and the linters on Debian and Ubuntu.
+
+apt_install() {
+    if ! command -v apt-get >/dev/null; then
+        echo "Please install $*, then run this again." >&2
+        return 1
+    fi
+    local sudo=()
+    [ "$(id -u)" = 0 ] || sudo=(sudo)
+    echo "Installing $* ..." >&2
+    "${sudo[@]}" apt-get update -qq >&2 &&
+        "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$@" >&2
+}
+
+# need_program NAME: installs the package of the same name.
+need_program() {
+    command -v "$1" >/dev/null || apt_install "$1"
+}
+
+# Sets PG_BIN, the directory of PostgreSQL's programs, and puts it on the PATH.
+need_postgres() {
+    if [ -z "${PG_BIN:-}" ]; then
+        PG_BIN=/usr/lib/postgresql/15/bin
+        if [ ! -x "$PG_BIN/initdb" ] && ! apt_install postgresql-15; then
+            echo "Install PostgreSQL 15 (see apt.postgresql.org), or set PG_BIN to the directory of its initdb." >&2
+            return 1
+        fi
+    fi
+    PATH=$PG_BIN:$PATH
+}
+
+# need_python PACKAGE...: installs packages, in the versions of requirements.txt, into a virtual environment in the build
+# cache, and puts it on the PATH.
+need_python() {
+    local venv=${CAIRN_BUILD_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/cairn}/venv
+    if ! "$venv/bin/python" -m pip --version >/dev/null 2>&1; then
+        python3 -c 'import ensurepip' 2>/dev/null || apt_install python3-venv
+        python3 -m venv --clear "$venv"
+    fi
+    "$venv/bin/python" -m pip install --quiet --disable-pip-version-check \
+        --constraint "$(dirname "${BASH_SOURCE[0]}")/requirements.txt" "$@" >&2
+    PATH=$venv/bin:$PATH
+}
