@@ -12,7 +12,7 @@ export CARGO_TARGET_DIR ?= $(CACHE)/target
 # Sets ROCKSDB_LIB_DIR if the shared library can be had; otherwise cargo builds RocksDB itself.
 PREPARE := scripts/setup; lib=$$(scripts/rocksdb || true); if [ -n "$$lib" ]; then export ROCKSDB_LIB_DIR="$$lib" ROCKSDB_STATIC=1; fi;
 
-.PHONY: help setup build demo test lint lint-scripts bench pgbench sim soak nemesis
+.PHONY: help setup build demo test lint lint-scripts fuzz-sql bench pgbench sim soak nemesis
 
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):.*## /make \1\t/p' $(MAKEFILE_LIST) | expand -t 19
@@ -34,6 +34,9 @@ lint: lint-scripts ## formatting, clippy and lint-scripts
 
 lint-scripts: ## shellcheck, ruff and mypy
 	@scripts/lint
+
+fuzz-sql: ## random SQL compared with PostgreSQL 15 and with the optimiser off: STATEMENTS=100000 SEED=1
+	@$(PREPARE) cargo build --release --bin cairn --bin sqlfuzz && scripts/fuzz-sql
 
 bench: ## Cairn and PostgreSQL 15 in one run, a table of ratios: BENCH="--nodes 3 orm queue"
 	@$(PREPARE) cargo build --release --bin cairn && scripts/bench $(BENCH)

@@ -1,0 +1,202 @@
+//! INSERT, UPDATE and DELETE, alone and in common table expressions.
+
+use super::query::{Ordering, Output};
+use super::schema::{Column, Relation, Table};
+use super::scope::{Field, Scope};
+use super::types::{Family, holds};
+use super::{Generator, OUT_OF_RANGE, STRING_TOO_LONG, UNIQUE_VIOLATION};
+use crate::sql::{Sql, sql};
+use crate::statement::{Kind, Statement};
+
+/// The range variable of the table that is written.
+const TARGET: &str = "x";
+
+fn target_scope(table: &Table, scope: &Scope) -> Scope {
+    scope.with_local(Field::all_of(TARGET, &table.relation().columns))
+}
+
+impl Generator<'_> {
+    /// Inserts a few rows, skipping those that conflict.
+    pub(super) fn load(&mut self, table: &Table) -> Sql {
+        let rows = self.rows(&table.columns, 3);
+        sql!("INSERT INTO {} {}{}", &table.name, rows, self.removable(sql!(" ON CONFLICT DO NOTHING")))
+    }
+
+    pub(super) fn write_statement(mut self) -> Statement {
+        self.scans -= 1;
+        let table = self.random.pick(&self.schema.tables);
+        let write = self.write(&table, &Scope::default());
+        let outputs = self.random_outputs();
+        let statement = if self.random.percent(15) {
+            let definition = sql!("{}{}", &write, self.returning(&table, &outputs));
+            let written = Relation { name: "written".into(), columns: Output::columns(&outputs), scans: 1 };
+            let main = self.main_statement(&table, written);
+            sql!("WITH written AS ({}) {}", definition, main).or_simpler(self.tag(), vec![write])
+        } else {
+            sql!("{}{}", write, self.maybe(40, |this| this.returning(&table, &outputs)))
+        };
+        self.finish(Kind::Write, statement)
+    }
+
+    /// The statement after a data-modifying CTE. It writes only tables that the CTE's cascades cannot reach, since
+    /// the order of two writes to one row is unspecified.
+    fn main_statement(&mut self, modified: &Table, written: Relation) -> Sql {
+        self.scans = 2;
+        let scope = Scope { ctes: vec![written], ..Scope::default() };
+        let independent =
+            |other: &Table| other.name != modified.name && other.parent.is_none() && modified.parent.is_none();
+        match self.random.choose_where(&self.schema.tables, independent) {
+            Some(other) if self.random.percent(40) => {
+                self.latitude.any_violation = true;
+                self.write(&other, &scope)
+            }
+            _ => {
+                let outputs = self.random_outputs();
+                let (from, inner) = self.filtered_source(&scope, 1);
+                self.select(from, inner, &outputs, 1, Ordering::Any)
+            }
+        }
+    }
+
+    fn write(&mut self, table: &Table, scope: &Scope) -> Sql {
+        let target = target_scope(table, scope);
+        match self.random.below(10) {
+            0..5 => self.insert(table, scope),
+            5..9 => {
+                let assignments = self.assignments(table, &target);
+                sql!("UPDATE {} {} SET {}{}", &table.name, TARGET, assignments, self.selection("FROM", &target, 85))
+            }
+            _ => sql!("DELETE FROM {} {}{}", &table.name, TARGET, self.selection("USING", &target, 97)),
+        }
+    }
+
+    /// Chooses the rows of UPDATE or DELETE. A joined relation appears only here, as any of its matches may be used.
+    fn selection(&mut self, keyword: &str, target: &Scope, chance_of_where: usize) -> Sql {
+        self.latitude.any_violation = true;
+        if self.scans > 0 && self.random.percent(20) {
+            let mut source = self.source(&target.with_local(Vec::new()), 1);
+            source.fields.retain(|field| field.column.is_some());
+            let both = target.with_local([target.local.clone(), source.fields.clone()].concat());
+            let join = self.equality(&target.local, &source.fields).unwrap_or_else(|| sql!("true"));
+            let rest = self.maybe(50, |this| sql!(" AND {}", this.predicate(&both, 1)));
+            return self.removable(sql!(" {} {} WHERE {}{}", keyword, source.sql, join, rest));
+        }
+        self.maybe(chance_of_where, |this| sql!(" WHERE {}", this.predicate(target, 2)))
+    }
+
+    fn insert(&mut self, table: &Table, scope: &Scope) -> Sql {
+        let columns: Vec<Column> =
+            table.columns.iter().filter(|column| column.not_null || self.random.percent(85)).cloned().collect();
+        let source = match self.random.below(10) {
+            _ if columns.is_empty() => sql!("DEFAULT VALUES"),
+            0..3 => self.inserted_query(&columns, scope),
+            _ => {
+                let most = self.random.pick(&[1, 3]);
+                self.rows(&columns, most)
+            }
+        };
+        sql!("INSERT INTO {} AS {} {}{}", &table.name, TARGET, source, self.maybe(55, |this| this.on_conflict(table)))
+    }
+
+    /// A column list and VALUES with up to `most` rows.
+    fn rows(&mut self, columns: &[Column], most: usize) -> Sql {
+        self.latitude.any_violation |= most > 1;
+        let tags: Vec<_> = columns.iter().map(|_| self.tag()).collect();
+        let names = columns.iter().zip(&tags).map(|(column, tag)| Sql::from(&column.name).removable(*tag));
+        let rows = self.list(most.min(2), most, |this| {
+            let values = columns.iter().zip(&tags).map(|(column, tag)| this.stored_value(column).removable(*tag));
+            sql!("({})", Sql::commas(values))
+        });
+        sql!("({}) VALUES {}", Sql::commas(names), rows)
+    }
+
+    /// A constant that the column accepts, with rare exceptions.
+    fn stored_value(&mut self, column: &Column) -> Sql {
+        match self.random.below(100) {
+            0..3 if !column.not_null => sql!("DEFAULT"),
+            3..18 if !column.not_null => sql!("NULL"),
+            18..22 => {
+                self.latitude.any_violation = true;
+                let family = column.family.neighbour(self.random);
+                self.constant(family)
+            }
+            _ => {
+                let value = column.family.value(self.random);
+                let fits = holds(column.type_name, value)
+                    && (column.family == Family::Time || !column.type_name.contains('('));
+                sql!("'{}'", if fits { value } else { self.random.pick(column.family.common_values()) })
+            }
+        }
+    }
+
+    /// The rows are ordered, because the first of two conflicting rows wins.
+    fn inserted_query(&mut self, columns: &[Column], scope: &Scope) -> Sql {
+        self.latitude.any_violation = true;
+        let outputs = self.outputs(&columns.iter().map(|column| column.family).collect::<Vec<_>>());
+        let query = self.query(scope, &outputs, 1, Ordering::First(3));
+        let pairs = || columns.iter().zip(&outputs);
+        let names = pairs().map(|(column, output)| Sql::from(&column.name).removable(output.tag));
+        let values =
+            pairs().map(|(column, output)| self.assigned(column, Sql::from(&output.name)).removable(output.tag));
+        sql!("({}) SELECT {} FROM ({}) source", Sql::commas(names), Sql::commas(values), query)
+    }
+
+    /// Prepares a computed value for storage. It fixes the spelling of values that have several, so that the tables
+    /// stay identical.
+    fn assigned(&mut self, column: &Column, value: Sql) -> Sql {
+        // PostgreSQL coerces a constant while it plans, even if no row is written.
+        match column.type_name {
+            "numeric" => return sql!("round({}::numeric, 2)", value),
+            "varchar(3)" | "char(3)" => self.may_raise(STRING_TOO_LONG),
+            _ if column.family.is_number() => self.may_raise(OUT_OF_RANGE),
+            _ => {}
+        }
+        value
+    }
+
+    fn assignments(&mut self, table: &Table, scope: &Scope) -> Sql {
+        let columns = self.random.some(&table.columns, 2);
+        let assignment = |column: &Column| {
+            // Uniqueness is checked row by row, so a transient duplicate depends on the order of the rows.
+            if table.is_unique(column) || table.parent.is_some() {
+                self.may_raise(UNIQUE_VIOLATION);
+            }
+            let family = column.family.neighbour(self.random);
+            let value = match self.random.below(10) {
+                0 => sql!("DEFAULT"),
+                1 | 2 if column.family.is_number() => self.assigned(column, sql!("{}.{} + 1", TARGET, &column.name)),
+                choice => {
+                    let value = if choice < 6 { self.constant(family) } else { self.expression(scope, family, 2) };
+                    self.assigned(column, value)
+                }
+            };
+            self.removable(sql!("{} = {}", &column.name, value))
+        };
+        Sql::commas(columns.iter().map(assignment))
+    }
+
+    fn on_conflict(&mut self, table: &Table) -> Sql {
+        let arbiter = self.random.choose_where(&table.indexes, |index| index.unique);
+        let Some(arbiter) = arbiter.filter(|_| self.random.percent(80)) else { return sql!(" ON CONFLICT DO NOTHING") };
+        let target = if arbiter.constraint && self.random.percent(20) {
+            sql!("ON CONSTRAINT {}", &arbiter.name)
+        } else {
+            sql!("({})", Sql::commas(&arbiter.columns))
+        };
+        if self.random.percent(25) {
+            return sql!(" ON CONFLICT {} DO NOTHING", target);
+        }
+        self.latitude.any_violation = true;
+        let mut scope = target_scope(table, &Scope::default());
+        scope.local.extend(Field::all_of("excluded", &table.relation().columns));
+        let assignments = self.assignments(table, &scope);
+        let condition = self.maybe(30, |this| sql!(" WHERE {}", this.predicate(&scope, 1)));
+        sql!(" ON CONFLICT {} DO UPDATE SET {}{}", target, assignments, condition)
+    }
+
+    fn returning(&mut self, table: &Table, outputs: &[Output]) -> Sql {
+        let scope = target_scope(table, &Scope::default());
+        let values = outputs.iter().map(|output| self.expression(&scope, output.family, 1));
+        sql!(" RETURNING {}", Output::select_list(outputs, values))
+    }
+}

@@ -1,0 +1,110 @@
+//! Generates random statements whose results SQL determines.
+//!
+//! [`Round`] decides what kind of statement comes next. A [`Generator`] builds one statement; its grammar is spread
+//! over the modules below, one for each part of SQL.
+
+mod aggregate;
+mod alter;
+mod ddl;
+mod dml;
+mod expression;
+mod from;
+mod predicate;
+mod query;
+mod random;
+mod round;
+mod schema;
+mod scope;
+mod types;
+mod window;
+mod with;
+
+use random::Random;
+pub use round::Round;
+use schema::Schema;
+
+use crate::sql::{Sql, Tag};
+use crate::statement::{Kind, Latitude, Parameter, Statement};
+
+const CARDINALITY_VIOLATION: &str = "21000";
+const OUT_OF_RANGE: &str = "22003";
+const DIVISION_BY_ZERO: &str = "22012";
+const STRING_TOO_LONG: &str = "22001";
+const ARRAY_SUBSCRIPT_ERROR: &str = "2202E";
+const UNIQUE_VIOLATION: &str = "23505";
+
+/// The state of one statement under construction.
+struct Generator<'a> {
+    random: &'a mut Random,
+    schema: &'a Schema,
+    /// How many more table scans the statement may contain. Without an optimiser, time is exponential in them.
+    scans: usize,
+    /// Whether expressions may raise errors that depend on the plan.
+    fallible: bool,
+    /// `Some` if constants may become parameters.
+    parameters: Option<Vec<Parameter>>,
+    latitude: Latitude,
+    /// Names of the relations that the statement reads.
+    relations_read: Vec<String>,
+    tags: u32,
+    aliases: usize,
+}
+
+impl<'a> Generator<'a> {
+    fn new(random: &'a mut Random, schema: &'a Schema) -> Generator<'a> {
+        Generator {
+            scans: random.between(2, 4),
+            random,
+            schema,
+            fallible: false,
+            parameters: None,
+            latitude: Latitude::default(),
+            relations_read: Vec::new(),
+            tags: 0,
+            aliases: 0,
+        }
+    }
+
+    fn finish(self, kind: Kind, sql: Sql) -> Statement {
+        Statement {
+            sql,
+            kind,
+            parameters: self.parameters.unwrap_or_default(),
+            ordered: false,
+            latitude: self.latitude,
+        }
+    }
+
+    fn tag(&mut self) -> Tag {
+        self.tags += 1;
+        Tag(self.tags)
+    }
+
+    fn alias(&mut self, prefix: &str) -> String {
+        self.aliases += 1;
+        format!("{prefix}{}", self.aliases)
+    }
+
+    fn removable(&mut self, sql: Sql) -> Sql {
+        sql.removable(self.tag())
+    }
+
+    /// A removable clause with the given chance in percent, or else nothing.
+    fn maybe(&mut self, chance: usize, build: impl FnOnce(&mut Self) -> Sql) -> Sql {
+        if !self.random.percent(chance) {
+            return Sql::empty();
+        }
+        let clause = build(self);
+        self.removable(clause)
+    }
+
+    /// A comma-separated list of `low` to `high` removable items.
+    fn list(&mut self, low: usize, high: usize, mut build: impl FnMut(&mut Self) -> Sql) -> Sql {
+        let length = self.random.between(low, high);
+        Sql::commas((0..length).map(|_| self.maybe(100, &mut build)))
+    }
+
+    fn may_raise(&mut self, code: &'static str) {
+        self.latitude.plan_dependent_errors.insert(code);
+    }
+}

@@ -1,0 +1,76 @@
+//! The generator's model of the database. It changes only when DDL has succeeded on both servers.
+
+use super::types::Family;
+
+#[derive(Clone, Debug)]
+pub struct Column {
+    pub name: String,
+    pub family: Family,
+    pub type_name: &'static str,
+    pub not_null: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct Index {
+    pub name: String,
+    pub columns: Vec<String>,
+    pub unique: bool,
+    /// The index belongs to a PRIMARY KEY or UNIQUE constraint of the same name.
+    pub constraint: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Table {
+    pub name: String,
+    pub columns: Vec<Column>,
+    pub indexes: Vec<Index>,
+    /// The table that its foreign key references. With two foreign keys, the order of their actions would matter.
+    pub parent: Option<String>,
+    /// Views are stored as text and do not survive changes of their tables' columns.
+    pub used_by_view: bool,
+}
+
+impl Table {
+    pub fn columns_of(&self, index: &Index) -> Vec<Column> {
+        index
+            .columns
+            .iter()
+            .filter_map(|name| self.columns.iter().find(|column| column.name == *name))
+            .cloned()
+            .collect()
+    }
+
+    pub fn is_unique(&self, column: &Column) -> bool {
+        self.indexes.iter().any(|index| index.unique && index.columns.contains(&column.name))
+    }
+
+    pub fn relation(&self) -> Relation {
+        let columns = self.columns.iter().map(|column| (column.name.clone(), column.family)).collect();
+        Relation { name: self.name.clone(), columns, scans: 1 }
+    }
+}
+
+/// A table, view or common table expression, as a query sees it.
+#[derive(Clone, Debug)]
+pub struct Relation {
+    pub name: String,
+    pub columns: Vec<(String, Family)>,
+    /// The number of table scans that one reference stands for.
+    pub scans: usize,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Schema {
+    pub tables: Vec<Table>,
+    pub views: Vec<Relation>,
+}
+
+impl Schema {
+    /// A copy in which `table` is added, or replaces the table of the same name.
+    pub fn with_table(&self, table: Table) -> Schema {
+        let mut schema = self.clone();
+        schema.tables.retain(|other| other.name != table.name);
+        schema.tables.push(table);
+        schema
+    }
+}

@@ -1,0 +1,142 @@
+//! Column types and their values.
+//!
+//! The generator tracks only the family of an expression and leaves the exact type to the servers. Neighbouring
+//! types therefore meet everywhere, and type resolution is compared too.
+
+use super::random::Random;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Family {
+    Boolean,
+    Integer,
+    Numeric,
+    Float,
+    Text,
+    Time,
+    Array,
+}
+
+impl Family {
+    pub fn random(random: &mut Random) -> Family {
+        match random.below(20) {
+            0..=8 => Family::Integer,
+            9..=11 => Family::Text,
+            12..=14 => Family::Numeric,
+            15 => Family::Float,
+            16 | 17 => Family::Time,
+            18 => Family::Boolean,
+            _ => Family::Array,
+        }
+    }
+
+    pub fn is_number(self) -> bool {
+        matches!(self, Family::Integer | Family::Numeric | Family::Float)
+    }
+
+    /// This family, or sometimes another that can be compared with it.
+    pub fn neighbour(self, random: &mut Random) -> Family {
+        if self.is_number() && random.percent(25) {
+            random.pick(&[Family::Integer, Family::Numeric, Family::Numeric, Family::Float])
+        } else {
+            self
+        }
+    }
+
+    /// Types that hold every value of the family, though some round it.
+    pub fn wide_types(self) -> &'static [&'static str] {
+        match self {
+            Family::Boolean => &["bool"],
+            Family::Integer => &["int8"],
+            Family::Numeric => &["numeric"],
+            Family::Float => &["float8", "float4"],
+            Family::Text => &["text", "varchar"],
+            Family::Time => &["date", "timestamp", "timestamptz"],
+            Family::Array => &["int4[]"],
+        }
+    }
+
+    pub fn types(self) -> &'static [&'static str] {
+        match self {
+            Family::Integer => &["int4", "int4", "int8", "int2"],
+            Family::Numeric => &["numeric", "numeric(6,2)", "numeric(4,1)", "numeric(5,0)"],
+            Family::Text => &["text", "text", "varchar", "varchar(3)", "char(3)"],
+            Family::Time => &["date", "timestamp", "timestamp(0)", "timestamptz"],
+            _ => self.wide_types(),
+        }
+    }
+
+    /// Columns are named by family and position, so that tables share names for USING.
+    pub fn column_name(self, position: usize) -> String {
+        let prefix = match self {
+            Family::Boolean => 'b',
+            Family::Integer => 'i',
+            Family::Numeric => 'n',
+            Family::Float => 'f',
+            Family::Text => 's',
+            Family::Time => 'd',
+            Family::Array => 'a',
+        };
+        format!("{prefix}{position}")
+    }
+
+    /// A value in input syntax. The domains are small, so that predicates and joins often match.
+    pub fn value(self, random: &mut Random) -> &'static str {
+        let values = if random.percent(7) { self.edge_values() } else { self.common_values() };
+        random.pick(values)
+    }
+
+    pub fn common_values(self) -> &'static [&'static str] {
+        match self {
+            Family::Boolean => &["true", "false"],
+            Family::Integer => &["0", "1", "1", "2", "2", "3", "4", "5", "6", "7", "-1", "-2", "10"],
+            Family::Numeric => {
+                &["0.0", "1.0", "1.00", "2.0", "3.0", "0.5", "1.5", "2.5", "1.25", "1.449", "-1.5", "2.04"]
+            }
+            Family::Float => &["0", "1", "2", "3", "0.5", "1.5", "2.5", "-1", "0.1", "1.25"],
+            Family::Text => &["", "a", "a", "ab", "abc", "b", "A", "a ", "ba", "c", "a%", "1"],
+            Family::Time => &[
+                "2024-03-09",
+                "2024-03-10",
+                "2024-03-11",
+                "2024-03-10 02:30:00",
+                "2024-03-10 03:30:00",
+                "2024-03-10 23:59:59.6",
+                "2024-02-29",
+            ],
+            Family::Array => &["{}", "{}", "{1}", "{1,2}", "{2,1}", "{1,1,3}", "{NULL}", "{2,NULL}", "{0,3,4,5}"],
+        }
+    }
+
+    fn edge_values(self) -> &'static [&'static str] {
+        match self {
+            Family::Integer => &[
+                "32767",
+                "-32768",
+                "32768",
+                "2147483647",
+                "-2147483648",
+                "4294967297",
+                "9007199254740993",
+                "9223372036854775807",
+                "-9223372036854775808",
+            ],
+            Family::Numeric => &["NaN", "Infinity", "999.95", "0.001", "-0.5", "2147483647.5", "9223372036854775808.0"],
+            Family::Float => &["NaN", "Infinity", "-Infinity", "-0", "1e15", "16777217", "1e-7"],
+            Family::Text => &["é", "aé", "abcd", "abc  ", "a_", " ", "a\u{10FFFF}", "日本"],
+            Family::Time => {
+                &["infinity", "-infinity", "1999-12-31 23:59:59.999999", "0001-01-01", "2024-11-03 01:30:00"]
+            }
+            Family::Array => &["{2147483647}", "{{1,2},{3,4}}", "{-1,NULL,-1}"],
+            Family::Boolean => self.common_values(),
+        }
+    }
+}
+
+/// Whether an integer type holds `value`. Other types accept all values of their family.
+pub fn holds(type_name: &str, value: &str) -> bool {
+    match type_name {
+        "int2" => value.parse::<i16>().is_ok(),
+        "int4" => value.parse::<i32>().is_ok(),
+        _ => true,
+    }
+}

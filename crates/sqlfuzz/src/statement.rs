@@ -1,0 +1,71 @@
+//! A generated statement, with the facts that decide which differences between two servers are legitimate.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crate::sql::Sql;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Query,
+    /// INSERT, UPDATE or DELETE, or a query that contains one.
+    Write,
+    /// DDL or SET.
+    Utility,
+    Begin,
+    /// COMMIT or ROLLBACK.
+    End,
+    /// `CHECK TABLE`, which runs on the subject only and must succeed.
+    Check,
+}
+
+/// What SQL leaves to the implementation in one statement.
+#[derive(Clone, Debug, Default)]
+pub struct Latitude {
+    /// SQLSTATEs that one plan may raise and another not, because it evaluates an expression on other rows.
+    pub plan_dependent_errors: BTreeSet<&'static str>,
+    /// The statement may violate several rules, and either violation may be reported.
+    pub any_violation: bool,
+    /// The statement chooses among equal values that print differently, such as 1.0 and 1.00.
+    pub any_representative: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct Parameter {
+    pub type_name: &'static str,
+    pub value: String,
+}
+
+#[derive(Clone, Debug)]
+pub struct Statement {
+    pub sql: Sql,
+    pub kind: Kind,
+    pub parameters: Vec<Parameter>,
+    /// The result has a total order.
+    pub ordered: bool,
+    pub latitude: Latitude,
+}
+
+impl Statement {
+    pub fn new(kind: Kind, sql: impl Into<Sql>) -> Statement {
+        Statement { sql: sql.into(), kind, parameters: Vec::new(), ordered: false, latitude: Latitude::default() }
+    }
+
+    /// The PREPARE and EXECUTE commands, if the statement has parameters.
+    pub fn prepared(&self) -> Option<[String; 2]> {
+        let text = self.sql.to_string();
+        let types = Sql::commas(self.parameters.iter().map(|parameter| parameter.type_name));
+        let values = Sql::commas(self.parameters.iter().map(|parameter| &parameter.value));
+        text.contains('$').then(|| [format!("PREPARE p({types}) AS {text}"), format!("EXECUTE p({values})")])
+    }
+}
+
+/// Prints the statement as input for psql.
+impl fmt::Display for Statement {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.prepared() {
+            Some([prepare, execute]) => write!(out, "{prepare};\n{execute};\nDEALLOCATE p;"),
+            None => write!(out, "{};", self.sql),
+        }
+    }
+}
