@@ -110,7 +110,12 @@ impl TxnClient {
     }
 
     pub async fn begin(&self, options: TxnOptions) -> TxnResult<Transaction> {
-        let fresh = self.shared.fresh().await?;
+        self.begin_at(self.shared.fresh().await?, options)
+    }
+
+    /// Begins a transaction at a timestamp from [`TxnClient::stamp`], which becomes its id. The timestamp must have been
+    /// fetched after the client asked for the transaction, and must not be used for another one.
+    pub fn begin_at(&self, fresh: Stamp, options: TxnOptions) -> TxnResult<Transaction> {
         let stamp = match options.as_of {
             None => fresh,
             Some(at) if at < fresh.at => Stamp { at, catalog: Timestamp::ZERO, unsettled: true },

@@ -241,10 +241,22 @@ impl Transaction {
     /// Others may read what the running statement reads ([`Transaction::adopt_snapshot`]): from now on this transaction does not
     /// commit at that number, so that nobody finds its writes there.
     pub fn share_snapshot(&self) -> Stamp {
+        self.require_later_commit();
+        self.stamp()
+    }
+
+    /// Rules out the current read timestamp as the commit timestamp: unless the transaction moves before, its commit fetches
+    /// a fresh one.
+    pub fn require_later_commit(&self) {
         let mut state = self.core.state.lock();
-        let stamp = state.stamp;
-        state.raise_commit_floor(Timestamp(stamp.at.0.saturating_add(1)));
-        stamp
+        let later = Timestamp(state.stamp.at.0.saturating_add(1));
+        state.raise_commit_floor(later);
+    }
+
+    /// True if the transaction may write, and has buffered writes or holds locks.
+    pub fn is_writer(&self) -> bool {
+        let state = self.core.state.lock();
+        !self.core.read_only && (!state.buffer.is_empty() || !state.locks.is_empty())
     }
 
     /// Before it has read anything: reads where another transaction does, which is still open. What others have committed
