@@ -337,10 +337,7 @@ fn texts_that_are_none_and_messages_that_contradict_themselves() {
         }
     }
     // What follows a NUL inside a Query message is not its text.
-    let mut cut = Wire::session(&node.sql);
-    cut.message(b'Q', b"select 1\0drop table t\0");
-    let said = cut.until_ready();
-    assert!(said.closed && said.state() == "08P01", "{said:?}");
+    is_one_of("text behind a NUL", &query(&mut wire, b"select 1\0drop table t"), &["08P01"]);
     assert_eq!(wire.query("select count(*) from t").first.as_deref(), Some("0"));
 
     let one = parse("select $1::int", &[]);
@@ -373,17 +370,10 @@ fn texts_that_are_none_and_messages_that_contradict_themselves() {
         ("more types than there are", message(b'P', b"\0select 1\0\xff\xff")),
         ("a statement without end", message(b'P', b"\0select 1")),
         ("neither portal nor statement", message(b'D', b"X\0")),
-        ("bytes behind the end", message(b'S', b"more")),
+        ("bytes behind the end", message(b'H', b"more")),
         ("no row limit", message(b'E', &[0])),
     ] {
-        let mut wire = Wire::session(&node.sql);
-        wire.send(&[one.clone(), message].concat());
-        wire.send(&sync());
-        let mut said = wire.until_ready();
-        if !said.closed {
-            said = wire.until_ready();
-        }
-        assert!(said.closed && said.state() == "08P01", "{what}: {said:?}");
+        is_one_of(what, &extended(&mut wire, &[one.clone(), message]), &["08P01"]);
     }
     is_well(&node);
 }

@@ -6,6 +6,8 @@ use sql::plan::Field;
 use sql::session::{CopyFormat, Notification, TransactionStatus};
 use sql::{SqlError, SqlFailure};
 
+const PROTOCOL_3_0: u32 = 3 << 16;
+
 /// Appends one message: type byte, length (filled in afterwards), body.
 fn message(out: &mut Vec<u8>, kind: u8, body: impl FnOnce(&mut Vec<u8>)) {
     out.put_u8(kind);
@@ -39,9 +41,10 @@ pub(crate) fn backend_key_data(out: &mut Vec<u8>, process: u32, secret: u32) {
     });
 }
 
+/// NegotiateProtocolVersion. PostgreSQL sends the major version too, although its manual names only the minor one.
 pub(crate) fn negotiate_version(out: &mut Vec<u8>, unknown_options: &[String]) {
     message(out, b'v', |out| {
-        out.put_i32(0);
+        out.put_u32(PROTOCOL_3_0);
         out.put_i32(unknown_options.len() as i32);
         for option in unknown_options {
             put_text(out, option);

@@ -8,7 +8,9 @@
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::time::Duration;
 
+use env::Env;
 use expr::Oid;
 use futures::FutureExt;
 use sql::session::{Session, TransactionStatus};
@@ -19,7 +21,12 @@ use crate::Front;
 use crate::backend::{self, Formats};
 use crate::frontend::{self, Bind, Message};
 use crate::output::SocketOutput;
+use crate::startup::fatal;
 use crate::wire::{Wire, WireError};
+
+/// How long a statement goes on after the end of its client's input. A client may close its socket right behind a write,
+/// or close only its sending half and still read; but an abandoned statement must not keep its locks for ever.
+const DISCONNECT_GRACE: Duration = Duration::from_secs(5);
 
 struct Connection<'a, S> {
     front: &'a Front,
@@ -48,16 +55,14 @@ where
     let mut out = SocketOutput::new(wire.clone());
     out.buffer().extend_from_slice(&greeting);
     let mut connection = Connection { front, wire, session, out, formats: BTreeMap::new(), skipping: false };
-    connection.ready();
+    backend::ready_for_query(connection.out.buffer(), TransactionStatus::Idle);
     // A statement that panics ends its session, not the node.
     let ended = AssertUnwindSafe(connection.serve()).catch_unwind().await;
     if ended.is_err() {
         tracing::error!("a session ended by a panic");
-        let mut error = SqlError::new("XX000", "internal error: the session ends here")
+        let error = SqlError::new("XX000", "internal error: the session ends here")
             .with_hint("Please report it; the server log has the place.");
-        error.0.severity = Severity::Fatal;
-        backend::error(connection.out.buffer(), &error);
-        let _client_may_be_gone = connection.out.write().await;
+        connection.die(error).await;
     }
     connection.session.close().await;
 }
@@ -72,23 +77,15 @@ where
                 Ok(Some(frame)) => frame,
                 Ok(None) => continue,
                 Err(WireError::Gone) => return,
-                Err(WireError::Violation(violation)) => {
-                    return self.die(SqlError::new(violation.state, violation.message)).await;
-                }
+                Err(WireError::Violation(violation)) => return self.die(violation.into()).await,
             };
-            let is_query = frame.kind == b'Q';
+            let kind = frame.kind;
+            if self.skipping && !matches!(kind, b'S' | b'X') {
+                continue;
+            }
             let next = match frontend::decode(frame) {
                 Ok(message) => self.handle(message).await,
-                // No Sync follows a simple query.
-                Err(violation) if violation.state == "22021" && is_query && !self.skipping => {
-                    self.session.fail().await;
-                    self.fail_simple(SqlError::new(violation.state, violation.message));
-                    self.sync().await
-                }
-                Err(violation) if violation.state == "22021" => {
-                    self.fail(SqlError::new(violation.state, violation.message)).await
-                }
-                Err(violation) => return self.die(SqlError::new(violation.state, violation.message)).await,
+                Err(violation) => self.malformed(kind, violation.into()).await,
             };
             match next {
                 Next::Go => {}
@@ -111,7 +108,7 @@ where
             return Ok(Some(frame));
         }
         self.out.write().await?;
-        let env = self.front.env.clone();
+        let env = &self.front.env;
         let (limit, too_long) = self.session.idle_limit().unzip();
         let over = async {
             match limit {
@@ -119,11 +116,17 @@ where
                 None => std::future::pending().await,
             }
         };
-        let terminated = self.session.terminated();
+        // Inside a transaction block, notifications wait for its end.
+        let is_idle = self.session.status() == TransactionStatus::Idle;
+        let (terminated, notified) = (self.session.terminated(), self.session.notified());
         let error = tokio::select! {
             biased;
-            frame = self.frame_or_notification() => return frame,
+            frame = self.wire.frame() => return frame.map(Some),
             error = terminated => Some(error),
+            () = notified, if is_idle => match self.send_notifications() {
+                Ok(()) => return Ok(None),
+                Err(error) => Some(error),
+            },
             () = over => too_long,
         };
         if let Some(error) = error {
@@ -132,26 +135,17 @@ where
         Err(WireError::Gone)
     }
 
-    /// What the client says next, or `None` when it is to be told of a notification first. Inside a transaction block it
-    /// hears of them at its end.
-    async fn frame_or_notification(&mut self) -> Result<Option<frontend::Frame>, WireError> {
-        if self.session.status() != TransactionStatus::Idle {
-            return self.wire.frame().await.map(Some);
-        }
-        tokio::select! {
-            biased;
-            frame = self.wire.frame() => frame.map(Some),
-            notification = self.session.next_notification() => {
-                backend::notification(self.out.buffer(), &notification);
-                Ok(None)
-            }
+    /// Fails a message whose body cannot be decoded. Its length was valid, so the next message can be read.
+    async fn malformed(&mut self, kind: u8, error: SqlError) -> Next {
+        match kind {
+            b'Q' | b'S' => self.fail_and_sync(error).await,
+            // The rest of a COPY that has already failed.
+            b'c' | b'f' => Next::Go,
+            _ => self.fail(error).await,
         }
     }
 
     async fn handle(&mut self, message: Message) -> Next {
-        if self.skipping && !matches!(message, Message::Sync | Message::Terminate) {
-            return Next::Go;
-        }
         match message {
             Message::Query { text } => self.query(text).await,
             Message::Sync => self.sync().await,
@@ -161,14 +155,14 @@ where
             Message::CopyData(_) | Message::CopyDone | Message::CopyFail { .. } => Next::Go,
             Message::Password(_) => self.end(SqlError::new("08P01", "unexpected password message")),
             Message::FunctionCall => {
-                let next = self.fail_simple(SqlError::not_supported("the fast-path function call protocol"));
-                self.ready();
-                next
+                self.fail_and_sync(SqlError::not_supported("the fast-path function call protocol")).await
             }
             Message::Parse { name, text, types } => {
-                let result =
-                    watch(self.wire, self.session.parse(&name, &text, &types.into_iter().map(Oid).collect::<Vec<_>>()))
-                        .await;
+                let types: Vec<Oid> = types.into_iter().map(Oid).collect();
+                if self.wire.execute_is_next() {
+                    self.session.execute_follows();
+                }
+                let result = watch(&self.front.env, self.wire, self.session.parse(&name, &text, &types)).await;
                 self.answer(result, b'1').await
             }
             Message::Bind(bind) => {
@@ -192,7 +186,7 @@ where
 
     async fn query(&mut self, text: String) -> Next {
         self.out.formats = Formats::default();
-        let result = watch(self.wire, self.session.simple(&text, &mut self.out)).await;
+        let result = watch(&self.front.env, self.wire, self.session.simple(&text, &mut self.out)).await;
         if let Err(error) = result {
             backend::error(self.out.buffer(), &error);
             if error.0.severity == Severity::Fatal {
@@ -200,8 +194,7 @@ where
             }
         }
         self.out.copy_in = false;
-        self.ready();
-        Next::Go
+        self.ready().await
     }
 
     async fn bind(&mut self, bind: Bind) -> SqlResult<()> {
@@ -255,7 +248,7 @@ where
         if self.wire.sync_is_next() {
             self.session.sync_follows();
         }
-        match watch(self.wire, self.session.execute(portal, rows_max, &mut self.out)).await {
+        match watch(&self.front.env, self.wire, self.session.execute(portal, rows_max, &mut self.out)).await {
             Ok(()) => Next::Go,
             Err(error) => self.fail(error).await,
         }
@@ -263,11 +256,10 @@ where
 
     async fn sync(&mut self) -> Next {
         self.skipping = false;
-        if let Err(error) = watch(self.wire, self.session.sync(&mut self.out)).await {
+        if let Err(error) = watch(&self.front.env, self.wire, self.session.sync(&mut self.out)).await {
             backend::error(self.out.buffer(), &error);
         }
-        self.ready();
-        Next::Go
+        self.ready().await
     }
 
     async fn answer(&mut self, result: SqlResult<()>, kind: u8) -> Next {
@@ -284,17 +276,18 @@ where
     async fn fail(&mut self, error: SqlError) -> Next {
         self.skipping = true;
         self.session.fail().await;
-        self.fail_simple(error)
-    }
-
-    fn fail_simple(&mut self, error: SqlError) -> Next {
         backend::error(self.out.buffer(), &error);
         if error.0.severity == Severity::Fatal { Next::End } else { Next::Write }
     }
 
-    fn end(&mut self, mut error: SqlError) -> Next {
-        error.0.severity = Severity::Fatal;
-        backend::error(self.out.buffer(), &error);
+    /// Fails a message that no Sync follows.
+    async fn fail_and_sync(&mut self, error: SqlError) -> Next {
+        self.fail(error).await;
+        self.sync().await
+    }
+
+    fn end(&mut self, error: SqlError) -> Next {
+        backend::error(self.out.buffer(), &fatal(error));
         Next::End
     }
 
@@ -303,30 +296,40 @@ where
         let _client_may_be_gone = self.out.write().await;
     }
 
-    fn ready(&mut self) {
+    /// ReadyForQuery, after pending notifications if no transaction block is open.
+    async fn ready(&mut self) -> Next {
         let status = self.session.status();
         if status == TransactionStatus::Idle {
-            for notification in self.session.take_notifications() {
-                backend::notification(self.out.buffer(), &notification);
+            self.session.wait_for_delivery().await;
+            if let Err(error) = self.send_notifications() {
+                return self.end(error);
             }
         }
         backend::ready_for_query(self.out.buffer(), status);
+        Next::Go
+    }
+
+    fn send_notifications(&mut self) -> SqlResult<()> {
+        for notification in self.session.take_notifications()? {
+            backend::notification(self.out.buffer(), &notification);
+        }
+        Ok(())
     }
 }
 
-/// Runs a statement while watching for the client to go away. The statement is polled first, so that one that finishes at
-/// once never touches the socket here.
-async fn watch<S, T>(wire: &Wire<S>, statement: impl Future<Output = SqlResult<T>>) -> SqlResult<T>
+/// Runs a statement while watching for the client to disconnect. The statement is polled first, so that one that finishes
+/// at once never touches the socket here.
+async fn watch<S, T>(env: &Env, wire: &Wire<S>, statement: impl Future<Output = SqlResult<T>>) -> SqlResult<T>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
+    let abandoned = async {
+        wire.gone().await;
+        env.sleep(DISCONNECT_GRACE).await;
+    };
     tokio::select! {
         biased;
         result = statement => result,
-        () = wire.gone() => {
-            let mut error = SqlError::new("08006", "connection to client lost");
-            error.0.severity = Severity::Fatal;
-            Err(error)
-        }
+        () = abandoned => Err(fatal(SqlError::new("08006", "connection to client lost"))),
     }
 }

@@ -2,12 +2,13 @@
 //! string valid UTF-8.
 
 use bytes::{Buf, Bytes, BytesMut};
+use sql::SqlError;
 
 /// PostgreSQL's limits: the startup packet, and messages that have no reason to be long.
 const STARTUP_BYTES_MAX: usize = 10_000;
 const SHORT_BYTES_MAX: usize = 10_000;
 
-/// 08P01 (or 22021 for bad text), then the connection ends.
+/// 08P01, or 22021 for invalid text. A bad type or length ends the connection; a malformed body fails only its message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ProtocolViolation {
     pub state: &'static str,
@@ -17,6 +18,12 @@ pub(crate) struct ProtocolViolation {
 impl ProtocolViolation {
     pub fn new(message: impl Into<String>) -> ProtocolViolation {
         ProtocolViolation { state: "08P01", message: message.into() }
+    }
+}
+
+impl From<ProtocolViolation> for SqlError {
+    fn from(violation: ProtocolViolation) -> SqlError {
+        SqlError::new(violation.state, violation.message)
     }
 }
 
@@ -59,7 +66,7 @@ pub(crate) enum Message {
         message: String,
     },
     Password(Bytes),
-    /// The old fast-path function call, which no client of today sends.
+    /// The fast-path function call, which libpq's large object functions send.
     FunctionCall,
 }
 
@@ -92,6 +99,19 @@ pub(crate) fn take_frame(input: &mut BytesMut, bytes_max: usize) -> Result<Optio
     }
     input.advance(5);
     Ok(Some(Frame { kind, body: input.split_to(body_len).freeze() }))
+}
+
+/// True if `input` begins with a complete Execute, preceded only by Bind and Describe.
+pub(crate) fn execute_is_next(mut input: &[u8]) -> bool {
+    while let Some((&kind, rest)) = input.split_first() {
+        let length = rest.first_chunk::<4>().map(|length| u32::from_be_bytes(*length) as usize);
+        match (kind, length.and_then(|length| rest.get(length..))) {
+            (b'E', Some(_)) => return true,
+            (b'B' | b'D', Some(following)) => input = following,
+            _ => break,
+        }
+    }
+    false
 }
 
 /// The body of a startup message: after the length, before any type byte exists.
@@ -282,6 +302,15 @@ mod tests {
         assert!(decoded(b'B', b"\0\0\0\0\0\x01\0\0\0\x09x\0\0").is_err());
         assert!(decoded(b'D', b"Z\0").is_err());
         assert_eq!(decoded(b'Q', b"\xff\0").unwrap_err().state, "22021");
+    }
+
+    #[test]
+    fn an_execute_is_next_only_when_it_has_arrived_whole() {
+        let (bind, execute) = (frame(b'B', &[0; 8]), frame(b'E', &[0; 5]));
+        let input = [&bind[..], &frame(b'D', b"P\0"), &execute].concat();
+        assert!(execute_is_next(&input));
+        assert!((0..input.len()).all(|end| !execute_is_next(&input[..end])));
+        assert!(!execute_is_next(&[&bind[..], &frame(b'S', &[]), &execute].concat()));
     }
 
     #[test]

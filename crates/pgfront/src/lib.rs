@@ -11,18 +11,17 @@
 //! ## What the loop guarantees
 //! * Answers are gathered and written once per turn: a prepared point select is one read and one write.
 //! * Rows go out while they are made. A client that reads slowly holds its statement up, not the node's memory.
-//! * While a statement runs the socket is watched: a client that went away ends it.
+//! * A statement whose client has disconnected gets a few seconds to finish, and is then cancelled.
 //! * A message is decoded only inside its own length, every count and string is checked, and memory is taken
 //!   for bytes that have arrived, never for bytes that a length field promises.
 //!
-//! pgwire supplies the constants and secrets of the protocol; the decoder of client messages is ours, because
-//! pgwire's reads past the end of a message and lets invalid UTF-8 through (docs/decisions/0002-wire-decoder.md).
+//! The decoder of client messages is our own, because pgwire's reads past the end of a message and accepts invalid
+//! UTF-8 (docs/decisions/0002-wire-decoder.md).
 
 // The future of a client's session holds those of everything that it may do.
 #![recursion_limit = "256"]
 
 mod backend;
-mod cancel;
 mod connection;
 mod frontend;
 mod output;
@@ -37,38 +36,45 @@ use env::{Env, Places};
 use sql::session::Server;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::cancel::Cancels;
-
 /// Limits of the wire; the defaults are PostgreSQL's where it has one.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Sessions at once; the next one gets 53300.
+    /// `max_connections`: sessions at once; the next one gets 53300.
     pub sessions: usize,
     /// Connections without a session yet; beyond that the oldest is closed.
     pub newcomers: usize,
     /// Everything before the session is up.
     pub authentication: Duration,
-    /// Bytes of one message, and of what a client may send ahead while a statement runs.
+    /// Bytes of one message.
     pub message_bytes: usize,
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
+impl Limits {
+    /// The limits for `max_connections` sessions, all of which may be connecting at the same moment.
+    pub fn for_sessions(sessions: usize) -> Limits {
         Limits {
-            sessions: 500,
-            newcomers: 1_000,
+            sessions,
+            newcomers: sessions.max(1_000),
             authentication: Duration::from_secs(60),
             message_bytes: (1 << 30) - 1,
         }
     }
 }
 
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits::for_sessions(5_000)
+    }
+}
+
+/// Returns the node's SQL server, or `None` while the node is starting.
+type ServerSource = Box<dyn Fn() -> Option<Arc<Server>> + Send + Sync>;
+
 /// What all connections of a node share.
 pub struct Front {
     env: Env,
-    server: Arc<Server>,
+    server: ServerSource,
     limits: Limits,
-    cancels: Cancels,
     newcomers: Places,
     connections: AtomicUsize,
     sessions: AtomicUsize,
@@ -79,9 +85,8 @@ impl Front {
         let newcomers = Places::new(limits.newcomers);
         Arc::new(Front {
             env,
-            server,
+            server: Box::new(move || Some(server.clone())),
             limits,
-            cancels: Cancels::default(),
             newcomers,
             connections: AtomicUsize::default(),
             sessions: AtomicUsize::default(),
@@ -98,9 +103,9 @@ impl Front {
         startup::serve(self, stream, client_address).await;
     }
 
-    /// Ends every session with 57P01 where a statement runs or the next one begins: the node stops.
+    /// Ends every session with 57P01: the node stops.
     pub fn terminate_all(&self) {
-        self.cancels.terminate_all();
+        (self.server)().inspect(|server| server.terminate_sessions());
     }
 
     /// Connections open now.

@@ -144,11 +144,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
                 let frame = match self.wire.frame().await {
                     Ok(frame) => frame,
                     Err(WireError::Gone) => return Err(client_gone(WireError::Gone)),
-                    Err(WireError::Violation(violation)) => {
-                        return Err(SqlError::new(violation.state, violation.message));
-                    }
+                    Err(WireError::Violation(violation)) => return Err(violation.into()),
                 };
-                match frontend::decode(frame).map_err(|violation| SqlError::new(violation.state, violation.message))? {
+                match frontend::decode(frame)? {
                     Message::CopyData(data) => return Ok(Some(data)),
                     Message::CopyDone => {
                         self.copy_in = false;

@@ -36,12 +36,8 @@ where
         wire.shutdown().await;
         return;
     };
-    let process = session.id();
-    let secret = front.env.random_u64() as u32;
-    front.cancels.add(process, secret, session.cancel_handle());
-    backend::backend_key_data(&mut greeting, process, secret);
+    backend::backend_key_data(&mut greeting, session.id(), session.cancel_key());
     connection::run(front, &wire, session, greeting).await;
-    front.cancels.remove(process);
     wire.shutdown().await;
 }
 
@@ -59,7 +55,7 @@ where
         Ok(Some(packet)) => packet,
         Ok(None) => return Ok(None),
         Err(WireError::Violation(violation)) => {
-            backend::error(&mut out, &fatal(SqlError::new(violation.state, violation.message)));
+            backend::error(&mut out, &fatal(violation.into()));
             wire.write(&mut out).await?;
             return Ok(None);
         }
@@ -76,7 +72,7 @@ where
     }
 }
 
-fn fatal(mut error: SqlError) -> SqlError {
+pub(crate) fn fatal(mut error: SqlError) -> SqlError {
     error.0.severity = Severity::Fatal;
     error
 }
@@ -96,8 +92,10 @@ where
             GSSENC => &mut asked_gss,
             CANCEL => {
                 packet.advance(4);
-                if packet.len() == 8 {
-                    front.cancels.cancel(packet.get_u32(), packet.get_u32());
+                if packet.len() == 8
+                    && let Some(server) = (front.server)()
+                {
+                    server.cancel_query(packet.get_u32(), packet.get_u32()).await;
                 }
                 return Ok(None);
             }
@@ -135,12 +133,18 @@ async fn open<'f>(
     if request.minor > 0 || !request.protocol_options.is_empty() {
         backend::negotiate_version(out, &request.protocol_options);
     }
+    let server = (front.server)().ok_or_else(|| {
+        SqlError::new("57P03", "the database system is starting up")
+            .with_hint("A node accepts sessions once it has reached a quorum of its cluster.")
+    })?;
     let counted = Counted::among_at_most(&front.sessions, front.limits.sessions)
         .ok_or_else(|| SqlError::new("53300", "sorry, too many clients already"))?;
     let user =
         request.user.ok_or_else(|| SqlError::new("28000", "no PostgreSQL user name specified in startup packet"))?;
     let database = request.database.filter(|name| !name.is_empty()).unwrap_or_else(|| user.clone());
-    let session = front.server.connect(Startup { user, database, settings: request.settings, client_address }).await?;
+    let max_connections = Some(front.limits.sessions);
+    let startup = Startup { user, database, settings: request.settings, client_address, max_connections };
+    let session = server.connect(startup).await?;
     backend::authentication_ok(out);
     for (name, value) in session.parameters() {
         backend::parameter_status(out, &name, &value);

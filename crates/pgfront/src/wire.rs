@@ -18,6 +18,8 @@ use crate::frontend::{self, Frame, ProtocolViolation};
 
 /// Bytes asked of the socket at a time.
 const READ_BYTES: usize = 8 << 10;
+/// Input that is buffered while a statement runs. Beyond it TCP holds the client back.
+const READ_AHEAD_BYTES: usize = 256 << 10;
 /// Bytes of an output buffer that are kept between answers.
 const KEEP_BYTES: usize = 64 << 10;
 
@@ -90,12 +92,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         self.0.lock().input.starts_with(&[b'S', 0, 0, 0, 4])
     }
 
-    /// Ready when the client has gone. Takes in what it sends ahead, up to the limit of one message.
+    /// True if the Execute that follows the current message is already buffered.
+    pub fn execute_is_next(&self) -> bool {
+        frontend::execute_is_next(&self.0.lock().input)
+    }
+
+    /// Completes at the end of the client's input. It is not noticed behind more than [`READ_AHEAD_BYTES`].
     pub async fn gone(&self) {
         poll_fn(|cx| {
             let mut shared = self.0.lock();
             loop {
-                if shared.input.len() > shared.message_bytes_max {
+                if shared.input.len() >= READ_AHEAD_BYTES {
                     return Poll::Pending;
                 }
                 match shared.poll_fill(cx) {
@@ -174,9 +181,22 @@ impl<S: AsyncRead + Unpin> Shared<S> {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
-    use tokio::io::AsyncReadExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_waiting_statement_buffers_a_bounded_amount_of_input() {
+        let (mut client, server) = tokio::io::duplex(READ_BYTES);
+        let wire = Wire::new(server, 1 << 30);
+        let mut accepted = 0;
+        while let Some(written) = tokio::task::unconstrained(client.write(&[0; READ_BYTES])).now_or_never() {
+            accepted += written.expect("the pipe is open");
+            assert!(accepted <= 2 * READ_AHEAD_BYTES, "the client is never held back");
+            assert!(tokio::task::unconstrained(wire.gone()).now_or_never().is_none());
+        }
+        assert!(accepted >= READ_AHEAD_BYTES);
+    }
 
     #[tokio::test]
     async fn a_write_that_is_given_up_leaves_what_was_not_sent() {

@@ -94,7 +94,8 @@ fn a_notification_leaves_with_the_commit_of_its_transaction_and_no_other() {
             ask(&mut one, "BEGIN").await;
             way.run(&mut one, &format!("SELECT pg_notify('news', '{end}') IS NULL AS never")).await.unwrap();
             ask(&mut one, end).await;
-            heard.extend(two.take_notifications().into_iter().map(|notification| notification.payload));
+            two.wait_for_delivery().await;
+            heard.extend(two.take_notifications().unwrap().iter().map(|notification| notification.payload.to_string()));
         }
         heard == ["COMMIT"]
     });

@@ -12,6 +12,8 @@ const PATIENCE: Duration = Duration::from_secs(120);
 pub struct Wire {
     stream: TcpStream,
     input: Vec<u8>,
+    /// The body of BackendKeyData.
+    backend_key: Vec<u8>,
 }
 
 /// What came until the server was ready again, or closed the connection.
@@ -37,7 +39,7 @@ impl Wire {
         let stream = TcpStream::connect(address).expect("the port is open");
         stream.set_read_timeout(Some(PATIENCE)).expect("a time-out can be set");
         stream.set_write_timeout(Some(PATIENCE)).expect("a time-out can be set");
-        Wire { stream, input: Vec::new() }
+        Wire { stream, input: Vec::new(), backend_key: Vec::new() }
     }
 
     /// A session of root that is ready for a query.
@@ -67,13 +69,47 @@ impl Wire {
     }
 
     pub fn query(&mut self, text: &str) -> Said {
-        self.message(b'Q', &[text.as_bytes(), &[0]].concat());
+        self.send(&query(text));
         self.until_ready()
     }
 
     /// The same connection, to read from while the other one sends.
     pub fn reader(&self) -> Wire {
-        Wire { stream: self.stream.try_clone().expect("a socket can be cloned"), input: Vec::new() }
+        let stream = self.stream.try_clone().expect("a socket can be cloned");
+        Wire { stream, input: Vec::new(), backend_key: self.backend_key.clone() }
+    }
+
+    /// The CancelRequest for this session.
+    pub fn cancel_request(&self) -> Vec<u8> {
+        [&[0, 0, 0, 16, 4, 210, 22, 46][..], &self.backend_key].concat()
+    }
+
+    /// Sends messages, and returns the [summaries](Wire::summary) of the responses up to ReadyForQuery.
+    pub fn exchange(&mut self, messages: &[Vec<u8>]) -> String {
+        self.send(&messages.concat());
+        let mut summaries = Vec::new();
+        loop {
+            let summary = self.summary();
+            let is_last = summary.starts_with("Z:") || summary == "closed";
+            summaries.push(summary);
+            if is_last {
+                return summaries.join(" ");
+            }
+        }
+    }
+
+    /// The type of the next message, with its SQLSTATE, tag, status, only column or payload.
+    pub fn summary(&mut self) -> String {
+        let Some((kind, body)) = self.next() else { return "closed".to_owned() };
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end_matches('\0').replace('\0', ":");
+        let detail = match kind {
+            b'E' => field(&body, b'C'),
+            b'C' | b'Z' => text(&body),
+            b'D' => text(&body[6..]),
+            b'A' => text(&body[4..]),
+            _ => return char::from(kind).to_string(),
+        };
+        format!("{}:{detail}", char::from(kind))
     }
 
     /// Nothing more will be sent.
@@ -97,6 +133,7 @@ impl Wire {
                     return said;
                 }
                 Some((b'Z', _)) => return said,
+                Some((b'K', body)) => self.backend_key = body,
                 Some((b'E', body)) => said.errors.push((field(&body, b'C'), field(&body, b'M'))),
                 Some((b'D', body)) => {
                     said.rows += 1;
@@ -195,7 +232,16 @@ pub fn bind(formats: &[i16], parameters: &[Option<&[u8]>], result_formats: &[i16
 }
 
 pub fn execute() -> Vec<u8> {
-    message(b'E', &[0, 0, 0, 0, 0])
+    execute_rows(0)
+}
+
+/// Execute of the unnamed portal with a row limit.
+pub fn execute_rows(limit: u8) -> Vec<u8> {
+    message(b'E', &[0, 0, 0, 0, limit])
+}
+
+pub fn query(text: &str) -> Vec<u8> {
+    message(b'Q', &[text.as_bytes(), &[0]].concat())
 }
 
 pub fn sync() -> Vec<u8> {

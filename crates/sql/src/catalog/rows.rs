@@ -11,6 +11,7 @@
 //! | 7 ahead | 0, as in 4 | rows were written there ahead of a commit |
 //! | | 1, as in 4 | and that commit is done, or the rows are cleared; without it nobody will ever see them |
 //! | 8 table lock | oid | never a value: what a table's lock queue hangs on (session/table_locks) |
+//! | 9 notification | node, epoch, sequence | notifications of one transaction; index 2 says how far they are deleted (session/notify/log.rs) |
 //!
 //! Lower numbers than 100 are the catalog's; `placement` keeps its tables from 100 on.
 

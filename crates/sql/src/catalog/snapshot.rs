@@ -4,7 +4,7 @@
 //! the same catalog version. A transaction that runs DDL sees a copy with its own changes; it costs the maps, not the
 //! descriptors, which are shared.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use expr::Oid;
@@ -20,6 +20,8 @@ pub struct Catalog {
     version: Timestamp,
     /// What a transaction has changed and not committed; `None`: taken out.
     own: BTreeMap<(DescriptorKind, Oid), Option<Descriptor>>,
+    /// Schemas and relations that were taken from a later version ([`Catalog::extended_by`]).
+    newer: BTreeSet<Oid>,
     databases: Map<Oid, Database>,
     database_names: Map<String, Oid>,
     schemas: Map<Oid, Schema>,
@@ -83,10 +85,10 @@ impl SearchPath {
 }
 
 impl Catalog {
-    /// Commit number of the last change in it; `None` when a transaction's uncommitted changes are in it, so that no plan
-    /// made under it may be kept for others.
+    /// Commit number of the last change in it; `None` when it is one transaction's own view, so that no plan made under it
+    /// may be kept for others.
     pub fn version(&self) -> Option<Timestamp> {
-        self.own.is_empty().then_some(self.version)
+        (self.own.is_empty() && self.newer.is_empty()).then_some(self.version)
     }
 
     /// Commit number of the last committed change in it.
@@ -150,6 +152,49 @@ impl Catalog {
         }
         catalog.version = then.version;
         catalog
+    }
+
+    /// This catalog with what other transactions have created or altered in `now`, for a transaction that goes on reading
+    /// at this version's snapshot. A relation keeps its old definition if it is among `used` or was rewritten. Also returns
+    /// the relations that were added.
+    pub(crate) fn extended_by(&self, now: &Catalog, used: &[Oid]) -> (Catalog, Vec<Table>) {
+        let mut catalog = self.clone();
+        for Schema { row, descriptor, .. } in now.schemas.values() {
+            let is_known = self.schemas.contains_key(&descriptor.oid);
+            if !is_known && self.schema(descriptor.database, &descriptor.name).is_none() {
+                catalog.newer.insert(descriptor.oid);
+                catalog.put(*row, Descriptor::Schema(descriptor.clone()));
+            }
+        }
+        let is_own = |oid: Oid| self.own.contains_key(&(DescriptorKind::Relation, oid));
+        let others = now.relations.values().filter(|relation| !is_own(relation.table.oid));
+        let (known, unknown): (Vec<_>, Vec<_>) = others.partition(|it| self.relations.contains_key(&it.table.oid));
+        // Known relations come first, because a rename may free the name of a new one.
+        for Relation { row, table } in known {
+            let old = &self.relations[&table.oid];
+            if old.row != *row && old.table.storage() == table.storage() && !used.contains(&table.oid) {
+                catalog.put_newer(*row, with_indexes_of(&old.table, table));
+            }
+        }
+        let added = unknown.into_iter().filter(|new| catalog.put_newer(new.row, new.table.clone()));
+        let added = added.map(|new| new.table.clone()).collect();
+        (catalog, added)
+    }
+
+    /// False if another relation has the table's name here, or its schema is missing.
+    fn put_newer(&mut self, row: Timestamp, table: Table) -> bool {
+        let is_free = self.name_in(table.schema, &table.name).is_none_or(|named| named == Named::Relation(table.oid));
+        let fits = is_free && self.schemas.contains_key(&table.schema);
+        if fits {
+            self.newer.insert(table.oid);
+            self.put(row, Descriptor::Relation(table));
+        }
+        fits
+    }
+
+    /// True if the object's definition comes from a later version than this catalog's.
+    pub(crate) fn is_newer(&self, oid: Oid) -> bool {
+        self.newer.contains(&oid)
     }
 
     /// A table that the transaction has changed since `before`, and whose rows others had written anew after `then`:

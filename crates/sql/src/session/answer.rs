@@ -10,6 +10,7 @@ use txn::Scratch;
 
 use super::Output;
 use super::held::Held;
+use super::prepared::Planned;
 use crate::SqlResult;
 use crate::plan::Field;
 
@@ -22,11 +23,51 @@ pub(crate) struct Answer<'a> {
     held: Held,
     scratch: Option<Arc<dyn Scratch>>,
     has_left: bool,
+    /// The rows are not sent at the end, but kept for a portal that is fetched with a row limit.
+    stores: bool,
+    /// The plan of a query that has begun to run.
+    running: Option<Arc<Planned>>,
 }
 
 impl<'a> Answer<'a> {
     pub fn new(out: &'a mut dyn Output, describes: bool) -> Answer<'a> {
-        Answer { out, describes, described: false, holds: false, held: Held::default(), scratch: None, has_left: false }
+        Answer {
+            out,
+            describes,
+            described: false,
+            holds: false,
+            held: Held::default(),
+            scratch: None,
+            has_left: false,
+            stores: false,
+            running: None,
+        }
+    }
+
+    /// An answer whose rows are kept for [`Answer::take_stored`].
+    pub fn storing(out: &'a mut dyn Output, scratch: Option<Arc<dyn Scratch>>) -> Answer<'a> {
+        Answer { holds: true, scratch, stores: true, ..Answer::new(out, false) }
+    }
+
+    /// All rows of the statement, if they are to be stored instead of sent.
+    pub(super) fn take_stored(&mut self) -> Option<Held> {
+        self.stores.then(|| std::mem::take(&mut self.held))
+    }
+
+    /// A query begins to run. PostgreSQL describes its rows now, before any error; here that waits until it is certain that
+    /// the query is not planned again.
+    pub fn begin_query(&mut self, planned: &Arc<Planned>) {
+        if self.describes {
+            self.running = Some(planned.clone());
+        }
+    }
+
+    /// The statement has failed: sends the RowDescription that is still due.
+    pub fn fail(&mut self) -> SqlResult<()> {
+        match self.running.take() {
+            Some(planned) => self.describe(&planned.plan.fields),
+            None => Ok(()),
+        }
     }
 
     /// Rows are held from here on, in `scratch` if they are many.
@@ -47,6 +88,7 @@ impl<'a> Answer<'a> {
     pub fn start_over(&mut self) {
         assert!(!self.has_left, "rows that have left cannot be taken back");
         self.held = Held::default();
+        self.running = None;
     }
 
     pub fn has_held(&self) -> bool {
@@ -77,11 +119,16 @@ impl<'a> Answer<'a> {
         self.has_left = true;
     }
 
-    async fn send(&mut self, fields: &[Field], rows: &[Row], eval: &EvalContext<'_>) -> SqlResult<()> {
+    fn describe(&mut self, fields: &[Field]) -> SqlResult<()> {
         if self.describes && !self.described {
             self.described = true;
             self.out.fields(fields)?;
         }
+        Ok(())
+    }
+
+    async fn send(&mut self, fields: &[Field], rows: &[Row], eval: &EvalContext<'_>) -> SqlResult<()> {
+        self.describe(fields)?;
         if !rows.is_empty() {
             self.has_left = true;
             self.out.rows(fields, rows, eval).await?;

@@ -11,6 +11,7 @@ use txn::{Isolation, Savepoint, Transaction};
 
 use super::Notice;
 use super::advisory::AtSavepoint;
+use super::notify::{Pending, PendingMark};
 use super::settings::{Active, Layers};
 use super::table_locks::Announcer;
 use crate::catalog::ddl::AfterCommit;
@@ -38,6 +39,7 @@ pub(crate) struct Block {
     /// Microseconds since 2000: `now()`.
     pub began_at: i64,
     pub after_commit: AfterEnd,
+    pub notifications: Pending,
     /// Checks that wait for its end.
     pub deferred: Arc<DeferredChecks>,
 }
@@ -57,9 +59,6 @@ pub(crate) struct Open {
 #[derive(Clone, Default)]
 pub(crate) struct AfterEnd {
     pub ddl: Vec<AfterCommit>,
-    pub notify: Vec<(String, String)>,
-    /// LISTEN (true) and UNLISTEN; `None` is UNLISTEN *.
-    pub listen: Vec<(Option<String>, bool)>,
 }
 
 struct Mark {
@@ -68,6 +67,7 @@ struct Mark {
     savepoint: Option<Savepoint>,
     read_only: bool,
     after_commit: AfterEnd,
+    notifications: PendingMark,
     tables: TableModes,
     deferred: DeferredAtSavepoint,
     kept: Kept,
@@ -146,6 +146,7 @@ impl Block {
             savepoints: Vec::new(),
             began_at,
             after_commit: AfterEnd::default(),
+            notifications: Pending::default(),
             deferred: Arc::default(),
         }
     }
@@ -247,8 +248,8 @@ impl Block {
         let tables = self.open.as_ref().map(|open| open.used.modes_at_savepoint()).unwrap_or_default();
         let deferred = self.deferred.at_savepoint();
         let read_only = self.modes.read_only;
-        let name = name.to_owned();
-        self.savepoints.push(Mark { name, savepoint, read_only, after_commit, tables, deferred, kept });
+        let (name, notifications) = (name.to_owned(), self.notifications.mark());
+        self.savepoints.push(Mark { name, savepoint, read_only, after_commit, notifications, tables, deferred, kept });
     }
 
     /// The savepoint and all after it are forgotten; what was done stays.
@@ -272,6 +273,7 @@ impl Block {
         let Some(mark) = self.savepoints.last() else { return Ok(None) };
         let (kept, read_only) = (mark.kept.clone(), mark.read_only);
         self.after_commit = mark.after_commit.clone();
+        self.notifications.rollback_to(mark.notifications);
         self.deferred.rollback_to(mark.deferred.clone());
         if let Some(open) = &self.open {
             open.used.rollback_modes_to(mark.tables.clone());

@@ -4,29 +4,13 @@
 //! forgotten, as PostgreSQL forgets it. COMMIT is not watched (protocol.md, rule 3).
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
+use env::{Env, Mono};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::SqlError;
-
-/// Lets somebody else end what a session is running; cheap to clone.
-#[derive(Clone)]
-pub struct CancelHandle {
-    watch: Arc<Watch>,
-}
-
-impl CancelHandle {
-    /// The running statement ends with 57014 at its next await or batch; no effect between statements.
-    pub fn cancel(&self) {
-        self.watch.request(Request::Cancel);
-    }
-
-    /// The running statement ends and so does the session (57P01), also when no statement is running.
-    pub fn terminate(&self) {
-        self.watch.request(Request::Terminate);
-    }
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
@@ -36,23 +20,53 @@ enum Request {
     Terminate,
 }
 
-/// Shared by a session and the handles to it.
+/// A session's cancellation token.
 pub(crate) struct Watch {
     request: AtomicU8,
     changed: Notify,
+    /// When `statement_timeout` ends the running statement, and the clock to read.
+    deadline: Mutex<Option<(Mono, Env)>>,
+    /// Spares [`Watch::check`] the lock while there is no deadline.
+    has_deadline: AtomicBool,
 }
 
 impl Watch {
     pub(crate) fn new() -> Arc<Watch> {
-        Arc::new(Watch { request: AtomicU8::new(Request::None as u8), changed: Notify::new() })
+        Arc::new(Watch {
+            request: AtomicU8::new(Request::None as u8),
+            changed: Notify::new(),
+            deadline: Mutex::new(None),
+            has_deadline: AtomicBool::new(false),
+        })
     }
 
-    pub(crate) fn handle(self: &Arc<Watch>) -> CancelHandle {
-        CancelHandle { watch: self.clone() }
+    /// The running statement ends with 57014 at its next await or check; no effect between statements.
+    pub(crate) fn cancel(&self) {
+        self.request(Request::Cancel);
+    }
+
+    /// The running statement ends and so does the session (57P01), also when no statement is running.
+    pub(crate) fn terminate(&self) {
+        self.request(Request::Terminate);
+    }
+
+    pub(crate) fn set_deadline(&self, deadline: Mono, env: &Env) {
+        *self.deadline.lock() = Some((deadline, env.clone()));
+        self.has_deadline.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn clear_deadline(&self) {
+        self.has_deadline.store(false, Ordering::Relaxed);
+    }
+
+    fn is_past_deadline(&self) -> bool {
+        self.has_deadline.load(Ordering::Relaxed)
+            && self.deadline.lock().as_ref().is_some_and(|(deadline, env)| env.now() >= *deadline)
     }
 
     /// A statement starts: what was asked before does not concern it.
     pub(crate) fn start_statement(&self) {
+        self.clear_deadline();
         // A terminated session stays terminated.
         let _already = self.request.compare_exchange(
             Request::Cancel as u8,
@@ -67,9 +81,10 @@ impl Watch {
         self.changed.notify_waiters();
     }
 
-    /// Between two batches of work that never awaits.
+    /// Fails if the statement is cancelled or has timed out. For work that never awaits.
     pub(crate) fn check(&self) -> Result<(), SqlError> {
         match self.request.load(Ordering::Acquire) {
+            0 if self.is_past_deadline() => Err(timed_out()),
             0 => Ok(()),
             1 => Err(SqlError::new("57014", "canceling statement due to user request")),
             _ => Err(terminated()),
@@ -98,6 +113,10 @@ impl Watch {
             changed.await;
         }
     }
+}
+
+pub(super) fn timed_out() -> SqlError {
+    SqlError::new("57014", "canceling statement due to statement timeout")
 }
 
 fn terminated() -> SqlError {

@@ -91,26 +91,25 @@ impl Session {
         }
         self.close_portals_but_held();
         let Some(mut block) = self.block.take() else { unreachable!("it was just there") };
-        let Some(open) = block.take_open() else {
-            self.end_advisory_locks().await;
-            self.state.settings(|settings| settings.end_transaction());
-            self.carry_out(&block.after_commit);
-            return Ok(());
+        // The announcer withdraws the transaction's table locks when it is dropped, which must be after the commit.
+        let (txn, _announcer) = match block.take_open() {
+            Some(open) => {
+                self.commit_after_newer_relations(&open);
+                let txn = Arc::into_inner(open.txn);
+                let txn = txn.unwrap_or_else(|| unreachable!("portals and statements of the block are gone"));
+                (Some(txn), Some(open.announcer))
+            }
+            None => (None, None),
         };
-        let changes_catalog = open.txn.changes_catalog();
-        let txn = Arc::into_inner(open.txn);
-        let txn = txn.unwrap_or_else(|| unreachable!("portals and statements of the block are gone"));
-        let committed = txn.commit().await;
+        let committed = self.commit_with(txn, &block.notifications).await;
         self.end_advisory_locks().await;
-        if changes_catalog {
-            // What the session has is the transaction's own view.
-            self.catalog = None;
+        if self.catalog.as_ref().is_some_and(|catalog| catalog.version().is_none()) {
+            self.forget_own_catalog();
         }
         match committed {
-            Ok(_) => {
+            Ok(()) => {
                 self.keep_portals();
                 self.state.settings(|settings| settings.end_transaction());
-                self.carry_out(&block.after_commit);
                 self.follow_up(block.after_commit.ddl).await;
                 Ok(())
             }

@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use expr::{Datum, EvalContext, Oid, SqlType};
+use txn::Stamp;
 
 use super::answer::Answer;
 use super::parameters::read_parameter;
 use super::portal::{Portal, Progress};
 use super::prepared::{Planned, Prepared, planned_part};
 use super::run::{Limit, Place, tag};
+use super::stored_result::StoredResult;
 use super::{Output, Session};
 use crate::exec;
 use crate::parse;
@@ -25,6 +27,14 @@ pub(super) struct NamedStatement {
     pub promised: Option<Arc<Planned>>,
     /// EXPLAIN and DECLARE with parameters: the plan of the statement in them, which knows their types.
     pub inner: Option<Arc<Planned>>,
+}
+
+/// The timestamp that Parse has fetched, for the Execute that [follows it](Session::execute_follows).
+#[derive(Clone, Copy)]
+pub(super) struct Prefetched {
+    pub stamp: Stamp,
+    /// [`TableLocks::ends`](super::table_locks::TableLocks::ends) before it was fetched.
+    pub table_lock_ends: u64,
 }
 
 impl NamedStatement {
@@ -52,8 +62,8 @@ impl Session {
     }
 
     fn parse_one(&mut self, text: &str, param_types: &[Oid]) -> SqlResult<Arc<Prepared>> {
-        let is_plain = param_types.iter().all(|oid| oid.0 == 0);
-        if let Some(known) = Some(&self.server.texts).filter(|_| is_plain).and_then(|texts| texts.find(text)) {
+        let declared = if param_types.iter().all(|oid| oid.0 == 0) { &[] } else { param_types };
+        if let Some(known) = self.server.texts.find(text, declared) {
             return Ok(known);
         }
         let mut statements = parse::parse(text)?;
@@ -61,13 +71,10 @@ impl Session {
             return Err(SqlError::new("42601", "cannot insert multiple commands into a prepared statement"));
         }
         let (statement, parameter) = statements.pop().map(|parsed| (parsed.statement, parsed.parameter)).unzip();
-        let declared = if is_plain { Vec::new() } else { param_types.to_vec() };
-        let mut prepared = Prepared::new(text.into(), statement, declared, self.server.now_micros());
+        let mut prepared = Prepared::new(text.into(), statement, declared.to_vec(), self.server.now_micros());
         prepared.parameter = parameter.flatten();
         let prepared = Arc::new(prepared);
-        if is_plain && prepared.is_planned() {
-            self.server.texts.keep(&prepared);
-        }
+        self.server.texts.keep(&prepared);
         Ok(prepared)
     }
 
@@ -77,14 +84,12 @@ impl Session {
             return Ok(None);
         }
         let limit = self.limit();
-        let open = self.block.as_ref().and_then(|block| block.open().cloned());
-        let catalog = match open {
-            Some(open) => limit.run(self.server.catalogs.at(open.txn.stamp(), self.catalog.as_ref())).await?,
-            None => {
-                let stamp = self.stamp_of(prepared, &limit).await?;
-                limit.run(self.server.catalogs.at(stamp, self.catalog.as_ref())).await?
-            }
-        };
+        if let Some(open) = self.block.as_ref().and_then(|block| block.open().cloned()) {
+            let mut catalog = self.catalog_of(&open, &limit).await?;
+            return self.plan_in_transaction(prepared, &open, &mut catalog, &limit).await.map(Some);
+        }
+        let stamp = self.stamp_of(prepared, &limit).await?;
+        let catalog = limit.run(self.server.catalogs.at(stamp, self.catalog.as_ref())).await?;
         self.catalog = Some(catalog.clone());
         self.plan(prepared, &catalog).map(Some)
     }
@@ -172,31 +177,40 @@ impl Session {
     /// Execute: rows, then CommandComplete, EmptyQueryResponse or PortalSuspended; never RowDescription. `max_rows` 0 is all.
     pub async fn execute(&mut self, portal: &str, max_rows: u32, out: &mut dyn Output) -> SqlResult<()> {
         self.watch.start_statement();
-        let commits = std::mem::take(&mut self.sync_follows);
+        let result = self.execute_portal(portal, max_rows, out).await;
+        self.forget_lookahead();
+        result
+    }
+
+    async fn execute_portal(&mut self, portal: &str, max_rows: u32, out: &mut dyn Output) -> SqlResult<()> {
         let found = self.portal(portal)?;
         let (prepared, promised) = (found.prepared.clone(), found.promised.clone());
         if prepared.statement.is_none() {
             return out.empty_query();
         }
         self.check_block(&prepared)?;
+        let commits = self.sync_follows;
         let alone = commits && self.block.is_none();
-        let found = self.portal(portal)?;
+        if alone && self.run_point(portal, max_rows, out).await? {
+            return Ok(());
+        }
         let piecemeal = max_rows > 0 && promised.as_ref().is_some_and(|planned| !planned.writes);
+        let found = self.portal(portal)?;
         match &found.progress {
             Progress::NotStarted if !piecemeal => {
-                let params = std::mem::take(&mut self.portal(portal)?.params);
-                let is_done = match &promised {
-                    Some(planned) if alone => self.run_point(&prepared, planned, &params, out).await?,
-                    _ => false,
+                let params = std::mem::take(&mut found.params);
+                let answer = match max_rows {
+                    0 => Answer::new(out, false),
+                    _ => Answer::storing(out, self.server.config.txn.scratch()),
                 };
-                if !is_done {
-                    let place = Place { alone, commits, in_message: false };
-                    self.run(&prepared, promised.as_ref(), &params, Answer::new(out, false), place).await?;
+                let place = Place { alone, commits, in_message: false };
+                match self.run(&prepared, promised.as_ref(), &params, answer, place).await? {
+                    Some(stored) => Box::pin(self.fetch_stored(portal, Box::new(stored), max_rows, out)).await,
+                    None => {
+                        self.set_progress(portal, Progress::Done);
+                        Ok(())
+                    }
                 }
-                if let Some(portal) = self.portals.get_mut(portal) {
-                    portal.progress = Progress::Done;
-                }
-                Ok(())
             }
             Progress::NotStarted | Progress::Running { .. } => {
                 self.state.begin_query(&prepared.source, self.server.now_micros());
@@ -204,8 +218,36 @@ impl Session {
                 let result = Box::pin(self.execute_piece(portal, max_rows, alone, out)).await;
                 self.end_statement(result).await
             }
-            Progress::Done if promised.as_ref().is_some_and(|planned| !planned.writes) => out.complete("SELECT 0"),
+            Progress::Stored(_) => {
+                let Progress::Stored(stored) = std::mem::replace(&mut found.progress, Progress::Done) else {
+                    unreachable!("it was just matched")
+                };
+                Box::pin(self.fetch_stored(portal, stored, max_rows, out)).await
+            }
+            Progress::Done if promised.as_ref().is_some_and(|planned| planned.fields().is_some()) => {
+                out.complete(&tag(&prepared, 0))
+            }
             Progress::Done => Err(SqlError::new("55000", format!("portal \"{portal}\" cannot be run"))),
+        }
+    }
+
+    async fn fetch_stored(
+        &mut self,
+        portal: &str,
+        mut stored: Box<StoredResult>,
+        max_rows: u32,
+        out: &mut dyn Output,
+    ) -> SqlResult<()> {
+        let (limit, surroundings) = (self.limit(), self.surroundings());
+        limit.run(stored.fetch(row_limit(max_rows), &surroundings.eval(), out)).await?;
+        self.set_progress(portal, Progress::Stored(stored));
+        Ok(())
+    }
+
+    /// The portal is gone already if its statement has ended the transaction.
+    pub(super) fn set_progress(&mut self, portal: &str, progress: Progress) {
+        if let Some(portal) = self.portals.get_mut(portal) {
+            portal.progress = progress;
         }
     }
 
@@ -252,7 +294,7 @@ impl Session {
         let Progress::Running { query, planned } = &mut portal.progress else {
             unreachable!("only a running portal is fetched")
         };
-        let most = if max_rows == 0 { usize::MAX } else { max_rows as usize };
+        let most = row_limit(max_rows);
         let planned = planned.clone();
         let mut sent = 0;
         while sent < most {
@@ -286,20 +328,24 @@ impl Session {
 
     /// Sync: ends the implicit transaction of a pipeline. An error is to be sent before ReadyForQuery.
     pub async fn sync(&mut self, out: &mut dyn Output) -> SqlResult<()> {
-        self.sync_follows = false;
-        if self.block.as_ref().is_some_and(|block| !block.explicit)
-            && let Err(error) = self.commit_block().await
-        {
-            self.end_block_badly().await;
-            return Err(error);
+        self.forget_lookahead();
+        match &self.block {
+            None => self.close_portals_of_block(),
+            Some(block) if block.explicit => {}
+            Some(_) => self.commit_block().await?,
         }
         self.report(out)
     }
 
     /// An extended-protocol message failed: ends the implicit transaction, or marks the block failed.
     pub async fn fail(&mut self) {
-        self.sync_follows = false;
+        self.forget_lookahead();
         self.statement_failed().await;
+    }
+
+    /// Forgets what was known of the messages that follow.
+    fn forget_lookahead(&mut self) {
+        (self.sync_follows, self.execute_follows, self.prefetched) = (false, false, None);
     }
 
     fn statement(&self, name: &str) -> SqlResult<&NamedStatement> {
@@ -316,6 +362,11 @@ impl Session {
         let portal = self.portals.get_mut(name);
         portal.ok_or_else(|| SqlError::new("34000", format!("portal \"{name}\" does not exist")))
     }
+}
+
+/// In Execute, 0 means no limit.
+fn row_limit(max_rows: u32) -> usize {
+    if max_rows == 0 { usize::MAX } else { max_rows as usize }
 }
 
 /// The statement in EXPLAIN or DECLARE, if it has parameters. 0A000 for CREATE TABLE AS that has some.

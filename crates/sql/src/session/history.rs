@@ -20,6 +20,7 @@ use txn::Stamp;
 
 use super::Session;
 use super::block::Open;
+use super::extended::Prefetched;
 use super::prepared::Prepared;
 use super::run::Limit;
 use super::server::EPOCH_MS;
@@ -60,7 +61,12 @@ impl Session {
         let of_block = self.block.as_ref().and_then(|block| block.modes.system_time);
         match of_statement.or(of_block) {
             Some(at) => Ok(Stamp { at, catalog: Timestamp::ZERO, unsettled: true }),
-            None => limit.run(self.server.config.txn.oracle().fresh()).await,
+            None => {
+                let table_lock_ends = self.server.table_locks.ends();
+                let stamp = limit.run(self.server.config.txn.stamp()).await?;
+                self.prefetched = self.execute_follows.then_some(Prefetched { stamp, table_lock_ends });
+                Ok(stamp)
+            }
         }
     }
 

@@ -19,11 +19,12 @@
 //!
 //! A statement that meets a newer version under its locks runs again at a fresh number; a statement alone in its
 //! transaction that cannot be serialized runs again in a new one. Both only while no row of it has left the server
-//! ([`answer`]).
+//! ([`answer`]), and while it has had no effect that a rollback leaves in place, such as `setval` or an advisory unlock.
 
 pub(crate) mod advisory;
 mod answer;
 mod block;
+mod broadcast;
 mod cancel;
 mod catalog_functions;
 pub(crate) mod cluster_version;
@@ -37,6 +38,7 @@ mod functions;
 mod held;
 mod history;
 pub(crate) mod neighbours;
+mod newer_relations;
 mod notify;
 mod online_index;
 mod output;
@@ -45,6 +47,7 @@ mod planner;
 mod point;
 mod portal;
 mod prepared;
+mod proto;
 mod registry;
 mod run;
 mod sequence;
@@ -54,6 +57,7 @@ mod shared_snapshot;
 mod signal;
 mod simple;
 mod state;
+mod stored_result;
 mod table_locks;
 mod texts;
 mod utility;
@@ -63,18 +67,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use answer::Answer;
-pub use cancel::CancelHandle;
 pub(crate) use cancel::Watch;
 pub(crate) use functions::Functions;
 pub use notify::Notification;
 pub use output::{CopyFormat, Mark, Notice, Output, TransactionStatus};
-pub use server::{Server, ServerConfig, Startup};
+pub use server::{MAX_CONNECTIONS_LIMIT, Server, ServerConfig, Startup};
 pub(crate) use settings::Active;
 pub(crate) use shared_snapshot::Sharing;
 
 use self::block::{Block, Modes};
-use self::extended::NamedStatement;
-use self::notify::Ear;
+use self::extended::{NamedStatement, Prefetched};
+use self::notify::Listener;
 use self::portal::Portal;
 use self::prepared::PlanSettings;
 use self::run::Spent;
@@ -82,7 +85,7 @@ use self::state::SessionState;
 use crate::catalog::Catalog;
 use crate::{SqlError, SqlResult};
 
-/// One connection. One task at a time uses it; see [`CancelHandle`] for the only door from outside.
+/// One connection. One task at a time uses it; others can only cancel its statement or terminate it.
 pub struct Session {
     server: Arc<Server>,
     watch: Arc<Watch>,
@@ -96,7 +99,10 @@ pub struct Session {
     /// Reported settings as the client knows them, and the generation they were looked at.
     reported: (u64, Vec<String>),
     sync_follows: bool,
-    ear: Ear,
+    execute_follows: bool,
+    prefetched: Option<Prefetched>,
+    listener: Listener,
+    cancel_key: u32,
     /// Of the statement that runs.
     spent: Spent,
 }
@@ -107,8 +113,9 @@ impl Session {
         self.state.id
     }
 
-    pub fn cancel_handle(&self) -> CancelHandle {
-        self.watch.handle()
+    /// The secret of BackendKeyData, for [`Server::cancel_query`].
+    pub fn cancel_key(&self) -> u32 {
+        self.cancel_key
     }
 
     /// Completes when the session is to end, with what the client is to be told. For when no statement runs.
@@ -137,9 +144,7 @@ impl Session {
                 (active.idle_in_transaction, "25P03", "terminating connection due to idle-in-transaction timeout")
             }
         };
-        let mut error = SqlError::new(state, message);
-        error.0.severity = crate::Severity::Fatal;
-        limit.map(|limit| (limit, error))
+        Some((limit?, server::fatal(SqlError::new(state, message))))
     }
 
     /// The settings that ParameterStatus reports after start-up; changes come through [`Output::parameter`].
@@ -151,6 +156,12 @@ impl Session {
     /// block can then commit, and run again by itself, before its answer leaves.
     pub fn sync_follows(&mut self) {
         self.sync_follows = true;
+    }
+
+    /// Call before [`Session::parse`] when the Execute that follows has already arrived. One timestamp then serves both:
+    /// it is fetched after the client has asked for the statement to run.
+    pub fn execute_follows(&mut self) {
+        self.execute_follows = true;
     }
 
     /// Terminate, or the client went away.
@@ -221,6 +232,14 @@ impl Session {
             out.parameter(name, &value)?;
         }
         Ok(())
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.stop_listening();
+        self.state.advisory.clone().close(self.server.clone());
+        self.server.sessions.remove(self.state.id);
     }
 }
 

@@ -11,10 +11,10 @@ use keyspace::encoding::{put_bytes, put_uint, take_bytes, take_uint};
 use keyspace::{Key, NodeId, Timestamp, TxnId};
 use txn::{LockMode, Stamp};
 
-use super::Server;
 use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::signal::Signal;
 use super::table_locks::Announcement;
+use super::{Server, broadcast};
 use crate::catalog::providers::{OwnerRow, SessionView, TransactionRow, Views};
 use crate::{SqlError, SqlResult};
 
@@ -60,6 +60,10 @@ pub(crate) enum Answer {
 impl Server {
     /// Answers a node that asked with [`ClusterView::ask_sessions`](crate::catalog::providers::ClusterView::ask_sessions).
     pub async fn answer(self: &Arc<Self>, question: Bytes) -> Bytes {
+        if let [broadcast::FORMAT, message @ ..] = &question[..] {
+            self.receive_broadcast(message);
+            return Bytes::new();
+        }
         let answer = match Question::decode(&question) {
             None => Answer::Failed,
             Some(Question::Announce(announcement)) => match self.enter_users(announcement).await {

@@ -24,6 +24,7 @@ use super::Session;
 use super::block::Block;
 use super::prepared::{Planned, Prepared};
 use super::run::{Limit, Started, TRIES_MAX};
+use super::stored_result::StoredResult;
 use crate::exec::{self, Context, Demand, HeldRows, OnNewer};
 use crate::plan::Field;
 use crate::{Retry, SqlError, SqlResult};
@@ -47,6 +48,8 @@ pub(super) enum Progress {
         query: RunningQuery,
         planned: Arc<Planned>,
     },
+    /// It has run to its end, and its rows are fetched with a row limit.
+    Stored(Box<StoredResult>),
     /// All its rows have been given out.
     Done,
 }
@@ -249,7 +252,7 @@ impl Session {
     pub(super) fn close_portals_but_held(&mut self) {
         self.portals.retain(|_, portal| match &portal.progress {
             Progress::Running { query, .. } => portal.is_held() && query.work.is_none(),
-            Progress::NotStarted | Progress::Done => portal.is_held(),
+            Progress::NotStarted | Progress::Stored(_) | Progress::Done => portal.is_held(),
         });
     }
 

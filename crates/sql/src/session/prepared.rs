@@ -26,8 +26,12 @@ pub(crate) struct Prepared {
     pub parameter: Option<(u32, At)>,
     /// Microseconds since 2000.
     pub prepared_at: i64,
-    plan: Mutex<Option<Arc<Planned>>>,
+    /// The newest last. Sessions share a statement, and those with another role, database or search path need their own plan.
+    plans: Mutex<Vec<Arc<Planned>>>,
 }
+
+/// Plans kept for one statement.
+const PLANS_MAX: usize = 4;
 
 /// A plan and what must hold for it to be used again.
 pub(crate) struct Planned {
@@ -75,7 +79,7 @@ impl Validity {
 
 impl Prepared {
     pub fn new(source: Arc<str>, statement: Option<Statement>, declared: Vec<Oid>, prepared_at: i64) -> Prepared {
-        Prepared { source, statement, declared, from_sql: false, parameter: None, prepared_at, plan: Mutex::new(None) }
+        Prepared { source, statement, declared, from_sql: false, parameter: None, prepared_at, plans: Mutex::default() }
     }
 
     /// A statement that stands in this one, with the same text and parameters.
@@ -84,15 +88,28 @@ impl Prepared {
     }
 
     pub fn plan_for(&self, now: &Validity) -> Option<Arc<Planned>> {
-        self.plan.lock().as_ref().filter(|planned| planned.validity.holds(now)).cloned()
+        self.plans.lock().iter().rev().find(|planned| planned.validity.holds(now)).cloned()
     }
 
     pub fn keep_plan(&self, planned: Arc<Planned>) {
-        *self.plan.lock() = Some(planned);
+        if planned.validity.catalog.is_none() {
+            return;
+        }
+        let mut plans = self.plans.lock();
+        plans.retain(|kept| kept.validity.catalog >= planned.validity.catalog);
+        if plans.len() == PLANS_MAX {
+            plans.remove(0);
+        }
+        plans.push(planned);
     }
 
     pub fn forget_plan(&self) {
-        *self.plan.lock() = None;
+        self.plans.lock().clear();
+    }
+
+    /// True if its newest plan is a point read. The plan under the current catalog very likely is one too.
+    pub fn is_point_read(&self) -> bool {
+        self.plans.lock().last().is_some_and(|planned| planned.point(self).is_some())
     }
 
     /// Does it go through the planner?

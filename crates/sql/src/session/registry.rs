@@ -24,6 +24,7 @@ pub(crate) struct Registry {
     node: NodeId,
     next: AtomicU32,
     sessions: Mutex<BTreeMap<u32, Weak<SessionState>>>,
+    cancel_keys: Mutex<BTreeMap<u32, u32>>,
     /// Numbers that somebody is about to read at, and until when this node answers for them.
     kept: Mutex<Vec<(Timestamp, Mono)>>,
 }
@@ -42,7 +43,13 @@ pub(crate) fn may_be_of(node: NodeId, session: u32) -> bool {
 
 impl Registry {
     pub fn new(node: NodeId) -> Registry {
-        Registry { node, next: AtomicU32::new(1), sessions: Mutex::default(), kept: Mutex::default() }
+        Registry {
+            node,
+            next: AtomicU32::new(1),
+            sessions: Mutex::default(),
+            cancel_keys: Mutex::default(),
+            kept: Mutex::default(),
+        }
     }
 
     /// A number that no other open session has, also on other nodes: the node's number, then a counter. It is an int4 that is
@@ -57,11 +64,13 @@ impl Registry {
         }
     }
 
-    pub fn add(&self, state: &Arc<SessionState>) {
+    pub fn add(&self, state: &Arc<SessionState>, cancel_key: u32) {
+        self.cancel_keys.lock().insert(state.id, cancel_key);
         self.sessions.lock().insert(state.id, Arc::downgrade(state));
     }
 
     pub fn remove(&self, session: u32) {
+        self.cancel_keys.lock().remove(&session);
         self.sessions.lock().remove(&session);
     }
 
@@ -116,9 +125,23 @@ impl Registry {
     pub fn signal(&self, session: u32, signal: Signal) {
         let Some(session) = self.find(session) else { return };
         match signal {
-            Signal::Cancel => session.watch.handle().cancel(),
-            Signal::Terminate => session.watch.handle().terminate(),
+            Signal::Cancel => session.watch.cancel(),
+            Signal::Terminate => session.watch.terminate(),
         }
+    }
+
+    /// Cancels the session's statement. False if this node has no session with that id and key.
+    pub fn cancel(&self, session: u32, key: u32) -> bool {
+        let matches = self.cancel_keys.lock().get(&session) == Some(&key);
+        if matches {
+            self.signal(session, Signal::Cancel);
+        }
+        matches
+    }
+
+    pub fn terminate_all(&self) {
+        let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
+        sessions.iter().for_each(|session| session.watch.terminate());
     }
 
     fn find(&self, session: u32) -> Option<Arc<SessionState>> {

@@ -11,8 +11,9 @@ use super::advisory::AdvisoryLocks;
 use super::answer::Answer;
 use super::block::{Block, Open};
 use super::prepared::{Planned, Prepared};
+use super::stored_result::StoredResult;
 use super::table_locks::Announcer;
-use super::{Active, Functions, Session, Sharing, TransactionStatus, Watch, block};
+use super::{Active, Functions, Session, Sharing, TransactionStatus, Watch, block, cancel};
 use crate::catalog::providers::{CursorRow, PreparedRow};
 use crate::catalog::{Catalog, Recorded, UsedTables};
 use crate::exec::{self, Context, OnNewer, Profile};
@@ -99,7 +100,7 @@ impl Limit {
             done = work => done.map_err(Into::into),
             error = self.watch.cancelled() => Err(error),
             error = self.advisory.deadlock() => Err(error),
-            () = over => Err(SqlError::new("57014", "canceling statement due to statement timeout")),
+            () = over => Err(cancel::timed_out()),
         }
     }
 }
@@ -119,6 +120,7 @@ pub(super) const TRIES_MAX: u32 = 100;
 
 impl Session {
     /// Runs a statement and sends its answer up to CommandComplete. The caller looks after the block when it fails.
+    /// If the statement returns rows and `answer` is [storing](Answer::storing), they are returned instead of sent.
     pub(super) async fn run(
         &mut self,
         prepared: &Arc<Prepared>,
@@ -126,16 +128,20 @@ impl Session {
         params: &[Datum],
         mut answer: Answer<'_>,
         place: Place,
-    ) -> SqlResult<()> {
+    ) -> SqlResult<Option<StoredResult>> {
         self.check_block(prepared)?;
         self.state.begin_query(&prepared.source, self.server.now_micros());
         let result = self.run_and_answer(prepared, promised, params, &mut answer, place).await;
+        if result.is_err() {
+            answer.fail()?;
+        }
         self.end_statement(result).await
     }
 
     /// What follows every statement, and every piece that is fetched of a portal. From here on its calls stand: a later statement
     /// that runs again takes back only its own.
-    pub(super) async fn end_statement(&mut self, result: SqlResult<()>) -> SqlResult<()> {
+    pub(super) async fn end_statement<T>(&mut self, result: SqlResult<T>) -> SqlResult<T> {
+        self.watch.clear_deadline();
         let result = result.map_err(|error| self.name_place(error));
         if result.is_err() {
             self.state.take_notifies();
@@ -168,7 +174,7 @@ impl Session {
         params: &[Datum],
         answer: &mut Answer<'_>,
         place: Place,
-    ) -> SqlResult<()> {
+    ) -> SqlResult<Option<StoredResult>> {
         let limit = self.limit();
         self.spent = Spent::default();
         let mut tries = 0;
@@ -187,13 +193,17 @@ impl Session {
             match result {
                 Ok((outcome, surroundings)) => {
                     if let Some(fields) = outcome.columns.fields() {
+                        if let Some(rows) = answer.take_stored() {
+                            self.report(answer.out())?;
+                            return Ok(Some(StoredResult::new(outcome, rows)));
+                        }
                         match &surroundings {
                             Some(surroundings) => answer.release(fields, &surroundings.eval()).await?,
                             None => answer.release(fields, &EvalContext::detached()).await?,
                         }
                     }
                     self.report(answer.out())?;
-                    return answer.out().complete(&outcome.tag);
+                    return answer.out().complete(&outcome.tag).map(|()| None);
                 }
                 Err(error) if answer.may_start_over() && self.may_start_over(&error, before, tries) => {
                     tries += 1;
@@ -252,6 +262,7 @@ impl Session {
         limit: &'a Limit,
     ) -> BoxFuture<'a, SqlResult<Outcome>> {
         Box::pin(async move {
+            self.include_newer_relations(prepared, limit).await?;
             match &prepared.statement {
                 Some(Statement::Utility(utility)) => {
                     self.run_utility(utility, prepared, params, answer, place, limit).await
@@ -280,6 +291,10 @@ impl Session {
         let env = self.server.config.env.clone();
         let timeout = self.state.active().statement_timeout;
         let deadline = timeout.map(|timeout| env.now() + timeout);
+        match deadline {
+            Some(deadline) => self.watch.set_deadline(deadline, &env),
+            None => self.watch.clear_deadline(),
+        }
         Limit { watch: self.watch.clone(), env, advisory: self.state.advisory.clone(), deadline }
     }
 
@@ -337,7 +352,7 @@ impl Session {
         if let Some(block) = &mut self.block
             && block.begins_anew()
         {
-            block.ends_seen = self.server.table_locks.ends();
+            block.ends_seen = self.prefetched.map_or_else(|| self.server.table_locks.ends(), |it| it.table_lock_ends);
         }
         let open = self.open_transaction(limit).await?;
         self.state.advisory.begin_statement(&self.server, open.txn.id());
@@ -368,7 +383,10 @@ impl Session {
             reads_for: None,
             lock_timeout,
         };
-        let txn = limit.run(self.server.config.txn.begin(options)).await?;
+        let txn = match self.prefetched.take() {
+            Some(prefetched) => self.server.config.txn.begin_at(prefetched.stamp, options)?,
+            None => limit.run(self.server.config.txn.begin(options)).await?,
+        };
         let used = UsedTables::new(self.server.catalogs.clone(), txn.isolation());
         self.state.set_txn(&txn, &used);
         txn.set_schema_guard(used.clone());
@@ -464,7 +482,10 @@ impl Session {
         limit: &Limit,
     ) -> SqlResult<Outcome> {
         let mut started = self.start_planned(prepared, promised.map(|planned| &**planned), limit).await?;
-        let rows = self.run_plan(&mut started, params, answer, None, limit).await?;
+        let rows = match self.run_point_in_transaction(&started, params, answer, limit).await? {
+            Some(rows) => rows,
+            None => self.run_plan(&mut started, params, answer, None, limit).await?,
+        };
         Ok(Outcome { tag: tag(prepared, rows), columns: Columns::Planned(started.planned) })
     }
 
@@ -489,6 +510,9 @@ impl Session {
             let Started { open, catalog, planned, .. } = &*started;
             let ctx = self.context_of(planned, open, catalog.clone(), params);
             let on_newer = OnNewer::after(tries, open.txn.isolation());
+            if !planned.writes && profile.is_none() {
+                answer.begin_query(planned);
+            }
             match limit.run(exec::run(&planned.plan, &ctx, on_newer, profile, answer)).await {
                 Err(error) if error.0.retry == Retry::Statement && answer.may_start_over() && tries < TRIES_MAX => {
                     tries += 1;

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use txn::TxnClient;
 
 use super::Session;
-use super::notify::{Channels, Ear};
+use super::notify::{Channels, Listener, Publisher};
 use super::registry::Registry;
 use super::run::Spent;
 use super::settings::Settings;
@@ -39,6 +39,7 @@ pub struct Server {
     pub(crate) catalogs: Arc<CatalogCache>,
     pub(crate) texts: Texts,
     pub(crate) channels: Channels,
+    pub(crate) publisher: Publisher,
     pub(crate) ids: IdPool,
     pub(crate) sessions: Arc<Registry>,
     pub(crate) table_locks: TableLocks,
@@ -57,7 +58,12 @@ pub struct Startup {
     pub settings: Vec<(String, String)>,
     /// For `pg_stat_activity` and `inet_client_addr()`.
     pub client_address: Option<std::net::SocketAddr>,
+    /// The session limit of the listener that admitted the client.
+    pub max_connections: Option<usize>,
 }
+
+/// The largest value of `max_connections`, as in PostgreSQL.
+pub const MAX_CONNECTIONS_LIMIT: usize = 262_143;
 
 /// Milliseconds from 1970 to 2000, PostgreSQL's epoch.
 pub(super) const EPOCH_MS: u64 = 946_684_800_000;
@@ -76,6 +82,7 @@ impl Server {
             views: OnceLock::new(),
             texts: Texts::new(),
             channels: Channels::default(),
+            publisher: Publisher::default(),
             refusing_until: Mutex::default(),
         })
     }
@@ -95,7 +102,8 @@ impl Server {
         let generation = settings.generation();
         let state = SessionState::new(id, user, database, startup.client_address, self.now_micros(), settings);
         let state = Arc::new(state);
-        self.sessions.add(&state);
+        let cancel_key = self.config.env.random_u64() as u32;
+        self.sessions.add(&state, cancel_key);
         Ok(Session {
             server: self.clone(),
             watch: state.watch.clone(),
@@ -107,7 +115,10 @@ impl Server {
             plan_settings: None,
             reported: (generation, reported),
             sync_follows: false,
-            ear: Ear::new(),
+            execute_follows: false,
+            prefetched: None,
+            listener: Listener::default(),
+            cancel_key,
             spent: Spent::default(),
         })
     }
@@ -116,6 +127,11 @@ impl Server {
     pub fn refuse_sessions(&self, time: Duration) -> usize {
         *self.refusing_until.lock() = Some(self.config.env.now() + time);
         self.session_count()
+    }
+
+    /// Ends every session with 57P01, because the node is stopping.
+    pub fn terminate_sessions(&self) {
+        self.sessions.terminate_all();
     }
 
     pub fn is_refusing(&self) -> bool {
@@ -144,7 +160,7 @@ impl Server {
 
     /// The lowest number at which an open transaction of this node may still read: garbage collection stays below it.
     pub fn oldest_read(&self) -> Option<Timestamp> {
-        self.sessions.oldest_read(self.config.env.now())
+        self.sessions.oldest_read(self.config.env.now()).into_iter().chain(self.channels.oldest_read()).min()
     }
 
     /// The tables of all databases by their storage ids, as this node last knew them: also without a quorum.
@@ -169,7 +185,10 @@ impl Server {
         let superuser = catalog.role(&startup.user).is_some_and(|role| role.superuser);
         let version = format!("15.0 (Cairn {})", self.config.version);
         let statement_kb = (self.config.env.knobs().statement_bytes >> 10).to_string();
+        let max_connections = startup.max_connections.unwrap_or(MAX_CONNECTIONS_LIMIT).to_string();
         let mut settings = Settings::new(&[
+            ("max_connections", &max_connections),
+            ("superuser_reserved_connections", "0"),
             ("server_version", &version),
             ("statement_memory", &statement_kb),
             ("is_superuser", if superuser { "on" } else { "off" }),
@@ -201,7 +220,7 @@ fn identify(catalog: &Catalog, startup: &Startup) -> SqlResult<(Identity, Identi
     Ok((user, Identity { oid: found.oid, name: found.name.as_str().into() }))
 }
 
-fn fatal(mut error: SqlError) -> SqlError {
+pub(super) fn fatal(mut error: SqlError) -> SqlError {
     error.0.severity = Severity::Fatal;
     error
 }

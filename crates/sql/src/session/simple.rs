@@ -45,7 +45,7 @@ impl Session {
     }
 
     async fn simple_text(&mut self, text: &str, out: &mut dyn Output) -> SqlResult<()> {
-        if let Some(known) = self.server.texts.find(text) {
+        if let Some(known) = self.server.texts.find(text, &[]) {
             return self.simple_statement(&known, out, ALONE).await;
         }
         let statements = parse::parse(text)?;
@@ -61,9 +61,7 @@ impl Session {
         };
         let statements: Vec<Arc<Prepared>> = statements.into_iter().map(prepare).collect();
         if let [prepared] = &statements[..] {
-            if prepared.is_planned() {
-                self.server.texts.keep(prepared);
-            }
+            self.server.texts.keep(prepared);
             return self.simple_statement(prepared, out, ALONE).await;
         }
         self.simple_statements(&statements, out).await
@@ -118,7 +116,7 @@ impl Session {
             self.check_block(prepared)?;
             check_parameters(prepared)?;
         }
-        self.run(prepared, None, &[], Answer::new(out, true), place).await
+        self.run(prepared, None, &[], Answer::new(out, true), place).await.map(drop)
     }
 }
 

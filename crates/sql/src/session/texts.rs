@@ -1,17 +1,20 @@
-//! The node's cache of statements by their text.
+//! The node's statement cache, by text and declared parameter types.
 //!
-//! A text that comes a second time, from whichever session, finds its syntax tree and the plan last made for it. Texts
-//! that come once (literals written into them) are not kept: a text is admitted when its hash has been seen before.
+//! A statement that comes a second time, from whichever session, finds its syntax tree and its plans. Statements that come
+//! once (with literals in their text) are not kept: one is admitted when its hash has been seen before.
 
+use std::collections::VecDeque;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use expr::Oid;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 
 use super::prepared::Prepared;
+use crate::parse::ast::Statement;
 
 /// Locks are per shard: sessions that run different texts seldom meet.
 const SHARDS: usize = 16;
@@ -29,9 +32,10 @@ pub(crate) struct Texts {
 
 #[derive(Default)]
 struct Shard {
-    texts: HashMap<Arc<str>, Entry, FixedState>,
+    /// By hash. Of two statements with the same hash only the first is kept.
+    texts: HashMap<u64, Entry, FixedState>,
     /// In the order they came; the first one that was not used since its last turn goes.
-    order: std::collections::VecDeque<Arc<str>>,
+    order: VecDeque<u64>,
 }
 
 struct Entry {
@@ -48,40 +52,41 @@ impl Texts {
         }
     }
 
-    /// A statement of this text, without declared parameter types.
-    pub fn find(&self, text: &str) -> Option<Arc<Prepared>> {
-        if text.len() > TEXT_BYTES_MAX {
+    pub fn find(&self, text: &str, declared: &[Oid]) -> Option<Arc<Prepared>> {
+        let hash = self.hash(text, declared)?;
+        let mut shard = self.shard(hash).lock();
+        let entry = shard.texts.get_mut(&hash)?;
+        if &*entry.prepared.source != text || entry.prepared.declared != declared {
             return None;
         }
-        let mut shard = self.shard(self.hash(text)).lock();
-        let entry = shard.texts.get_mut(text)?;
         entry.was_used = true;
         Some(entry.prepared.clone())
     }
 
+    /// Offers a statement that is all of its text. DDL is not kept, because it is seldom repeated.
     pub fn keep(&self, prepared: &Arc<Prepared>) {
-        let text = &prepared.source;
-        if text.len() > TEXT_BYTES_MAX {
+        if !prepared.is_planned() && !matches!(prepared.statement, Some(Statement::Utility(_))) {
             return;
         }
-        let hash = self.hash(text);
+        let Some(hash) = self.hash(&prepared.source, &prepared.declared) else { return };
         let seen = &self.seen[(hash >> 20) as usize % SEEN];
         if seen.swap(hash, Ordering::Relaxed) != hash {
             return;
         }
         let mut shard = self.shard(hash).lock();
-        if shard.texts.contains_key(text) {
+        if shard.texts.contains_key(&hash) {
             return;
         }
         while shard.texts.len() >= TEXTS_PER_SHARD {
             shard.evict();
         }
-        shard.order.push_back(text.clone());
-        shard.texts.insert(text.clone(), Entry { prepared: prepared.clone(), was_used: false });
+        shard.order.push_back(hash);
+        shard.texts.insert(hash, Entry { prepared: prepared.clone(), was_used: false });
     }
 
-    fn hash(&self, text: &str) -> u64 {
-        self.hasher.hash_one(text)
+    /// `None`: the text is too long to be kept.
+    fn hash(&self, text: &str, declared: &[Oid]) -> Option<u64> {
+        (text.len() <= TEXT_BYTES_MAX).then(|| self.hasher.hash_one((text, declared)))
     }
 
     fn shard(&self, hash: u64) -> &Mutex<Shard> {
@@ -91,14 +96,14 @@ impl Texts {
 
 impl Shard {
     fn evict(&mut self) {
-        let Some(text) = self.order.pop_front() else { return };
-        match self.texts.get_mut(&text) {
+        let Some(hash) = self.order.pop_front() else { return };
+        match self.texts.get_mut(&hash) {
             Some(entry) if entry.was_used => {
                 entry.was_used = false;
-                self.order.push_back(text);
+                self.order.push_back(hash);
             }
             _ => {
-                self.texts.remove(&text);
+                self.texts.remove(&hash);
             }
         }
     }
@@ -109,16 +114,33 @@ mod tests {
     use super::*;
 
     fn statement(text: &str) -> Arc<Prepared> {
-        Arc::new(Prepared::new(text.into(), None, Vec::new(), 0))
+        typed(text, &[])
+    }
+
+    fn typed(text: &str, declared: &[Oid]) -> Arc<Prepared> {
+        let parsed = crate::parse::parse(text).unwrap().pop().unwrap();
+        Arc::new(Prepared::new(text.into(), Some(parsed.statement), declared.to_vec(), 0))
+    }
+
+    #[test]
+    fn declared_types_are_part_of_the_key() {
+        let texts = Texts::new();
+        for declared in [Oid(20), Oid(20), Oid(25), Oid(25)] {
+            texts.keep(&typed("select $1", &[declared]));
+        }
+        let found = |declared: &[Oid]| texts.find("select $1", declared).map(|found| found.declared.clone());
+        assert_eq!(found(&[Oid(20)]), Some(vec![Oid(20)]));
+        assert_eq!(found(&[Oid(25)]), Some(vec![Oid(25)]));
+        assert_eq!(found(&[]), None);
     }
 
     #[test]
     fn a_text_is_kept_from_its_second_time_on() {
         let texts = Texts::new();
         texts.keep(&statement("select 1"));
-        assert!(texts.find("select 1").is_none());
+        assert!(texts.find("select 1", &[]).is_none());
         texts.keep(&statement("select 1"));
-        assert!(texts.find("select 1").is_some());
+        assert!(texts.find("select 1", &[]).is_some());
     }
 
     #[test]
@@ -128,10 +150,10 @@ mod tests {
             texts.keep(&statement(text));
             texts.keep(&statement(text));
         };
-        keep("hot");
+        keep("begin");
         for number in 0..SHARDS * TEXTS_PER_SHARD * 4 {
-            keep(&format!("cold {number}"));
-            assert!(texts.find("hot").is_some(), "after {number}");
+            keep(&format!("select {number}"));
+            assert!(texts.find("begin", &[]).is_some(), "after {number}");
         }
         let held: usize = texts.shards.iter().map(|shard| shard.lock().texts.len()).sum();
         assert!(held <= SHARDS * TEXTS_PER_SHARD);

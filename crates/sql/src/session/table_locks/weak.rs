@@ -45,7 +45,7 @@ impl Session {
         limit: &Limit,
     ) -> SqlResult<Started<'s>> {
         loop {
-            let planned = self.plan(prepared, &catalog)?;
+            let planned = self.plan_in_transaction(prepared, &open, &mut catalog, limit).await?;
             match self.enter(&planned, &open, limit).await? {
                 None => {
                     check_result_type(promised, &planned)?;

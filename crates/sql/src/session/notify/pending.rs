@@ -1,0 +1,70 @@
+//! The LISTEN, UNLISTEN and NOTIFY commands of a transaction block, which take effect when it commits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::Notification;
+
+#[derive(Default)]
+pub(crate) struct Pending {
+    /// In the order of sending, without duplicates.
+    sent: Vec<Notification>,
+    distinct: BTreeSet<Notification>,
+    /// LISTEN (true) and UNLISTEN (false); `None` is UNLISTEN *.
+    listens: Vec<(Option<Arc<str>>, bool)>,
+}
+
+/// The state of a [`Pending`] at a savepoint.
+#[derive(Clone, Copy)]
+pub(crate) struct PendingMark {
+    sent: usize,
+    listens: usize,
+}
+
+impl Pending {
+    pub fn mark(&self) -> PendingMark {
+        PendingMark { sent: self.sent.len(), listens: self.listens.len() }
+    }
+
+    pub fn rollback_to(&mut self, mark: PendingMark) {
+        for notification in self.sent.drain(mark.sent..) {
+            self.distinct.remove(&notification);
+        }
+        self.listens.truncate(mark.listens);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.sent.is_empty() && self.listens.is_empty()
+    }
+
+    pub(super) fn sent(&self) -> &[Notification] {
+        &self.sent
+    }
+
+    pub(super) fn notify(&mut self, notification: Notification) {
+        if self.distinct.insert(notification.clone()) {
+            self.sent.push(notification);
+        }
+    }
+
+    pub(super) fn listen(&mut self, channel: Option<&str>, on: bool) {
+        self.listens.push((channel.map(Arc::from), on));
+    }
+
+    /// The channels that the commit adds to `current`, and those that it removes.
+    pub(super) fn channel_changes(&self, current: &BTreeSet<Arc<str>>) -> (Vec<Arc<str>>, Vec<Arc<str>>) {
+        let mut last: BTreeMap<&Arc<str>, bool> = BTreeMap::new();
+        for (channel, on) in &self.listens {
+            match channel {
+                Some(channel) => {
+                    last.insert(channel, *on);
+                }
+                None => last = current.iter().map(|channel| (channel, false)).collect(),
+            }
+        }
+        last.retain(|channel, on| *on != current.contains(*channel));
+        let with =
+            |state| last.iter().filter(|(_, on)| **on == state).map(|(channel, _)| Arc::clone(channel)).collect();
+        (with(true), with(false))
+    }
+}
