@@ -47,6 +47,9 @@ pub(crate) struct Shared {
 /// Batches of a statement between two turns of others: some ten thousand rows.
 const BREATHS_PER_TURN: u32 = 16;
 
+/// Rows that a loop handles between two checks for cancellation.
+const ROWS_PER_BREATH: usize = 128;
+
 impl Context {
     pub fn txn(&self) -> &Transaction {
         &self.shared.txn
@@ -60,6 +63,11 @@ impl Context {
             tokio::task::yield_now().await;
         }
         Ok(())
+    }
+
+    /// [`Context::breathe`] for a loop over rows, which calls this with the position of each row.
+    pub async fn breathe_at(&self, position: usize) -> SqlResult<()> {
+        if position % ROWS_PER_BREATH == ROWS_PER_BREATH - 1 { self.breathe().await } else { Ok(()) }
     }
 
     /// The same statement over another catalog: its own changes.

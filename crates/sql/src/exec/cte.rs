@@ -1,7 +1,8 @@
 //! WITH: queries whose rows are read from several places, and recursive ones.
 //!
 //! A CTE's rows are made as they are asked for and kept; each scan of it has a place of its own among them. An infinite
-//! recursion under a LIMIT thus ends. CTEs that change rows run to their end first, whoever reads them.
+//! recursion under a LIMIT thus ends. As in PostgreSQL, CTEs that change rows run as far as they are read, and to their end
+//! after the main query.
 
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use expr::{Row, SqlType};
 use parking_lot::Mutex;
 
 use super::hash_key::KeySet;
+use super::write::StatementWrites;
 use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, OnNewer, Operator, Profile, open_for};
 use crate::SqlResult;
 use crate::plan::{Cte, Node, Plan};
@@ -21,6 +23,7 @@ pub(crate) struct Scope<'p> {
     /// Where operators leave what they have done, for EXPLAIN ANALYZE.
     profile: Option<&'p Profile>,
     pub(super) on_newer: OnNewer,
+    pub(super) writes: StatementWrites,
 }
 
 struct Entry<'p> {
@@ -53,7 +56,12 @@ impl<'p> Scope<'p> {
 
     fn with(&self, id: usize, what: Source<'p>) -> Scope<'p> {
         let entry = Entry { id, what, outer: self.clone() };
-        Scope { entry: Some(Arc::new(entry)), profile: self.profile, on_newer: self.on_newer }
+        Scope {
+            entry: Some(Arc::new(entry)),
+            profile: self.profile,
+            on_newer: self.on_newer,
+            writes: self.writes.clone(),
+        }
     }
 
     /// For a plan that reads these rows as its working table.
@@ -102,11 +110,21 @@ pub(crate) struct With<'p> {
     body: BoxOperator<'p>,
     /// CTEs that change rows, in order, until they have run.
     changing: Vec<Arc<tokio::sync::Mutex<Stream<'p>>>>,
+    /// Set in the outermost WITH that changes rows, which ends the statement's writes.
+    writes: Option<StatementWrites>,
+    demand: Demand,
+    /// The rest of the body's rows, if it was run ahead of the consumer, and how many of them were returned.
+    ahead: Option<(HeldRows, usize)>,
 }
 
 impl<'p> With<'p> {
     pub fn open(ctes: &'p [Cte], body: &'p Plan, scope: &Scope<'p>, demand: &Demand) -> SqlResult<With<'p>> {
         let mut scope = scope.clone();
+        let mut writes = None;
+        if !scope.writes.is_shared() && ctes.iter().any(|cte| changes_rows(&cte.plan)) {
+            scope.writes = StatementWrites::shared_by(ctes.iter().map(|cte| &cte.plan).chain([body]));
+            writes = Some(scope.writes.clone());
+        }
         let mut changing = Vec::new();
         for cte in ctes {
             let of_reader = Demand::stated();
@@ -118,7 +136,21 @@ impl<'p> With<'p> {
             }
             scope = scope.with(cte.id, Source::Cte(stream));
         }
-        Ok(With { body: open_for(body, &scope, demand)?, changing })
+        Ok(With { body: open_for(body, &scope, demand)?, changing, writes, demand: demand.clone(), ahead: None })
+    }
+
+    /// Runs what is left of the CTEs that change rows, the last one first, and then enforces foreign keys.
+    async fn finish_writes(&mut self, ctx: &Context) -> SqlResult<()> {
+        while let Some(stream) = self.changing.pop() {
+            let mut stream = stream.lock().await;
+            stream.demand.state(usize::MAX);
+            // An earlier CTE cannot read a later one, so nothing needs these rows.
+            while !stream.done && stream.operator.next(ctx).await?.is_some() {}
+        }
+        match self.writes.take() {
+            Some(writes) => writes.finish(ctx).await,
+            None => Ok(()),
+        }
     }
 }
 
@@ -135,14 +167,25 @@ fn changes_rows(plan: &Plan) -> bool {
 #[async_trait]
 impl Operator for With<'_> {
     async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        for stream in std::mem::take(&mut self.changing) {
-            let mut stream = stream.lock().await;
-            let mut at = 0;
-            while let Some(rows) = stream.read(at, usize::MAX, ctx).await? {
-                at += rows.len();
-            }
+        // A consumer that may stop early must not leave writes undone.
+        if !self.changing.is_empty() && self.demand.rows() < usize::MAX {
+            self.ahead = Some((super::collect(&mut *self.body, ctx).await?, 0));
+            self.finish_writes(ctx).await?;
         }
-        self.body.next(ctx).await
+        if let Some((held, returned)) = &mut self.ahead {
+            let rows: Vec<Row> = held.rows()[*returned..].iter().take(BATCH_ROWS).cloned().collect();
+            *returned += rows.len();
+            return Ok((!rows.is_empty()).then_some(rows));
+        }
+        let rows = self.body.next(ctx).await?;
+        if rows.is_none() {
+            self.finish_writes(ctx).await?;
+        }
+        Ok(rows)
+    }
+
+    fn changed(&self) -> Option<u64> {
+        self.body.changed()
     }
 }
 

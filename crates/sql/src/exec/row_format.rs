@@ -17,7 +17,7 @@ use std::sync::Arc;
 use expr::keys::{self, KeyColumn};
 use expr::rows::{self, Layout};
 use expr::stored::Malformed;
-use expr::{Datum, EvalContext, SqlType};
+use expr::{Datum, EvalContext, Row, SqlType};
 use keyspace::{IndexId, Key, Span, encoding};
 use smallvec::{SmallVec, smallvec};
 
@@ -77,6 +77,42 @@ impl TableFormat {
         let all: Vec<usize> = (0..self.columns.len()).collect();
         self.primary().layout(&self.table, &self.columns, &all)
     }
+
+    /// Prepares to find rows from their entries in `index`.
+    pub fn locator(&self, index: &IndexFormat) -> SqlResult<RowLocator<'_>> {
+        if index.is_primary() {
+            return Ok(RowLocator { format: self, key_columns: None });
+        }
+        let positions: Vec<usize> = self.primary().key.iter().map(|(_, position)| *position).collect();
+        let ids: Vec<ColumnId> = positions.iter().map(|position| self.columns[*position]).collect();
+        Ok(RowLocator { format: self, key_columns: Some(index.layout(&self.table, &ids, &positions)?) })
+    }
+}
+
+/// Maps the entries of one index to the keys of their rows in the primary index.
+pub(crate) struct RowLocator<'f> {
+    format: &'f TableFormat,
+    /// Reads the primary key columns from an entry; `None` for the primary index itself.
+    key_columns: Option<Layout>,
+}
+
+impl RowLocator<'_> {
+    pub fn row_key(&self, entry: &Key, value: &[u8]) -> SqlResult<Key> {
+        let Some(layout) = &self.key_columns else { return Ok(entry.clone()) };
+        let primary = self.format.primary();
+        let mut sparse = vec![Datum::Null; self.format.columns.len()];
+        for ((_, position), part) in primary.key.iter().zip(decode_row(layout, entry, value)?) {
+            sparse[*position] = part;
+        }
+        primary.key_of(&sparse)
+    }
+}
+
+/// Reads the columns of `layout` from an index entry; XX001 if it is malformed.
+pub(crate) fn decode_row(layout: &Layout, key: &Key, value: &[u8]) -> SqlResult<Row> {
+    let mut row = Row::new();
+    layout.decode(key, value, &mut row).map_err(|_| malformed(key))?;
+    Ok(row)
 }
 
 impl IndexFormat {
@@ -127,6 +163,11 @@ impl IndexFormat {
     /// `/table/index`, in front of every key.
     pub fn prefix(&self) -> &[u8] {
         &self.prefix
+    }
+
+    /// The span of all entries.
+    pub fn span(&self) -> Span {
+        Span::prefix(Key::from(self.prefix()))
     }
 
     /// The key of a row's entry.
@@ -313,7 +354,7 @@ impl Formats {
 
 #[cfg(test)]
 mod tests {
-    use expr::{Oid, Row};
+    use expr::Oid;
 
     use super::*;
     use crate::catalog::{IndexColumn, IndexState, testing};

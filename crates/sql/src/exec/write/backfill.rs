@@ -7,7 +7,7 @@ use super::Writer;
 use crate::SqlResult;
 use crate::catalog::Table;
 use crate::exec::Context;
-use crate::exec::row_format::malformed;
+use crate::exec::row_format::decode_row;
 
 /// A stretch of a table.
 pub(crate) struct Batch {
@@ -41,12 +41,8 @@ pub(crate) async fn backfill(ctx: &Context, table: &Table, index: IndexId, batch
             break;
         }
         ctx.breathe().await?;
-        let mut rows = Vec::with_capacity(page.len());
-        for entry in &page {
-            let mut row = Vec::with_capacity(layout.width);
-            layout.decode(&entry.key, &entry.value, &mut row).map_err(|_| malformed(&entry.key))?;
-            rows.push(row);
-        }
+        let rows = page.iter().map(|entry| decode_row(&layout, &entry.key, &entry.value));
+        let rows = rows.collect::<SqlResult<Vec<_>>>()?;
         writer.add_to_index(ctx, index, &rows).await?;
         seen += page.len() as u64;
         last = page.into_iter().next_back().map(|entry| entry.key);

@@ -1,120 +1,124 @@
-//! Finding the rows that refer to a key: through an index on the referencing columns where there is one, else by reading the
-//! child table.
+//! Finding the rows that reference given parent keys: through an index on the referencing columns if there is a usable
+//! one, otherwise by scanning the child table.
 
-use expr::{Datum, Row};
+use bytes::Bytes;
+use expr::{Row, SqlType};
 use keyspace::{Key, Span};
 use txn::{LockMode, LockSpec, LockWait, ScanSpec, Visible};
 
-use super::Writer;
-use super::foreign_key::{as_type, places};
+use super::foreign_key::{ForeignKey, equal_value};
 use crate::SqlResult;
-use crate::catalog::{ColumnId, ForeignKeyDescriptor, IndexState};
-use crate::exec::Context;
-use crate::exec::hash_key::KeyMap;
-use crate::exec::row_format::{IndexFormat, malformed};
+use crate::catalog::IndexState;
+use crate::exec::hash_key::{KeyMap, has_null};
+use crate::exec::row_format::{IndexFormat, decode_row};
+use crate::exec::{BATCH_ROWS, Context};
 
-/// The rows of a child table that refer to certain keys.
-pub(super) struct Children<'a> {
-    pub ctx: &'a Context,
-    pub writer: &'a Writer,
-    pub key: &'a ForeignKeyDescriptor,
-    /// They are about to be changed.
-    pub lock: bool,
+/// A row of the child table.
+pub(super) struct Child {
+    pub row: Row,
+    /// The position of the parent key that it references, in the list that was searched for.
+    pub parent: usize,
 }
 
-impl Children<'_> {
-    /// Rows with the keys that they refer to.
-    pub async fn find(&self, gone: &mut KeyMap<Option<Row>>, gone_keys: &[Row]) -> SqlResult<Vec<(Row, Row)>> {
-        let format = &self.writer.format;
-        let own = places(format, &self.key.columns)?;
-        let layout = format.row_layout()?;
-        let mut found = Vec::new();
-        let mut take = |key: &Key, value: &[u8]| -> SqlResult<()> {
-            let mut row = Row::new();
-            layout.decode(key, value, &mut row).map_err(|_| malformed(key))?;
-            let values: Row = own.iter().map(|place| row[*place].clone()).collect();
-            if gone.get(&values).is_some() {
-                found.push((row, values));
-            }
-            Ok(())
-        };
-        match self.index_on(&own) {
-            None => {
-                let span = Span::prefix(Key::from(format.primary().prefix()));
-                for (key, value) in self.read(span, self.lock).await? {
-                    take(&key, &value)?;
-                }
-            }
-            Some((index, order)) => {
-                let rows = self.row_keys(index, &order, gone_keys).await?;
-                let wait = LockWait::Block { timeout: None };
-                let lock = self.lock.then_some(LockSpec { mode: LockMode::Update, wait, absent_too: false });
-                let values = self.ctx.txn().get_many(&rows, lock, Visible::Everything, true).await?;
-                for (key, value) in rows.iter().zip(values) {
-                    if let Some(value) = value {
-                        take(key, &value)?;
-                    }
+/// The current rows that reference one of `parent_keys`. With `lock` they are locked for update.
+pub(super) async fn find(ctx: &Context, key: &ForeignKey, parent_keys: &[Row], lock: bool) -> SqlResult<Vec<Child>> {
+    let format = &key.child.format;
+    let layout = format.row_layout()?;
+    let mut wanted: KeyMap<usize> = KeyMap::new(ctx, key.parent.types.iter().copied());
+    let mut distinct = Vec::with_capacity(parent_keys.len());
+    for (position, values) in parent_keys.iter().enumerate() {
+        if wanted.entry(values, || Ok(position))?.1 {
+            distinct.push(values);
+        }
+    }
+    let mut as_child = |row_key: &Key, value: &Bytes| -> SqlResult<Option<Child>> {
+        let row = decode_row(&layout, row_key, value)?;
+        let reference = Some(key.child.values(&row)).filter(|values| !has_null(values));
+        let parent_key = reference.and_then(|reference| key.parent_key(ctx, &reference));
+        let parent = parent_key.and_then(|values| wanted.get(&values).copied());
+        Ok(parent.map(|parent| Child { row, parent }))
+    };
+    let mut candidates = Vec::new();
+    match usable_index(key) {
+        Some((index, order)) => {
+            let locator = format.locator(index)?;
+            for values in distinct {
+                let child_value =
+                    |at: &usize| equal_value(ctx, &values[*at], key.parent.types[*at], key.child.types[*at]);
+                let Some(leading) = order.iter().map(child_value).collect::<Option<Row>>() else { continue };
+                for prefix in index.prefixes_of(&leading)? {
+                    scan_current(ctx, Span::prefix(prefix.into()), |entry, value| {
+                        candidates.push(locator.row_key(entry, value)?);
+                        Ok(())
+                    })
+                    .await?;
                 }
             }
         }
-        Ok(found)
+        None if distinct.is_empty() => {}
+        None => {
+            scan_current(ctx, format.primary().span(), |row_key, value| {
+                candidates.extend(as_child(row_key, value)?.map(|_| row_key.clone()));
+                Ok(())
+            })
+            .await?;
+        }
     }
-
-    /// An index that begins with the referencing columns, and for each of its first columns which of them it is.
-    fn index_on(&self, own: &[usize]) -> Option<(&IndexFormat, Vec<usize>)> {
-        let format = &self.writer.format;
-        let is_public =
-            |index: &&IndexFormat| format.table.index(index.id).is_some_and(|index| index.state == IndexState::Public);
-        format.indexes.iter().filter(is_public).find_map(|index| {
-            let first = index.key.get(..own.len())?;
-            let order = first.iter().map(|(_, place)| own.iter().position(|own| own == place));
-            Some((index, order.collect::<Option<Vec<_>>>()?))
-        })
-    }
-
-    /// The primary keys of rows that an index names under these keys.
-    async fn row_keys(&self, index: &IndexFormat, order: &[usize], gone_keys: &[Row]) -> SqlResult<Vec<Key>> {
-        let format = &self.writer.format;
-        let key_places: Vec<usize> = format.primary().key.iter().map(|(_, place)| *place).collect();
-        let key_columns: Vec<ColumnId> = key_places.iter().map(|place| format.columns[*place]).collect();
-        let layout = index.layout(&format.table, &key_columns, &key_places)?;
-        let mut out = Vec::new();
-        for values in gone_keys {
-            let mut own = Row::with_capacity(order.len());
-            for ((column, _), at) in index.key.iter().zip(order) {
-                own.push(as_type(self.ctx, &values[*at], Some(column.ty)).await?);
-            }
-            let mut entries = Vec::new();
-            for prefix in index.prefixes_of(&own)? {
-                entries.extend(self.read(Span::prefix(prefix.into()), false).await?);
-            }
-            for (entry, value) in entries {
-                let mut parts = Row::new();
-                layout.decode(&entry, &value, &mut parts).map_err(|_| malformed(&entry))?;
-                let mut sparse = vec![Datum::Null; format.columns.len()];
-                for (place, part) in key_places.iter().zip(parts) {
-                    sparse[*place] = part;
-                }
-                out.push(format.primary().key_of(&sparse)?);
+    let wait = LockWait::Block { timeout: None };
+    let lock = lock.then_some(LockSpec { mode: LockMode::Update, wait, absent_too: false });
+    let mut children = Vec::with_capacity(candidates.len());
+    for row_keys in candidates.chunks(BATCH_ROWS) {
+        ctx.breathe().await?;
+        let values = ctx.txn().get_many(row_keys, lock, Visible::Everything, true).await?;
+        for (row_key, value) in row_keys.iter().zip(values) {
+            // The row may have changed while its lock was awaited.
+            if let Some(value) = value {
+                children.extend(as_child(row_key, &value)?);
             }
         }
-        Ok(out)
     }
+    Ok(children)
+}
 
-    async fn read(&self, span: Span, lock: bool) -> SqlResult<Vec<(Key, bytes::Bytes)>> {
-        let wait = LockWait::Block { timeout: None };
-        let lock = lock.then_some(LockSpec { mode: LockMode::Update, wait, absent_too: false });
-        let visible = Visible::Everything;
-        let spec = ScanSpec { span, reverse: false, rows_max: 0, program: None, lock, visible, untracked: true };
-        let mut scan = self.ctx.txn().scan(spec);
-        let mut entries = Vec::new();
-        loop {
-            let page = scan.next_page().await?;
-            if page.is_empty() {
-                return Ok(entries);
-            }
-            self.ctx.breathe().await?;
-            entries.extend(page.into_iter().map(|entry| (entry.key, entry.value)));
+/// An index that begins with the referencing columns, and the position in the foreign key of each of those columns.
+fn usable_index(key: &ForeignKey) -> Option<(&IndexFormat, Vec<usize>)> {
+    if key.child.types.iter().zip(&key.parent.types).any(|(child, parent)| merges_values(*child, *parent)) {
+        return None;
+    }
+    let (format, columns) = (&key.child.format, &key.child.columns);
+    let is_public =
+        |index: &&IndexFormat| format.table.index(index.id).is_some_and(|index| index.state == IndexState::Public);
+    format.indexes.iter().filter(is_public).find_map(|index| {
+        let leading = index.key.get(..columns.len())?;
+        let order = leading.iter().map(|(_, column)| columns.iter().position(|own| own == column));
+        Some((index, order.collect::<Option<Vec<_>>>()?))
+    })
+}
+
+/// True if different child values can equal one parent value, so that a single index lookup could miss rows.
+fn merges_values(child: SqlType, parent: SqlType) -> bool {
+    match parent.base() {
+        SqlType::BPCHAR | SqlType::NAME => child.oid != parent.oid,
+        SqlType::FLOAT4 | SqlType::FLOAT8 => !matches!(child.base(), SqlType::FLOAT4 | SqlType::FLOAT8 | SqlType::INT2),
+        _ => false,
+    }
+}
+
+/// Visits the latest committed entries of a span, with the transaction's own writes.
+async fn scan_current(
+    ctx: &Context,
+    span: Span,
+    mut visit: impl FnMut(&Key, &Bytes) -> SqlResult<()>,
+) -> SqlResult<()> {
+    let visible = Visible::Everything;
+    let spec = ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, visible, untracked: true };
+    let mut scan = ctx.txn().scan(spec);
+    loop {
+        ctx.breathe().await?;
+        let page = scan.next_page().await?;
+        if page.is_empty() {
+            return Ok(());
         }
+        page.iter().try_for_each(|entry| visit(&entry.key, &entry.value))?;
     }
 }

@@ -1,315 +1,274 @@
 //! INSERT … ON CONFLICT.
 //!
-//! The arbiters' keys of a batch are locked and looked up as for any insert. What is taken is skipped or updated, the rest
-//! is inserted. A row that this command has put in or changed itself cannot be changed by it again.
+//! The arbiter keys of a batch are locked and looked up in one request. The proposed rows are then decided one by one, each
+//! seeing the keys that earlier rows have taken or freed. DO UPDATE may not change a row that the statement has written.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use expr::rows::Layout;
 use expr::{Datum, Expr, Row};
 use keyspace::{IndexId, Key};
 use txn::{LockMode, LockSpec, LockWait, Visible};
 
-use super::foreign_key::ForeignKeys;
+use super::referential::ReferentialQueue;
+use super::statement::WrittenRows;
 use super::{Writer, assign};
 use crate::catalog::ColumnId;
-use crate::exec::hash_key::KeySet;
-use crate::exec::row_format::{IndexFormat, malformed};
+use crate::exec::row_format::{IndexFormat, decode_row, malformed};
 use crate::exec::{Context, Scope, open};
 use crate::plan::{Check, ConflictAction, OnConflict, Plan};
 use crate::{SqlError, SqlResult};
 
 pub(super) struct Conflicts<'p> {
-    arbiters: Vec<Arbiter>,
+    arbiters: Vec<IndexId>,
     action: Action<'p>,
-    /// Primary keys of rows that this command has put in or changed.
-    touched: KeySet,
-    row_layout: Layout,
-    /// There are unique indexes besides the arbiters: an update may free what a later row needs, or take it.
-    order_matters: bool,
-}
-
-struct Arbiter {
-    id: IndexId,
-    /// The primary key's columns in an entry; not needed for the primary index.
-    to_key: Layout,
-    key_places: Vec<usize>,
+    /// Set if some part of the statement needs to know the rows that were written.
+    written: Option<WrittenRows>,
 }
 
 enum Action<'p> {
     DoNothing,
     Update {
-        places: Vec<usize>,
-        exprs: Vec<Expr>,
+        columns: Vec<usize>,
+        assignments: &'p [(ColumnId, Expr)],
         condition: Option<&'p Expr>,
     },
     /// With subqueries.
     UpdateByQuery {
-        places: Vec<usize>,
+        columns: Vec<usize>,
         id: usize,
         rows: &'p Plan,
         scope: Scope<'p>,
     },
 }
 
-/// What is to be done with a proposed row.
-enum Verdict {
-    Insert,
-    Skip,
-    /// The row under this key is in its way.
-    Conflict(Key),
+/// Arbiter keys that are taken, each with the primary key of the row that has it.
+type Holders = BTreeMap<Key, Key>;
+
+/// Writes that have been decided but not sent to the [`Writer`]. They are batched as long as their order has no effect.
+#[derive(Default)]
+struct PendingWrites {
+    inserts: Vec<Row>,
+    updates: Vec<(Row, Row)>,
+    /// One of `updates` frees or takes a unique key.
+    moves_keys: bool,
 }
 
-impl<'p> Conflicts<'p> {
-    pub fn new(ctx: &Context, writer: &Writer, clause: &'p OnConflict, scope: &Scope<'p>) -> SqlResult<Conflicts<'p>> {
-        let format = &writer.format;
-        let key_places: Vec<usize> = format.primary().key.iter().map(|(_, place)| *place).collect();
-        let key_columns: Vec<_> = key_places.iter().map(|place| format.columns[*place]).collect();
-        let is_arbiter = |index: &&IndexFormat| clause.arbiters.is_empty() || clause.arbiters.contains(&index.id);
-        let mut arbiters = Vec::new();
-        for index in writer.unique_indexes().filter(is_arbiter) {
-            let to_key = index.layout(&format.table, &key_columns, &key_places)?;
-            arbiters.push(Arbiter { id: index.id, to_key, key_places: key_places.clone() });
-        }
-        let place = |id: &ColumnId| {
-            let place = format.place(*id);
-            place.ok_or_else(|| SqlError::new("XX000", "ON CONFLICT sets a column that is not there"))
-        };
-        let action = match &clause.action {
-            ConflictAction::DoNothing => Action::DoNothing,
-            ConflictAction::Update { assignments, condition } => Action::Update {
-                places: assignments.iter().map(|(id, _)| place(id)).collect::<SqlResult<_>>()?,
-                exprs: assignments.iter().map(|(_, expr)| expr.clone()).collect(),
-                condition: condition.as_ref(),
-            },
-            ConflictAction::UpdateByQuery { id, columns, rows } => {
-                let places = columns.iter().map(place).collect::<SqlResult<_>>()?;
-                Action::UpdateByQuery { places, id: *id, rows, scope: scope.clone() }
-            }
-        };
-        let row_layout = format.row_layout()?;
-        let order_matters = writer.unique_indexes().count() > arbiters.len();
-        Ok(Conflicts { order_matters, arbiters, action, touched: KeySet::new(ctx, [expr::SqlType::BYTEA]), row_layout })
-    }
-
-    /// Inserts what can be inserted; gives the rows that were inserted or updated, in the order they were proposed, and
-    /// behind the columns of each whether it had been there.
-    pub async fn insert(
-        &mut self,
-        ctx: &Context,
-        writer: &Writer,
-        checks: &[Check],
-        rows: Vec<Row>,
-        foreign: &mut ForeignKeys,
-    ) -> SqlResult<Vec<Row>> {
-        let verdicts = self.judge(ctx, writer, &rows).await?;
-        let in_the_way = self.fetch(ctx, &verdicts).await?;
-        let mut changes = self.changes(ctx, &rows, &verdicts, &in_the_way).await?;
-        let mut inserts = Vec::new();
-        let mut updates = Vec::new();
-        // Arbiter keys that rows of this batch were changed to: later ones were judged when these were free.
-        let mut taken: BTreeSet<Key> = BTreeSet::new();
-        let mut out = Vec::new();
-        for (number, (mut row, verdict)) in rows.into_iter().zip(verdicts).enumerate() {
-            match verdict {
-                Verdict::Skip => {}
-                Verdict::Insert => {
-                    if !taken.is_empty() && self.keys_of(writer, &row)?.iter().any(|(_, key)| taken.contains(key)) {
-                        return Err(touched_twice());
-                    }
-                    if self.order_matters && !updates.is_empty() {
-                        writer.update(ctx, &std::mem::take(&mut updates), foreign).await?;
-                    }
-                    // Another row may have this key where it is no arbiter's: writing them finds the duplicate.
-                    self.touch(&writer.row_key(&row)?)?;
-                    inserts.push(row.clone());
-                    row.push(Datum::Bool(false));
-                    out.push(row);
-                }
-                Verdict::Conflict(key) => {
-                    if self.order_matters && !inserts.is_empty() {
-                        writer.insert(ctx, &std::mem::take(&mut inserts), foreign).await?;
-                    }
-                    let old = in_the_way.get(&key).ok_or_else(|| malformed(&key))?;
-                    if self.has_touched(&key) {
-                        return Err(touched_twice());
-                    }
-                    // A row that the clause's WHERE leaves alone may still be changed for a later one.
-                    if let Some(mut new) = changes.remove(&number) {
-                        writer.check_row(ctx, &new, checks).await?;
-                        self.touch(&key)?;
-                        self.touch(&writer.row_key(&new)?)?;
-                        taken.extend(self.keys_of(writer, &new)?.into_iter().map(|(_, key)| key));
-                        updates.push((old.clone(), new.clone()));
-                        new.push(Datum::Bool(true));
-                        out.push(new);
-                    }
-                }
-            }
-        }
+impl PendingWrites {
+    async fn flush(&mut self, ctx: &Context, writer: &Writer, foreign: &mut ReferentialQueue) -> SqlResult<()> {
+        let PendingWrites { inserts, updates, .. } = std::mem::take(self);
         if !inserts.is_empty() {
             writer.insert(ctx, &inserts, foreign).await?;
         }
         if !updates.is_empty() {
             writer.update(ctx, &updates, foreign).await?;
         }
+        Ok(())
+    }
+}
+
+impl<'p> Conflicts<'p> {
+    pub fn new(writer: &Writer, clause: &'p OnConflict, scope: &Scope<'p>) -> SqlResult<Conflicts<'p>> {
+        let unique = writer.unique_indexes().map(|index| index.id);
+        let arbiters = unique.filter(|id| clause.arbiters.is_empty() || clause.arbiters.contains(id)).collect();
+        let position = |id: &ColumnId| {
+            writer.format.place(*id).ok_or_else(|| SqlError::new("XX000", "ON CONFLICT sets a missing column"))
+        };
+        let action = match &clause.action {
+            ConflictAction::DoNothing => Action::DoNothing,
+            ConflictAction::Update { assignments, condition } => Action::Update {
+                columns: assignments.iter().map(|(id, _)| position(id)).collect::<SqlResult<_>>()?,
+                assignments,
+                condition: condition.as_ref(),
+            },
+            ConflictAction::UpdateByQuery { id, columns, rows } => {
+                let columns = columns.iter().map(position).collect::<SqlResult<_>>()?;
+                Action::UpdateByQuery { columns, id: *id, rows, scope: scope.clone() }
+            }
+        };
+        let updates = !matches!(action, Action::DoNothing);
+        let written = scope.writes.written_rows(writer.table().oid).or_else(|| updates.then(WrittenRows::default));
+        Ok(Conflicts { arbiters, action, written })
+    }
+
+    /// Returns the rows that were inserted or updated, in the order in which they were proposed. Each has one more column,
+    /// which is true if the row was updated.
+    pub async fn insert(
+        &mut self,
+        ctx: &Context,
+        writer: &Writer,
+        checks: &[Check],
+        rows: Vec<Row>,
+        foreign: &mut ReferentialQueue,
+    ) -> SqlResult<Vec<Row>> {
+        let arbiters: Vec<&IndexFormat> =
+            writer.format.indexes.iter().filter(|index| self.arbiters.contains(&index.id)).collect();
+        let keys = rows.iter().map(|row| arbiter_keys(&arbiters, row)).collect::<SqlResult<Vec<_>>>()?;
+        let mut holders = look_up(ctx, writer, &arbiters, &keys).await?;
+        let existing = match self.action {
+            Action::DoNothing => BTreeMap::new(),
+            _ => lock_rows(ctx, writer, &holders).await?,
+        };
+        let conflicting = |keys: &Vec<Key>| holder_of(&holders, keys).and_then(|row_key| existing.get(row_key));
+        let conflicting: Vec<Option<&Row>> = keys.iter().map(conflicting).collect();
+        let mut queried = self.run_update_query(ctx, &rows, &conflicting).await?;
+        let mut pending = PendingWrites::default();
+        let mut out = Vec::new();
+        for (position, (mut row, keys)) in rows.into_iter().zip(keys).enumerate() {
+            ctx.breathe_at(position).await?;
+            let Some(holder) = holder_of(&holders, &keys).cloned() else {
+                if pending.moves_keys {
+                    pending.flush(ctx, writer, foreign).await?;
+                }
+                self.take_keys(ctx, &mut holders, keys, writer.row_key(&row)?)?;
+                pending.inserts.push(row.clone());
+                row.push(Datum::Bool(false));
+                out.push(row);
+                continue;
+            };
+            if matches!(self.action, Action::DoNothing) {
+                continue;
+            }
+            if self.written.as_ref().is_some_and(|written| written.contains(&holder)) {
+                // An earlier row's unique violation comes first.
+                pending.flush(ctx, writer, foreign).await?;
+                return Err(affected_twice());
+            }
+            let old = existing.get(&holder).ok_or_else(|| malformed(&holder))?;
+            let new = match &self.action {
+                Action::Update { columns, assignments, condition } => {
+                    evaluate_update(ctx, assignments, *condition, old, &row).await?.map(|set| assign(old, columns, set))
+                }
+                _ => queried.remove(&position),
+            };
+            // A row that WHERE rejects may still be updated for a later proposed row.
+            let Some(mut new) = new else { continue };
+            writer.check_row(ctx, &new, checks).await?;
+            if writer.changes_key(old, &new)? {
+                if !pending.inserts.is_empty() {
+                    pending.flush(ctx, writer, foreign).await?;
+                }
+                pending.moves_keys = true;
+                for freed in arbiter_keys(&arbiters, old)? {
+                    holders.remove(&freed);
+                }
+                self.take_keys(ctx, &mut holders, arbiter_keys(&arbiters, &new)?, writer.row_key(&new)?)?;
+            }
+            self.mark_written(ctx, &holder)?;
+            pending.updates.push((old.clone(), new.clone()));
+            new.push(Datum::Bool(true));
+            out.push(new);
+        }
+        pending.flush(ctx, writer, foreign).await?;
         Ok(out)
     }
 
-    async fn judge(&self, ctx: &Context, writer: &Writer, rows: &[Row]) -> SqlResult<Vec<Verdict>> {
-        // Every arbiter key of every row, all in one request.
-        let mut keys: Vec<Key> = Vec::new();
-        let mut of_rows: Vec<Vec<(usize, Key)>> = Vec::with_capacity(rows.len());
-        for row in rows {
-            let own = self.keys_of(writer, row)?;
-            keys.extend(own.iter().map(|(_, key)| key.clone()));
-            of_rows.push(own);
-        }
-        keys.sort_unstable();
-        keys.dedup();
-        let wait = LockWait::Block { timeout: None };
-        let lock = LockSpec { mode: LockMode::Update, wait, absent_too: true };
-        let found = ctx.txn().get_many(&keys, Some(lock), Visible::Everything, false).await?;
-        let mut taken: BTreeMap<Key, Option<bytes::Bytes>> = keys.into_iter().zip(found).collect();
-        let mut verdicts = Vec::with_capacity(rows.len());
-        for own in of_rows {
-            let mut verdict = Verdict::Insert;
-            for (at, key) in &own {
-                if let Some(Some(value)) = taken.get(key) {
-                    verdict = self.conflict(writer, &self.arbiters[*at], key, value)?;
-                    break;
-                }
-            }
-            if matches!(verdict, Verdict::Insert) {
-                // A later row of the batch with the same key meets this one: an empty value stands for it.
-                taken.extend(own.into_iter().map(|(_, key)| (key, Some(bytes::Bytes::new()))));
-            }
-            verdicts.push(verdict);
-        }
-        Ok(verdicts)
+    fn take_keys(&self, ctx: &Context, holders: &mut Holders, keys: Vec<Key>, row_key: Key) -> SqlResult<()> {
+        holders.extend(keys.into_iter().map(|key| (key, row_key.clone())));
+        self.mark_written(ctx, &row_key)
     }
 
-    /// A row's keys in the arbiters, each with the arbiter's number. NULLs are not equal to each other.
-    fn keys_of(&self, writer: &Writer, row: &Row) -> SqlResult<Vec<(usize, Key)>> {
-        let mut keys = Vec::with_capacity(self.arbiters.len());
-        for (at, arbiter) in self.arbiters.iter().enumerate() {
-            let index = index_of(writer, arbiter.id);
-            if index.is_primary() || !index.key.iter().any(|(_, place)| row[*place].is_null()) {
-                keys.push((at, index.key_of(row)?));
-            }
-        }
-        Ok(keys)
+    fn mark_written(&self, ctx: &Context, row_key: &Key) -> SqlResult<()> {
+        self.written.as_ref().map_or(Ok(()), |written| written.insert(ctx, row_key).map(drop))
     }
 
-    fn conflict(&self, writer: &Writer, arbiter: &Arbiter, key: &Key, value: &bytes::Bytes) -> SqlResult<Verdict> {
-        if matches!(self.action, Action::DoNothing) {
-            return Ok(Verdict::Skip);
-        }
-        if value.is_empty() {
-            return Err(touched_twice());
-        }
-        if index_of(writer, arbiter.id).is_primary() {
-            return Ok(Verdict::Conflict(key.clone()));
-        }
-        let mut parts = Row::new();
-        arbiter.to_key.decode(key, value, &mut parts).map_err(|_| malformed(key))?;
-        let mut sparse = vec![Datum::Null; writer.format.columns.len()];
-        for (place, part) in arbiter.key_places.iter().zip(parts) {
-            sparse[*place] = part;
-        }
-        Ok(Verdict::Conflict(writer.row_key(&sparse)?))
-    }
-
-    /// The rows in the way, locked.
-    async fn fetch(&self, ctx: &Context, verdicts: &[Verdict]) -> SqlResult<BTreeMap<Key, Row>> {
-        let in_the_way = verdicts.iter().filter_map(|verdict| match verdict {
-            Verdict::Conflict(key) => Some(key.clone()),
-            _ => None,
-        });
-        let mut keys: Vec<Key> = in_the_way.collect();
-        if keys.is_empty() {
-            return Ok(BTreeMap::new());
-        }
-        keys.sort_unstable();
-        keys.dedup();
-        let wait = LockWait::Block { timeout: None };
-        let lock = LockSpec { mode: LockMode::Update, wait, absent_too: false };
-        let values = ctx.txn().get_many(&keys, Some(lock), Visible::Everything, false).await?;
-        let mut rows = BTreeMap::new();
-        for (key, value) in keys.into_iter().zip(values) {
-            let value = value.ok_or_else(|| malformed(&key))?;
-            let mut row = Row::new();
-            self.row_layout.decode(&key, &value, &mut row).map_err(|_| malformed(&key))?;
-            rows.insert(key, row);
-        }
-        Ok(rows)
-    }
-
-    /// Existing rows as DO UPDATE makes them, by the number of the proposed row; those that its WHERE rejects are not among them.
-    async fn changes(
+    /// Runs a DO UPDATE that has subqueries for the whole batch. Returns the updated rows by the position of the proposed
+    /// row, without those that WHERE rejects.
+    async fn run_update_query(
         &self,
         ctx: &Context,
         proposed: &[Row],
-        verdicts: &[Verdict],
-        in_the_way: &BTreeMap<Key, Row>,
+        conflicting: &[Option<&Row>],
     ) -> SqlResult<BTreeMap<usize, Row>> {
-        let mut changes = BTreeMap::new();
-        let mut conflicts: Vec<(usize, &Row, &Row)> = Vec::new();
-        for (number, (verdict, row)) in verdicts.iter().zip(proposed).enumerate() {
-            if let Verdict::Conflict(key) = verdict
-                && let Some(old) = in_the_way.get(key)
-            {
-                conflicts.push((number, old, row));
+        let mut updated = BTreeMap::new();
+        let Action::UpdateByQuery { columns, id, rows, scope } = &self.action else { return Ok(updated) };
+        let mut input = Vec::new();
+        for (position, (old, row)) in conflicting.iter().zip(proposed).enumerate() {
+            if let Some(old) = old {
+                input.push([&old[..], &row[..], &[Datum::Int8(position as i64)][..]].concat());
             }
         }
-        match &self.action {
-            Action::DoNothing => {}
-            Action::Update { places, exprs, condition } => {
-                for (number, old, row) in conflicts {
-                    let both = [&old[..], &row[..]].concat();
-                    let is_wanted = match condition {
-                        Some(condition) => ctx.holds(condition, &both).await?,
-                        None => true,
-                    };
-                    if is_wanted {
-                        let values = ctx.compute(exprs, &both).await?;
-                        changes.insert(number, assign(old, places, values));
-                    }
-                }
-            }
-            Action::UpdateByQuery { places, id, rows, scope } => {
-                let met: BTreeMap<usize, &Row> = conflicts.iter().map(|(number, old, _)| (*number, *old)).collect();
-                let both = |(number, old, row): (usize, &Row, &Row)| {
-                    [&old[..], &row[..], &[Datum::Int8(number as i64)][..]].concat()
-                };
-                let mut query = open(rows, &scope.with_rows(*id, conflicts.into_iter().map(both).collect()))?;
-                while let Some(found) = query.next(ctx).await? {
-                    for mut values in found {
-                        let Datum::Int8(number) = values.remove(0) else { unreachable!("its number comes first") };
-                        let number = number as usize;
-                        changes.insert(number, assign(met[&number], places, values));
-                    }
-                }
+        let mut query = open(rows, &scope.with_rows(*id, input))?;
+        while let Some(found) = query.next(ctx).await? {
+            for mut values in found {
+                let Datum::Int8(position) = values.remove(0) else { unreachable!("the position comes first") };
+                let position = position as usize;
+                updated.extend(conflicting[position].map(|old| (position, assign(old, columns, values))));
             }
         }
-        Ok(changes)
-    }
-
-    fn has_touched(&mut self, key: &Key) -> bool {
-        self.touched.contains(&[Datum::Bytea(key.0.clone())])
-    }
-
-    fn touch(&mut self, key: &Key) -> SqlResult<()> {
-        self.touched.insert(&[Datum::Bytea(key.0.clone())]).map(|_| ())
+        Ok(updated)
     }
 }
 
-fn index_of(writer: &Writer, id: IndexId) -> &IndexFormat {
-    let found = writer.format.indexes.iter().find(|index| index.id == id);
-    found.unwrap_or_else(|| unreachable!("arbiters are indexes of the table"))
+/// The values that DO UPDATE assigns; `None` if its WHERE rejects the row.
+async fn evaluate_update(
+    ctx: &Context,
+    assignments: &[(ColumnId, Expr)],
+    condition: Option<&Expr>,
+    old: &Row,
+    proposed: &Row,
+) -> SqlResult<Option<Row>> {
+    let both = [&old[..], &proposed[..]].concat();
+    if let Some(condition) = condition
+        && !ctx.holds(condition, &both).await?
+    {
+        return Ok(None);
+    }
+    let mut values = Row::with_capacity(assignments.len());
+    for (_, expr) in assignments {
+        values.push(ctx.value(expr, &both).await?);
+    }
+    Ok(Some(values))
 }
 
-fn touched_twice() -> SqlError {
+/// A row's keys in the arbiter indexes. A key with a NULL conflicts with nothing and is left out.
+fn arbiter_keys(arbiters: &[&IndexFormat], row: &Row) -> SqlResult<Vec<Key>> {
+    let has_no_null = |index: &&&IndexFormat| index.key.iter().all(|(_, column)| !row[*column].is_null());
+    arbiters.iter().filter(has_no_null).map(|index| index.key_of(row)).collect()
+}
+
+fn holder_of<'h>(holders: &'h Holders, keys: &[Key]) -> Option<&'h Key> {
+    keys.iter().find_map(|key| holders.get(key))
+}
+
+/// Locks the arbiter keys of a batch and finds the rows that have them.
+async fn look_up(ctx: &Context, writer: &Writer, arbiters: &[&IndexFormat], keys: &[Vec<Key>]) -> SqlResult<Holders> {
+    let mut keys = keys.concat();
+    keys.sort_unstable();
+    keys.dedup();
+    let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
+    let found = ctx.txn().get_many(&keys, Some(lock), Visible::Everything, false).await?;
+    let mut holders = Holders::new();
+    for index in arbiters {
+        let locator = writer.format.locator(index)?;
+        for (key, value) in keys.iter().zip(&found) {
+            if let Some(value) = value.as_ref().filter(|_| key.starts_with(index.prefix())) {
+                holders.insert(key.clone(), locator.row_key(key, value)?);
+            }
+        }
+    }
+    Ok(holders)
+}
+
+/// Locks and reads the conflicting rows, by primary key.
+async fn lock_rows(ctx: &Context, writer: &Writer, holders: &Holders) -> SqlResult<BTreeMap<Key, Row>> {
+    let mut keys: Vec<Key> = holders.values().cloned().collect();
+    if keys.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    keys.sort_unstable();
+    keys.dedup();
+    let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: false };
+    let values = ctx.txn().get_many(&keys, Some(lock), Visible::Everything, false).await?;
+    let layout = writer.format.row_layout()?;
+    let mut rows = BTreeMap::new();
+    for (key, value) in keys.into_iter().zip(values) {
+        let row = decode_row(&layout, &key, &value.ok_or_else(|| malformed(&key))?)?;
+        rows.insert(key, row);
+    }
+    Ok(rows)
+}
+
+fn affected_twice() -> SqlError {
     SqlError::new("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time").with_hint(
         "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
     )

@@ -14,7 +14,8 @@ use expr::{Oid, Row};
 use keyspace::Key;
 use parking_lot::Mutex;
 
-use super::foreign_key;
+use super::foreign_key::ForeignKey;
+use super::{action, referential};
 use crate::SqlResult;
 use crate::catalog::{ForeignKeyDescriptor, Table};
 use crate::exec::{Context, row_bytes};
@@ -141,6 +142,11 @@ impl DeferredChecks {
         self.0.lock().waiting.iter().any(|waiting| waiting.changed == table)
     }
 
+    /// True if a check of this constraint is pending, so that rows may violate it for now.
+    pub fn has_pending(&self, constraint: Oid) -> bool {
+        self.0.lock().waiting.iter().any(|waiting| waiting.constraint == constraint)
+    }
+
     /// What is to wait no longer; at the end of the transaction that is everything.
     pub fn take_due(&self, at_end: bool) -> Due {
         let mut state = self.0.lock();
@@ -169,9 +175,10 @@ impl Due {
             // The transaction may have dropped the constraint since.
             let Some(child) = ctx.shared.catalog.table(waiting.child) else { continue };
             let Some(key) = child.foreign_keys.iter().find(|key| key.oid == waiting.constraint) else { continue };
+            let key = ForeignKey::new(ctx, child, key)?;
             match &waiting.rows {
-                Rows::Children(keys) => foreign_key::check_children(ctx, child, key, keys).await?,
-                Rows::Parents(gone) => foreign_key::check_gone(ctx, child, key, gone).await?,
+                Rows::Children(keys) => referential::check_children(ctx, &key, keys).await?,
+                Rows::Parents(gone) => action::check_no_action(ctx, &key, gone).await?,
             }
         }
         Ok(())

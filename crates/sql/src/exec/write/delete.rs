@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use expr::Row;
 
-use super::foreign_key::ForeignKeys;
+use super::referential::ReferentialQueue;
 use super::{Target, Writer};
 use crate::SqlResult;
 use crate::exec::{Context, Operator};
@@ -19,7 +19,7 @@ pub(crate) struct Delete<'p> {
 
 struct Work {
     writer: Writer,
-    foreign: ForeignKeys,
+    foreign: ReferentialQueue,
 }
 
 impl<'p> Delete<'p> {
@@ -28,7 +28,7 @@ impl<'p> Delete<'p> {
     }
 
     fn start(&self, ctx: &Context) -> SqlResult<Work> {
-        Ok(Work { writer: Writer::new(&self.node.table, ctx)?, foreign: ForeignKeys::new(ctx) })
+        Ok(Work { writer: Writer::new(&self.node.table, ctx)?, foreign: ReferentialQueue::default() })
     }
 }
 
@@ -59,7 +59,7 @@ impl Operator for Delete<'_> {
             }
         }
         self.done = true;
-        work.foreign.finish(ctx).await?;
+        self.target.statement.end_part(ctx, work.foreign).await?;
         Ok(None)
     }
 

@@ -1,487 +1,245 @@
-//! Foreign keys, from both ends, when a statement has come to its end, or later ([`deferred`](super::deferred)).
+//! A foreign key resolved against its two tables: how keys compare, whether parents exist, and the errors.
 //!
-//! *Child rows* (inserted, or with a new reference): the parents' keys are locked KEY SHARE and must be there. *Parent
-//! rows* (deleted, or with a new key): who refers to them is found through an index on the referencing columns where there
-//! is one, else by reading the child table; what then happens is the constraint's action. Actions change rows, whose
-//! own foreign keys are looked after in turn, until nothing is left to do.
-//!
-//! Checks read what holds when they are made, under locks (protocol.md, rules 20 and 21). Two constraints are kept apart
-//! only by when they look: RESTRICT does not care that the statement puts a new parent under the old key, NO ACTION does.
+//! The two sides may have different types. As in PostgreSQL, keys are compared in the referenced column's type.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use expr::{Datum, Expr, Row, SqlType, casts};
+use expr::casts::{self, CastContext};
+use expr::{Datum, EvalResult, Expr, Row, SqlType};
 use keyspace::Key;
 use txn::{LockMode, LockSpec, LockWait, Visible};
 
-use super::children::Children;
-use super::deferred::{DeferredChecks, Rows};
-use super::{Writer, assign};
-use crate::catalog::{ColumnId, ForeignKeyDescriptor, ReferentialAction, Table};
-use crate::exec::hash_key::KeyMap;
-use crate::exec::row_format::{IndexFormat, TableFormat, malformed};
-use crate::exec::{Context, HeldRows};
-use crate::plan::Check;
-use crate::{SqlError, SqlResult, bind};
+use crate::catalog::{ColumnId, ForeignKeyDescriptor, IndexState, Table};
+use crate::exec::hash_key::put_key;
+use crate::exec::row_format::{IndexFormat, TableFormat};
+use crate::exec::{BATCH_ROWS, Context};
+use crate::{SqlError, SqlResult};
 
-/// References that are looked up at once at most, while a statement still runs.
-const PENDING_MAX: usize = 10_000;
-
-/// What a statement has to look after.
-pub(crate) struct ForeignKeys {
-    /// Child rows whose parents must be there, by constraint.
-    references: BTreeMap<expr::Oid, References>,
-    /// Parent rows that are gone or have a new key.
-    parents: VecDeque<ParentChange>,
-    wave: u32,
+pub(crate) struct ForeignKey {
+    pub descriptor: ForeignKeyDescriptor,
+    pub child: KeySide,
+    pub parent: KeySide,
 }
 
-struct References {
-    child: Arc<TableFormat>,
-    key: ForeignKeyDescriptor,
-    /// Distinct references.
-    values: KeyMap<()>,
-    rows: HeldRows,
+/// The columns of a foreign key in one of its tables.
+pub(crate) struct KeySide {
+    pub format: Arc<TableFormat>,
+    /// Positions in a table row.
+    pub columns: Vec<usize>,
+    pub types: Vec<SqlType>,
 }
 
-struct ParentChange {
-    parent: Arc<TableFormat>,
-    old: Vec<Row>,
-    /// The rows as they are now, of an update.
-    new: Option<Vec<Row>>,
+/// How parent rows are looked up.
+#[derive(Clone, Copy)]
+pub(super) enum ParentRead {
+    /// The latest committed state and own writes, locked KEY SHARE: for enforcing the constraint.
+    Locked,
+    /// The statement's snapshot, without locks: for validating existing rows.
+    Snapshot,
 }
 
-/// Actions on actions: beyond this depth a cycle of constraints does not come to an end.
-const WAVES_MAX: u32 = 10_000;
-
-impl ForeignKeys {
-    pub fn new(_ctx: &Context) -> ForeignKeys {
-        ForeignKeys { references: BTreeMap::new(), parents: VecDeque::new(), wave: 0 }
+impl KeySide {
+    fn new(ctx: &Context, table: &Table, ids: &[ColumnId]) -> SqlResult<KeySide> {
+        let format = ctx.shared.formats.of(table)?;
+        let column = |id: &ColumnId| Some((format.place(*id)?, table.column(*id)?.ty));
+        let found: Option<(Vec<usize>, Vec<SqlType>)> = ids.iter().map(column).collect();
+        let (columns, types) = found.ok_or_else(|| SqlError::new("XX000", "a foreign key names a missing column"))?;
+        Ok(KeySide { format, columns, types })
     }
 
-    pub async fn inserted(&mut self, ctx: &Context, writer: &Writer, rows: &[Row]) -> SqlResult<()> {
-        for key in &writer.table().foreign_keys {
-            if let Some(deferred) = put_off(ctx, key) {
-                let places = places(&writer.format, &key.columns)?;
-                let refers = |row: &&Row| places.iter().any(|place| !row[*place].is_null());
-                let keys = rows.iter().filter(refers).map(|row| writer.row_key(row)).collect::<SqlResult<_>>()?;
-                deferred.add(ctx, writer.table(), key, writer.table().oid, Rows::Children(keys))?;
-                continue;
-            }
-            for row in rows {
-                self.refer(ctx, writer, key, row)?;
-            }
-        }
-        self.check_early(ctx).await
+    pub fn table(&self) -> &Table {
+        &self.format.table
     }
 
-    pub async fn updated(&mut self, ctx: &Context, writer: &Writer, pairs: &[(Row, Row)]) -> SqlResult<()> {
-        for key in &writer.table().foreign_keys {
-            let places = places(&writer.format, &key.columns)?;
-            if let Some(deferred) = put_off(ctx, key) {
-                let mut keys = Vec::new();
-                for (old, new) in pairs {
-                    // A row may wait already, under the key that it had.
-                    let row_key = writer.row_key(new)?;
-                    if !same(old, new, &places) || writer.row_key(old)? != row_key {
-                        keys.push(row_key);
-                    }
-                }
-                deferred.add(ctx, writer.table(), key, writer.table().oid, Rows::Children(keys))?;
-                continue;
-            }
-            for (old, new) in pairs {
-                if !same(old, new, &places) {
-                    self.refer(ctx, writer, key, new)?;
-                }
-            }
-        }
-        if !writer.table().referenced_by.is_empty() {
-            let mut change = ParentChange { parent: writer.format.clone(), old: Vec::new(), new: Some(Vec::new()) };
-            for (old, new) in pairs {
-                if writer.changes_key(old, new)? {
-                    change.old.push(old.clone());
-                    change.new.iter_mut().for_each(|rows| rows.push(new.clone()));
-                }
-            }
-            if !change.old.is_empty() {
-                self.parents.push_back(change);
-            }
-        }
-        self.check_early(ctx).await
+    /// The key's values in a table row.
+    pub fn values(&self, row: &Row) -> Row {
+        self.columns.iter().map(|column| row[*column].clone()).collect()
     }
 
-    pub async fn deleted(&mut self, _ctx: &Context, writer: &Writer, rows: &[Row]) -> SqlResult<()> {
-        if !writer.table().referenced_by.is_empty() && !rows.is_empty() {
-            self.parents.push_back(ParentChange { parent: writer.format.clone(), old: rows.to_vec(), new: None });
-        }
-        Ok(())
+    /// `(a, b)=(1, 2)`
+    fn describe(&self, ctx: &Context, values: &[Datum]) -> String {
+        let columns = self.columns.iter().filter_map(|column| self.table().column(self.format.columns[*column]));
+        let names: Vec<&str> = columns.map(|column| column.name.as_str()).collect();
+        let texts: Vec<String> =
+            values.iter().zip(&self.types).map(|(value, ty)| value.text_form(*ty, &ctx.eval())).collect();
+        format!("({})=({})", names.join(", "), texts.join(", "))
+    }
+}
+
+impl ForeignKey {
+    pub fn new(ctx: &Context, child: &Table, descriptor: &ForeignKeyDescriptor) -> SqlResult<ForeignKey> {
+        let parent = ctx.shared.catalog.table(descriptor.target);
+        let parent = parent.ok_or_else(|| SqlError::new("XX000", "a foreign key references a missing table"))?;
+        Ok(ForeignKey {
+            child: KeySide::new(ctx, child, &descriptor.columns)?,
+            parent: KeySide::new(ctx, parent, &descriptor.target_columns)?,
+            descriptor: descriptor.clone(),
+        })
     }
 
-    /// Remembers that `row` needs its parent.
-    fn refer(&mut self, ctx: &Context, writer: &Writer, key: &ForeignKeyDescriptor, row: &Row) -> SqlResult<()> {
-        let places = places(&writer.format, &key.columns)?;
-        let values: Row = places.iter().map(|place| row[*place].clone()).collect();
+    /// The reference that a child row makes; `None` if it has a NULL and needs no parent. 23503 for a MATCH FULL key
+    /// that is partly NULL.
+    pub(super) fn reference_of(&self, ctx: &Context, row: &Row) -> SqlResult<Option<Row>> {
+        let values = self.child.values(row);
         let nulls = values.iter().filter(|value| value.is_null()).count();
-        if nulls > 0 {
-            if key.match_full && nulls < values.len() {
-                return Err(missing_parent(ctx, writer.table(), key)
-                    .with_detail("MATCH FULL does not allow mixing of null and nonnull key values."));
-            }
-            return Ok(());
+        if self.descriptor.match_full && nulls > 0 && nulls < values.len() {
+            let detail = "MATCH FULL does not allow mixing of null and nonnull key values.";
+            return Err(self.child_violation(ctx).with_detail(detail));
         }
-        let references = self.references.entry(key.oid).or_insert_with(|| References {
-            child: writer.format.clone(),
-            key: key.clone(),
-            values: KeyMap::new(ctx, column_types(writer.table(), &key.columns)),
-            rows: HeldRows::new(ctx),
-        });
-        let (_, is_new) = references.values.entry(&values, || Ok(()))?;
-        if is_new {
-            references.rows.push(values)?;
-        }
-        Ok(())
+        Ok((nulls == 0).then_some(values))
     }
 
-    /// Very many references are looked up while the statement still runs; those of a table to itself may be to rows that
-    /// are still to come.
-    async fn check_early(&mut self, ctx: &Context) -> SqlResult<()> {
-        let is_due = |references: &References| {
-            references.rows.len() >= PENDING_MAX && references.key.target != references.child.table.oid
-        };
-        let due: Vec<_> = self.references.iter().filter(|(_, it)| is_due(it)).map(|(oid, _)| *oid).collect();
-        for oid in due {
-            if let Some(references) = self.references.remove(&oid) {
-                references.check(ctx).await?;
-            }
-        }
-        Ok(())
+    /// The parent key that equals a reference; `None` if the parent's types have no such value.
+    pub(super) fn parent_key(&self, ctx: &Context, reference: &[Datum]) -> Option<Row> {
+        let types = self.child.types.iter().zip(&self.parent.types);
+        reference.iter().zip(types).map(|(value, (from, to))| equal_value(ctx, value, *from, *to)).collect()
     }
 
-    /// The statement has come to its end.
-    pub async fn finish(&mut self, ctx: &Context) -> SqlResult<()> {
-        while let Some(change) = self.parents.pop_front() {
-            self.wave += 1;
-            if self.wave > WAVES_MAX {
-                return Err(SqlError::new("54001", "referential actions do not come to an end"));
-            }
-            self.follow(ctx, change).await?;
-        }
-        for (_, references) in std::mem::take(&mut self.references) {
-            references.check(ctx).await?;
-        }
-        Ok(())
+    /// A parent key as the referencing columns store it. Fails like an assignment if they cannot hold it.
+    pub(super) fn assign_to_child(&self, ctx: &Context, parent_key: &[Datum]) -> SqlResult<Row> {
+        let types = self.parent.types.iter().zip(&self.child.types);
+        Ok(parent_key
+            .iter()
+            .zip(types)
+            .map(|(value, (from, to))| cast(ctx, value, *from, *to))
+            .collect::<EvalResult<Row>>()?)
     }
 
-    // ---- parents ----
-
-    async fn follow(&mut self, ctx: &Context, change: ParentChange) -> SqlResult<()> {
-        for child in &change.parent.table.referenced_by {
-            let Some(child) = ctx.shared.catalog.table(*child).cloned() else { continue };
-            for key in child.foreign_keys.iter().filter(|key| key.target == change.parent.table.oid) {
-                self.follow_key(ctx, &change, &child, key).await?;
-            }
+    /// 23503 unless each of these child rows has its parent at the statement's snapshot.
+    pub async fn validate_rows(&self, ctx: &Context, rows: &[Row]) -> SqlResult<()> {
+        let mut references = Vec::with_capacity(rows.len());
+        for row in rows {
+            references.extend(self.reference_of(ctx, row)?);
         }
-        Ok(())
-    }
-
-    async fn follow_key(
-        &mut self,
-        ctx: &Context,
-        change: &ParentChange,
-        child: &Table,
-        key: &ForeignKeyDescriptor,
-    ) -> SqlResult<()> {
-        let parent_places = places(&change.parent, &key.target_columns)?;
-        // Old key → new key (none of a deleted row), of rows whose referenced columns are no longer what they were.
-        let mut gone: KeyMap<Option<Row>> = KeyMap::new(ctx, column_types(&change.parent.table, &key.target_columns));
-        let mut gone_keys: Vec<Row> = Vec::new();
-        for (at, old) in change.old.iter().enumerate() {
-            let pick = |row: &Row| -> Row { parent_places.iter().map(|place| row[*place].clone()).collect() };
-            let values = pick(old);
-            let new = change.new.as_ref().map(|rows| &rows[at]);
-            let unchanged = new.is_some_and(|new| same(old, new, &parent_places));
-            if unchanged || values.iter().any(Datum::is_null) {
-                continue;
-            }
-            if gone.entry(&values, || Ok(new.map(pick)))?.1 {
-                gone_keys.push(values);
-            }
-        }
-        if gone_keys.is_empty() {
-            return Ok(());
-        }
-        let action = if change.new.is_some() { key.on_update } else { key.on_delete };
-        if let (ReferentialAction::NoAction, Some(deferred)) = (action, put_off(ctx, key)) {
-            return deferred.add(ctx, child, key, change.parent.table.oid, Rows::Parents(gone_keys));
-        }
-        let writer = Writer::new(child, ctx)?;
-        let changes_child = !matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict);
-        let children = Children { ctx, writer: &writer, key, lock: changes_child };
-        let found = children.find(&mut gone, &gone_keys).await?;
-        if found.is_empty() {
-            return Ok(());
-        }
-        match action {
-            ReferentialAction::Restrict => Err(still_referenced(ctx, &change.parent.table, child, key, &found[0].1)),
-            ReferentialAction::NoAction => {
-                let values = found.into_iter().map(|(_, values)| values).collect();
-                check_came_back(ctx, &change.parent.table, child, key, values).await
-            }
-            ReferentialAction::Cascade if change.new.is_none() => {
-                let rows: Vec<Row> = found.into_iter().map(|(row, _)| row).collect();
-                writer.delete(ctx, &rows, self).await
-            }
-            ReferentialAction::Cascade | ReferentialAction::SetNull | ReferentialAction::SetDefault => {
-                let own_places = places(&writer.format, &key.columns)?;
-                let defaults = match action {
-                    ReferentialAction::SetDefault => default_values(ctx, child, key).await?,
-                    _ => vec![Datum::Null; own_places.len()],
-                };
-                let derived = Derived::bind(ctx, child)?;
-                // References that had the default already: another parent must have come for them.
-                let mut left = Vec::new();
-                let mut pairs = Vec::with_capacity(found.len());
-                for (row, values) in found {
-                    let to = match action {
-                        ReferentialAction::Cascade => gone.get(&values).and_then(|new| new.clone()).unwrap_or_default(),
-                        _ => defaults.clone(),
-                    };
-                    let mut new = assign(&row, &own_places, to);
-                    derived.compute(ctx, &writer, &mut new).await?;
-                    if action == ReferentialAction::SetDefault && same(&row, &new, &own_places) {
-                        left.push(values);
-                    }
-                    pairs.push((row, new));
-                }
-                writer.update(ctx, &pairs, self).await?;
-                check_came_back(ctx, &change.parent.table, child, key, left).await
-            }
-        }
-    }
-}
-
-/// Is a check of this constraint to wait, and where?
-fn put_off<'a>(ctx: &'a Context, key: &ForeignKeyDescriptor) -> Option<&'a DeferredChecks> {
-    ctx.shared.deferred.as_deref().filter(|deferred| deferred.includes(key))
-}
-
-/// Do child rows that were written earlier, as they are now, have their parents?
-pub(super) async fn check_children(
-    ctx: &Context,
-    child: &Table,
-    key: &ForeignKeyDescriptor,
-    rows: &[Key],
-) -> SqlResult<()> {
-    let writer = Writer::new(child, ctx)?;
-    let layout = writer.format.row_layout()?;
-    for keys in rows.chunks(PENDING_MAX) {
-        ctx.breathe().await?;
-        let mut foreign = ForeignKeys::new(ctx);
-        // Rows from before a TRUNCATE lie elsewhere, and are gone.
-        let is_here = |row: &&Key| row.0.starts_with(writer.format.primary().prefix());
-        let keys: Vec<Key> = keys.iter().filter(is_here).cloned().collect();
-        let values = ctx.txn().get_many(&keys, None, Visible::Everything, true).await?;
-        for (row_key, value) in keys.iter().zip(values) {
-            let Some(value) = value else { continue };
-            let mut row = Row::new();
-            layout.decode(row_key, &value, &mut row).map_err(|_| malformed(row_key))?;
-            foreign.refer(ctx, &writer, key, &row)?;
-        }
-        foreign.finish(ctx).await?;
-    }
-    Ok(())
-}
-
-/// Does nobody refer to values that parent rows had earlier, unless another parent has them now?
-pub(super) async fn check_gone(
-    ctx: &Context,
-    child: &Table,
-    key: &ForeignKeyDescriptor,
-    values: &[Row],
-) -> SqlResult<()> {
-    let Some(parent) = ctx.shared.catalog.table(key.target) else { return Ok(()) };
-    let mut gone: KeyMap<Option<Row>> = KeyMap::new(ctx, column_types(parent, &key.target_columns));
-    let mut gone_keys = Vec::new();
-    for values in values {
-        if gone.entry(values, || Ok(None))?.1 {
-            gone_keys.push(values.clone());
-        }
-    }
-    let writer = Writer::new(child, ctx)?;
-    let children = Children { ctx, writer: &writer, key, lock: false };
-    let found = children.find(&mut gone, &gone_keys).await?;
-    check_came_back(ctx, parent, child, key, found.into_iter().map(|(_, values)| values).collect()).await
-}
-
-/// NO ACTION: values that are referred to and were given up must have a parent again.
-async fn check_came_back(
-    ctx: &Context,
-    parent: &Table,
-    child: &Table,
-    key: &ForeignKeyDescriptor,
-    values: Vec<Row>,
-) -> SqlResult<()> {
-    let there = parents_there(ctx, key, &values).await?;
-    match values.iter().zip(there).find(|(_, there)| !there) {
-        Some((values, _)) => Err(still_referenced(ctx, parent, child, key, values)),
-        None => Ok(()),
-    }
-}
-
-impl References {
-    async fn check(self, ctx: &Context) -> SqlResult<()> {
-        let there = parents_there(ctx, &self.key, self.rows.rows()).await?;
-        match self.rows.rows().iter().zip(there).find(|(_, there)| !there) {
+        match self.dangling(ctx, &references, ParentRead::Snapshot).await?.first() {
+            Some(reference) => Err(self.missing_parent(ctx, reference)),
             None => Ok(()),
-            Some((values, _)) => {
-                let child = &self.child.table;
-                let target = ctx.shared.catalog.table(self.key.target).map_or("", |target| &target.name);
-                let detail = key_text(ctx, child, &self.key.columns, values);
-                Err(missing_parent(ctx, child, &self.key)
-                    .with_detail(format!("Key {detail} is not present in table \"{target}\".")))
+        }
+    }
+
+    /// The references that have no parent row, in their order.
+    pub(super) async fn dangling(&self, ctx: &Context, references: &[Row], read: ParentRead) -> SqlResult<Vec<Row>> {
+        self.without_parent(ctx, references, read, |reference| self.parent_key(ctx, reference)).await
+    }
+
+    /// 23503 unless each of these parent keys, which child rows reference, exists.
+    pub(super) async fn require_parents(&self, ctx: &Context, keys: &[Row]) -> SqlResult<()> {
+        match self.without_parent(ctx, keys, ParentRead::Locked, |key| Some(key.clone())).await?.first() {
+            Some(key) => Err(self.still_referenced(ctx, key)),
+            None => Ok(()),
+        }
+    }
+
+    async fn without_parent(
+        &self,
+        ctx: &Context,
+        all: &[Row],
+        read: ParentRead,
+        parent_key: impl Fn(&Row) -> Option<Row>,
+    ) -> SqlResult<Vec<Row>> {
+        let index = self.parent_index()?;
+        let mut sparse = vec![Datum::Null; self.parent.format.columns.len()];
+        let mut missing = Vec::new();
+        for batch in all.chunks(BATCH_ROWS) {
+            ctx.breathe().await?;
+            let mut entries: Vec<Key> = Vec::with_capacity(batch.len());
+            let mut is_looked_up = Vec::with_capacity(batch.len());
+            for values in batch {
+                let key = parent_key(values);
+                is_looked_up.push(key.is_some());
+                let Some(key) = key else { continue };
+                for (column, value) in self.parent.columns.iter().zip(key) {
+                    sparse[*column] = value;
+                }
+                entries.push(index.key_of(&sparse)?);
+            }
+            let found = match read {
+                ParentRead::Locked => ctx.txn().get_many(&entries, Some(KEY_SHARE), Visible::Everything, true).await?,
+                ParentRead::Snapshot => ctx.txn().get_many(&entries, None, Visible::Everything, false).await?,
+            };
+            let mut found = found.into_iter();
+            for (values, is_looked_up) in batch.iter().zip(is_looked_up) {
+                if !is_looked_up || found.next().flatten().is_none() {
+                    missing.push(values.clone());
+                }
             }
         }
-    }
-}
-
-/// Which of these references have a parent, locked KEY SHARE from here on.
-async fn parents_there(ctx: &Context, key: &ForeignKeyDescriptor, references: &[Row]) -> SqlResult<Vec<bool>> {
-    let target = ctx.shared.catalog.table(key.target).cloned();
-    let target = target.ok_or_else(|| SqlError::new("XX000", "the target of a foreign key is gone"))?;
-    let format = ctx.shared.formats.of(&target)?;
-    let wanted = places(&format, &key.target_columns)?;
-    let is_it = |index: &&IndexFormat| {
-        index.unique && index.key.len() == wanted.len() && index.key.iter().all(|(_, place)| wanted.contains(place))
-    };
-    let index = format.indexes.iter().find(is_it);
-    let index = index.ok_or_else(|| SqlError::new("XX000", "the target of a foreign key has no unique index"))?;
-    let mut look_up = Vec::with_capacity(references.len());
-    let mut sparse = vec![Datum::Null; format.columns.len()];
-    for values in references {
-        for ((place, value), id) in wanted.iter().zip(values).zip(&key.target_columns) {
-            let ty = target.column(*id).map(|column| column.ty);
-            sparse[*place] = as_type(ctx, value, ty).await?;
-        }
-        look_up.push(index.key_of(&sparse)?);
-    }
-    let wait = LockWait::Block { timeout: None };
-    let lock = LockSpec { mode: LockMode::KeyShare, wait, absent_too: false };
-    let found = ctx.txn().get_many(&look_up, Some(lock), Visible::Everything, true).await?;
-    Ok(found.into_iter().map(|value| value.is_some()).collect())
-}
-
-/// A referencing value as one of the referenced column's type, which may be another one (int4 and int8, varchar and text).
-pub(super) async fn as_type(ctx: &Context, value: &Datum, ty: Option<SqlType>) -> SqlResult<Datum> {
-    let from = value.natural_type();
-    let Some(ty) = ty.filter(|ty| ty.oid != from.oid) else { return Ok(value.clone()) };
-    match casts::pathway(from.oid, ty.oid, casts::CastContext::Assignment) {
-        None | Some(expr::CastMethod::Relabel) => Ok(value.clone()),
-        Some(method) => {
-            let arg = Box::new(Expr::Const { value: value.clone(), ty: from });
-            ctx.value(&Expr::Cast { arg, method, ty: ty.base(), explicit: false }, &[]).await
-        }
-    }
-}
-
-/// What follows from the other columns of a row that an action has changed.
-struct Derived {
-    generated: Vec<(usize, Expr)>,
-    checks: Vec<Check>,
-}
-
-impl Derived {
-    fn bind(ctx: &Context, table: &Table) -> SqlResult<Derived> {
-        let catalog = &ctx.shared.catalog;
-        let path = catalog.search_path::<&str>(table.database, "", &[]);
-        let over_row = |text: &str, ty| bind::bind_over_row(catalog, &path, table, text, Some(ty));
-        let mut generated = Vec::new();
-        for (place, column) in crate::exec::row_format::row_columns(table).enumerate() {
-            if let Some(text) = &column.generated {
-                generated.push((place, over_row(text, column.ty)?));
-            }
-        }
-        let mut checks = Vec::with_capacity(table.checks.len());
-        for check in &table.checks {
-            let condition = over_row(&check.condition, SqlType::BOOL)?;
-            checks.push(Check { name: check.name.as_str().into(), condition });
-        }
-        Ok(Derived { generated, checks })
+        Ok(missing)
     }
 
-    async fn compute(&self, ctx: &Context, writer: &Writer, row: &mut Row) -> SqlResult<()> {
-        for (place, expr) in &self.generated {
-            row[*place] = ctx.value(expr, row).await?;
-        }
-        writer.check_row(ctx, row, &self.checks).await
-    }
-}
-
-async fn default_values(ctx: &Context, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<Row> {
-    let catalog = &ctx.shared.catalog;
-    let path = catalog.search_path::<&str>(table.database, "", &[]);
-    let mut values = Vec::with_capacity(key.columns.len());
-    for id in &key.columns {
-        let column = table.column(*id);
-        let default = match column {
-            Some(column) => bind::bind_column_default(catalog, &path, column)?,
-            None => None,
+    /// The unique index on the referenced columns.
+    fn parent_index(&self) -> SqlResult<&IndexFormat> {
+        let KeySide { format, columns, .. } = &self.parent;
+        let fits = |index: &&IndexFormat| {
+            index.unique
+                && index.key.len() == columns.len()
+                && columns.iter().all(|column| index.key.iter().any(|(_, own)| own == column))
+                && format.table.index(index.id).is_some_and(|index| index.state != IndexState::WriteOnly)
         };
-        values.push(match default {
-            Some(expr) => ctx.value(&expr, &[]).await?,
-            None => Datum::Null,
-        });
+        let index = format.indexes.iter().find(fits);
+        index.ok_or_else(|| SqlError::new("XX000", "the columns that a foreign key references have no unique index"))
     }
-    Ok(values)
-}
 
-pub(super) fn places(format: &TableFormat, columns: &[ColumnId]) -> SqlResult<Vec<usize>> {
-    let places = columns.iter().map(|id| format.place(*id)).collect::<Option<Vec<_>>>();
-    places.ok_or_else(|| SqlError::new("XX000", "a foreign key is on a column that is not there"))
-}
-
-/// Are these columns the same in both rows?
-fn same(old: &Row, new: &Row, places: &[usize]) -> bool {
-    let mut buffers = [Vec::new(), Vec::new()];
-    for (buffer, row) in buffers.iter_mut().zip([old, new]) {
-        crate::exec::hash_key::put_key(buffer, &[], places.iter().map(|place| &row[*place]));
+    pub(super) fn missing_parent(&self, ctx: &Context, reference: &[Datum]) -> SqlError {
+        let (key, parent) = (self.child.describe(ctx, reference), &self.parent.table().name);
+        self.child_violation(ctx).with_detail(format!("Key {key} is not present in table \"{parent}\"."))
     }
-    buffers[0] == buffers[1]
+
+    pub(super) fn still_referenced(&self, ctx: &Context, parent_key: &[Datum]) -> SqlError {
+        let (parent, child, name) = (&self.parent.table().name, &self.child.table().name, &self.descriptor.name);
+        let message = format!(
+            "update or delete on table \"{parent}\" violates foreign key constraint \"{name}\" on table \"{child}\""
+        );
+        let key = self.parent.describe(ctx, parent_key);
+        self.violation(ctx, message).with_detail(format!("Key {key} is still referenced from table \"{child}\"."))
+    }
+
+    fn child_violation(&self, ctx: &Context) -> SqlError {
+        let (child, name) = (&self.child.table().name, &self.descriptor.name);
+        self.violation(ctx, format!("insert or update on table \"{child}\" violates foreign key constraint \"{name}\""))
+    }
+
+    fn violation(&self, ctx: &Context, message: String) -> SqlError {
+        let child = self.child.table();
+        SqlError::new("23503", message).on_table(ctx.schema_of(child), &child.name).on_constraint(&self.descriptor.name)
+    }
 }
 
-fn column_types(table: &Table, columns: &[ColumnId]) -> Vec<SqlType> {
-    columns.iter().filter_map(|id| table.column(*id)).map(|column| column.ty).collect()
+const KEY_SHARE: LockSpec =
+    LockSpec { mode: LockMode::KeyShare, wait: LockWait::Block { timeout: None }, absent_too: false };
+
+/// The value of type `to` that equals `value`, if there is one. A narrowing cast counts only if it loses nothing.
+pub(super) fn equal_value(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> Option<Datum> {
+    if from.oid == to.oid {
+        return Some(value.clone());
+    }
+    let converted = cast(ctx, value, from, to.base()).ok()?;
+    if casts::pathway(from.oid, to.oid, CastContext::Implicit).is_some() {
+        return Some(converted);
+    }
+    let back = cast(ctx, &converted, to.base(), from.base()).ok()?;
+    are_equal(&[from], std::slice::from_ref(value), &[back]).then_some(converted)
 }
 
-fn key_text(ctx: &Context, table: &Table, columns: &[ColumnId], values: &[Datum]) -> String {
-    let columns: Vec<_> = columns.iter().filter_map(|id| table.column(*id)).collect();
-    let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
-    let texts: Vec<String> =
-        columns.iter().zip(values).map(|(column, value)| value.text_form(column.ty, &ctx.eval())).collect();
-    format!("({})=({})", names.join(", "), texts.join(", "))
+/// Converts a value and applies the type modifier of `to`, with the length checks of an assignment.
+pub(crate) fn cast(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> EvalResult<Datum> {
+    let method = casts::pathway(from.oid, to.oid, CastContext::Explicit).unwrap_or(expr::CastMethod::InOut);
+    let arg = Box::new(Expr::Const { value: value.clone(), ty: from.base() });
+    Expr::Cast { arg, method, ty: to, explicit: false }.eval(&[], &ctx.eval())
 }
 
-fn missing_parent(ctx: &Context, child: &Table, key: &ForeignKeyDescriptor) -> SqlError {
-    let message =
-        format!("insert or update on table \"{}\" violates foreign key constraint \"{}\"", child.name, key.name);
-    SqlError::new("23503", message).on_table(ctx.schema_of(child), &child.name).on_constraint(&key.name)
+/// SQL equality of two keys, with NULL equal to NULL.
+pub(super) fn are_equal(types: &[SqlType], left: &[Datum], right: &[Datum]) -> bool {
+    let (mut left_bytes, mut right_bytes) = (Vec::new(), Vec::new());
+    put_key(&mut left_bytes, types, left);
+    put_key(&mut right_bytes, types, right);
+    left_bytes == right_bytes
 }
 
-fn still_referenced(
-    ctx: &Context,
-    parent: &Table,
-    child: &Table,
-    key: &ForeignKeyDescriptor,
-    values: &[Datum],
-) -> SqlError {
-    let message = format!(
-        "update or delete on table \"{}\" violates foreign key constraint \"{}\" on table \"{}\"",
-        parent.name, key.name, child.name
-    );
-    let detail = key_text(ctx, parent, &key.target_columns, values);
-    SqlError::new("23503", message)
-        .with_detail(format!("Key {detail} is still referenced from table \"{}\".", child.name))
-        .on_table(ctx.schema_of(child), &child.name)
-        .on_constraint(&key.name)
+/// True if two values are stored as the same bytes. `7.0` and `7.00` are equal but not identical.
+pub(crate) fn are_identical(left: &Datum, right: &Datum) -> bool {
+    let (mut left_bytes, mut right_bytes) = (Vec::new(), Vec::new());
+    expr::stored::put(&mut left_bytes, left);
+    expr::stored::put(&mut right_bytes, right);
+    left_bytes == right_bytes
 }

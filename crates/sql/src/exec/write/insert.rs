@@ -5,7 +5,7 @@ use expr::{Datum, Row};
 
 use super::Writer;
 use super::conflict::Conflicts;
-use super::foreign_key::ForeignKeys;
+use super::referential::ReferentialQueue;
 use crate::exec::{BoxOperator, Context, Operator, Scope};
 use crate::plan;
 use crate::{SqlError, SqlResult};
@@ -24,7 +24,7 @@ struct Work<'p> {
     writer: Writer,
     /// Place in a table row of each input column.
     places: Vec<usize>,
-    foreign: ForeignKeys,
+    foreign: ReferentialQueue,
     conflicts: Option<Conflicts<'p>>,
 }
 
@@ -39,10 +39,10 @@ impl<'p> Insert<'p> {
         let places = self.node.columns.iter().map(|id| place(*id)).collect::<Option<Vec<_>>>();
         let places = places.ok_or_else(|| SqlError::new("XX000", "INSERT names a column that is not there"))?;
         let conflicts = match &self.node.on_conflict {
-            Some(clause) => Some(Conflicts::new(ctx, &writer, clause, &self.scope)?),
+            Some(clause) => Some(Conflicts::new(&writer, clause, &self.scope)?),
             None => None,
         };
-        Ok(Work { writer, places, foreign: ForeignKeys::new(ctx), conflicts })
+        Ok(Work { writer, places, foreign: ReferentialQueue::default(), conflicts })
     }
 }
 
@@ -59,7 +59,8 @@ impl Work<'_> {
     /// Table rows from input rows, checked.
     async fn complete(&self, ctx: &Context, node: &plan::Insert, input: Vec<Row>) -> SqlResult<Vec<Row>> {
         let mut rows = Vec::with_capacity(input.len());
-        for values in input {
+        for (position, values) in input.into_iter().enumerate() {
+            ctx.breathe_at(position).await?;
             let mut row = self.place(values);
             self.writer.identify(ctx, &mut row);
             self.writer.check_row(ctx, &row, &node.checks).await?;
@@ -91,6 +92,11 @@ impl Operator for Insert<'_> {
             let rows = match &mut work.conflicts {
                 None => {
                     work.writer.insert(ctx, &rows, &mut work.foreign).await?;
+                    if let Some(written) = self.scope.writes.written_rows(self.node.table.oid) {
+                        for row in &rows {
+                            written.insert(ctx, &work.writer.row_key(row)?)?;
+                        }
+                    }
                     rows
                 }
                 Some(conflicts) => {
@@ -109,7 +115,7 @@ impl Operator for Insert<'_> {
             return Ok(Some(out));
         }
         self.done = true;
-        work.foreign.finish(ctx).await?;
+        self.scope.writes.end_part(ctx, work.foreign).await?;
         Ok(None)
     }
 

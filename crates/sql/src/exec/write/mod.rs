@@ -3,8 +3,9 @@
 //! Writes go to the transaction's buffer, the primary index's entry and those of all other indexes, also of ones that are
 //! being built. Before a batch is written, its constraints are checked for all of its rows with one request per range:
 //! NOT NULL and CHECK without any, uniqueness with locks on the keys (a key that somebody else is about to write is
-//! waited for). Foreign keys are checked when the statement has come to its end ([`foreign_key`]).
+//! waited for). Foreign keys are checked when the statement has come to its end ([`referential`]).
 
+mod action;
 mod backfill;
 mod check;
 mod children;
@@ -13,6 +14,8 @@ mod deferred;
 mod delete;
 mod foreign_key;
 mod insert;
+mod referential;
+mod statement;
 mod target;
 mod unique;
 mod update;
@@ -20,18 +23,21 @@ mod update;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+pub(crate) use action::bind_checks;
 pub(crate) use backfill::{Batch, backfill};
 pub(crate) use deferred::{AtSavepoint as DeferredAtSavepoint, DeferredChecks, Due};
 pub(crate) use delete::Delete;
 use expr::{Datum, Row};
+pub(crate) use foreign_key::{ForeignKey, are_identical, cast};
 pub(crate) use insert::Insert;
 use keyspace::{IndexId, Key, TxnId};
 use smallvec::SmallVec;
+pub(crate) use statement::StatementWrites;
 pub(crate) use target::Target;
 pub(crate) use unique::NamedKey;
 pub(crate) use update::{Update, update_lock};
 
-use self::foreign_key::ForeignKeys;
+use self::referential::ReferentialQueue;
 use super::Context;
 use super::row_format::{IndexFormat, TableFormat};
 use crate::catalog::Table;
@@ -44,6 +50,21 @@ pub(crate) struct Writer {
     not_null: Vec<usize>,
     /// Place of the hidden row id.
     row_id: Option<usize>,
+}
+
+/// The keys of one index entry before and after an update.
+struct EntryChange<'a> {
+    index: &'a IndexFormat,
+    old: &'a Row,
+    new: &'a Row,
+    from: Key,
+    to: Key,
+}
+
+impl EntryChange<'_> {
+    fn moves_unique_key(&self) -> bool {
+        self.index.unique && self.from != self.to
+    }
 }
 
 /// A hidden row id: the transaction's start number and a counter.
@@ -76,10 +97,11 @@ impl Writer {
     }
 
     /// Writes new rows whose constraints have been checked, apart from uniqueness and foreign keys.
-    pub async fn insert(&self, ctx: &Context, rows: &[Row], foreign: &mut ForeignKeys) -> SqlResult<()> {
+    pub async fn insert(&self, ctx: &Context, rows: &[Row], foreign: &mut ReferentialQueue) -> SqlResult<()> {
         let unique: SmallVec<[&IndexFormat; 4]> = self.unique_indexes().collect();
         unique::check_new(ctx, self, &unique, rows).await?;
-        for row in rows {
+        for (position, row) in rows.iter().enumerate() {
+            ctx.breathe_at(position).await?;
             for index in &self.format.indexes {
                 ctx.txn().put(index.key_of(row)?, Some(index.value_of(row)), false)?;
             }
@@ -94,31 +116,38 @@ impl Writer {
         if index.unique {
             unique::check_existing(ctx, self, index, rows).await?;
         }
-        for row in rows {
+        for (position, row) in rows.iter().enumerate() {
+            ctx.breathe_at(position).await?;
             ctx.txn().put(index.key_of(row)?, Some(index.value_of(row)), false)?;
         }
         Ok(())
     }
 
     /// Replaces rows, which are locked: `(old, new)`.
-    pub async fn update(&self, ctx: &Context, pairs: &[(Row, Row)], foreign: &mut ForeignKeys) -> SqlResult<()> {
-        unique::check_changed(ctx, self, pairs).await?;
-        // All old entries go before the first new one comes: a row may take the place that another one leaves.
-        for (old, new) in pairs {
-            for index in &self.format.indexes {
-                let (from, to) = (index.key_of(old)?, index.key_of(new)?);
-                if from != to {
-                    ctx.txn().put(from, None, true)?;
-                }
+    pub async fn update(&self, ctx: &Context, pairs: &[(Row, Row)], foreign: &mut ReferentialQueue) -> SqlResult<()> {
+        let indexes = &self.format.indexes;
+        let mut entries = Vec::with_capacity(pairs.len() * indexes.len());
+        for (position, (old, new)) in pairs.iter().enumerate() {
+            ctx.breathe_at(position).await?;
+            for index in indexes {
+                entries.push(EntryChange { index, old, new, from: index.key_of(old)?, to: index.key_of(new)? });
             }
         }
-        for (old, new) in pairs {
-            let changes_key = self.changes_key(old, new)?;
-            for index in &self.format.indexes {
-                let (from, to) = (index.key_of(old)?, index.key_of(new)?);
+        unique::check_changed(ctx, self, &entries).await?;
+        // All old entries are removed before the first new one is written: a row may take a key that another one frees.
+        for (position, entry) in entries.iter().enumerate() {
+            ctx.breathe_at(position).await?;
+            if entry.from != entry.to {
+                ctx.txn().put(entry.from.clone(), None, true)?;
+            }
+        }
+        for (position, of_row) in entries.chunks(indexes.len()).enumerate() {
+            ctx.breathe_at(position).await?;
+            let changes_key = of_row.iter().any(EntryChange::moves_unique_key);
+            for EntryChange { index, old, new, from, to } in of_row {
                 let value = index.value_of(new);
                 if index.is_primary() || from != to || value != index.value_of(old) {
-                    ctx.txn().put(to, Some(value), changes_key && index.unique)?;
+                    ctx.txn().put(to.clone(), Some(value), changes_key && index.unique)?;
                 }
             }
         }
@@ -126,14 +155,16 @@ impl Writer {
     }
 
     /// Removes rows, which are locked.
-    pub async fn delete(&self, ctx: &Context, rows: &[Row], foreign: &mut ForeignKeys) -> SqlResult<()> {
+    pub async fn delete(&self, ctx: &Context, rows: &[Row], foreign: &mut ReferentialQueue) -> SqlResult<()> {
         unique::lock_given_up(ctx, self, rows).await?;
-        for row in rows {
+        for (position, row) in rows.iter().enumerate() {
+            ctx.breathe_at(position).await?;
             for index in &self.format.indexes {
                 ctx.txn().put(index.key_of(row)?, None, true)?;
             }
         }
-        foreign.deleted(ctx, self, rows).await
+        foreign.deleted(ctx, self, rows);
+        Ok(())
     }
 
     /// Does an update change what others may refer to: a column of a unique index? (protocol.md, rule 20)

@@ -1,26 +1,26 @@
 //! The rows that an UPDATE or a DELETE changes: locked, and each once.
 
-use expr::{Datum, Row, SqlType};
+use expr::Row;
 use txn::{LockMode, LockSpec, LockWait};
 
 use super::Writer;
+use super::statement::{StatementWrites, WrittenRows};
 use crate::SqlResult;
 use crate::catalog::Table;
-use crate::exec::hash_key::KeySet;
 use crate::exec::row_locks::{OnNewer, RowLocks};
 use crate::exec::scan::Scan;
 use crate::exec::{BoxOperator, Context, Scope, open};
-use crate::plan::{Node, Plan};
+use crate::plan::{ApplyKind, JoinKind, Node, Plan};
 
 /// Input rows, which begin with a row of the table.
 pub(crate) struct Target<'p> {
     input: BoxOperator<'p>,
-    width: usize,
     mode: LockMode,
     /// `None`: the input's rows come locked.
     locks: Option<RowLocks<'p>>,
-    /// Rows so far, where a join may bring one several times: the first time counts.
-    seen: Option<KeySet>,
+    /// Set if a row can come again, through a join or in another part of the statement. Only the first time counts.
+    seen: Option<WrittenRows>,
+    pub(super) statement: StatementWrites,
 }
 
 impl<'p> Target<'p> {
@@ -32,7 +32,9 @@ impl<'p> Target<'p> {
             }
             _ => (open(plan, scope)?, Some(RowLocks::new(plan, scope.on_newer))),
         };
-        Ok(Target { input, width: plan.fields.len(), mode, locks, seen: None })
+        let statement = scope.writes.clone();
+        let seen = statement.written_rows(table.oid).or_else(|| may_repeat_rows(plan).then(WrittenRows::default));
+        Ok(Target { input, mode, locks, seen, statement })
     }
 
     /// The next rows, perhaps none; `None` at the end.
@@ -41,15 +43,13 @@ impl<'p> Target<'p> {
             return self.locks.as_mut().map_or(Ok(()), RowLocks::finish).map(|()| None);
         };
         ctx.breathe().await?;
-        let is_join = self.width > writer.format.columns.len();
-        if self.locks.is_none() && !is_join {
+        if self.locks.is_none() && self.seen.is_none() {
             return Ok(Some(input));
         }
         let (mut keys, mut rows) = (Vec::with_capacity(input.len()), Vec::with_capacity(input.len()));
         for row in input {
             let key = writer.row_key(&row)?;
-            let seen = is_join.then(|| self.seen.get_or_insert_with(|| KeySet::new(ctx, [SqlType::BYTEA])));
-            if seen.map_or(Ok(true), |seen| seen.insert(&[Datum::Bytea(key.0.clone())]))? {
+            if self.seen.as_ref().map_or(Ok(true), |seen| seen.insert(ctx, &key))? {
                 keys.push(key);
                 rows.push(row);
             }
@@ -61,5 +61,19 @@ impl<'p> Target<'p> {
             return Ok(Some(Vec::new()));
         }
         Ok(Some(locked.into_iter().zip(rows).filter_map(|(locked, row)| locked.row(row)).collect()))
+    }
+}
+
+/// False only if the plan is known to produce each row of the target table at most once.
+fn may_repeat_rows(mut plan: &Plan) -> bool {
+    loop {
+        plan = match &plan.node {
+            Node::Scan(_) => return false,
+            Node::Filter { input, .. } | Node::Project { input, .. } => input,
+            Node::LookupJoin { input, kind: JoinKind::Semi | JoinKind::Anti, .. } => input,
+            Node::Join(join) if matches!(join.kind, JoinKind::Semi | JoinKind::Anti) => &join.left,
+            Node::Apply(apply) if !matches!(apply.kind, ApplyKind::Lateral { .. }) => &apply.outer,
+            _ => return true,
+        };
     }
 }

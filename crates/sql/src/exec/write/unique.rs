@@ -11,8 +11,7 @@ use expr::{Datum, Row};
 use keyspace::{Key, encoding};
 use txn::{LockMode, LockSpec, LockWait, Visible};
 
-use super::Writer;
-
+use super::{EntryChange, Writer};
 use crate::catalog::{Catalog, IndexColumn, Table, TableDescriptor};
 use crate::exec::Context;
 use crate::exec::row_format::IndexFormat;
@@ -54,17 +53,15 @@ pub(super) async fn check_existing(ctx: &Context, writer: &Writer, index: &Index
 }
 
 /// The same as for new rows, for keys that an update changes. A key that another row of the batch gives up is free.
-pub(super) async fn check_changed(ctx: &Context, writer: &Writer, pairs: &[(Row, Row)]) -> SqlResult<()> {
+pub(super) async fn check_changed(ctx: &Context, writer: &Writer, entries: &[EntryChange<'_>]) -> SqlResult<()> {
     let mut claims = BTreeMap::new();
     let mut freed = Vec::new();
-    for (old, new) in pairs {
-        for index in writer.unique_indexes() {
-            let from = index.key_of(old)?;
-            if from != index.key_of(new)? {
-                claim(ctx, writer, &mut claims, index, new)?;
-                if !has_null(index, old) {
-                    freed.push(from);
-                }
+    for (position, entry) in entries.iter().enumerate() {
+        ctx.breathe_at(position).await?;
+        if entry.moves_unique_key() {
+            claim(ctx, writer, &mut claims, entry.index, entry.new)?;
+            if !has_null(entry.index, entry.old) {
+                freed.push(entry.from.clone());
             }
         }
     }

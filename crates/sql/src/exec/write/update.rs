@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use expr::Row;
 use txn::LockMode;
 
-use super::foreign_key::ForeignKeys;
+use super::referential::ReferentialQueue;
 use super::{Target, Writer, assign};
 use crate::exec::{Context, Operator};
 use crate::plan;
@@ -21,7 +21,7 @@ pub(crate) struct Update<'p> {
 struct Work {
     writer: Writer,
     places: Vec<usize>,
-    foreign: ForeignKeys,
+    foreign: ReferentialQueue,
 }
 
 impl<'p> Update<'p> {
@@ -33,7 +33,7 @@ impl<'p> Update<'p> {
         let writer = Writer::new(&self.node.table, ctx)?;
         let places = self.node.assignments.iter().map(|(id, _)| writer.format.place(*id)).collect::<Option<Vec<_>>>();
         let places = places.ok_or_else(|| SqlError::new("XX000", "UPDATE sets a column that is not there"))?;
-        Ok(Work { writer, places, foreign: ForeignKeys::new(ctx) })
+        Ok(Work { writer, places, foreign: ReferentialQueue::default() })
     }
 }
 
@@ -42,7 +42,8 @@ impl Work {
     async fn change(&self, ctx: &Context, node: &plan::Update, input: Vec<Row>) -> SqlResult<Vec<(Row, Row, Row)>> {
         let width = self.writer.format.columns.len();
         let mut changes = Vec::with_capacity(input.len());
-        for mut row in input {
+        for (position, mut row) in input.into_iter().enumerate() {
+            ctx.breathe_at(position).await?;
             let mut values = Vec::with_capacity(node.assignments.len());
             for (_, expr) in &node.assignments {
                 values.push(ctx.value(expr, &row).await?);
@@ -77,6 +78,7 @@ impl Operator for Update<'_> {
         while let Some(input) = self.target.next(ctx, &work.writer).await? {
             let changes = work.change(ctx, self.node, input).await?;
             self.changed += changes.len() as u64;
+            let written = self.target.statement.written_rows(self.node.table.oid);
             let mut pairs = Vec::with_capacity(changes.len());
             let mut out = Vec::new();
             for (old, new, rest) in changes {
@@ -84,6 +86,9 @@ impl Operator for Update<'_> {
                     let mut row = new.clone();
                     row.extend(rest);
                     out.push(ctx.compute(&self.node.returning, &row).await?);
+                }
+                if let Some(written) = &written {
+                    written.insert(ctx, &work.writer.row_key(&new)?)?;
                 }
                 pairs.push((old, new));
             }
@@ -94,7 +99,7 @@ impl Operator for Update<'_> {
             }
         }
         self.done = true;
-        work.foreign.finish(ctx).await?;
+        self.target.statement.end_part(ctx, work.foreign).await?;
         Ok(None)
     }
 
