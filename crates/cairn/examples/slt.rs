@@ -20,7 +20,7 @@ async fn main() -> ExitCode {
     let (mut passed, mut failed) = (0, 0);
     for file in arguments {
         let started = std::time::Instant::now();
-        match slt_runner::run_file(&url, file.as_ref(), shown).await {
+        match slt_runner::run_file(&url, file.as_ref(), "", shown).await {
             Ok(count) => {
                 println!(
                     "{file}: {} of {} records, {:.1} s",

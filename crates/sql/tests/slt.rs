@@ -98,7 +98,10 @@ fn many_ranges() -> Vec<Key> {
     keys
 }
 
-fn run_file(path: &Path, split_keys: Vec<Key>) -> Result<(), String> {
+/// Ends each of our own files, on a new connection: whatever the file did, rows, indexes and constraints must agree.
+const EPILOGUE: &str = "connection epilogue\nstatement ok\nCHECK TABLE\n";
+
+fn run_file(path: &Path, split_keys: Vec<Key>, epilogue: &str) -> Result<(), String> {
     block_on(async {
         let server = server(split_keys).await;
         let mut runner = Runner::new(|| {
@@ -106,7 +109,8 @@ fn run_file(path: &Path, split_keys: Vec<Key>) -> Result<(), String> {
             async move { Ok(Connection { session: connect(&server).await }) }
         });
         runner.add_label("cairn");
-        runner.run_file_async(path).await.map_err(|error| error.display(false).to_string())
+        runner.run_file_async(path).await.map_err(|error| error.display(false).to_string())?;
+        runner.run_script_async(epilogue).await.map_err(|error| error.display(false).to_string())
     })
 }
 
@@ -135,7 +139,7 @@ fn scripts_hold() {
         let shapes = if is_own { vec![Vec::new(), many_ranges()] } else { vec![Vec::new()] };
         for split_keys in shapes {
             let ranges = split_keys.len() + 1;
-            if let Err(failure) = run_file(&path, split_keys) {
+            if let Err(failure) = run_file(&path, split_keys, if is_own { EPILOGUE } else { "" }) {
                 failures.push(format!("{} over {ranges} ranges:\n{failure}", path.display()));
             }
         }

@@ -15,9 +15,10 @@ pub struct Count {
     pub failures: Vec<String>,
 }
 
-/// Runs all of a file's records in a new database named after it.
-pub async fn run_file(url: &str, file: &Path, failures_shown: usize) -> Result<Count, String> {
-    let records = sqllogictest::parse_file::<DefaultColumnType>(file).map_err(|error| error.to_string())?;
+/// Runs all of a file's records in a new database named after it, and then those of `epilogue`.
+pub async fn run_file(url: &str, file: &Path, epilogue: &str, failures_shown: usize) -> Result<Count, String> {
+    let mut records = sqllogictest::parse_file::<DefaultColumnType>(file).map_err(|error| error.to_string())?;
+    records.extend(sqllogictest::parse::<DefaultColumnType>(epilogue).map_err(|error| error.to_string())?);
     let name: String = file
         .to_string_lossy()
         .chars()

@@ -39,6 +39,7 @@ mod shard;
 mod sort;
 mod spans;
 mod values;
+pub(crate) mod verify;
 mod virtual_scan;
 mod window;
 pub(crate) mod write;

@@ -521,6 +521,10 @@ impl Parser<'_> {
             Kw::Cluster => self.cluster(),
             Kw::Reindex => self.reindex(),
             Kw::Lock => self.lock_table(),
+            Kw::Check => {
+                self.expect_kws(&[Kw::Check, Kw::Table])?;
+                Ok(Utility::CheckTable(if self.could_be_name() { self.list(Self::object_name)? } else { Vec::new() }))
+            }
             Kw::Checkpoint => {
                 self.advance();
                 Ok(Utility::Checkpoint)

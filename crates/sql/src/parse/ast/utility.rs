@@ -83,6 +83,8 @@ pub enum Utility {
         name: Option<ObjectName>,
         concurrently: bool,
     },
+    /// No tables: all user tables of the database.
+    CheckTable(Vec<ObjectName>),
     Checkpoint,
     Listen(Name),
     /// `None`: `*`.

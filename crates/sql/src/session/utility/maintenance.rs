@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use super::range::move_leader;
-use crate::catalog::{Catalog, RelationKind, Table};
+use crate::catalog::{Catalog, RelationKind, Table, TableUse};
+use crate::exec::verify;
 use crate::parse::ast::{MaintenanceTarget, Name, ObjectName, Utility};
 use crate::session::Session;
 use crate::session::run::{Limit, Outcome, Place};
@@ -43,6 +44,10 @@ impl Session {
                     self.forbid_block_here("REINDEX CONCURRENTLY", place)?;
                 }
                 done("REINDEX")
+            }
+            Utility::CheckTable(names) => {
+                self.check_tables(names, limit).await?;
+                done("CHECK TABLE")
             }
             // What is acknowledged is on the disks of a quorum already.
             Utility::Checkpoint => done("CHECKPOINT"),
@@ -89,10 +94,30 @@ impl Session {
     }
 
     pub(in crate::session) fn forbid_block_here(&self, what: &str, place: Place) -> SqlResult<()> {
-        if !place.alone && self.block.is_none() {
+        if place.in_message || self.block.is_some() {
             return Err(SqlError::new("25001", format!("{what} cannot run inside a transaction block")));
         }
-        self.forbid_block(what)
+        Ok(())
+    }
+
+    /// CHECK TABLE. It reads one snapshot like a query, so it neither blocks writers nor waits for them.
+    async fn check_tables(&mut self, names: &[ObjectName], limit: &Limit) -> SqlResult<()> {
+        let (open, catalog) = self.start_statement(limit).await?;
+        let mut tables = names.iter().map(|name| self.find_table(&catalog, name)).collect::<SqlResult<Vec<_>>>()?;
+        if names.is_empty() {
+            let relations = catalog.relations(self.state.database.oid).into_iter();
+            tables.extend(relations.filter(|table| matches!(table.kind, RelationKind::Table { .. })).cloned());
+        }
+        if let Some(block) = &mut self.block {
+            block.has_queried = true;
+        }
+        let ctx = self.context(&open, catalog);
+        for table in &tables {
+            require_table(table, "check")?;
+            open.used.record(table, TableUse::Read);
+            limit.run(verify::check_table(&ctx, table)).await?;
+        }
+        Ok(())
     }
 
     /// 42P01 for a table that is not there, 42703 for a column.
