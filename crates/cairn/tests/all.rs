@@ -9,6 +9,7 @@ mod hostile;
 mod house;
 mod isolation;
 mod isolation_runner;
+mod logins;
 mod long_transactions;
 mod notifications;
 mod process;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::{BoxFuture, Env};
 use futures::future::{join, join_all, join3};
-use keyspace::{Locality, NodeId, RangeId, TableId, Timestamp, TxnId, table_span};
+use keyspace::{Locality, NodeId, RangeId, Timestamp, TxnId};
 use placement::{Neighbours, Placement};
 use ranges::Store;
 use rpc::cluster::{
@@ -205,12 +205,6 @@ impl ClusterView for ClusterSight {
 
     fn version(&self) -> Option<u32> {
         Some(self.contact.version()).filter(|version| *version > 0)
-    }
-
-    fn stored_bytes(&self, storage: TableId) -> u64 {
-        let span = table_span(storage);
-        let ranges = self.placement.survey().map_or_else(Vec::new, |survey| survey.ranges);
-        ranges.iter().filter(|range| span.contains_span(&range.descriptor.span)).map(|range| range.size_bytes).sum()
     }
 }
 

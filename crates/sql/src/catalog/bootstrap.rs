@@ -51,13 +51,16 @@ async fn try_bootstrap(client: &TxnClient) -> TxnResult<()> {
 }
 
 fn write(txn: &Transaction, descriptor: &Descriptor) -> TxnResult<()> {
-    let (class, parent, name) = match descriptor {
-        Descriptor::Role(role) => (NameClass::Role, Oid(0), &role.name),
-        Descriptor::Database(database) => (NameClass::Database, Oid(0), &database.name),
-        Descriptor::Schema(schema) => (NameClass::Schema, schema.database, &schema.name),
+    let name = match descriptor {
+        Descriptor::Role(role) => Some(name_key(NameClass::Role, Oid(0), &role.name)),
+        Descriptor::Database(database) => Some(name_key(NameClass::Database, Oid(0), &database.name)),
+        Descriptor::Schema(schema) => Some(name_key(NameClass::Schema, schema.database, &schema.name)),
+        Descriptor::Comment(_) => None,
         other => unreachable!("no first row: {other:?}"),
     };
-    txn.put_new(name_key(class, parent, name), name_value(descriptor.oid()))?;
+    if let Some(name) = name {
+        txn.put_new(name, name_value(descriptor.oid()))?;
+    }
     txn.put_new(descriptor_key(descriptor.kind(), descriptor.oid()), descriptor.encode().into())
 }
 
@@ -69,12 +72,19 @@ fn first_descriptors(next: u64) -> Vec<Descriptor> {
     let mut out = vec![Descriptor::Role(Arc::new(superuser(owner, "root")))];
     for (place, (name, known)) in DATABASES.iter().enumerate() {
         let oid = known.unwrap_or_else(&mut fresh);
-        out.push(Descriptor::Database(Arc::new(DatabaseDescriptor { oid, name: (*name).to_owned(), owner })));
-        let schema = if place == 0 { PUBLIC } else { fresh() };
-        let name = "public".to_owned();
-        out.push(Descriptor::Schema(Arc::new(SchemaDescriptor { oid: schema, database: oid, name, owner })));
+        let database = DatabaseDescriptor::new(oid, name, owner);
+        let public = public_schema(if place == 0 { PUBLIC } else { fresh() }, &database);
+        out.push(Descriptor::Database(Arc::new(database)));
+        out.extend(public);
     }
     out
+}
+
+/// The schema `public` of a new database, and its comment. `pg_dump` expects both.
+pub(super) fn public_schema(oid: Oid, database: &DatabaseDescriptor) -> [Descriptor; 2] {
+    let schema = SchemaDescriptor { oid, database: database.oid, name: "public".to_owned(), owner: database.owner };
+    let comment = CommentDescriptor { object: oid, texts: vec![(0, "standard public schema".to_owned())] };
+    [Descriptor::Schema(Arc::new(schema)), Descriptor::Comment(Arc::new(comment))]
 }
 
 /// A role that may do everything.

@@ -10,13 +10,6 @@ use keyspace::{IndexId, PlacementRules, TableId};
 pub struct ColumnId(pub u32);
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct DatabaseDescriptor {
-    pub oid: Oid,
-    pub name: String,
-    pub owner: Oid,
-}
-
-#[derive(Clone, Debug, PartialEq)]
 pub struct SchemaDescriptor {
     pub oid: Oid,
     pub database: Oid,

@@ -103,7 +103,10 @@ impl Descriptor {
     }
 }
 
-record!(DatabaseDescriptor { 1 oid, 2 name, 3 owner });
+record!(DatabaseDescriptor {
+    1 oid, 2 name, 3 owner, 4 collate, 5 ctype, 6 is_template, 7 refuses_connections, 8 connection_limit, 9 settings,
+    10 role_settings,
+});
 record!(SchemaDescriptor { 1 oid, 2 database, 3 name, 4 owner });
 record!(RoleDescriptor {
     1 oid, 2 name, 3 superuser, 4 inherit, 5 create_role, 6 create_db, 7 login, 8 replication, 9 bypass_rls,
@@ -378,9 +381,7 @@ mod tests {
 
     #[test]
     fn another_format_and_a_missing_field_are_refused() {
-        let mut bytes =
-            Descriptor::Database(Arc::new(DatabaseDescriptor { oid: Oid(5), name: "db".into(), owner: Oid(10) }))
-                .encode();
+        let mut bytes = Descriptor::Database(Arc::new(DatabaseDescriptor::new(Oid(5), "db", Oid(10)))).encode();
         assert_eq!(Descriptor::decode(&bytes[..2]), None, "no name, no oid");
         bytes[0] = FORMAT + 1;
         assert_eq!(Descriptor::decode(&bytes), None);

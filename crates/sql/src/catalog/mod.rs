@@ -14,10 +14,12 @@
 mod bootstrap;
 pub mod builtin;
 mod cache;
+mod database;
 pub mod ddl;
 mod descriptor;
 mod format;
 mod guard;
+pub(crate) mod locale;
 pub mod pg;
 pub mod providers;
 pub mod quote;
@@ -31,6 +33,7 @@ pub(crate) mod testing;
 
 pub use bootstrap::bootstrap;
 pub use cache::CatalogCache;
+pub use database::{DatabaseDescriptor, StoredSettings};
 pub use descriptor::*;
 pub use format::{Descriptor, DescriptorKind};
 pub use guard::{Recorded, TableModes, TableUse, UsedTables};

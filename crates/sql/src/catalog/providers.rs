@@ -5,16 +5,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::BoxFuture;
 use expr::Oid;
-use keyspace::{Key, NodeId, TableId, Timestamp, TxnId};
+use keyspace::{Key, NodeId, Timestamp, TxnId};
 
 use txn::LockMode;
 
+use super::SequenceDescriptor;
+use super::sequence::SequenceState;
 use crate::{SqlError, SqlResult};
 
 /// Where the rows come from; parts that nobody registered have none. One per node.
 #[derive(Clone, Default)]
 pub struct Views {
-    /// `cairn.nodes` and `cairn.ranges`, and how large tables are: from `node`.
+    /// `cairn.nodes` and `cairn.ranges`: from `node`.
     pub cluster: Option<Arc<dyn ClusterView>>,
     /// `pg_stat_activity`, `pg_settings`, …: from `session`.
     pub sessions: Option<Arc<dyn SessionView>>,
@@ -68,12 +70,6 @@ pub trait ClusterView: Send + Sync {
     fn operate(&self, operation: Operation) -> BoxFuture<'_, SqlResult<String>> {
         let _ = operation;
         Box::pin(std::future::ready(Err(SqlError::not_supported("the operation of a cluster"))))
-    }
-
-    /// About how many bytes are stored under a storage id, as far as this node has heard; no message is sent.
-    fn stored_bytes(&self, storage: TableId) -> u64 {
-        let _ = storage;
-        0
     }
 }
 
@@ -172,6 +168,11 @@ pub struct RangeRow {
     pub violation: Option<String>,
 }
 
+/// The current values of sequences.
+pub trait SequenceView: Send + Sync {
+    fn state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<SequenceState>>;
+}
+
 pub trait SessionView: Send + Sync {
     /// All sessions of this node.
     fn activity(&self) -> Vec<ActivityRow>;
@@ -185,6 +186,11 @@ pub trait SessionView: Send + Sync {
 
     /// The ids under which this node's sessions hold locks, or wait for them.
     fn owners(&self) -> Vec<OwnerRow> {
+        Vec::new()
+    }
+
+    /// The advisory locks that this node's sessions hold.
+    fn advisory_locks(&self) -> Vec<AdvisoryLockRow> {
         Vec::new()
     }
 
@@ -236,6 +242,15 @@ pub struct TransactionRow {
     pub locks: Vec<(Key, LockMode)>,
     /// Weak table locks, by use.
     pub uses: Vec<(Oid, LockMode)>,
+}
+
+/// An advisory lock that a session holds in one mode.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AdvisoryLockRow {
+    pub session: u32,
+    /// The key of the lock's queue.
+    pub key: Key,
+    pub is_shared: bool,
 }
 
 /// Under which ids a session holds locks; zero: none.

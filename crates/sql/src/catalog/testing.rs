@@ -12,8 +12,7 @@ pub fn catalog(database: Oid, schemas: &[(Oid, &str)], tables: Vec<TableDescript
     let mut catalog = Catalog::default();
     let owner = Oid(10);
     catalog.put(Timestamp(1), Descriptor::Role(Arc::new(bootstrap::superuser(owner, "root"))));
-    let name = "cairn".to_owned();
-    catalog.put(Timestamp(1), Descriptor::Database(Arc::new(DatabaseDescriptor { oid: database, name, owner })));
+    catalog.put(Timestamp(1), Descriptor::Database(Arc::new(DatabaseDescriptor::new(database, "cairn", owner))));
     for (oid, name) in schemas {
         let name = (*name).to_owned();
         catalog.put(Timestamp(1), Descriptor::Schema(Arc::new(SchemaDescriptor { oid: *oid, database, name, owner })));

@@ -48,6 +48,7 @@ impl<'p> VirtualScan<'p> {
             path: functions.path(),
             user: functions.state.role().oid,
             views: functions.server.views(),
+            sequences: Some(&*functions.server),
             session: functions.state.id,
         };
         let made = pg::rows(&cx, self.table.oid, &equal).await?;

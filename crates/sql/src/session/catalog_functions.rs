@@ -3,15 +3,25 @@
 //! What does not exist (an OID of nothing) is NULL, as in PostgreSQL: a catalog query must not fail because something
 //! was dropped beside it.
 
+mod privileges;
+pub(super) mod size;
+
 use std::sync::Arc;
 
+use env::BoxFuture;
 use expr::{ArrayValue, Datum, EvalError, EvalResult, Oid, SqlType};
 
+use self::size::Parts;
+use super::Server;
 use super::functions::{Functions, flag, integer, oid, text};
+use super::settings::split_qualified;
+use crate::SqlResult;
 use crate::catalog::builtin::PG_CATALOG;
 use crate::catalog::pg;
+use crate::catalog::providers::SequenceView;
 use crate::catalog::quote::quote_ident;
-use crate::catalog::{RelationKind, TableDescriptor};
+use crate::catalog::sequence::SequenceState;
+use crate::catalog::{RelationKind, SequenceDescriptor};
 
 impl Functions {
     /// `None`: it is none of these. Arguments of strict functions are not NULL.
@@ -45,11 +55,13 @@ impl Functions {
             }
             "pg_get_viewdef" | "pg_get_viewdef_ext" | "pg_get_viewdef_wrap" => self.view_definition(first()),
             "pg_get_viewdef_name" | "pg_get_viewdef_name_ext" => self.view_definition(self.relation(text(args[0]))?),
-            // obj_description with and without the catalog's name, shobj_description.
-            "sql1215" | "sql1348" | "sql1993" => present(self.catalog.comment(first(), 0), Datum::text),
+            // obj_description with and without the system catalog's name, shobj_description, col_description.
+            "sql1215" => self.comment(self.description(first(), 0), Some(text(args[1]))),
+            "sql1348" => self.comment(self.description(first(), 0), None),
+            "sql1993" => self.comment(pg::shared_description(&self.catalog, first()), Some(text(args[1]))),
             "sql1216" => {
-                let sub = i16::try_from(integer(args[1])).unwrap_or(0);
-                present(self.catalog.comment(first(), sub), Datum::text)
+                let found = i16::try_from(integer(args[1])).ok().and_then(|sub| self.description(first(), sub));
+                self.comment(found, Some("pg_class"))
             }
             "pg_get_serial_sequence" => self.serial_sequence(text(args[0]), text(args[1]))?,
             // Nothing is partitioned, and there are no extended statistics, rules, triggers or text search.
@@ -77,23 +89,21 @@ impl Functions {
             }
             // All are in the place that the server was started with.
             "pg_tablespace_location" => Datum::text(""),
-            "sql2325" | "pg_relation_size" | "pg_table_size" | "pg_total_relation_size" => {
-                present(self.catalog.table(first()), |table| Datum::Int8(self.stored_bytes(table)))
-            }
-            "pg_database_size_oid" => self.database_size(first()),
-            "pg_database_size_name" => match self.catalog.database(text(args[0])) {
-                Some(database) => self.database_size(database.oid),
-                None => {
-                    return Err(EvalError::new("3D000", format!("database \"{}\" does not exist", text(args[0]))));
-                }
-            },
+            "sql2325" | "pg_table_size" => self.relation_size(first(), Parts::Own)?,
+            "pg_relation_size" => self.fork_size(first(), text(args[1]))?,
+            "pg_indexes_size" => self.relation_size(first(), Parts::Indexes)?,
+            "pg_total_relation_size" => self.relation_size(first(), Parts::All)?,
+            "pg_database_size_oid" => self.database_size(first())?,
+            "pg_database_size_name" => self.database_size(self.database(text(args[0]))?)?,
             // There are no temporary tables.
             "pg_my_temp_schema" => Datum::Oid(0),
             "pg_is_other_temp_schema" => Datum::Bool(false),
             "acldefault_sql" => self.default_privileges(text(args[0]), Oid(oid(args[1])))?,
-            // GRANT on objects is taken and keeps nothing: every role may do everything.
-            source if source.starts_with("has_") && source.contains("_privilege") => Datum::Bool(true),
-            _ => return Ok(None),
+            // There are no row security policies.
+            "row_security_active" => Datum::Bool(false),
+            "row_security_active_name" => self.relation(text(args[0])).map(|_| Datum::Bool(false))?,
+            source if source.starts_with("pg_has_role_") => self.has_role(args)?,
+            source => return self.has_privilege(source, args),
         }))
     }
 
@@ -125,7 +135,7 @@ impl Functions {
             "p" => ("", "sA"),
             _ => return Err(EvalError::new("XX000", format!("unrecognized objtype abbreviation: {kind}"))),
         };
-        let role = self.catalog.role_by_oid(owner).map_or_else(|| owner.to_string(), |role| quote_ident(&role.name));
+        let role = self.catalog.role_by_oid(owner).map_or_else(|| owner.to_string(), |role| pg::acl_name(&role.name));
         let granted = [("", everybody), (role.as_str(), owners)].into_iter().filter(|(_, rights)| !rights.is_empty());
         let elements: Vec<Datum> = granted.map(|(to, rights)| Datum::text(format!("{to}={rights}/{role}"))).collect();
         let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
@@ -148,15 +158,41 @@ impl Functions {
     }
 
     fn view_definition(&self, view: Oid) -> Datum {
-        match self.catalog.table(view).map(|table| &table.kind) {
-            Some(RelationKind::View { definition, .. }) => Datum::text(format!(" {definition};")),
-            _ => Datum::Null,
-        }
+        present(
+            self.catalog.table(view).and_then(|view| pg::view_definition(&self.catalog, self.path(), view)),
+            Datum::text,
+        )
+    }
+
+    fn description(&self, object: Oid, sub: i16) -> Option<(Oid, &str)> {
+        pg::description(&self.catalog, self.path().database, object, sub)
+    }
+
+    /// The text of a comment, if its object is listed in the system catalog named `class`.
+    fn comment(&self, found: Option<(Oid, &str)>, class: Option<&str>) -> Datum {
+        let is_named =
+            |oid: Oid| class.is_none_or(|name| self.catalog.table(oid).is_some_and(|table| table.name == name));
+        present(found.filter(|(oid, _)| is_named(*oid)), |(_, comment)| Datum::text(comment))
     }
 
     fn relation(&self, name: &str) -> EvalResult<Oid> {
-        let found = expr::Environment::oid_of_name(self, SqlType::REGCLASS, name)?;
-        found.map(Oid).ok_or_else(|| EvalError::new("42P01", format!("relation \"{name}\" does not exist")))
+        if let Some(found) = expr::Environment::oid_of_name(self, SqlType::REGCLASS, name)? {
+            return Ok(Oid(found));
+        }
+        if let Some([schema, _]) = split_qualified(name).as_deref() {
+            self.schema(schema)?;
+        }
+        Err(EvalError::new("42P01", format!("relation \"{name}\" does not exist")))
+    }
+
+    fn schema(&self, name: &str) -> EvalResult<Oid> {
+        let found = self.catalog.schema(self.path().database, name).map(|schema| schema.oid);
+        found.ok_or_else(|| EvalError::new("3F000", format!("schema \"{name}\" does not exist")))
+    }
+
+    fn database(&self, name: &str) -> EvalResult<Oid> {
+        let found = self.catalog.database(name).map(|database| database.oid);
+        found.ok_or_else(|| EvalError::new("3D000", format!("database \"{name}\" does not exist")))
     }
 
     /// The sequence that a column owns, qualified and quoted.
@@ -177,19 +213,11 @@ impl Functions {
             Datum::text(format!("{}.{}", quote_ident(schema), quote_ident(&sequence.name)))
         }))
     }
+}
 
-    /// As far as this node has heard; 0 for what stores nothing.
-    fn stored_bytes(&self, table: &TableDescriptor) -> i64 {
-        let cluster = self.server.views().cluster.as_ref();
-        let bytes = cluster.zip(table.storage()).map_or(0, |(cluster, storage)| cluster.stored_bytes(storage));
-        i64::try_from(bytes).unwrap_or(i64::MAX)
-    }
-
-    fn database_size(&self, database: Oid) -> Datum {
-        present(self.catalog.database_by_oid(database), |_| {
-            let tables = self.catalog.relations(database);
-            Datum::Int8(tables.iter().map(|table| self.stored_bytes(table)).fold(0, i64::saturating_add))
-        })
+impl SequenceView for Server {
+    fn state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<SequenceState>> {
+        Box::pin(self.sequence_state(sequence))
     }
 }
 

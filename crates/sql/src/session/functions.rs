@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use super::Server;
 use super::advisory::{LockName, Scope, Wanted};
 use super::block::warning;
+use super::catalog_functions::size::{self, Extent};
 use super::run::read_only_error;
 use super::signal::{self, Signal};
 use super::state::SessionState;
@@ -60,6 +61,7 @@ enum Ask {
     /// The sessions that this one waits for.
     Blockers(u32),
     ExportSnapshot,
+    StoredBytes(Vec<Extent>),
     AdvisoryLock(Wanted),
     AdvisoryUnlock {
         name: LockName,
@@ -76,7 +78,10 @@ enum Ask {
 impl Ask {
     /// Does it stay done when the transaction is given up? Numbers of sequences do, and nobody minds.
     fn outlives_rollback(&self) -> bool {
-        !matches!(self, Ask::NextValue(_) | Ask::Sleep(_) | Ask::Blockers(_) | Ask::ExportSnapshot)
+        !matches!(
+            self,
+            Ask::NextValue(_) | Ask::Sleep(_) | Ask::Blockers(_) | Ask::ExportSnapshot | Ask::StoredBytes(_)
+        )
     }
 
     /// What a read-only transaction may not do.
@@ -152,6 +157,7 @@ impl Functions {
             }
             Ask::Blockers(session) => int4_array(Box::pin(neighbours::blockers(self.server.views(), session)).await?),
             Ask::ExportSnapshot => shared_snapshot::export(self, ctx)?,
+            Ask::StoredBytes(extents) => Datum::Int8(Box::pin(size::measure(ctx, &extents)).await?),
             Ask::AdvisoryLock(wanted) => {
                 let timeout = self.state.active().lock_timeout;
                 Datum::Bool(Box::pin(self.state.advisory.lock(&self.server, wanted, timeout, self.state.txn())).await?)
@@ -219,6 +225,11 @@ impl Functions {
         Err(error)
     }
 
+    /// The total size of the extents.
+    pub(super) fn stored_bytes(&self, extents: Vec<Extent>) -> EvalResult<Datum> {
+        self.ask(Ask::StoredBytes(extents))
+    }
+
     /// `pg_[try_]advisory_[xact_]lock[_shared]`, `pg_advisory_unlock[_shared]`, with one number or two.
     fn advisory(&self, source: &str, args: &[&Datum]) -> EvalResult<Datum> {
         if source == "pg_advisory_unlock_all" {
@@ -280,15 +291,18 @@ impl Functions {
         }
     }
 
-    fn set_config(&self, name: &str, value: &str, local: bool) -> EvalResult<Datum> {
+    fn set_config(&self, name: &str, value: Option<&str>, local: bool) -> EvalResult<Datum> {
         let set = match self.state.transaction_setting(name) {
-            Some(now) if now.eq_ignore_ascii_case(value) => Ok(now.to_owned()),
+            Some(now) if value.is_some_and(|value| now.eq_ignore_ascii_case(value)) => Ok(now.to_owned()),
             // The modes are the block's, and this statement has begun under them.
             Some(_) => {
                 Err(SqlError::not_supported(format!("changing {name} by set_config")).with_hint("Use SET TRANSACTION."))
             }
             None => self.state.settings(|settings| {
-                settings.set(name, value, local)?;
+                match value {
+                    Some(value) => settings.set(&self.catalog, name, value, local)?,
+                    None => settings.reset(name, local)?,
+                }
                 settings.show(name)
             }),
         };
@@ -358,7 +372,7 @@ impl Environment for Functions {
         let schema = |schema: &Oid| self.catalog.schema_by_oid(*schema).map(|schema| schema.name.clone());
         Ok(match entry.source {
             "current_user" => Datum::text(&*self.state.role().name),
-            "session_user" => Datum::text(&*self.state.user.name),
+            "session_user" => Datum::text(&*self.state.session_user().name),
             "current_database" => Datum::text(&*self.state.database.name),
             "current_schema" => match self.path().creation().as_ref().and_then(schema) {
                 Some(name) => Datum::text(name),
@@ -379,7 +393,13 @@ impl Environment for Functions {
             "pg_current_xact_id" | "pg_current_xact_id_if_assigned" => Datum::Int8(self.state.txn().0 as i64),
             "show_config_by_name" => self.current_setting(text(args[0]), false)?,
             "show_config_by_name_missing_ok" => self.current_setting(text(args[0]), flag(args.get(1), false))?,
-            "set_config_by_name" => self.set_config(text(args[0]), text(args[1]), flag(args.get(2), false))?,
+            "set_config_by_name" if args[0].is_null() => {
+                return Err(EvalError::new("22004", "SET requires parameter name"));
+            }
+            "set_config_by_name" => {
+                let value = (!args[1].is_null()).then(|| text(args[1]));
+                self.set_config(text(args[0]), value, flag(args.get(2), false))?
+            }
             "nextval_oid" => self.ask(Ask::NextValue(self.sequence_named(oid(args[0]))?))?,
             "currval_oid" => self.currval(oid(args[0]))?,
             "lastval" => match self.state.lastval() {

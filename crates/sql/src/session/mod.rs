@@ -37,6 +37,7 @@ mod extended;
 mod functions;
 mod held;
 mod history;
+mod login;
 pub(crate) mod neighbours;
 mod newer_relations;
 mod notify;
@@ -72,7 +73,7 @@ pub(crate) use functions::Functions;
 pub use notify::Notification;
 pub use output::{CopyFormat, Mark, Notice, Output, TransactionStatus};
 pub use server::{MAX_CONNECTIONS_LIMIT, Server, ServerConfig, Startup};
-pub(crate) use settings::Active;
+pub(crate) use settings::{Active, parse_bool, stored_text};
 pub(crate) use shared_snapshot::Sharing;
 
 use self::block::{Block, Modes};

@@ -11,11 +11,12 @@ use keyspace::encoding::{put_bytes, put_uint, take_bytes, take_uint};
 use keyspace::{Key, NodeId, Timestamp, TxnId};
 use txn::{LockMode, Stamp};
 
+use super::login::SessionCounts;
 use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::signal::Signal;
 use super::table_locks::Announcement;
 use super::{Server, broadcast};
-use crate::catalog::providers::{OwnerRow, SessionView, TransactionRow, Views};
+use crate::catalog::providers::{AdvisoryLockRow, OwnerRow, SessionView, TransactionRow, Views};
 use crate::{SqlError, SqlResult};
 
 const VERSION: u8 = 1;
@@ -34,6 +35,13 @@ pub(crate) enum Question {
     Transactions,
     /// Under which ids do sessions hold locks?
     Owners,
+    /// The advisory locks that sessions hold.
+    AdvisoryLocks,
+    /// The sessions of a role and of a database, for their connection limits.
+    CountSessions {
+        role: Oid,
+        database: Oid,
+    },
     /// Whose session is it?
     UserOf(u32),
     Signal {
@@ -51,6 +59,8 @@ pub(crate) enum Answer {
     Announced(Vec<Announcement>),
     Transactions(Vec<TransactionRow>),
     Owners(Vec<OwnerRow>),
+    AdvisoryLocks(Vec<AdvisoryLockRow>),
+    SessionCounts(SessionCounts),
     /// `None`: there is no such session.
     User(Option<Oid>),
     /// `None`: it is not, or there never was such a snapshot.
@@ -80,6 +90,10 @@ impl Server {
             Some(Question::Announced) => Answer::Announced(self.table_locks.of_node(self.config.node)),
             Some(Question::Transactions) => Answer::Transactions(self.sessions.transactions()),
             Some(Question::Owners) => Answer::Owners(self.sessions.owners()),
+            Some(Question::AdvisoryLocks) => Answer::AdvisoryLocks(self.sessions.advisory_locks()),
+            Some(Question::CountSessions { role, database }) => {
+                Answer::SessionCounts(self.sessions.count(role, database))
+            }
             Some(Question::UserOf(session)) => Answer::User(self.sessions.user_of(session)),
             Some(Question::Signal { session, signal }) => {
                 self.sessions.signal(session, signal);
@@ -120,6 +134,11 @@ impl Question {
             Question::Announced => out.push(3),
             Question::Transactions => out.push(4),
             Question::Owners => out.push(5),
+            Question::AdvisoryLocks => out.push(20),
+            Question::CountSessions { role, database } => {
+                out.push(21);
+                [role, database].iter().for_each(|oid| put_uint(&mut out, u64::from(oid.0)));
+            }
             Question::UserOf(session) => {
                 out.push(6);
                 put_uint(&mut out, u64::from(*session));
@@ -149,6 +168,8 @@ impl Question {
             3 => Question::Announced,
             4 => Question::Transactions,
             5 => Question::Owners,
+            20 => Question::AdvisoryLocks,
+            21 => Question::CountSessions { role: take_oid(&mut rest)?, database: take_oid(&mut rest)? },
             6 => Question::UserOf(take_session(&mut rest)?),
             7 => Question::Signal { session: take_session(&mut rest)?, signal: Signal::Cancel },
             8 => Question::Signal { session: take_session(&mut rest)?, signal: Signal::Terminate },
@@ -185,6 +206,20 @@ impl Answer {
                     [u64::from(*session), txn.0, advisory.0].iter().for_each(|number| put_uint(&mut out, *number));
                 }
             }
+            Answer::AdvisoryLocks(list) => {
+                out.push(20);
+                put_uint(&mut out, list.len() as u64);
+                for AdvisoryLockRow { session, key, is_shared } in list {
+                    put_uint(&mut out, u64::from(*session));
+                    put_bytes(&mut out, key);
+                    put_uint(&mut out, u64::from(*is_shared));
+                }
+            }
+            Answer::SessionCounts(SessionCounts { of_role, of_database }) => {
+                out.push(21);
+                put_uint(&mut out, *of_role);
+                put_uint(&mut out, *of_database);
+            }
             Answer::User(user) => {
                 out.push(6);
                 put_uint(&mut out, user.map_or(0, |user| u64::from(user.0) + 1));
@@ -220,6 +255,18 @@ impl Answer {
                 };
                 Answer::Owners((0..count).map(|_| owner()).collect::<Option<_>>()?)
             }
+            20 => {
+                let count = take_uint(&mut rest)?;
+                let mut lock = || {
+                    let (session, key) = (take_session(&mut rest)?, Key::from(take_bytes(&mut rest)?));
+                    Some(AdvisoryLockRow { session, key, is_shared: take_uint(&mut rest)? != 0 })
+                };
+                Answer::AdvisoryLocks((0..count).map(|_| lock()).collect::<Option<_>>()?)
+            }
+            21 => Answer::SessionCounts(SessionCounts {
+                of_role: take_uint(&mut rest)?,
+                of_database: take_uint(&mut rest)?,
+            }),
             6 => match take_uint(&mut rest)? {
                 0 => Answer::User(None),
                 user => Answer::User(Some(Oid((user - 1).try_into().ok()?))),
@@ -238,6 +285,29 @@ pub(crate) async fn all_transactions(views: &Views) -> Vec<TransactionRow> {
     for answer in ask_others(views, &Question::Transactions).await {
         if let Answer::Transactions(list) = answer {
             all.extend(list);
+        }
+    }
+    all
+}
+
+/// The advisory locks held on all nodes that respond. A node of an older release rejects the request and is left out.
+pub(crate) async fn all_advisory_locks(views: &Views) -> Vec<AdvisoryLockRow> {
+    let mut all: Vec<_> = views.sessions.iter().flat_map(|sessions| sessions.advisory_locks()).collect();
+    for answer in ask_others(views, &Question::AdvisoryLocks).await {
+        if let Answer::AdvisoryLocks(list) = answer {
+            all.extend(list);
+        }
+    }
+    all
+}
+
+/// The sessions of a role and of a database on all nodes that respond.
+pub(super) async fn count_sessions(server: &Server, role: Oid, database: Oid) -> SessionCounts {
+    let mut all = server.sessions.count(role, database);
+    for answer in ask_others(server.views(), &Question::CountSessions { role, database }).await {
+        if let Answer::SessionCounts(counts) = answer {
+            all.of_role += counts.of_role;
+            all.of_database += counts.of_database;
         }
     }
     all
@@ -396,7 +466,8 @@ mod tests {
         let asking = [Question::Announced, Question::Transactions, Question::Owners, Question::UserOf(7)];
         let signals = [Signal::Cancel, Signal::Terminate].map(|signal| Question::Signal { session: 1 << 23, signal });
         let snapshot = Question::Snapshot(SnapshotId { session: 1 << 22 | 1, txn: TxnId(1 << 60), number: 2 });
-        let others = [Question::Announce(lock), withdraw, snapshot];
+        let count = Question::CountSessions { role: Oid(10), database: Oid(70_000) };
+        let others = [Question::Announce(lock), withdraw, snapshot, count, Question::AdvisoryLocks];
         for question in others.into_iter().chain(asking).chain(signals) {
             let bytes = question.encode();
             assert_eq!(Question::decode(&bytes), Some(question));
@@ -418,7 +489,13 @@ mod tests {
         };
         let other = TransactionRow { started: None, locks: Vec::new(), uses: Vec::new(), ..transaction.clone() };
         let owner = OwnerRow { session: 9, txn: TxnId(1 << 60), advisory: TxnId(3) };
-        let lists = [Answer::Transactions(vec![transaction, other]), Answer::Owners(vec![owner, owner])];
+        let advisory = AdvisoryLockRow { session: 9, key: Key::from("k\0"), is_shared: true };
+        let lists = [
+            Answer::Transactions(vec![transaction, other]),
+            Answer::Owners(vec![owner, owner]),
+            Answer::AdvisoryLocks(vec![advisory]),
+            Answer::SessionCounts(SessionCounts { of_role: 3, of_database: 300 }),
+        ];
         let users = [Answer::User(None), Answer::User(Some(Oid(u32::MAX)))];
         let stamp = Stamp { at: Timestamp(1 << 60), catalog: Timestamp(7), unsettled: false };
         let shared = SharedSnapshot { stamp, database: Oid(5), is_serializable: true, read_only: false };

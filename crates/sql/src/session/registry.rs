@@ -11,13 +11,14 @@ use keyspace::{NodeId, Timestamp, TxnId};
 use parking_lot::Mutex;
 use txn::{Isolation, LockHandle, LockMode};
 
+use super::login::SessionCounts;
 use super::settings::{self, Kind, SettingId, Value};
 use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::signal::Signal;
 use super::state::{OpenTransaction, SessionState};
 use super::table_locks::{Announcement, modes_of};
 use crate::catalog::providers::{
-    ActivityRow, CursorRow, OwnerRow, PreparedRow, SessionView, SettingRow, TransactionRow,
+    ActivityRow, AdvisoryLockRow, CursorRow, OwnerRow, PreparedRow, SessionView, SettingRow, TransactionRow,
 };
 
 pub(crate) struct Registry {
@@ -115,6 +116,17 @@ impl Registry {
         let is_open = open.handle.id() == Some(id.txn) && open.handle.oldest_read().is_some();
         let place = usize::try_from(id.number).ok()?.checked_sub(1)?;
         open.snapshots.get(place).copied().filter(|_| is_open)
+    }
+
+    /// The sessions of a role and of a database on this node.
+    pub fn count(&self, role: Oid, database: Oid) -> SessionCounts {
+        let mut counts = SessionCounts::default();
+        let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
+        for session in sessions {
+            counts.of_role += u64::from(session.user.oid == role);
+            counts.of_database += u64::from(session.database.oid == database);
+        }
+        counts
     }
 
     /// Whose session it is, if it is open here.
@@ -236,6 +248,17 @@ impl SessionView for Registry {
         rows
     }
 
+    fn advisory_locks(&self) -> Vec<AdvisoryLockRow> {
+        let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
+        let mut rows = Vec::new();
+        for session in sessions {
+            for (name, is_shared) in session.advisory.list() {
+                rows.push(AdvisoryLockRow { session: session.id, key: name.queue_key(), is_shared });
+            }
+        }
+        rows
+    }
+
     fn prepared_statements(&self, session: u32) -> Vec<PreparedRow> {
         self.find(session).map_or_else(Vec::new, |session| session.lists(|lists| lists.prepared.clone()))
     }
@@ -255,7 +278,6 @@ fn setting_row(settings: &settings::Settings, id: SettingId) -> SettingRow {
         Kind::Real { min, max, unit } => (Some(min.to_string()), Some(max.to_string()), unit.name(), None),
         Kind::Enum(words) => (None, None, None, Some(words.iter().map(|word| (*word).to_owned()).collect())),
     };
-    let source = if value == default { "default" } else { "session" };
     let text = |value: &Value| Some(value.setting());
     SettingRow {
         name: definition.name.to_owned(),
@@ -265,7 +287,7 @@ fn setting_row(settings: &settings::Settings, id: SettingId) -> SettingRow {
         short_desc: String::new(),
         context: definition.context.sql().to_owned(),
         vartype: definition.kind.sql().to_owned(),
-        source: source.to_owned(),
+        source: settings.source(id).to_owned(),
         min_val,
         max_val,
         enumvals,

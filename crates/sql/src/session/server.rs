@@ -9,7 +9,6 @@ use keyspace::{NodeId, TableId, Timestamp};
 use parking_lot::Mutex;
 use txn::TxnClient;
 
-use super::Session;
 use super::notify::{Channels, Listener, Publisher};
 use super::registry::Registry;
 use super::run::Spent;
@@ -17,9 +16,10 @@ use super::settings::Settings;
 use super::state::{Identity, SessionState};
 use super::table_locks::TableLocks;
 use super::texts::Texts;
+use super::{Notice, Session, login};
 use crate::catalog::ddl::IdPool;
 use crate::catalog::providers::{ClusterView, SessionView, Views};
-use crate::catalog::{Catalog, CatalogCache};
+use crate::catalog::{Catalog, CatalogCache, DatabaseDescriptor, RoleDescriptor};
 use crate::{Severity, SqlError, SqlResult};
 
 /// What `node` gives.
@@ -95,23 +95,28 @@ impl Server {
         }
         let stamp = self.config.txn.oracle().fresh().await?;
         let catalog = self.catalogs.at(stamp, None).await?;
-        let (user, database) = identify(&catalog, &startup).map_err(fatal)?;
-        let settings = self.settings_of(&startup, &catalog).map_err(fatal)?;
+        let (role, found) = login::identify(&catalog, &startup).map_err(fatal)?;
+        let (settings, warnings) = self.settings_of(&startup, &catalog, role, found).map_err(fatal)?;
+        let user = Identity { oid: role.oid, name: role.name.as_str().into() };
+        let database = Identity { oid: found.oid, name: found.name.as_str().into() };
         let id = self.sessions.number();
         let reported = settings.reported().map(|(_, _, value)| value).collect();
         let generation = settings.generation();
         let state = SessionState::new(id, user, database, startup.client_address, self.now_micros(), settings);
         let state = Arc::new(state);
         let cancel_key = self.config.env.random_u64() as u32;
+        for error in warnings {
+            state.notice(Notice { severity: "WARNING", error });
+        }
         self.sessions.add(&state, cancel_key);
-        Ok(Session {
+        let session = Session {
             server: self.clone(),
             watch: state.watch.clone(),
             state,
             block: None,
             statements: BTreeMap::new(),
             portals: BTreeMap::new(),
-            catalog: Some(catalog),
+            catalog: Some(catalog.clone()),
             plan_settings: None,
             reported: (generation, reported),
             sync_follows: false,
@@ -120,7 +125,9 @@ impl Server {
             listener: Listener::default(),
             cancel_key,
             spent: Spent::default(),
-        })
+        };
+        login::check_connection_limits(self, role, found).await.map_err(fatal)?;
+        Ok(session)
     }
 
     /// Takes no new sessions for that long; those that are open go on. Says how many they are.
@@ -181,43 +188,33 @@ impl Server {
         self.config.env.wall_micros() as i64 - EPOCH_MS as i64 * 1000
     }
 
-    fn settings_of(&self, startup: &Startup, catalog: &Catalog) -> SqlResult<Settings> {
-        let superuser = catalog.role(&startup.user).is_some_and(|role| role.superuser);
+    /// Also returns warnings about stored settings that could not be applied.
+    fn settings_of(
+        &self,
+        startup: &Startup,
+        catalog: &Catalog,
+        role: &RoleDescriptor,
+        database: &DatabaseDescriptor,
+    ) -> SqlResult<(Settings, Vec<SqlError>)> {
         let version = format!("15.0 (Cairn {})", self.config.version);
         let statement_kb = (self.config.env.knobs().statement_bytes >> 10).to_string();
         let max_connections = startup.max_connections.unwrap_or(MAX_CONNECTIONS_LIMIT).to_string();
-        let mut settings = Settings::new(&[
+        let fixed: [(&str, &str); _] = [
             ("max_connections", &max_connections),
             ("superuser_reserved_connections", "0"),
             ("server_version", &version),
             ("statement_memory", &statement_kb),
-            ("is_superuser", if superuser { "on" } else { "off" }),
-            ("session_authorization", &startup.user),
-        ]);
+        ];
+        let mut client = Vec::new();
         for (name, value) in &startup.settings {
             if name == "options" {
-                for (name, value) in parse_options(value)? {
-                    settings.set_at_start(&name, &value)?;
-                }
+                client.extend(parse_options(value)?);
             } else if !name.starts_with("_pq_.") {
-                settings.set_at_start(name, value)?;
+                client.push((name.clone(), value.clone()));
             }
         }
-        Ok(settings)
+        Settings::at_login(catalog, role, database, &fixed, &client)
     }
-}
-
-fn identify(catalog: &Catalog, startup: &Startup) -> SqlResult<(Identity, Identity)> {
-    let Startup { user, database, .. } = startup;
-    let role = catalog.role(user);
-    let role = role.ok_or_else(|| SqlError::new("28000", format!("role \"{user}\" does not exist")))?;
-    if !role.login {
-        return Err(SqlError::new("28000", format!("role \"{user}\" is not permitted to log in")));
-    }
-    let found = catalog.database(database);
-    let found = found.ok_or_else(|| SqlError::new("3D000", format!("database \"{database}\" does not exist")))?;
-    let user = Identity { oid: role.oid, name: role.name.as_str().into() };
-    Ok((user, Identity { oid: found.oid, name: found.name.as_str().into() }))
 }
 
 pub(super) fn fatal(mut error: SqlError) -> SqlError {

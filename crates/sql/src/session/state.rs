@@ -45,7 +45,7 @@ pub(crate) struct OpenTransaction {
 }
 
 /// A name and the OID that it had when the session began: renaming does not end sessions.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Identity {
     pub oid: Oid,
     pub name: Arc<str>,
@@ -139,8 +139,9 @@ impl SessionState {
         self.inner.lock().settings.role().unwrap_or(&self.user).clone()
     }
 
-    pub fn set_role(&self, role: Identity, local: bool) {
-        self.inner.lock().settings.set_role(role, local);
+    /// `session_user`: the role that logged in, unless SET SESSION AUTHORIZATION has changed it.
+    pub fn session_user(&self) -> Identity {
+        self.inner.lock().settings.session_user().unwrap_or(&self.user).clone()
     }
 
     /// To the client, before the statement's CommandComplete.

@@ -21,6 +21,7 @@ mod comment;
 mod constraints;
 mod create_table;
 mod create_table_as;
+mod database;
 mod dependencies;
 mod drop;
 mod editor;
@@ -151,7 +152,7 @@ async fn run(editor: &mut Editor<'_>, statement: &ast::Ddl) -> SqlResult<String>
         Ddl::CreateView(create) => done(view::create(editor, create).await, "CREATE VIEW"),
         Ddl::CreateSequence(create) => done(sequence::create(editor, create).await, "CREATE SEQUENCE"),
         Ddl::CreateSchema(create) => done(schema::create_schema(editor, create).await, "CREATE SCHEMA"),
-        Ddl::CreateDatabase(create) => done(schema::create_database(editor, create).await, "CREATE DATABASE"),
+        Ddl::CreateDatabase(create) => done(database::create(editor, create).await, "CREATE DATABASE"),
         Ddl::CreateRole(create) => done(role::create(editor, create).await, "CREATE ROLE"),
         Ddl::CreateExtension { name, if_not_exists } => {
             done(schema::create_extension(editor, name, *if_not_exists).await, "CREATE EXTENSION")
@@ -166,8 +167,8 @@ async fn run(editor: &mut Editor<'_>, statement: &ast::Ddl) -> SqlResult<String>
         Ddl::AlterSequence { name, if_exists, options } => {
             done(sequence::alter(editor, name, *if_exists, options).await, "ALTER SEQUENCE")
         }
-        Ddl::AlterDatabase { name, change } => done(schema::alter_database(editor, name, change), "ALTER DATABASE"),
-        Ddl::AlterRole(alter) => done(role::alter(editor, alter), "ALTER ROLE"),
+        Ddl::AlterDatabase { name, change } => done(database::alter(editor, name, change).await, "ALTER DATABASE"),
+        Ddl::AlterRole(alter) => done(role::alter(editor, alter).await, "ALTER ROLE"),
         Ddl::Rename(change) => {
             let tag = format!("ALTER {}", words(change.object.kind));
             rename::rename(editor, change).map(|()| tag)
@@ -198,7 +199,7 @@ fn drop_objects(editor: &mut Editor<'_>, objects: &ast::DropObjects) -> SqlResul
     use ast::ObjectKind as Kind;
     match objects.kind {
         Kind::Table | Kind::View | Kind::Sequence | Kind::Index | Kind::Schema => drop::drop_objects(editor, objects),
-        Kind::Database => schema::drop_databases(editor, objects),
+        Kind::Database => database::drop_databases(editor, objects),
         Kind::Role => role::drop_roles(editor, objects),
         Kind::Extension => schema::drop_extensions(editor, objects),
         kind => drop_what_is_not(editor, kind, objects),

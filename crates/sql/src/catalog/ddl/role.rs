@@ -5,15 +5,18 @@
 
 use std::sync::Arc;
 
-use expr::Oid;
+use expr::{Datum, EvalContext, Oid, SqlType};
 
 use super::drop;
 use super::editor::no_relation;
-use super::{Editor, schema};
-use crate::catalog::{Descriptor, DescriptorKind, Membership, RoleDescriptor, builtin};
+use super::{Editor, database, schema};
+use crate::catalog::{
+    DatabaseDescriptor, Descriptor, DescriptorKind, Membership, RoleDescriptor, StoredSettings, builtin,
+};
 use crate::parse::ast::{
     AlterRole, CreateRole, DropObjects, Grant, GrantObjects, ObjectKind, RoleChange, RoleName, RoleOption, SetVariable,
 };
+use crate::session::stored_text;
 use crate::{SqlError, SqlResult};
 
 type Role = Arc<RoleDescriptor>;
@@ -93,7 +96,10 @@ fn apply(editor: &mut Editor<'_>, role: &mut RoleDescriptor, options: &[RoleOpti
                     None => None,
                 }
             }
-            RoleOption::ValidUntil(until) => role.valid_until = Some(until.clone()),
+            RoleOption::ValidUntil(until) => {
+                Datum::parse(until, SqlType::TIMESTAMPTZ, &EvalContext::detached())?;
+                role.valid_until = Some(until.clone());
+            }
             RoleOption::InRole(groups) => {
                 for group in groups {
                     let group = find(editor, group)?;
@@ -135,29 +141,38 @@ fn add_member(editor: &Editor<'_>, member: &mut RoleDescriptor, group: &RoleDesc
     Ok(())
 }
 
-pub(super) fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> {
-    let mut role = RoleDescriptor::clone(&*find(editor, &alter.name)?);
+pub(super) async fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> {
+    let is_all =
+        matches!(&alter.name, RoleName::Named(name) if name.text == "all") && editor.catalog.role("all").is_none();
+    let mut role = match &alter.change {
+        RoleChange::Set { database: Some(name), variable } => {
+            let role = if is_all { None } else { Some(find(editor, &alter.name)?.oid) };
+            return database::set_variable(editor, name, role, variable).await;
+        }
+        RoleChange::Set { database: None, .. } if is_all => {
+            return Err(SqlError::not_supported("ALTER ROLE ALL SET").with_hint("Use ALTER DATABASE … SET."));
+        }
+        _ => RoleDescriptor::clone(&*find(editor, &alter.name)?),
+    };
     match &alter.change {
         RoleChange::Options(options) => apply(editor, &mut role, options)?,
-        RoleChange::Set { database: Some(_), .. } => {
-            return Err(SqlError::not_supported("ALTER ROLE … IN DATABASE … SET"));
-        }
-        RoleChange::Set { database: None, variable } => set(&mut role, variable),
+        RoleChange::Set { variable, .. } => assign(editor, &mut role.settings, variable)?,
     }
     editor.save(Descriptor::Role(Arc::new(role)));
     Ok(())
 }
 
-fn set(role: &mut RoleDescriptor, variable: &SetVariable) {
-    if variable.name == "all" {
-        role.settings.clear();
-        return;
+/// Applies a SET or RESET to the stored settings of a role or database.
+pub(super) fn assign(editor: &Editor<'_>, settings: &mut StoredSettings, variable: &SetVariable) -> SqlResult<()> {
+    let position = settings.iter().position(|(name, _)| name.eq_ignore_ascii_case(&variable.name));
+    let assignment = variable.value.as_ref().map(|values| stored_text(&editor.catalog, &variable.name, values));
+    match (assignment.transpose()?, position) {
+        (Some(assignment), Some(position)) => settings[position] = assignment,
+        (Some(assignment), None) => settings.push(assignment),
+        (None, _) if variable.name == "all" => settings.clear(),
+        (None, _) => settings.retain(|(name, _)| !name.eq_ignore_ascii_case(&variable.name)),
     }
-    role.settings.retain(|(name, _)| *name != variable.name);
-    if let Some(value) = &variable.value {
-        let texts: Vec<String> = value.iter().map(|value| value.to_text()).collect();
-        role.settings.push((variable.name.clone(), texts.join(", ")));
-    }
+    Ok(())
 }
 
 pub(super) fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
@@ -176,6 +191,7 @@ pub(super) fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResu
         }
         check_owns_nothing(editor, &role)?;
         forget_member_of(editor, role.oid);
+        forget_settings_of(editor, role.oid);
         drop::remove_comment(editor, role.oid, None);
         editor.lock_with_dependents((DescriptorKind::Role, role.oid));
         editor.delete((DescriptorKind::Role, role.oid));
@@ -216,6 +232,14 @@ fn forget_member_of(editor: &mut Editor<'_>, group: Oid) {
         let mut member = member;
         member.member_of.retain(|membership| membership.role != group);
         editor.save(Descriptor::Role(Arc::new(member)));
+    }
+}
+
+fn forget_settings_of(editor: &mut Editor<'_>, role: Oid) {
+    let databases = editor.catalog.databases().into_iter().filter(|database| !database.settings_of(role).is_empty());
+    for mut database in databases.map(|database| DatabaseDescriptor::clone(database)).collect::<Vec<_>>() {
+        database.set_settings_of(role, Vec::new());
+        editor.save(Descriptor::Database(Arc::new(database)));
     }
 }
 

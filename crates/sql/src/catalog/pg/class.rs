@@ -1,10 +1,10 @@
 //! `pg_class`, `pg_namespace`, `pg_sequence`.
 
-use expr::{Oid, Row};
+use expr::{Datum, Oid, Row, SqlType};
 
-use super::VirtualContext;
 use super::relations::{self, VirtualRelation};
-use super::row::{Equal, row};
+use super::row::{Equal, array, row};
+use super::{VirtualContext, acl_name};
 use crate::catalog::{IndexDescriptor, Named, RelationKind, SchemaDescriptor, Table, TableDescriptor};
 
 /// Access methods.
@@ -76,7 +76,7 @@ fn relation(pg_class: &VirtualRelation, table: &TableDescriptor) -> Row {
         relisshared: builtin.is_some_and(|relation| relation.is_shared),
         relpersistence: 'p',
         relkind: kind,
-        relnatts: natts,
+        relnatts: if kind == 'S' { 3 } else { natts },
         relchecks: table.checks.len() as i16,
         relhasrules: kind == 'v',
         relhastriggers: !table.foreign_keys.is_empty() || !table.referenced_by.is_empty(),
@@ -131,7 +131,15 @@ fn index(pg_class: &VirtualRelation, table: &TableDescriptor, index: &IndexDescr
 
 pub(super) fn namespaces(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |schema: &SchemaDescriptor| {
-        row! { equal.relation; oid: schema.oid, nspname: &schema.name, nspowner: schema.owner }
+        // `pg_dump` writes a REVOKE unless `public` has the privileges that PostgreSQL gives it.
+        let acl = (schema.name == "public").then(|| {
+            let owner = acl_name(cx.role_name(schema.owner));
+            array(
+                SqlType::ACLITEM,
+                vec![Datum::text(format!("{owner}=UC/{owner}")), Datum::text(format!("=U/{owner}"))],
+            )
+        });
+        row! { equal.relation; oid: schema.oid, nspname: &schema.name, nspowner: schema.owner, nspacl: acl }
     };
     if let Some(oid) = equal.oid("oid") {
         let found = cx.catalog.schema_by_oid(oid);

@@ -12,6 +12,8 @@ use crate::catalog::{DatabaseDescriptor, ExtensionDescriptor};
 const UTF8: i32 = 6;
 /// `pg_default`.
 const TABLESPACE: Oid = Oid(1663);
+/// The extension that every database has.
+pub(super) const PLPGSQL: Oid = Oid(13_559);
 
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |database: &DatabaseDescriptor| {
@@ -21,14 +23,14 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             datdba: database.owner,
             encoding: UTF8,
             datlocprovider: 'c',
-            datistemplate: false,
-            datallowconn: true,
-            datconnlimit: -1,
+            datistemplate: database.is_template,
+            datallowconn: !database.refuses_connections,
+            datconnlimit: database.connection_limit.unwrap_or(-1),
             datfrozenxid: Oid(0),
             datminmxid: Oid(0),
             dattablespace: TABLESPACE,
-            datcollate: "C.UTF-8",
-            datctype: "C.UTF-8",
+            datcollate: database.collate(),
+            datctype: database.ctype(),
         }
     };
     match equal.text("datname") {
@@ -39,13 +41,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 
 /// What is there without CREATE EXTENSION.
 fn plpgsql(database: Oid) -> ExtensionDescriptor {
-    ExtensionDescriptor {
-        oid: Oid(13_500),
-        database,
-        name: "plpgsql".into(),
-        schema: PG_CATALOG,
-        version: "1.0".into(),
-    }
+    ExtensionDescriptor { oid: PLPGSQL, database, name: "plpgsql".into(), schema: PG_CATALOG, version: "1.0".into() }
 }
 
 pub(super) fn extensions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {

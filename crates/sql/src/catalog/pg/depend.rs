@@ -1,12 +1,14 @@
-//! `pg_depend`, `pg_rewrite`, `pg_description`, `pg_shdescription`.
+//! `pg_depend` and `pg_rewrite`.
 
 use expr::{Oid, Row};
 
+use super::VirtualContext;
 use super::attribute::{default_oid, has_default};
+use super::database::PLPGSQL;
 use super::relations::VirtualRelation;
 use super::row::{Equal, row};
-use super::{VirtualContext, fixed};
-use crate::catalog::{Catalog, ColumnId, CommentDescriptor, Dependency, RelationKind, Table, TableDescriptor};
+use crate::catalog::builtin::CAIRN;
+use crate::catalog::{Catalog, ColumnId, Dependency, RelationKind, Table, TableDescriptor};
 
 /// The catalogs' own OIDs, as `classid` has them.
 pub(super) mod class {
@@ -29,6 +31,13 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let mut out = Edges { relation: equal.relation, rows: Vec::new() };
     for table in cx.own_relations() {
         out.of_relation(cx.catalog, table);
+    }
+    // `pg_dump` and schema migration tools skip only PostgreSQL's own schemas and the members of extensions. The schema
+    // `cairn` is listed as part of the built-in extension, so that they neither dump nor drop it.
+    let extension = (class::EXTENSION, PLPGSQL, 0);
+    out.add((class::SCHEMA, CAIRN, 0), extension, 'e');
+    for view in cx.catalog.relations_in(CAIRN) {
+        out.add((class::RELATION, view.oid, 0), extension, 'e');
     }
     out.rows
 }
@@ -67,6 +76,9 @@ impl Edges<'_> {
                 let rule = (class::RULE, rule_oid(table), 0);
                 self.add(rule, this, 'i');
                 for Dependency { object, column } in depends_on {
+                    if catalog.constraint(*object).is_some() {
+                        self.add(rule, (class::CONSTRAINT, *object, 0), 'n');
+                    }
                     let Some(on) = catalog.table(*object) else { continue };
                     let on = column.map_or((class::RELATION, on.oid, 0), |column| part(on, column));
                     self.add(rule, on, 'n');
@@ -140,54 +152,4 @@ pub(super) fn rules(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         Some(oid) => cx.catalog.table(oid).and_then(make).into_iter().collect(),
         None => cx.own_relations().into_iter().filter_map(make).collect(),
     }
-}
-
-/// In which catalog an object is, if it belongs to this database.
-fn class_of(cx: &VirtualContext<'_>, object: Oid) -> Option<Oid> {
-    let here = |table: &Table| table.database == cx.database();
-    let catalog = cx.catalog;
-    if catalog.table(object).is_some_and(here) || catalog.index(object).is_some_and(|(table, _)| here(table)) {
-        return Some(class::RELATION);
-    }
-    if catalog.constraint(object).is_some_and(here) {
-        return Some(class::CONSTRAINT);
-    }
-    if catalog.schema_by_oid(object).is_some_and(|schema| schema.database == cx.database()) {
-        return Some(class::SCHEMA);
-    }
-    catalog.extensions(cx.database()).iter().any(|extension| extension.oid == object).then_some(class::EXTENSION)
-}
-
-fn comments<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> Vec<&'a CommentDescriptor> {
-    match equal.oid("objoid") {
-        Some(oid) => cx.catalog.comments_on(oid).map(|comment| &**comment).into_iter().collect(),
-        None => cx.catalog.comments().into_iter().map(|comment| &**comment).collect(),
-    }
-}
-
-pub(super) fn descriptions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |object: Oid, class: Oid, sub: i16, text: &str| {
-        row! { equal.relation; objoid: object, classoid: class, objsubid: i32::from(sub), description: text }
-    };
-    let wanted = equal.oid("objoid");
-    let builtin = fixed::descriptions().filter(|(object, ..)| wanted.is_none_or(|wanted| wanted == *object));
-    let mut rows: Vec<Row> = builtin.map(|(object, class, text)| make(object, class, 0, text)).collect();
-    for comment in comments(cx, equal) {
-        let Some(class) = class_of(cx, comment.object) else { continue };
-        rows.extend(comment.texts.iter().map(|(sub, text)| make(comment.object, class, *sub, text)));
-    }
-    rows
-}
-
-pub(super) fn shared_descriptions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |comment: &CommentDescriptor| {
-        let class = match comment.object {
-            oid if cx.catalog.database_by_oid(oid).is_some() => class::DATABASE,
-            oid if cx.catalog.role_by_oid(oid).is_some() => class::ROLE,
-            _ => return None,
-        };
-        let (_, text) = comment.texts.first()?;
-        Some(row! { equal.relation; objoid: comment.object, classoid: class, description: text })
-    };
-    comments(cx, equal).into_iter().filter_map(make).collect()
 }

@@ -5,9 +5,10 @@ use expr::Oid;
 use super::deparse;
 use crate::catalog::quote::quote_ident;
 use crate::catalog::{
-    Catalog, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, SearchPath, Table,
-    TableDescriptor,
+    Catalog, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, RelationKind,
+    SearchPath, Table, TableDescriptor,
 };
+use crate::{bind, parse};
 
 fn column_list(table: &TableDescriptor, columns: impl IntoIterator<Item = ColumnId>) -> String {
     let names = columns.into_iter().filter_map(|id| table.column(id)).map(|column| quote_ident(&column.name));
@@ -148,4 +149,22 @@ pub(crate) fn index_definition(
         keys.collect::<Vec<_>>().join(", "),
         include_clause(table, index)
     )
+}
+
+/// The query of a view, or `None` for another relation. Its columns have the view's names, which a column list or a
+/// rename may have changed: `pg_dump` recreates the view from this text alone.
+pub(crate) fn view_definition(catalog: &Catalog, path: &SearchPath, view: &TableDescriptor) -> Option<String> {
+    let RelationKind::View { definition, .. } = &view.kind else { return None };
+    let names = || view.visible_columns().map(|column| column.name.as_str());
+    if output_names(catalog, path, definition).is_none_or(|own| own.iter().map(String::as_str).eq(names())) {
+        return Some(format!(" {definition};"));
+    }
+    let columns = names().map(quote_ident).collect::<Vec<_>>().join(", ");
+    Some(format!(" SELECT {columns} FROM ({definition}) {}({columns});", quote_ident(&view.name)))
+}
+
+fn output_names(catalog: &Catalog, path: &SearchPath, source: &str) -> Option<Vec<String>> {
+    let statement = parse::parse(source).ok()?.pop()?.statement;
+    let environment = bind::Environment { catalog, path, source, param_types: &[], may_be_historic: false };
+    Some(bind::bind(&statement, environment).ok()?.plan.fields.into_iter().map(|field| field.name).collect())
 }

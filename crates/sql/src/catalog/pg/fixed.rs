@@ -11,6 +11,8 @@ use crate::catalog::builtin::{PG_CATALOG, ROOT};
 use crate::{SqlError, SqlResult};
 
 pub(super) const OPCLASS: &str = include_str!("data/opclass.tsv");
+const LANGUAGE: &str = include_str!("data/language.tsv");
+const TABLESPACE: &str = include_str!("data/tablespace.tsv");
 
 /// Of things that there are not, or not yet: no rows is the truth.
 const EMPTY: &[&str] = &[
@@ -98,10 +100,10 @@ pub(super) fn rows(name: &str, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
             oid: oid(line[0]), collname: line[1], collnamespace: oid(line[2]), collowner: oid(line[3]),
             collprovider: line[4], collisdeterministic: line[5] == "1", collencoding: number::<i32>(line[6]),
             collcollate: not_null(line[7]), collctype: not_null(line[8]) });
-        "pg_language" => |r| data(include_str!("data/language.tsv"), |line| row! { r;
+        "pg_language" => |r| data(LANGUAGE, |line| row! { r;
             oid: oid(line[0]), lanname: line[1], lanowner: oid(line[2]), lanispl: line[3] == "1",
             lanpltrusted: line[4] == "1", lanplcallfoid: oid(line[5]), laninline: oid(line[6]), lanvalidator: oid(line[7]) });
-        "pg_tablespace" => |r| data(include_str!("data/tablespace.tsv"), |line| row! { r;
+        "pg_tablespace" => |r| data(TABLESPACE, |line| row! { r;
             oid: oid(line[0]), spcname: line[1], spcowner: oid(line[2]) });
         "pg_opfamily" => |r| data(include_str!("data/opfamily.tsv"), |line| row! { r;
             oid: oid(line[0]), opfmethod: oid(line[1]), opfname: line[2], opfnamespace: oid(line[3]), opfowner: oid(line[4]) });
@@ -251,4 +253,14 @@ fn pg_aggregate(relation: &'static VirtualRelation) -> Vec<Row> {
 /// What a comment on a built-in object says, as `pg_description` has it: object, class, text.
 pub(super) fn descriptions() -> impl Iterator<Item = (Oid, Oid, &'static str)> {
     lines(include_str!("data/description.tsv")).map(|line| (oid(line[0]), oid(line[1]), line[3]))
+}
+
+/// The rows of `pg_language`, as OID and name.
+pub(crate) fn language_oids() -> impl Iterator<Item = (Oid, &'static str)> {
+    lines(LANGUAGE).map(|line| (oid(line[0]), line[1]))
+}
+
+/// The rows of `pg_tablespace`, as OID and name.
+pub(crate) fn tablespace_oids() -> impl Iterator<Item = (Oid, &'static str)> {
+    lines(TABLESPACE).map(|line| (oid(line[0]), line[1]))
 }

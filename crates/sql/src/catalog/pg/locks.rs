@@ -1,8 +1,10 @@
 //! `cairn.transactions`, `cairn.locks` and `pg_locks`: the open transactions of all nodes' sessions, what they have locked, and
 //! whom they wait for. A node that does not answer at once is left out.
 
+use std::collections::BTreeMap;
+
 use expr::{Datum, EvalContext, Oid, Row};
-use keyspace::Key;
+use keyspace::{Key, TxnId};
 use txn::LockMode;
 
 use super::VirtualContext;
@@ -82,43 +84,63 @@ pub(super) async fn locks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResu
 
 /// PostgreSQL lists locks on tables and advisory locks; of those on rows only that somebody waits for another one's transaction.
 pub(super) async fn pg_locks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
-    let (waits, transactions) = futures::join!(waits(cx), neighbours::all_transactions(cx.views));
+    let (waits, transactions, advisory) =
+        futures::join!(waits(cx), neighbours::all_transactions(cx.views), neighbours::all_advisory_locks(cx.views));
     let waits = waits?;
     let mut rows = Vec::new();
-    for transaction in transactions {
-        let virtual_id = format!("{}/{}", transaction.session, transaction.id.0);
-        let mut push = |locked: &Locked, mode: LockMode, granted: bool, by_use: bool| {
-            let (kind, database, relation) = match locked {
-                Locked::Table(table) => ("relation", Some(transaction.database), Some(*table)),
-                Locked::Advisory(_) => ("advisory", Some(transaction.database), None),
-                Locked::Row { .. } if granted => return,
-                Locked::Row { .. } => ("transactionid", None, None),
-            };
-            let mode = if kind == "transactionid" { "ShareLock" } else { mode_in_words(locked, mode) };
-            rows.push(row! { equal.relation;
-                locktype: kind,
-                database: database,
-                relation: relation,
-                virtualtransaction: virtual_id.as_str(),
-                pid: transaction.session as i32,
-                mode: mode,
-                granted: granted,
-                fastpath: by_use,
-            });
-        };
-        for lock in locks_of(cx, &transaction) {
-            push(&lock.locked, lock.mode, true, lock.by_use);
+    for transaction in &transactions {
+        let holder = (transaction.session, transaction.id);
+        for lock in locks_of(cx, transaction).iter().filter(|lock| !matches!(lock.locked, Locked::Row { .. })) {
+            rows.push(pg_lock(equal, holder, transaction.database, lock, true));
         }
-        // Who waits for several at once waits for one lock all the same.
+        // A transaction that waits for several holders waits for one lock all the same.
         let mut seen = Vec::new();
-        for wait in waits_of(&waits, &transaction) {
+        for wait in waits_of(&waits, transaction) {
             if !seen.contains(&&wait.key) {
                 seen.push(&wait.key);
-                push(&locked_at(cx, transaction.database, &wait.key), wait.mode, false, false);
+                let lock =
+                    Lock { locked: locked_at(cx, transaction.database, &wait.key), mode: wait.mode, by_use: false };
+                rows.push(pg_lock(equal, holder, transaction.database, &lock, false));
             }
         }
     }
+    let open: BTreeMap<u32, TxnId> =
+        transactions.iter().map(|transaction| (transaction.session, transaction.id)).collect();
+    for held in advisory {
+        let Some(name) = LockName::of_queue_key(&held.key) else { continue };
+        let mode = if held.is_shared { LockMode::Share } else { LockMode::Update };
+        let holder = (held.session, open.get(&held.session).copied().unwrap_or(TxnId(0)));
+        rows.push(pg_lock(
+            equal,
+            holder,
+            name.database,
+            &Lock { locked: Locked::Advisory(name), mode, by_use: false },
+            true,
+        ));
+    }
     Ok(rows)
+}
+
+fn pg_lock(equal: &Equal<'_>, (session, txn): (u32, TxnId), database: Oid, lock: &Lock, granted: bool) -> Row {
+    let mode = mode_in_words(&lock.locked, lock.mode);
+    let (kind, mode, database, relation, advisory) = match &lock.locked {
+        Locked::Table(table) => ("relation", mode, Some(database), Some(*table), None),
+        Locked::Advisory(name) => ("advisory", mode, Some(database), None, Some(name)),
+        Locked::Row { .. } => ("transactionid", "ShareLock", None, None, None),
+    };
+    row! { equal.relation;
+        locktype: kind,
+        database: database,
+        relation: relation,
+        classid: advisory.map(|name| Oid((name.number >> 32) as u32)),
+        objid: advisory.map(|name| Oid(name.number as u32)),
+        objsubid: advisory.map(|name| 1 + i16::from(name.is_pair)),
+        virtualtransaction: format!("{session}/{}", txn.0),
+        pid: session as i32,
+        mode: mode,
+        granted: granted,
+        fastpath: lock.by_use,
+    }
 }
 
 async fn waits(cx: &VirtualContext<'_>) -> SqlResult<Vec<WaitRow>> {

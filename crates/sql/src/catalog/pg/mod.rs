@@ -13,6 +13,7 @@ mod database;
 mod deparse;
 mod depend;
 mod describe;
+mod description;
 mod fixed;
 mod index;
 mod information_schema;
@@ -20,6 +21,7 @@ mod locks;
 pub(crate) mod relations;
 mod role;
 mod row;
+mod sequence;
 mod stat;
 mod types;
 mod view;
@@ -28,11 +30,15 @@ use expr::{Datum, Oid, Row};
 
 use self::row::Equal;
 use super::builtin::{CAIRN, INFORMATION_SCHEMA};
-use super::providers::Views;
-use super::{Catalog, ColumnId, DatabaseDescriptor, SchemaDescriptor, SearchPath, Table};
+use super::providers::{SequenceView, Views};
+use super::{Catalog, ColumnId, DatabaseDescriptor, RelationKind, SchemaDescriptor, SearchPath, Table};
 use crate::{SqlError, SqlResult};
 
-pub(crate) use describe::{constraint_definition, default_text, expression_text, index_definition};
+pub(crate) use describe::{constraint_definition, default_text, expression_text, index_definition, view_definition};
+pub(crate) use description::{description, shared_description};
+pub(crate) use fixed::{language_oids, tablespace_oids};
+pub(crate) use role::acl_name;
+pub(crate) use sequence::sequence_relation;
 
 /// What a statement's virtual relations are made from.
 #[derive(Clone, Copy)]
@@ -42,6 +48,8 @@ pub struct VirtualContext<'a> {
     /// The current role.
     pub user: Oid,
     pub views: &'a Views,
+    /// `None` without a running server.
+    pub sequences: Option<&'a dyn SequenceView>,
     /// `Session::id`.
     pub session: u32,
 }
@@ -85,6 +93,10 @@ impl<'a> VirtualContext<'a> {
 /// The rows of a virtual relation that have these values, all columns of each in their order. Values are of the columns'
 /// types.
 pub async fn rows(cx: &VirtualContext<'_>, table: Oid, equal: &[(ColumnId, Datum)]) -> SqlResult<Vec<Row>> {
+    if let Some(RelationKind::Sequence(descriptor)) = cx.catalog.table(table).map(|table| &table.kind) {
+        // The scan's filter applies the equalities.
+        return Ok(vec![sequence::row(cx, descriptor).await?]);
+    }
     let relation =
         relations::by_oid(table).ok_or_else(|| SqlError::new("XX000", format!("{table} is no virtual relation")))?;
     if equal.iter().any(|(_, value)| value.is_null()) {
@@ -120,8 +132,8 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_range" => types::ranges(equal),
         "pg_depend" => depend::rows(cx, equal),
         "pg_rewrite" => depend::rules(cx, equal),
-        "pg_description" => depend::descriptions(cx, equal),
-        "pg_shdescription" => depend::shared_descriptions(cx, equal),
+        "pg_description" => description::rows(cx, equal),
+        "pg_shdescription" => description::shared_rows(cx, equal),
         "pg_database" => database::rows(cx, equal),
         "pg_extension" => database::extensions(cx, equal),
         "pg_available_extensions" => database::available_extensions(cx, equal),
@@ -135,7 +147,7 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_tables" => view::tables(cx, equal),
         "pg_views" => view::views(cx, equal),
         "pg_indexes" => view::indexes(cx, equal),
-        "pg_sequences" => view::sequences(cx, equal),
+        "pg_sequences" => return view::sequences(cx, equal).await,
         "pg_stat_all_tables" => stat::tables(cx, equal),
         "pg_stat_user_tables" => stat::user_tables(cx, equal),
         "pg_stat_user_indexes" => stat::user_indexes(cx, equal),

@@ -24,9 +24,8 @@ fn valid_until(role: &RoleDescriptor) -> Datum {
     role.valid_until.as_ref().and_then(parse).unwrap_or_default()
 }
 
-fn config(role: &RoleDescriptor) -> Option<Vec<String>> {
-    let settings = role.settings.iter().map(|(name, value)| format!("{name}={value}"));
-    Some(settings.collect()).filter(|settings: &Vec<String>| !settings.is_empty())
+fn config(settings: &[(String, String)]) -> Option<Vec<String>> {
+    (!settings.is_empty()).then(|| settings.iter().map(|(name, value)| format!("{name}={value}")).collect())
 }
 
 pub(super) fn authid(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
@@ -64,7 +63,7 @@ pub(super) fn roles(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             rolconnlimit: role.connection_limit,
             rolpassword: HIDDEN,
             rolvaliduntil: valid_until(role),
-            rolconfig: config(role),
+            rolconfig: config(&role.settings),
         }
     };
     found(cx, equal, "oid", "rolname").into_iter().map(make).collect()
@@ -81,7 +80,7 @@ pub(super) fn users(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             usebypassrls: role.bypass_rls,
             passwd: HIDDEN,
             valuntil: valid_until(role),
-            useconfig: config(role),
+            useconfig: config(&role.settings),
         }
     };
     found(cx, equal, "usesysid", "usename").into_iter().filter(|role| role.login).map(make).collect()
@@ -98,7 +97,7 @@ pub(super) fn shadow(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             usebypassrls: role.bypass_rls,
             passwd: role.password.as_ref(),
             valuntil: valid_until(role),
-            useconfig: config(role),
+            useconfig: config(&role.settings),
         }
     };
     found(cx, equal, "usesysid", "usename").into_iter().filter(|role| role.login).map(make).collect()
@@ -133,9 +132,21 @@ pub(super) fn members(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 }
 
 pub(super) fn settings(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |role: &RoleDescriptor| {
-        let config = config(role)?;
-        Some(row! { equal.relation; setdatabase: Oid(0), setrole: role.oid, setconfig: config })
+    let make = |database: Oid, role: Oid, settings: &[(String, String)]| {
+        let config = config(settings)?;
+        Some(row! { equal.relation; setdatabase: database, setrole: role, setconfig: config })
     };
-    cx.catalog.roles().into_iter().filter_map(|role| make(role)).collect()
+    let mut rows: Vec<Row> =
+        cx.catalog.roles().into_iter().filter_map(|role| make(Oid(0), role.oid, &role.settings)).collect();
+    for database in cx.catalog.databases() {
+        rows.extend(make(database.oid, Oid(0), &database.settings));
+        rows.extend(database.role_settings.iter().filter_map(|(role, settings)| make(database.oid, *role, settings)));
+    }
+    rows
+}
+
+/// A role's name within an `aclitem`.
+pub(crate) fn acl_name(name: &str) -> String {
+    let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }

@@ -70,7 +70,8 @@ fn ask(relation: &str, columns: &[&str], equal: &[(&str, Datum)]) -> Vec<String>
     let catalog = catalog();
     let path = catalog.search_path(DB, "root", &["public"]);
     let views = Views::default();
-    let cx = VirtualContext { catalog: &catalog, path: &path, user: Oid(10), views: &views, session: 1 };
+    let cx =
+        VirtualContext { catalog: &catalog, path: &path, user: Oid(10), views: &views, sequences: None, session: 1 };
     let (schema, name) = relation.split_once('.').unwrap_or(("pg_catalog", relation));
     let table = catalog.resolve_relation(&path, Some(schema), name).unwrap().clone();
     let equal: Vec<_> = equal.iter().map(|(c, value)| (table.column_named(c).unwrap().id, value.clone())).collect();
@@ -94,7 +95,8 @@ fn every_relation_answers_or_says_that_it_cannot() {
     let catalog = catalog();
     let path = catalog.search_path(DB, "root", &["public"]);
     let views = Views::default();
-    let cx = VirtualContext { catalog: &catalog, path: &path, user: Oid(10), views: &views, session: 1 };
+    let cx =
+        VirtualContext { catalog: &catalog, path: &path, user: Oid(10), views: &views, sequences: None, session: 1 };
     let mut refused = Vec::new();
     for relation in relations::all() {
         match futures::executor::block_on(rows(&cx, relation.table.oid, &[])) {

@@ -4,7 +4,8 @@ use expr::Row;
 
 use super::class::relkind;
 use super::row::{Equal, row};
-use super::{VirtualContext, index_definition};
+use super::{VirtualContext, index_definition, sequence, view_definition};
+use crate::SqlResult;
 use crate::catalog::{RelationKind, Table};
 
 /// Relations of one kind, those of a schema or of a name if that is asked for.
@@ -37,15 +38,11 @@ pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 
 pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |table: &Table| {
-        let definition = match &table.kind {
-            RelationKind::View { definition, .. } => Some(format!(" {definition};")),
-            _ => None,
-        };
         row! { equal.relation;
             schemaname: cx.schema_name(table.schema),
             viewname: &table.name,
             viewowner: cx.role_name(table.owner),
-            definition: definition,
+            definition: view_definition(cx.catalog, cx.path, table),
         }
     };
     relations(cx, equal, 'v', "viewname").into_iter().map(make).collect()
@@ -66,21 +63,24 @@ pub(super) fn indexes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     relations(cx, equal, 'r', "tablename").into_iter().flat_map(of).collect()
 }
 
-pub(super) fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |table: &Table| match &table.kind {
-        RelationKind::Sequence(sequence) => Some(row! { equal.relation;
+pub(super) async fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let mut rows = Vec::new();
+    for table in relations(cx, equal, 'S', "sequencename") {
+        let RelationKind::Sequence(descriptor) = &table.kind else { continue };
+        let state = sequence::state(cx, descriptor).await?;
+        rows.push(row! { equal.relation;
             schemaname: cx.schema_name(table.schema),
             sequencename: &table.name,
             sequenceowner: cx.role_name(table.owner),
-            data_type: sequence.ty.oid,
-            start_value: sequence.start,
-            min_value: sequence.min,
-            max_value: sequence.max,
-            increment_by: sequence.increment,
-            cycle: sequence.cycle,
-            cache_size: sequence.cache,
-        }),
-        _ => None,
-    };
-    relations(cx, equal, 'S', "sequencename").into_iter().filter_map(make).collect()
+            data_type: descriptor.ty.oid,
+            start_value: descriptor.start,
+            min_value: descriptor.min,
+            max_value: descriptor.max,
+            increment_by: descriptor.increment,
+            cycle: descriptor.cycle,
+            cache_size: descriptor.cache,
+            last_value: state.is_called.then_some(state.last_value),
+        });
+    }
+    Ok(rows)
 }

@@ -55,14 +55,26 @@ pub(crate) struct Wanted {
 }
 
 /// The advisory locks of one session.
-#[derive(Default)]
 pub(crate) struct AdvisoryLocks {
     /// Something is held, or was when last looked at: what spares all other sessions the rest.
     is_used: AtomicBool,
     owner: AtomicU64,
     held: Mutex<Held>,
+    /// The same table as in `held`, which stays locked while the session waits for a lock.
+    locks: LockTable,
     link: parking_lot::Mutex<Option<Link>>,
 }
+
+impl Default for AdvisoryLocks {
+    fn default() -> AdvisoryLocks {
+        let held = Held::default();
+        let locks = held.locks.clone();
+        let (is_used, owner) = (AtomicBool::new(false), AtomicU64::new(0));
+        AdvisoryLocks { is_used, owner, held: Mutex::new(held), locks, link: parking_lot::Mutex::default() }
+    }
+}
+
+type LockTable = Arc<parking_lot::Mutex<BTreeMap<LockName, Counts>>>;
 
 /// See [`ClusterView::link`](crate::catalog::providers::ClusterView::link).
 type Link = BoxFuture<'static, Vec<TxnId>>;
@@ -71,7 +83,7 @@ type Link = BoxFuture<'static, Vec<TxnId>>;
 struct Held {
     owner: Option<Transaction>,
     /// Also those with nothing to count: being taken, or left behind by a statement that was cancelled.
-    locks: BTreeMap<LockName, Counts>,
+    locks: LockTable,
     /// What the running statement has taken, to be undone when it runs again.
     taken: Vec<Wanted>,
     /// How often locks of the session were taken, which no savepoint knows of.
@@ -132,6 +144,17 @@ impl AdvisoryLocks {
         TxnId(self.owner.load(Ordering::Relaxed))
     }
 
+    /// The locks that are held, once for each mode: the name, and whether the mode is shared.
+    pub fn list(&self) -> Vec<(LockName, bool)> {
+        let mut list = Vec::new();
+        for (name, Counts { session, transaction }) in self.locks.lock().iter() {
+            let modes =
+                [(false, session.exclusive + transaction.exclusive), (true, session.shared + transaction.shared)];
+            list.extend(modes.into_iter().filter(|(_, count)| *count > 0).map(|(is_shared, _)| (*name, is_shared)));
+        }
+        list
+    }
+
     // ---- deadlocks ----
 
     /// A statement of `txn` begins: what the session holds here it holds at least until that has gone on.
@@ -172,7 +195,7 @@ impl AdvisoryLocks {
     ) -> SqlResult<bool> {
         let held = &mut *self.held.lock().await;
         self.is_used.store(true, Ordering::Relaxed);
-        let counts = *held.locks.entry(wanted.name).or_default();
+        let counts = *held.locks.lock().entry(wanted.name).or_default();
         if !counts.covers(wanted.is_shared) {
             // The statement may be given up at any await from here on: what has no count then goes at its end.
             held.begin(server, &self.owner).await?;
@@ -186,7 +209,7 @@ impl AdvisoryLocks {
                 return got;
             }
         }
-        *held.locks.entry(wanted.name).or_default().of(wanted.scope, wanted.is_shared) += 1;
+        *held.locks.lock().entry(wanted.name).or_default().of(wanted.scope, wanted.is_shared) += 1;
         held.taken.push(wanted);
         held.taken_by_session += u64::from(wanted.scope == Scope::Session);
         Ok(true)
@@ -195,12 +218,10 @@ impl AdvisoryLocks {
     /// `pg_advisory_unlock`; `false`: the session does not have it.
     pub async fn unlock(&self, server: &Arc<Server>, name: LockName, is_shared: bool) -> SqlResult<bool> {
         let held = &mut *self.held.lock().await;
-        let Some(counts) = held.locks.get_mut(&name) else { return Ok(false) };
-        let count = counts.of(Scope::Session, is_shared);
-        if *count == 0 {
-            return Ok(false);
+        match held.locks.lock().get_mut(&name).map(|counts| counts.of(Scope::Session, is_shared)) {
+            Some(count) if *count > 0 => *count -= 1,
+            _ => return Ok(false),
         }
-        *count -= 1;
         held.sweep(server).await?;
         Ok(true)
     }
@@ -211,7 +232,7 @@ impl AdvisoryLocks {
             return Ok(());
         }
         let held = &mut *self.held.lock().await;
-        held.locks.values_mut().for_each(|counts| counts.session = Count::default());
+        held.locks.lock().values_mut().for_each(|counts| counts.session = Count::default());
         held.sweep(server).await
     }
 
@@ -222,9 +243,9 @@ impl AdvisoryLocks {
         }
         let held = &mut *self.held.lock().await;
         held.taken.clear();
-        held.locks.values_mut().for_each(|counts| counts.transaction = Count::default());
+        held.locks.lock().values_mut().for_each(|counts| counts.transaction = Count::default());
         held.sweep(server).await?;
-        self.is_used.store(!held.locks.is_empty(), Ordering::Relaxed);
+        self.is_used.store(!held.locks.lock().is_empty(), Ordering::Relaxed);
         Ok(())
     }
 
@@ -241,7 +262,7 @@ impl AdvisoryLocks {
         }
         // The locks stay: it is about to ask for them again.
         for wanted in taken {
-            if let Some(counts) = held.locks.get_mut(&wanted.name) {
+            if let Some(counts) = held.locks.lock().get_mut(&wanted.name) {
                 let count = counts.of(wanted.scope, wanted.is_shared);
                 *count = count.saturating_sub(1);
             }
@@ -254,7 +275,7 @@ impl AdvisoryLocks {
             return AtSavepoint::default();
         }
         let held = self.held.lock().await;
-        let counts = held.locks.iter().map(|(name, counts)| (*name, counts.transaction)).collect();
+        let counts = held.locks.lock().iter().map(|(name, counts)| (*name, counts.transaction)).collect();
         let queues = held.owner.as_ref().map(|owner| Queues {
             owner: owner.id(),
             // It writes nothing that would have to be kept for a savepoint: a number between its locks will do.
@@ -272,7 +293,7 @@ impl AdvisoryLocks {
         let held = &mut *self.held.lock().await;
         held.taken.clear();
         let mut weakened = Vec::new();
-        for (name, counts) in &mut held.locks {
+        for (name, counts) in held.locks.lock().iter_mut() {
             let was_exclusive = counts.covers(false);
             counts.transaction = mark.counts.get(name).copied().unwrap_or_default();
             if was_exclusive && !counts.covers(false) && counts.covers(true) {
@@ -294,7 +315,7 @@ impl AdvisoryLocks {
         let env = server.config.env.clone();
         env.clone().spawn("advisory locks of a session", async move {
             let held = &mut *self.held.lock().await;
-            held.locks.values_mut().for_each(|counts| *counts = Counts::default());
+            held.locks.lock().values_mut().for_each(|counts| *counts = Counts::default());
             while let Err(error) = held.sweep(&server).await {
                 tracing::warn!(%error, "advisory locks of a session that is over could not be given up yet");
                 env.sleep(Duration::from_secs(1)).await;
@@ -344,8 +365,9 @@ impl Held {
     /// Gives up what nothing counts on any more. Boxed: it is rare, and part of the ends of all statements.
     fn sweep<'a>(&'a mut self, server: &'a Arc<Server>) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            let idle = self.locks.iter().filter(|(_, counts)| counts.is_nothing()).map(|(name, _)| *name);
-            for name in idle.collect::<Vec<_>>() {
+            let idle: Vec<LockName> =
+                self.locks.lock().iter().filter(|(_, counts)| counts.is_nothing()).map(|(name, _)| *name).collect();
+            for name in idle {
                 self.give_up(server, name).await?;
             }
             Ok(())
@@ -374,10 +396,9 @@ impl Held {
             record::leave(server, name, owner.id().start()).await?;
             owner.release_lock(&name.queue_key()).await?;
         }
-        self.locks.remove(&name);
-        if self.locks.is_empty()
-            && let Some(owner) = self.owner.take()
-        {
+        self.locks.lock().remove(&name);
+        let is_last = self.locks.lock().is_empty();
+        if is_last && let Some(owner) = self.owner.take() {
             owner.rollback().await;
         }
         Ok(())

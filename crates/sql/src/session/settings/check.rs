@@ -24,14 +24,7 @@ pub(crate) fn may_set(definition: &Definition, at_start: bool) -> SqlResult<()> 
 
 /// The canonical value; `current` is the one it replaces (`SET datestyle = dmy` keeps the style).
 pub(crate) fn canonical(definition: &Definition, value: Value, current: &Value) -> SqlResult<Value> {
-    let Value::Text(text) = &value else {
-        return match definition.name {
-            "standard_conforming_strings" if value == Value::Bool(false) => {
-                Err(SqlError::not_supported("standard_conforming_strings = off"))
-            }
-            _ => Ok(value),
-        };
-    };
+    let Value::Text(text) = &value else { return Ok(value) };
     let text = match definition.name {
         "client_encoding" => client_encoding(text)?,
         "DateStyle" => date_style(text, current)?,
@@ -48,7 +41,7 @@ pub(crate) fn canonical(definition: &Definition, value: Value, current: &Value) 
     Ok(Value::Text(text.into()))
 }
 
-fn invalid(definition: &Definition, text: &str) -> SqlError {
+pub(super) fn invalid(definition: &Definition, text: &str) -> SqlError {
     SqlError::new("22023", format!("invalid value for parameter \"{}\": \"{text}\"", definition.name))
 }
 

@@ -6,6 +6,8 @@
 
 mod check;
 mod definition;
+mod login;
+mod support;
 mod value;
 
 use std::collections::BTreeMap;
@@ -15,19 +17,37 @@ use std::time::Duration;
 pub(crate) use check::{split_identifiers, split_qualified};
 pub(crate) use definition::{Definition, Kind, SettingId, definitions, find};
 use expr::{ByteaOutput, DateStyle, IntervalStyle, TimeZone};
-pub(crate) use value::Value;
+pub(crate) use login::stored_text;
+pub(crate) use value::{Value, parse_bool};
 
 use super::state::Identity;
+use crate::catalog::Catalog;
 use crate::parse::ast::{IsolationLevel, SettingValue};
 use crate::{SqlError, SqlResult};
 
+/// The value of `role` while statements run as the session user.
+const NO_ROLE: &str = "none";
+
 pub(crate) struct Settings {
-    /// What RESET goes back to where it is not the built-in default: the start-up message, the server.
-    start: BTreeMap<SettingId, Value>,
+    /// What RESET goes back to where it is not the built-in default, and where that value came from.
+    start: BTreeMap<SettingId, (Value, Source)>,
+    /// Every custom setting that the session has ever set, with the value that RESET goes back to. A rollback does not
+    /// remove a name from here.
+    custom_start: BTreeMap<String, Arc<str>>,
     layers: Layers,
     active: Arc<Active>,
     /// Raised by each change; clients are told of reported settings when it moved.
     generation: u64,
+}
+
+/// Where a setting's value at the start of a session came from, by rising precedence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Source {
+    Server,
+    Database,
+    Role,
+    RoleInDatabase,
+    Client,
 }
 
 /// What a savepoint keeps.
@@ -42,8 +62,6 @@ struct Layer {
     known: BTreeMap<SettingId, Value>,
     /// Names with a dot, which are the client's own (`myapp.user`).
     custom: BTreeMap<String, Arc<str>>,
-    /// Who statements run as, where `role` or `session_authorization` is set.
-    role: Option<Identity>,
 }
 
 impl Layer {
@@ -70,77 +88,77 @@ pub(crate) struct Active {
     pub eval: expr::Settings,
     /// Notices of this rank and above reach the client.
     pub notice_rank: u8,
+    /// `cairn.optimizer`: when false, plans run as they were bound.
+    pub optimizer: bool,
 }
 
 impl Settings {
     /// Before the start-up message: built-in defaults, and what the server fixes (`server_version` …).
-    pub fn new(fixed: &[(&str, &str)]) -> Settings {
+    fn new(fixed: &[(&str, &str)]) -> Settings {
         let mut start = BTreeMap::new();
         for (name, text) in fixed {
             let id = SettingId::of(name);
             let value = Value::parse(id.definition(), text);
-            start.insert(id, value.unwrap_or_else(|error| unreachable!("the server's own {name}: {error}")));
+            let value = value.unwrap_or_else(|error| unreachable!("the server's own {name}: {error}"));
+            start.insert(id, (value, Source::Server));
         }
-        let mut settings =
-            Settings { start, layers: Layers::default(), active: Arc::new(Active::defaults()), generation: 0 };
+        let (custom_start, layers, active) = (BTreeMap::new(), Layers::default(), Arc::new(Active::defaults()));
+        let mut settings = Settings { start, custom_start, layers, active, generation: 0 };
         settings.refresh();
         settings
     }
 
-    /// A parameter of the start-up message: what RESET goes back to.
-    pub fn set_at_start(&mut self, name: &str, text: &str) -> SqlResult<()> {
+    /// Sets the value that the session starts with, and that RESET goes back to.
+    fn set_at_start(&mut self, catalog: &Catalog, name: &str, text: &str, source: Source) -> SqlResult<()> {
         let Some(id) = definition::find(name) else {
             check_custom(name)?;
-            Arc::make_mut(&mut self.layers.session).custom.insert(name.to_ascii_lowercase(), text.into());
+            self.custom_start.insert(name.to_ascii_lowercase(), text.into());
             return Ok(());
         };
-        let definition = id.definition();
-        check::may_set(definition, true)?;
-        let value = check::canonical(definition, Value::parse(definition, text)?, self.get(id))?;
-        self.start.insert(id, value);
+        check::may_set(id.definition(), source == Source::Client)?;
+        let value = self.parse(catalog, id, text)?;
+        self.start.insert(id, (value, source));
         self.refresh();
         Ok(())
     }
 
-    /// `SET [LOCAL] name = text` and `set_config`. 42704 for a name that is none.
-    pub fn set(&mut self, name: &str, text: &str, local: bool) -> SqlResult<()> {
-        let Some(id) = definition::find(name) else {
-            check_custom(name)?;
-            self.put_custom(name, text, local);
-            return Ok(());
-        };
-        let definition = id.definition();
-        check::may_set(definition, false)?;
-        let value = check::canonical(definition, Value::parse(definition, text)?, self.get(id))?;
+    /// `SET [LOCAL] name = text` and `set_config`. Roles are looked up in `catalog`. 42704 for an unknown name.
+    pub fn set(&mut self, catalog: &Catalog, name: &str, text: &str, local: bool) -> SqlResult<()> {
+        let Some(id) = definition::find(name) else { return self.put_custom(name, Some(text), local) };
+        check::may_set(id.definition(), false)?;
+        let value = self.parse(catalog, id, text)?;
         self.put(id, Some(value), local);
         Ok(())
     }
 
     /// `SET name TO DEFAULT`, `RESET name`.
     pub fn reset(&mut self, name: &str, local: bool) -> SqlResult<()> {
-        let Some(id) = definition::find(name) else {
-            check_custom(name)?;
-            for layer in [&mut self.layers.local, &mut self.layers.session] {
-                Arc::make_mut(layer).custom.remove(&name.to_ascii_lowercase());
-            }
-            return Ok(());
-        };
+        let Some(id) = definition::find(name) else { return self.put_custom(name, None, local) };
         check::may_set(id.definition(), false)?;
-        let value = local.then(|| self.default_of(id).clone());
-        self.put(id, value, local);
+        self.put(id, None, local);
         Ok(())
+    }
+
+    fn parse(&self, catalog: &Catalog, id: SettingId, text: &str) -> SqlResult<Value> {
+        let definition = id.definition();
+        if id == IDS.session_authorization || id == IDS.role && text != NO_ROLE {
+            let role = catalog.role(text);
+            let role = role.ok_or_else(|| SqlError::new("22023", format!("role \"{text}\" does not exist")))?;
+            return Ok(Value::role(role));
+        }
+        let value = check::canonical(definition, Value::parse(definition, text)?, self.get(id))?;
+        support::check(definition, &value)?;
+        Ok(value)
     }
 
     /// RESET ALL. What belongs to the transaction or to the identity of the session stays.
     pub fn reset_all(&mut self) {
-        const KEPT: [&str; 7] = [
+        const KEPT: [&str; 5] = [
             "transaction_isolation",
             "transaction_read_only",
             "transaction_deferrable",
             "session_authorization",
             "role",
-            "is_superuser",
-            "seed",
         ];
         let is_kept = |id: &SettingId| KEPT.contains(&id.definition().name);
         for layer in [&mut self.layers.local, &mut self.layers.session] {
@@ -151,20 +169,21 @@ impl Settings {
         self.refresh();
     }
 
-    /// SET SESSION AUTHORIZATION DEFAULT and what belongs to it.
-    pub fn reset_identity(&mut self, user: &Arc<str>) {
-        for (name, value) in [("session_authorization", user.clone()), ("role", "none".into())] {
-            self.put(SettingId::of(name), Some(Value::Text(value)), false);
-        }
+    /// DISCARD ALL: also the session's identity goes back to what it was at the start.
+    pub fn discard(&mut self) {
+        self.restore(Layers::default());
     }
 
-    /// What the server itself changes: `session_authorization`, `transaction_read_only`, …
+    /// Sets a value that needs no check. `None` resets it.
     pub fn put(&mut self, id: SettingId, value: Option<Value>, local: bool) {
-        let Layers { session, local: upper } = &mut self.layers;
+        if id == IDS.session_authorization {
+            self.put(IDS.role, Some(Value::Text(NO_ROLE.into())), local);
+        }
         if local {
-            let value = value.unwrap_or_else(|| unreachable!("a local value hides, it does not remove"));
-            Arc::make_mut(upper).known.insert(id, value);
+            let value = value.unwrap_or_else(|| self.default_of(id).clone());
+            Arc::make_mut(&mut self.layers.local).known.insert(id, value);
         } else {
+            let Layers { session, local: upper } = &mut self.layers;
             if upper.known.contains_key(&id) {
                 Arc::make_mut(upper).known.remove(&id);
             }
@@ -176,31 +195,44 @@ impl Settings {
         self.refresh();
     }
 
-    /// Goes with the value of `role` or `session_authorization`, which is put beside it.
-    pub fn set_role(&mut self, role: Identity, local: bool) {
-        let Layers { session, local: upper } = &mut self.layers;
-        if local {
-            Arc::make_mut(upper).role = Some(role);
-        } else {
-            Arc::make_mut(upper).role = None;
-            Arc::make_mut(session).role = Some(role);
-        }
-    }
-
-    /// `None`: the user that the session began as.
-    pub fn role(&self) -> Option<&Identity> {
-        self.layers.local.role.as_ref().or(self.layers.session.role.as_ref())
-    }
-
-    fn put_custom(&mut self, name: &str, text: &str, local: bool) {
+    /// `None` resets the value.
+    fn put_custom(&mut self, name: &str, text: Option<&str>, local: bool) -> SqlResult<()> {
+        check_custom(name)?;
         let name = name.to_ascii_lowercase();
+        let start = self.custom_start.entry(name.clone()).or_insert_with(|| "".into());
+        let value = text.map_or_else(|| start.clone(), Arc::from);
         if local {
-            Arc::make_mut(&mut self.layers.local).custom.insert(name, text.into());
+            Arc::make_mut(&mut self.layers.local).custom.insert(name, value);
         } else {
             Arc::make_mut(&mut self.layers.local).custom.remove(&name);
-            Arc::make_mut(&mut self.layers.session).custom.insert(name, text.into());
+            Arc::make_mut(&mut self.layers.session).custom.insert(name, value);
         }
         self.generation += 1;
+        Ok(())
+    }
+
+    /// `session_user`.
+    pub fn session_user(&self) -> Option<&Identity> {
+        self.get(IDS.session_authorization).identity()
+    }
+
+    /// `current_user`.
+    pub fn role(&self) -> Option<&Identity> {
+        self.get(IDS.role).identity().or_else(|| self.session_user())
+    }
+
+    /// `pg_settings.source`.
+    pub fn source(&self, id: SettingId) -> &'static str {
+        if self.layers.local.known.contains_key(&id) || self.layers.session.known.contains_key(&id) {
+            return "session";
+        }
+        match self.start.get(&id).map(|(_, source)| source) {
+            None | Some(Source::Server) => "default",
+            Some(Source::Database) => "database",
+            Some(Source::Role) => "user",
+            Some(Source::RoleInDatabase) => "database user",
+            Some(Source::Client) => "client",
+        }
     }
 
     pub fn get(&self, id: SettingId) -> &Value {
@@ -210,7 +242,7 @@ impl Settings {
 
     /// What RESET would set.
     pub fn default_of(&self, id: SettingId) -> &Value {
-        self.start.get(&id).unwrap_or_else(|| &built_in()[usize::from(id.0)])
+        self.start.get(&id).map_or_else(|| &built_in()[usize::from(id.0)], |(value, _)| value)
     }
 
     /// SHOW. 42704 for a name that is none.
@@ -223,7 +255,8 @@ impl Settings {
 
     pub fn custom(&self, name: &str) -> Option<&Arc<str>> {
         let lower = name.to_ascii_lowercase();
-        self.layers.local.custom.get(&lower).or_else(|| self.layers.session.custom.get(&lower))
+        let maps = [&self.layers.local.custom, &self.layers.session.custom, &self.custom_start];
+        maps.into_iter().find_map(|map| map.get(&lower))
     }
 
     pub fn active(&self) -> &Arc<Active> {
@@ -267,6 +300,11 @@ impl Settings {
     }
 
     fn refresh(&mut self) {
+        let superuser = [IDS.role, IDS.session_authorization].into_iter().find_map(|id| match self.get(id) {
+            Value::Role { superuser, .. } => Some(*superuser),
+            _ => None,
+        });
+        self.start.insert(IDS.is_superuser, (Value::Bool(superuser == Some(true)), Source::Server));
         self.generation += 1;
         self.active = Arc::new(Active::of(self));
     }
@@ -326,8 +364,11 @@ fn built_in() -> &'static [Value] {
     &VALUES
 }
 
-/// Ids of the settings that [`Active`] decodes, looked up once.
+/// Ids of the settings that are read often, looked up once.
 struct Ids {
+    role: SettingId,
+    session_authorization: SettingId,
+    is_superuser: SettingId,
     statement_timeout: SettingId,
     lock_timeout: SettingId,
     statement_memory: SettingId,
@@ -343,9 +384,13 @@ struct Ids {
     bytea_output: SettingId,
     extra_float_digits: SettingId,
     client_min_messages: SettingId,
+    optimizer: SettingId,
 }
 
 static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
+    role: SettingId::of("role"),
+    session_authorization: SettingId::of("session_authorization"),
+    is_superuser: SettingId::of("is_superuser"),
     statement_timeout: SettingId::of("statement_timeout"),
     lock_timeout: SettingId::of("lock_timeout"),
     statement_memory: SettingId::of("statement_memory"),
@@ -361,6 +406,7 @@ static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
     bytea_output: SettingId::of("bytea_output"),
     extra_float_digits: SettingId::of("extra_float_digits"),
     client_min_messages: SettingId::of("client_min_messages"),
+    optimizer: SettingId::of("cairn.optimizer"),
 });
 
 impl Active {
@@ -377,6 +423,7 @@ impl Active {
             search_path: Vec::new(),
             eval: expr::Settings::default(),
             notice_rank: rank("notice"),
+            optimizer: true,
         }
     }
 
@@ -412,6 +459,7 @@ impl Active {
                 extra_float_digits: number(IDS.extra_float_digits) as i32,
             },
             notice_rank: rank(&text(IDS.client_min_messages)),
+            optimizer: flag(IDS.optimizer),
         }
     }
 }
@@ -453,15 +501,15 @@ mod tests {
     #[test]
     fn local_values_go_with_their_transaction() {
         let mut s = settings();
-        s.set("work_mem", "8MB", false).unwrap();
+        s.set(&Catalog::default(), "work_mem", "8MB", false).unwrap();
         let begin = s.mark();
-        s.set("work_mem", "16MB", true).unwrap();
-        s.set("myapp.user", "7", true).unwrap();
+        s.set(&Catalog::default(), "work_mem", "16MB", true).unwrap();
+        s.set(&Catalog::default(), "myapp.user", "7", true).unwrap();
         assert_eq!((s.show("work_mem").unwrap(), s.show("myapp.user").unwrap()), ("16MB".into(), "7".into()));
         s.end_transaction();
         assert_eq!(s.show("work_mem").unwrap(), "8MB");
-        assert_eq!(s.show("myapp.user").unwrap_err().state(), "42704");
-        s.set("work_mem", "32MB", false).unwrap();
+        assert_eq!(s.show("myapp.user").unwrap(), "");
+        s.set(&Catalog::default(), "work_mem", "32MB", false).unwrap();
         s.restore(begin);
         assert_eq!(s.show("WORK_MEM").unwrap(), "8MB", "a roll-back undoes SET");
     }
@@ -469,8 +517,8 @@ mod tests {
     #[test]
     fn set_after_set_local_wins() {
         let mut s = settings();
-        s.set("statement_timeout", "1s", true).unwrap();
-        s.set("statement_timeout", "2s", false).unwrap();
+        s.set(&Catalog::default(), "statement_timeout", "1s", true).unwrap();
+        s.set(&Catalog::default(), "statement_timeout", "2s", false).unwrap();
         assert_eq!(s.active().statement_timeout, Some(Duration::from_secs(2)));
         s.end_transaction();
         assert_eq!(s.show("statement_timeout").unwrap(), "2s");
@@ -479,13 +527,13 @@ mod tests {
     #[test]
     fn reset_goes_back_to_the_start_up_message() {
         let mut s = settings();
-        s.set_at_start("DateStyle", "ISO, DMY").unwrap();
-        s.set("datestyle", "German", false).unwrap();
+        s.set_at_start(&Catalog::default(), "DateStyle", "ISO, DMY", Source::Client).unwrap();
+        s.set(&Catalog::default(), "datestyle", "German", false).unwrap();
         assert_eq!(s.show("DateStyle").unwrap(), "German, DMY");
         s.reset("datestyle", false).unwrap();
         assert_eq!(s.show("DateStyle").unwrap(), "ISO, DMY");
-        assert_eq!(s.set("server_version", "16", false).unwrap_err().state(), "55P02");
-        assert_eq!(s.set("nonsense", "16", false).unwrap_err().state(), "42704");
+        assert_eq!(s.set(&Catalog::default(), "server_version", "16", false).unwrap_err().state(), "55P02");
+        assert_eq!(s.set(&Catalog::default(), "nonsense", "16", false).unwrap_err().state(), "42704");
     }
 
     #[test]

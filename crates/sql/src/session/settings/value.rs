@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use super::definition::{Definition, Kind, Unit};
+use crate::catalog::RoleDescriptor;
+use crate::session::state::Identity;
 use crate::{SqlError, SqlResult};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -12,9 +14,25 @@ pub(crate) enum Value {
     Integer(i64),
     Real(f64),
     Text(Arc<str>),
+    /// Of `role` and `session_authorization`.
+    Role {
+        identity: Identity,
+        superuser: bool,
+    },
 }
 
 impl Value {
+    pub fn role(role: &RoleDescriptor) -> Value {
+        Value::Role { identity: Identity { oid: role.oid, name: role.name.as_str().into() }, superuser: role.superuser }
+    }
+
+    pub fn identity(&self) -> Option<&Identity> {
+        match self {
+            Value::Role { identity, .. } => Some(identity),
+            _ => None,
+        }
+    }
+
     /// What `text` means for this setting. 22023 where it means nothing.
     pub fn parse(definition: &Definition, text: &str) -> SqlResult<Value> {
         match &definition.kind {
@@ -38,6 +56,7 @@ impl Value {
             Value::Integer(value) => value.to_string(),
             Value::Real(value) => value.to_string(),
             Value::Text(value) => value.to_string(),
+            Value::Role { identity, .. } => identity.name.to_string(),
         }
     }
 

@@ -13,12 +13,8 @@ impl Session {
                 self.portals.clear();
                 self.state.advisory.unlock_all(&self.server).await?;
                 self.statements.clear();
-                self.state.set_role(self.state.user.clone(), false);
-                let user = self.state.user.name.clone();
-                self.state.settings(|settings| {
-                    settings.reset_all();
-                    settings.reset_identity(&user);
-                });
+                self.stop_listening();
+                self.state.settings(|settings| settings.discard());
                 self.state.forget_sequences();
                 "DISCARD ALL"
             }

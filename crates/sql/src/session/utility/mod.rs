@@ -85,7 +85,7 @@ impl Session {
             }
             Utility::Reset(name) => {
                 self.ensure_block();
-                self.reset_variable(name.as_deref(), limit).await?;
+                self.reset_variable(name.as_deref())?;
                 done("RESET")
             }
             Utility::Show(name) => self.show_variable(name.as_deref(), answer).await,

@@ -1,14 +1,16 @@
 //! SET, RESET and SHOW.
 
+use std::sync::Arc;
+
 use super::{send_texts, text_field};
+use crate::catalog::Catalog;
 use crate::parse::ast::SetVariable;
 use crate::plan::Field;
 use crate::session::Session;
 use crate::session::answer::Answer;
 use crate::session::block::warning;
 use crate::session::run::{Limit, Outcome, Place};
-use crate::session::settings::{self, SettingId, Value};
-use crate::session::state::Identity;
+use crate::session::settings;
 use crate::{SqlError, SqlResult};
 
 impl Session {
@@ -16,9 +18,8 @@ impl Session {
         let SetVariable { local, name, value } = variable;
         if *local && !self.is_in_block(place) {
             self.state.notice(warning("25P01", "SET LOCAL can only be used in transaction blocks"));
-            return Ok(());
         }
-        let Some(values) = value else { return self.reset_one(name, *local, limit).await };
+        let Some(values) = value else { return self.reset_one(name, *local) };
         let text = settings::set_text(name, values)?;
         match Session::as_transaction_mode(name, &text)? {
             Some(mode) => self.set_transaction(&[mode], place),
@@ -27,56 +28,22 @@ impl Session {
     }
 
     async fn set_text(&mut self, name: &str, text: &str, local: bool, limit: &Limit) -> SqlResult<()> {
-        match name {
-            "role" if text == "none" => self.become_role(None, local),
-            "role" => {
-                let role = self.find_role(text, limit).await?;
-                self.become_role(Some(role), local);
-            }
-            "session_authorization" => {
-                let role = self.find_role(text, limit).await?;
-                let value = Value::Text(role.name.clone());
-                self.state.settings(|settings| settings.put(SettingId::of(name), Some(value), local));
-                self.state.set_role(role, local);
-            }
-            _ => self.state.settings(|settings| settings.set(name, text, local))?,
+        // Only a role's name needs the catalog. Other settings must not make the transaction take its snapshot.
+        let names_role = name == "session_authorization" || name == "role" && text != "none";
+        let catalog = if names_role { self.start_statement(limit).await?.1 } else { Arc::new(Catalog::default()) };
+        self.state.settings(|settings| settings.set(&catalog, name, text, local))
+    }
+
+    fn reset_one(&mut self, name: &str, local: bool) -> SqlResult<()> {
+        if matches!(name, "transaction_isolation" | "transaction_read_only" | "transaction_deferrable") {
+            return Err(SqlError::new("42704", format!("parameter \"{name}\" cannot be reset")));
         }
-        Ok(())
+        self.state.settings(|settings| settings.reset(name, local))
     }
 
-    async fn reset_one(&mut self, name: &str, local: bool, limit: &Limit) -> SqlResult<()> {
+    pub(super) fn reset_variable(&mut self, name: Option<&str>) -> SqlResult<()> {
         match name {
-            "role" => self.become_role(None, local),
-            "session_authorization" => {
-                let user = self.state.user.name.to_string();
-                self.set_text(name, &user, local, limit).await?;
-            }
-            "transaction_isolation" | "transaction_read_only" | "transaction_deferrable" => {
-                return Err(SqlError::new("42704", format!("parameter \"{name}\" cannot be reset")));
-            }
-            _ => self.state.settings(|settings| settings.reset(name, local))?,
-        }
-        Ok(())
-    }
-
-    fn become_role(&mut self, role: Option<Identity>, local: bool) {
-        let shown = role.as_ref().map_or_else(|| "none".into(), |role| role.name.clone());
-        self.state.set_role(role.unwrap_or_else(|| self.state.user.clone()), local);
-        let value = Some(Value::Text(shown));
-        self.state.settings(|settings| settings.put(SettingId::of("role"), value, local));
-    }
-
-    async fn find_role(&mut self, name: &str, limit: &Limit) -> SqlResult<Identity> {
-        let (_, catalog) = self.start_statement(limit).await?;
-        match catalog.role(name) {
-            Some(role) => Ok(Identity { oid: role.oid, name: role.name.as_str().into() }),
-            None => Err(SqlError::new("22023", format!("role \"{name}\" does not exist"))),
-        }
-    }
-
-    pub(super) async fn reset_variable(&mut self, name: Option<&str>, limit: &Limit) -> SqlResult<()> {
-        match name {
-            Some(name) => self.reset_one(name, false, limit).await,
+            Some(name) => self.reset_one(name, false),
             None => {
                 self.state.settings(|settings| settings.reset_all());
                 Ok(())

@@ -43,16 +43,12 @@ pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 
 pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |table: &Table| {
-        let definition = match &table.kind {
-            RelationKind::View { definition, .. } => Some(format!(" {definition};")),
-            _ => None,
-        };
         (relkind(table) == 'v').then(|| {
             row! { equal.relation;
                 table_catalog: cx.database_name(),
                 table_schema: cx.schema_name(table.schema),
                 table_name: &table.name,
-                view_definition: definition,
+                view_definition: crate::catalog::pg::view_definition(cx.catalog, cx.path, table),
                 check_option: "NONE",
                 is_updatable: "NO",
                 is_insertable_into: "NO",

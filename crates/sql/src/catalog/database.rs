@@ -1,0 +1,66 @@
+//! The descriptor of a database.
+
+use expr::Oid;
+
+/// The locale of a database that was created without one.
+const DEFAULT_LOCALE: &str = "C.UTF-8";
+
+/// Names and values of the settings that new sessions start with.
+pub type StoredSettings = Vec<(String, String)>;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct DatabaseDescriptor {
+    pub oid: Oid,
+    pub name: String,
+    pub owner: Oid,
+    /// `LC_COLLATE`; `None` is the default.
+    pub collate: Option<String>,
+    /// `LC_CTYPE`; `None` is the default.
+    pub ctype: Option<String>,
+    pub is_template: bool,
+    /// `ALLOW_CONNECTIONS false`.
+    pub refuses_connections: bool,
+    pub connection_limit: Option<i32>,
+    /// `ALTER DATABASE … SET`.
+    pub settings: StoredSettings,
+    /// `ALTER ROLE … IN DATABASE … SET`, by role. No list is empty.
+    pub role_settings: Vec<(Oid, StoredSettings)>,
+}
+
+impl DatabaseDescriptor {
+    /// A database with default options.
+    pub fn new(oid: Oid, name: &str, owner: Oid) -> DatabaseDescriptor {
+        DatabaseDescriptor {
+            oid,
+            name: name.to_owned(),
+            owner,
+            collate: None,
+            ctype: None,
+            is_template: false,
+            refuses_connections: false,
+            connection_limit: None,
+            settings: Vec::new(),
+            role_settings: Vec::new(),
+        }
+    }
+
+    pub fn collate(&self) -> &str {
+        self.collate.as_deref().unwrap_or(DEFAULT_LOCALE)
+    }
+
+    pub fn ctype(&self) -> &str {
+        self.ctype.as_deref().unwrap_or(DEFAULT_LOCALE)
+    }
+
+    /// The settings of a role in this database.
+    pub fn settings_of(&self, role: Oid) -> &[(String, String)] {
+        self.role_settings.iter().find(|(oid, _)| *oid == role).map_or(&[][..], |(_, settings)| &settings[..])
+    }
+
+    pub fn set_settings_of(&mut self, role: Oid, settings: StoredSettings) {
+        self.role_settings.retain(|(oid, _)| *oid != role);
+        if !settings.is_empty() {
+            self.role_settings.push((role, settings));
+        }
+    }
+}

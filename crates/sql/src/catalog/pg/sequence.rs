@@ -1,0 +1,32 @@
+//! A sequence read as a table of one row.
+
+use std::sync::Arc;
+
+use expr::{Datum, Row, SqlType};
+
+use super::VirtualContext;
+use crate::SqlResult;
+use crate::catalog::sequence::SequenceState;
+use crate::catalog::{RelationKind, SequenceDescriptor, Table, TableDescriptor};
+
+/// A virtual relation with the sequence's OID and name, and the columns that every sequence has.
+pub(crate) fn sequence_relation(sequence: &TableDescriptor) -> Table {
+    let mut table = TableDescriptor { kind: RelationKind::Virtual, ..sequence.clone() };
+    for (name, ty) in [("last_value", SqlType::INT8), ("log_cnt", SqlType::INT8), ("is_called", SqlType::BOOL)] {
+        table.add_column(name, ty).not_null = true;
+    }
+    Arc::new(table)
+}
+
+pub(super) async fn state(cx: &VirtualContext<'_>, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {
+    match cx.sequences {
+        Some(sequences) => sequences.state(sequence).await,
+        None => Ok(SequenceState::initial(sequence)),
+    }
+}
+
+/// `log_cnt` counts values that PostgreSQL has logged ahead to its WAL, so it is always 0 here.
+pub(super) async fn row(cx: &VirtualContext<'_>, sequence: &SequenceDescriptor) -> SqlResult<Row> {
+    let SequenceState { last_value, is_called } = state(cx, sequence).await?;
+    Ok(vec![Datum::Int8(last_value), Datum::Int8(0), Datum::Bool(is_called)])
+}

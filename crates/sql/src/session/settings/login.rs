@@ -1,0 +1,46 @@
+//! The settings that a session starts with: those of its database, of its role and of its start-up message.
+
+use super::{IDS, Settings, Source, Value, definition, set_text};
+use crate::catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
+use crate::parse::ast::SettingValue;
+use crate::{SqlError, SqlResult};
+
+impl Settings {
+    /// `fixed` are the server's own values, `client` those of the start-up message. An invalid value of the client is an
+    /// error. An invalid stored value is returned as a warning, so that it cannot lock its role out.
+    pub fn at_login(
+        catalog: &Catalog,
+        role: &RoleDescriptor,
+        database: &DatabaseDescriptor,
+        fixed: &[(&str, &str)],
+        client: &[(String, String)],
+    ) -> SqlResult<(Settings, Vec<SqlError>)> {
+        let locale = [("lc_collate", database.collate()), ("lc_ctype", database.ctype())];
+        let mut settings = Settings::new(&[fixed, &locale[..]].concat());
+        settings.start.insert(IDS.session_authorization, (Value::role(role), Source::Server));
+        settings.refresh();
+        let stored = [
+            (Source::Database, &database.settings[..]),
+            (Source::Role, &role.settings[..]),
+            (Source::RoleInDatabase, database.settings_of(role.oid)),
+        ];
+        let mut warnings = Vec::new();
+        for (source, list) in stored {
+            for (name, text) in list {
+                warnings.extend(settings.set_at_start(catalog, name, text, source).err());
+            }
+        }
+        for (name, text) in client {
+            settings.set_at_start(catalog, name, text, Source::Client)?;
+        }
+        Ok((settings, warnings))
+    }
+}
+
+/// Checks the assignment of an `ALTER ROLE … SET` or `ALTER DATABASE … SET`, and returns the name and text to store.
+pub(crate) fn stored_text(catalog: &Catalog, name: &str, values: &[SettingValue]) -> SqlResult<(String, String)> {
+    let text = set_text(name, values)?;
+    Settings::new(&[]).set(catalog, name, &text, false)?;
+    let name = definition::find(name).map_or(name, |id| id.definition().name);
+    Ok((name.to_owned(), text))
+}
