@@ -48,11 +48,24 @@ impl Pair {
             Reference::Postgres(url) => (url.as_str(), "SET jit = off; SET synchronous_commit = off"),
             Reference::Unoptimised => (cairn, "SET cairn.optimizer = off"),
         };
-        Ok(Pair {
+        let mut pair = Pair {
             subject: Session::create(cairn, format!("sqlfuzz_{unique}_subject"), "").await?,
             reference: Session::create(url, format!("sqlfuzz_{unique}_reference"), settings).await?,
             reference_is_cairn: matches!(reference, Reference::Unoptimised),
-        })
+        };
+        if pair.reference_is_cairn && !pair.plans_differ().await? {
+            pair.drop_databases().await?;
+            return Err(Error::OptimiserStaysOn);
+        }
+        Ok(pair)
+    }
+
+    /// A server accepts any setting with a dot in its name, and would then be compared with itself unchanged.
+    async fn plans_differ(&mut self) -> Result<bool, Error> {
+        self.reset().await?;
+        self.execute(&Statement::new(Kind::Utility, "CREATE TABLE t (k int PRIMARY KEY)")).await;
+        let plans = self.execute(&Statement::new(Kind::Query, "EXPLAIN SELECT k FROM t WHERE k = 1")).await;
+        Ok(plans.verdict == Verdict::Differs(Symptom::Rows))
     }
 
     pub async fn drop_databases(self) -> Result<(), Error> {

@@ -17,6 +17,8 @@ pub enum Error {
     Command { action: String, cause: tokio_postgres::Error },
     #[error("the server did not respond to {0}")]
     Timeout(String),
+    #[error("SET cairn.optimizer = off does not change the plan of a primary key lookup")]
+    OptimiserStaysOn,
 }
 
 fn describe(error: &tokio_postgres::Error) -> String {

@@ -34,8 +34,11 @@ pub async fn shrink(pair: &mut Pair, case: &mut Case) -> Result<(), Error> {
     };
     let mut shrinker = Shrinker { pair, case, symptom, loaded: false, executed: 0 };
     shrinker.remove_queries().await?;
-    shrinker.remove_statements().await?;
-    // The last statement comes first: each part that it loses may free tables, columns and rows.
+    // A query is simplified without replaying the setup. Other statements replay it, so it should be short by then.
+    if shrinker.case.script[shrinker.last()].kind != Kind::Query {
+        shrinker.remove_statements().await?;
+    }
+    // Each part that the last statement loses may free tables, columns and rows.
     shrinker.simplify(shrinker.last()).await?;
     shrinker.remove_statements().await?;
     for position in (0..shrinker.last()).rev() {

@@ -21,8 +21,9 @@ impl Generator<'_> {
                 self.maybe(15, |_| sql!(" GROUP BY ()"))
             }
             3..5 => {
-                let bits = sql!("GROUPING({})", Sql::commas(&columns));
-                keys.push(Field::computed(bits, Family::Integer));
+                if self.random.percent(25) {
+                    keys.push(Field::computed(sql!("GROUPING({})", Sql::commas(&columns)), Family::Integer));
+                }
                 sql!(" GROUP BY {}", self.grouping_sets(&columns))
             }
             5 if keys[0].family == Family::Integer => {

@@ -4,7 +4,7 @@
 
 use super::Generator;
 use super::query::{Ordering, Output};
-use super::schema::{Column, Index, Relation, Schema, Table};
+use super::schema::{Column, ForeignKey, Index, Relation, Schema, Table};
 use super::scope::Scope;
 use super::types::Family;
 use crate::sql::{Sql, sql};
@@ -30,7 +30,7 @@ impl Generator<'_> {
         if self.random.percent(25) {
             elements.push(self.check(&table));
         }
-        if self.random.percent(40) {
+        if self.random.percent(65) {
             elements.extend(self.add_foreign_key(&mut table));
         }
         let elements = Sql::commas(elements.into_iter().map(|element| self.removable(element)));
@@ -94,7 +94,7 @@ impl Generator<'_> {
 
     /// A foreign key to a unique key of some table, if this table has columns that can match one.
     pub(super) fn add_foreign_key(&mut self, table: &mut Table) -> Option<Sql> {
-        let parent = self.random.choose(&self.schema.tables).filter(|_| table.parent.is_none())?;
+        let parent = self.random.choose(&self.schema.tables).filter(|_| table.foreign_key.is_none())?;
         let key = self.random.choose_where(&parent.indexes, |index| index.unique)?;
         let mut names: Vec<String> = Vec::new();
         for referenced in parent.columns_of(&key) {
@@ -107,10 +107,9 @@ impl Generator<'_> {
             self.maybe(80, |this| sql!(" ON DELETE {}", this.random.pick(ACTIONS))),
             self.maybe(80, |this| sql!(" ON UPDATE {}", this.random.pick(ACTIONS))),
         ];
-        let (names, referenced) = (Sql::commas(names), Sql::commas(key.columns));
-        let definition =
-            sql!("FOREIGN KEY ({}) REFERENCES {} ({}){}", names, &parent.name, referenced, Sql::join("", options));
-        table.parent = Some(parent.name);
+        let (columns, referenced, options) = (Sql::commas(&names), Sql::commas(&key.columns), Sql::join("", options));
+        let definition = sql!("FOREIGN KEY ({}) REFERENCES {} ({}){}", columns, &parent.name, referenced, options);
+        table.foreign_key = Some(ForeignKey { columns: names, parent: parent.name, referenced: key.columns });
         Some(definition)
     }
 

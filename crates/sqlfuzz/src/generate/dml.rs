@@ -18,7 +18,7 @@ fn target_scope(table: &Table, scope: &Scope) -> Scope {
 impl Generator<'_> {
     /// Inserts a few rows, skipping those that conflict.
     pub(super) fn load(&mut self, table: &Table) -> Sql {
-        let rows = self.rows(&table.columns, 3);
+        let rows = self.rows(table, &table.columns, 3);
         sql!("INSERT INTO {} {}{}", &table.name, rows, self.removable(sql!(" ON CONFLICT DO NOTHING")))
     }
 
@@ -43,8 +43,9 @@ impl Generator<'_> {
     fn main_statement(&mut self, modified: &Table, written: Relation) -> Sql {
         self.scans = 2;
         let scope = Scope { ctes: vec![written], ..Scope::default() };
-        let independent =
-            |other: &Table| other.name != modified.name && other.parent.is_none() && modified.parent.is_none();
+        let independent = |other: &Table| {
+            other.name != modified.name && other.foreign_key.is_none() && modified.foreign_key.is_none()
+        };
         match self.random.choose_where(&self.schema.tables, independent) {
             Some(other) if self.random.percent(40) => {
                 self.latitude.any_violation = true;
@@ -92,22 +93,36 @@ impl Generator<'_> {
             0..3 => self.inserted_query(&columns, scope),
             _ => {
                 let most = self.random.pick(&[1, 3]);
-                self.rows(&columns, most)
+                self.rows(table, &columns, most)
             }
         };
         sql!("INSERT INTO {} AS {} {}{}", &table.name, TARGET, source, self.maybe(55, |this| this.on_conflict(table)))
     }
 
     /// A column list and VALUES with up to `most` rows.
-    fn rows(&mut self, columns: &[Column], most: usize) -> Sql {
+    fn rows(&mut self, table: &Table, columns: &[Column], most: usize) -> Sql {
         self.latitude.any_violation |= most > 1;
         let tags: Vec<_> = columns.iter().map(|_| self.tag()).collect();
         let names = columns.iter().zip(&tags).map(|(column, tag)| Sql::from(&column.name).removable(*tag));
         let rows = self.list(most.min(2), most, |this| {
-            let values = columns.iter().zip(&tags).map(|(column, tag)| this.stored_value(column).removable(*tag));
+            let parent_row = this.random.percent(85).then(|| this.random.below(4));
+            let values = columns.iter().zip(&tags).map(|(column, tag)| {
+                let reference = parent_row.and_then(|row| this.parent_value(table, column, row));
+                reference.unwrap_or_else(|| this.stored_value(column)).removable(*tag)
+            });
             sql!("({})", Sql::commas(values))
         });
         sql!("({}) VALUES {}", Sql::commas(names), rows)
+    }
+
+    /// If `column` is part of a foreign key, a subquery for the matching column of the parent's row at `offset`.
+    fn parent_value(&mut self, table: &Table, column: &Column, offset: usize) -> Option<Sql> {
+        let key = table.foreign_key.as_ref().filter(|key| self.schema.resolves(key))?;
+        let referenced = &key.referenced[key.columns.iter().position(|name| *name == column.name)?];
+        self.latitude.any_violation = true;
+        let order = Sql::commas(&key.referenced);
+        let value = sql!("(SELECT {} FROM {} ORDER BY {} LIMIT 1 OFFSET {})", referenced, &key.parent, order, offset);
+        Some(value.or_simpler(self.tag(), vec![sql!("'{}'", column.family.common_values()[1])]))
     }
 
     /// A constant that the column accepts, with rare exceptions.
@@ -158,7 +173,7 @@ impl Generator<'_> {
         let columns = self.random.some(&table.columns, 2);
         let assignment = |column: &Column| {
             // Uniqueness is checked row by row, so a transient duplicate depends on the order of the rows.
-            if table.is_unique(column) || table.parent.is_some() {
+            if table.is_unique(column) || table.foreign_key.is_some() {
                 self.may_raise(UNIQUE_VIOLATION);
             }
             let family = column.family.neighbour(self.random);

@@ -7,8 +7,8 @@ use crate::sql::sql;
 use crate::statement::{Kind, Statement};
 
 const TABLES: usize = 3;
-/// Short INSERTs, so that a constraint violation does not leave a table empty.
-const INITIAL_INSERTS: usize = 12;
+/// Each table is loaded by several short INSERTs, so that one constraint violation does not leave it empty.
+const INSERTS_PER_TABLE: usize = 4;
 
 pub struct Round {
     random: Random,
@@ -51,8 +51,9 @@ impl Round {
             }
             _ if self.schema.tables.len() < TABLES => ddl(generator.create_table(unique)),
             _ if self.steps <= 2 * TABLES => ddl(generator.create_index(unique)),
-            _ if self.steps <= 2 * TABLES + INITIAL_INSERTS => {
-                let insert = generator.load(&self.schema.tables[self.steps % TABLES]);
+            _ if self.steps <= 2 * TABLES + TABLES * INSERTS_PER_TABLE => {
+                // Parents are created, and loaded, before their children.
+                let insert = generator.load(&self.schema.tables[(self.steps - 2 * TABLES - 1) / INSERTS_PER_TABLE]);
                 (generator.finish(Kind::Write, insert), Change::None)
             }
             0..12 if self.in_transaction => {

@@ -19,13 +19,20 @@ pub struct Index {
     pub constraint: bool,
 }
 
+#[derive(Clone, Debug)]
+pub struct ForeignKey {
+    pub columns: Vec<String>,
+    pub parent: String,
+    pub referenced: Vec<String>,
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Table {
     pub name: String,
     pub columns: Vec<Column>,
     pub indexes: Vec<Index>,
-    /// The table that its foreign key references. With two foreign keys, the order of their actions would matter.
-    pub parent: Option<String>,
+    /// At most one, because the order of the actions of two would matter.
+    pub foreign_key: Option<ForeignKey>,
     /// Views are stored as text and do not survive changes of their tables' columns.
     pub used_by_view: bool,
 }
@@ -69,8 +76,16 @@ impl Schema {
     /// A copy in which `table` is added, or replaces the table of the same name.
     pub fn with_table(&self, table: Table) -> Schema {
         let mut schema = self.clone();
-        schema.tables.retain(|other| other.name != table.name);
-        schema.tables.push(table);
+        match schema.tables.iter_mut().find(|other| other.name == table.name) {
+            Some(old) => *old = table,
+            None => schema.tables.push(table),
+        }
         schema
+    }
+
+    /// Whether the columns that `key` references still exist under these names.
+    pub fn resolves(&self, key: &ForeignKey) -> bool {
+        let columns = || self.tables.iter().filter(|table| table.name == key.parent).flat_map(|table| &table.columns);
+        key.referenced.iter().all(|name| columns().any(|column| column.name == *name))
     }
 }
