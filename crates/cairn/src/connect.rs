@@ -6,7 +6,7 @@ use std::future::poll_fn;
 use std::str::FromStr;
 use std::time::Duration;
 
-use tokio_postgres::config::Host;
+use tokio_postgres::config::{ChannelBinding, Host, SslMode};
 use tokio_postgres::error::DbError;
 use tokio_postgres::{AsyncMessage, Client, Config, NoTls};
 
@@ -25,13 +25,37 @@ pub struct Target {
 
 impl Target {
     pub fn config(&self) -> Result<Config, Failure> {
-        let given = match &self.url {
-            Some(url) => Config::from_str(url)
-                .map_err(|error| Failure::new(format!("{url:?} is not a connection URL: {error}")))?,
-            None => Config::new(),
-        };
+        let url = self.url.as_deref().unwrap_or_default();
+        let given = parse(url)?;
+        refuse_tls(url, &given, |name| var(name).ok())?;
         complete(given)
     }
+}
+
+fn parse(url: &str) -> Result<Config, Failure> {
+    // The client library does not know the verifying modes. They ask for TLS, as `require` does.
+    let as_require = || Config::from_str(&url.replace("verify-ca", "require").replace("verify-full", "require"));
+    let parsed = Config::from_str(url).or_else(|_| as_require());
+    parsed.map_err(|error| Failure::new(format!("{url:?} is not a connection URL: {error}")))
+}
+
+/// Fails if the user asked for a protected connection, rather than connecting in plain text. As in libpq, a parameter in
+/// the URL overrides its environment variable.
+fn refuse_tls(url: &str, given: &Config, variable: impl Fn(&str) -> Option<String>) -> Result<(), Failure> {
+    let unless_in_url = |parameter: &str, name: &str| variable(name).filter(|_| !url.contains(parameter));
+    let asked_by = match unless_in_url("sslmode", "PGSSLMODE").as_deref() {
+        Some("require" | "verify-ca" | "verify-full") => "PGSSLMODE",
+        Some(mode) if !["", "disable", "allow", "prefer"].contains(&mode) => {
+            return Err(Failure::new(format!("PGSSLMODE has {mode:?}, which is not an SSL mode")));
+        }
+        _ if given.get_ssl_mode() == SslMode::Require => "sslmode",
+        _ if given.get_channel_binding() == ChannelBinding::Require => "channel_binding",
+        _ if unless_in_url("channel_binding", "PGCHANNELBINDING").as_deref() == Some("require") => "PGCHANNELBINDING",
+        _ => return Ok(()),
+    };
+    Err(Failure::new(format!(
+        "{asked_by} asks for TLS, which this version does not support; set it to prefer or disable to connect in plain text"
+    )))
 }
 
 fn complete(given: Config) -> Result<Config, Failure> {
@@ -73,12 +97,7 @@ fn complete(given: Config) -> Result<Config, Failure> {
         let seconds = var("PGCONNECT_TIMEOUT").ok().and_then(|text| text.parse().ok()).unwrap_or(10);
         config.connect_timeout(Duration::from_secs(seconds));
     }
-    if matches!(var("PGSSLMODE").as_deref(), Ok("require" | "verify-ca" | "verify-full")) {
-        return Err(Failure::new(
-            "PGSSLMODE asks for TLS, which this version does not speak; set it to prefer or disable.",
-        ));
-    }
-    config.ssl_mode(tokio_postgres::config::SslMode::Disable);
+    config.ssl_mode(SslMode::Disable);
     Ok(config)
 }
 
@@ -191,5 +210,23 @@ mod tests {
         assert_eq!(ports("").expect("the default"), [DEFAULT_PORT]);
         assert_eq!(ports("1,,3").expect("one is left out"), [1, DEFAULT_PORT, 3]);
         assert!(ports("1,x").is_err());
+    }
+
+    #[test]
+    fn a_request_for_tls_is_refused() {
+        let refusal = |url: &str, mode: &str| {
+            let variable = |name: &str| (name == "PGSSLMODE").then(|| mode.to_owned());
+            refuse_tls(url, &parse(url).expect("it is well formed"), variable).err().map(|Failure(why)| why)
+        };
+        for mode in ["require", "verify-ca", "verify-full"] {
+            for url in [format!("postgresql://a/cairn?sslmode={mode}"), format!("host=a sslmode = '{mode}'")] {
+                assert!(refusal(&url, "disable").is_some_and(|why| why.starts_with("sslmode asks for TLS")), "{url}");
+            }
+            assert!(refusal("", mode).is_some_and(|why| why.starts_with("PGSSLMODE asks for TLS")));
+            assert_eq!(refusal("host=a sslmode=prefer", mode), None);
+        }
+        assert!(refusal("host=a channel_binding=require", "").is_some());
+        assert!(refusal("host=a", "requir").is_some());
+        assert_eq!(refusal("host=a", "prefer"), None);
     }
 }

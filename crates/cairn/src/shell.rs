@@ -6,6 +6,7 @@
 mod answer;
 mod copy;
 mod input;
+mod loss;
 mod report;
 mod session;
 mod statements;
@@ -16,6 +17,7 @@ use std::time::Instant;
 use answer::Answer;
 use copy::FileCopy;
 use input::{Input, Line};
+use loss::Loss;
 use postgres_protocol::message::backend::Message;
 use postgres_protocol::message::frontend;
 use report::Report;
@@ -92,6 +94,7 @@ pub fn run_commands(config: Config, commands: &[String]) -> Result<(), Failure> 
             Some(command) => shell.backslash(command, &mut input) != Some(false),
             None => shell.execute(command, &mut input),
         };
+        shell.check_script()?;
     }
     conclude(is_well)
 }
@@ -107,13 +110,15 @@ struct Shell {
     timing: bool,
     /// What a prompt says of the transaction: nothing, `*` inside one, `!` inside a failed one.
     mark: &'static str,
+    /// A transaction was rolled back because its connection broke.
+    has_lost_transaction: bool,
 }
 
 impl Shell {
     fn open(config: Config) -> Result<Shell, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let session = runtime.block_on(session::connect(&config))?;
-        Ok(Shell { runtime, session, config, timing: false, mark: "" })
+        Ok(Shell { runtime, session, config, timing: false, mark: "", has_lost_transaction: false })
     }
 
     fn database(&self) -> &str {
@@ -125,6 +130,9 @@ impl Shell {
         let mut statements = Statements::default();
         let mut is_well = true;
         loop {
+            if !input.is_terminal() {
+                self.check_script()?;
+            }
             let sign = if statements.is_empty() { '=' } else { '-' };
             let line = match input.line(&format!("{}{sign}{}> ", self.database(), self.mark))? {
                 Line::Text(line) => String::from_utf8(line)?,
@@ -149,12 +157,25 @@ impl Shell {
             while let Some(statement) = statements.next() {
                 input.remember(&statement);
                 is_well &= self.execute(&statement, input);
+                if !input.is_terminal() {
+                    self.check_script()?;
+                }
             }
         }
         if let Some(last) = statements.last().filter(|_| !input.is_terminal()) {
             is_well &= self.execute(&last, input);
         }
         Ok(is_well)
+    }
+
+    /// The rest of a lost transaction must not run on the new connection, where each statement would commit.
+    fn check_script(&self) -> Result<(), Failure> {
+        match self.has_lost_transaction {
+            true => {
+                Err(Failure::new("the connection was lost inside a transaction; the remaining statements were not run"))
+            }
+            false => Ok(()),
+        }
     }
 
     fn psql(&self) -> String {
@@ -226,7 +247,9 @@ impl Shell {
                 ended.is_well
             }
             Err(error) => {
-                eprintln!("{error}");
+                let loss = Loss::during(sql, !std::mem::take(&mut self.mark).is_empty());
+                self.has_lost_transaction = loss == Loss::RolledBack;
+                eprintln!("{error}\n{}", loss.explanation());
                 self.connect_again();
                 false
             }
@@ -243,9 +266,8 @@ impl Shell {
     fn connect_again(&mut self) {
         match self.runtime.block_on(session::connect(&self.config)) {
             Ok(session) => {
-                let lost = if self.mark.is_empty() { "" } else { " The open transaction is gone." };
-                eprintln!("The connection was lost; connected again, to {}.{lost}", session.address());
-                (self.session, self.mark) = (session, "");
+                eprintln!("The connection was lost; connected again, to {}.", session.address());
+                self.session = session;
             }
             Err(Failure(why)) => eprintln!("The connection was lost; {why}"),
         }

@@ -74,9 +74,15 @@ pub struct Arguments {
     keep_going: bool,
 }
 
-pub fn run(arguments: Arguments) -> Result<(), Failure> {
+pub fn run(mut arguments: Arguments) -> Result<(), Failure> {
     if !(arguments.minutes.is_finite() && arguments.minutes > 0.0 && arguments.minutes < 1e6) {
         return Err(Failure::new("--minutes takes a number above 0"));
+    }
+    if !sim::SEEDS_REPLAY {
+        eprintln!(
+            "cairn: this binary was built without RUSTFLAGS=\"--cfg tokio_unstable\", so seeds do not replay exactly and each runs once. `make build` in a checkout sets the flag."
+        );
+        arguments.once = true;
     }
     quiet_panics();
     match arguments.seed {

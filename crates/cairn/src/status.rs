@@ -10,6 +10,8 @@ use crate::Failure;
 use crate::table;
 
 /// Say whether the cluster is healthy and what it can lose
+///
+/// Exits with 1 if the node does not respond or any range has no quorum.
 #[derive(clap::Args)]
 pub struct Arguments {
     /// HTTP address of any node
@@ -23,17 +25,25 @@ pub struct Arguments {
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let (_, body) = runtime.block_on(get(&arguments.http_addr, "/status.json"))?;
+    let status: Value = serde_json::from_str(&body)?;
     if arguments.format == "json" {
         println!("{body}");
-        return Ok(());
+    } else {
+        print_tables(&status);
     }
-    let status: Value = serde_json::from_str(&body)?;
+    match status["has_quorum"].as_bool() {
+        Some(false) => Err(Failure::new("the cluster, or a part of it, has no quorum")),
+        // Older nodes do not report it.
+        Some(true) | None => Ok(()),
+    }
+}
+
+fn print_tables(status: &Value) {
     println!("{}", status["summary"].as_str().unwrap_or("The node gave no summary."));
     for (title, list) in [("Nodes", &status["nodes"]), ("Ranges", &status["ranges"])] {
         let Some(rows) = list.as_array().filter(|rows| !rows.is_empty()) else { continue };
         println!("\n{title}\n{}", render(rows));
     }
-    Ok(())
 }
 
 fn render(rows: &[Value]) -> String {

@@ -1,6 +1,8 @@
 //! Wrong usage, wrong places, and stopping: one clear sentence and the right exit code each.
 
-use std::process::Output;
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::{Output, Stdio};
 
 use crate::process;
 
@@ -28,6 +30,7 @@ fn wrong_usage_is_2_and_failure_is_1() {
         "--insecure",
     );
     fails_with(&["sql", "postgresql://root@127.0.0.1:1/cairn", "-c", "select 1"], 1, "cannot connect to 127.0.0.1:1");
+    fails_with(&["sql", "postgresql://root@127.0.0.1:1/cairn?sslmode=require"], 1, "sslmode asks for TLS");
     fails_with(&["sql", "not a url"], 1, "is not a connection URL");
     fails_with(&["status", "--http-addr", "127.0.0.1:1"], 1, "no node answers");
 }
@@ -96,14 +99,20 @@ fn a_node_without_a_quorum_says_so_at_once() {
     let join = ["--join", &first.rpc];
     let second = process::Node::start(&folder.path().join("2"), &join);
     let third = process::Node::start(&folder.path().join("3"), &join);
-    let status = |node: &process::Node| says(&["status", "--http-addr", &node.http]);
+    let status = |format: &str| {
+        let output = output(&["status", "--format", format, "--http-addr", &second.http]);
+        assert_eq!(output.status.code(), Some(1));
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
     comes_to_say(
         &["status", "--http-addr", &second.http],
         "Healthy. Can lose 1 more node without losing data or availability.\n\nNodes\n",
     );
+    assert_eq!(readiness(&second), "200");
+    says(&["status", "--http-addr", &second.http]);
     drop((first, third));
     let begin = std::time::Instant::now();
-    let said = status(&second);
+    let said = status("table");
     assert!(begin.elapsed().as_secs() < 3, "{:?}", begin.elapsed());
     assert!(
         said.starts_with(
@@ -112,8 +121,55 @@ fn a_node_without_a_quorum_says_so_at_once() {
         "{said}"
     );
     assert_eq!(said.matches("| dead ").count(), 2, "{said}");
-    let json = says(&["status", "--format", "json", "--http-addr", &second.http]);
+    let json = status("json");
     assert!(json.contains("\"state\":\"dead\""), "{json}");
+    assert_eq!(readiness(&second), "503");
+}
+
+/// The status code of `/health/ready`.
+fn readiness(node: &process::Node) -> String {
+    let mut stream = std::net::TcpStream::connect(&node.http).expect("the node listens");
+    stream.write_all(b"GET /health/ready HTTP/1.0\r\n\r\n").expect("it reads");
+    let response = std::io::read_to_string(stream).expect("it responds");
+    response.split(' ').nth(1).expect("a status line").to_owned()
+}
+
+#[test]
+fn sighup_reloads_the_configuration_file() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let file = folder.path().join("cairn.toml");
+    std::fs::write(&file, "").expect("the file can be written");
+    let mut child = process::command()
+        .arg("start")
+        .args([Path::new("--data"), &folder.path().join("node"), Path::new("--config"), &file])
+        .args(["--sql-addr", "127.0.0.1:0", "--rpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"])
+        .args(["--range-load-max", "7"])
+        .env_remove("CAIRN_LOG")
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("the binary starts");
+    let pid = i32::try_from(child.id()).expect("process numbers are small");
+    let mut log = BufReader::new(child.stderr.take().expect("its log is piped")).lines().map_while(Result::ok);
+    log.find(|line| line.contains("\"message\":\"ready\"")).expect("it becomes ready");
+    let mut reload = |text: &str| {
+        std::fs::write(&file, text).expect("the file can be written");
+        // SAFETY: a signal to a child that has not been waited for.
+        unsafe { libc::kill(pid, libc::SIGHUP) };
+        let mut logged = String::new();
+        while !logged.contains("received SIGHUP") {
+            logged += &log.next().expect("the node goes on");
+        }
+        logged
+    };
+    let changed = reload("snapshot-rate = '1KiB'\nrange-load-max = 9\ncache = '1GiB'");
+    let invalid = reload("snapshot-rate = 'fast'");
+    child.kill().expect("it still runs");
+    child.wait().expect("it can be waited for");
+    assert!(changed.contains(r#""setting":"snapshot-rate","value":1024"#), "{changed}");
+    assert!(changed.contains(r#"only after a restart","setting":"cache""#), "{changed}");
+    assert!(!changed.contains("range-load-max"), "the flag overrides the file: {changed}");
+    assert!(invalid.contains("nothing changed"), "{invalid}");
 }
 
 #[test]
@@ -212,7 +268,7 @@ fn says(arguments: &[&str]) -> String {
 fn comes_to_say(arguments: &[&str], part: &str) {
     let begin = std::time::Instant::now();
     loop {
-        let said = says(arguments);
+        let said = String::from_utf8_lossy(&output(arguments).stdout).into_owned();
         if said.contains(part) {
             return;
         }

@@ -3,12 +3,12 @@
 //! | path | answer |
 //! | --- | --- |
 //! | `/health/live` | 200 while the process can answer at all |
-//! | `/health/ready` | 200 when the node takes SQL connections, else 503 and a sentence why not |
+//! | `/health/ready` | 200 when the node takes SQL connections, reaches a quorum and has caught up, else 503 and a sentence why not |
 //! | `/metrics` | Prometheus' text format |
 //! | `/status.json` | a sentence, the nodes and the ranges, as this node knows them |
 //!
 //! Everything is answered from what the node holds in memory, without needing another node: these pages
-//! must work best when the cluster does not. The status says who else answers, and waits for that a moment at most. The web console will live here too.
+//! must work best when the cluster does not. Readiness and the status check which nodes respond, and wait for that a moment at most. The web console will live here too.
 //! At most [`CONNECTIONS`] are open: the next one closes the oldest, so that a crowd that says nothing keeps nobody out.
 
 use std::future::Future;
@@ -30,10 +30,10 @@ pub const CONNECTIONS: usize = 100;
 
 /// What the node knows. None of it may wait for the cluster.
 pub trait Source: Send + Sync + 'static {
-    /// Why the node does not take SQL connections (yet, or any more).
-    fn ready(&self) -> Result<(), String>;
+    /// Why clients should not be sent to this node (yet, or any more).
+    fn ready(&self) -> BoxFuture<'_, Result<(), String>>;
 
-    /// `{"summary": "…", "nodes": [{…}], "ranges": [{…}]}`; the objects of one list have the same fields.
+    /// `{"summary": "…", "has_quorum": true, "nodes": [{…}], "ranges": [{…}]}`; the objects of one list have the same fields.
     fn status(&self) -> BoxFuture<'_, serde_json::Value>;
 
     /// Prometheus' text format.
@@ -112,7 +112,7 @@ fn router(source: Arc<dyn Source>) -> Router {
 }
 
 async fn ready(State(source): State<Arc<dyn Source>>) -> Response {
-    match source.ready() {
+    match source.ready().await {
         Ok(()) => "ready\n".into_response(),
         Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
     }
@@ -142,8 +142,8 @@ mod tests {
     }
 
     impl Source for Node {
-        fn ready(&self) -> Result<(), String> {
-            if self.is_ready.load(Ordering::Relaxed) { Ok(()) } else { Err("no quorum".into()) }
+        fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
+            Box::pin(async { if self.is_ready.load(Ordering::Relaxed) { Ok(()) } else { Err("no quorum".into()) } })
         }
 
         fn status(&self) -> BoxFuture<'_, serde_json::Value> {

@@ -1,6 +1,31 @@
 //! Constants that the simulator may draw anew for each seed, so that rare sizes and timings are common.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+
+/// A knob that an operator can change while the node runs. Read it at each use. A clone is independent.
+#[derive(Debug)]
+pub struct Reloadable(AtomicU64);
+
+impl Reloadable {
+    fn new(value: u64) -> Reloadable {
+        Reloadable(AtomicU64::new(value))
+    }
+
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub fn set(&self, value: u64) {
+        self.0.store(value, Ordering::Relaxed);
+    }
+}
+
+impl Clone for Reloadable {
+    fn clone(&self) -> Reloadable {
+        Reloadable::new(self.get())
+    }
+}
 
 /// One field per constant; the defaults are production's.
 #[derive(Clone, Debug)]
@@ -16,7 +41,7 @@ pub struct Knobs {
     pub sleep_ticks: u64,
     /// With fewer bytes free than this, and than a sixteenth of the disk, a node gives its leaders away and takes in
     /// less and less (`ranges/src/room.rs`). Zero: never.
-    pub disk_reserve: u64,
+    pub disk_reserve: Reloadable,
     /// How long a disk may not answer before the node ends, so that its replicas are replaced.
     pub disk_patience: Duration,
     /// May a leader answer without asking a quorum each time, as long as no vote can have been given to anybody else? Off:
@@ -42,7 +67,7 @@ pub struct Knobs {
     /// Bytes in one part of a snapshot, about.
     pub snapshot_part_bytes: usize,
     /// Bytes of snapshots that a node sends in a second, to all others together.
-    pub snapshot_rate: u64,
+    pub snapshot_rate: Reloadable,
     /// Bytes in one page of a scan's answer.
     pub scan_page_bytes: usize,
     /// Rows in one page of a scan's answer.
@@ -71,9 +96,9 @@ pub struct Knobs {
     /// Age of a node's last heartbeat after which its replicas are replaced.
     pub repair_after: Duration,
     /// Bytes of versions from which on a range is split in the middle.
-    pub range_bytes_max: u64,
+    pub range_bytes_max: Reloadable,
     /// Keys asked for in a second from which on a range that others vote in is split where that halves the load, ...
-    pub range_load_max: u64,
+    pub range_load_max: Reloadable,
     /// ... if it was so in each of this many seconds, one after the other.
     pub range_load_seconds: usize,
     /// Time without any use after which small neighbours are merged. Zero: never.
@@ -113,7 +138,7 @@ impl Default for Knobs {
             disk_patience: Duration::from_secs(20),
             heartbeat_ticks: 2,
             sleep_ticks: 100,
-            disk_reserve: 256 << 20,
+            disk_reserve: Reloadable::new(256 << 20),
             leader_lease: true,
             lease_spare_ticks: 1,
             clock_drift_permille: 100,
@@ -124,7 +149,7 @@ impl Default for Knobs {
             log_keep_bytes: 64 << 20,
             flush_bytes: 256 << 20,
             snapshot_part_bytes: 512 << 10,
-            snapshot_rate: 64 << 20,
+            snapshot_rate: Reloadable::new(64 << 20),
             scan_page_bytes: 1 << 20,
             scan_page_rows: 10_000,
             read_cache_spans: 4096,
@@ -138,8 +163,8 @@ impl Default for Knobs {
             node_heartbeat: Duration::from_millis(500),
             node_expiry: Duration::from_secs(5),
             repair_after: Duration::from_secs(300),
-            range_bytes_max: 512 << 20,
-            range_load_max: 10_000,
+            range_bytes_max: Reloadable::new(512 << 20),
+            range_load_max: Reloadable::new(10_000),
             range_load_seconds: 10,
             merge_after: Duration::from_secs(600),
             gc_ttl: Duration::from_secs(600),

@@ -21,7 +21,7 @@ mod sabotage;
 
 pub use budget::{Budget, BudgetExceeded, Reservation};
 pub use buggify::{BUGGIFIED, BuggifyPlace, MOMENTS, MomentPlace, buggified, moments_struck};
-pub use knobs::Knobs;
+pub use knobs::{Knobs, Reloadable};
 pub use metrics::{Counter, Gauge, Histogram, Metrics};
 pub use os::Os;
 pub use places::{Place, Places};
@@ -194,13 +194,20 @@ impl Env {
         self.sleep(Duration::from_millis(1 + self.random_below(longest))).await;
     }
 
-    /// Runs blocking `work` elsewhere and gives its result back.
-    pub async fn blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+    /// Hands blocking `work` to another thread at once, not on the first poll. The future yields its result.
+    pub fn blocking<T, F>(&self, work: F) -> impl Future<Output = T> + Send + use<T, F>
+    where
+        T: Send + 'static,
+        F: FnOnce() -> T + Send + 'static,
+    {
         let (send, receive) = tokio::sync::oneshot::channel();
         let job = Box::new(move || {
             let _receiver_gone = send.send(work());
         });
-        self.host.blocking(job).await;
-        receive.await.expect("the blocking work ran to its end")
+        let done = self.host.blocking(job);
+        async move {
+            done.await;
+            receive.await.expect("the blocking work ran to its end")
+        }
     }
 }

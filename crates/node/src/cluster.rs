@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::{Env, Knobs, Os};
+use env::{Env, Host, Knobs, Os};
 use keyspace::Locality;
 use placement::version::VERSIONS;
 use rpc::cluster::Versions;
@@ -33,6 +33,7 @@ pub struct ClusterOptions {
 
 pub struct Cluster {
     options: ClusterOptions,
+    host: Arc<dyn Host>,
     env: Env,
     network: InProcessNetwork,
     seats: Vec<Seat>,
@@ -60,10 +61,22 @@ impl Cluster {
     /// One node that makes the cluster, the others joining it; returns when each can serve clients and, from three
     /// nodes on, every range has three voters. Call it inside a tokio runtime.
     pub async fn start(options: ClusterOptions) -> Result<Cluster, NodeError> {
-        let env = Env::new(Arc::new(Os::new()), options.knobs.clone());
+        Cluster::start_on(Arc::new(Os::new()), options).await
+    }
+
+    /// As [`Cluster::start`], with the clock, tasks and randomness of `host`.
+    pub async fn start_on(host: Arc<dyn Host>, options: ClusterOptions) -> Result<Cluster, NodeError> {
+        let env = Env::new(host.clone(), options.knobs.clone());
         let network = InProcessNetwork::new(scheduler(&env));
-        let mut cluster =
-            Cluster { options, env, network, seats: Vec::new(), versions: VERSIONS, locality: Locality::default() };
+        let mut cluster = Cluster {
+            options,
+            host,
+            env,
+            network,
+            seats: Vec::new(),
+            versions: VERSIONS,
+            locality: Locality::default(),
+        };
         for _ in 0..cluster.options.nodes {
             cluster.grow().await?;
         }
@@ -156,7 +169,7 @@ impl Cluster {
         let (locality, versions) = (self.locality.clone(), self.versions);
         let config = NodeConfig { addresses, locality, formation, versions, ..NodeConfig::default() };
         // Metrics are each node's own.
-        let env = Env::new(Arc::new(Os::new()), self.options.knobs.clone());
+        let env = Env::new(self.host.clone(), self.options.knobs.clone());
         let transport: Arc<dyn Transport> = self.network.endpoint(&seat.address);
         let node = Node::start(config, env, engine, home, transport).await?;
         node.until_ready().await;

@@ -17,7 +17,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -60,6 +60,8 @@ struct Peer {
     waiting: AtomicU64,
     /// The node over which requests go; 0: directly.
     via: AtomicU64,
+    /// The message version that the peer last understood through another node. No connection negotiates it.
+    version: AtomicU8,
     found_a_way: Notify,
 }
 
@@ -117,13 +119,13 @@ impl Detours {
             return true;
         }
         if let Some(via) = before
-            && self.is_reached_over(via, peer.node).await
+            && self.is_reached_over(via, peer).await
         {
             return true;
         }
         let asked = self.go_betweens(peer.node);
         let mut answers: FuturesUnordered<_> =
-            asked.iter().map(|via| async { self.is_reached_over(*via, peer.node).await.then_some(*via) }).collect();
+            asked.iter().map(|via| async { self.is_reached_over(*via, peer).await.then_some(*via) }).collect();
         while let Some(answer) = answers.next().await {
             if let Some(via) = answer {
                 tracing::warn!(node = %peer.node, %via, "it does not answer directly: requests take another way");
@@ -147,12 +149,22 @@ impl Detours {
         others.iter().take(ASKED_MAX).map(|other| other.node).collect()
     }
 
-    async fn is_reached_over(&self, via: NodeId, node: NodeId) -> bool {
-        matches!(self.env.timeout(GREETING, self.pass_on(via, node, greeting())).await, Some(Ok(_)))
+    /// Also finds the newest message version that the peer speaks.
+    async fn is_reached_over(&self, via: NodeId, peer: &Peer) -> bool {
+        let greet = async {
+            for version in codec::versions_newest_first() {
+                if self.pass_on(via, peer.node, greeting(), version).await.is_ok() {
+                    peer.version.store(version, Ordering::Relaxed);
+                    return true;
+                }
+            }
+            false
+        };
+        self.env.timeout(GREETING, greet).await == Some(true)
     }
 
-    async fn pass_on(&self, via: NodeId, to: NodeId, request: Request) -> Result<Response, NetworkError> {
-        let request = codec::encode_request(&request);
+    async fn pass_on(&self, via: NodeId, to: NodeId, request: Request, version: u8) -> Result<Response, NetworkError> {
+        let request = codec::encode(&request, version);
         let request = ClusterRequest::PassOn { from: self.this_node(), to, request };
         match self.transport.call(via, Request::Cluster(request)).await {
             Ok(Response::Cluster(Ok(ClusterReply::PassedOn { response }))) => codec::decode_response(response)
@@ -168,7 +180,7 @@ impl Detours {
             match peer.via() {
                 Some(via) => {
                     self.passed_on.inc();
-                    self.pass_on(via, peer.node, request).await
+                    self.pass_on(via, peer.node, request, peer.version.load(Ordering::Relaxed)).await
                 }
                 None => self.call_directly(peer, request).await,
             }
@@ -202,13 +214,14 @@ pub async fn pass_on(service: &dyn Service, network: &dyn Network, node: NodeId,
         };
     }
     let unreadable = |error: codec::DecodeError| KvError::NotSupported { what: error.to_string() };
+    let version = codec::version_of(&request).map_err(unreadable)?;
     match codec::decode_request(request).map_err(unreadable)? {
         Request::Cluster(ClusterRequest::PassOn { .. }) => {
             Err(KvError::NotSupported { what: "a request that is passed on twice".into() })
         }
         request => {
             let response = service.call(from, request).await;
-            Ok(ClusterReply::PassedOn { response: codec::encode_response(&response) })
+            Ok(ClusterReply::PassedOn { response: codec::encode(&response, version) })
         }
     }
 }
@@ -234,6 +247,7 @@ impl Peer {
             answers: none(),
             waiting: none(),
             via: none(),
+            version: AtomicU8::new(codec::VERSION_MIN),
             found_a_way: Notify::new(),
         }
     }

@@ -65,6 +65,11 @@ impl Contact {
         *self.last.lock()
     }
 
+    /// The leader has answered a request.
+    pub fn note_response(&self, now: Mono) {
+        *self.last.lock() = Some(now);
+    }
+
     /// Nobody reads at or below it any more, as the leader says.
     pub fn garbage_floor(&self) -> Timestamp {
         *self.garbage_floor.lock()
@@ -166,7 +171,7 @@ impl Heartbeat {
         match answer {
             Ok(ClusterReply::Heartbeat { nodes, sessions_over, garbage_floor, version }) => {
                 reported.replicas.told(leader.leader(), marks);
-                *self.contact.last.lock() = Some(env.now());
+                self.contact.note_response(env.now());
                 *self.contact.refusal.lock() = None;
                 let silent = nodes.iter().filter(|info| !info.live).map(|info| info.node);
                 self.store.learn_silent(silent.collect());
@@ -183,8 +188,10 @@ impl Heartbeat {
             }
             Ok(_) => tracing::warn!("a heartbeat got an answer of another kind"),
             Err(KvError::Refused { why }) => {
-                tracing::error!(why, "the cluster refuses this node");
-                *self.contact.last.lock() = Some(env.now());
+                if self.contact.refusal().as_ref() != Some(&why) {
+                    tracing::error!(why, "the cluster refuses this node");
+                }
+                self.contact.note_response(env.now());
                 *self.contact.refusal.lock() = Some(why);
             }
             Err(error) => tracing::info!(%error, "the system range's leader does not answer"),
@@ -265,7 +272,10 @@ impl Heartbeat {
         let engine = self.engine.clone();
         let kept = self.env.blocking(move || engine.write(&batch, Durability::Logged).and_then(|()| engine.sync()));
         match kept.await {
-            Ok(()) => self.contact.version.store(version, Ordering::Relaxed),
+            Ok(()) => {
+                self.store.learn_cluster_version(version);
+                self.contact.version.store(version, Ordering::Relaxed);
+            }
             // The log loop meets the same disk and stops the node.
             Err(error) => tracing::error!(%error, "the cluster's version could not be written"),
         }
@@ -347,7 +357,7 @@ struct Reported {
 /// Durable when it returns.
 pub async fn keep_neighbours(env: &Env, engine: Arc<dyn Engine>, neighbours: &Neighbours) -> storage::Result<()> {
     let mut batch = Batch::new();
-    batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&neighbours.list()));
+    batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&neighbours.list(), load_version(&*engine)?));
     engine.write(&batch, Durability::Logged)?;
     env.blocking(move || engine.sync()).await
 }

@@ -10,7 +10,7 @@ use futures::StreamExt;
 use pgfront::{Front, Limits};
 use rpc::{GrpcNetwork, Scheduler, Transport};
 use storage::{Identity, RocksEngine, RocksOptions, StoreDirectory};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_stream::wrappers::TcpListenerStream;
 
@@ -69,6 +69,9 @@ const DRAIN: Duration = Duration::from_secs(1);
 /// Time their sessions have to end then.
 const TERMINATE: Duration = Duration::from_millis(500);
 
+/// Pause after a connection could not be accepted.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
 impl Listeners {
     pub async fn bind(config: &ListenersConfig) -> Result<Listeners, NodeError> {
         let rpc = bind(&config.rpc).await?;
@@ -122,11 +125,8 @@ impl Listeners {
         let engine = opening.await?;
 
         let network = GrpcNetwork::new(scheduler(&env));
-        let connections = TcpListenerStream::new(rpc).map(|connection| {
-            let connection = connection?;
-            connection.set_nodelay(true)?;
-            Ok(connection)
-        });
+        let timers = env.clone();
+        let connections = TcpListenerStream::new(rpc).then(move |accepted| prepare_peer(timers.clone(), accepted));
         let answering = network.listen(connections);
         env.spawn("rpc", async move {
             if let Err(error) = answering.await {
@@ -173,6 +173,17 @@ impl Process {
     }
 }
 
+/// tonic accepts again at once after an error, which spins while file descriptors are short. So the pause is here.
+async fn prepare_peer(env: Env, accepted: std::io::Result<TcpStream>) -> std::io::Result<TcpStream> {
+    if let Err(error) = &accepted {
+        tracing::warn!(%error, "a connection of another node could not be accepted");
+        env.sleep(ACCEPT_RETRY).await;
+    }
+    let connection = accepted?;
+    connection.set_nodelay(true)?;
+    Ok(connection)
+}
+
 /// From when the node is ready until it stops.
 async fn accept_clients(listener: TcpListener, node: Node, front: Arc<Front>, mut listening: watch::Receiver<bool>) {
     if !node.until_ready().await {
@@ -197,7 +208,7 @@ async fn accept_clients(listener: TcpListener, node: Node, front: Arc<Front>, mu
             Err(error) => {
                 // Out of file descriptors, mostly: it may pass.
                 tracing::warn!(%error, "a connection could not be accepted");
-                node.env().sleep(Duration::from_millis(100)).await;
+                node.env().sleep(ACCEPT_RETRY).await;
             }
         }
     }
@@ -252,17 +263,20 @@ struct Page {
 }
 
 impl console::Source for Page {
-    fn ready(&self) -> Result<(), String> {
-        self.node.get().ok_or("the node looks for its cluster")?.ready()
+    fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { self.node.get().ok_or("the node looks for its cluster")?.health().await })
     }
 
     fn status(&self) -> BoxFuture<'_, serde_json::Value> {
         Box::pin(async {
             match self.node.get() {
                 Some(node) => node.status().await,
-                None => {
-                    serde_json::json!({ "summary": "Not ready: the node looks for its cluster.", "nodes": [], "ranges": [] })
-                }
+                None => serde_json::json!({
+                    "summary": "Not ready: the node looks for its cluster.",
+                    "has_quorum": false,
+                    "nodes": [],
+                    "ranges": [],
+                }),
             }
         })
     }

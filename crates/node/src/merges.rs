@@ -99,7 +99,7 @@ impl Merges {
     async fn look_for_neighbours(&self, tried: &mut BTreeMap<RangeId, Mono>, after: Duration) -> bool {
         let now = self.env.now();
         tried.retain(|_, at| now.since(*at) < after);
-        let size_max = self.env.knobs().range_bytes_max / SIZE_DIVISOR;
+        let size_max = self.env.knobs().range_bytes_max.get() / SIZE_DIVISOR;
         let led = self.store.leading();
         let is_candidate = |range: RangeId, bytes: u64| {
             range != SYSTEM_RANGE

@@ -1,9 +1,11 @@
 //! One node, from its start to its end.
 
+mod health;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::{Budget, Env};
+use env::{Budget, Env, Mono};
 use futures::future::join_all;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Span, system_span};
 use parking_lot::Mutex;
@@ -35,6 +37,9 @@ use crate::{Home, NodeConfig, NodeError};
 
 /// Time a stopping node gives its leaders to move.
 const HAND_OVER: Duration = Duration::from_secs(3);
+
+/// Time between two log lines of a node that is not ready yet.
+const NOT_READY_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Cheap to clone; every clone is the same node.
 #[derive(Clone)]
@@ -114,6 +119,7 @@ impl Node {
                 failed.send_replace(Some(error));
             }),
         })?;
+        store.learn_cluster_version(known);
         if place.founder {
             found(&store, place.node).await?;
             form::settle(&*home, &place)?;
@@ -230,6 +236,7 @@ impl Node {
             stopping,
             failure,
         }));
+        node.0.env.spawn("greeting", node.clone().greet_peers());
         node.0.env.spawn("node start", node.clone().become_ready());
         Ok(node)
     }
@@ -332,12 +339,12 @@ impl Node {
     pub async fn status(&self) -> serde_json::Value {
         let expiry = self.0.env.knobs().node_expiry;
         let mut survey = self.best_survey().await;
-        let answers = join_all(survey.nodes.iter().map(|info| self.is_answered_by(info.node))).await;
+        let answers = join_all(survey.nodes.iter().map(|info| self.greet(info.node))).await;
         let silence = self.0.contact.last().map(|last| self.0.env.now().since(last));
         let has_leader = silence.is_some_and(|silence| silence < expiry);
         for (info, answers) in survey.nodes.iter_mut().zip(answers) {
             // What the leader said before it fell silent is old.
-            info.live = answers && (info.live || !has_leader);
+            info.live = answers == Some(true) && (info.live || !has_leader);
         }
         Outlook {
             survey: &survey,
@@ -353,7 +360,17 @@ impl Node {
         .to_json()
     }
 
-    async fn is_answered_by(&self, node: NodeId) -> bool {
+    /// Peers whose links to this node are backing off reconnect when they are greeted.
+    async fn greet_peers(self) {
+        let peers = self.0.neighbours.list();
+        join_all(peers.iter().map(|peer| self.greet(peer.node))).await;
+    }
+
+    /// Whether `node` responds; `None` if it neither responds nor fails within a heartbeat interval.
+    async fn greet(&self, node: NodeId) -> Option<bool> {
+        if node == self.id() {
+            return Some(true);
+        }
         let hello = ClusterRequest::Hello {
             cluster: Some(self.cluster()),
             protocol: u32::from(codec::VERSION),
@@ -361,7 +378,7 @@ impl Node {
         };
         let env = &self.0.env;
         let answer = env.timeout(env.knobs().node_heartbeat, self.0.transport.call(node, Request::Cluster(hello)));
-        node == self.id() || matches!(answer.await, Some(Ok(_)))
+        answer.await.map(|response| response.is_ok())
     }
 
     /// Hands leadership over, makes everything durable, and ends. The caller has stopped taking clients.
@@ -387,12 +404,19 @@ impl Node {
 
     async fn become_ready(self) {
         let mut stopping = self.0.stopping.subscribe();
+        let mut log_from = Mono::default();
         loop {
             let attempt = tokio::select! {
                 biased;
                 _stopped = stopping.wait_for(|stopping| *stopping) => return,
                 attempt = self.prepare() => attempt,
             };
+            if let Err(why) = &attempt
+                && self.0.env.now() >= log_from
+            {
+                tracing::info!(why, "not ready yet: the node waits for a quorum");
+                log_from = self.0.env.now() + NOT_READY_LOG_INTERVAL;
+            }
             let next = match attempt {
                 Ok(()) => Stage::Ready,
                 Err(why) => Stage::Starting(format!("the node waits for a quorum: {why}")),
@@ -411,6 +435,7 @@ impl Node {
         }
         let life = self.0.placement.timestamps().fresh().await.map_err(|error| error.to_string())?;
         self.0.contact.set_life(life.first);
+        self.0.contact.note_response(self.0.env.now());
         sql::catalog::bootstrap(&self.0.txn).await.map_err(|error| error.to_string())?;
         self.0.sql.learn_table_locks().await.map_err(|error| error.to_string())
     }
@@ -422,9 +447,8 @@ impl Node {
             return true;
         }
         let is_ready = next == Stage::Ready;
-        match &next {
-            Stage::Starting(why) => tracing::info!(why, "not ready yet"),
-            Stage::Ready | Stage::Stopping => tracing::info!(node = %self.id(), "ready"),
+        if is_ready {
+            tracing::info!(node = %self.id(), "ready");
         }
         *stage = next;
         self.0.ready.send_replace(is_ready);

@@ -165,7 +165,7 @@ impl Stopped {
         recovery::give_up(&self.engine, &given_up, &mut batch)?;
         let mut neighbours = load_neighbours(&*self.engine)?;
         neighbours.retain(|info| !given_up.contains(&info.node));
-        batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&neighbours));
+        batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&neighbours, load_version(&*self.engine)?));
         batch.put(Family::Local, APPLIED, number);
         // All that it builds on was flushed by `settle`.
         self.engine.write(&batch, Durability::Logged)?;

@@ -7,7 +7,7 @@ use keyspace::NodeId;
 use placement::{Neighbours, Placement};
 use ranges::Store;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse};
-use rpc::{BoxFuture, KvError, Network, RaftEnvelope, Request, Response, Service, codec};
+use rpc::{BoxFuture, KvError, LinkHealth, Network, RaftEnvelope, Request, Response, Service, codec};
 
 use crate::detours::{self, Passed};
 
@@ -84,6 +84,12 @@ impl Service for NodeService {
     fn raft(&self, _from: NodeId, envelopes: Vec<RaftEnvelope>) {
         if let Some(member) = self.member.get() {
             member.store.raft(envelopes);
+        }
+    }
+
+    fn raft_link_changed(&self, to: NodeId, health: LinkHealth) {
+        if let Some(member) = self.member.get() {
+            member.store.raft_link_changed(to, health);
         }
     }
 }

@@ -99,7 +99,7 @@ impl Splits {
             return Ok(());
         }
         self.note_load(range, seen);
-        if bytes > self.env.knobs().range_bytes_max {
+        if bytes > self.env.knobs().range_bytes_max.get() {
             self.split_by_size(range, seen, bytes).await?;
         } else if seen.busy.len() >= self.env.knobs().range_load_seconds && voters(status) > 1 {
             self.split_by_load(range, seen).await?;
@@ -113,7 +113,7 @@ impl Splits {
         let Some(since) = seen.load_since.replace(now) else { return };
         seen.untold += window.requests;
         let seconds = now.since(since).as_secs_f64().max(LOAD_WINDOW.as_secs_f64());
-        if window.requests as f64 / seconds <= self.env.knobs().range_load_max as f64 {
+        if window.requests as f64 / seconds <= self.env.knobs().range_load_max.get() as f64 {
             seen.busy.clear();
             return;
         }
@@ -128,7 +128,7 @@ impl Splits {
             return Ok(());
         }
         let measured = self.store.measure(range).await?;
-        if measured.bytes <= self.env.knobs().range_bytes_max {
+        if measured.bytes <= self.env.knobs().range_bytes_max.get() {
             return Ok(());
         }
         match measured.middle {
@@ -137,7 +137,7 @@ impl Splits {
                 seen.stuck_bytes = Some(measured.bytes);
             }
             Some(at) => {
-                let limit = self.env.knobs().range_bytes_max;
+                let limit = self.env.knobs().range_bytes_max.get();
                 if self.split(range, at, format!("it has {} bytes, more than {limit}", measured.bytes)).await {
                     probe!("split_by_size");
                 }

@@ -45,11 +45,22 @@ impl Outlook<'_> {
         ranges.sort_by_cached_key(|range| missing(range, &self.survey.nodes).is_empty());
         json!({
             "summary": self.summary(),
+            "has_quorum": self.has_quorum(),
             "node": self.node.0,
             "cluster_version": Some(self.version).filter(|version| *version > 0),
             "nodes": self.survey.nodes.iter().map(|info| self.node_row(info)).collect::<Vec<_>>(),
             "ranges": ranges.into_iter().map(|range| self.range_row(range)).collect::<Vec<_>>(),
         })
+    }
+
+    /// Whether the system range responds, and a majority of every range's voters.
+    fn has_quorum(&self) -> bool {
+        self.hears_system_range()
+            && self.survey.ranges.iter().all(|range| missing(range, &self.survey.nodes).is_empty())
+    }
+
+    fn hears_system_range(&self) -> bool {
+        self.silence.is_some_and(|silence| silence < self.expiry)
     }
 
     pub fn summary(&self) -> String {
@@ -69,7 +80,7 @@ impl Outlook<'_> {
                 -fewest
             );
         }
-        if self.silence.is_none_or(|silence| silence >= self.expiry) {
+        if !self.hears_system_range() {
             let since = match self.silence {
                 Some(silence) => format!("for {} s", silence.as_secs()),
                 None => "since it started".into(),
@@ -223,6 +234,7 @@ mod tests {
             tables: &tables,
         };
         let json = outlook.to_json();
+        assert_eq!(json["has_quorum"], false);
         let ranges = &json["ranges"];
         assert_eq!((&ranges[0]["missing"], &ranges[0]["table"]), (&json!("n2, n3"), &json!("t")), "it comes first");
         assert_eq!((&ranges[1]["missing"], &ranges[1]["table"]), (&Value::Null, &Value::Null));

@@ -33,6 +33,10 @@ impl SystemRange for LocalSystemRange {
         })
     }
 
+    fn resign(&self) -> bool {
+        self.0.resign(SYSTEM_RANGE)
+    }
+
     fn register(&self, name: &str) -> KvResult<Option<Bytes>> {
         self.0.register(SYSTEM_RANGE, name.as_bytes())
     }

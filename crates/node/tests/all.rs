@@ -4,4 +4,7 @@
 
 mod clearing;
 mod cluster;
+#[path = "../../ranges/tests/cluster/host.rs"]
+#[expect(dead_code, reason = "these tests do not crash nodes")]
+mod host;
 mod processes;

@@ -16,6 +16,8 @@ use storage::memory::Faults;
 use storage::{MemoryDisk, MemoryEngine};
 use txn::{Isolation, Transaction, TxnError, TxnOptions, Visible};
 
+use crate::host::TestHost;
+
 fn quick() -> Knobs {
     Knobs {
         raft_tick: Duration::from_millis(20),
@@ -31,6 +33,12 @@ fn options(nodes: usize) -> ClusterOptions {
     let filter = tracing_subscriber::EnvFilter::from_default_env();
     let _already = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
     ClusterOptions { nodes, disk: Disk::Memory, knobs: quick() }
+}
+
+/// For tests that depend on rates, or on leaders staying where they are. In real time a busy machine stalls a node for longer
+/// than these short timeouts, and the election that follows drops row locks and load samples. Needs a paused runtime.
+async fn start_in_virtual_time(options: ClusterOptions) -> Cluster {
+    limited("starting", Cluster::start_on(Arc::new(TestHost::new(1)), options)).await.unwrap()
 }
 
 fn key(name: &str) -> Key {
@@ -210,9 +218,9 @@ async fn lock(txn: &Transaction, name: &str) -> Result<(), TxnError> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_deadlock_over_two_nodes_is_broken() {
-    let cluster = limited("starting", Cluster::start(options(3))).await.unwrap();
+    let cluster = start_in_virtual_time(options(3)).await;
     limited("splitting", cluster.node(0).txn().split_at(key("m"))).await.unwrap();
     limited("replicating the halves", cluster.until_replicated()).await;
     let led_apart = || {
@@ -267,7 +275,7 @@ async fn until(what: &str, mut done: impl FnMut() -> bool) {
 
 async fn ranges_split_by_size(nodes: usize) {
     let mut options = options(nodes);
-    options.knobs.range_bytes_max = 20_000;
+    options.knobs.range_bytes_max.set(20_000);
     let cluster = limited("starting", Cluster::start(options)).await.unwrap();
     let value = "v".repeat(1000);
     for batch in 0..10 {
@@ -303,11 +311,12 @@ async fn large_ranges_are_split_on_three_nodes() {
     ranges_split_by_size(3).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn busy_ranges_are_split_where_that_halves_the_load() {
     let mut options = options(3);
-    (options.knobs.range_load_max, options.knobs.range_load_seconds) = (20, 2);
-    let cluster = limited("starting", Cluster::start(options)).await.unwrap();
+    options.knobs.range_load_max.set(20);
+    options.knobs.range_load_seconds = 2;
+    let cluster = start_in_virtual_time(options).await;
     for row in 0..20 {
         write(&cluster, 0, &format!("{row:02}"), "1").await;
     }
@@ -318,12 +327,15 @@ async fn busy_ranges_are_split_where_that_halves_the_load() {
                 return;
             }
             read(&cluster, 0, &format!("{:02}", number % rows)).await;
+            tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
     // What was written is not what is hammered on.
     tokio::time::sleep(Duration::from_secs(2)).await;
     hammer(1, Duration::from_secs(4)).await;
     assert_eq!(user_ranges(&cluster).len(), 1, "a key cannot be halved");
+    // The split key is chosen from the last seconds, which must not include the single key.
+    tokio::time::sleep(Duration::from_secs(2)).await;
     hammer(20, Duration::from_secs(20)).await;
     let ranges = user_ranges(&cluster);
     let cut = ranges[1].descriptor.span.start.clone();
@@ -522,7 +534,7 @@ async fn replicas_and_leaders_are_moved_by_hand() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn busy_ranges_come_to_be_led_from_different_nodes() {
     let mut options = options(3);
-    options.knobs.range_load_max = 20;
+    options.knobs.range_load_max.set(20);
     let cluster = limited("starting", Cluster::start(options)).await.unwrap();
     let rows = ["a", "b", "c", "d", "e", "f", "g"];
     for at in rows {

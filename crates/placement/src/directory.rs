@@ -222,7 +222,8 @@ mod tests {
         assert!(!directory.observe(NodeId(2), &status(descriptor(2, 1, 1, ("a", "z")), 5, false), Mono(0)));
         assert!(directory.observe(NodeId(1), &status(descriptor(3, 1, 2, ("m", "z")), 5, true), Mono(0)));
         assert_eq!((at(&directory, "l"), at(&directory, "m"), at(&directory, "z")), (Some(2), Some(3), None));
-        let persisted: Vec<Bytes> = directory.entries().map(|entry| codec::encode_record(&entry.descriptor)).collect();
+        let persisted: Vec<Bytes> =
+            directory.entries().map(|entry| codec::encode_record(&entry.descriptor, 0)).collect();
         let mut loaded = Directory::default();
         for record in persisted {
             loaded.load(record).unwrap();

@@ -27,6 +27,11 @@ use leading::Leading;
 const REST_FACTOR: u32 = 400;
 const REST_MAX: Duration = Duration::from_secs(4);
 
+/// Time between two attempts to begin leading in one term.
+const BEGIN_RETRY: Duration = Duration::from_millis(50);
+/// Failed attempts after which another node is asked to lead: this build may be unable to read what that one can.
+const BEGIN_ATTEMPTS: u32 = 40;
+
 /// Decisions that are remembered.
 const LOG_LENGTH: usize = 1000;
 
@@ -254,6 +259,7 @@ impl Shared {
 
     async fn follow_leadership(self: Arc<Self>) {
         let (mut terms, mut stopping) = (self.range.term(), self.stopping.subscribe());
+        let mut failures = 0;
         loop {
             let term = *terms.borrow_and_update();
             if self.leading().map(|leading| leading.term()) != term {
@@ -262,16 +268,18 @@ impl Shared {
                     match self.begin(term).await {
                         Ok(()) => tracing::info!(term, "leads the system range"),
                         Err(error) => {
-                            tracing::warn!(term, %error, "could not begin to lead the system range");
-                            self.env.sleep(Duration::from_millis(50)).await;
+                            failures += 1;
+                            self.begin_failed(term, failures, &error);
+                            self.env.sleep(BEGIN_RETRY).await;
                             // The term may stand, and what failed may succeed.
-                            if *terms.borrow() == Some(term) {
+                            if *terms.borrow() == Some(term) && !*stopping.borrow() {
                                 continue;
                             }
                         }
                     }
                 }
             }
+            failures = 0;
             let has_ended = tokio::select! {
                 biased;
                 _stopped = stopping.wait_for(|stopping| *stopping) => true,
@@ -282,6 +290,21 @@ impl Shared {
                 return;
             }
         }
+    }
+
+    /// The cluster has no oracle while this node holds the leadership without serving.
+    fn begin_failed(&self, term: u64, failures: u32, error: &KvError) {
+        if failures == 1 {
+            tracing::warn!(term, %error, "could not begin to lead the system range");
+        } else if failures.is_multiple_of(BEGIN_ATTEMPTS) {
+            let is_handing_over = self.range.resign();
+            tracing::error!(term, %error, is_handing_over, "cannot lead the system range");
+        }
+    }
+
+    /// The persisted cluster version, which decides the format of records.
+    fn cluster_version(&self) -> KvResult<u32> {
+        Ok(u32::try_from(self.range.number(crate::version::VERSION)?).unwrap_or(u32::MAX))
     }
 
     fn end(&self) {

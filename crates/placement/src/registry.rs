@@ -98,12 +98,12 @@ impl Registry {
         Ok(Registry { nodes, given_up: BTreeSet::new(), expiry })
     }
 
-    pub fn encode(&self) -> Bytes {
+    pub fn encode(&self, cluster_version: u32) -> Bytes {
         let member = |member: &Member| {
             let info = NodeInfo { silent_ms: 0, live: false, ..member.info.clone() };
             (member.token, info)
         };
-        codec::encode_record(&self.nodes.values().map(member).collect::<Vec<_>>())
+        codec::encode_record(&self.nodes.values().map(member).collect::<Vec<_>>(), cluster_version)
     }
 
     /// A list of what [`Registry::duties`] gave.
@@ -125,9 +125,9 @@ impl Registry {
     }
 
     /// `None`: there are no such nodes.
-    pub fn encode_given_up(&self) -> Option<Bytes> {
+    pub fn encode_given_up(&self, cluster_version: u32) -> Option<Bytes> {
         let nodes: Vec<NodeId> = self.given_up.iter().copied().collect();
-        (!nodes.is_empty()).then(|| codec::encode_record(&nodes))
+        (!nodes.is_empty()).then(|| codec::encode_record(&nodes, cluster_version))
     }
 
     pub fn give_up(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
@@ -377,7 +377,7 @@ mod tests {
         let live = |registry: &Registry, now| registry.list(now).iter().map(|info| info.live).collect::<Vec<_>>();
         assert_eq!(live(&registry, later), [false, true]);
 
-        let loaded = Registry::load(Some(registry.encode()), expiry, later).unwrap();
+        let loaded = Registry::load(Some(registry.encode(0)), expiry, later).unwrap();
         assert_eq!(live(&loaded, later), [true, true]);
         assert_eq!(loaded.with_token(11), Some(NodeId(1)));
 
@@ -398,8 +398,8 @@ mod tests {
         registry.join(NodeId(2), &request(2), Mono(0));
         assert_eq!(registry.unheard(), BTreeSet::from([NodeId(1), NodeId(2)]));
 
-        let written = codec::encode_record(&registry.localities().into_iter().collect::<Vec<_>>());
-        let mut loaded = Registry::load(Some(registry.encode()), expiry, Mono(0)).unwrap();
+        let written = codec::encode_record(&registry.localities().into_iter().collect::<Vec<_>>(), 0);
+        let mut loaded = Registry::load(Some(registry.encode(0)), expiry, Mono(0)).unwrap();
         assert!(loaded.localities().is_empty());
         loaded.load_localities(written).unwrap();
         assert_eq!(loaded.localities(), BTreeMap::from([(NodeId(2), zone("region=eu,zone=a"))]));
@@ -425,15 +425,15 @@ mod tests {
         let mut registry = Registry::load(None, expiry, Mono(0)).unwrap();
         registry.join(NodeId(1), &request(1), Mono(0));
         registry.join(NodeId(2), &request(2), Mono(0));
-        assert_eq!(registry.encode_given_up(), None);
-        let before = registry.encode();
+        assert_eq!(registry.encode_given_up(0), None);
+        let before = registry.encode(0);
         registry.give_up([NodeId(2)]);
         assert!(!registry.knows(NodeId(2)) && registry.with_token(2).is_none());
         assert_eq!(registry.sessions_over(), [(NodeId(2), Timestamp::MAX)]);
 
         // The register of the members may be older.
         let mut loaded = Registry::load(Some(before), expiry, Mono(0)).unwrap();
-        loaded.load_given_up(registry.encode_given_up().unwrap()).unwrap();
+        loaded.load_given_up(registry.encode_given_up(0).unwrap()).unwrap();
         assert!(loaded.is_given_up(NodeId(2)) && !loaded.knows(NodeId(2)) && loaded.knows(NodeId(1)));
     }
 
@@ -503,8 +503,8 @@ mod tests {
         assert_eq!(registry.set_duty(NodeId(2), Duty::Leaves), Some(true));
         assert_eq!(registry.set_duty(NodeId(3), Duty::Leaves), None);
 
-        let mut loaded = Registry::load(Some(registry.encode()), expiry, Mono(0)).unwrap();
-        loaded.load_duties(codec::encode_record(&Vec::from_iter(registry.duties()))).unwrap();
+        let mut loaded = Registry::load(Some(registry.encode(0)), expiry, Mono(0)).unwrap();
+        loaded.load_duties(codec::encode_record(&Vec::from_iter(registry.duties()), 0)).unwrap();
         assert_eq!(loaded.duties(), registry.duties());
         assert_eq!(loaded.heartbeat(&status(1, 10), Mono(0)), Some(News::default()));
         assert_eq!(loaded.duties()[&NodeId(1)], Duty::Drains { life: Timestamp(10) });

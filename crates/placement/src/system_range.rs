@@ -25,6 +25,9 @@ pub trait SystemRange: Send + Sync + 'static {
     /// Proves that this node led in `term` at some moment after the call began, by asking a quorum if need be.
     fn confirm(&self, term: u64) -> BoxFuture<'_, KvResult<()>>;
 
+    /// Begins to transfer leadership to another replica. False if none can take it now.
+    fn resign(&self) -> bool;
+
     /// A register as it is applied here. Whoever leads has applied everything that was ever acknowledged.
     fn register(&self, name: &str) -> KvResult<Option<Bytes>>;
 

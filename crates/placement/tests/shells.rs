@@ -28,6 +28,8 @@ struct Group {
     catalog: Mutex<(CatalogKey, Timestamp)>,
     /// The next write of this register fails, and the term goes on.
     refused: Mutex<Option<&'static str>>,
+    /// Told when a leader asks to be replaced.
+    resigned: tokio::sync::Notify,
 }
 
 struct Replica {
@@ -84,6 +86,11 @@ impl SystemRange for Replica {
             tokio::time::sleep(Duration::from_micros(100)).await;
             self.must_lead(term)
         })
+    }
+
+    fn resign(&self) -> bool {
+        self.group.resigned.notify_one();
+        true
     }
 
     fn register(&self, name: &str) -> KvResult<Option<Bytes>> {
@@ -541,4 +548,14 @@ async fn each_search_for_a_leader_begins_with_the_living() {
     assert_eq!(search(&nodes).await, [9, 3]);
     env.sleep(env.knobs().node_expiry * 2).await;
     assert_eq!(search(&nodes).await, [9, 3]);
+}
+
+#[tokio::test]
+async fn a_leader_that_cannot_read_its_state_resigns() {
+    let cluster = Cluster::start(3);
+    // A record of a version that this build does not know.
+    cluster.group.registers.lock().insert("nodes".into(), Bytes::from_static(&[200, 0]));
+    cluster.elect(1).await;
+    let resigned = tokio::time::timeout(Duration::from_secs(60), cluster.group.resigned.notified()).await;
+    assert!(resigned.is_ok(), "it keeps the leadership and serves no timestamps");
 }

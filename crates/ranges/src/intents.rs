@@ -69,7 +69,9 @@ impl IntentIndex {
         within.filter(|(_, intent)| intent.txn == txn).map(|(key, _)| key.clone()).take(keys_max).collect()
     }
 
-    pub fn insert(&self, key: Key, intent: IntentHead) {
+    /// Copies the key: the caller's is a slice of a log entry, which would stay in memory with all its values.
+    pub fn insert(&self, key: &[u8], intent: IntentHead) {
+        let key = Key::from(key);
         let mut intents = self.intents.write();
         intents.insert(key, intent);
         self.count.store(intents.len(), Ordering::SeqCst);
@@ -123,4 +125,21 @@ pub fn load(snapshot: &dyn storage::Snapshot, span: &Span) -> storage::Result<BT
         all.insert(key, IntentHead::from(&intent));
     }
     Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    #[test]
+    fn the_index_does_not_keep_the_log_entry_alive() {
+        let entry = Bytes::from(vec![7; 4096]);
+        let head = IntentHead { txn: TxnId(1), at: Timestamp(1), anchor: "a".into(), attempt: 1, changes_key: false };
+        let index = IntentIndex::default();
+        index.insert(&Key(entry.slice(..8)), head.clone());
+        assert!(entry.is_unique());
+        assert_eq!(index.get(&entry[..8]), Some(head));
+    }
 }

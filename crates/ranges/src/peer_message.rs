@@ -2,10 +2,12 @@
 //! may be lost, repeated and reordered.
 
 use bytes::Bytes;
+use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::RangeDescriptor;
+use rpc::{Lane, RaftEnvelope};
 
 use crate::codec::{Malformed, Reader, Result, put_bytes, put_descriptor, put_varint};
-use crate::consensus::{RaftMessage, Vote, decode_message, decode_vote, encode_message};
+use crate::consensus::{RaftMessage, Vote, decode_message, decode_vote, encode_message, is_append};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum PeerMessage {
@@ -67,6 +69,16 @@ const BEAT: u8 = 10;
 const UNREADY: u8 = 11;
 
 impl PeerMessage {
+    /// Encodes the message and addresses it.
+    pub fn envelope(&self, range: RangeId, from: (NodeId, ReplicaId), to: (NodeId, ReplicaId)) -> RaftEnvelope {
+        let lane = match self {
+            PeerMessage::Raft(message) if is_append(message) => Lane::Log,
+            PeerMessage::Chunk { .. } | PeerMessage::Finish { .. } => Lane::Snapshot,
+            _ => Lane::Control,
+        };
+        RaftEnvelope { range, from, to, message: self.encode(), lane }
+    }
+
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         match self {

@@ -11,7 +11,8 @@
 //! * **A new leader** knows no earlier reads and starts with a fresh oracle number as its low-water mark
 //!   (rule 15).
 //!
-//! Points are the hot path: a hash map per shard, one short lock, no allocation beyond the shared key.
+//! Points are the hot path: a hash map per shard, one short lock. Keys that are kept are copied, because the
+//! caller's may be slices of a large receive buffer.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -79,7 +80,8 @@ impl ReadCache {
             Some(key) => self.raise_point(key, read),
             None if span.is_empty() => {}
             None => {
-                self.spans.lock().raise(|segments| segments.raise(span, read), read);
+                let span = Span::new(Key::from(&span.start[..]), Key::from(&span.end[..]));
+                self.spans.lock().raise(|segments| segments.raise(&span, read), read);
                 fence(Ordering::SeqCst);
             }
         }
@@ -113,6 +115,14 @@ impl ReadCache {
         }
         self.spans.lock().raise_low_water(read);
         fence(Ordering::SeqCst);
+    }
+
+    /// Frees all entries. Their timestamps move into the low-water marks, so no answer gets lower.
+    pub fn collapse(&self) {
+        for shard in &self.points {
+            shard.lock().collapse();
+        }
+        self.spans.lock().collapse();
     }
 
     fn shard(&self, key: &Key) -> &Mutex<Generations<Points>> {
@@ -167,6 +177,11 @@ impl<E: Entries> Generations<E> {
         self.low_water = self.low_water.merge(read);
     }
 
+    fn collapse(&mut self) {
+        let low_water = self.low_water.merge(self.old_max).merge(self.young_max);
+        *self = Generations { low_water, ..Generations::new(self.entries_max) };
+    }
+
     fn is_below(&self, at: Timestamp) -> bool {
         [self.young_max, self.old_max, self.low_water].iter().all(|read| read.at < at)
     }
@@ -184,7 +199,7 @@ impl Points {
         match self.0.get_mut(key) {
             Some(known) => *known = known.merge(read),
             None => {
-                self.0.insert(key.clone(), read);
+                self.0.insert(Key::from(&key[..]), read);
             }
         }
     }
@@ -332,6 +347,28 @@ mod tests {
         for entry in std::fs::read_dir("testscripts/read_cache").unwrap() {
             goldenscript::run(&mut Story(ReadCache::new(1024)), entry.unwrap().path()).unwrap();
         }
+    }
+
+    #[test]
+    fn a_collapsed_cache_is_empty_and_forbids_no_less() {
+        let (cache, writer) = (ReadCache::new(1024), TxnId(1));
+        cache.raise_point(&"a".into(), Read { at: Timestamp(20), reader: None });
+        cache.raise(&Span::new("m".into(), "p".into()), Read { at: Timestamp(10), reader: None });
+        cache.collapse();
+        assert!(cache.points.iter().all(|shard| shard.lock().young.0.capacity() == 0));
+        assert_eq!(cache.spans.lock().young.len(), 0);
+        assert_eq!(cache.obstacle(&"a".into(), Timestamp(20), writer), Some(Timestamp(20)));
+        assert!(cache.obstacle(&"n".into(), Timestamp(10), writer) >= Some(Timestamp(10)));
+        assert_eq!(cache.obstacle(&"a".into(), Timestamp(21), writer), None);
+    }
+
+    #[test]
+    fn the_cache_does_not_keep_a_receive_buffer_alive() {
+        let buffer = bytes::Bytes::from(b"abcxyz".to_vec());
+        let (cache, read) = (ReadCache::new(1024), Read { at: Timestamp(1), reader: None });
+        cache.raise_point(&Key(buffer.slice(..3)), read);
+        cache.raise(&Span::new(Key(buffer.slice(..3)), Key(buffer.slice(3..))), read);
+        assert!(buffer.is_unique());
     }
 
     /// Against the obvious implementation, a list of everything ever read: the cache may forbid more (it

@@ -255,6 +255,7 @@ impl Replica {
         self.leadership.pause();
         self.locks.clear();
         self.records.clear();
+        self.cache.collapse();
         self.load.forget_quiet();
     }
 }

@@ -130,7 +130,7 @@ pub(crate) async fn watch(shared: Weak<Shared>) {
         let engine = shared.engine.clone();
         let Some(room) = env.blocking(move || engine.room()).await else { return };
         let free_mib = room.free_bytes >> 20;
-        match shared.room.note(room, env.knobs().disk_reserve) {
+        match shared.room.note(room, env.knobs().disk_reserve.get()) {
             Some(true) => tracing::warn!(free_mib, "the disk is nearly full: others are to lead and to take replicas"),
             Some(false) => tracing::info!(free_mib, "the disk has room again"),
             None => {}

@@ -5,7 +5,7 @@
 //! messages between replicas, and [`Outside`] for what only a client of the whole cluster can do.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Timestamp, TxnId};
 use parking_lot::{Mutex, RwLock};
 use rpc::cluster::{ReplicaStatus, WaitEdge};
 use rpc::range::{RangeBody, RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole};
-use rpc::{BoxFuture, KvError, KvResult, Network, RaftEnvelope};
+use rpc::{BoxFuture, KvError, KvResult, LinkHealth, Network, RaftEnvelope};
 use storage::Engine;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -89,6 +89,9 @@ pub struct Shared {
     pub moved_at: Mutex<Option<Mono>>,
     /// Messages of other replicas that the loop has not taken yet.
     pub messages_waiting: AtomicUsize,
+    /// See [`Store::replicas_catching_up`].
+    pub replicas_catching_up: AtomicUsize,
+    cluster_version: AtomicU32,
     pub metrics: StoreMetrics,
     pub room: Rooms,
     /// Nodes whose messages are not believed: see `recovery.rs`.
@@ -168,6 +171,7 @@ impl Store {
         let (shared, inputs) = Shared::new(config)?;
         let mut log_loop = LogLoop::new(shared.clone(), inputs);
         log_loop.load()?;
+        log_loop.begin_catch_up();
         shared.env.spawn_thread("disk watchdog", watch_the_disk(Arc::downgrade(&shared)));
         shared.env.spawn("disk room", room::watch(Arc::downgrade(&shared)));
         shared.env.spawn_thread("log loop", log_loop.run());
@@ -196,6 +200,21 @@ impl Store {
         }
         self.shared.messages_waiting.fetch_add(count, Ordering::Relaxed);
         let _stopped = self.shared.inbox.send(Input::Messages(envelopes));
+    }
+
+    /// The transport reports that appends to `node` are being lost, or get through again. Does not block.
+    pub fn raft_link_changed(&self, node: NodeId, health: LinkHealth) {
+        let _stopped = self.shared.inbox.send(Input::LinkChanged { node, health });
+    }
+
+    /// Raises the cluster version that gates the formats of log entries and messages. It must be durable already.
+    pub fn learn_cluster_version(&self, version: u32) {
+        self.shared.cluster_version.fetch_max(version, Ordering::Relaxed);
+    }
+
+    /// The number of voters here that have not caught up with a leader since this node started or was cut off.
+    pub fn replicas_catching_up(&self) -> usize {
+        self.shared.replicas_catching_up.load(Ordering::Relaxed)
     }
 
     /// The bytes that are free on this node's disk, if they are too few to take much more in.
@@ -386,6 +405,16 @@ impl Store {
         confirmed.await.unwrap_or(false)
     }
 
+    /// Begins to transfer the leadership of `range` to a random voter that has caught up. False if there is none.
+    pub fn resign(&self, range: RangeId) -> bool {
+        let Some(status) = self.status(range) else { return false };
+        let voters = status.descriptor.replicas.iter().filter(|other| other.role == ReplicaRole::Voter);
+        let ready: Vec<ReplicaId> =
+            voters.map(|voter| voter.replica).filter(|id| status.caught_up.contains(id)).collect();
+        let chosen = ready.get(self.shared.env.random_below(ready.len() as u64) as usize);
+        chosen.is_some_and(|to| self.shared.send(Input::Transfer { range, to: *to }).is_ok())
+    }
+
     // ---- locks ----
 
     /// Edges of the waits-for graph of this node, for the detection of deadlocks across nodes.
@@ -501,6 +530,8 @@ impl Shared {
             system_term: Arc::new(watch::Sender::new(None)),
             moved_at: Mutex::new(Some(started_at)),
             messages_waiting: AtomicUsize::new(0),
+            replicas_catching_up: AtomicUsize::new(0),
+            cluster_version: AtomicU32::new(0),
             metrics,
             room: Rooms::new(node),
             admission: Admission::default(),
@@ -537,6 +568,11 @@ impl Shared {
 
     pub fn send(&self, input: Input) -> KvResult<()> {
         self.inbox.send(input).map_err(|_| stopping())
+    }
+
+    /// The cluster version, or 0 while it is not known. Formats that are newer must not be written or sent.
+    pub fn cluster_version(&self) -> u32 {
+        self.cluster_version.load(Ordering::Relaxed)
     }
 
     pub fn timing(&self) -> Timing {

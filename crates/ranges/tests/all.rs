@@ -12,6 +12,7 @@ mod members;
 mod merges;
 mod one_node;
 mod recovery;
+mod replication;
 mod room;
 mod snapshots;
 mod splits;

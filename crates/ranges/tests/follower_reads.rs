@@ -6,7 +6,7 @@ use crate::cluster::{Client, Cluster, text, writes};
 use keyspace::{NodeId, RangeId, ReplicaId, Span, Timestamp};
 use ranges::peer_message::PeerMessage;
 use rpc::range::*;
-use rpc::{KvError, KvResult, RaftEnvelope};
+use rpc::{KvError, KvResult};
 
 async fn three_nodes(seed: u64) -> (Cluster, Client) {
     let cluster = Cluster::new(seed, 3, |_| {});
@@ -205,10 +205,10 @@ async fn a_replica_that_goes_meanwhile_has_nothing_to_say() {
         client.admin("a", AdminRequest::ChangeReplicas { add: vec![], remove }).await.unwrap();
         let (now, _) = cluster.store(leader).lookup(&"a".into()).unwrap();
         let replica_on = |node: u64| (NodeId(node), ReplicaId(200 + node));
-        let message = PeerMessage::Retire((*now).clone()).encode();
+        let message = PeerMessage::Retire((*now).clone());
         let tell = |from: &ReplicaDescriptor| {
             let (from, to) = ((from.node, from.replica), replica_on(follower));
-            RaftEnvelope { range: now.id, from, to, message: message.clone() }
+            message.envelope(now.id, from, to)
         };
         cluster.store(follower).raft(now.replicas.iter().map(tell).collect());
         tokio::time::sleep(Duration::from_millis(20)).await;

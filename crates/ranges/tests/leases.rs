@@ -110,7 +110,7 @@ async fn it_is_given_up_before_the_leader_moves() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_whose_hand_over_failed_asks_a_quorum_until_its_term_ends() {
+async fn a_leader_whose_hand_over_failed_has_no_lease_until_it_has_a_new_term() {
     let (cluster, client, leader) = three_nodes(31).await;
     client.get("a").await.unwrap();
     let term = cluster.leased(leader, RANGE).unwrap();
@@ -119,13 +119,13 @@ async fn a_leader_whose_hand_over_failed_asks_a_quorum_until_its_term_ends() {
     cluster.cut(leader, to, true);
     client.admin("a", AdminRequest::TransferLeader { to: NodeId(to) }).await.unwrap();
     sleep(Duration::from_millis(50)).await;
-    cluster.cut(leader, to, false);
-    sleep(Duration::from_secs(3)).await;
-    for _ in 0..20 {
+    for _ in 0..30 {
+        assert_ne!(cluster.leased(leader, RANGE), Some(term));
+        check_one_lease(&cluster, 1..=3);
         assert_eq!(client.get("a").await.unwrap().as_deref(), Some("1"));
-        assert_eq!((cluster.elected(leader, RANGE), cluster.leased(leader, RANGE)), (Some(term), None));
         sleep(Duration::from_millis(100)).await;
     }
+    assert_eq!(cluster.leased(leader, RANGE), Some(term + 1));
 }
 
 #[tokio::test(start_paused = true)]

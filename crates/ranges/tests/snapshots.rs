@@ -170,7 +170,8 @@ async fn who_has_missed_a_split_is_asked_for_its_vote() {
 /// Node 1 has 600 kB, which it has begun to send to node 2 at 100 kB a second.
 async fn begin_slowly(seed: u64) -> (Cluster, Client) {
     let cluster = Cluster::new(seed, 2, |knobs| {
-        (knobs.snapshot_part_bytes, knobs.snapshot_rate) = (10_000, 100_000);
+        knobs.snapshot_part_bytes = 10_000;
+        knobs.snapshot_rate.set(100_000);
         (knobs.log_keep_bytes, knobs.flush_bytes) = (0, 1);
     });
     cluster.bootstrap(1).await;

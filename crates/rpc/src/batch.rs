@@ -28,11 +28,14 @@ use crate::codec::{self, DecodeError, Wire};
 /// Bytes of one message at most. A range's log entries and pages of rows are far smaller.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
+/// A raft message may be this much larger, so that a log entry of the largest size fits with its headers.
+const RAFT_HEADER_BYTES: usize = 512;
+
 /// A frame is closed when it has grown to this; one frame is at most this and one message.
 const FRAME_BYTES: usize = 256 << 10;
 
 /// What may wait in an outbox before senders have to wait (requests) or lose (raft messages).
-const OUTBOX_BYTES_MAX: usize = 64 << 20;
+pub const OUTBOX_BYTES_MAX: usize = 64 << 20;
 
 pub const FRAME_BYTES_MAX: usize = FRAME_BYTES + MESSAGE_BYTES_MAX + 1024;
 
@@ -151,7 +154,7 @@ impl Outbox {
         frame.extend_from_slice(&id.to_le_bytes());
         body(frame);
         let added = frame.len() - start;
-        if added > MESSAGE_BYTES_MAX {
+        if added > MESSAGE_BYTES_MAX + if kind == Kind::Raft { RAFT_HEADER_BYTES } else { 0 } {
             frame.truncate(start);
             return Err(NotSent::TooLarge { bytes: added });
         }
@@ -254,6 +257,12 @@ mod tests {
         assert!(matches!(outbox.push(Kind::Request, 5, &too_large, codec::VERSION), Err(NotSent::TooLarge { .. })));
         frames.next().now_or_never().unwrap().unwrap();
         assert_eq!(messages(frames.next().now_or_never().unwrap().unwrap()), [(Kind::Refusal, 4, Bytes::new())]);
+    }
+
+    #[test]
+    fn a_raft_message_has_space_for_the_headers_of_the_largest_entry() {
+        let message = Bytes::from(vec![0; MESSAGE_BYTES_MAX + 200]);
+        assert_eq!(Outbox::default().push(Kind::Raft, 0, &message, codec::VERSION), Ok(()));
     }
 
     proptest! {

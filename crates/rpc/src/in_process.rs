@@ -352,6 +352,7 @@ mod tests {
             from: (NodeId(1), ReplicaId(1)),
             to: (NodeId(2), ReplicaId(2)),
             message: vec![1].into(),
+            lane: crate::Lane::Control,
         };
         assert_eq!(Echo::ask(&*nodes[0], NodeId(2), 5).await, Ok((NodeId(1), 5)));
         assert_eq!(Echo::ask(&*nodes[0], NodeId(1), 6).await, Ok((NodeId(1), 6)));

@@ -30,5 +30,5 @@ mod testing;
 pub use error::{AskError, KvError, KvResult, NetworkError};
 pub use grpc::{GrpcNetwork, Listening};
 pub use in_process::{Fate, InProcessEndpoint, InProcessNetwork, Passage};
-pub use network::{BoxFuture, Network, RaftEnvelope, Request, Response, Service, Transport};
+pub use network::{BoxFuture, Lane, LinkHealth, Network, RaftEnvelope, Request, Response, Service, Transport};
 pub use scheduler::Scheduler;

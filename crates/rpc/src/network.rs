@@ -35,6 +35,29 @@ pub struct RaftEnvelope {
     pub to: (NodeId, ReplicaId),
     /// An encoded `raft` message.
     pub message: Bytes,
+    /// Chosen by the sender and not transmitted: a received envelope has the default.
+    pub lane: Lane,
+}
+
+/// Raft messages of one lane keep their order, and never queue behind those of another lane.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lane {
+    /// Heartbeats, votes and acknowledgements: small, and urgent.
+    #[default]
+    Control,
+    /// Appends of any size. A follower rejects an append that has overtaken an earlier one.
+    Log,
+    /// Parts of snapshots.
+    Snapshot,
+}
+
+/// Whether messages of [`Lane::Log`] get through to a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkHealth {
+    /// Messages were dropped, or may have been.
+    Lossy,
+    /// The link takes messages again.
+    Restored,
 }
 
 /// Sends to any node, this one included.
@@ -76,6 +99,9 @@ pub trait Service: Send + Sync + 'static {
 
     /// Must not block and not call back into the network.
     fn raft(&self, from: NodeId, envelopes: Vec<RaftEnvelope>);
+
+    /// Called when the link to `to` changes, by transports that can tell. Must not block or call back into the network.
+    fn raft_link_changed(&self, _to: NodeId, _health: LinkHealth) {}
 }
 
 /// May somebody ask this whom we know nothing about?

@@ -3,14 +3,17 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use keyspace::{NodeId, Timestamp};
+use parking_lot::Mutex;
 
 use crate::cluster::{ClusterReply, ClusterRequest, Survey, TimestampReply};
-use crate::{BoxFuture, KvError, Network, NetworkError, RaftEnvelope, Request, Response, Service};
+use crate::{BoxFuture, KvError, LinkHealth, Network, NetworkError, RaftEnvelope, Request, Response, Service};
 
 #[derive(Debug, Default)]
 pub struct Echo {
     calls: AtomicUsize,
-    raft_messages: AtomicUsize,
+    /// The size of each, in order of arrival.
+    raft_messages: Mutex<Vec<usize>>,
+    link_changes: Mutex<Vec<(NodeId, LinkHealth)>>,
 }
 
 impl Echo {
@@ -19,7 +22,15 @@ impl Echo {
     }
 
     pub fn raft_messages(&self) -> usize {
-        self.raft_messages.load(Ordering::SeqCst)
+        self.raft_messages.lock().len()
+    }
+
+    pub fn raft_message_sizes(&self) -> Vec<usize> {
+        self.raft_messages.lock().clone()
+    }
+
+    pub fn link_changes(&self) -> Vec<(NodeId, LinkHealth)> {
+        self.link_changes.lock().clone()
     }
 
     pub async fn ask(network: &dyn Network, to: NodeId, count: u32) -> Result<(NodeId, u32), NetworkError> {
@@ -50,6 +61,10 @@ impl Service for Echo {
     }
 
     fn raft(&self, _from: NodeId, envelopes: Vec<RaftEnvelope>) {
-        self.raft_messages.fetch_add(envelopes.len(), Ordering::SeqCst);
+        self.raft_messages.lock().extend(envelopes.iter().map(|envelope| envelope.message.len()));
+    }
+
+    fn raft_link_changed(&self, to: NodeId, health: LinkHealth) {
+        self.link_changes.lock().push((to, health));
     }
 }

@@ -48,4 +48,4 @@ pub use report::{Counts, SimReport};
 pub use run::{SimOptions, simulate, simulate_twice};
 pub use shrink::{Shrunk, shrink};
 pub use trace::{Event, Happening, TraceHash};
-pub use world::{Violation, World};
+pub use world::{SEEDS_REPLAY, Violation, World};

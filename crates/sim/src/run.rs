@@ -513,10 +513,10 @@ fn draw_knobs(random: &mut Random) -> Knobs {
     }
     if random.chance(0.4) {
         // Ranges are split all the time, until each is a few rows.
-        knobs.range_bytes_max = random.between(8_000, 80_000);
+        knobs.range_bytes_max.set(random.between(8_000, 80_000));
     }
     if random.chance(0.3) {
-        knobs.range_load_max = random.between(20, 200);
+        knobs.range_load_max.set(random.between(20, 200));
         knobs.range_load_seconds = random.between(1, 5) as usize;
     }
     knobs.compare_every = Duration::from_millis(random.between(3_000, 60_000));
@@ -524,7 +524,7 @@ fn draw_knobs(random: &mut Random) -> Knobs {
     knobs.follower_read_age = Duration::from_millis(random.between(0, 3_000));
     if random.chance(0.5) {
         knobs.snapshot_part_bytes = random.between(1_000, 20_000) as usize;
-        knobs.snapshot_rate = random.between(100_000, 2_000_000);
+        knobs.snapshot_rate.set(random.between(100_000, 2_000_000));
     }
     if random.chance(0.1) {
         knobs.merge_after = Duration::from_millis(random.between(2_000, 6_000));

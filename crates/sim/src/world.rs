@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use foldhash::fast::FixedState;
 use parking_lot::Mutex;
-use tokio::runtime::{Builder, RngSeed};
+use tokio::runtime::Builder;
 use tokio::time::Instant;
 
 use crate::trace::Trace;
@@ -55,14 +55,29 @@ struct State {
 /// One in so many.
 const POINTS_SWITCHED_ON: u64 = 2;
 
+/// Whether a seed always gives the same run. Tokio's own random choices can be seeded only with `--cfg tokio_unstable`,
+/// which `.cargo/config.toml` sets and `cargo install --git` does not.
+pub const SEEDS_REPLAY: bool = cfg!(tokio_unstable);
+
+#[cfg(tokio_unstable)]
+fn seeded_runtime(seed: u64) -> Builder {
+    let mut builder = Builder::new_current_thread();
+    builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_be_bytes()));
+    builder
+}
+
+#[cfg(not(tokio_unstable))]
+fn seeded_runtime(_: u64) -> Builder {
+    Builder::new_current_thread()
+}
+
 impl World {
     /// Runs `simulation` to its end in a world of its own, on the calling thread.
     pub fn run<F: Future>(seed: u64, simulation: impl FnOnce(World) -> F) -> F::Output {
         let mut random = Random::new(seed);
-        let runtime = Builder::new_current_thread()
+        let runtime = seeded_runtime(random.next())
             .enable_time()
             .start_paused(true)
-            .rng_seed(RngSeed::from_bytes(&random.next().to_be_bytes()))
             .build()
             .expect("a runtime without input and output needs nothing of the system");
         runtime.block_on(async {

@@ -100,7 +100,7 @@ impl State {
             may_balance: self.registry.has_heard_everybody(shared.env.now())
                 && self.directory.entries().all(|entry| entry.leader.is_some()),
             limits: Limits {
-                load_margin: shared.env.knobs().range_load_max / LOAD_MARGIN_DIVISOR,
+                load_margin: shared.env.knobs().range_load_max.get() / LOAD_MARGIN_DIVISOR,
                 ..Limits::default()
             },
         })
@@ -213,7 +213,8 @@ impl Leading {
 
     /// Whom the recovered nodes have given up, all later leaders have to know, too.
     pub async fn settle_given_up(&self, shared: &Shared) -> KvResult<()> {
-        let given_up = self.state.lock().registry.encode_given_up();
+        let cluster_version = shared.cluster_version()?;
+        let given_up = self.state.lock().registry.encode_given_up(cluster_version);
         let Some(given_up) = given_up else { return Ok(()) };
         if shared.range.register(GIVEN_UP)?.as_ref() == Some(&given_up) {
             return Ok(());
@@ -553,9 +554,10 @@ impl Leading {
     /// Writes a list into its register, unless that holds it already.
     async fn keep<T: Wire>(&self, shared: &Shared, register: &str, list: fn(&State) -> Vec<T>) -> KvResult<()> {
         let _one_at_a_time = self.changing.lock().await;
+        let cluster_version = shared.cluster_version()?;
         let (record, is_empty) = {
             let list = list(&self.state.lock());
-            (codec::encode_record(&list), list.is_empty())
+            (codec::encode_record(&list, cluster_version), list.is_empty())
         };
         if shared.range.register(register)?.map_or(is_empty, |written| written == record) {
             return Ok(());
@@ -565,7 +567,8 @@ impl Leading {
 
     async fn persist_registry(&self, shared: &Shared) -> KvResult<()> {
         let _one_at_a_time = self.changing.lock().await;
-        let nodes = self.state.lock().registry.encode();
+        let cluster_version = shared.cluster_version()?;
+        let nodes = self.state.lock().registry.encode(cluster_version);
         if shared.range.register(NODES)?.as_ref() == Some(&nodes) {
             return Ok(());
         }
@@ -596,8 +599,10 @@ impl Leading {
         let _one_at_a_time = self.changing.lock().await;
         // The newest that is known, which a concurrent report may have replaced.
         let newest = changed.iter().filter_map(|descriptor| self.range(descriptor.id)).map(|entry| entry.descriptor);
-        let put =
-            |now: RangeDescriptor| shared.range.put(self.term, Directory::register(now.id), codec::encode_record(&now));
+        let cluster_version = shared.cluster_version()?;
+        let put = |now: RangeDescriptor| {
+            shared.range.put(self.term, Directory::register(now.id), codec::encode_record(&now, cluster_version))
+        };
         // In one round: a heartbeat that waited for thousands, one after the other, would come too late.
         futures::future::join_all(newest.map(put)).await.into_iter().collect()
     }

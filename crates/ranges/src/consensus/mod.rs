@@ -257,6 +257,9 @@ impl Consensus {
             // rejection they stand one place too far, and the follower acknowledges what it does not have
             // (testscripts/consensus/misplaced_entries). Proposals of a turn are batched by `propose` instead.
             batch_append: false,
+            // Followers learn the commit index from the next append or heartbeat, which halves the messages of a lone
+            // commit. Raft still broadcasts it for changes of the members; see also `broadcast_commit`.
+            skip_bcast_commit: true,
             ..Config::default()
         };
         // What was applied had been committed, even if the hard state that says so was not synced.
@@ -469,6 +472,34 @@ impl Consensus {
         }
     }
 
+    /// Moves this leader into the next term, by a transfer to itself. The caller must have forfeited its lease, because
+    /// voters give these votes regardless of their promise, and must have applied the whole log.
+    pub fn renew_term(&mut self) {
+        self.step_down();
+        self.elapsed = 0;
+        self.deferred(|raft| raft.raft.campaign(raft::CAMPAIGN_TRANSFER));
+    }
+
+    /// Whether this replica and the others that `would_vote` can elect it.
+    pub fn can_be_elected(&self, would_vote: impl Fn(ReplicaId) -> bool) -> bool {
+        let raft = &self.raft.raft;
+        let voters = raft.prs().iter().map(|(id, _)| *id).filter(|id| *id == raft.id || would_vote(ReplicaId(*id)));
+        raft.promotable() && raft.prs().has_quorum(&voters.collect())
+    }
+
+    /// Sends the commit index to the followers now. Does nothing on a follower.
+    pub fn broadcast_commit(&mut self) {
+        if self.is_leader() {
+            self.deferred(|raft| raft.raft.bcast_append());
+        }
+    }
+
+    /// Sends a heartbeat out of turn. Each response makes raft resend what that follower lacks.
+    pub fn heartbeat_now(&mut self) {
+        self.deferred(RawNode::ping);
+    }
+
+    /// Appends to `replica` may be lost: raft goes back to the last acknowledged entry and probes from there.
     pub fn report_unreachable(&mut self, replica: ReplicaId) {
         self.deferred(|raft| raft.report_unreachable(replica.0));
     }
@@ -780,7 +811,11 @@ impl MemberStep {
 /// Do the entries of an append follow its index without a gap?
 fn is_contiguous(message: &Message) -> bool {
     let follows = |(place, entry): (usize, &raft::prelude::Entry)| entry.index == message.index + 1 + place as u64;
-    message.msg_type() != MessageType::MsgAppend || message.entries.iter().enumerate().all(follows)
+    !is_append(message) || message.entries.iter().enumerate().all(follows)
+}
+
+pub fn is_append(message: &Message) -> bool {
+    message.msg_type() == MessageType::MsgAppend
 }
 
 pub fn is_from_a_leader(message: &Message) -> bool {

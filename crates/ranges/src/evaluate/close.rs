@@ -8,6 +8,7 @@ use rpc::{KvError, KvResult};
 
 use super::lock::AT_ONCE;
 use super::{Evaluation, Obstacle, engine_error};
+use crate::log_loop::Input;
 use crate::state;
 
 /// The same handshake as that of a reader of the whole range (rule 12), but for the reading.
@@ -36,6 +37,7 @@ pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<Ra
         // The state is taken here, after the look at announcements and intents: it has whatever they had become.
         let applied = state::applied(&*request.shared.engine.snapshot(), replica.range).map_err(engine_error)?;
         if request.confirm(&ticket).await {
+            request.shared.send(Input::BroadcastCommit(replica.range))?;
             return Ok(RangeReply::Closed { at: up_to, index: applied.index });
         }
     }

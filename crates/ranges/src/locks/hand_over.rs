@@ -20,7 +20,7 @@ const HELD_BYTES: usize = 24;
 
 impl Locks {
     /// In parts of about `part_bytes`; one at least.
-    pub fn encode(&self, part_bytes: usize) -> Vec<Bytes> {
+    pub fn encode(&self, part_bytes: usize, cluster_version: u32) -> Vec<Bytes> {
         let state = self.state.lock();
         let (mut parts, mut part, mut bytes) = (Vec::new(), Holders::new(), 0);
         for (key, held) in state.table.holders() {
@@ -33,7 +33,7 @@ impl Locks {
         }
         parts.push(part);
         let head = (state.id, parts.len() as u64);
-        parts.into_iter().map(|holders| encode_record(&(head, holders))).collect()
+        parts.into_iter().map(|holders| encode_record(&(head, holders), cluster_version)).collect()
     }
 
     /// Continues the table, under its number: whoever has a lock in it has held it all along.

@@ -203,7 +203,7 @@ async fn a_table_is_adopted_whole_or_not_at_all() {
     for key in ["a", "b", "c"] {
         old.acquire_now(TxnId(7), NodeId(1), &key.into(), LockMode::Update).unwrap();
     }
-    let parts = old.encode(0);
+    let parts = old.encode(0, 0);
     // The old leader has crashed in the middle, or the new one has restarted there.
     for some in [&parts[..2], &parts[1..]] {
         assert!(!new.adopt(some.to_vec()).unwrap());

@@ -60,6 +60,10 @@ pub enum Effect {
         range: RangeId,
         id: u64,
     },
+    /// An entry that followers must apply promptly: a split needs their votes, a merge and a comparison their state.
+    BroadcastCommit {
+        range: RangeId,
+    },
     /// The entry at this index is done with.
     Done {
         range: RangeId,
@@ -145,7 +149,7 @@ impl LogLoop {
             Effect::Intent { range, key, head } => {
                 if let Some(peer) = self.peers.get(&range) {
                     match head {
-                        Some(head) => peer.replica.intents.insert(key, head),
+                        Some(head) => peer.replica.intents.insert(&key, head),
                         None => peer.replica.intents.remove(&key),
                     }
                 }
@@ -169,6 +173,7 @@ impl LogLoop {
                     take_checksum(&self.shared, &peer.replica, &peer.identity, id);
                 }
             }
+            Effect::BroadcastCommit { range } => self.broadcast_commit(range),
             Effect::Done { range, index, term, answer } => self.done(range, index, term, answer),
         }
         Ok(())
@@ -228,6 +233,7 @@ fn apply_entries(
         let answer = apply_entry(engine, peer, &entry, changes)?;
         changes.effects.push(Effect::Done { range, index: entry.index, term: entry.term, answer });
     }
+    peer.applied_at_tick = peer.ticks();
     state::put_applied(&mut changes.batch, range, &peer.applied);
     Ok(())
 }
@@ -256,6 +262,9 @@ fn apply_entry(
         return Ok(Answer::NoOp(refusal));
     }
     let Some(command) = command else { return Ok(Answer::Applied) };
+    if !matches!(command.body, Body::Writes(_)) {
+        changes.effects.push(Effect::BroadcastCommit { range: peer.replica.range });
+    }
     match command.body {
         Body::Writes(writes) => apply_writes(peer, writes, changes)?,
         Body::Locks(part) => peer.note_left_locks(entry.index, part),

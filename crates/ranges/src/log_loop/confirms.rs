@@ -110,6 +110,11 @@ impl Confirms {
         self.renews = false;
     }
 
+    /// Whether a lease could be had in another term, but not in `term`.
+    pub fn needs_new_term(&self, term: u64) -> bool {
+        self.lease.is_some() && self.forfeited_in == Some(term)
+    }
+
     /// Leadership is over: whoever waits must ask again.
     pub fn clear(&mut self) {
         *self = Confirms { context: self.context, forfeited_in: self.forfeited_in, ..Confirms::new(self.lease) };

@@ -12,6 +12,12 @@
 //!
 //! Where nothing is locked there is nothing to log. If nobody else is elected this leader goes on, but not before it has written
 //! that into the log: the table there is no longer true, and the next leader must not find it at the end.
+//!
+//! A leader that has sent TimeoutNow has no lease for the rest of its term (rule 25). If the transfer fails, it therefore
+//! hands over to itself, which gives it a new term and keeps the locks.
+//!
+//! No step waits for the log without a limit. A drain that stalls is abandoned and the range is served again. Once the
+//! table is in the log, the range must not be served before another entry follows it, so a leader that stalls then steps down.
 
 use bytes::Bytes;
 use env::{Knobs, probe};
@@ -22,14 +28,38 @@ use crate::command::{self, Body};
 
 /// Ticks after which a transfer that was asked for is under way, or has failed.
 const TRANSFER_TICKS: u64 = 2;
+/// Election timeouts without an applied entry after which a leader whose lock table is in the log steps down.
+const LOGGED_TIMEOUTS: u64 = 5;
+/// Election timeouts between two attempts to get a new term, if the first was not possible.
+const RENEWAL_TIMEOUTS: u64 = 10;
 
 #[derive(Clone, Copy, Debug)]
 pub enum HandOver {
-    Waiting { to: ReplicaId, since_tick: u64 },
-    Draining { to: ReplicaId },
-    Logged { to: ReplicaId, at: u64 },
-    Transferring { since_tick: u64, logged: bool },
-    GoingOn { from: u64 },
+    Waiting {
+        to: ReplicaId,
+        since_tick: u64,
+    },
+    Draining {
+        to: ReplicaId,
+        since_tick: u64,
+    },
+    /// The drain stalled at this applied index. No hand-over pauses the range again before the log moves.
+    Blocked {
+        applied: u64,
+    },
+    Logged {
+        to: ReplicaId,
+        at: u64,
+        since_tick: u64,
+    },
+    Transferring {
+        since_tick: u64,
+        logged: bool,
+    },
+    GoingOn {
+        from: u64,
+        since_tick: u64,
+    },
 }
 
 /// What the last leader that went on purpose had locked.
@@ -41,7 +71,7 @@ pub struct LeftLocks {
 
 impl Peer {
     pub fn hand_over(&mut self, to: ReplicaId) {
-        if self.is_handing_over() || !self.consensus.is_leader() {
+        if !matches!(self.hand_over, None | Some(HandOver::Waiting { .. })) || !self.consensus.is_leader() {
             return;
         }
         if !self.may_take_over(to) {
@@ -54,52 +84,83 @@ impl Peer {
 
     /// Is the range paused for it?
     pub fn is_handing_over(&self) -> bool {
-        !matches!(self.hand_over, None | Some(HandOver::Waiting { .. }))
+        !matches!(self.hand_over, None | Some(HandOver::Waiting { .. } | HandOver::Blocked { .. }))
     }
 
     /// One step further, if its time has come.
-    pub fn advance_hand_over(&mut self, knobs: &Knobs) {
-        // Until it leads, it has not taken over the locks that may have been left to itself.
-        if let Some(HandOver::Waiting { to, .. }) = self.hand_over
-            && self.replica.leadership.view().leads
-            && self.close(knobs.election_ticks).any(|close| close == to)
-        {
+    pub fn advance_hand_over(&mut self, knobs: &Knobs, cluster_version: u32) {
+        let (now, timeout) = (self.ticks(), knobs.election_ticks);
+        if let Some(to) = self.ready_successor(timeout) {
             self.replica.leadership.pause();
-            self.hand_over = Some(HandOver::Draining { to });
+            self.hand_over = Some(HandOver::Draining { to, since_tick: now });
         }
-        self.hand_over = match self.hand_over {
-            None => return,
-            Some(HandOver::Waiting { since_tick, .. }) if self.ticks() > since_tick + knobs.election_ticks => None,
-            Some(HandOver::Draining { to }) if self.applied.index >= self.consensus.last_index() => {
-                Some(self.log_locks(to, knobs.lock_part_bytes))
+        let Some(step) = self.hand_over else { return };
+        let was_paused = self.is_handing_over();
+        let (applied, applied_at_tick) = (self.applied.index, self.applied_at_tick);
+        let is_drained = applied >= self.consensus.last_index();
+        let has_stalled = |since_tick: u64, limit: u64| now > since_tick.max(applied_at_tick) + limit;
+        self.hand_over = match step {
+            HandOver::Waiting { since_tick, .. } if now > since_tick + timeout => None,
+            HandOver::Draining { to, .. } if is_drained => {
+                Some(self.log_locks(to, knobs.lock_part_bytes, cluster_version))
             }
-            Some(HandOver::Logged { to, at }) if self.applied.index >= at => Some(self.transfer(to, true)),
-            Some(HandOver::Transferring { since_tick, logged })
-                if self.ticks() > since_tick + TRANSFER_TICKS && !self.consensus.is_transferring() =>
+            HandOver::Draining { since_tick, .. } if has_stalled(since_tick, timeout) => {
+                tracing::warn!(range = %self.replica.range, "leader transfer abandoned: the log does not commit");
+                Some(HandOver::Blocked { applied })
+            }
+            HandOver::Blocked { applied: blocked_at } if applied > blocked_at => None,
+            HandOver::Logged { to, at, .. } if applied >= at => Some(self.transfer(to, true)),
+            HandOver::Transferring { since_tick, logged }
+                if now > since_tick + TRANSFER_TICKS && !self.consensus.is_transferring() =>
             {
                 probe!("a_leader_was_not_taken_over_from");
+                if is_drained && self.should_renew_term() {
+                    // The range stays paused until the change of the term ends this hand-over.
+                    return self.consensus.renew_term();
+                }
                 match logged.then(|| self.log_table(vec![Bytes::new()])) {
                     None => None,
-                    Some(Some(from)) => Some(HandOver::GoingOn { from }),
+                    Some(Some(from)) => Some(HandOver::GoingOn { from, since_tick: now }),
                     // It cannot be said now: again at the next tick.
-                    Some(None) => Some(HandOver::Transferring { since_tick, logged }),
+                    Some(None) => Some(step),
                 }
             }
-            Some(HandOver::GoingOn { from }) if self.applied.index >= from => None,
-            waiting => waiting,
+            HandOver::GoingOn { from, .. } if applied >= from => None,
+            HandOver::Logged { since_tick, .. } | HandOver::GoingOn { since_tick, .. }
+                if has_stalled(since_tick, LOGGED_TIMEOUTS * timeout) =>
+            {
+                tracing::warn!(range = %self.replica.range, "stepping down: the log does not commit during a leader transfer");
+                self.void_lease();
+                return self.consensus.step_down();
+            }
+            _ => Some(step),
         };
-        if self.hand_over.is_none() {
+        if was_paused && !self.is_handing_over() {
             self.serve_if_possible();
         }
     }
 
-    fn log_locks(&mut self, to: ReplicaId, part_bytes: usize) -> HandOver {
+    /// The replica for which the range is to be paused now, if any.
+    fn ready_successor(&self, timeout: u64) -> Option<ReplicaId> {
+        let to = match self.hand_over {
+            Some(HandOver::Waiting { to, .. }) => self.close(timeout).find(|close| *close == to)?,
+            None if self.ticks().is_multiple_of(RENEWAL_TIMEOUTS * timeout) && self.should_renew_term() => {
+                self.replica.id
+            }
+            _ => return None,
+        };
+        // Until it leads, it has not taken over the locks that may have been left to itself.
+        self.replica.leadership.view().leads.then_some(to)
+    }
+
+    fn log_locks(&mut self, to: ReplicaId, part_bytes: usize, cluster_version: u32) -> HandOver {
         if self.replica.locks.is_empty() {
             return self.transfer(to, false);
         }
-        match self.log_table(self.replica.locks.encode(part_bytes)) {
-            Some(at) => HandOver::Logged { to, at },
-            None => HandOver::GoingOn { from: self.applied.index },
+        let since_tick = self.ticks();
+        match self.log_table(self.replica.locks.encode(part_bytes, cluster_version)) {
+            Some(at) => HandOver::Logged { to, at, since_tick },
+            None => HandOver::GoingOn { from: self.applied.index, since_tick },
         }
     }
 
@@ -114,7 +175,9 @@ impl Peer {
     }
 
     fn transfer(&mut self, to: ReplicaId, logged: bool) -> HandOver {
-        self.consensus.transfer_leader(to);
+        if to != self.replica.id {
+            self.consensus.transfer_leader(to);
+        }
         HandOver::Transferring { since_tick: self.ticks(), logged }
     }
 

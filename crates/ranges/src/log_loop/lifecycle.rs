@@ -3,7 +3,7 @@
 use env::probe;
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor};
-use rpc::{KvError, KvResult, RaftEnvelope};
+use rpc::{KvError, KvResult};
 use storage::{Batch, Durability, RaftLog};
 
 use super::LogLoop;
@@ -303,14 +303,10 @@ impl LogLoop {
         for (identity, others) in asking.chain(broken) {
             let mut alone = identity.descriptor.clone();
             alone.replicas.retain(|replica| replica.replica == identity.replica);
-            let question = PeerMessage::Introduce(alone).encode();
+            let question = PeerMessage::Introduce(alone);
             for other in others.replicas.iter().filter(|other| other.replica != identity.replica) {
-                self.outbox.entry(other.node).or_default().push(RaftEnvelope {
-                    range: identity.descriptor.id,
-                    from: (self.shared.node, identity.replica),
-                    to: (other.node, other.replica),
-                    message: question.clone(),
-                });
+                let (from, to) = ((self.shared.node, identity.replica), (other.node, other.replica));
+                self.outbox.entry(other.node).or_default().push(question.envelope(identity.descriptor.id, from, to));
             }
         }
     }
@@ -322,9 +318,9 @@ impl LogLoop {
         for Departed { range, to, .. } in &self.departed {
             let Some(peer) = self.peers.get_mut(range).filter(|peer| peer.consensus.is_leader()) else { continue };
             if peer.consensus.knows_members_for_good() {
-                let message = PeerMessage::Retire(peer.descriptor().clone()).encode();
+                let message = PeerMessage::Retire(peer.descriptor().clone());
                 let from = (self.shared.node, peer.replica.id);
-                self.outbox.entry(to.0).or_default().push(RaftEnvelope { range: *range, from, to: *to, message });
+                self.outbox.entry(to.0).or_default().push(message.envelope(*range, from, *to));
             }
         }
     }

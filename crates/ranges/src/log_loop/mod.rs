@@ -13,7 +13,8 @@
 //! * **Group commit is the shape of the loop.** While a sync is under way the loop goes on: it steps,
 //!   appends and applies; all that was appended meanwhile shares the next sync.
 //! * **A sole voter's commit** is one hop to this loop and one wake-up: with few entries the loop syncs by
-//!   itself instead of handing the sync to another thread.
+//!   itself instead of handing the sync to another thread. It applies first, so that no committed entry waits for the
+//!   sync of later ones.
 //! * **Missed ticks are dropped**, never delivered in a burst.
 //! * The first error of the engine ends the loop and, through a callback, the node. Nothing is retried.
 //! * The clock is read before what it is compared with: leases count from before their question left, silence from after
@@ -22,6 +23,7 @@
 //!   down by itself.
 
 mod apply;
+mod catch_up;
 mod confirms;
 mod early;
 mod hand_over;
@@ -40,7 +42,7 @@ use std::time::Duration;
 use env::{BoxFuture, Mono, buggify, hesitate, moment, probe};
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::RangeDescriptor;
-use rpc::{KvResult, RaftEnvelope};
+use rpc::{KvResult, LinkHealth, RaftEnvelope};
 use storage::{Batch, Durability};
 use tokio::sync::{mpsc, oneshot};
 
@@ -73,6 +75,13 @@ pub enum Input {
         reply: oneshot::Sender<bool>,
     },
     Messages(Vec<RaftEnvelope>),
+    /// Appends to `node` are being lost, or get through again.
+    LinkChanged {
+        node: NodeId,
+        health: LinkHealth,
+    },
+    /// A follower waits for the commit index, so it should not have to wait for the next heartbeat.
+    BroadcastCommit(RangeId),
     Transfer {
         range: RangeId,
         to: ReplicaId,
@@ -135,6 +144,7 @@ pub struct LogLoop {
     /// Replicas that tick.
     awake: BTreeSet<RangeId>,
     beats: sleep::Beats,
+    catch_up: catch_up::CatchUp,
     /// Tells this run of the loop from earlier ones on the same node.
     life: u64,
     outbox: BTreeMap<NodeId, Vec<RaftEnvelope>>,
@@ -210,6 +220,7 @@ impl LogLoop {
             dirty: BTreeSet::new(),
             awake: BTreeSet::new(),
             beats: sleep::Beats::default(),
+            catch_up: catch_up::CatchUp::new(ticked_at),
             life,
             outbox: BTreeMap::new(),
             unsynced: BTreeMap::new(),
@@ -347,6 +358,11 @@ impl LogLoop {
                     self.receive(envelope, now);
                 }
             }
+            Input::LinkChanged { node, health } => self.link_changed(node, health),
+            Input::BroadcastCommit(range) => {
+                self.stir(range);
+                self.broadcast_commit(range);
+            }
             Input::Transfer { range, to } => {
                 self.stir(range);
                 if let Some(peer) = self.touch(range) {
@@ -418,8 +434,12 @@ impl LogLoop {
             moment!(&self.shared.env, "proposed");
         }
         self.send();
-        self.begin_sync()?;
+        // A sync on another thread runs beside the apply; one on this thread follows it.
+        if !self.syncs_inline() {
+            self.begin_sync()?;
+        }
         self.apply(committed)?;
+        self.begin_sync()?;
         self.flush_if_due();
         Ok(())
     }
@@ -430,7 +450,7 @@ impl LogLoop {
         if peer.halted.is_some() {
             return;
         }
-        peer.advance_hand_over(self.shared.env.knobs());
+        peer.advance_hand_over(self.shared.env.knobs(), self.shared.cluster_version());
         peer.ask_for_confirmation(now);
         match peer.consensus.poll(log) {
             Ok(None) => {}
@@ -498,14 +518,19 @@ impl LogLoop {
         self.syncing.as_ref().is_some_and(|syncing| syncing.covers.contains_key(&range))
     }
 
+    /// Whether the loop's own thread does the next sync.
+    fn syncs_inline(&self) -> bool {
+        let few = self.unsynced_entries <= self.shared.env.knobs().inline_sync_entries;
+        let alone = |range: &RangeId| self.peers.get(range).is_none_or(|peer| peer.consensus.is_sole_voter());
+        self.is_replaying() || few && self.unsynced.keys().all(alone)
+    }
+
     /// Starts the sync of all that was written since the last one began, unless one is under way.
     fn begin_sync(&mut self) -> storage::Result<()> {
         if self.syncing.is_some() || self.unsynced.is_empty() {
             return Ok(());
         }
-        let few = self.unsynced_entries <= self.shared.env.knobs().inline_sync_entries;
-        let alone = |range: &RangeId| self.peers.get(range).is_none_or(|peer| peer.consensus.is_sole_voter());
-        let inline = few && self.unsynced.keys().all(alone);
+        let inline = self.syncs_inline();
         let covers = std::mem::take(&mut self.unsynced);
         self.shared.metrics.entries_synced.inc_by(std::mem::take(&mut self.unsynced_entries) as u64);
         if env::sabotage("skip_sync") {
@@ -516,9 +541,8 @@ impl LogLoop {
             self.shared.metrics.note_sync(self.shared.env.now().since(since));
             self.synced(covers);
         } else {
-            let (engine, env) = (self.shared.engine.clone(), self.shared.env.clone());
-            let since = env.now();
-            let done = Box::pin(async move { env.blocking(move || engine.sync()).await });
+            let (engine, since) = (self.shared.engine.clone(), self.shared.env.now());
+            let done = Box::pin(self.shared.env.blocking(move || engine.sync()));
             self.syncing = Some(Syncing { since, covers, done });
         }
         Ok(())
@@ -578,6 +602,7 @@ impl LogLoop {
             self.tell_the_departed();
             self.drop_abandoned_parts(now);
         }
+        self.check_catch_up(now);
         self.beat();
         self.send();
     }
@@ -635,7 +660,7 @@ impl LogLoop {
 
     /// Must have been read from the network: nothing in it is believed before it was checked.
     fn receive(&mut self, envelope: RaftEnvelope, now: Mono) {
-        let RaftEnvelope { range, from, to, message } = envelope;
+        let RaftEnvelope { range, from, to, message, lane: _ } = envelope;
         if to.0 != self.shared.node || self.shared.given_up.contains(&from.0) {
             return;
         }
@@ -658,8 +683,8 @@ impl LogLoop {
         let Some(peer) = self.peers.get_mut(&range) else {
             if let Some(descriptor) = self.taken_in.get(&range) {
                 // Someone was left behind when the range became part of another one.
-                let message = PeerMessage::Retire(descriptor.clone()).encode();
-                self.outbox.entry(from.0).or_default().push(RaftEnvelope { range, from: to, to: from, message });
+                let retire = PeerMessage::Retire(descriptor.clone()).envelope(range, to, from);
+                self.outbox.entry(from.0).or_default().push(retire);
                 return;
             }
             if let PeerMessage::Raft(message) = message
@@ -713,6 +738,9 @@ impl LogLoop {
         if peer.halted.is_some() || message.from != from.0 || message.to != peer.replica.id.0 {
             return;
         }
+        if is_from_a_leader(&message) && message.term >= peer.consensus.term() {
+            self.catch_up.heard_leader(range, message.commit, self.ticks, now);
+        }
         self.tell_if_stranger(range, from);
         self.wake_for(range, &message);
         let hears = |peer: &Peer| peer.consensus.may_take_over(now) && !self.is_leaving;
@@ -723,6 +751,26 @@ impl LogLoop {
         let Some(peer) = self.touch(range) else { return };
         if let Err(defect) = peer.consensus.step(message, now) {
             self.quarantine(range, &defect);
+        }
+    }
+
+    /// Leaders stop streaming entries into a lossy link, and resend what is missing as soon as it is restored. Sleeping
+    /// ranges have nothing to resend.
+    fn link_changed(&mut self, node: NodeId, health: LinkHealth) {
+        for range in &self.awake {
+            let Some(peer) = self.peers.get_mut(range).filter(|peer| peer.halted.is_none()) else { continue };
+            let Some(follower) = peer.lagging_follower_on(node) else { continue };
+            peer.consensus.report_unreachable(follower);
+            if health == LinkHealth::Restored {
+                peer.consensus.heartbeat_now();
+                self.dirty.insert(*range);
+            }
+        }
+    }
+
+    fn broadcast_commit(&mut self, range: RangeId) {
+        if let Some(peer) = self.touch(range).filter(|peer| peer.halted.is_none()) {
+            peer.consensus.broadcast_commit();
         }
     }
 
@@ -770,12 +818,7 @@ impl LogLoop {
         let Some(peer) = self.peers.get(&range) else { return };
         let Some(node) = peer.node_of(to) else { return };
         let from = (self.shared.node, peer.replica.id);
-        self.outbox.entry(node).or_default().push(RaftEnvelope {
-            range,
-            from,
-            to: (node, to),
-            message: message.encode(),
-        });
+        self.outbox.entry(node).or_default().push(message.envelope(range, from, (node, to)));
     }
 
     fn send(&mut self) {

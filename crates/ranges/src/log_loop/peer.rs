@@ -25,6 +25,8 @@ pub struct Peer {
     pub replica: Arc<Replica>,
     pub identity: Identity,
     pub applied: Applied,
+    /// The tick of this replica at which it last applied an entry.
+    pub applied_at_tick: u64,
     pub consensus: Consensus,
     pub log_size: LogSize,
     /// Applied up to here, and flushed: the log below is not needed for this replica's own sake.
@@ -99,6 +101,7 @@ impl Peer {
             log_size: LogSize::new(consensus.first_index()),
             replica,
             durable: 0,
+            applied_at_tick: 0,
             applied,
             consensus,
             incoming: None,
@@ -487,7 +490,23 @@ impl Peer {
         }
     }
 
+    /// Whether this leader has forfeited its lease and could win it back in a new term now.
+    pub fn should_renew_term(&self) -> bool {
+        self.confirms.needs_new_term(self.consensus.term())
+            && self.consensus.is_leader()
+            && !self.consensus.is_sole_voter()
+            && !self.consensus.is_joint()
+            && self.consensus.can_be_elected(|voter| self.may_take_over(voter))
+    }
+
     // ---- the others ----
+
+    /// For a leader: the follower on `node`, if it has not acknowledged the whole log.
+    pub fn lagging_follower_on(&self, node: NodeId) -> Option<ReplicaId> {
+        let last = self.consensus.last_index();
+        let mut followers = self.consensus.peers().into_iter();
+        followers.find(|(id, peer)| peer.matched < last && self.node_of(*id) == Some(node)).map(|(id, _)| id)
+    }
 
     /// Messages to replicas that have not been heard of: perhaps their nodes do not have them. From a candidate, too:
     /// a node that was sent a snapshot from beyond a split knows nothing of the right side, and its vote may be needed.

@@ -22,14 +22,15 @@ impl LogLoop {
         self.shared.engine.flush()
     }
 
+    /// A replay polls no futures, so all its syncs are inline.
+    pub(super) fn is_replaying(&self) -> bool {
+        self.kept.is_some()
+    }
+
     /// Turns until there is nothing to do.
     fn work_off(&mut self) -> storage::Result<()> {
-        while !self.dirty.is_empty() || self.syncing.is_some() {
+        while !self.dirty.is_empty() {
             self.turn()?;
-            if let Some(syncing) = self.syncing.take() {
-                self.shared.engine.sync()?;
-                self.synced(syncing.covers);
-            }
         }
         Ok(())
     }

@@ -23,7 +23,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use env::probe;
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
-use rpc::RaftEnvelope;
 
 use super::LogLoop;
 use super::peer::Peer;
@@ -160,6 +159,7 @@ impl LogLoop {
             probe!("a_range_fell_asleep");
             peer.sleep.round = None;
             peer.sleep.is_asleep = true;
+            peer.replica.cache.collapse();
             self.awake.remove(&range);
             for node in peer.consensus.peers().into_keys().filter_map(|id| peer.node_of(id)) {
                 self.beats.expect(node, self.ticks);
@@ -178,12 +178,11 @@ impl LogLoop {
             self.beats.company = nodes.filter(|node| *node != self.shared.node).collect();
         }
         if self.ticks.is_multiple_of(knobs.heartbeat_ticks.max(1)) && !self.beats.company.is_empty() {
-            let message = PeerMessage::Beat { life: self.life }.encode();
+            let message = PeerMessage::Beat { life: self.life };
             let (range, replica) = NOBODY;
             for node in &self.beats.company {
                 let (from, to) = ((self.shared.node, replica), (*node, replica));
-                let envelope = RaftEnvelope { range, from, to, message: message.clone() };
-                self.outbox.entry(*node).or_default().push(envelope);
+                self.outbox.entry(*node).or_default().push(message.envelope(range, from, to));
             }
         }
         let limit = knobs.election_ticks;

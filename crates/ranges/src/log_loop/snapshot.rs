@@ -27,7 +27,6 @@ use bytes::Bytes;
 use env::{Mono, hesitate, moment, probe};
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 use parking_lot::Mutex;
-use rpc::RaftEnvelope;
 use storage::{Batch, Durability, Engine};
 use tokio::sync::mpsc;
 
@@ -439,7 +438,7 @@ impl Transfer {
     }
 
     fn bytes_a_second(&self) -> usize {
-        usize::try_from(self.shared.env.knobs().snapshot_rate).unwrap_or(usize::MAX)
+        usize::try_from(self.shared.env.knobs().snapshot_rate.get()).unwrap_or(usize::MAX)
     }
 
     /// Waits until what has left before has had its time; not so long that the receiver gives up, whatever a row's size.
@@ -460,13 +459,10 @@ impl Transfer {
 
     /// Sends a part until everything below `wanted` is acknowledged.
     async fn send(&mut self, message: &PeerMessage, wanted: u64) -> bool {
-        let message = message.encode();
+        let envelope = message.envelope(self.range, (self.shared.node, self.from), self.to);
         let patience = self.shared.env.knobs().rpc_timeout;
         for _ in 0..TRIES_MAX {
-            let (node, to) = self.to;
-            let from = (self.shared.node, self.from);
-            let envelope = RaftEnvelope { range: self.range, from, to: (node, to), message: message.clone() };
-            self.shared.network.send_raft(node, vec![envelope]);
+            self.shared.network.send_raft(self.to.0, vec![envelope.clone()]);
             let env = self.shared.env.clone();
             match env.timeout(patience, self.acknowledgement(wanted)).await {
                 Some(arrived) => return arrived,

@@ -20,7 +20,7 @@ use rand::{Rng, SeedableRng};
 use ranges::peer_message::PeerMessage;
 use ranges::{Outside, Store, StoreConfig, state};
 use rpc::range::*;
-use rpc::{BoxFuture, KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
+use rpc::{BoxFuture, KvError, KvResult, Lane, Network, NetworkError, RaftEnvelope, Request, Response};
 use storage::memory::Faults;
 use storage::{Batch, Durability, Engine as _, Family, MemoryDisk, MemoryEngine, Room};
 
@@ -34,6 +34,8 @@ pub struct World {
     cut: Mutex<BTreeSet<(NodeId, NodeId)>>,
     /// Parts of these ranges' snapshots do not arrive.
     lost_snapshots: Mutex<BTreeSet<RangeId>>,
+    /// Appends to these nodes do not arrive; heartbeats do.
+    lost_appends: Mutex<BTreeSet<NodeId>>,
     /// How long answers to requests of nodes are on their way.
     answers_take: Mutex<Duration>,
     clock: AtomicU64,
@@ -159,6 +161,7 @@ impl Network for Wires {
                 let lost = random.random_range(0..1000) < self.world.loss_permille.load(Ordering::SeqCst);
                 (lost, Duration::from_micros(random.random_range(200..3_000)))
             };
+            let lost = lost || envelope.lane == Lane::Log && self.world.lost_appends.lock().contains(&to);
             if lost || self.world.cut.lock().contains(&(self.from, to)) || self.world.is_lost_part(&envelope) {
                 continue;
             }
@@ -211,6 +214,7 @@ impl Cluster {
             loss_permille: AtomicU64::new(0),
             cut: Mutex::default(),
             lost_snapshots: Mutex::default(),
+            lost_appends: Mutex::default(),
             answers_take: Mutex::default(),
             clock: AtomicU64::new(1000),
             raft_messages: AtomicU64::new(0),
@@ -346,6 +350,11 @@ impl Cluster {
         } else {
             ranges.remove(&RangeId(range))
         };
+    }
+
+    /// From now on appends to exactly these nodes are lost.
+    pub fn lose_appends_to(&self, nodes: &[u64]) {
+        *self.world.lost_appends.lock() = nodes.iter().copied().map(NodeId).collect();
     }
 
     pub fn delay_answers(&self, by: Duration) {

@@ -29,12 +29,14 @@ mod error;
 mod range;
 mod wire;
 
+use std::ops::RangeInclusive;
+
 use bytes::Bytes;
 use thiserror::Error;
 
 pub use wire::{Input, Output, Wire};
 
-use crate::{RaftEnvelope, Request, Response};
+use crate::{Lane, RaftEnvelope, Request, Response};
 
 /// The version of the messages that this build writes.
 pub const VERSION: u8 = 2;
@@ -44,6 +46,12 @@ pub const VERSION_MIN: u8 = 2;
 
 /// The oldest version in which a record on disk may have been written.
 const RECORD_VERSION_MIN: u8 = 1;
+
+/// The versions in which records are written, oldest first, each with the cluster version that allows it.
+///
+/// Any member of the cluster may read a record later, so raising [`VERSION`] does not change records. A field that has to
+/// be persisted needs a row here as well.
+const RECORD_VERSIONS: &[(u8, u32)] = &[(2, 0)];
 
 /// Why bytes are not a message.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -71,7 +79,36 @@ wire::wire_enum!(Response {
     2 => Cluster(result),
 });
 
-wire::wire_struct!(RaftEnvelope { range, from, to, message });
+wire::wire_struct!(RaftEnvelope { range, from, to, message, lane });
+
+/// The lane matters to the sender only and takes no bytes.
+impl Wire for Lane {
+    fn put(&self, _: &mut Output<'_>) {}
+
+    fn take(_: &mut Input) -> Result<Lane, DecodeError> {
+        Ok(Lane::default())
+    }
+}
+
+#[cfg(test)]
+impl wire::Sample for Lane {
+    fn sample(_: &mut wire::Choices<'_>) -> Lane {
+        Lane::default()
+    }
+}
+
+/// The versions to try, in order, on a peer with which no connection has negotiated one.
+pub fn versions_newest_first() -> impl Iterator<Item = u8> {
+    (VERSION_MIN..=VERSION).rev()
+}
+
+/// The version of an encoded message, if this build speaks it.
+pub fn version_of(message: &[u8]) -> Result<u8, DecodeError> {
+    match *message.first().ok_or(DecodeError::Truncated)? {
+        version @ VERSION_MIN..=VERSION => Ok(version),
+        version => Err(DecodeError::UnknownVersion(version)),
+    }
+}
 
 pub fn encode_request(request: &Request) -> Bytes {
     encode(request, VERSION)
@@ -98,17 +135,27 @@ pub fn decode_raft(bytes: Bytes) -> Result<RaftEnvelope, DecodeError> {
 }
 
 /// Any of this crate's types, and lists and pairs of them, in the form they have on the wire: also how
-/// `placement` and `node` keep them on disk.
-pub fn encode_record(record: &impl Wire) -> Bytes {
-    encode(record, VERSION)
+/// `placement` and `node` keep them on disk. Every build that can work at `cluster_version` reads the result; pass 0 if
+/// the cluster version is not known yet.
+pub fn encode_record(record: &impl Wire, cluster_version: u32) -> Bytes {
+    let version = record_version(RECORD_VERSIONS, cluster_version);
+    let mut bytes = vec![version];
+    record.put(&mut Output { bytes: &mut bytes, version });
+    bytes.into()
+}
+
+fn record_version(versions: &[(u8, u32)], cluster_version: u32) -> u8 {
+    let allowed = versions.iter().rfind(|(_, since)| *since <= cluster_version);
+    allowed.unwrap_or(&versions[0]).0
 }
 
 /// Records outlive the builds that wrote them: what is kept has not changed since [`RECORD_VERSION_MIN`].
 pub fn decode_record<T: Wire>(bytes: Bytes) -> Result<T, DecodeError> {
-    decode_since(RECORD_VERSION_MIN, bytes)
+    decode_within(RECORD_VERSION_MIN..=record_version(RECORD_VERSIONS, u32::MAX), bytes)
 }
 
-pub(crate) fn encode(message: &impl Wire, version: u8) -> Bytes {
+/// Encodes a message for a peer that speaks `version`.
+pub fn encode(message: &impl Wire, version: u8) -> Bytes {
     let mut bytes = Vec::with_capacity(128);
     encode_into(message, version, &mut bytes);
     bytes.into()
@@ -122,12 +169,12 @@ pub(crate) fn encode_into(message: &impl Wire, version: u8, bytes: &mut Vec<u8>)
 }
 
 pub(crate) fn decode<T: Wire>(bytes: Bytes) -> Result<T, DecodeError> {
-    decode_since(VERSION_MIN, bytes)
+    decode_within(VERSION_MIN..=VERSION, bytes)
 }
 
-fn decode_since<T: Wire>(oldest: u8, mut bytes: Bytes) -> Result<T, DecodeError> {
+fn decode_within<T: Wire>(versions: RangeInclusive<u8>, mut bytes: Bytes) -> Result<T, DecodeError> {
     let version = *bytes.first().ok_or(DecodeError::Truncated)?;
-    if !(oldest..=VERSION).contains(&version) {
+    if !versions.contains(&version) {
         return Err(DecodeError::UnknownVersion(version));
     }
     let body = bytes.split_off(1);
@@ -207,5 +254,17 @@ mod tests {
         let mut bytes = encode_request(&Request::sample(&mut wire::Choices::new(&[]))).to_vec();
         bytes.push(0);
         assert_eq!(decode_request(bytes.into()).unwrap_err(), DecodeError::TrailingBytes { bytes: 1 });
+    }
+
+    #[test]
+    fn records_change_with_the_cluster_version_only() {
+        let written_at = |cluster_version| record_version(&[(2, 0), (3, 5)], cluster_version);
+        assert_eq!([0, 4, 5, 6].map(written_at), [2, 2, 3, 3]);
+        // Builds that work at cluster version 2 read no record above version 2.
+        for cluster_version in 0..=2 {
+            let record = encode_record(&7_u64, cluster_version);
+            assert_eq!(record[..], [2, 7]);
+            assert_eq!(decode_record::<u64>(record), Ok(7));
+        }
     }
 }

@@ -104,7 +104,7 @@ impl Peer for Acceptor {
         let service = self.shared.service().ok_or_else(|| Status::unavailable("the node is not ready"))?;
         let response = service.call(known.peer, request).await;
         let greeting = Some(identity.greeting(known.peer));
-        Ok(tonic::Response::new(Answer { greeting, response: codec::encode_response(&response) }))
+        Ok(tonic::Response::new(Answer { greeting, response: codec::encode(&response, known.version) }))
     }
 }
 
@@ -119,11 +119,13 @@ impl Acceptor {
         let Some(Frame { content: Some(Content::Greeting(greeting)) }) = first else {
             return Err(Status::failed_precondition("it did not greet"));
         };
-        self.shared.identity().accept_node(&greeting).map_err(|why| {
+        let known = self.shared.identity().accept_node(&greeting).map_err(|why| {
             // It tries again every second, and has the reason in its own log.
             tracing::debug!(peer = greeting.node, why, "refused a peer");
             Status::failed_precondition(why)
-        })
+        })?;
+        self.shared.greeted_by(known.peer);
+        Ok(known)
     }
 
     fn answers(&self, to: Acquaintance) -> (Arc<Outbox>, FrameStream) {

@@ -5,10 +5,14 @@
 //!                      └────────failed or refused──────────────────────▲
 //! ```
 //!
-//! While it rests every call fails at once with what went wrong last, so a dead peer costs nobody a wait.
+//! While it rests every call fails at once with what went wrong last, so a dead peer costs nobody a wait. The rest
+//! ends early when the peer connects to this node.
+//!
+//! Raft messages are queued while the link connects. They are dropped while it rests and when the peer does not keep up;
+//! the service is told when that begins and ends ([`LinkHealth`]).
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -16,15 +20,15 @@ use bytes::Bytes;
 use futures::StreamExt;
 use keyspace::NodeId;
 use parking_lot::Mutex;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tonic::Streaming;
 
 use super::proto::Frame;
 use super::proto::frame::Content;
 use super::proto::peer_client::PeerClient;
 use super::{Class, Shared, endpoint, reason};
-use crate::batch::{self, FRAME_BYTES_MAX, Frames, Kind, NotSent, Outbox};
-use crate::{NetworkError, RaftEnvelope, Request, Response, codec};
+use crate::batch::{self, FRAME_BYTES_MAX, Frames, Kind, NotSent, OUTBOX_BYTES_MAX, Outbox};
+use crate::{Lane, LinkHealth, NetworkError, RaftEnvelope, Request, Response, codec};
 
 const REST_MIN: Duration = Duration::from_millis(20);
 const REST_MAX: Duration = Duration::from_secs(1);
@@ -38,6 +42,18 @@ pub struct Link {
     next_rest: Mutex<Duration>,
     /// Why the peer refused us last. Where a node was replaced, it is the same for ever.
     refusal: Mutex<Option<String>>,
+    /// Locked while the state leaves `Connecting`, so that no message is stranded here or overtaken.
+    queued: Mutex<Queued>,
+    peer_is_up: Notify,
+    /// The service was last told [`LinkHealth::Lossy`].
+    is_lossy: AtomicBool,
+}
+
+/// Raft messages that wait for the connection.
+#[derive(Default)]
+struct Queued {
+    envelopes: Vec<RaftEnvelope>,
+    bytes: usize,
 }
 
 #[derive(Clone)]
@@ -52,6 +68,8 @@ struct Connection {
     outbox: Arc<Outbox>,
     version: u8,
     ids: AtomicU64,
+    /// Raft resends an oversized message with every heartbeat; it is logged once.
+    has_logged_too_large: AtomicBool,
     /// Who waits for which answer. `None` when the connection has ended: nobody may begin to wait.
     waiting: Mutex<Option<BTreeMap<u64, oneshot::Sender<Answer>>>>,
 }
@@ -64,7 +82,17 @@ enum Answer {
 impl Link {
     pub fn new(shared: &Arc<Shared>, peer: NodeId, class: Class) -> Link {
         let (shared, state) = (Arc::downgrade(shared), watch::Sender::new(State::Idle));
-        Link { shared, peer, class, state, next_rest: Mutex::new(REST_MIN), refusal: Mutex::default() }
+        Link {
+            shared,
+            peer,
+            class,
+            state,
+            next_rest: Mutex::new(REST_MIN),
+            refusal: Mutex::default(),
+            queued: Mutex::default(),
+            peer_is_up: Notify::new(),
+            is_lossy: AtomicBool::new(false),
+        }
     }
 
     pub async fn call(self: &Arc<Self>, request: Request) -> Result<Response, NetworkError> {
@@ -86,13 +114,47 @@ impl Link {
         }
     }
 
-    /// Lost when the peer is not there or does not keep up; the first ones wait for the connection.
-    pub fn send_raft(self: &Arc<Self>, envelope: &RaftEnvelope) {
+    /// Sends the message, or queues it until the link has connected. Never waits.
+    pub fn send_raft(self: &Arc<Self>, envelope: RaftEnvelope) {
+        let mut queued = self.queued.lock();
         match self.start() {
-            State::Up(connection) => {
-                let _may_be_lost = connection.outbox.push(Kind::Raft, 0, envelope, connection.version);
+            State::Up(connection) => self.push_raft(&connection, &envelope),
+            State::Idle | State::Connecting if queued.bytes <= OUTBOX_BYTES_MAX => {
+                queued.bytes += envelope.message.len();
+                queued.envelopes.push(envelope);
             }
-            State::Idle | State::Connecting | State::Resting(_) => {}
+            State::Idle | State::Connecting | State::Resting(_) => self.report(LinkHealth::Lossy),
+        }
+    }
+
+    /// Ends the current rest, or skips the next one if a connection attempt is under way.
+    pub fn end_backoff(&self) {
+        if !matches!(*self.state.borrow(), State::Up(_)) {
+            self.peer_is_up.notify_one();
+        }
+    }
+
+    fn push_raft(&self, connection: &Connection, envelope: &RaftEnvelope) {
+        match connection.outbox.push(Kind::Raft, 0, envelope, connection.version) {
+            Ok(()) => self.report(LinkHealth::Restored),
+            Err(NotSent::Closed | NotSent::Full) => self.report(LinkHealth::Lossy),
+            Err(NotSent::TooLarge { bytes }) => {
+                if !connection.has_logged_too_large.swap(true, Ordering::Relaxed) {
+                    let (peer, range) = (self.peer, envelope.range);
+                    tracing::error!(%peer, %range, bytes, "a raft message is too large to send: the range cannot replicate");
+                }
+            }
+        }
+    }
+
+    /// Tells the service of changes. Only lost appends need repair: other messages are repeated on a timer.
+    fn report(&self, health: LinkHealth) {
+        let is_lossy = health == LinkHealth::Lossy;
+        if self.class == Class::Raft(Lane::Log)
+            && self.is_lossy.swap(is_lossy, Ordering::Relaxed) != is_lossy
+            && let Some(service) = self.shared.upgrade().and_then(|shared| shared.service())
+        {
+            service.raft_link_changed(self.peer, health);
         }
     }
 
@@ -135,10 +197,11 @@ impl Link {
 
     /// Connects, serves the connection to its end, rests. The rest is longer after each failure in a row.
     async fn run(self: Arc<Self>) {
-        let (error, rest) = match self.connect().await {
+        let connected = self.connect().await;
+        let was_up = connected.is_ok();
+        let (error, rest) = match connected {
             Ok((connection, incoming)) => {
-                *self.refusal.lock() = None;
-                self.state.send_replace(State::Up(connection.clone()));
+                self.come_up(&connection);
                 self.serve(&connection, incoming).await;
                 connection.end();
                 (NetworkError::Unreachable(self.peer), REST_MIN)
@@ -147,10 +210,32 @@ impl Link {
         };
         tracing::debug!(peer = %self.peer, class = ?self.class, %error, "no connection");
         *self.next_rest.lock() = (rest * 2).min(REST_MAX);
-        self.state.send_replace(State::Resting(error));
+        self.go_down(error);
         let Some(scheduler) = self.shared.upgrade().map(|shared| shared.scheduler.clone()) else { return };
-        scheduler.sleep(rest).await;
+        let was_greeted = scheduler.timeout(rest, self.peer_is_up.notified()).await.is_some();
         self.state.send_replace(State::Idle);
+        // Lost appends are sent again as soon as the link is back, so it does not wait for the next message.
+        let is_open = self.shared.upgrade().is_some_and(|shared| !*shared.closed.borrow());
+        if is_open && (was_up || was_greeted) && self.is_lossy.load(Ordering::Relaxed) {
+            self.start();
+        }
+    }
+
+    fn come_up(&self, connection: &Arc<Connection>) {
+        *self.refusal.lock() = None;
+        let mut queued = self.queued.lock();
+        for envelope in std::mem::take(&mut *queued).envelopes {
+            self.push_raft(connection, &envelope);
+        }
+        self.state.send_replace(State::Up(connection.clone()));
+        self.report(LinkHealth::Restored);
+    }
+
+    fn go_down(&self, error: NetworkError) {
+        let mut queued = self.queued.lock();
+        *queued = Queued::default();
+        self.state.send_replace(State::Resting(error));
+        self.report(LinkHealth::Lossy);
     }
 
     async fn connect(&self) -> Result<(Arc<Connection>, Streaming<Frame>), NetworkError> {
@@ -174,7 +259,7 @@ impl Link {
         let greet = async {
             let answer = match self.class {
                 Class::Requests => client.requests(frames).await,
-                Class::Raft | Class::RaftBulk => client.raft(frames).await,
+                Class::Raft(_) => client.raft(frames).await,
             };
             let mut incoming = answer?.into_inner();
             let first = incoming.message().await?;
@@ -202,6 +287,7 @@ impl Link {
             outbox,
             version: known.version,
             ids: AtomicU64::new(1),
+            has_logged_too_large: AtomicBool::new(false),
             waiting: Mutex::new(Some(BTreeMap::new())),
         };
         Ok((Arc::new(connection), incoming))

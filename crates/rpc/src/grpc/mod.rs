@@ -3,7 +3,7 @@
 //! ```text
 //!   node 1                                         node 2
 //!   Link(2, Requests) ══ one stream, for as long as both live ══► Acceptor ─► Service
-//!   Link(2, Raft)     ══ another connection                   ══► Acceptor ─► Service
+//!   Link(2, Raft(…))  ══ another connection for each lane     ══► Acceptor ─► Service
 //!   Acceptor ◄══ the same the other way round                 ══  Link(1, …)
 //! ```
 //!
@@ -13,7 +13,7 @@
 //! * [`acceptor`] is the side that answers.
 //! * [`greeting`]: both sides say who they are and which versions they speak, and refuse what does not fit.
 //!
-//! Raft messages have a connection of their own so that a page of rows does not delay a heartbeat.
+//! Each [`Lane`] of raft messages has its own connection, so that rows, log entries and snapshots never delay a heartbeat.
 
 mod acceptor;
 mod greeting;
@@ -36,7 +36,8 @@ use crate::batch::{FRAME_BYTES_MAX, MESSAGE_BYTES_MAX};
 use crate::cluster::{ClusterRequest, ClusterResponse, NodeInfo};
 use crate::network::is_open_to_strangers;
 use crate::{
-    AskError, BoxFuture, Network, NetworkError, RaftEnvelope, Request, Response, Scheduler, Service, Transport, codec,
+    AskError, BoxFuture, Lane, Network, NetworkError, RaftEnvelope, Request, Response, Scheduler, Service, Transport,
+    codec,
 };
 use acceptor::Acceptor;
 use greeting::Identity;
@@ -60,12 +61,8 @@ const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
     Requests,
-    Raft,
-    /// Raft messages that are so large that heartbeats should not wait behind them: snapshots.
-    RaftBulk,
+    Raft(Lane),
 }
-
-const BULK_BYTES: usize = 2 << 20;
 
 /// Cheap to clone; every clone is the same node.
 #[derive(Clone, Debug)]
@@ -149,6 +146,13 @@ impl Shared {
         links.entry((to, class)).or_insert_with(|| Arc::new(Link::new(self, to, class))).clone()
     }
 
+    /// `peer` has connected to this node, so it is up: links to it stop backing off.
+    fn greeted_by(&self, peer: NodeId) {
+        let links = self.links.read();
+        let to_peer = links.range((peer, Class::Requests)..).take_while(|((to, _), _)| *to == peer);
+        to_peer.for_each(|(_, link)| link.end_backoff());
+    }
+
     /// Ends when the network is closed.
     fn closed(&self) -> BoxFuture<'static, ()> {
         let mut closed = self.closed.subscribe();
@@ -191,8 +195,7 @@ impl Network for GrpcNetwork {
             return;
         }
         for envelope in envelopes {
-            let class = if envelope.message.len() > BULK_BYTES { Class::RaftBulk } else { Class::Raft };
-            self.0.link(to, class).send_raft(&envelope);
+            self.0.link(to, Class::Raft(envelope.lane)).send_raft(envelope);
         }
     }
 }
@@ -237,8 +240,16 @@ async fn ask(identity: Identity, address: String, request: Request) -> Result<Cl
     let channel = endpoint.connect().await.map_err(|error| no_answer(reason(&error)))?;
     let mut client = PeerClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let greeting = Some(identity.greeting(NodeId(0)));
-    let question = proto::Question { greeting, request: codec::encode_request(&request) };
-    let answer = client.ask(question).await.map_err(|status| match status.code() {
+    // A node refuses a version that it does not speak before it carries the request out.
+    let mut outcome = None;
+    for version in codec::versions_newest_first() {
+        let question = proto::Question { greeting, request: codec::encode(&request, version) };
+        let too_new = codec::DecodeError::UnknownVersion(version).to_string();
+        if !outcome.insert(client.ask(question).await).as_ref().is_err_and(|status| status.message() == too_new) {
+            break;
+        }
+    }
+    let answer = outcome.expect("this build speaks a version").map_err(|status| match status.code() {
         tonic::Code::FailedPrecondition => refused(status.message().to_owned()),
         tonic::Code::Unavailable => no_answer(status.message().to_owned()),
         _ => refused(format!("no Cairn node answers there ({})", status.message())),

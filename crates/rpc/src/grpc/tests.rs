@@ -9,6 +9,7 @@ use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 
 use super::*;
+use crate::LinkHealth;
 use crate::range::{AdminRequest, RangeBody, RangeRequest};
 use crate::scheduler::tokio_scheduler;
 use crate::testing::Echo;
@@ -24,9 +25,13 @@ async fn start(cluster: u64, node: u64) -> Process {
 }
 
 async fn start_at(cluster: u64, node: u64, address: SocketAddr) -> Process {
+    start_on(tokio_scheduler(1), cluster, node, address).await
+}
+
+async fn start_on(scheduler: Scheduler, cluster: u64, node: u64, address: SocketAddr) -> Process {
     let listener = TcpListener::bind(address).await.unwrap();
     let address = listener.local_addr().unwrap();
-    let network = GrpcNetwork::new(tokio_scheduler(1));
+    let network = GrpcNetwork::new(scheduler);
     let echo = Arc::new(Echo::default());
     network.serve(echo.clone());
     network.identify(cluster, NodeId(node));
@@ -50,12 +55,26 @@ fn introduce(processes: &[&Process]) {
     }
 }
 
+/// From node 1 to node 2.
+fn envelope(lane: Lane, bytes: usize) -> RaftEnvelope {
+    let (from, to) = ((NodeId(1), ReplicaId(1)), (NodeId(2), ReplicaId(2)));
+    RaftEnvelope { range: RangeId(1), from, to, message: vec![1; bytes].into(), lane }
+}
+
+async fn until(condition: impl Fn() -> bool) {
+    let begin = Instant::now();
+    while !condition() {
+        assert!(begin.elapsed() < Duration::from_secs(60), "the condition never holds");
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+}
+
 fn unreachable(node: u64) -> NetworkError {
     NetworkError::Unreachable(NodeId(node))
 }
 
 #[tokio::test]
-async fn requests_and_raft_messages_cross() {
+async fn requests_cross() {
     let (one, two) = (start(7, 1).await, start(7, 2).await);
     introduce(&[&one, &two]);
     let calls = (0..500).map(|count| Echo::ask(&one.network, NodeId(2), count));
@@ -66,18 +85,43 @@ async fn requests_and_raft_messages_cross() {
     let request = RangeRequest { range: RangeId(9), epoch: Default::default(), body: describe };
     let response = one.network.call(NodeId(2), Request::Range(request)).await.unwrap();
     assert!(matches!(response, Response::Range(Err(crate::KvError::RangeNotFound { range: RangeId(9) }))));
+}
 
-    let envelope = |bytes: usize| RaftEnvelope {
-        range: RangeId(1),
-        from: (NodeId(1), ReplicaId(1)),
-        to: (NodeId(2), ReplicaId(2)),
-        message: vec![1; bytes].into(),
-    };
-    // The first ones may be lost while the connection is made, as any raft message may.
-    while two.echo.raft_messages() < 10 {
-        one.network.send_raft(NodeId(2), vec![envelope(10), envelope(BULK_BYTES + 1)]);
-        tokio::time::sleep(Duration::from_millis(5)).await;
+#[tokio::test]
+async fn the_first_raft_message_of_each_lane_arrives() {
+    let (one, two) = (start(7, 1).await, start(7, 2).await);
+    introduce(&[&one, &two]);
+    one.network.send_raft(NodeId(2), [Lane::Control, Lane::Log, Lane::Snapshot].map(|lane| envelope(lane, 10)).into());
+    until(|| two.echo.raft_messages() == 3).await;
+}
+
+#[tokio::test]
+async fn small_appends_do_not_overtake_large_ones() {
+    let (one, two) = (start(7, 1).await, start(7, 2).await);
+    introduce(&[&one, &two]);
+    let sizes = [3 << 20, 1, 5 << 20, 2];
+    // While the link connects, and when it is up.
+    for round in 1..=2 {
+        one.network.send_raft(NodeId(2), sizes.map(|bytes| envelope(Lane::Log, bytes)).into());
+        until(|| two.echo.raft_messages() == round * sizes.len()).await;
     }
+    assert_eq!(two.echo.raft_message_sizes(), sizes.repeat(2));
+}
+
+#[tokio::test]
+async fn a_lossy_link_is_reported_and_restored_when_the_peer_greets() {
+    // Rests never end by themselves here.
+    let never = Scheduler::new(|_, task| drop(tokio::spawn(task)), |_| Box::pin(future::pending()));
+    let (one, two) = (start_on(never, 7, 1, "127.0.0.1:0".parse().unwrap()).await, start(7, 2).await);
+    // The address of node 2 is unknown, so the first attempt fails.
+    one.network.send_raft(NodeId(2), vec![envelope(Lane::Log, 10)]);
+    until(|| one.echo.link_changes() == [(NodeId(2), LinkHealth::Lossy)]).await;
+
+    introduce(&[&one, &two]);
+    Echo::ask(&two.network, NodeId(1), 1).await.unwrap();
+    until(|| one.echo.link_changes()[1..] == [(NodeId(2), LinkHealth::Restored)]).await;
+    one.network.send_raft(NodeId(2), vec![envelope(Lane::Log, 20)]);
+    until(|| two.echo.raft_message_sizes() == [20]).await;
 }
 
 #[tokio::test]

@@ -1,0 +1,51 @@
+//! SIGHUP: reads the configuration file again, applies what can change while the node runs, and logs what needs a restart.
+
+use env::{Env, Knobs, Reloadable};
+use tokio::signal::unix::Signal;
+
+use super::settings::{Arguments, File, Settings};
+use crate::Failure;
+
+/// The settings that take effect without a restart, by their names in the file.
+const RELOADABLE: [(&str, fn(&Knobs) -> &Reloadable); 4] = [
+    ("disk-reserve", |knobs| &knobs.disk_reserve),
+    ("range-bytes-max", |knobs| &knobs.range_bytes_max),
+    ("range-load-max", |knobs| &knobs.range_load_max),
+    ("snapshot-rate", |knobs| &knobs.snapshot_rate),
+];
+
+/// `at_start` is the file as it was when the node started.
+pub async fn on_hangup(mut hangups: Signal, arguments: Arguments, at_start: File, env: Env) {
+    while hangups.recv().await.is_some() {
+        if arguments.config.is_none() {
+            tracing::info!("received SIGHUP: nothing to reload, because the node was started without --config");
+            continue;
+        }
+        match reload(&arguments, &at_start, env.knobs()) {
+            Ok(()) => tracing::info!("received SIGHUP: reloaded the configuration file"),
+            Err(Failure(why)) => {
+                tracing::error!(why, "received SIGHUP: the configuration file is invalid; nothing changed")
+            }
+        }
+    }
+}
+
+/// Flags and environment variables still override the file. A setting that was removed from it returns to its default.
+fn reload(arguments: &Arguments, at_start: &File, running: &Knobs) -> Result<(), Failure> {
+    let file = File::of(arguments)?;
+    let (before, after) = (serde_json::to_value(at_start)?, serde_json::to_value(&file)?);
+    let wanted = Settings::resolve(arguments.clone(), file)?.knobs;
+    for (setting, knob) in RELOADABLE {
+        let value = knob(&wanted).get();
+        if knob(running).get() != value {
+            knob(running).set(value);
+            tracing::info!(setting, value, "a setting was changed");
+        }
+    }
+    for (setting, value) in after.as_object().into_iter().flatten() {
+        if before[setting] != *value && RELOADABLE.iter().all(|(name, _)| name != setting) {
+            tracing::warn!(setting, "a changed setting takes effect only after a restart");
+        }
+    }
+    Ok(())
+}

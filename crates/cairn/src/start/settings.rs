@@ -1,0 +1,233 @@
+//! The settings of a node. Each comes from its flag, else from `CAIRN_<NAME>`, else from the file of `--config`, else its
+//! default.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use env::Knobs;
+use node::{Formation, ListenersConfig, Locality, NodeConfig};
+use serde::{Deserialize, Serialize};
+
+use crate::Failure;
+
+/// Start a node: alone at once, or joined to others with --join
+///
+/// The node is ready when it prints one line `ready: postgresql://…`. SIGTERM or Ctrl-C stops it after handing its
+/// duties over; a second one, or SIGKILL at any moment, loses nothing that was acknowledged. SIGHUP reloads the file
+/// of --config.
+#[derive(Clone, clap::Args)]
+pub struct Arguments {
+    /// Folder of this node's data; made if it is not there
+    #[arg(long, env = "CAIRN_DATA", value_name = "DIR")]
+    data: Option<PathBuf>,
+    /// RPC addresses of one or more nodes of the cluster to join
+    #[arg(long, env = "CAIRN_JOIN", value_name = "HOST:PORT,…", value_delimiter = ',')]
+    join: Vec<String>,
+    /// Form a new cluster together with all nodes in --join, which are started with the same list
+    #[arg(long, env = "CAIRN_EXPECT", value_name = "NODES")]
+    expect: Option<usize>,
+    /// How long to look for the cluster before giving up [default: 60]
+    #[arg(long, env = "CAIRN_JOIN_TIMEOUT", value_name = "SECONDS")]
+    join_timeout: Option<u64>,
+    /// Where this node is, from the widest to the narrowest, as in region=eu,zone=a: the replicas of each range go to
+    /// different places
+    #[arg(long, env = "CAIRN_LOCALITY", value_name = "KEY=VALUE,…")]
+    locality: Option<Locality>,
+    /// Where to listen for PostgreSQL clients [default: 127.0.0.1:15432]
+    #[arg(long, env = "CAIRN_SQL_ADDR", value_name = "HOST:PORT")]
+    sql_addr: Option<String>,
+    /// Where to listen for other nodes [default: 127.0.0.1:15433]
+    #[arg(long, env = "CAIRN_RPC_ADDR", value_name = "HOST:PORT")]
+    rpc_addr: Option<String>,
+    /// Where to listen for health, metrics and status [default: 127.0.0.1:15434]
+    #[arg(long, env = "CAIRN_HTTP_ADDR", value_name = "HOST:PORT")]
+    http_addr: Option<String>,
+    /// How clients reach --sql-addr, where that differs
+    #[arg(long, env = "CAIRN_ADVERTISE_SQL", value_name = "HOST:PORT")]
+    advertise_sql: Option<String>,
+    /// How other nodes reach --rpc-addr, where that differs
+    #[arg(long, env = "CAIRN_ADVERTISE_RPC", value_name = "HOST:PORT")]
+    advertise_rpc: Option<String>,
+    /// How others reach --http-addr, where that differs
+    #[arg(long, env = "CAIRN_ADVERTISE_HTTP", value_name = "HOST:PORT")]
+    advertise_http: Option<String>,
+    /// Let clients in without a password although an address is not loopback
+    #[arg(long, env = "CAIRN_INSECURE")]
+    insecure: bool,
+    /// May leaders answer reads without asking the others each time? That assumes that clocks run at about the same rate; off
+    /// assumes nothing [default: on]
+    #[arg(long, env = "CAIRN_LEADER_LEASE", value_name = "on|off")]
+    leader_lease: Option<Switch>,
+    /// Time a client has from its connection to its session [default: 60]
+    #[arg(long, env = "CAIRN_AUTHENTICATION_TIMEOUT", value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
+    authentication_timeout: Option<u64>,
+    /// Memory for data that has been read or is read again, as in 4GiB: a quarter of the machine's is a good start where
+    /// nothing else runs [default: 384MiB]
+    #[arg(long, env = "CAIRN_CACHE", value_name = "SIZE", value_parser = parse_size)]
+    cache: Option<u64>,
+    /// With less room than this on the disk (and than a sixteenth of it) others are to lead, and new rows go only where
+    /// most replicas have room; 0: never mind [default: 256MiB]
+    #[arg(long, env = "CAIRN_DISK_RESERVE", value_name = "SIZE", value_parser = parse_reserve)]
+    disk_reserve: Option<u64>,
+    /// Split ranges that are larger, as in 64MiB [default: 512MiB]
+    #[arg(long, env = "CAIRN_RANGE_BYTES_MAX", value_name = "SIZE", value_parser = parse_size)]
+    range_bytes_max: Option<u64>,
+    /// Split ranges that are asked for more keys in a second, where that halves the load and others can take a half
+    /// [default: 10000]
+    #[arg(long, env = "CAIRN_RANGE_LOAD_MAX", value_name = "KEYS")]
+    range_load_max: Option<u64>,
+    /// How much this node sends in a second to fill new replicas: more repairs sooner, less leaves more to clients
+    /// [default: 64MiB]
+    #[arg(long, env = "CAIRN_SNAPSHOT_RATE", value_name = "SIZE", value_parser = parse_size)]
+    snapshot_rate: Option<u64>,
+    /// A TOML file with the same settings: data = "…", join = ["…"], sql-addr = "…"
+    #[arg(long, env = "CAIRN_CONFIG", value_name = "FILE")]
+    pub(super) config: Option<PathBuf>,
+    /// For tests: split each new table into this many ranges
+    #[arg(long, env = "CAIRN_SPLIT_NEW_TABLES", hide = true)]
+    split_new_tables: Option<u32>,
+    /// For tests: keep old versions for so many milliseconds
+    #[arg(long, env = "CAIRN_GC_TTL_MS", hide = true)]
+    gc_ttl_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum Switch {
+    On,
+    Off,
+}
+
+/// The file of `--config`.
+#[derive(Clone, Default, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct File {
+    data: Option<PathBuf>,
+    #[serde(default)]
+    join: Vec<String>,
+    expect: Option<usize>,
+    locality: Option<String>,
+    sql_addr: Option<String>,
+    rpc_addr: Option<String>,
+    http_addr: Option<String>,
+    advertise_sql: Option<String>,
+    advertise_rpc: Option<String>,
+    advertise_http: Option<String>,
+    #[serde(default)]
+    insecure: bool,
+    leader_lease: Option<Switch>,
+    authentication_timeout: Option<u64>,
+    join_timeout: Option<u64>,
+    cache: Option<String>,
+    disk_reserve: Option<String>,
+    range_bytes_max: Option<String>,
+    range_load_max: Option<u64>,
+    snapshot_rate: Option<String>,
+}
+
+impl File {
+    /// Reads the file that `arguments` name; an empty one if they name none.
+    pub fn of(arguments: &Arguments) -> Result<File, Failure> {
+        let Some(path) = &arguments.config else { return Ok(File::default()) };
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| Failure::new(format!("cannot read {}: {error}", path.display())))?;
+        toml::from_str(&text).map_err(|error| Failure::new(format!("{}: {}", path.display(), error.message())))
+    }
+}
+
+pub struct Settings {
+    pub data: PathBuf,
+    pub listeners: ListenersConfig,
+    pub config: NodeConfig,
+    pub knobs: Knobs,
+    pub insecure: bool,
+}
+
+impl Settings {
+    pub fn resolve(arguments: Arguments, file: File) -> Result<Settings, Failure> {
+        let data = arguments.data.or(file.data).ok_or_else(|| {
+            Failure::new("--data is missing: name a folder for this node's data, as in `cairn start --data DIR`")
+        })?;
+        let join = if arguments.join.is_empty() { file.join } else { arguments.join };
+        for address in &join {
+            check_address(address)?;
+        }
+        let defaults = ListenersConfig::default();
+        let listeners = ListenersConfig {
+            sql: arguments.sql_addr.or(file.sql_addr).unwrap_or(defaults.sql),
+            rpc: arguments.rpc_addr.or(file.rpc_addr).unwrap_or(defaults.rpc),
+            http: arguments.http_addr.or(file.http_addr).unwrap_or(defaults.http),
+            advertise_sql: arguments.advertise_sql.or(file.advertise_sql),
+            advertise_rpc: arguments.advertise_rpc.or(file.advertise_rpc),
+            advertise_http: arguments.advertise_http.or(file.advertise_http),
+            authentication_timeout: (arguments.authentication_timeout.or(file.authentication_timeout))
+                .map_or(defaults.authentication_timeout, Duration::from_secs),
+        };
+        let formation = Formation::from_flags(join, arguments.expect.or(file.expect)).map_err(Failure::new)?;
+        let defaults = NodeConfig::default();
+        let in_file: Option<Locality> =
+            file.locality.as_deref().map(str::parse::<Locality>).transpose().map_err(Failure::new)?;
+        let locality = arguments.locality.or(in_file).unwrap_or_default();
+        let in_file = file.cache.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
+        let cache = arguments.cache.or(in_file);
+        let config = NodeConfig {
+            locality,
+            formation,
+            join_timeout: (arguments.join_timeout.or(file.join_timeout))
+                .map_or(defaults.join_timeout, Duration::from_secs),
+            cache_bytes: cache.map_or(defaults.cache_bytes, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX)),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            ..defaults
+        };
+        let mut knobs = Knobs::default();
+        let in_file = file.disk_reserve.as_deref().map(parse_reserve).transpose().map_err(Failure::new)?;
+        knobs.disk_reserve.set(arguments.disk_reserve.or(in_file).unwrap_or(knobs.disk_reserve.get()));
+        let in_file = file.range_bytes_max.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
+        knobs.range_bytes_max.set(arguments.range_bytes_max.or(in_file).unwrap_or(knobs.range_bytes_max.get()));
+        knobs
+            .range_load_max
+            .set(arguments.range_load_max.or(file.range_load_max).unwrap_or(knobs.range_load_max.get()));
+        let in_file = file.snapshot_rate.as_deref().map(parse_size).transpose().map_err(Failure::new)?;
+        knobs.snapshot_rate.set(arguments.snapshot_rate.or(in_file).unwrap_or(knobs.snapshot_rate.get()));
+        if let Some(ranges) = arguments.split_new_tables {
+            knobs.split_new_tables = ranges.max(1);
+        }
+        if let Some(switch) = arguments.leader_lease.or(file.leader_lease) {
+            knobs.leader_lease = switch == Switch::On;
+        }
+        if let Some(ttl) = arguments.gc_ttl_ms {
+            knobs.gc_ttl = Duration::from_millis(ttl);
+        }
+        let insecure = arguments.insecure || file.insecure;
+        Ok(Settings { data, listeners, config, knobs, insecure })
+    }
+}
+
+/// `64MiB`, `64MB`, `65536`: powers of 1024, as PostgreSQL's settings have them.
+fn parse_size(text: &str) -> Result<u64, String> {
+    let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic() || letter == ' ');
+    let power = match text[digits.len()..].trim().to_ascii_lowercase().as_str() {
+        "" | "b" => 0,
+        "kb" | "kib" => 1,
+        "mb" | "mib" => 2,
+        "gb" | "gib" => 3,
+        unit => return Err(format!("{text:?}: {unit:?} is not a unit; give B, KiB, MiB or GiB")),
+    };
+    let number: u64 = digits.trim().parse().map_err(|_| format!("{text:?} is not a size, as in 64MiB"))?;
+    number.checked_mul(1 << (10 * power)).filter(|size| *size > 0).ok_or_else(|| format!("{text:?} is out of range"))
+}
+
+fn parse_reserve(text: &str) -> Result<u64, String> {
+    if text.trim() == "0" { Ok(0) } else { parse_size(text) }
+}
+
+/// Its form only: the name may get an address later, as those of containers do that are not up yet.
+fn check_address(address: &str) -> Result<(), Failure> {
+    let is_well_formed = address
+        .rsplit_once(':')
+        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port != 0));
+    match is_well_formed {
+        true => Ok(()),
+        false => Err(Failure::new(format!("{address:?} in --join is not HOST:PORT"))),
+    }
+}

@@ -1,0 +1,103 @@
+//! Tracks whether the voters on this node have caught up since the node started or was cut off. Readiness waits for that,
+//! so that a rolling restart does not stop the next node while this one is of no use to a quorum.
+//!
+//! A replica has caught up when it leads, sleeps, or has applied what its leader had committed one check earlier. It is
+//! not checked again afterwards: an election, a burst of writes or one range without a quorum must not take a node out of
+//! service. Tracking only observes messages, so it wakes no range.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+
+use env::Mono;
+use keyspace::RangeId;
+use rpc::range::ReplicaRole;
+
+use super::LogLoop;
+use super::peer::{Halt, Peer};
+
+/// Ticks between two checks.
+const CHECK_TICKS: u64 = 3;
+
+pub struct CatchUp {
+    pending: BTreeMap<RangeId, Progress>,
+    /// When any replica here last had contact with its range.
+    in_contact_at: Mono,
+}
+
+#[derive(Default)]
+struct Progress {
+    first_heard_tick: Option<u64>,
+    /// A heartbeat carries no more than the follower has acknowledged. The true commit index comes with the append that
+    /// follows the response, so `leader_commit` counts only once the leader was heard in a later tick, too.
+    is_commit_known: bool,
+    leader_commit: u64,
+    /// `leader_commit` at the previous check.
+    target: Option<u64>,
+}
+
+impl CatchUp {
+    pub fn new(now: Mono) -> CatchUp {
+        CatchUp { pending: BTreeMap::new(), in_contact_at: now }
+    }
+
+    pub fn heard_leader(&mut self, range: RangeId, commit: u64, tick: u64, now: Mono) {
+        self.in_contact_at = now;
+        if let Some(progress) = self.pending.get_mut(&range) {
+            progress.is_commit_known |= *progress.first_heard_tick.get_or_insert(tick) < tick;
+            progress.leader_commit = progress.leader_commit.max(commit);
+        }
+    }
+}
+
+impl Progress {
+    fn check(&mut self, peer: &Peer) -> bool {
+        let target = std::mem::replace(&mut self.target, self.is_commit_known.then_some(self.leader_commit));
+        needs_no_leader(peer) || target.is_some_and(|target| peer.is_initialized() && peer.applied.index >= target)
+    }
+}
+
+impl LogLoop {
+    /// Marks every replica that shares a quorum with other nodes as not caught up.
+    pub(crate) fn begin_catch_up(&mut self) {
+        let voters = self.peers.iter().filter(|(_, peer)| shares_a_quorum(peer));
+        self.catch_up.pending = voters.map(|(range, _)| (*range, Progress::default())).collect();
+        self.catch_up.in_contact_at = self.shared.env.now();
+        self.publish_catch_up();
+    }
+
+    /// Called at every tick.
+    pub(super) fn check_catch_up(&mut self, now: Mono) {
+        if now.since(self.catch_up.in_contact_at) > self.shared.env.knobs().node_expiry {
+            return self.begin_catch_up();
+        }
+        if !self.ticks.is_multiple_of(CHECK_TICKS) {
+            return;
+        }
+        let peers = &self.peers;
+        let mut voters = peers.values().filter(|peer| shares_a_quorum(peer)).peekable();
+        if voters.peek().is_none() || voters.any(needs_no_leader) {
+            self.catch_up.in_contact_at = now;
+        }
+        self.catch_up.pending.retain(|range, progress| {
+            peers.get(range).is_some_and(|peer| shares_a_quorum(peer) && !progress.check(peer))
+        });
+        self.publish_catch_up();
+    }
+
+    fn publish_catch_up(&self) {
+        self.shared.replicas_catching_up.store(self.catch_up.pending.len(), Ordering::Relaxed);
+    }
+}
+
+/// Whether the replica is one of several voters. A damaged one never catches up: it is replaced.
+fn shares_a_quorum(peer: &Peer) -> bool {
+    let voters = || peer.descriptor().replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
+    voters().any(|voter| voter.replica == peer.replica.id)
+        && voters().count() > 1
+        && !matches!(peer.halted, Some(Halt::Defect))
+}
+
+/// A leader needs a quorum to stay one, and a replica sleeps only with the whole log and while its leader's node is heard.
+fn needs_no_leader(peer: &Peer) -> bool {
+    peer.is_asleep() || peer.replica.leads()
+}

@@ -1,0 +1,123 @@
+//! What followers are sent and when, what a leader does when its log cannot commit, and when a node has caught up.
+
+use std::time::Duration;
+
+use keyspace::{NodeId, RangeId};
+use rpc::LinkHealth;
+use rpc::range::{AdminRequest, LockMode, LockWait};
+use tokio::time::{sleep, timeout};
+
+use crate::cluster::{Client, Cluster, settle, until};
+
+const RANGE: RangeId = RangeId(2);
+
+/// With the leader and a follower.
+async fn three_nodes(seed: u64) -> (Cluster, Client, u64, u64) {
+    let cluster = Cluster::new(seed, 3, |_| {});
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    client.put("a", "1").await.unwrap();
+    let leader = cluster.leader("a").await;
+    sleep(Duration::from_secs(2)).await;
+    (cluster, client, leader, leader % 3 + 1)
+}
+
+/// Returns when the followers have answered a heartbeat: the next one is more than 150 ms away.
+async fn after_a_heartbeat(cluster: &Cluster) {
+    settle().await;
+    let before = cluster.world.raft_messages();
+    until("a heartbeat", || cluster.world.raft_messages() > before).await;
+    settle().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lone_commit_takes_one_append_and_one_response_for_each_follower() {
+    let (cluster, client, leader, follower) = three_nodes(1).await;
+    after_a_heartbeat(&cluster).await;
+    let before = cluster.world.raft_messages();
+    client.put("a", "2").await.unwrap();
+    settle().await;
+    assert_eq!(cluster.world.raft_messages() - before, 4);
+    after_a_heartbeat(&cluster).await;
+    assert_eq!(cluster.store(follower).applied(RANGE), cluster.store(leader).applied(RANGE));
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_appends_are_sent_again_as_soon_as_the_link_is_restored() {
+    let (cluster, client, leader, _) = three_nodes(2).await;
+    after_a_heartbeat(&cluster).await;
+    cluster.lose_appends_to(&[1, 2, 3]);
+    let write = tokio::spawn(async move { client.put("a", "2").await });
+    settle().await;
+    assert!(!write.is_finished());
+    cluster.lose_appends_to(&[]);
+    cluster.store(leader).raft_link_changed(NodeId(leader % 3 + 1), LinkHealth::Restored);
+    timeout(Duration::from_millis(50), write).await.expect("it does not wait for a heartbeat").unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transfer_behind_an_entry_that_cannot_commit_pauses_reads_once() {
+    let (cluster, client, leader, follower) = three_nodes(3).await;
+    cluster.lose_appends_to(&[1, 2, 3]);
+    let writer = client.clone();
+    let write = tokio::spawn(async move { writer.put("b", "1").await });
+    settle().await;
+    let transfer = || client.admin("a", AdminRequest::TransferLeader { to: NodeId(follower) });
+    transfer().await.unwrap();
+    sleep(Duration::from_millis(1500)).await;
+    for _ in 0..10 {
+        let read = timeout(Duration::from_millis(50), client.get("a")).await.expect("the range is served");
+        assert_eq!(read.unwrap().as_deref(), Some("1"));
+        transfer().await.unwrap();
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(cluster.leader("a").await, leader);
+
+    cluster.lose_appends_to(&[]);
+    write.await.unwrap().unwrap();
+    sleep(Duration::from_secs(1)).await;
+    transfer().await.unwrap();
+    until("the transfer", || cluster.elected(follower, RANGE.0).is_some()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_lock_table_cannot_commit_steps_down() {
+    let (cluster, client, leader, follower) = three_nodes(4).await;
+    client.lock(client.0.txn(), "a", LockMode::Update, LockWait::NoWait).await.unwrap();
+    let term = cluster.elected(leader, RANGE.0);
+    cluster.lose_appends_to(&[1, 2, 3]);
+    client.admin("a", AdminRequest::TransferLeader { to: NodeId(follower) }).await.unwrap();
+    until("stepping down", || cluster.elected(leader, RANGE.0) != term).await;
+    cluster.lose_appends_to(&[]);
+    assert_eq!(client.get("a").await.unwrap().as_deref(), Some("1"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_replica_has_caught_up_when_it_has_applied_what_it_missed() {
+    let (mut cluster, client, leader, follower) = three_nodes(5).await;
+    cluster.crash(follower);
+    client.put("a", "2").await.unwrap();
+    cluster.isolate(follower, true);
+    cluster.start(follower);
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!(cluster.store(follower).replicas_catching_up(), 1, "it hears no leader");
+    cluster.isolate(follower, false);
+    until("catching up", || cluster.store(follower).replicas_catching_up() == 0).await;
+    assert_eq!(cluster.store(follower).applied(RANGE), cluster.store(leader).applied(RANGE));
+}
+
+#[tokio::test(start_paused = true)]
+async fn sleep_and_elections_do_not_count_as_falling_behind_but_being_cut_off_does() {
+    let (mut cluster, _, leader, follower) = three_nodes(6).await;
+    sleep(Duration::from_secs(20)).await;
+    let messages = cluster.world.raft_messages();
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(cluster.world.raft_messages(), messages, "the range sleeps");
+    cluster.crash(leader);
+    for _ in 0..100 {
+        assert_eq!(cluster.store(follower).replicas_catching_up(), 0);
+        sleep(Duration::from_millis(100)).await;
+    }
+    cluster.isolate(follower, true);
+    until("noticing", || cluster.store(follower).replicas_catching_up() == 1).await;
+}
