@@ -11,6 +11,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use keyspace::encoding::take_uint;
 use keyspace::{Key, Timestamp, TxnId, catalog_version_key};
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
@@ -146,7 +147,11 @@ async fn read(txn: &Transaction, base: Option<&Catalog>) -> TxnResult<Catalog> {
             return Ok(catalog);
         }
         for row in page {
-            let (kind, oid) = parse_descriptor_key(&row.key).ok_or_else(|| corrupt(&row.key))?;
+            let (kind, oid) = match parse_descriptor_key(&row.key) {
+                Some(parsed) => parsed,
+                None if is_of_unknown_kind(&row.key) => continue,
+                None => return Err(corrupt(&row.key)),
+            };
             let descriptor = match base.and_then(|base| base.get(kind, oid)) {
                 Some((at, descriptor)) if at == row.at => descriptor,
                 _ => decode(kind, &row.key, &row.value)?,
@@ -154,6 +159,12 @@ async fn read(txn: &Transaction, base: Option<&Catalog>) -> TxnResult<Catalog> {
             catalog.put(row.at, descriptor);
         }
     }
+}
+
+/// True for a kind of object that a newer build has introduced. This build has no statement that could use it.
+fn is_of_unknown_kind(key: &Key) -> bool {
+    let code = key.strip_prefix(&descriptor_span().start[..]).and_then(|mut rest| take_uint(&mut rest));
+    code.is_some_and(|code| DescriptorKind::from_code(code).is_none())
 }
 
 fn decode(kind: DescriptorKind, key: &Key, value: &[u8]) -> TxnResult<Descriptor> {
