@@ -6,10 +6,12 @@ WORKDIR /cairn
 COPY scripts/setup scripts/setup
 RUN scripts/setup
 COPY . .
-# RocksDB takes most of the time. It is kept between builds, as the rest is.
+# RocksDB takes most of the time. It is the same library as that of `make build`, and is kept between builds, as the rest is.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/cairn/target,sharing=locked \
-    cargo build --release --locked --bin cairn \
+    --mount=type=cache,target=/root/.cache/cairn,sharing=locked \
+    lib=$(scripts/rocksdb) \
+    && ROCKSDB_LIB_DIR=$lib ROCKSDB_STATIC=1 cargo build --release --locked --bin cairn \
     && strip --strip-debug -o /usr/local/bin/cairn target/release/cairn
 
 FROM debian:bookworm-slim
@@ -25,7 +27,7 @@ ENV CAIRN_DATA=/var/lib/cairn/node \
 EXPOSE 15432 15433 15434
 VOLUME /var/lib/cairn
 USER 10001:10001
-# Healthy is who takes SQL connections. `cairn status` does not tell by its exit code, so bash asks, which has a client for TCP.
+# The image has no curl, so bash requests /health/ready. `cairn status` would judge the whole cluster, not this node.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=60s --retries=3 CMD ["bash", "-c", \
     "exec 3<>/dev/tcp/127.0.0.1/15434 && printf 'GET /health/ready HTTP/1.0\\r\\n\\r\\n' >&3 && \
     read -r _ code _ <&3 && [ \"$code\" = 200 ]"]

@@ -66,7 +66,7 @@ spec:
   serviceName: cairn-nodes
   replicas: 3 # and so many in --join and --expect
   podManagementPolicy: Parallel # the first is ready only when all are there
-  minReadySeconds: 10 # in a rolling restart: time to catch up before the next one goes
+  minReadySeconds: 10 # in a rolling restart: time for leaders to move back before the next pod goes
   selector:
     matchLabels: { app.kubernetes.io/name: cairn }
   template:
@@ -90,27 +90,39 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app.kubernetes.io/name: cairn }
+      topologySpreadConstraints: # with three zones, the loss of one costs no range its quorum
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: cairn }
       containers:
         - name: cairn
           image: cairn # of deploy/docker/Dockerfile, where your cluster finds it
           imagePullPolicy: IfNotPresent
+          # The node gets a locality only where its pod has a zone label.
+          command: [sh, -c, 'exec cairn "$@" ${ZONE:+--locality=zone=$ZONE}', cairn]
           args:
             - start
             # Addresses that others reach need this. It means what it says: see the NetworkPolicy above.
             - --insecure
             - --join=cairn-0.cairn-nodes:15433,cairn-1.cairn-nodes:15433,cairn-2.cairn-nodes:15433
             - --expect=3
+            # A quarter of the memory that is requested below.
+            - --cache=512MiB
             - --advertise-rpc=$(POD).cairn-nodes:15433
             - --advertise-sql=$(POD).cairn-nodes:15432
             - --advertise-http=$(POD).cairn-nodes:15434
           env:
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
           ports:
             - { name: sql, containerPort: 15432 }
             - { name: rpc, containerPort: 15433 }
             - { name: http, containerPort: 15434 }
-          readinessProbe: # does it take SQL connections?
+          readinessProbe: # does it take clients, reach a quorum, and have its replicas caught up?
             httpGet: { path: /health/ready, port: http }
             periodSeconds: 5
             timeoutSeconds: 3
