@@ -53,7 +53,7 @@ pub fn catch_up(
     for (token, info) in &survived.members {
         registry.admit(*token, info.clone());
     }
-    registers.push((NODES.to_owned(), registry.encode()));
+    registers.push((NODES.to_owned(), registry.encode(survived.version)));
     Ok(registers)
 }
 
@@ -104,7 +104,7 @@ mod tests {
         let before: BTreeMap<&str, Bytes> = BTreeMap::from([
             (BOUND, big_endian(500)),
             (Ids::register(IdKind::Range), big_endian(9_000)),
-            (NODES, registry.encode()),
+            (NODES, registry.encode(0)),
         ]);
         let survived = Survived {
             numbers: Timestamp(900),
