@@ -1,5 +1,6 @@
 //! `cairn start`: one node, until it is told to stop.
 
+mod file_limit;
 mod reload;
 mod settings;
 
@@ -18,8 +19,8 @@ use settings::{File, Settings};
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     init_logs();
     let file = File::of(&arguments)?;
-    let settings = Settings::resolve(arguments.clone(), file.clone())?;
-    raise_file_limit();
+    let mut settings = Settings::resolve(arguments.clone(), file.clone())?;
+    settings.listeners.max_connections = file_limit::raise_for(settings.listeners.max_connections);
     // Deep expressions are bound and evaluated recursively.
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_stack_size(8 << 20).build()?;
     runtime.block_on(serve(settings, arguments, file))
@@ -101,29 +102,6 @@ fn tell_systemd(what: &[NotifyState]) {
 fn end_without_disk(error: impl std::fmt::Display) -> ! {
     eprintln!("cairn: {error}; the node stops. Nothing that was acknowledged is lost.");
     crate::end(1);
-}
-
-/// Files and sockets of a node: what RocksDB keeps open, and what clients may open. Below that a crowd of clients could leave the disk
-/// without a file to write to, and a failed write ends the node.
-const FILES_MIN: u64 = 4_096;
-
-/// The soft limit is often a thousand, for programs that use `select`.
-fn raise_file_limit() {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: `limit` is a valid rlimit that the call fills in, and the next one reads.
-    let known = unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } == 0;
-    let wanted = libc::rlimit { rlim_cur: limit.rlim_max.min(1 << 16), ..limit };
-    if known && limit.rlim_cur < wanted.rlim_cur {
-        // SAFETY: as above.
-        let raised = unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &raw const wanted) } == 0;
-        limit.rlim_cur = if raised { wanted.rlim_cur } else { limit.rlim_cur };
-    }
-    if limit.rlim_cur < FILES_MIN {
-        tracing::warn!(
-            limit = limit.rlim_cur,
-            "few files may be open: raise the limit (ulimit -n) to {FILES_MIN} or more"
-        );
-    }
 }
 
 /// For people on a terminal, JSON otherwise; `CAIRN_LOG` filters as in `CAIRN_LOG=info,ranges=debug`.

@@ -9,6 +9,7 @@ use env::{BoxFuture, Env};
 use futures::StreamExt;
 use pgfront::{Front, Limits};
 use rpc::{GrpcNetwork, Scheduler, Transport};
+use socket2::{SockRef, TcpKeepalive};
 use storage::{Identity, RocksEngine, RocksOptions, StoreDirectory};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -29,6 +30,8 @@ pub struct ListenersConfig {
     pub advertise_http: Option<String>,
     /// From the connection of a client to its session.
     pub authentication_timeout: Duration,
+    /// SQL sessions at once.
+    pub max_connections: usize,
 }
 
 impl Default for ListenersConfig {
@@ -41,6 +44,7 @@ impl Default for ListenersConfig {
             advertise_sql: None,
             advertise_http: None,
             authentication_timeout: Limits::default().authentication,
+            max_connections: Limits::default().sessions,
         }
     }
 }
@@ -52,7 +56,7 @@ pub struct Listeners {
     http: TcpListener,
     addresses: Addresses,
     is_loopback: bool,
-    authentication_timeout: Duration,
+    limits: Limits,
 }
 
 /// A node with its sockets.
@@ -72,10 +76,17 @@ const TERMINATE: Duration = Duration::from_millis(500);
 /// Pause after a connection could not be accepted.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
+/// Closes the connection of a client whose host has vanished after two minutes, which releases its locks and its snapshot.
+const KEEPALIVE: TcpKeepalive =
+    TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(10)).with_retries(6);
+
 impl Listeners {
     pub async fn bind(config: &ListenersConfig) -> Result<Listeners, NodeError> {
         let rpc = bind(&config.rpc).await?;
         let sql = bind(&config.sql).await?;
+        // Room for all clients to connect at once. The kernel caps it at net.core.somaxconn.
+        let backlog = i32::try_from(config.max_connections.max(1024)).unwrap_or(i32::MAX);
+        SockRef::from(&sql).listen(backlog).map_err(|error| listen_error(&config.sql, &error))?;
         let http = bind(&config.http).await?;
         let addresses = Addresses {
             rpc: advertised(&rpc, config.advertise_rpc.as_ref())?,
@@ -85,7 +96,9 @@ impl Listeners {
         let on_loopback =
             |listener: &TcpListener| listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
         let is_loopback = on_loopback(&rpc) && on_loopback(&sql) && on_loopback(&http);
-        Ok(Listeners { rpc, sql, http, addresses, is_loopback, authentication_timeout: config.authentication_timeout })
+        let (sessions, authentication) = (config.max_connections, config.authentication_timeout);
+        let limits = Limits { sessions, authentication, ..Limits::default() };
+        Ok(Listeners { rpc, sql, http, addresses, is_loopback, limits })
     }
 
     /// As others reach them.
@@ -101,7 +114,7 @@ impl Listeners {
     /// Opens the store in `data` and starts a node on it. The addresses in `config` are replaced by those
     /// that are listened on. Health and metrics are answered from the beginning, SQL when the node is ready.
     pub async fn start(self, data: &Path, config: NodeConfig, env: Env) -> Result<Process, NodeError> {
-        let Listeners { rpc, sql, http, addresses, is_loopback: _, authentication_timeout } = self;
+        let Listeners { rpc, sql, http, addresses, is_loopback: _, limits } = self;
         let listening = watch::Sender::new(true);
         let page = Arc::new(Page { env: env.clone(), node: OnceLock::new() });
         let closed = closed(&listening);
@@ -141,7 +154,6 @@ impl Listeners {
         let node = Node::start(config, env.clone(), Arc::new(engine), home, transport).await?;
         let first = page.node.set(node.clone()).is_ok();
         assert!(first, "a process starts one node");
-        let limits = Limits { authentication: authentication_timeout, ..Limits::default() };
         let front = Front::new(env.clone(), node.sql().clone(), limits);
         env.spawn("sql", accept_clients(sql, node.clone(), front.clone(), listening.subscribe()));
         Ok(Process { node, front, listening })
@@ -198,7 +210,8 @@ async fn accept_clients(listener: TcpListener, node: Node, front: Arc<Front>, mu
         match accepted {
             Ok((stream, client)) => {
                 // Answers are written when they are complete; the kernel need not wait for more.
-                if let Err(error) = stream.set_nodelay(true) {
+                let prepared = stream.set_nodelay(true);
+                if let Err(error) = prepared.and_then(|()| SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE)) {
                     tracing::debug!(%error, "a client went away at once");
                     continue;
                 }
@@ -221,8 +234,11 @@ pub fn scheduler(env: &Env) -> Scheduler {
 }
 
 async fn bind(address: &str) -> Result<TcpListener, NodeError> {
-    let failed = |error: std::io::Error| NodeError::Listen { address: address.to_owned(), why: error.to_string() };
-    TcpListener::bind(address).await.map_err(failed)
+    TcpListener::bind(address).await.map_err(|error| listen_error(address, &error))
+}
+
+fn listen_error(address: &str, error: &std::io::Error) -> NodeError {
+    NodeError::Listen { address: address.to_owned(), why: error.to_string() }
 }
 
 /// What was asked for, else what is listened on, with the name of this machine in place of "every address".

@@ -61,6 +61,9 @@ pub struct Arguments {
     /// Time a client has from its connection to its session [default: 60]
     #[arg(long, env = "CAIRN_AUTHENTICATION_TIMEOUT", value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
     authentication_timeout: Option<u64>,
+    /// SQL sessions that this node accepts at once [default: 5000]
+    #[arg(long, env = "CAIRN_MAX_CONNECTIONS", value_name = "SESSIONS")]
+    max_connections: Option<usize>,
     /// Memory for data that has been read or is read again, as in 4GiB: a quarter of the machine's is a good start where
     /// nothing else runs [default: 384MiB]
     #[arg(long, env = "CAIRN_CACHE", value_name = "SIZE", value_parser = parse_size)]
@@ -117,6 +120,7 @@ pub struct File {
     insecure: bool,
     leader_lease: Option<Switch>,
     authentication_timeout: Option<u64>,
+    max_connections: Option<usize>,
     join_timeout: Option<u64>,
     cache: Option<String>,
     disk_reserve: Option<String>,
@@ -162,7 +166,11 @@ impl Settings {
             advertise_http: arguments.advertise_http.or(file.advertise_http),
             authentication_timeout: (arguments.authentication_timeout.or(file.authentication_timeout))
                 .map_or(defaults.authentication_timeout, Duration::from_secs),
+            max_connections: arguments.max_connections.or(file.max_connections).unwrap_or(defaults.max_connections),
         };
+        if !(1..=262_143).contains(&listeners.max_connections) {
+            return Err(Failure::new("--max-connections must be between 1 and 262143"));
+        }
         let formation = Formation::from_flags(join, arguments.expect.or(file.expect)).map_err(Failure::new)?;
         let defaults = NodeConfig::default();
         let in_file: Option<Locality> =

@@ -1,0 +1,33 @@
+//! The limit on open files. Clients must not be able to use it up: a write that finds no descriptor stops the node.
+
+/// For RocksDB, temporary files, other nodes and HTTP clients.
+const RESERVED: u64 = 3_000;
+
+/// One for the session, and one for a connection that has no session yet.
+const PER_SESSION: u64 = 2;
+
+/// However low the limit is, `max_connections` is not reduced below this.
+const SESSIONS_MIN: u64 = 500;
+
+/// Raises the soft limit for `max_connections` sessions. Returns how many fit, which is fewer if the hard limit is too low.
+pub fn raise_for(max_connections: usize) -> usize {
+    let needed = RESERVED + PER_SESSION * max_connections as u64;
+    let Some(limit) = raise(needed.max(1 << 16)).filter(|limit| *limit < needed) else { return max_connections };
+    let fitting = (limit.saturating_sub(RESERVED) / PER_SESSION).max(SESSIONS_MIN);
+    let max_connections = max_connections.min(fitting as usize);
+    tracing::warn!(limit, max_connections, "few files may be open: raise the limit (ulimit -n) to {needed} or more");
+    max_connections
+}
+
+/// Raises the soft limit towards `wanted`, and returns what it then is.
+fn raise(wanted: u64) -> Option<u64> {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: `limit` is a valid rlimit, which the call fills in.
+    if unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } != 0 {
+        return None;
+    }
+    let raised = libc::rlimit { rlim_cur: wanted.min(limit.rlim_max).max(limit.rlim_cur), ..limit };
+    // SAFETY: `raised` is a valid rlimit, which the call reads.
+    let is_raised = unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &raw const raised) } == 0;
+    Some(if is_raised { raised.rlim_cur } else { limit.rlim_cur })
+}
