@@ -2,7 +2,7 @@
 //! the way to ask the session for what only it knows.
 
 use crate::datetime::{DateStyle, IntervalStyle, TimeZone};
-use crate::{Datum, EvalError, EvalResult, FunctionId, SqlType, functions, types};
+use crate::{Datum, EvalError, EvalResult, FunctionId, SqlType, functions, identifier, types};
 
 /// Cheap to make: all parts are borrowed.
 #[derive(Clone, Copy)]
@@ -74,6 +74,26 @@ pub trait Environment: Send + Sync {
     /// As [`types::format_type`], with the types that users made.
     fn format_type(&self, ty: SqlType) -> String {
         types::format_type(ty.oid, Some(ty.typmod))
+    }
+
+    /// The setting `array_nulls`: an unquoted NULL in an array's text is a null element.
+    fn array_nulls(&self) -> bool {
+        true
+    }
+
+    /// The setting `quote_all_identifiers`.
+    fn quotes_all_identifiers(&self) -> bool {
+        false
+    }
+
+    /// As [`crate::quote_identifier`], but always in quotes under `quote_all_identifiers`.
+    fn quote_identifier(&self, name: &str) -> String {
+        if self.quotes_all_identifiers() { identifier::quote_always(name) } else { identifier::quote_identifier(name) }
+    }
+
+    /// Fails if the statement was cancelled or has timed out. A function that can run for long calls this at intervals.
+    fn check_cancelled(&self) -> EvalResult<()> {
+        Ok(())
     }
 
     /// A uniformly random number, for `random()` and `gen_random_uuid()`.

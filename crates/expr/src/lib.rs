@@ -10,18 +10,22 @@
 
 mod accumulate;
 pub mod aggregates;
+mod cancel;
 pub mod casts;
 mod children;
 mod compare;
 mod context;
 mod datetime;
 mod datum;
+pub mod encoding;
 mod error;
 mod eval;
 pub mod functions;
+mod identifier;
 mod io;
 mod json;
 pub mod keys;
+mod letter_case;
 mod numeric;
 pub mod operators;
 pub mod program;
@@ -43,6 +47,7 @@ pub use datetime::{
 };
 pub use datum::{ArrayValue, Datum, Interval, Row};
 pub use error::{EvalError, EvalResult, SqlState};
+pub use identifier::quote_identifier;
 pub use json::Jsonb;
 pub use numeric::Numeric;
 pub use tree::{Aggregate, AggregateKind, CastMethod, Expr, FunctionId, Quantifier, SortKey};

@@ -31,14 +31,10 @@ const FUNCTIONS: &[(&str, SetFn)] = &[
     ("array_unnest", unnest),
     ("generate_subscripts", subscripts),
     ("generate_subscripts_nodir", subscripts),
-    ("regexp_matches", |_, args| Ok(column(functions::all_matches(text(args, 0)?, text(args, 1)?, text(args, 2)?)?))),
-    ("regexp_matches_no_flags", |_, args| Ok(column(functions::all_matches(text(args, 0)?, text(args, 1)?, "")?))),
-    ("regexp_split_to_table", |_, args| {
-        Ok(column(functions::regexp_split(text(args, 0)?, text(args, 1)?, text(args, 2)?)?))
-    }),
-    ("regexp_split_to_table_no_flags", |_, args| {
-        Ok(column(functions::regexp_split(text(args, 0)?, text(args, 1)?, "")?))
-    }),
+    ("regexp_matches", regexp_matches),
+    ("regexp_matches_no_flags", regexp_matches),
+    ("regexp_split_to_table", regexp_split),
+    ("regexp_split_to_table_no_flags", regexp_split),
     ("text_to_table", text_to_table),
     ("text_to_table_null", text_to_table),
     ("json_array_elements", json_elements),
@@ -160,10 +156,8 @@ fn series_numeric(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
     Ok(Box::new(std::iter::from_fn(move || {
         let current =
             next.take().filter(|current| if step.signum() > 0 { *current <= stop } else { *current >= stop })?;
-        match current.add(&step) {
-            Ok(sum) => next = Some(sum),
-            Err(error) => return Some(Err(error)),
-        }
+        // A sum that overflows is beyond `stop`.
+        next = current.add(&step).ok();
         Some(Ok(vec![Datum::Numeric(current)]))
     })))
 }
@@ -327,8 +321,16 @@ fn jsonb_keys(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
     jsonb_rows(args, "jsonb_object_keys", |key, _| vec![Datum::Text(key.clone())])
 }
 
+fn regexp_matches(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+    functions::all_matches(call, args).map(column)
+}
+
+fn regexp_split(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+    functions::regexp_split(call, args, "regexp_split_to_table").map(column)
+}
+
 fn keywords(_: &Call<'_>, _: &[&Datum]) -> EvalResult<Rows> {
-    let rows = TableRows::of(include_str!("../data/keywords.tsv"));
+    let rows = TableRows::of(crate::identifier::KEYWORDS);
     Ok(Box::new(rows.map(|mut row| {
         let (word, category, bare) = (row.text(), row.text(), row.flag());
         Ok(vec![
@@ -345,11 +347,12 @@ fn offset(seconds: i32) -> Datum {
     Datum::Interval(Box::new(Interval { micros: i64::from(seconds) * 1_000_000, ..Interval::ZERO }))
 }
 
-fn zone_abbreviations(_: &Call<'_>, _: &[&Datum]) -> EvalResult<Rows> {
-    let row = |zone: &crate::datetime::Abbreviation| {
-        Ok(vec![Datum::text(zone.name), offset(zone.offset), Datum::Bool(zone.is_dst)])
-    };
-    Ok(Box::new(crate::datetime::abbreviations().iter().map(row)))
+fn zone_abbreviations(call: &Call<'_>, _: &[&Datum]) -> EvalResult<Rows> {
+    let now = call.ctx.transaction_time;
+    Ok(Box::new(crate::datetime::abbreviations().iter().map(move |abbreviation| {
+        let (seconds, is_dst) = abbreviation.meaning_at(now);
+        Ok(vec![Datum::text(abbreviation.name), offset(seconds), Datum::Bool(is_dst)])
+    })))
 }
 
 fn zone_names(call: &Call<'_>, _: &[&Datum]) -> EvalResult<Rows> {

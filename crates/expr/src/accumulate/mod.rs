@@ -10,9 +10,10 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use json::Document;
-use statistics::{Relation, Spread, variance};
+use statistics::{Moments, PairMoments, Relation, Spread, check_overflow};
 
 use crate::functions::{self, FunctionEntry};
+use crate::numeric::NumericMoments;
 use crate::{
     Aggregate, AggregateKind, ArrayValue, Datum, EvalContext, EvalError, EvalResult, FunctionId, Interval, Numeric,
     SqlType, compare,
@@ -39,8 +40,7 @@ enum State {
         seen: bool,
     },
     SumFloat {
-        sum: f64,
-        seen: bool,
+        sum: Option<f64>,
     },
     SumNumeric {
         sum: Option<Numeric>,
@@ -86,30 +86,9 @@ enum State {
         bytes: usize,
     },
     Document(Document),
-    /// Sums of numeric values and of their squares.
-    Variance {
-        rows: i64,
-        sum: Numeric,
-        squares: Numeric,
-        how: Spread,
-    },
-    /// Youngs and Cramer's updating formulas, as PostgreSQL has them: rows, sum, sum of squared differences.
-    VarianceFloat {
-        rows: f64,
-        sum: f64,
-        squares: f64,
-        how: Spread,
-    },
-    /// The same for pairs (Y, X).
-    Pairs {
-        rows: f64,
-        sx: f64,
-        sxx: f64,
-        sy: f64,
-        syy: f64,
-        sxy: f64,
-        how: Relation,
-    },
+    Variance(Box<NumericMoments>, Spread),
+    VarianceFloat(Moments, Spread),
+    Pairs(PairMoments, Relation),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,10 +127,7 @@ impl Accumulator {
                 *sum += integer(first)?;
                 *seen = true;
             }
-            State::SumFloat { sum, seen } => {
-                *sum += float(first)?;
-                *seen = true;
-            }
+            State::SumFloat { sum } => *sum = Some(add_floats(*sum, float(first)?, self.result)?),
             State::SumNumeric { sum } => {
                 let value = numeric(first)?;
                 *sum = Some(match sum.take() {
@@ -162,7 +138,7 @@ impl Accumulator {
             State::SumInterval { sum } => {
                 let value = interval(first)?;
                 *sum = Some(match sum {
-                    Some(sum) => add_intervals(sum, &value)?,
+                    Some(sum) => sum.checked_add(&value)?,
                     None => value,
                 });
             }
@@ -171,15 +147,15 @@ impl Accumulator {
                 *rows += 1;
             }
             State::AverageFloat { sum, rows } => {
-                *sum += float(first)?;
+                *sum = add_floats(Some(*sum), float(first)?, self.result)?;
                 *rows += 1;
             }
             State::AverageInterval { sum, rows } => {
-                *sum = add_intervals(sum, &interval(first)?)?;
+                *sum = sum.checked_add(&interval(first)?)?;
                 *rows += 1;
             }
             State::Extreme { best, wanted } => {
-                if best.is_null() || compare(first, best, self.argument) == *wanted {
+                if replaces(first, best, *wanted, self.argument) {
                     *best = first.clone();
                 }
             }
@@ -215,37 +191,14 @@ impl Accumulator {
                     }
                 }
             }
-            State::Variance { rows, sum, squares, .. } => {
-                let value = numeric(first)?;
-                *rows += 1;
-                *squares = squares.add(&value.mul(&value)?)?;
-                *sum = sum.add(&value)?;
-            }
-            State::VarianceFloat { rows, sum, squares, .. } => {
-                let value = float(first)?;
-                *rows += 1.0;
-                *sum += value;
-                if *rows > 1.0 {
-                    let difference = value * *rows - *sum;
-                    *squares += difference * difference / (*rows * (*rows - 1.0));
-                }
-                if !value.is_finite() {
-                    *squares = f64::NAN;
-                }
-            }
-            State::Pairs { rows, sx, sxx, sy, syy, sxy, .. } => {
-                let Some(second) = args.get(1).filter(|second| !second.is_null()) else { return Ok(()) };
-                let (y, x) = (float(first)?, float(second)?);
-                *rows += 1.0;
-                *sx += x;
-                *sy += y;
-                if *rows > 1.0 {
-                    let (dx, dy, scale) = (x * *rows - *sx, y * *rows - *sy, 1.0 / (*rows * (*rows - 1.0)));
-                    *sxx += dx * dx * scale;
-                    *syy += dy * dy * scale;
-                    *sxy += dx * dy * scale;
-                }
-            }
+            State::Variance(moments, _) => moments.add(&numeric(first)?)?,
+            State::VarianceFloat(moments, _) => moments.add(float(first)?)?,
+            State::Pairs(moments, how) => match args.get(1) {
+                None | Some(Datum::Null) => {}
+                // Counting cannot overflow.
+                Some(_) if *how == Relation::Count => moments.add(0.0, 0.0)?,
+                Some(second) => moments.add(float(first)?, float(second)?)?,
+            },
         }
         Ok(())
     }
@@ -259,9 +212,8 @@ impl Accumulator {
                 *sum += more;
                 *seen |= any;
             }
-            (State::SumFloat { sum, seen }, State::SumFloat { sum: more, seen: any }) => {
-                *sum += more;
-                *seen |= any;
+            (State::SumFloat { sum }, State::SumFloat { sum: Some(more) }) => {
+                *sum = Some(add_floats(*sum, more, self.result)?);
             }
             (State::SumNumeric { sum }, State::SumNumeric { sum: Some(more) }) => {
                 *sum = Some(match sum.take() {
@@ -271,7 +223,7 @@ impl Accumulator {
             }
             (State::SumInterval { sum }, State::SumInterval { sum: Some(more) }) => {
                 *sum = Some(match sum {
-                    Some(sum) => add_intervals(sum, &more)?,
+                    Some(sum) => sum.checked_add(&more)?,
                     None => more,
                 });
             }
@@ -280,15 +232,15 @@ impl Accumulator {
                 *rows += count;
             }
             (State::AverageFloat { sum, rows }, State::AverageFloat { sum: more, rows: count }) => {
-                *sum += more;
+                *sum = add_floats(Some(*sum), more, self.result)?;
                 *rows += count;
             }
             (State::AverageInterval { sum, rows }, State::AverageInterval { sum: more, rows: count }) => {
-                *sum = add_intervals(sum, &more)?;
+                *sum = sum.checked_add(&more)?;
                 *rows += count;
             }
             (State::Extreme { best, wanted }, State::Extreme { best: more, .. }) => {
-                if !more.is_null() && (best.is_null() || compare(&more, best, self.argument) == *wanted) {
+                if !more.is_null() && replaces(&more, best, *wanted, self.argument) {
                     *best = more;
                 }
             }
@@ -302,31 +254,13 @@ impl Accumulator {
                 elements.extend(more);
                 *bytes += added;
             }
-            (
-                State::Variance { rows, sum, squares, .. },
-                State::Variance { rows: count, sum: more, squares: other, .. },
-            ) => {
-                *rows += count;
-                *sum = sum.add(&more)?;
-                *squares = squares.add(&other)?;
-            }
-            (
-                State::VarianceFloat { rows, sum, squares, .. },
-                State::VarianceFloat { rows: n, sum: s, squares: q, .. },
-            ) => {
-                if *rows == 0.0 {
-                    (*rows, *sum, *squares) = (n, s, q);
-                } else if n > 0.0 {
-                    let difference = *sum / *rows - s / n;
-                    *squares += q + *rows * n * difference * difference / (*rows + n);
-                    *rows += n;
-                    *sum += s;
-                }
-            }
+            (State::Variance(moments, _), State::Variance(more, _)) => moments.merge(*more)?,
+            (State::VarianceFloat(moments, _), State::VarianceFloat(more, _)) => moments.merge(more)?,
             // Nothing was seen over there.
             (
                 _,
-                State::SumNumeric { sum: None }
+                State::SumFloat { sum: None }
+                | State::SumNumeric { sum: None }
                 | State::SumInterval { sum: None }
                 | State::Boolean { value: None, .. }
                 | State::Bits { value: None, .. },
@@ -341,13 +275,13 @@ impl Accumulator {
         let result = self.result;
         Ok(match self.state {
             State::Count { rows, .. } => Datum::Int8(rows),
-            State::SumInt { seen: false, .. } | State::SumFloat { seen: false, .. } => Datum::Null,
+            State::SumInt { seen: false, .. } | State::SumFloat { sum: None } => Datum::Null,
             State::SumInt { sum, .. } if result.oid == SqlType::INT8.oid => {
                 Datum::Int8(i64::try_from(sum).map_err(|_| EvalError::new("22003", "bigint out of range"))?)
             }
             State::SumInt { sum, .. } => Datum::Numeric(Numeric::from(sum)),
-            State::SumFloat { sum, .. } if result.oid == SqlType::FLOAT4.oid => Datum::Float4(sum as f32),
-            State::SumFloat { sum, .. } => Datum::Float8(sum),
+            State::SumFloat { sum: Some(sum) } if result.oid == SqlType::FLOAT4.oid => Datum::Float4(sum as f32),
+            State::SumFloat { sum: Some(sum) } => Datum::Float8(sum),
             State::SumNumeric { sum } => sum.map_or(Datum::Null, Datum::Numeric),
             State::SumInterval { sum } => sum.map_or(Datum::Null, |sum| Datum::Interval(Box::new(sum))),
             State::Average { rows: 0, .. }
@@ -369,9 +303,11 @@ impl Accumulator {
             State::Array { elements, .. } if elements.is_empty() => Datum::Null,
             State::Array { elements, element, .. } => array(elements, element)?,
             State::Document(document) => document.finish(),
-            State::Variance { rows, sum, squares, how } => variance(rows, &sum, &squares, how)?,
-            State::VarianceFloat { rows, squares, how, .. } => how.of_floats(rows, squares),
-            State::Pairs { rows, sx, sxx, sy, syy, sxy, how } => how.of(rows, sx, sxx, sy, syy, sxy),
+            State::Variance(moments, how) => {
+                moments.variance(how.of_sample, how.root)?.map_or(Datum::Null, Datum::Numeric)
+            }
+            State::VarianceFloat(moments, how) => moments.finish(how),
+            State::Pairs(moments, how) => moments.finish(how),
         })
     }
 
@@ -398,17 +334,13 @@ fn initial(entry: &FunctionEntry, arguments: [SqlType; 2]) -> EvalResult<State> 
     let is_float = matches!(base, SqlType::FLOAT4 | SqlType::FLOAT8);
     let spread = |of_sample, root| {
         let how = Spread { of_sample, root };
-        if is_float {
-            State::VarianceFloat { rows: 0.0, sum: 0.0, squares: 0.0, how }
-        } else {
-            State::Variance { rows: 0, sum: Numeric::ZERO, squares: Numeric::ZERO, how }
-        }
+        if is_float { State::VarianceFloat(Moments::default(), how) } else { State::Variance(Box::default(), how) }
     };
-    let pairs = |how| State::Pairs { rows: 0.0, sx: 0.0, sxx: 0.0, sy: 0.0, syy: 0.0, sxy: 0.0, how };
+    let pairs = |how| State::Pairs(PairMoments::default(), how);
     Ok(match entry.name {
         "count" => State::Count { rows: 0, all: entry.args.is_empty() },
         "sum" if is_int => State::SumInt { sum: 0, seen: false },
-        "sum" if is_float => State::SumFloat { sum: 0.0, seen: false },
+        "sum" if is_float => State::SumFloat { sum: None },
         "sum" if base == SqlType::NUMERIC => State::SumNumeric { sum: None },
         "sum" if base == SqlType::INTERVAL => State::SumInterval { sum: None },
         "avg" if is_float => State::AverageFloat { sum: 0.0, rows: 0 },
@@ -471,6 +403,22 @@ fn float(value: &Datum) -> EvalResult<f64> {
     })
 }
 
+/// For min and max. Of equal values that can look different, as 1.0 and 1.00, PostgreSQL keeps the later one.
+fn replaces(value: &Datum, best: &Datum, wanted: Ordering, ty: SqlType) -> bool {
+    if best.is_null() {
+        return true;
+    }
+    let order = compare(value, best, ty);
+    order == wanted || order.is_eq() && !matches!(value, Datum::Text(_))
+}
+
+/// Adds in the precision of `ty`. The first value is taken as it is, so that a sum of negative zeros is one.
+fn add_floats(sum: Option<f64>, value: f64, ty: SqlType) -> EvalResult<f64> {
+    let Some(sum) = sum else { return Ok(value) };
+    let total = if ty.oid == SqlType::FLOAT4.oid { f64::from(sum as f32 + value as f32) } else { sum + value };
+    check_overflow(total, &[sum, value])
+}
+
 fn numeric(value: &Datum) -> EvalResult<Numeric> {
     match value {
         Datum::Numeric(value) => Ok(value.clone()),
@@ -483,17 +431,6 @@ fn interval(value: &Datum) -> EvalResult<Interval> {
         Datum::Interval(value) => Ok(**value),
         _ => Err(wrong_type()),
     }
-}
-
-fn add_intervals(a: &Interval, b: &Interval) -> EvalResult<Interval> {
-    let sum = || {
-        Some(Interval {
-            months: a.months.checked_add(b.months)?,
-            days: a.days.checked_add(b.days)?,
-            micros: a.micros.checked_add(b.micros)?,
-        })
-    };
-    sum().ok_or_else(|| EvalError::new("22008", "interval out of range"))
 }
 
 /// One dimension of values; of arrays, one dimension more than they have.
@@ -515,6 +452,7 @@ fn array(elements: Vec<Datum>, element: SqlType) -> EvalResult<Datum> {
         }
         if position == 0 {
             dimensions.extend_from_slice(&value.dimensions);
+            crate::io::check_dimensions(&dimensions)?;
         } else if dimensions[1..] != value.dimensions[..] {
             return Err(EvalError::new("2202E", "cannot accumulate arrays of different dimensionality"));
         }

@@ -1,6 +1,6 @@
-//! Variances, deviations and regressions: from the sums that an accumulator keeps to the value.
+//! Variances, deviations and regressions of floating-point values, by Youngs and Cramer's updating formulas.
 
-use crate::{Datum, EvalResult, Numeric};
+use crate::{Datum, EvalError, EvalResult};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Spread {
@@ -25,64 +25,106 @@ pub(super) enum Relation {
     Intercept,
 }
 
-impl Spread {
-    pub fn of_floats(self, rows: f64, squares: f64) -> Datum {
-        let least = if self.of_sample { 2.0 } else { 1.0 };
-        if rows < least {
+/// 22003 if `result` is infinite although none of its `inputs` is.
+pub(super) fn check_overflow(result: f64, inputs: &[f64]) -> EvalResult<f64> {
+    if result.is_infinite() && !inputs.iter().any(|input| input.is_infinite()) {
+        return Err(EvalError::new("22003", "value out of range: overflow"));
+    }
+    Ok(result)
+}
+
+/// A sum of products of deviations. It is undefined once an input is infinite.
+fn deviations(sum: f64, inputs: &[f64]) -> EvalResult<f64> {
+    check_overflow(sum, inputs).map(|sum| if inputs.iter().all(|input| input.is_finite()) { sum } else { f64::NAN })
+}
+
+/// Of one variable: the number of values, their sum, and the sum of their squared deviations from the mean.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Moments {
+    rows: f64,
+    sum: f64,
+    squares: f64,
+}
+
+impl Moments {
+    pub fn add(&mut self, value: f64) -> EvalResult<()> {
+        self.add_scaled(value, |square, pairs| square / pairs).map(drop)
+    }
+
+    /// Returns the value's deviation from the new mean, times the number of values. PostgreSQL divides the square of that in
+    /// aggregates of one variable and multiplies by the reciprocal in those of two; `scale` reproduces its rounding.
+    fn add_scaled(&mut self, value: f64, scale: impl Fn(f64, f64) -> f64) -> EvalResult<f64> {
+        let inputs = [self.sum, value];
+        self.rows += 1.0;
+        self.sum = check_overflow(self.sum + value, &inputs)?;
+        let deviation = value * self.rows - self.sum;
+        let added = if self.rows > 1.0 { scale(deviation * deviation, self.rows * (self.rows - 1.0)) } else { 0.0 };
+        self.squares = deviations(self.squares + added, &inputs)?;
+        Ok(deviation)
+    }
+
+    pub fn merge(&mut self, other: Moments) -> EvalResult<()> {
+        if self.rows == 0.0 {
+            *self = other;
+        } else if other.rows > 0.0 {
+            let (inputs, rows) = ([self.sum, other.sum], self.rows + other.rows);
+            let difference = self.sum / self.rows - other.sum / other.rows;
+            let squares = self.squares + other.squares + self.rows * other.rows * difference * difference / rows;
+            let sum = check_overflow(self.sum + other.sum, &inputs)?;
+            *self = Moments { rows, sum, squares: deviations(squares, &inputs)? };
+        }
+        Ok(())
+    }
+
+    pub fn finish(self, how: Spread) -> Datum {
+        let degrees = self.rows - f64::from(u8::from(how.of_sample));
+        if degrees < 1.0 {
             return Datum::Null;
         }
-        let variance = squares / if self.of_sample { rows - 1.0 } else { rows };
-        Datum::Float8(if self.root { variance.sqrt() } else { variance })
+        let variance = self.squares / degrees;
+        Datum::Float8(if how.root { variance.sqrt() } else { variance })
     }
 }
 
-pub(super) fn variance(rows: i64, sum: &Numeric, squares: &Numeric, how: Spread) -> EvalResult<Datum> {
-    if rows < 1 + i64::from(how.of_sample) {
-        return Ok(Datum::Null);
-    }
-    if !sum.is_finite() {
-        return Ok(Datum::Numeric(Numeric::NAN));
-    }
-    let count = Numeric::from(rows);
-    let spread = count.mul(squares)?.sub(&sum.mul(sum)?)?;
-    if spread.signum() <= 0 {
-        return Ok(Datum::Numeric(Numeric::ZERO));
-    }
-    let divisor = count.mul(&Numeric::from(if how.of_sample { rows - 1 } else { rows }))?;
-    let variance = spread.div(&divisor)?;
-    Ok(Datum::Numeric(if how.root { variance.sqrt()? } else { variance }))
+/// Of two variables: the moments of each, and the sum of the products of their deviations.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct PairMoments {
+    x: Moments,
+    y: Moments,
+    products: f64,
 }
 
-impl Relation {
-    pub fn of(self, rows: f64, sx: f64, sxx: f64, sy: f64, syy: f64, sxy: f64) -> Datum {
-        if self == Relation::Count {
-            return Datum::Int8(rows as i64);
-        }
-        if rows < 1.0 || self == Relation::CovarianceOfSample && rows < 2.0 {
-            return Datum::Null;
-        }
-        let undefined = match self {
-            Relation::Correlation => sxx == 0.0 || syy == 0.0,
-            Relation::R2 | Relation::Slope | Relation::Intercept => sxx == 0.0,
-            _ => false,
-        };
-        if undefined {
-            return Datum::Null;
-        }
-        Datum::Float8(match self {
-            Relation::Count => rows,
-            Relation::AverageX => sx / rows,
-            Relation::AverageY => sy / rows,
-            Relation::Sxx => sxx,
-            Relation::Syy => syy,
-            Relation::Sxy => sxy,
-            Relation::CovarianceOfPopulation => sxy / rows,
-            Relation::CovarianceOfSample => sxy / (rows - 1.0),
-            Relation::Correlation => sxy / (sxx * syy).sqrt(),
-            Relation::R2 if syy == 0.0 => 1.0,
-            Relation::R2 => sxy * sxy / (sxx * syy),
-            Relation::Slope => sxy / sxx,
-            Relation::Intercept => (sy - sx * sxy / sxx) / rows,
+impl PairMoments {
+    pub fn add(&mut self, y: f64, x: f64) -> EvalResult<()> {
+        let inputs = [self.x.sum, self.y.sum, x, y];
+        let scale = |product: f64, pairs: f64| product * (1.0 / pairs);
+        let product = self.x.add_scaled(x, scale)? * self.y.add_scaled(y, scale)?;
+        let rows = self.x.rows;
+        let added = if rows > 1.0 { scale(product, rows * (rows - 1.0)) } else { 0.0 };
+        self.products = deviations(self.products + added, &inputs)?;
+        Ok(())
+    }
+
+    pub fn finish(self, how: Relation) -> Datum {
+        let PairMoments { x, y, products } = self;
+        Datum::Float8(match how {
+            Relation::Count => return Datum::Int8(x.rows as i64),
+            _ if x.rows < 1.0 => return Datum::Null,
+            Relation::CovarianceOfSample if x.rows < 2.0 => return Datum::Null,
+            Relation::Correlation if x.squares == 0.0 || y.squares == 0.0 => return Datum::Null,
+            Relation::R2 | Relation::Slope | Relation::Intercept if x.squares == 0.0 => return Datum::Null,
+            Relation::AverageX => x.sum / x.rows,
+            Relation::AverageY => y.sum / x.rows,
+            Relation::Sxx => x.squares,
+            Relation::Syy => y.squares,
+            Relation::Sxy => products,
+            Relation::CovarianceOfPopulation => products / x.rows,
+            Relation::CovarianceOfSample => products / (x.rows - 1.0),
+            Relation::Correlation => products / (x.squares * y.squares).sqrt(),
+            Relation::R2 if y.squares == 0.0 => 1.0,
+            Relation::R2 => products * products / (x.squares * y.squares),
+            Relation::Slope => products / x.squares,
+            Relation::Intercept => (y.sum - x.sum * products / x.squares) / x.rows,
         })
     }
 }

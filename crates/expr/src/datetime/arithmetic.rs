@@ -61,6 +61,11 @@ fn add_months(civil: &mut Civil, months: i32) -> Option<()> {
     Some(())
 }
 
+/// The span of all timestamps has more microseconds than 63 bits hold.
+fn add_days(timestamp: i64, days: i32) -> Option<i64> {
+    i64::try_from(i128::from(timestamp) + i128::from(days) * i128::from(DAY)).ok()
+}
+
 /// Months first, then days, then time.
 pub(crate) fn timestamp_plus_interval(timestamp: i64, interval: &Interval) -> EvalResult<i64> {
     if !is_finite_timestamp(timestamp) {
@@ -73,8 +78,8 @@ pub(crate) fn timestamp_plus_interval(timestamp: i64, interval: &Interval) -> Ev
             add_months(&mut civil, interval.months)?;
             result = timestamp_of(&civil)?;
         }
-        let days = i64::from(interval.days).checked_mul(DAY)?;
-        check_timestamp(result.checked_add(days)?.checked_add(interval.micros)?).filter(|t| is_finite_timestamp(*t))
+        check_timestamp(add_days(result, interval.days)?.checked_add(interval.micros)?)
+            .filter(|t| is_finite_timestamp(*t))
     };
     plus().ok_or_else(timestamp_out_of_range)
 }
@@ -92,7 +97,7 @@ pub fn timestamptz_plus_interval(utc: i64, interval: &Interval, zone: &TimeZone)
             result = zone.to_utc(timestamp_of(&civil)?)?;
         }
         if interval.days != 0 {
-            let local = zone.to_local(result)?.checked_add(i64::from(interval.days) * DAY)?;
+            let local = add_days(zone.to_local(result)?, interval.days)?;
             result = zone.to_utc(check_timestamp(local)?)?;
         }
         check_timestamp(result.checked_add(interval.micros)?).filter(|t| is_finite_timestamp(*t))

@@ -294,13 +294,8 @@ fn truncate(unit: Unit, civil: &mut Civil) -> Option<bool> {
 
 /// The unit of `date_trunc`: those of `extract` that are only fields are not recognized at all.
 fn trunc_unit(written: &str, source: Source) -> EvalResult<Unit> {
-    super::tokens::interval_unit(&written.to_lowercase()).filter(|unit| *unit != Unit::Ago).ok_or_else(|| {
-        if field_unit(&written.to_lowercase()).is_some() {
-            source.unsupported(written)
-        } else {
-            source.unknown(written)
-        }
-    })
+    let unit = super::tokens::interval_unit(&written.to_lowercase());
+    unit.filter(|unit| *unit != Unit::Ago).ok_or_else(|| source.unknown(written))
 }
 
 pub(crate) fn trunc_timestamp(written: &str, timestamp: i64) -> EvalResult<i64> {

@@ -54,32 +54,31 @@ impl Sum {
 
     fn add_days(&mut self, value: i64, fraction: f64, scale: i64) -> Result<(), Fault> {
         let days = value.checked_mul(scale).and_then(|days| self.days.checked_add(days));
-        self.days = days.filter(|days| i32::try_from(*days).is_ok()).ok_or(Fault::Range)?;
+        self.days = narrow(days.ok_or(Fault::Range)?)?;
         self.add_fraction_of_days(fraction, scale)
     }
 
     fn add_fraction_of_days(&mut self, fraction: f64, scale: i64) -> Result<(), Fault> {
         let exact = fraction * scale as f64;
         let whole = exact as i64;
-        self.days += whole;
+        self.days = narrow(self.days + whole)?;
         self.add_fraction_of_micros(exact - whole as f64, DAY)
     }
 
     fn add_months(&mut self, value: i64) -> Result<(), Fault> {
-        self.months =
-            self.months.checked_add(value).filter(|months| i32::try_from(*months).is_ok()).ok_or(Fault::Range)?;
+        self.months = narrow(self.months.saturating_add(value))?;
         Ok(())
     }
 
     fn add_years(&mut self, value: i64, fraction: f64, scale: i64) -> Result<(), Fault> {
         let years = value.checked_mul(scale).and_then(|years| self.years.checked_add(years));
-        self.years = years.filter(|years| i32::try_from(*years).is_ok()).ok_or(Fault::Range)?;
+        self.years = narrow(years.ok_or(Fault::Range)?)?;
         self.add_months((fraction * scale as f64 * 12.0).round_ties_even() as i64)
     }
 
     fn negate(&mut self) -> Result<(), Fault> {
         self.micros = self.micros.checked_neg().ok_or(Fault::Range)?;
-        (self.years, self.months, self.days) = (-self.years, -self.months, -self.days);
+        (self.years, self.months, self.days) = (narrow(-self.years)?, narrow(-self.months)?, narrow(-self.days)?);
         Ok(())
     }
 
@@ -106,6 +105,11 @@ impl Sum {
             _ => Err(Fault::Format),
         }
     }
+}
+
+/// Years, months and days must each fit 32 bits.
+fn narrow(value: i64) -> Result<i64, Fault> {
+    i32::try_from(value).map(i64::from).map_err(|_| Fault::Range)
 }
 
 /// Reads from the last field to the first, so that a unit is known before its number.
@@ -141,10 +145,11 @@ fn read(fields: &[Field], range: Option<i32>, negative_leads: bool) -> Result<Su
                 }
                 mark(&mut seen, unit_mask(of, fraction != 0.0))?;
                 sum.add(of, value, fraction)?;
-                unit = Some(of);
+                // As before a time of day, a bare number before hours is days.
+                unit = Some(if of == Unit::Hour { Unit::Day } else { of });
             }
             FieldKind::Word | FieldKind::Signed => match interval_unit(&field.text) {
-                Some(Unit::Ago) => ago = true,
+                Some(Unit::Ago) => (ago, unit) = (true, Some(Unit::Ago)),
                 Some(found) => unit = Some(found),
                 None => return Err(Fault::Format),
             },
@@ -205,7 +210,7 @@ fn clock(text: &str, range: Option<i32>, negative: bool) -> Result<i64, Fault> {
     let mut time = colon_time(text)?;
     if time.two_parts && range == Some(interval_field::MINUTE | interval_field::SECOND) {
         time.second = time.minute;
-        time.minute = i32::try_from(time.hour).map_err(|_| Fault::Range)?;
+        time.minute = i32::try_from(time.hour).ok().filter(|minutes| *minutes < 60).ok_or(Fault::Range)?;
         time.hour = 0;
     }
     let rest = i64::from(time.minute) * MINUTE + i64::from(time.second) * SECOND + i64::from(time.micros);
@@ -272,10 +277,10 @@ fn read_iso(text: &str) -> Result<Sum, Fault> {
             (true, Some('H')) => sum.add(Unit::Hour, value, fraction)?,
             (true, Some('M')) => sum.add(Unit::Minute, value, fraction)?,
             (true, Some('S')) => sum.add(Unit::Second, value, fraction)?,
-            (false, None | Some('T')) if width == 8 && !has_field && fraction == 0.0 => {
+            (false, None | Some('T')) if width == 8 && !has_field => {
                 sum.add(Unit::Year, value / 10_000, 0.0)?;
                 sum.add(Unit::Month, value / 100 % 100, 0.0)?;
-                sum.add(Unit::Day, value % 100, 0.0)?;
+                sum.add(Unit::Day, value % 100, fraction)?;
                 in_time = unit.is_some();
             }
             (true, None) if width == 6 && !has_field => {
@@ -325,20 +330,16 @@ fn iso_list<'a>(sum: &mut Sum, mut rest: &'a str, separator: char, units: &[Unit
 
 /// `(whole, fraction, digits of the whole, what follows)`.
 fn iso_number(text: &str) -> Result<(i64, f64, usize, &str), Fault> {
-    let sign = usize::from(text.starts_with(['-', '+']));
-    let digits = text[sign..].find(|c: char| !c.is_ascii_digit()).map_or(text.len(), |n| n + sign);
-    let mut end = digits;
-    if text[end..].starts_with('.') {
-        end = text[end + 1..].find(|c: char| !c.is_ascii_digit()).map_or(text.len(), |n| n + end + 1);
+    let length =
+        text.find(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | 'e' | 'E' | '-' | '+')).unwrap_or(text.len());
+    // The longest number: a `-` can also separate years, months and days.
+    let number = (1..=length.min(64)).rev().find_map(|end| Some((text[..end].parse::<f64>().ok()?, end)));
+    let (value, end) = number.filter(|_| !text.starts_with('+')).ok_or(Fault::Format)?;
+    if value.abs() > 1e15 {
+        return Err(Fault::Range);
     }
-    if digits == sign && end <= digits + 1 {
-        return Err(Fault::Format);
-    }
-    let whole = if digits == sign { 0 } else { text[..digits].parse().map_err(|_| Fault::Range)? };
-    let fraction: f64 =
-        if end > digits + 1 { format!("0{}", &text[digits..end]).parse().map_err(|_| Fault::Format)? } else { 0.0 };
-    let fraction = if text.starts_with('-') { -fraction } else { fraction };
-    Ok((whole, fraction, digits - sign, &text[end..]))
+    let width = text.trim_start_matches('-').bytes().take_while(u8::is_ascii_digit).count();
+    Ok((value as i64, value.fract(), width, &text[end..]))
 }
 
 #[cfg(test)]

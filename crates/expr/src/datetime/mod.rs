@@ -5,6 +5,7 @@
 //! timestamp with time zone is UTC; the session's zone matters only where text or fields are made of it.
 //! The zones' rules come from jiff's bundled database, everything else is here.
 
+mod abbreviation;
 pub(crate) mod arithmetic;
 mod calendar;
 pub(crate) mod fields;
@@ -15,6 +16,7 @@ mod parse;
 mod tokens;
 mod zone;
 
+pub use abbreviation::{Abbreviation, abbreviations};
 pub(crate) use arithmetic::compare_date_timestamp;
 pub(crate) use calendar::{
     Civil, days_from_civil, days_in_month, iso_week, iso_year_start, split_timestamp, timestamp_of,
@@ -26,7 +28,7 @@ pub(crate) use format::{
 };
 pub(crate) use interval::parse_interval;
 pub(crate) use parse::{parse_date, parse_time, parse_timestamp, parse_timestamptz, parse_timetz};
-pub use zone::{Abbreviation, TimeZone, abbreviations, zone_names};
+pub use zone::{TimeZone, zone_names};
 
 use crate::{EvalError, Interval};
 
@@ -90,11 +92,6 @@ impl Interval {
         let days = i128::from(self.months) * i128::from(DAYS_PER_MONTH) + i128::from(self.days);
         days * i128::from(DAY) + i128::from(self.micros)
     }
-}
-
-/// The offset of an abbreviation (`PST`), in seconds east of UTC.
-pub(crate) fn abbreviation_offset(name: &str) -> Option<i32> {
-    zone::abbreviation(&name.to_ascii_lowercase()).map(|zone| zone.offset)
 }
 
 /// `+02`, `-03:30` as seconds east of UTC.

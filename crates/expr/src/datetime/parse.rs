@@ -6,7 +6,6 @@
 
 use super::calendar::{days_in_month, is_leap};
 use super::tokens::{Word, date_word};
-use super::zone::{self, TimeZone};
 use super::*;
 use crate::{EvalContext, EvalResult};
 
@@ -221,6 +220,8 @@ struct Reader<'a> {
     /// Seconds east of UTC.
     offset: Option<i32>,
     zone: Option<TimeZone>,
+    /// The zone was given by an abbreviation.
+    is_abbreviated: bool,
     prefix: Option<Prefix>,
     special: Option<Moment>,
     /// The type `time`: there may be no date.
@@ -241,6 +242,7 @@ impl<'a> Reader<'a> {
             meridian: None,
             offset: None,
             zone: None,
+            is_abbreviated: false,
             prefix: None,
             special: None,
             time_only,
@@ -389,9 +391,11 @@ impl<'a> Reader<'a> {
                 self.seen = seen | self.seen & part::TIME;
                 Ok(result?)
             }
-            Some(_) if !self.has(part::DATE) => Ok(self.date(text)?),
+            Some(_) if self.seen & part::DATE == 0 => Ok(self.date(text)?),
             Some(at) if at > 2 => Ok(self.run_together(text)?),
-            None if text.len() >= 6 && (!self.has(part::DATE) || !self.has(part::TIME)) => Ok(self.run_together(text)?),
+            None if text.len() >= 6 && (self.seen & part::DATE == 0 || !self.has(part::TIME)) => {
+                Ok(self.run_together(text)?)
+            }
             _ => Ok(self.number(text)?),
         }
     }
@@ -499,15 +503,20 @@ impl<'a> Reader<'a> {
     }
 
     fn word_field(&mut self, text: &str, next: Option<&Field>) -> Result<(), Trouble> {
-        let word = match zone::abbreviation(text) {
-            Some(zone) => Some(Word::Zone(zone.offset)),
-            None => date_word(text),
-        };
-        let Some(word) = word else {
+        if let Some(abbreviation) = Abbreviation::find(text) {
+            self.offset = abbreviation.fixed_offset();
+            self.zone = self.offset.is_none().then(|| abbreviation.zone());
+            self.is_abbreviated = true;
+            return Ok(self.mark(part::ZONE)?);
+        }
+        let Some(word) = date_word(text) else {
             self.zone = Some(TimeZone::find(text).ok_or(Fault::Format)?);
             return Ok(self.mark(part::ZONE)?);
         };
         match word {
+            Word::Month(_) | Word::DayOfWeek | Word::Today | Word::Tomorrow | Word::Yesterday if self.time_only => {
+                return Err(Fault::Format.into());
+            }
             Word::Ignored => {}
             Word::Month(month) => {
                 // A number that was taken for the month is the day after all.
@@ -532,10 +541,6 @@ impl<'a> Reader<'a> {
             Word::Ad | Word::Bc => {
                 self.mark(part::ERA)?;
                 self.before_christ = word == Word::Bc;
-            }
-            Word::Zone(offset) => {
-                self.mark(part::ZONE)?;
-                self.offset = Some(offset);
             }
             Word::DaylightSaving => {
                 self.mark(part::DAYLIGHT)?;
@@ -864,8 +869,7 @@ fn read_time<'a>(text: &str, name: &str, ctx: &'a EvalContext<'a>) -> EvalResult
         Err(fault) => return Err(fault.error(text, name)),
     }
     // A zone that has more than one offset needs a date to choose by.
-    if reader.zone.as_ref().is_some_and(|zone| zone.offset_of_local(0) != zone.offset_of_local(DAY * 182))
-        && !reader.has(part::DATE)
+    if !reader.has(part::DATE) && !reader.is_abbreviated && reader.zone.as_ref().is_some_and(|zone| !zone.is_constant())
     {
         return Err(Fault::Format.error(text, name));
     }

@@ -11,8 +11,6 @@ pub(super) enum Word {
     /// Anno Domini, or before Christ.
     Ad,
     Bc,
-    /// Seconds east of UTC.
-    Zone(i32),
     /// `dst` behind a zone: an hour more.
     DaylightSaving,
     Now,

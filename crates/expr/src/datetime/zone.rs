@@ -1,12 +1,11 @@
-//! Time zones: names, abbreviations and fixed offsets, over jiff's bundled database.
+//! Time zones: names and fixed offsets, over jiff's bundled database.
 
 use std::fmt;
 use std::sync::LazyLock;
 
 use jiff::tz::{AmbiguousOffset, TimeZoneDatabase};
 
-use super::{DAY, SECOND, UNIX_EPOCH_SECONDS};
-use crate::table::{Rows, StaticMap};
+use super::{SECOND, UNIX_EPOCH_SECONDS};
 use crate::{EvalError, EvalResult};
 
 /// A zone with the name under which it was asked for.
@@ -21,6 +20,8 @@ enum Rules {
     /// Seconds east of UTC, and what the zone is called when printed.
     Fixed(i32, String),
     Jiff(jiff::tz::TimeZone),
+    /// One abbreviation of a zone, with the moments from which the zone used it and its offset each time. Never empty.
+    Abbreviation(jiff::tz::TimeZone, Vec<(jiff::Timestamp, i32)>),
 }
 
 static DATABASE: LazyLock<TimeZoneDatabase> = LazyLock::new(TimeZoneDatabase::bundled);
@@ -30,33 +31,6 @@ const CYCLE_SECONDS: i64 = 146_097 * 86_400;
 /// jiff's timestamps end before year 10000 and begin in year -9999.
 const JIFF_SECONDS_MAX: i64 = 253_370_764_800;
 const JIFF_SECONDS_MIN: i64 = -62_135_596_800;
-
-/// An abbreviation that may stand behind a time, as PostgreSQL's default set has it.
-#[derive(Clone, Copy, Debug)]
-pub struct Abbreviation {
-    pub name: &'static str,
-    /// Seconds east of UTC.
-    pub offset: i32,
-    pub is_dst: bool,
-}
-
-static ABBREVIATIONS: LazyLock<Vec<Abbreviation>> = LazyLock::new(|| {
-    let rows = Rows::of(include_str!("../../data/zone_abbreviations.tsv"));
-    rows.map(|mut row| Abbreviation { name: row.text(), offset: row.number(), is_dst: row.flag() }).collect()
-});
-
-static BY_ABBREVIATION: LazyLock<StaticMap<String, usize>> =
-    LazyLock::new(|| ABBREVIATIONS.iter().enumerate().map(|(at, zone)| (zone.name.to_ascii_lowercase(), at)).collect());
-
-/// The rows of `pg_timezone_abbrevs`.
-pub fn abbreviations() -> &'static [Abbreviation] {
-    &ABBREVIATIONS
-}
-
-/// `name` in small letters.
-pub(super) fn abbreviation(name: &str) -> Option<Abbreviation> {
-    BY_ABBREVIATION.get(name).map(|at| ABBREVIATIONS[*at])
-}
 
 /// All names of the database: the rows of `pg_timezone_names`.
 pub fn zone_names() -> Vec<String> {
@@ -100,16 +74,30 @@ impl TimeZone {
             let canonical = zone.iana_name().unwrap_or(name).to_owned();
             return Some(TimeZone { name: canonical, rules: Rules::Jiff(zone) });
         }
-        // POSIX rules; even the name in front of the offset may be missing (`12` is twelve hours west).
-        let is_rule = name.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '<')
-            && name.contains(|c: char| c.is_ascii_digit());
-        if !is_rule {
-            return None;
+        posix(name)
+    }
+
+    /// What `abbreviation` means in the zone `name`: the offset with which it was used last, or else first. If the
+    /// database does not have the abbreviation, it stands for the zone itself.
+    pub(super) fn of_abbreviation(name: &str, abbreviation: &str) -> Option<TimeZone> {
+        /// More than any zone has before its rules repeat without end.
+        const TRANSITIONS_MAX: usize = 400;
+        let zone = DATABASE.get(name).ok()?;
+        let transitions = zone.following(jiff::Timestamp::MIN).take(TRANSITIONS_MAX);
+        let uses: Vec<_> = transitions
+            .filter(|transition| transition.abbreviation() == abbreviation)
+            .map(|transition| (transition.timestamp(), transition.offset().seconds()))
+            .collect();
+        let rules = if uses.is_empty() { Rules::Jiff(zone) } else { Rules::Abbreviation(zone, uses) };
+        Some(TimeZone { name: abbreviation.to_owned(), rules })
+    }
+
+    /// True if the zone's offset has never changed.
+    pub(super) fn is_constant(&self) -> bool {
+        match &self.rules {
+            Rules::Fixed(..) => true,
+            Rules::Jiff(zone) | Rules::Abbreviation(zone, _) => zone.following(jiff::Timestamp::MIN).next().is_none(),
         }
-        posix_fixed(name).or_else(|| {
-            let zone = jiff::tz::TimeZone::posix(name).ok()?;
-            Some(TimeZone { name: name.to_owned(), rules: Rules::Jiff(zone) })
-        })
     }
 
     /// What `SET TIME ZONE` takes: a name, or a number of hours east of UTC.
@@ -130,12 +118,19 @@ impl TimeZone {
         match &self.rules {
             Rules::Fixed(seconds, _) => *seconds,
             Rules::Jiff(zone) => zone.to_offset(jiff_timestamp(utc)).seconds(),
+            Rules::Abbreviation(_, uses) => {
+                let at = jiff_timestamp(utc);
+                uses[uses.partition_point(|(since, _)| *since <= at).saturating_sub(1)].1
+            }
         }
     }
 
     pub(crate) fn offset_info_at(&self, utc: i64) -> Offset {
         match &self.rules {
             Rules::Fixed(seconds, name) => Offset { seconds: *seconds, abbreviation: name.clone(), is_dst: false },
+            Rules::Abbreviation(..) => {
+                Offset { seconds: self.offset_at(utc), abbreviation: self.name.clone(), is_dst: false }
+            }
             Rules::Jiff(zone) => {
                 let info = zone.to_offset_info(jiff_timestamp(utc));
                 Offset {
@@ -152,12 +147,12 @@ impl TimeZone {
     pub(crate) fn offset_of_local(&self, local: i64) -> i32 {
         let zone = match &self.rules {
             Rules::Fixed(seconds, _) => return *seconds,
-            Rules::Jiff(zone) => zone,
+            Rules::Jiff(zone) | Rules::Abbreviation(zone, _) => zone,
         };
         let civil = super::split_timestamp(
             into_cycle(local.div_euclid(SECOND) + UNIX_EPOCH_SECONDS) * SECOND - UNIX_EPOCH_SECONDS * SECOND,
         );
-        let local = jiff::civil::DateTime::new(
+        let civil = jiff::civil::DateTime::new(
             civil.year as i16,
             civil.month as i8,
             civil.day as i8,
@@ -166,11 +161,15 @@ impl TimeZone {
             civil.second as i8,
             0,
         );
-        let Ok(local) = local else { return 0 };
-        match zone.to_ambiguous_timestamp(local).offset() {
+        let Ok(civil) = civil else { return 0 };
+        let offset = match zone.to_ambiguous_timestamp(civil).offset() {
             AmbiguousOffset::Unambiguous { offset } => offset.seconds(),
             AmbiguousOffset::Gap { before, .. } => before.seconds(),
             AmbiguousOffset::Fold { after, .. } => after.seconds(),
+        };
+        match self.rules {
+            Rules::Abbreviation(..) => self.offset_at(local.saturating_sub(i64::from(offset) * SECOND)),
+            _ => offset,
         }
     }
 
@@ -211,27 +210,29 @@ pub(crate) fn offset_text(seconds: i32) -> String {
     text
 }
 
-/// `UTC+3`, `<+02>-02`, `FOO-05:30`: a POSIX zone without daylight saving.
-fn posix_fixed(name: &str) -> Option<TimeZone> {
+/// A POSIX zone: `UTC+3`, `<+02>-02`, `CET-1CEST`. Offsets count westward. PostgreSQL allows any label, or none.
+fn posix(name: &str) -> Option<TimeZone> {
+    /// When daylight saving applies if the name does not say.
+    const DEFAULT_RULE: &str = ",M3.2.0,M11.1.0";
+    let name = name.to_ascii_uppercase();
     let (label, rest) = match name.strip_prefix('<') {
         Some(rest) => rest.split_once('>')?,
-        None => name.split_at(name.find(|c: char| !c.is_ascii_alphabetic())?),
+        None => name.split_at(name.find(|c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | ','))?),
     };
-    let (sign, digits) = match rest.as_bytes().first()? {
-        b'-' => (1, &rest[1..]),
-        b'+' => (-1, &rest[1..]),
-        _ => (-1, rest),
-    };
-    let mut seconds = 0;
-    let mut unit = 3600;
+    let sign = if rest.starts_with('-') { 1 } else { -1 };
+    let digits = rest.strip_prefix(['+', '-']).unwrap_or(rest);
+    if digits.contains(|c: char| !c.is_ascii_digit() && c != ':') {
+        let rule = if digits.contains(',') { "" } else { DEFAULT_RULE };
+        let zone = jiff::tz::TimeZone::posix(&format!("{name}{rule}")).ok()?;
+        return Some(TimeZone { name, rules: Rules::Jiff(zone) });
+    }
+    let (mut seconds, mut units) = (0, [(3600, 167), (60, 59), (1, 60)].into_iter());
     for part in digits.split(':') {
-        seconds += part.parse::<i32>().ok().filter(|n| (0..=167).contains(n))? * unit;
-        unit /= 60;
+        let (unit, most) = units.next()?;
+        seconds += part.parse::<i32>().ok().filter(|n| *n <= most)? * unit;
     }
-    if !label.is_empty() && label.len() < 3 && !name.starts_with('<') || i64::from(seconds) >= DAY / SECOND * 7 {
-        return None;
-    }
-    Some(TimeZone { name: name.to_owned(), rules: Rules::Fixed(sign * seconds, label.to_owned()) })
+    let rules = Rules::Fixed(sign * seconds, label.to_owned());
+    Some(TimeZone { name, rules })
 }
 
 impl PartialEq for TimeZone {
@@ -257,7 +258,7 @@ impl Default for TimeZone {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::datetime::{HOUR, days_from_civil};
+    use crate::datetime::{DAY, HOUR, days_from_civil};
 
     fn at(year: i32, month: i32, day: i32, hour: i64) -> i64 {
         days_from_civil(year, month, day) * DAY + hour * HOUR

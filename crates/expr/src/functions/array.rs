@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::native::{Call, Table, scalar};
 use crate::compare::compare;
-use crate::io::{DIMENSIONS_MAX, ELEMENTS_MAX, array_from_elements, too_large, too_many_dimensions};
+use crate::io::{DIMENSIONS_MAX, ELEMENTS_MAX, array_from_elements, check_dimensions, too_large, too_many_dimensions};
 use crate::{ArrayValue, Datum, EvalError, EvalResult, SqlType};
 
 pub(super) const FUNCTIONS: &[Table] = &[SHAPE, ELEMENTS, BUILD, CONTAINMENT, TEXT];
@@ -17,14 +17,14 @@ const SHAPE: Table = &[
     scalar!("array_length", |array: &ArrayValue, at: i32| dimension(array, at).map(|(length, _)| length)),
     scalar!("array_lower", |array: &ArrayValue, at: i32| dimension(array, at).map(|(_, lower)| lower)),
     scalar!("array_upper", |array: &ArrayValue, at: i32| dimension(array, at)
-        .map(|(length, lower)| lower + length - 1)),
+        .map(|(length, lower)| lower + (length - 1))),
     scalar!("array_cardinality", |array: &ArrayValue| array.elements.len() as i32),
     scalar!("array_ndims", |array: &ArrayValue| {
         let count = array.dimensions.len() as i32;
         (count > 0).then_some(count)
     }),
     scalar!("array_dims", |array: &ArrayValue| {
-        let shown = |(length, lower): &(i32, i32)| format!("[{lower}:{}]", lower + length - 1);
+        let shown = |(length, lower): &(i32, i32)| format!("[{lower}:{}]", lower + (length - 1));
         (!array.dimensions.is_empty()).then(|| array.dimensions.iter().map(shown).collect::<String>())
     }),
 ];
@@ -138,7 +138,9 @@ fn extend(call: &Call<'_>, array: Option<&ArrayValue>, value: &Datum, in_front: 
     let lower = match dimensions {
         [] => 1,
         [(length, lower)] => {
-            lower.checked_add(*length).ok_or_else(|| crate::numeric::out_of_range("integer"))?;
+            let subscript = if in_front { lower.checked_sub(1) } else { lower.checked_add(*length) };
+            subscript.ok_or_else(|| crate::numeric::out_of_range("integer"))?;
+            check_dimensions(&[(length + 1, *lower)])?;
             *lower
         }
         _ => return Err(EvalError::new("22000", "argument must be empty or one-dimensional array")),
@@ -184,7 +186,9 @@ fn concatenate(a: &Datum, b: &Datum) -> EvalResult<Datum> {
     if inner_a != inner_b {
         return Err(differing());
     }
-    dimensions[0].0 = first.ok_or_else(too_large)?;
+    let fits = (a.elements.len() + b.elements.len()) as i64 <= ELEMENTS_MAX;
+    dimensions[0].0 = first.filter(|_| fits).ok_or_else(too_large)?;
+    check_dimensions(&dimensions)?;
     Ok(shaped(a.element, dimensions, a.elements.iter().chain(&b.elements).cloned().collect()))
 }
 
@@ -225,18 +229,32 @@ fn fill(
     if lengths.is_empty() || total == 0 {
         return Ok(array_from_elements(element, Vec::new()));
     }
-    Ok(shaped(element, lengths.into_iter().zip(lowers).collect(), vec![value.clone(); total]))
+    let dimensions: Vec<_> = lengths.into_iter().zip(lowers).collect();
+    check_dimensions(&dimensions)?;
+    Ok(shaped(element, dimensions, vec![value.clone(); total]))
 }
 
-/// NULL is an element of nothing.
-fn contains(array: &ArrayValue, wanted: &Datum) -> bool {
-    !wanted.is_null() && array.elements.iter().any(|element| !element.is_null() && same(element, wanted, array.element))
+/// For each element of `wanted`, whether `array` has it. NULL is an element of no array.
+fn memberships<'a>(array: &'a ArrayValue, wanted: &'a ArrayValue) -> impl Iterator<Item = bool> + 'a {
+    /// Up to this many searches, scanning the array is cheaper than sorting it.
+    const SCANS_MAX: usize = 16;
+    let order = |a: &Datum, b: &Datum| compare(a, b, array.element);
+    let sorted = (wanted.elements.len() > SCANS_MAX).then(|| {
+        let mut sorted: Vec<&Datum> = array.elements.iter().filter(|element| !element.is_null()).collect();
+        sorted.sort_unstable_by(|a, b| order(a, b));
+        sorted
+    });
+    wanted.elements.iter().map(move |value| match &sorted {
+        _ if value.is_null() => false,
+        Some(sorted) => sorted.binary_search_by(|element| order(element, value)).is_ok(),
+        None => array.elements.iter().any(|element| order(element, value).is_eq()),
+    })
 }
 
 const CONTAINMENT: Table = &[
-    scalar!("arraycontains", |a: &ArrayValue, b: &ArrayValue| b.elements.iter().all(|element| contains(a, element))),
-    scalar!("arraycontained", |a: &ArrayValue, b: &ArrayValue| a.elements.iter().all(|element| contains(b, element))),
-    scalar!("arrayoverlap", |a: &ArrayValue, b: &ArrayValue| b.elements.iter().any(|element| contains(a, element))),
+    scalar!("arraycontains", |a: &ArrayValue, b: &ArrayValue| memberships(a, b).all(|found| found)),
+    scalar!("arraycontained", |a: &ArrayValue, b: &ArrayValue| memberships(b, a).all(|found| found)),
+    scalar!("arrayoverlap", |a: &ArrayValue, b: &ArrayValue| memberships(a, b).any(|found| found)),
 ];
 
 const TEXT: Table = &[
@@ -258,7 +276,7 @@ const TEXT: Table = &[
 ];
 
 /// NULLs are left out unless a text stands for them.
-fn joined(call: &Call<'_>, array: &ArrayValue, separator: &str, null: Option<&str>) -> String {
+fn joined(call: &Call<'_>, array: &ArrayValue, separator: &str, null: Option<&str>) -> EvalResult<String> {
     let mut out = String::new();
     let mut first = true;
     for element in array.elements.iter().filter(|element| !element.is_null() || null.is_some()) {
@@ -269,8 +287,9 @@ fn joined(call: &Call<'_>, array: &ArrayValue, separator: &str, null: Option<&st
             Some(null) if element.is_null() => out.push_str(null),
             _ => element.to_text(array.element, call.ctx, &mut out),
         }
+        super::text::check_length(out.len())?;
     }
-    out
+    Ok(out)
 }
 
 /// Before so many pieces are made.
@@ -300,9 +319,9 @@ pub fn nest_arrays(element: SqlType, values: Vec<Datum>) -> EvalResult<Datum> {
     let mismatch =
         || EvalError::new("2202E", "multidimensional arrays must have array expressions with matching dimensions");
     let mut inner: Option<Vec<(i32, i32)>> = None;
-    let (mut elements, mut count) = (Vec::new(), 0);
+    let (mut elements, mut count, given) = (Vec::new(), 0, values.len());
     for value in values {
-        // A NULL among arrays is passed over, as an empty array is.
+        // A NULL counts as an empty array.
         let Datum::Array(array) = value else { continue };
         if array.elements.is_empty() {
             continue;
@@ -318,6 +337,9 @@ pub fn nest_arrays(element: SqlType, values: Vec<Datum>) -> EvalResult<Datum> {
     let inner = inner.unwrap_or_default();
     if elements.is_empty() {
         return Ok(array_from_elements(element, Vec::new()));
+    }
+    if count as usize != given {
+        return Err(mismatch());
     }
     if inner.len() + 1 > DIMENSIONS_MAX {
         return Err(too_many_dimensions(inner.len() + 1));

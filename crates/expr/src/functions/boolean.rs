@@ -10,11 +10,6 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     ("pg_num_nonnulls", |_, args| count(args, false)),
 ]];
 
-/// Of the arguments, or of the elements of the array of a VARIADIC call.
 fn count(args: &[&Datum], nulls: bool) -> EvalResult<Datum> {
-    let counted = match args {
-        [Datum::Array(array)] => array.elements.iter().filter(|element| element.is_null() == nulls).count(),
-        _ => args.iter().filter(|arg| arg.is_null() == nulls).count(),
-    };
-    Ok(Datum::Int4(counted as i32))
+    Ok(Datum::Int4(args.iter().filter(|arg| arg.is_null() == nulls).count() as i32))
 }

@@ -1,7 +1,9 @@
 //! Byte strings: parts, bits, encodings.
 
 use super::native::{Table, scalar};
-use crate::io::{parse_bytea, parse_hex, write_escaped, write_hex};
+use crate::cancel::Progress;
+use crate::encoding::{Encoding, utf8_text};
+use crate::io::{char_count, parse_bytea, parse_hex, write_escaped, write_hex};
 use crate::{EvalError, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
@@ -16,7 +18,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("bytea_substr_no_len", |bytes: &[u8], start: i32| substring(bytes, start, None).map(<[u8]>::to_vec)),
     scalar!("byteaoverlay", |bytes: &[u8], new: &[u8], start: i32, len: i32| overlay(bytes, new, start, len)),
     scalar!("byteaoverlay_no_len", |bytes: &[u8], new: &[u8], start: i32| overlay(bytes, new, start, new.len() as i32)),
-    scalar!("byteapos", |bytes: &[u8], part: &[u8]| position(bytes, part)),
+    scalar!("byteapos", |call; bytes: &[u8], part: &[u8]| position(bytes, part, Progress::new(call.ctx))),
     scalar!("byteatrim", |bytes: &[u8], set: &[u8]| trim(bytes, set, true, true)),
     scalar!("bytealtrim", |bytes: &[u8], set: &[u8]| trim(bytes, set, true, false)),
     scalar!("byteartrim", |bytes: &[u8], set: &[u8]| trim(bytes, set, false, true)),
@@ -40,23 +42,24 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("bytea_bit_count", |bytes: &[u8]| bytes.iter().map(|byte| i64::from(byte.count_ones())).sum::<i64>()),
     scalar!("binary_encode", |bytes: &[u8], format: &str| encode(bytes, format)),
     scalar!("binary_decode", |text: &str, format: &str| decode(text, format)),
-    scalar!("pg_convert_to", |text: &str, encoding: &str| {
-        utf8_only(encoding, "destination")?;
-        text.as_bytes().to_vec()
-    }),
-    scalar!("pg_convert_from", |bytes: &[u8], encoding: &str| {
-        utf8_only(encoding, "source")?;
-        let text = std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-        text.ok_or_else(|| EvalError::new("22021", "invalid byte sequence for encoding \"UTF8\""))?
+    scalar!("pg_convert_to", |text: &str, to: &str| convert(text.as_bytes(), "UTF8", to)),
+    scalar!("pg_convert_from", |bytes: &[u8], from: &str| utf8_text(&convert(bytes, from, "UTF8")?).map(str::to_owned)),
+    scalar!("pg_convert", |bytes: &[u8], from: &str, to: &str| convert(bytes, from, to)),
+    scalar!("length_in_encoding", |bytes: &[u8], name: &str| {
+        char_count(utf8_text(&convert(bytes, name, "UTF8")?)?) as i32
     }),
 ]];
 
-fn utf8_only(encoding: &str, side: &str) -> EvalResult<()> {
-    match super::session::encoding_number(encoding) {
-        6 => Ok(()),
-        -1 => Err(EvalError::new("22023", format!("invalid {side} encoding name \"{encoding}\""))),
-        _ => Err(EvalError::new("0A000", format!("conversion to and from encoding \"{encoding}\" is not supported"))),
-    }
+fn convert(bytes: &[u8], from: &str, to: &str) -> EvalResult<Vec<u8>> {
+    let converter = |name: &str, side: &str| {
+        let invalid = || EvalError::new("22023", format!("invalid {side} encoding name \"{name}\""));
+        Encoding::named(name).ok_or_else(invalid)?.converter()
+    };
+    let (from, to) = (converter(from, "source")?, converter(to, "destination")?);
+    let mut out = Vec::with_capacity(bytes.len());
+    from.decode(bytes, true, &mut out)?;
+    to.encode(&mut out, 0)?;
+    Ok(out)
 }
 
 fn substring(bytes: &[u8], start: i32, len: Option<i32>) -> EvalResult<&[u8]> {
@@ -79,15 +82,23 @@ fn overlay(bytes: &[u8], new: &[u8], start: i32, len: i32) -> EvalResult<Vec<u8>
     Ok([substring(bytes, 1, Some(start - 1))?, new, substring(bytes, behind, None)?].concat())
 }
 
-fn position(bytes: &[u8], part: &[u8]) -> i32 {
+fn position(bytes: &[u8], part: &[u8], mut progress: Progress<'_>) -> EvalResult<i32> {
     if part.is_empty() {
-        return 1;
+        return Ok(1);
     }
-    bytes.windows(part.len()).position(|window| window == part).map_or(0, |at| at as i32 + 1)
+    for (at, window) in bytes.windows(part.len()).enumerate().filter(|(_, window)| window[0] == part[0]) {
+        if window == part {
+            return Ok(at as i32 + 1);
+        }
+        progress.advance(1 + part.len() / 32)?;
+    }
+    Ok(0)
 }
 
 fn trim(bytes: &[u8], set: &[u8], left: bool, right: bool) -> Vec<u8> {
-    let kept = |byte: &u8| !set.contains(byte);
+    let mut in_set = [false; 256];
+    set.iter().for_each(|byte| in_set[usize::from(*byte)] = true);
+    let kept = |byte: &u8| !in_set[usize::from(*byte)];
     let from = if left { bytes.iter().position(kept).unwrap_or(bytes.len()) } else { 0 };
     let to = if right { bytes.iter().rposition(kept).map_or(0, |at| at + 1) } else { bytes.len() };
     bytes[from..to.max(from)].to_vec()
@@ -148,13 +159,13 @@ const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz
 /// Lines of 76 characters, as RFC 2045 has them.
 fn encode_base64(out: &mut String, bytes: &[u8]) {
     for (at, group) in bytes.chunks(3).enumerate() {
-        if at > 0 && at % 19 == 0 {
-            out.push('\n');
-        }
         let bits = group.iter().fold(0_u32, |bits, byte| bits << 8 | u32::from(*byte)) << (8 * (3 - group.len()));
         for place in 0..4 {
             let shown = place <= group.len();
             out.push(if shown { BASE64[(bits >> (18 - 6 * place) & 63) as usize] as char } else { '=' });
+        }
+        if at % 19 == 18 && group.len() == 3 {
+            out.push('\n');
         }
     }
 }

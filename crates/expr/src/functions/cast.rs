@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::casts::{self, CastContext};
 use crate::datetime::arithmetic::{adjust_interval, date_to_timestamp, round_time, round_timestamp, timestamp_to_date};
 use crate::datetime::{DAY, is_finite_timestamp, timestamp_out_of_range};
-use crate::io::apply_length;
+use crate::io::{apply_length, byte_of_char, char_of_byte};
 use crate::numeric::out_of_range;
 use crate::{ArrayValue, CastMethod, Datum, EvalContext, EvalError, EvalResult, Jsonb, Numeric, SqlType};
 
@@ -149,7 +149,7 @@ fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> E
             i16::try_from(to_int(&value, "smallint", -32_768.0, 32_768.0)?).map_err(|_| out_of_range("smallint"))?,
         ),
         T::INT4 => match (&value, from.base()) {
-            (Datum::Text(text), _) => Datum::Int4(text.bytes().next().map_or(0, |byte| i32::from(byte as i8))),
+            (Datum::Text(text), _) => Datum::Int4(i32::from(byte_of_char(text) as i8)),
             _ => Datum::Int4(
                 i32::try_from(to_int(&value, "integer", -2_147_483_648.0, 2_147_483_648.0)?)
                     .map_err(|_| out_of_range("integer"))?,
@@ -175,11 +175,6 @@ fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> E
             _ => return Err(no_such_cast(from, to)),
         }),
         T::BOOL => Datum::Bool(int_of(&value).ok_or_else(|| no_such_cast(from, to))? != 0),
-        T::OID => match (oid(&value), &value) {
-            (Some(oid), _) => oid,
-            (None, Datum::Int8(_)) => return Err(out_of_range("OID")),
-            _ => return Err(no_such_cast(from, to)),
-        },
         T::XID => match value {
             Datum::Int8(txn) => Datum::xid(txn as u64),
             _ => return Err(no_such_cast(from, to)),
@@ -210,7 +205,7 @@ fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> E
         },
         T::CHAR => to_char_type(&value)?.ok_or_else(|| no_such_cast(from, to))?,
         T::NAME => Datum::parse(trimmed(&value, from), T::NAME, ctx)?,
-        T::REGCLASS => Datum::parse(trimmed(&value, from), T::REGCLASS, ctx)?,
+        T::REGCLASS if matches!(value, Datum::Text(_)) => Datum::parse(trimmed(&value, from), T::REGCLASS, ctx)?,
         T::TEXT | T::VARCHAR | T::BPCHAR => match &value {
             Datum::Bool(v) => Datum::text(if *v { "true" } else { "false" }),
             Datum::Text(text) if from.oid == T::BPCHAR.oid => match text.trim_end_matches(' ') {
@@ -222,11 +217,13 @@ fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> E
         },
         T::JSONB => Datum::Jsonb(Jsonb::parse(&value.text_form(from, ctx))?.into()),
         T::JSON => Datum::text(value.text_form(from, ctx)),
-        _ => match (&value, oid(&value)) {
-            // The reg* types take integers as they are.
-            (Datum::Int2(_) | Datum::Int8(_), Some(oid)) => oid,
+        // oid and the reg* types.
+        _ => Datum::Oid(match value {
+            Datum::Int8(v) => u32::try_from(v).map_err(|_| out_of_range("OID"))?,
+            Datum::Int4(v) => v as u32,
+            Datum::Int2(v) => i32::from(v) as u32,
             _ => return Err(no_such_cast(from, to)),
-        },
+        }),
     })
 }
 
@@ -255,15 +252,6 @@ fn narrow(value: f64) -> EvalResult<f32> {
         return Err(EvalError::new("22003", "value out of range: underflow"));
     }
     Ok(single)
-}
-
-fn oid(value: &Datum) -> Option<Datum> {
-    match value {
-        Datum::Int8(v) => u32::try_from(*v).ok().map(Datum::Oid),
-        Datum::Int4(v) => Some(Datum::Oid(*v as u32)),
-        Datum::Int2(v) => Some(Datum::Oid(i32::from(*v) as u32)),
-        _ => None,
-    }
 }
 
 pub(super) fn local(utc: i64, ctx: &EvalContext<'_>) -> EvalResult<i64> {
@@ -303,12 +291,8 @@ fn to_timetz(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -
 
 fn to_char_type(value: &Datum) -> EvalResult<Option<Datum>> {
     Ok(match value {
-        Datum::Text(text) => Some(Datum::text(text.chars().next().map_or(String::new(), String::from))),
-        Datum::Int4(code) if i8::try_from(*code).is_err() => return Err(out_of_range("\"char\"")),
-        Datum::Int4(0) => Some(Datum::text("")),
-        Datum::Int4(code) => {
-            u8::try_from(*code).ok().filter(u8::is_ascii).map(|code| Datum::text(char::from(code).to_string()))
-        }
+        Datum::Text(text) => Some(char_of_byte(byte_of_char(text))),
+        Datum::Int4(code) => Some(char_of_byte(i8::try_from(*code).map_err(|_| out_of_range("\"char\""))? as u8)),
         _ => None,
     })
 }

@@ -3,7 +3,7 @@
 use super::Call;
 use super::native::{Table, scalar};
 use super::text::check_length;
-use crate::io::{char_count, quote_identifier};
+use crate::io::char_count;
 use crate::{Datum, EvalError, EvalResult, SqlType};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
@@ -17,7 +17,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     ("text_concat_ws", |call, args| concat_ws(call, args)),
     ("text_format", |call, args| format(call, args)),
     ("text_format_nv", |call, args| format(call, args)),
-    scalar!("quote_ident", |name: &str| quote_identifier(name)),
+    scalar!("quote_ident", |call; name: &str| call.ctx.environment.quote_identifier(name)),
     scalar!("quote_literal", |text: &str| quote_literal(text)),
     scalar!("sql1285", |call; value: &Datum| quote_literal(&as_text(call, 0, value))),
     scalar!("quote_nullable", |text: Option<&str>| text.map_or("NULL".to_owned(), quote_literal)),
@@ -60,7 +60,6 @@ fn concat_ws(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     Ok(Datum::text(out))
 }
 
-/// With backslashes only in the form `E'…'`.
 /// `value::text`, which says true and false in full.
 fn as_text(call: &Call<'_>, at: usize, value: &Datum) -> String {
     match value {
@@ -69,6 +68,7 @@ fn as_text(call: &Call<'_>, at: usize, value: &Datum) -> String {
     }
 }
 
+/// A text with backslashes is written in the form `E'…'`.
 pub(super) fn quote_literal(text: &str) -> String {
     let prefix = if text.contains('\\') { "E" } else { "" };
     let inner = text.replace('\'', "''").replace('\\', "\\\\");
@@ -121,13 +121,10 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
         match directive.width {
             Some(Width::Fixed(n)) => width = n,
             Some(Width::Arg(position)) => {
-                let n = match args[take(position)?] {
+                let at = take(position)?;
+                let n = match args[at] {
                     Datum::Null => 0,
-                    Datum::Int2(n) => i64::from(*n),
-                    Datum::Int4(n) => i64::from(*n),
-                    Datum::Int8(n) => *n,
-                    Datum::Text(n) => crate::io::parse_i64(n)?,
-                    _ => return Err(EvalError::new("22023", "width argument of format() must be an integer")),
+                    width => crate::io::parse_i32(&width.text_form(call.arg_type(at), call.ctx))?,
                 };
                 left |= n < 0;
                 width = usize::try_from(n.unsigned_abs()).unwrap_or(usize::MAX);
@@ -142,7 +139,7 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
             'I' if value.is_null() => {
                 return Err(EvalError::new("22004", "null values cannot be formatted as an SQL identifier"));
             }
-            'I' => quote_identifier(&value.text_form(ty, call.ctx)),
+            'I' => call.ctx.environment.quote_identifier(&value.text_form(ty, call.ctx)),
             _ if value.is_null() => "NULL".to_owned(),
             _ => quote_literal(&value.text_form(ty, call.ctx)),
         };
@@ -258,7 +255,7 @@ fn parse_ident(args: &[&Datum]) -> EvalResult<Datum> {
                     rest.contains('.').then(|| detail.to_owned()).or((!parts.is_empty()).then(|| detail.to_owned())),
                 ));
             }
-            parts.push(Datum::text(rest[..end].to_lowercase()));
+            parts.push(Datum::text(rest[..end].to_ascii_lowercase()));
             rest = &rest[end..];
         }
         rest = rest.trim_start();

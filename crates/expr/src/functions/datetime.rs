@@ -145,8 +145,8 @@ fn from_unix(seconds: f64) -> EvalResult<i64> {
 
 /// A zone of `AT TIME ZONE`: an abbreviation comes before a name.
 fn zone(name: &str) -> EvalResult<TimeZone> {
-    match abbreviation_offset(name) {
-        Some(offset) => Ok(TimeZone::fixed(offset)),
+    match Abbreviation::find(&name.to_ascii_lowercase()) {
+        Some(abbreviation) => Ok(abbreviation.zone()),
         None => TimeZone::named(name),
     }
 }

@@ -162,8 +162,8 @@ const FUNCTIONS_OF_ONE: Table = &[
         0.0
     }),
     scalar!("dpi", || std::f64::consts::PI),
-    scalar!("degrees", |a: f64| finite(a / RADIANS_PER_DEGREE, a.is_finite())),
-    scalar!("radians", |a: f64| a * RADIANS_PER_DEGREE),
+    scalar!("degrees", |a: f64| div(a, RADIANS_PER_DEGREE)),
+    scalar!("radians", |a: f64| mul(a, RADIANS_PER_DEGREE)),
     scalar!("width_bucket_float8", |a: f64, low: f64, high: f64, count: i32| width_bucket(a, low, high, count)),
 ];
 
@@ -182,16 +182,8 @@ const TRIGONOMETRY: Table = &[
     scalar!("dcosh", |a: f64| a.cosh()),
     scalar!("dtanh", |a: f64| a.tanh()),
     scalar!("dasinh", |a: f64| asinh(a)),
-    scalar!("dacosh", |a: f64| within(a, 1.0, f64::INFINITY, f64::acosh)),
-    scalar!("datanh", |a: f64| within(a, -1.0, 1.0, |a| {
-        if a == -1.0 {
-            f64::NEG_INFINITY
-        } else if a == 1.0 {
-            f64::INFINITY
-        } else {
-            a.atanh()
-        }
-    })),
+    scalar!("dacosh", |a: f64| within(a, 1.0, f64::INFINITY, acosh)),
+    scalar!("datanh", |a: f64| within(a, -1.0, 1.0, atanh)),
     scalar!("dsind", |a: f64| of_angle(a, sin_degrees)),
     scalar!("dcosd", |a: f64| of_angle(a, cos_degrees)),
     scalar!("dtand", |a: f64| of_angle(a, tan_degrees)),
@@ -205,11 +197,31 @@ const TRIGONOMETRY: Table = &[
 pub(super) const FUNCTIONS: &[Table] =
     &[double!("float8"), double!("float48"), double!("float84"), SINGLE, FUNCTIONS_OF_ONE, TRIGONOMETRY];
 
-/// Rust's own is inexact for small negative numbers and overflows for large ones.
+/// Above this, x² + 1 is x² in a double.
+const HYPERBOLIC_LARGE: f64 = (1 << 28) as f64;
+
+/// The inverse hyperbolic functions use the C library's identities: Rust's own lose digits near the ends of their domains.
 fn asinh(a: f64) -> f64 {
-    let magnitude = a.abs();
-    let result = if magnitude > 1e150 { magnitude.ln() + std::f64::consts::LN_2 } else { magnitude.asinh() };
+    let result = match a.abs() {
+        x if x > HYPERBOLIC_LARGE => x.ln() + std::f64::consts::LN_2,
+        x if x > 2.0 => (2.0 * x + 1.0 / ((x * x + 1.0).sqrt() + x)).ln(),
+        x => (x + x * x / (1.0 + (1.0 + x * x).sqrt())).ln_1p(),
+    };
     result.copysign(a)
+}
+
+fn acosh(a: f64) -> f64 {
+    match a - 1.0 {
+        _ if a >= HYPERBOLIC_LARGE => a.ln() + std::f64::consts::LN_2,
+        _ if a > 2.0 => (2.0 * a - 1.0 / (a + (a * a - 1.0).sqrt())).ln(),
+        t => (t + (2.0 * t + t * t).sqrt()).ln_1p(),
+    }
+}
+
+fn atanh(a: f64) -> f64 {
+    let x = a.abs();
+    let ratio = if x < 0.5 { 2.0 * x + 2.0 * x * x / (1.0 - x) } else { 2.0 * x / (1.0 - x) };
+    (0.5 * ratio.ln_1p()).copysign(a)
 }
 
 /// The quadrants are folded first, so that 30, 45, 60 and 90 degrees give exact results.
@@ -319,22 +331,18 @@ fn width_bucket(a: f64, low: f64, high: f64, count: i32) -> EvalResult<i32> {
         return Err(argument("lower bound cannot equal upper bound"));
     }
     let above = || count.checked_add(1).ok_or_else(|| crate::numeric::out_of_range("integer"));
-    let share = if low < high {
-        if a < low {
-            return Ok(0);
-        }
-        if a >= high {
-            return above();
-        }
-        (a - low) / (high - low)
-    } else {
-        if a > low {
-            return Ok(0);
-        }
-        if a <= high {
-            return above();
-        }
-        (low - a) / (low - high)
+    let (before, after) = if low < high { (a < low, a >= high) } else { (a > low, a <= high) };
+    if before {
+        return Ok(0);
+    }
+    if after {
+        return above();
+    }
+    // Multiplying first keeps the edges of buckets exact; dividing halves first cannot overflow.
+    let (scaled, width) = (f64::from(count) * (a - low), high - low);
+    let position = match scaled.is_finite() && width.is_finite() {
+        true => scaled / width,
+        false => f64::from(count) * ((a / 2.0 - low / 2.0) / (high / 2.0 - low / 2.0)),
     };
-    Ok(((f64::from(count) * share) as i32).min(count - 1) + 1)
+    Ok((position as i32).min(count - 1) + 1)
 }

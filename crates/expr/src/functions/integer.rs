@@ -91,7 +91,7 @@ const OTHERS: Table = &[
     scalar!("int8lcm", |a: i64, b: i64| checked(lcm(a, b).and_then(|v| i64::try_from(v).ok()))),
     scalar!("to_hex32", |a: i32| format!("{a:x}")),
     scalar!("to_hex64", |a: i64| format!("{a:x}")),
-    scalar!("numeric_fac", |n: i64| crate::Numeric::factorial(n)),
+    scalar!("numeric_fac", |call; n: i64| crate::Numeric::factorial(n, call.ctx)),
     scalar!("pg_size_pretty", |bytes: i64| super::numeric::size_pretty(i128::from(bytes))),
 ];
 

@@ -1,6 +1,7 @@
 //! json and jsonb: taking documents apart.
 
-use super::native::{Table, scalar};
+use super::native::{Call, Table, scalar};
+use crate::cancel::Progress;
 use crate::json::{Jsonb, Node, NodeKind, array_index, node_at, parse, value_at};
 use crate::{ArrayValue, Datum, EvalError, EvalResult};
 
@@ -86,42 +87,59 @@ fn exists(json: &Jsonb, key: &str) -> bool {
     }
 }
 
-fn keys(array: &ArrayValue) -> impl Iterator<Item = &str> {
-    array.elements.iter().filter_map(|key| if let Datum::Text(text) = key { Some(&**text) } else { None })
+/// Whether one of the keys exists, or with `wanted` false, whether one does not. NULLs are ignored.
+fn any_key(call: &Call<'_>, json: &Jsonb, keys: &ArrayValue, wanted: bool) -> EvalResult<bool> {
+    let mut progress = Progress::new(call.ctx);
+    for key in &keys.elements {
+        if matches!(key, Datum::Text(key) if exists(json, key) == wanted) {
+            return Ok(true);
+        }
+        progress.advance(if let Jsonb::Array(elements) = json { elements.len() } else { 1 })?;
+    }
+    Ok(false)
 }
 
-/// Each part of `b` is found in `a`, at the same place of the structure.
-fn contains(a: &Jsonb, b: &Jsonb) -> bool {
+fn contains(call: &Call<'_>, a: &Jsonb, b: &Jsonb) -> EvalResult<bool> {
     match (a, b) {
-        (Jsonb::Object(_), Jsonb::Object(wanted)) => {
-            wanted.iter().all(|(key, value)| a.field(key).is_some_and(|have| contains_value(have, value)))
+        // At the top level only, an array contains each of its scalars.
+        (Jsonb::Array(have), scalar) if !matches!(scalar, Jsonb::Object(_) | Jsonb::Array(_)) => {
+            Ok(have.contains(scalar))
         }
-        (Jsonb::Array(have), Jsonb::Array(wanted)) => {
-            wanted.iter().all(|value| have.iter().any(|element| contains_value(element, value)))
-        }
-        // A scalar document is like an array of it, but no array is like a scalar.
-        (Jsonb::Array(have), scalar) if !matches!(scalar, Jsonb::Object(_)) => {
-            have.iter().any(|element| element == scalar)
-        }
-        (Jsonb::Object(_), _) | (_, Jsonb::Object(_) | Jsonb::Array(_)) => false,
-        _ => a == b,
+        _ => contains_value(a, b, &mut Progress::new(call.ctx)),
     }
 }
 
-fn contains_value(a: &Jsonb, b: &Jsonb) -> bool {
+/// Each part of `b` is found in `a`, at the same level of the structure.
+fn contains_value(a: &Jsonb, b: &Jsonb, progress: &mut Progress<'_>) -> EvalResult<bool> {
+    progress.advance(1)?;
     match (a, b) {
-        (Jsonb::Object(_), Jsonb::Object(_)) | (Jsonb::Array(_), Jsonb::Array(_)) => contains(a, b),
-        (Jsonb::Object(_) | Jsonb::Array(_), _) | (_, Jsonb::Object(_) | Jsonb::Array(_)) => false,
-        _ => a == b,
+        (Jsonb::Object(_), Jsonb::Object(wanted)) => {
+            for (key, value) in wanted {
+                if !a.field(key).map_or(Ok(false), |have| contains_value(have, value, progress))? {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        }
+        (Jsonb::Array(have), Jsonb::Array(wanted)) => {
+            for value in wanted {
+                let mut results = have.iter().map(|element| contains_value(element, value, progress));
+                if !results.find(|result| *result != Ok(false)).unwrap_or(Ok(false))? {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        }
+        _ => Ok(a == b),
     }
 }
 
 const QUESTIONS: Table = &[
     scalar!("jsonb_exists", |json: &Jsonb, key: &str| exists(json, key)),
-    scalar!("jsonb_exists_any", |json: &Jsonb, list: &ArrayValue| keys(list).any(|key| exists(json, key))),
-    scalar!("jsonb_exists_all", |json: &Jsonb, list: &ArrayValue| keys(list).all(|key| exists(json, key))),
-    scalar!("jsonb_contains", |a: &Jsonb, b: &Jsonb| contains(a, b)),
-    scalar!("jsonb_contained", |a: &Jsonb, b: &Jsonb| contains(b, a)),
+    scalar!("jsonb_exists_any", |call; json: &Jsonb, keys: &ArrayValue| any_key(call, json, keys, true)),
+    scalar!("jsonb_exists_all", |call; json: &Jsonb, keys: &ArrayValue| !any_key(call, json, keys, false)?),
+    scalar!("jsonb_contains", |call; a: &Jsonb, b: &Jsonb| contains(call, a, b)),
+    scalar!("jsonb_contained", |call; a: &Jsonb, b: &Jsonb| contains(call, b, a)),
 ];
 
 /// The elements of a document that must be an array.

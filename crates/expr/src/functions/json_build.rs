@@ -38,6 +38,7 @@ enum Form {
 fn scalar_text(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> (Form, String) {
     match value {
         Datum::Bool(value) => (Form::Bare, value.to_string()),
+        Datum::Int8(_) if matches!(ty, SqlType::TID | SqlType::XID8) => (Form::Quoted, value.text_form(ty, ctx)),
         Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_) => (Form::Bare, value.text_form(ty, ctx)),
         Datum::Float4(v) if v.is_finite() => (Form::Bare, value.text_form(ty, ctx)),
         Datum::Float8(v) if v.is_finite() => (Form::Bare, value.text_form(ty, ctx)),
@@ -134,7 +135,7 @@ pub(crate) fn jsonb_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> Eva
         Datum::Bool(value) => Jsonb::Bool(*value),
         Datum::Int2(v) => Jsonb::Number(Numeric::from(i32::from(*v))),
         Datum::Int4(v) => Jsonb::Number(Numeric::from(*v)),
-        Datum::Int8(v) => Jsonb::Number(Numeric::from(*v)),
+        Datum::Int8(v) if ty == SqlType::INT8 => Jsonb::Number(Numeric::from(*v)),
         Datum::Numeric(v) if v.is_finite() => Jsonb::Number(v.clone()),
         Datum::Text(text) if ty.oid == SqlType::JSON.oid => Jsonb::from_node(&parse(text)?)?,
         Datum::Jsonb(document) => (**document).clone(),

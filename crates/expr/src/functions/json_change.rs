@@ -1,8 +1,5 @@
 //! jsonb documents changed: joined, with parts set, inserted, deleted.
 
-use std::sync::Arc;
-
-use super::json::steps;
 use super::native::{Table, scalar};
 use crate::json::{Jsonb, Node, NodeKind, array_index, escape_into, parse, write_pretty};
 use crate::{ArrayValue, Datum, EvalError, EvalResult};
@@ -12,11 +9,12 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("jsonb_delete", |json: &Jsonb, key: &str| delete_keys(json, &[key])),
     scalar!("jsonb_delete_array", |json: &Jsonb, keys: &ArrayValue| {
         one_dimension(keys)?;
-        let keys: Vec<&str> = keys
+        let mut keys: Vec<&str> = keys
             .elements
             .iter()
             .filter_map(|key| if let Datum::Text(key) = key { Some(&**key) } else { None })
             .collect();
+        keys.sort_unstable();
         delete_keys(json, &keys)
     }),
     scalar!("jsonb_delete_idx", |json: &Jsonb, index: i32| match json {
@@ -35,7 +33,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("jsonb_insert", |json: &Jsonb, path: &ArrayValue, new: &Jsonb, after: bool| {
         one_dimension(path)?;
         no_scalar(json, "cannot set path in scalar")?;
-        change_at(json, &path_of(path)?, &Change::Insert { new, after })
+        change_at(json, path, &Change::Insert { new, after })
     }),
     scalar!("jsonb_set_lax", |json: Option<&Jsonb>,
                               path: Option<&ArrayValue>,
@@ -87,13 +85,6 @@ fn is_empty(json: &Jsonb) -> bool {
         || matches!(json, Jsonb::Object(pairs) if pairs.is_empty())
 }
 
-fn path_of(path: &ArrayValue) -> EvalResult<Vec<&str>> {
-    steps(path).ok_or_else(|| {
-        let at = path.elements.iter().position(Datum::is_null).unwrap_or(0) + 1;
-        EvalError::new("22004", format!("path element at position {at} is null"))
-    })
-}
-
 /// Objects are merged, everything else makes an array.
 fn concatenate(a: &Jsonb, b: &Jsonb) -> EvalResult<Jsonb> {
     Ok(match (a, b) {
@@ -108,13 +99,14 @@ fn concatenate(a: &Jsonb, b: &Jsonb) -> EvalResult<Jsonb> {
     })
 }
 
+/// `keys` is sorted.
 fn delete_keys(json: &Jsonb, keys: &[&str]) -> EvalResult<Jsonb> {
     Ok(match json {
         Jsonb::Object(pairs) => {
-            Jsonb::Object(pairs.iter().filter(|(key, _)| !keys.contains(&&**key)).cloned().collect())
+            Jsonb::Object(pairs.iter().filter(|(key, _)| keys.binary_search(&&**key).is_err()).cloned().collect())
         }
         Jsonb::Array(elements) => {
-            let kept = |e: &&Jsonb| !matches!(e, Jsonb::String(text) if keys.contains(&&**text));
+            let kept = |e: &&Jsonb| !matches!(e, Jsonb::String(text) if keys.binary_search(&&**text).is_ok());
             Jsonb::Array(elements.iter().filter(kept).cloned().collect())
         }
         _ => return Err(EvalError::new("22023", "cannot delete from scalar")),
@@ -124,7 +116,7 @@ fn delete_keys(json: &Jsonb, keys: &[&str]) -> EvalResult<Jsonb> {
 fn delete_path(json: &Jsonb, path: &ArrayValue) -> EvalResult<Jsonb> {
     one_dimension(path)?;
     no_scalar(json, "cannot delete path in scalar")?;
-    if is_empty(json) { Ok(json.clone()) } else { change_at(json, &path_of(path)?, &Change::Delete) }
+    if is_empty(json) { Ok(json.clone()) } else { change_at(json, path, &Change::Delete) }
 }
 
 fn set(json: &Jsonb, path: &ArrayValue, new: &Jsonb, create: bool) -> EvalResult<Jsonb> {
@@ -134,8 +126,7 @@ fn set(json: &Jsonb, path: &ArrayValue, new: &Jsonb, create: bool) -> EvalResult
     if is_empty(json) && !create {
         return Ok(json.clone());
     }
-    let path = path_of(path)?;
-    change_at(json, &path, &Change::Set { new, create })
+    change_at(json, path, &Change::Set { new, create })
 }
 
 /// What is done at the end of a path.
@@ -146,12 +137,15 @@ enum Change<'a> {
 }
 
 /// A path that leads nowhere changes nothing.
-fn change_at(json: &Jsonb, path: &[&str], change: &Change<'_>) -> EvalResult<Jsonb> {
-    change_level(json, path, 1, change)
+fn change_at(json: &Jsonb, path: &ArrayValue, change: &Change<'_>) -> EvalResult<Jsonb> {
+    change_level(json, &path.elements, 1, change)
 }
 
-fn change_level(json: &Jsonb, path: &[&str], position: usize, change: &Change<'_>) -> EvalResult<Jsonb> {
+fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'_>) -> EvalResult<Jsonb> {
     let Some((step, rest)) = path.split_first() else { return Ok(json.clone()) };
+    let Datum::Text(step) = step else {
+        return Err(EvalError::new("22004", format!("path element at position {position} is null")));
+    };
     match json {
         Jsonb::Object(pairs) => {
             let mut pairs = pairs.clone();
@@ -165,7 +159,7 @@ fn change_level(json: &Jsonb, path: &[&str], position: usize, change: &Change<'_
                         .with_hint("Try using the function jsonb_set to replace key value."));
                 }
                 (None, true, Change::Set { new, create: true } | Change::Insert { new, .. }) => {
-                    pairs.push((Arc::from(*step), (*new).clone()));
+                    pairs.push((step.clone(), (*new).clone()));
                     return Ok(Jsonb::object(pairs));
                 }
                 (None, ..) => {}
@@ -173,7 +167,7 @@ fn change_level(json: &Jsonb, path: &[&str], position: usize, change: &Change<'_
             Ok(Jsonb::Object(pairs))
         }
         Jsonb::Array(elements) => {
-            let index: i64 = step.trim().parse::<i32>().map(i64::from).map_err(|_| {
+            let index: i64 = step.trim_ascii_start().parse::<i32>().map(i64::from).map_err(|_| {
                 EvalError::new("22P02", format!("path element at position {position} is not an integer: \"{step}\""))
             })?;
             change_element(elements, index, rest, position, change)
@@ -186,7 +180,7 @@ fn change_level(json: &Jsonb, path: &[&str], position: usize, change: &Change<'_
 fn change_element(
     elements: &[Jsonb],
     index: i64,
-    rest: &[&str],
+    rest: &[Datum],
     position: usize,
     change: &Change<'_>,
 ) -> EvalResult<Jsonb> {

@@ -25,11 +25,13 @@ mod native;
 mod numeric;
 mod pattern;
 mod regular;
+mod send;
 mod session;
 mod signature;
 mod table;
 mod text;
 mod uuid;
+mod variadic;
 
 pub use array::nest_arrays;
 pub(crate) use array::split as split_text;
@@ -60,7 +62,9 @@ static TABLES: &[&[native::Table]] = &[
     json::FUNCTIONS,
     json_build::FUNCTIONS,
     json_change::FUNCTIONS,
+    send::FUNCTIONS,
     session::FUNCTIONS,
     hash::FUNCTIONS,
     uuid::FUNCTIONS,
+    variadic::FUNCTIONS,
 ];

@@ -2,22 +2,27 @@
 
 use std::borrow::Cow;
 
-use super::native::{Table, scalar};
-use crate::{EvalError, EvalResult};
+use super::native::{Call, Table, scalar};
+use crate::cancel::Progress;
+use crate::letter_case::lower;
+use crate::{EvalContext, EvalError, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
-    scalar!("textlike", |text: &str, pattern: &str| like(text.as_bytes(), pattern.as_bytes(), true)),
-    scalar!("textnlike", |text: &str, pattern: &str| like(text.as_bytes(), pattern.as_bytes(), true)
-        .map(|found| !found)),
-    scalar!("namelike", |text: &str, pattern: &str| like(text.as_bytes(), pattern.as_bytes(), true)),
-    scalar!("namenlike", |text: &str, pattern: &str| like(text.as_bytes(), pattern.as_bytes(), true)
-        .map(|found| !found)),
-    scalar!("texticlike", |text: &str, pattern: &str| ilike(text, pattern)),
-    scalar!("texticnlike", |text: &str, pattern: &str| ilike(text, pattern).map(|found| !found)),
-    scalar!("nameiclike", |text: &str, pattern: &str| ilike(text, pattern)),
-    scalar!("nameicnlike", |text: &str, pattern: &str| ilike(text, pattern).map(|found| !found)),
-    scalar!("bytealike", |bytes: &[u8], pattern: &[u8]| like(bytes, pattern, false)),
-    scalar!("byteanlike", |bytes: &[u8], pattern: &[u8]| like(bytes, pattern, false).map(|found| !found)),
+    scalar!("textlike", |call; text: &str, pattern: &str| text_like(call, text, pattern)),
+    scalar!("textnlike", |call; text: &str, pattern: &str| !text_like(call, text, pattern)?),
+    scalar!("namelike", |call; text: &str, pattern: &str| text_like(call, text, pattern)),
+    scalar!("namenlike", |call; text: &str, pattern: &str| !text_like(call, text, pattern)?),
+    scalar!("texticlike", |call; text: &str, pattern: &str| ilike(call, text, pattern)),
+    scalar!("texticnlike", |call; text: &str, pattern: &str| !ilike(call, text, pattern)?),
+    scalar!("nameiclike", |call; text: &str, pattern: &str| ilike(call, text, pattern)),
+    scalar!("nameicnlike", |call; text: &str, pattern: &str| !ilike(call, text, pattern)?),
+    scalar!("bytealike", |call; bytes: &[u8], pattern: &[u8]| like(call.ctx, bytes, pattern, false)),
+    scalar!("byteanlike", |call; bytes: &[u8], pattern: &[u8]| !like(call.ctx, bytes, pattern, false)?),
+    scalar!("like_escape_bytea", |pattern: &[u8], escape: &[u8]| {
+        // Each byte is taken as the character of the same number.
+        let widened = |bytes: &[u8]| bytes.iter().map(|byte| char::from(*byte)).collect::<String>();
+        with_backslashes(&widened(pattern), &widened(escape))?.chars().map(|c| c as u8).collect::<Vec<u8>>()
+    }),
     scalar!("like_escape", |pattern: &str, escape: &str| with_backslashes(pattern, escape).map(Cow::into_owned)),
     scalar!("similar_to_escape_2", |pattern: &str, escape: &str| similar(pattern, escape)),
     scalar!("similar_to_escape_1", |pattern: &str| similar(pattern, "\\")),
@@ -27,13 +32,17 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     }),
 ]];
 
-fn ilike(text: &str, pattern: &str) -> EvalResult<bool> {
-    like(text.to_lowercase().as_bytes(), pattern.to_lowercase().as_bytes(), true)
+fn text_like(call: &Call<'_>, text: &str, pattern: &str) -> EvalResult<bool> {
+    like(call.ctx, text.as_bytes(), pattern.as_bytes(), true)
+}
+
+fn ilike(call: &Call<'_>, text: &str, pattern: &str) -> EvalResult<bool> {
+    text_like(call, &lower(text), &lower(pattern))
 }
 
 /// `%` any text, `_` any character, `\` takes the next one as it is. A mismatch goes back to the last `%`
 /// and lets it take one character more: no earlier one can help.
-pub(crate) fn like(text: &[u8], pattern: &[u8], utf8: bool) -> EvalResult<bool> {
+fn like(ctx: &EvalContext<'_>, text: &[u8], pattern: &[u8], utf8: bool) -> EvalResult<bool> {
     let width = |at: usize| match text[at] {
         0xc0..=0xdf if utf8 => 2,
         0xe0..=0xef if utf8 => 3,
@@ -42,6 +51,7 @@ pub(crate) fn like(text: &[u8], pattern: &[u8], utf8: bool) -> EvalResult<bool> 
     };
     let (mut at, mut place) = (0, 0);
     let mut retry: Option<(usize, usize)> = None;
+    let mut progress = Progress::new(ctx);
     loop {
         let matched = match pattern.get(place) {
             None if at == text.len() => return Ok(true),
@@ -54,12 +64,12 @@ pub(crate) fn like(text: &[u8], pattern: &[u8], utf8: bool) -> EvalResult<bool> 
                 retry = Some((at, place));
                 continue;
             }
-            Some(b'_') if at < text.len() => {
+            Some(_) if at == text.len() => return Ok(false),
+            Some(b'_') => {
                 at += width(at);
                 place += 1;
                 true
             }
-            Some(b'_') => false,
             Some(literal) => {
                 let (literal, taken) = match literal {
                     b'\\' => match pattern.get(place + 1) {
@@ -81,6 +91,7 @@ pub(crate) fn like(text: &[u8], pattern: &[u8], utf8: bool) -> EvalResult<bool> 
         }
         match retry {
             Some((from, after)) if from < text.len() => {
+                progress.advance(at - from + 1)?;
                 let next = (from + width(from)).min(text.len());
                 retry = Some((next, after));
                 (at, place) = (next, after);
@@ -132,16 +143,15 @@ fn with_backslashes<'a>(pattern: &'a str, escape: &str) -> EvalResult<Cow<'a, st
 pub(super) fn similar(pattern: &str, escape: &str) -> EvalResult<String> {
     let escape = escape_char(escape)?;
     let mut out = String::from("^(?:");
-    let (mut after_escape, mut in_bracket, mut bracket_start, mut quotes) = (false, false, false, 0);
+    let (mut after_escape, mut quotes) = (false, 0);
+    // Brackets nest, as in `[[:alpha:]]`. `bracket` is where the outermost one opened in `out`.
+    let (mut depth, mut bracket) = (0, 0);
     for c in pattern.chars() {
         if after_escape {
-            if c == '"' && !in_bracket {
+            if c == '"' && depth == 0 {
                 match quotes {
                     // The first part takes as little as it can, the middle what it must.
-                    0 => {
-                        out.insert_str(4, "(?:");
-                        out.push_str("){1,1}?(");
-                    }
+                    0 => out.push_str("){1,1}?("),
                     1 => out.push_str("){1,1}(?:"),
                     _ => {
                         return Err(EvalError::new(
@@ -157,23 +167,21 @@ pub(super) fn similar(pattern: &str, escape: &str) -> EvalResult<String> {
                 out.push(c);
             }
             after_escape = false;
-            bracket_start = false;
         } else if Some(c) == escape {
             after_escape = true;
-        } else if in_bracket {
-            if c == '\\' {
-                out.push('\\');
+        } else if depth > 0 {
+            match c {
+                '\\' => out.push('\\'),
+                '[' => depth += 1,
+                ']' if !matches!(&out[bracket..], "[" | "[^") => depth -= 1,
+                _ => {}
             }
             out.push(c);
-            if c == ']' && !bracket_start {
-                in_bracket = false;
-            }
-            bracket_start = bracket_start && c == '^';
         } else {
             match c {
                 '[' => {
+                    (depth, bracket) = (1, out.len());
                     out.push('[');
-                    (in_bracket, bracket_start) = (true, true);
                 }
                 '%' => out.push_str(".*"),
                 '_' => out.push('.'),
@@ -186,10 +194,6 @@ pub(super) fn similar(pattern: &str, escape: &str) -> EvalResult<String> {
             }
         }
     }
-    if quotes == 1 {
-        // A single separator: PostgreSQL takes what follows it for the middle.
-        out.push_str("){1,1}(?:");
-    }
     out.push_str(")$");
     Ok(out)
 }
@@ -200,6 +204,7 @@ mod tests {
 
     #[test]
     fn patterns_match() {
+        let like = |text: &[u8], pattern: &[u8], utf8| like(&EvalContext::detached(), text, pattern, utf8);
         for (text, pattern, expected) in [
             ("hello", "h%o", true),
             ("hello", "h_llo", true),
@@ -218,7 +223,8 @@ mod tests {
         ] {
             assert_eq!(like(text.as_bytes(), pattern.as_bytes(), true).unwrap(), expected, "{text} {pattern}");
         }
-        assert!(like(b"a", b"a\\", true).is_ok_and(|found| !found) || like(b"a\\", b"a\\", true).is_err());
+        assert!(!like(b"a", b"a\\", true).unwrap());
+        assert!(like(b"ab", b"a\\", true).is_err());
         let many = "a".repeat(2000);
         assert!(!like(many.as_bytes(), b"%a%a%a%a%a%a%a%a%a%a%b", true).unwrap());
         assert_eq!(with_backslashes("10#%\\", "#").unwrap(), "10\\%\\\\");

@@ -1,336 +1,297 @@
 //! Functions and operators of regular expressions.
 
-use super::native::{Table, scalar};
-use crate::regular::{Captures, Options, Regex};
+use std::ops::ControlFlow;
+
+use super::native::{Call, Table, Take, scalar};
+use crate::io::{ELEMENTS_MAX, array_from_elements, char_count, char_end, too_large};
+use crate::regular::{Captures, Matcher, Options, Regex, Span};
 use crate::{Datum, EvalError, EvalResult, SqlType};
 
-pub(super) const FUNCTIONS: &[Table] = &[OPERATORS, MATCHES, REPLACE, SPLIT, POSITIONS];
-
-fn is_match(text: &str, pattern: &str, case_insensitive: bool) -> EvalResult<bool> {
-    Regex::new(pattern, Options { case_insensitive, ..Options::default() })?.is_match(text)
-}
+pub(super) const FUNCTIONS: &[Table] = &[OPERATORS, SEARCHES];
 
 const OPERATORS: Table = &[
-    scalar!("textregexeq", |text: &str, pattern: &str| is_match(text, pattern, false)),
-    scalar!("textregexne", |text: &str, pattern: &str| is_match(text, pattern, false).map(|found| !found)),
-    scalar!("texticregexeq", |text: &str, pattern: &str| is_match(text, pattern, true)),
-    scalar!("texticregexne", |text: &str, pattern: &str| is_match(text, pattern, true).map(|found| !found)),
-    scalar!("nameregexeq", |text: &str, pattern: &str| is_match(text, pattern, false)),
-    scalar!("nameregexne", |text: &str, pattern: &str| is_match(text, pattern, false).map(|found| !found)),
-    scalar!("nameicregexeq", |text: &str, pattern: &str| is_match(text, pattern, true)),
-    scalar!("nameicregexne", |text: &str, pattern: &str| is_match(text, pattern, true).map(|found| !found)),
-    scalar!("regexp_like_no_flags", |text: &str, pattern: &str| is_match(text, pattern, false)),
-    scalar!("regexp_like", |text: &str, pattern: &str, flags: &str| {
-        let (options, global) = options(flags)?;
-        no_global(global, "regexp_like")?;
-        Regex::new(pattern, options)?.is_match(text)
-    }),
+    ("textregexeq", operator::<false, true>),
+    ("textregexne", operator::<false, false>),
+    ("texticregexeq", operator::<true, true>),
+    ("texticregexne", operator::<true, false>),
+    ("nameregexeq", operator::<false, true>),
+    ("nameregexne", operator::<false, false>),
+    ("nameicregexeq", operator::<true, true>),
+    ("nameicregexne", operator::<true, false>),
 ];
 
-/// The options that the letters of `flags` set, and whether `g` is among them.
-fn options(flags: &str) -> EvalResult<(Options, bool)> {
-    let mut options = Options { longest: true, ..Options::default() };
-    let mut global = false;
-    for letter in flags.chars() {
-        if letter == 'g' {
-            global = true;
-        } else if !options.apply(letter) {
-            return Err(EvalError::new("22023", format!("invalid regular expression option: \"{letter}\"")));
-        }
-    }
-    Ok((options, global))
-}
-
-fn no_global(global: bool, function: &str) -> EvalResult<()> {
-    if global {
-        return Err(EvalError::new("22023", format!("{function}() does not support the \"global\" option")));
-    }
-    Ok(())
-}
-
-fn plain() -> Options {
-    Options { longest: true, ..Options::default() }
-}
-
-/// All matches from `from` on, or only the first. After an empty one the search goes on a character later.
-fn matches(regex: &Regex, text: &str, from: usize, all: bool) -> EvalResult<Vec<Captures>> {
-    let mut found = Vec::new();
-    let mut at = from;
-    while at <= text.len() {
-        let Some(captures) = regex.captures(text, at)? else { break };
-        let (start, end) = captures[0].unwrap_or((at, at));
-        found.push(captures);
-        if !all {
-            break;
-        }
-        at = if end > start { end } else { end + text[end..].chars().next().map_or(1, char::len_utf8) };
-    }
-    Ok(found)
-}
-
-fn piece(text: &str, span: Option<(usize, usize)>) -> Datum {
-    span.map_or(Datum::Null, |(start, end)| Datum::text(&text[start..end]))
-}
-
-/// The groups of a match, or the whole where the pattern has none.
-fn groups(text: &str, captures: &Captures) -> Datum {
-    let spans = if captures.len() > 1 { &captures[1..] } else { &captures[..] };
-    crate::io::array_from_elements(SqlType::TEXT, spans.iter().map(|span| piece(text, *span)).collect())
-}
-
-fn first_match(text: &str, pattern: &str, options: Options) -> EvalResult<Option<Datum>> {
-    let captures = Regex::new(pattern, options)?.captures(text, 0)?;
-    Ok(captures.map(|captures| groups(text, &captures)))
-}
-
-/// The rows of `regexp_matches`.
-pub(crate) fn all_matches(text: &str, pattern: &str, flags: &str) -> EvalResult<Vec<Datum>> {
-    let (options, global) = options(flags)?;
-    let found = matches(&Regex::new(pattern, options)?, text, 0, global)?;
-    Ok(found.iter().map(|captures| groups(text, captures)).collect())
-}
-
-/// The first group, or the whole match where there is none.
-fn first_group(text: &str, pattern: &str) -> EvalResult<Option<Datum>> {
-    let captures = Regex::new(pattern, plain())?.captures(text, 0)?;
-    Ok(captures.map(|captures| piece(text, captures.get(1).copied().unwrap_or(captures[0]))))
-}
-
-const MATCHES: Table = &[
-    scalar!("regexp_match_no_flags", |text: &str, pattern: &str| first_match(text, pattern, plain())),
-    scalar!("regexp_match", |text: &str, pattern: &str, flags: &str| {
-        let (options, global) = options(flags)?;
-        if global {
-            return Err(EvalError::new("22023", "regexp_match() does not support the \"global\" option")
-                .with_hint("Use the regexp_matches function instead."));
-        }
-        first_match(text, pattern, options)
-    }),
-    scalar!("textregexsubstr", |text: &str, pattern: &str| first_group(text, pattern)),
+/// The overloads of a function differ only in how many of its last arguments they leave out.
+const SEARCHES: Table = &[
+    ("regexp_like", like),
+    ("regexp_like_no_flags", like),
+    ("regexp_match", first_match),
+    ("regexp_match_no_flags", first_match),
+    ("regexp_count", count),
+    ("regexp_count_no_flags", count),
+    ("regexp_count_no_start", count),
+    ("regexp_instr", instr),
+    ("regexp_instr_no_subexpr", instr),
+    ("regexp_instr_no_flags", instr),
+    ("regexp_instr_no_endoption", instr),
+    ("regexp_instr_no_n", instr),
+    ("regexp_instr_no_start", instr),
+    ("regexp_substr", substr),
+    ("regexp_substr_no_subexpr", substr),
+    ("regexp_substr_no_flags", substr),
+    ("regexp_substr_no_n", substr),
+    ("regexp_substr_no_start", substr),
+    ("regexp_split_to_array", split_to_array),
+    ("regexp_split_to_array_no_flags", split_to_array),
+    ("textregexreplace", replace_with_flags),
+    ("textregexreplace_noopt", replace_with_flags),
+    ("textregexreplace_extended", replace_from),
+    ("textregexreplace_extended_no_flags", replace_from),
+    ("textregexreplace_extended_no_n", replace_from),
+    scalar!("textregexsubstr", |call; text: &str, pattern: &str| first_group(call, text, pattern)),
     // substring(text similar pattern escape c)
-    scalar!("sql2074", |text: &str, pattern: &str, escape: &str| {
-        first_group(text, &super::pattern::similar(pattern, escape)?)
+    scalar!("sql2074", |call; text: &str, pattern: &str, escape: &str| {
+        first_group(call, text, &super::pattern::similar(pattern, escape)?)
     }),
 ];
 
-/// What `\1` … `\9`, `\&` and `\\` in a replacement stand for.
-fn expand(out: &mut String, replacement: &str, text: &str, captures: &Captures) {
-    let mut rest = replacement;
-    while let Some(at) = rest.find('\\') {
-        out.push_str(&rest[..at]);
-        rest = &rest[at + 1..];
-        let Some(c) = rest.chars().next() else {
-            out.push('\\');
-            break;
-        };
-        let group = match c {
-            '0'..='9' => Some(c as usize - '0' as usize),
-            '&' => Some(0),
-            _ => None,
-        };
-        rest = &rest[c.len_utf8()..];
-        match group {
-            Some(0) if c == '0' => out.push_str("\\0"),
-            Some(group) => {
-                if let Some((start, end)) = captures.get(group).copied().flatten() {
-                    out.push_str(&text[start..end]);
-                }
-            }
-            None if c == '\\' => out.push('\\'),
-            None => {
-                out.push('\\');
-                out.push(c);
-            }
-        }
-    }
-    out.push_str(rest);
+fn argument<'a, T: Take<'a>>(args: &[&'a Datum], at: usize, default: T) -> EvalResult<T> {
+    args.get(at).map_or(Ok(default), |arg| T::take(arg))
 }
 
-/// Replaces the `n`th match from the character `start` on, or all where `n` is 0.
-fn replace(text: &str, pattern: &str, replacement: &str, start: i32, n: usize, options: Options) -> EvalResult<String> {
-    let regex = Regex::new(pattern, options)?;
-    let from = crate::io::char_end(text, start as usize - 1);
-    if (start as usize - 1) > crate::io::char_count(text) {
-        return Ok(text.to_owned());
-    }
-    let mut out = String::with_capacity(text.len());
-    let mut copied = 0;
-    for (number, captures) in matches(&regex, text, from, n != 1)?.iter().enumerate() {
-        if n != 0 && number + 1 != n {
-            continue;
-        }
-        let (start, end) = captures[0].unwrap_or((copied, copied));
-        out.push_str(&text[copied..start]);
-        expand(&mut out, replacement, text, captures);
-        super::text::check_length(out.len())?;
-        copied = end;
-    }
-    out.push_str(&text[copied..]);
-    Ok(out)
+/// An integer argument that must be at least `least`, which is also its default.
+fn parameter(args: &[&Datum], at: usize, name: &str, least: i32) -> EvalResult<usize> {
+    let value = argument(args, at, least)?;
+    if value < least { Err(invalid_parameter(name, value)) } else { Ok(value as usize) }
 }
 
-fn positive(value: i32, name: &str) -> EvalResult<i32> {
-    if value > 0 { Ok(value) } else { Err(invalid_parameter(name, value)) }
-}
-
-fn not_negative(value: i32, name: &str) -> EvalResult<usize> {
-    usize::try_from(value).map_err(|_| invalid_parameter(name, value))
-}
-
-fn invalid_parameter(name: &str, value: i32) -> EvalError {
+fn invalid_parameter(name: &str, value: impl std::fmt::Display) -> EvalError {
     EvalError::new("22023", format!("invalid value for parameter \"{name}\": {value}"))
 }
 
-const REPLACE: Table = &[
-    scalar!("textregexreplace_noopt", |text: &str, pattern: &str, new: &str| replace(
-        text,
-        pattern,
-        new,
-        1,
-        1,
-        plain()
-    )),
-    scalar!("textregexreplace", |text: &str, pattern: &str, new: &str, flags: &str| {
-        if flags.starts_with(|c: char| c.is_ascii_digit()) {
-            return Err(EvalError::new("22023", format!("invalid regular expression option: \"{}\"", &flags[..1]))
-                .with_hint("If you meant to use regexp_replace() with a start parameter, cast the fourth argument to integer explicitly."));
-        }
-        let (options, global) = options(flags)?;
-        replace(text, pattern, new, 1, usize::from(!global), options)
-    }),
-    scalar!("textregexreplace_extended", |text: &str, pattern: &str, new: &str, start: i32, n: i32, flags: &str| {
-        let (start, n, (options, _)) = (positive(start, "start")?, not_negative(n, "n")?, options(flags)?);
-        replace(text, pattern, new, start, n, options)
-    }),
-    scalar!("textregexreplace_extended_no_flags", |text: &str, pattern: &str, new: &str, start: i32, n: i32| {
-        replace(text, pattern, new, positive(start, "start")?, not_negative(n, "n")?, plain())
-    }),
-    scalar!("textregexreplace_extended_no_n", |text: &str, pattern: &str, new: &str, start: i32| {
-        replace(text, pattern, new, positive(start, "start")?, 1, plain())
-    }),
-];
+/// The text, the pattern and the flags of a call.
+struct Search<'a> {
+    text: &'a str,
+    pattern: &'a str,
+    options: Options,
+    /// The flag `g`.
+    global: bool,
+}
 
-/// The pieces between the matches; an empty match divides only between characters.
-pub(crate) fn split(text: &str, pattern: &str, flags: &str) -> EvalResult<Vec<Datum>> {
-    let (options, global) = options(flags)?;
-    no_global(global, "regexp_split_to_table")?;
-    let regex = Regex::new(pattern, options)?;
-    let (mut pieces, mut from, mut at) = (Vec::new(), 0, 0);
-    while at <= text.len() {
-        let Some((start, end)) = regex.captures(text, at)?.and_then(|captures| captures[0]) else { break };
-        if start == end {
-            // Nothing is divided off at the ends of the text or right behind the last piece.
-            if start >= text.len() {
-                break;
+impl<'a> Search<'a> {
+    fn new(args: &[&'a Datum], flags_at: usize) -> EvalResult<Search<'a>> {
+        let (mut options, mut global) = (Options::default(), false);
+        for letter in argument(args, flags_at, "")?.chars() {
+            if letter == 'g' {
+                global = true;
+            } else if !options.apply_flag(letter) {
+                return Err(EvalError::new("22023", format!("invalid regular expression option: \"{letter}\"")));
             }
-            at = end + text[end..].chars().next().map_or(1, char::len_utf8);
-            if start == from {
-                continue;
-            }
-        } else {
-            at = end;
         }
-        if pieces.len() as i64 >= crate::io::ELEMENTS_MAX {
-            return Err(crate::io::too_large());
-        }
-        pieces.push(Datum::text(&text[from..start]));
-        from = end;
+        Ok(Search { text: argument(args, 0, "")?, pattern: argument(args, 1, "")?, options, global })
     }
-    pieces.push(Datum::text(&text[from..]));
+
+    fn not_global(self, function: &str) -> EvalResult<Search<'a>> {
+        if self.global {
+            return Err(EvalError::new("22023", format!("{function}() does not support the \"global\" option")));
+        }
+        Ok(self)
+    }
+
+    fn is_match(&self, call: &Call<'_>) -> EvalResult<bool> {
+        let regex = Regex::new(self.pattern, self.options)?;
+        Matcher::new(&regex, self.text, call.ctx)?.is_match()
+    }
+
+    /// Visits the matches from the character `start` on, counted from 1. After an empty match the search skips a character.
+    fn each_match(
+        &self,
+        call: &Call<'_>,
+        start: usize,
+        mut visit: impl FnMut(Span, &Captures) -> EvalResult<ControlFlow<()>>,
+    ) -> EvalResult<()> {
+        let regex = Regex::new(self.pattern, self.options)?;
+        if start > 1 && start - 1 > char_count(self.text) {
+            return Ok(());
+        }
+        let mut matcher = Matcher::new(&regex, self.text, call.ctx)?;
+        let mut from = char_end(self.text, start - 1);
+        while let Some((start, end)) = matcher.find(from)?
+            && visit((start, end), matcher.captures())?.is_continue()
+        {
+            from = if end > start { end } else { end + self.text[end..].chars().next().map_or(1, char::len_utf8) };
+        }
+        Ok(())
+    }
+
+    /// The `n`th match, counted from 1.
+    fn nth(&self, call: &Call<'_>, start: usize, n: usize) -> EvalResult<Option<Captures>> {
+        let (mut seen, mut found) = (0, None);
+        self.each_match(call, start, |_, captures| {
+            seen += 1;
+            found = (seen == n).then(|| captures.clone());
+            Ok(stop_if(seen == n))
+        })?;
+        Ok(found)
+    }
+
+    fn piece(&self, span: Option<Span>) -> Datum {
+        span.map_or(Datum::Null, |(start, end)| Datum::text(&self.text[start..end]))
+    }
+
+    fn groups_array(&self, captures: &Captures) -> Datum {
+        array_from_elements(SqlType::TEXT, groups(captures).iter().map(|span| self.piece(*span)).collect())
+    }
+}
+
+fn stop_if(condition: bool) -> ControlFlow<()> {
+    if condition { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+}
+
+/// The groups of a match. A pattern without groups has the whole match as its only one.
+fn groups(captures: &Captures) -> &[Option<Span>] {
+    &captures[usize::from(captures.len() > 1)..]
+}
+
+/// Group 0 is the whole match.
+fn group(captures: &Captures, number: usize) -> Option<Span> {
+    if number == 0 { captures[0] } else { groups(captures).get(number - 1).copied().flatten() }
+}
+
+fn operator<const IGNORE_CASE: bool, const WANTED: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let search = Search { options: Options::ignoring_case(IGNORE_CASE), ..Search::new(args, 2)? };
+    Ok(Datum::Bool(search.is_match(call)? == WANTED))
+}
+
+fn like(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    Search::new(args, 2)?.not_global("regexp_like")?.is_match(call).map(Datum::Bool)
+}
+
+fn first_match(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let search = Search::new(args, 2)?.not_global("regexp_match");
+    let search = search.map_err(|error| error.with_hint("Use the regexp_matches function instead."))?;
+    Ok(search.nth(call, 1, 1)?.map_or(Datum::Null, |captures| search.groups_array(&captures)))
+}
+
+fn first_group(call: &Call<'_>, text: &str, pattern: &str) -> EvalResult<Datum> {
+    let search = Search { text, pattern, options: Options::default(), global: false };
+    Ok(search.piece(search.nth(call, 1, 1)?.and_then(|captures| group(&captures, 1))))
+}
+
+/// The rows of `regexp_matches`.
+pub(crate) fn all_matches(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Vec<Datum>> {
+    let search = Search::new(args, 2)?;
+    let (mut rows, mut elements) = (Vec::new(), 0);
+    search.each_match(call, 1, |_, captures| {
+        elements += groups(captures).len() as i64;
+        if elements > ELEMENTS_MAX {
+            return Err(too_large());
+        }
+        rows.push(search.groups_array(captures));
+        Ok(stop_if(!search.global))
+    })?;
+    Ok(rows)
+}
+
+fn count(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let (start, mut count) = (parameter(args, 2, "start", 1)?, 0);
+    Search::new(args, 3)?.not_global("regexp_count")?.each_match(call, start, |_, _| {
+        count += 1;
+        Ok(ControlFlow::Continue(()))
+    })?;
+    Ok(Datum::Int4(count))
+}
+
+fn instr(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let (start, n) = (parameter(args, 2, "start", 1)?, parameter(args, 3, "n", 1)?);
+    let end_option = parameter(args, 4, "endoption", 0)?;
+    if end_option > 1 {
+        return Err(invalid_parameter("endoption", end_option));
+    }
+    let number = parameter(args, 6, "subexpr", 0)?;
+    let search = Search::new(args, 5)?.not_global("regexp_instr")?;
+    let span = search.nth(call, start, n)?.and_then(|captures| group(&captures, number));
+    let offset = span.map(|(start, end)| if end_option == 1 { end } else { start });
+    Ok(Datum::Int4(offset.map_or(0, |offset| char_count(&search.text[..offset]) as i32 + 1)))
+}
+
+fn substr(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let (start, n) = (parameter(args, 2, "start", 1)?, parameter(args, 3, "n", 1)?);
+    let number = parameter(args, 5, "subexpr", 0)?;
+    let search = Search::new(args, 4)?.not_global("regexp_substr")?;
+    Ok(search.piece(search.nth(call, start, n)?.and_then(|captures| group(&captures, number))))
+}
+
+fn split_to_array(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    Ok(array_from_elements(SqlType::TEXT, split(call, args, "regexp_split_to_array")?))
+}
+
+/// The pieces between the matches.
+pub(crate) fn split(call: &Call<'_>, args: &[&Datum], function: &str) -> EvalResult<Vec<Datum>> {
+    let search = Search::new(args, 2)?.not_global(function)?;
+    let (mut pieces, mut from) = (Vec::new(), 0);
+    search.each_match(call, 1, |(start, end), _| {
+        // An empty match does not split at the ends of the text or right after another match.
+        if start < search.text.len() && end > from {
+            pieces.push(Datum::text(&search.text[from..start]));
+            from = end;
+        }
+        if pieces.len() as i64 >= ELEMENTS_MAX { Err(too_large()) } else { Ok(ControlFlow::Continue(())) }
+    })?;
+    pieces.push(Datum::text(&search.text[from..]));
     Ok(pieces)
 }
 
-const SPLIT: Table = &[
-    scalar!("regexp_split_to_array_no_flags", |text: &str, pattern: &str| {
-        crate::io::array_from_elements(SqlType::TEXT, split(text, pattern, "")?)
-    }),
-    scalar!("regexp_split_to_array", |text: &str, pattern: &str, flags: &str| {
-        crate::io::array_from_elements(SqlType::TEXT, split(text, pattern, flags)?)
-    }),
-];
-
-fn count(text: &str, pattern: &str, start: i32, flags: &str) -> EvalResult<i32> {
-    let start = positive(start, "start")? as usize - 1;
-    let (options, global) = options(flags)?;
-    no_global(global, "regexp_count")?;
-    if start > crate::io::char_count(text) {
-        return Ok(0);
-    }
-    let regex = Regex::new(pattern, options)?;
-    Ok(matches(&regex, text, crate::io::char_end(text, start), true)?.len() as i32)
+/// `regexp_replace(text, pattern, replacement [, flags])`
+fn replace_with_flags(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let looks_like_start = argument(args, 3, "")?.starts_with(|c: char| c.is_ascii_digit());
+    let search = Search::new(args, 3).map_err(|error| match looks_like_start {
+        true => error.with_hint(
+            "If you meant to use regexp_replace() with a start parameter, cast the fourth argument to integer explicitly.",
+        ),
+        false => error,
+    })?;
+    replace(call, &search, argument(args, 2, "")?, 1, usize::from(!search.global))
 }
 
-/// The span of a group of the `n`th match; `start` and `n` are positive.
-fn nth(
-    text: &str,
-    pattern: &str,
-    start: i32,
-    n: i32,
-    flags: &str,
-    group: usize,
-    name: &str,
-) -> EvalResult<Option<(usize, usize)>> {
-    let (options, global) = options(flags)?;
-    no_global(global, name)?;
-    let (start, n) = (start as usize - 1, n as usize);
-    if start > crate::io::char_count(text) {
-        return Ok(None);
-    }
-    let regex = Regex::new(pattern, options)?;
-    if group > regex.groups() {
-        return Ok(None);
-    }
-    let found = matches(&regex, text, crate::io::char_end(text, start), n > 1)?;
-    Ok(found.get(n - 1).and_then(|captures| captures.get(group).copied().flatten()))
+/// `regexp_replace(text, pattern, replacement, start [, n [, flags]])`
+fn replace_from(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let start = parameter(args, 3, "start", 1)?;
+    let n = if args.len() > 4 { parameter(args, 4, "n", 0)? } else { 1 };
+    replace(call, &Search::new(args, 5)?, argument(args, 2, "")?, start, n)
 }
 
-fn instr(text: &str, pattern: &str, start: i32, n: i32, end_option: i32, flags: &str, group: i32) -> EvalResult<i32> {
-    positive(start, "start")?;
-    positive(n, "n")?;
-    if !(0..=1).contains(&end_option) {
-        return Err(invalid_parameter("endoption", end_option));
+/// Replaces the `n`th match from the character `start` on, or every match if `n` is 0.
+fn replace(call: &Call<'_>, search: &Search<'_>, replacement: &str, start: usize, n: usize) -> EvalResult<Datum> {
+    let mut out = String::with_capacity(search.text.len());
+    let (mut seen, mut copied) = (0, 0);
+    search.each_match(call, start, |(start, end), captures| {
+        seen += 1;
+        if n == 0 || seen == n {
+            out.push_str(&search.text[copied..start]);
+            expand(&mut out, replacement, search.text, captures)?;
+            copied = end;
+        }
+        Ok(stop_if(seen == n))
+    })?;
+    out.push_str(&search.text[copied..]);
+    Ok(Datum::text(out))
+}
+
+/// Appends a replacement, in which `\1` to `\9` stand for groups, `\&` for the match and `\\` for a backslash.
+fn expand(out: &mut String, replacement: &str, text: &str, captures: &Captures) -> EvalResult<()> {
+    let captured = |number: usize| captures.get(number).copied().flatten().map_or("", |(start, end)| &text[start..end]);
+    let mut rest = replacement;
+    while let Some((before, after)) = rest.split_once('\\') {
+        let (inserted, skipped) = match after.as_bytes().first() {
+            Some(digit @ b'1'..=b'9') => (captured(usize::from(digit - b'0')), 1),
+            Some(b'&') => (captured(0), 1),
+            Some(b'\\') => ("\\", 1),
+            _ => ("\\", 0),
+        };
+        out.extend([before, inserted]);
+        super::text::check_length(out.len())?;
+        rest = &after[skipped..];
     }
-    let group = not_negative(group, "subexpr")?;
-    let span = nth(text, pattern, start, n, flags, group, "regexp_instr")?;
-    let position = |at: usize| crate::io::char_count(&text[..at]) as i32 + 1;
-    Ok(span.map_or(0, |(start, end)| position(if end_option == 1 { end } else { start })))
+    out.push_str(rest);
+    super::text::check_length(out.len())
 }
-
-fn substr(text: &str, pattern: &str, start: i32, n: i32, flags: &str, group: i32) -> EvalResult<Option<Datum>> {
-    positive(start, "start")?;
-    positive(n, "n")?;
-    let group = not_negative(group, "subexpr")?;
-    let span = nth(text, pattern, start, n, flags, group, "regexp_substr")?;
-    Ok(span.map(|span| piece(text, Some(span))))
-}
-
-const POSITIONS: Table = &[
-    scalar!("regexp_count_no_start", |text: &str, pattern: &str| count(text, pattern, 1, "")),
-    scalar!("regexp_count_no_flags", |text: &str, pattern: &str, start: i32| count(text, pattern, start, "")),
-    scalar!("regexp_count", |text: &str, pattern: &str, start: i32, flags: &str| count(text, pattern, start, flags)),
-    scalar!("regexp_instr_no_start", |text: &str, pattern: &str| instr(text, pattern, 1, 1, 0, "", 0)),
-    scalar!("regexp_instr_no_n", |text: &str, pattern: &str, start: i32| instr(text, pattern, start, 1, 0, "", 0)),
-    scalar!("regexp_instr_no_endoption", |text: &str, pattern: &str, start: i32, n: i32| instr(
-        text, pattern, start, n, 0, "", 0
-    )),
-    scalar!("regexp_instr_no_flags", |text: &str, pattern: &str, start: i32, n: i32, end: i32| instr(
-        text, pattern, start, n, end, "", 0
-    )),
-    scalar!("regexp_instr_no_subexpr", |text: &str, pattern: &str, start: i32, n: i32, end: i32, flags: &str| {
-        instr(text, pattern, start, n, end, flags, 0)
-    }),
-    scalar!("regexp_instr", |text: &str, pattern: &str, start: i32, n: i32, end: i32, flags: &str, group: i32| {
-        instr(text, pattern, start, n, end, flags, group)
-    }),
-    scalar!("regexp_substr_no_start", |text: &str, pattern: &str| substr(text, pattern, 1, 1, "", 0)),
-    scalar!("regexp_substr_no_n", |text: &str, pattern: &str, start: i32| substr(text, pattern, start, 1, "", 0)),
-    scalar!("regexp_substr_no_flags", |text: &str, pattern: &str, start: i32, n: i32| substr(
-        text, pattern, start, n, "", 0
-    )),
-    scalar!("regexp_substr_no_subexpr", |text: &str, pattern: &str, start: i32, n: i32, flags: &str| {
-        substr(text, pattern, start, n, flags, 0)
-    }),
-    scalar!("regexp_substr", |text: &str, pattern: &str, start: i32, n: i32, flags: &str, group: i32| {
-        substr(text, pattern, start, n, flags, group)
-    }),
-];

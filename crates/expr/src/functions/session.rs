@@ -1,6 +1,7 @@
 //! The statement's time, and what is asked of the session.
 
 use super::native::{Table, TimestampTz, scalar};
+use crate::encoding::Encoding;
 use crate::{Datum, EvalError, EvalResult, SqlType};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
@@ -20,10 +21,8 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     ("to_regnamespace", |call, args| to_reg(call, args, SqlType::REGNAMESPACE)),
     ("to_regrole", |call, args| to_reg(call, args, SqlType::REGROLE)),
     ("to_regcollation", |call, args| to_reg(call, args, SqlType::REGCOLLATION)),
-    scalar!("PG_char_to_encoding", |name: &str| encoding_number(name)),
-    scalar!("PG_encoding_to_char", |number: i32| {
-        usize::try_from(number).ok().and_then(|at| ENCODINGS.get(at)).copied().unwrap_or("")
-    }),
+    scalar!("PG_char_to_encoding", |name: &str| Encoding::named(name).map_or(-1, Encoding::number)),
+    scalar!("PG_encoding_to_char", |number: i32| Encoding::from_number(number).map_or("", Encoding::name)),
     scalar!("getdatabaseencoding", || "UTF8"),
     scalar!("pg_client_encoding", || "UTF8"),
 ]];
@@ -31,62 +30,6 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 /// So long ago as CockroachDB's function of that name says: far enough for a replica on the reader's node to answer
 /// ([`env::Knobs::follower_read_age`]), and a little more, so that one question to the leader does for many reads.
 const FOLLOWER_READ_MICROS: i64 = 4_200_000;
-
-/// By PostgreSQL's numbers. Data are always UTF8; clients ask for the numbers of others.
-const ENCODINGS: [&str; 42] = [
-    "SQL_ASCII",
-    "EUC_JP",
-    "EUC_CN",
-    "EUC_KR",
-    "EUC_TW",
-    "EUC_JIS_2004",
-    "UTF8",
-    "MULE_INTERNAL",
-    "LATIN1",
-    "LATIN2",
-    "LATIN3",
-    "LATIN4",
-    "LATIN5",
-    "LATIN6",
-    "LATIN7",
-    "LATIN8",
-    "LATIN9",
-    "LATIN10",
-    "WIN1256",
-    "WIN1258",
-    "WIN866",
-    "WIN874",
-    "KOI8R",
-    "WIN1251",
-    "WIN1252",
-    "ISO_8859_5",
-    "ISO_8859_6",
-    "ISO_8859_7",
-    "ISO_8859_8",
-    "WIN1250",
-    "WIN1253",
-    "WIN1254",
-    "WIN1255",
-    "WIN1257",
-    "KOI8U",
-    "SJIS",
-    "BIG5",
-    "GBK",
-    "UHC",
-    "GB18030",
-    "JOHAB",
-    "SHIFT_JIS_2004",
-];
-
-/// The number of an encoding, -1 where there is none of the name.
-pub(super) fn encoding_number(name: &str) -> i32 {
-    let plain = |name: &str| name.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "");
-    let wanted = plain(name);
-    if wanted == "unicode" {
-        return 6;
-    }
-    ENCODINGS.iter().position(|have| plain(have) == wanted).map_or(-1, |at| at as i32)
-}
 
 fn format_type(call: &super::Call<'_>, args: &[&Datum]) -> Datum {
     let (Some(Datum::Oid(oid)), modifier) = (args.first(), args.get(1)) else { return Datum::Null };
@@ -99,7 +42,7 @@ fn format_type(call: &super::Call<'_>, args: &[&Datum]) -> Datum {
         None if oid.0 != 0 => {
             Datum::text(call.ctx.environment.format_type(SqlType { oid, typmod: typmod.unwrap_or(-1) }))
         }
-        _ => Datum::text(crate::types::format_type(oid, typmod)),
+        _ => Datum::text(crate::types::format_type_under(call.ctx.environment, oid, typmod)),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::{ArgMode, FunctionEntry, FunctionKind};
-use crate::io::quote_identifier;
+use crate::quote_identifier;
 use crate::types::format_type;
 use crate::{AggregateKind, Oid, aggregates};
 

@@ -1,7 +1,9 @@
 //! Text: its length, parts, case, padding. Positions count characters, from 1.
 
 use super::native::{Table, scalar};
-use crate::io::{char_count, char_end};
+use crate::io::{char_count, char_end, char_of_byte};
+use crate::letter_case::{initcap, lower, upper};
+use crate::table::StaticMap;
 use crate::{Datum, EvalError, EvalResult};
 
 /// Longer results than this are refused, as PostgreSQL refuses what does not fit a gigabyte.
@@ -37,13 +39,21 @@ const PARTS: Table = &[
         start,
         char_count(new) as i32
     )),
+    // `name[index]`: a name is 64 bytes, padded with zeros.
+    scalar!("name_subscript", |name: &str, index: i32| {
+        (0..64).contains(&index).then(|| char_of_byte(name.as_bytes().get(index as usize).copied().unwrap_or(0)))
+    }),
     scalar!("text_reverse", |text: &str| text.chars().rev().collect::<String>()),
 ];
 
 const CASE: Table = &[
-    scalar!("lower", |text: &str| text.to_lowercase()),
-    scalar!("upper", |text: &str| text.to_uppercase()),
-    scalar!("initcap", |text: &str| initcap(text)),
+    scalar!("lower", |text: &str| lower(text)),
+    scalar!("upper", |text: &str| upper(text)),
+    scalar!("initcap", |text: &str| initcap(text, false)),
+    // The same under the collation "C".
+    scalar!("lower_ascii", |text: &str| text.to_ascii_lowercase()),
+    scalar!("upper_ascii", |text: &str| text.to_ascii_uppercase()),
+    scalar!("initcap_ascii", |text: &str| initcap(text, true)),
 ];
 
 const PADDING: Table = &[
@@ -51,9 +61,9 @@ const PADDING: Table = &[
     scalar!("rpad", |text: &str, len: i32, fill: &str| pad(text, len, fill, false)),
     scalar!("sql879", |text: &str, len: i32| pad(text, len, " ", true)),
     scalar!("sql880", |text: &str, len: i32| pad(text, len, " ", false)),
-    scalar!("btrim", |text: &str, set: &str| text.trim_matches(|c| set.contains(c))),
-    scalar!("ltrim", |text: &str, set: &str| text.trim_start_matches(|c| set.contains(c))),
-    scalar!("rtrim", |text: &str, set: &str| text.trim_end_matches(|c| set.contains(c))),
+    scalar!("btrim", |text: &str, set: &str| text.trim_matches(member_of(set))),
+    scalar!("ltrim", |text: &str, set: &str| text.trim_start_matches(member_of(set))),
+    scalar!("rtrim", |text: &str, set: &str| text.trim_end_matches(member_of(set))),
     scalar!("btrim1", |text: &str| text.trim_matches(' ')),
     scalar!("ltrim1", |text: &str| text.trim_start_matches(' ')),
     scalar!("rtrim1", |text: &str| text.trim_end_matches(' ')),
@@ -106,8 +116,9 @@ fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> EvalResult<&'a 
     if delimiter.is_empty() {
         return Ok(if at == 0 { text } else { "" });
     }
-    let found = if field > 0 { text.split(delimiter).nth(at) } else { text.rsplit(delimiter).nth(at) };
-    Ok(found.unwrap_or(""))
+    // Delimiters that overlap are found from the left, also for a field counted from the right.
+    let at = if field > 0 { Some(at) } else { text.matches(delimiter).count().checked_sub(at) };
+    Ok(at.and_then(|at| text.split(delimiter).nth(at)).unwrap_or(""))
 }
 
 fn overlay(text: &str, new: &str, start: i32, len: i32) -> EvalResult<String> {
@@ -121,19 +132,11 @@ fn overlay(text: &str, new: &str, start: i32, len: i32) -> EvalResult<String> {
     Ok([head, new, tail].concat())
 }
 
-/// The first letter of each word, a word being letters and digits.
-pub(crate) fn initcap(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    let mut inside = false;
-    for c in text.chars() {
-        if inside {
-            out.extend(c.to_lowercase())
-        } else {
-            out.extend(c.to_uppercase())
-        }
-        inside = c.is_alphanumeric();
-    }
-    out
+/// Tests characters against a set, in time that does not grow with the set's size as a search of its text would.
+fn member_of(set: &str) -> impl Fn(char) -> bool {
+    let mut members: Vec<char> = set.chars().collect();
+    members.sort_unstable();
+    move |c| members.binary_search(&c).is_ok()
 }
 
 fn pad(text: &str, len: i32, fill: &str, left: bool) -> EvalResult<String> {
@@ -155,11 +158,11 @@ fn repeat(text: &str, n: i32) -> EvalResult<String> {
 
 /// Characters of `from` without a partner in `to` are dropped.
 fn translate(text: &str, from: &str, to: &str) -> String {
-    let replacement = |c: char| match from.chars().position(|f| f == c) {
-        Some(at) => to.chars().nth(at),
-        None => Some(c),
-    };
-    text.chars().filter_map(replacement).collect()
+    let (mut partners, mut replacements) = (StaticMap::default(), to.chars());
+    for c in from.chars() {
+        partners.entry(c).or_insert(replacements.next());
+    }
+    text.chars().filter_map(|c| partners.get(&c).copied().unwrap_or(Some(c))).collect()
 }
 
 fn chr(code: i32) -> EvalResult<String> {
@@ -204,6 +207,7 @@ fn unistr(text: &str) -> EvalResult<String> {
         };
         let code = rest
             .get(prefix..prefix + digits)
+            .filter(|digits| !digits.starts_with('+'))
             .and_then(|digits| u32::from_str_radix(digits, 16).ok())
             .ok_or_else(invalid)?;
         rest = &rest[prefix + digits..];

@@ -24,6 +24,8 @@ struct Reader<'a> {
     text: &'a str,
     rest: &'a str,
     delimiter: char,
+    /// The setting `array_nulls`.
+    has_nulls: bool,
 }
 
 fn is_blank(c: char) -> bool {
@@ -125,7 +127,7 @@ impl Reader<'_> {
             }
         }
         out.truncate(kept);
-        Ok(if !escaped && out.eq_ignore_ascii_case("null") { None } else { Some(out) })
+        Ok(if self.has_nulls && !escaped && out.eq_ignore_ascii_case("null") { None } else { Some(out) })
     }
 
     fn escaped(&mut self) -> EvalResult<char> {
@@ -144,8 +146,7 @@ impl Reader<'_> {
             self.rest = rest;
             let (lower, upper) = inside.split_once(':').unwrap_or(("1", inside));
             let number = |text: &str| {
-                text.trim()
-                    .parse::<i32>()
+                text.parse::<i32>()
                     .map_err(|_| self.malformed("\"[\" must introduce explicitly-specified array dimensions."))
             };
             let (lower, upper) = (number(lower)?, number(upper)?);
@@ -174,6 +175,17 @@ pub(crate) fn too_many_dimensions(count: usize) -> EvalError {
     )
 }
 
+/// 54000 for too many dimensions, or for one whose subscripts do not fit an integer.
+pub(crate) fn check_dimensions(dimensions: &[(i32, i32)]) -> EvalResult<()> {
+    if dimensions.len() > DIMENSIONS_MAX {
+        return Err(too_many_dimensions(dimensions.len()));
+    }
+    match dimensions.iter().find(|(length, lower)| lower.checked_add(*length).is_none()) {
+        Some((_, lower)) => Err(EvalError::new("54000", format!("array lower bound is too large: {lower}"))),
+        None => Ok(()),
+    }
+}
+
 pub(crate) fn too_large() -> EvalError {
     EvalError::new("54000", format!("array size exceeds the maximum allowed ({ELEMENTS_MAX})"))
 }
@@ -181,7 +193,7 @@ pub(crate) fn too_large() -> EvalError {
 pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
     let element = ty.element().unwrap_or(SqlType::TEXT);
     let delimiter = element.entry().map_or(',', |entry| entry.delimiter);
-    let mut reader = Reader { text, rest: text, delimiter };
+    let mut reader = Reader { text, rest: text, delimiter, has_nulls: ctx.environment.array_nulls() };
     let given = reader.dimensions()?;
     match reader.peek() {
         Some('{') => reader.advance('{'),
@@ -203,11 +215,12 @@ pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResul
         return Err(ragged(&reader));
     }
     let dimensions = match given.is_empty() {
-        _ if leaves.is_empty() => Vec::new(),
+        true if leaves.is_empty() => Vec::new(),
         true => lengths.iter().map(|length| (*length, 1)).collect(),
         false if given.iter().map(|d| d.0).eq(lengths.iter().copied()) => given,
         false => return Err(reader.malformed("Specified array dimensions do not match array contents.")),
     };
+    check_dimensions(&dimensions)?;
     let element_type = SqlType { oid: element.oid, typmod: ty.typmod };
     let read = |leaf: Option<String>| leaf.map_or(Ok(Datum::Null), |text| Datum::parse(&text, element_type, ctx));
     let elements = leaves.into_iter().map(read).collect::<EvalResult<Vec<_>>>()?;
@@ -263,7 +276,7 @@ pub(super) fn write(out: &mut String, array: &ArrayValue, ctx: &EvalContext<'_>)
     }
     if array.dimensions.iter().any(|(_, lower)| *lower != 1) {
         for (length, lower) in &array.dimensions {
-            out.push_str(&format!("[{lower}:{}]", lower + length - 1));
+            out.push_str(&format!("[{lower}:{}]", lower + (length - 1)));
         }
         out.push('=');
     }
@@ -325,7 +338,8 @@ fn write_array_element(out: &mut String, element: &Datum, ty: SqlType, delimiter
     out.push('"');
 }
 
-pub(super) fn write_record(out: &mut String, fields: &[Datum], ctx: &EvalContext<'_>) {
+pub(super) fn write_record(out: &mut String, fields: &[Datum], ty: SqlType, ctx: &EvalContext<'_>) {
+    let columns = ty.record_columns().filter(|columns| columns.len() == fields.len());
     out.push('(');
     for (at, field) in fields.iter().enumerate() {
         if at > 0 {
@@ -335,7 +349,7 @@ pub(super) fn write_record(out: &mut String, fields: &[Datum], ctx: &EvalContext
             continue;
         }
         let start = out.len();
-        field.to_text(field.natural_type(), ctx, out);
+        field.to_text(columns.as_ref().map_or_else(|| field.natural_type(), |columns| columns[at].1), ctx, out);
         let text = &out[start..];
         if !text.is_empty() && !text.contains(|c: char| matches!(c, '"' | '\\' | '(' | ')' | ',') || is_blank(c)) {
             continue;

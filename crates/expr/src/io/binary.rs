@@ -25,6 +25,7 @@ impl Datum {
             Datum::Float4(value) => out.extend_from_slice(&value.to_be_bytes()),
             Datum::Float8(value) => out.extend_from_slice(&value.to_be_bytes()),
             Datum::Numeric(value) => write_numeric(out, value),
+            Datum::Text(text) if ty.oid == SqlType::CHAR.oid => out.push(super::byte_of_char(text)),
             Datum::Text(text) => out.extend_from_slice(text.as_bytes()),
             Datum::Bytea(bytes) => out.extend_from_slice(bytes),
             Datum::Date(date) => out.extend_from_slice(&date.to_be_bytes()),
@@ -155,16 +156,7 @@ impl<'a> Input<'a> {
     }
 
     fn text(&mut self) -> EvalResult<&'a str> {
-        let bytes = self.rest();
-        let text = std::str::from_utf8(bytes).map_err(|error| {
-            let at = error.valid_up_to();
-            let shown: Vec<String> = bytes[at..].iter().take(4).map(|b| format!("0x{b:02x}")).collect();
-            EvalError::new("22021", format!("invalid byte sequence for encoding \"UTF8\": {}", shown.join(" ")))
-        })?;
-        if text.contains('\0') {
-            return Err(EvalError::new("22021", "invalid byte sequence for encoding \"UTF8\": 0x00"));
-        }
-        Ok(text)
+        crate::encoding::utf8_text(self.rest())
     }
 
     /// A length and so many bytes; -1 is NULL.
@@ -186,6 +178,7 @@ impl<'a> Input<'a> {
 fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
     Ok(match ty.base() {
         SqlType::BOOL => Datum::Bool(input.take::<1>()? != [0]),
+        SqlType::CHAR => super::char_of_byte(input.take::<1>()?[0]),
         SqlType::INT2 => Datum::Int2(i16::from_be_bytes(input.take()?)),
         SqlType::INT4 => Datum::Int4(input.i32()?),
         SqlType::INT8 | SqlType::XID8 => Datum::Int8(input.i64()?),
@@ -231,7 +224,7 @@ fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult
 }
 
 fn is_text(ty: SqlType) -> bool {
-    matches!(ty, SqlType::JSON | SqlType::XML | SqlType::UNKNOWN | SqlType::CSTRING | SqlType::CHAR | SqlType::ACLITEM)
+    matches!(ty, SqlType::JSON | SqlType::XML | SqlType::UNKNOWN | SqlType::CSTRING | SqlType::ACLITEM)
 }
 
 fn read_time(input: &mut Input<'_>) -> EvalResult<i64> {

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use crate::types::modifier::character_length;
-use crate::{EvalError, EvalResult, SqlType};
+use crate::{Datum, EvalError, EvalResult, SqlType};
 
 /// Bytes of a `name`.
 const NAME_BYTES_MAX: usize = 63;
@@ -26,6 +26,23 @@ pub(super) fn name_of(text: &str) -> &str {
         end -= 1;
     }
     &text[..end]
+}
+
+/// A value of the one-byte type "char". It is held as its text: empty for zero, and an octal escape beyond ASCII.
+pub(crate) fn char_of_byte(byte: u8) -> Datum {
+    match byte {
+        0 => Datum::text(""),
+        1..0x80 => Datum::text(char::from(byte).to_string()),
+        _ => Datum::text(format!("\\{byte:03o}")),
+    }
+}
+
+/// The "char" that a text stands for: a backslash and three octal digits, or else its first byte.
+pub(crate) fn byte_of_char(text: &str) -> u8 {
+    match text.as_bytes() {
+        [b'\\', a @ b'0'..=b'7', b @ b'0'..=b'7', c @ b'0'..=b'7'] => (a - b'0') << 6 | (b - b'0') << 3 | (c - b'0'),
+        bytes => bytes.first().copied().unwrap_or(0),
+    }
 }
 
 /// The length that varchar(n) and char(n) declare.

@@ -14,12 +14,13 @@ mod tid;
 
 use std::fmt::Write;
 
-pub(crate) use array::{DIMENSIONS_MAX, ELEMENTS_MAX, array_from_elements, too_large, too_many_dimensions};
+pub(crate) use array::{
+    DIMENSIONS_MAX, ELEMENTS_MAX, array_from_elements, check_dimensions, too_large, too_many_dimensions,
+};
 pub(crate) use bytea::{parse as parse_bytea, parse_hex, write_escaped, write_hex};
-pub(crate) use character::{apply_length, char_count, char_end};
+pub(crate) use character::{apply_length, byte_of_char, char_count, char_end, char_of_byte};
 pub(crate) use float::{general as write_general, write_f32, write_f64};
 pub(crate) use number::{parse_f32, parse_f64, parse_i16, parse_i32, parse_i64};
-pub(crate) use reg::quote_identifier;
 
 use crate::datetime::*;
 use crate::{Datum, EvalContext, EvalError, EvalResult, Jsonb, SqlType};
@@ -40,7 +41,7 @@ impl Datum {
             SqlType::TEXT | SqlType::UNKNOWN | SqlType::CSTRING => Datum::text(text),
             SqlType::VARCHAR | SqlType::BPCHAR => return apply_length(text, ty, false).map(Datum::text),
             SqlType::NAME => Datum::text(character::name_of(text)),
-            SqlType::CHAR => Datum::text(text.chars().next().map_or(String::new(), String::from)),
+            SqlType::CHAR => char_of_byte(byte_of_char(text)),
             SqlType::BOOL => Datum::Bool(number::parse_bool(text)?),
             SqlType::INT2 => Datum::Int2(parse_i16(text)?),
             SqlType::INT4 => Datum::Int4(parse_i32(text)?),
@@ -107,7 +108,7 @@ impl Datum {
                 array::write_vector(out, array, ctx)
             }
             Datum::Array(array) => array::write(out, array, ctx),
-            Datum::Record(fields) => array::write_record(out, fields, ctx),
+            Datum::Record(fields) => array::write_record(out, fields, ty, ctx),
         }
     }
 

@@ -65,7 +65,7 @@ fn special_float(text: &str, type_name: &str) -> EvalResult<Option<f64>> {
     if unsigned.eq_ignore_ascii_case("infinity") || unsigned.eq_ignore_ascii_case("inf") {
         return Ok(Some(sign * f64::INFINITY));
     }
-    if word.eq_ignore_ascii_case("nan") {
+    if unsigned.eq_ignore_ascii_case("nan") {
         return Ok(Some(f64::NAN));
     }
     let is_number = unsigned.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'E' | b'-' | b'+'))

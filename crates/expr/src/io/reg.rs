@@ -1,8 +1,7 @@
 //! The types whose values are OIDs with a name: regtype, regproc, regclass and their kin.
 
-use crate::functions;
 use crate::types::{self, parse_name};
-use crate::{EvalContext, EvalError, EvalResult, FunctionId, Oid, SqlType};
+use crate::{Environment, EvalContext, EvalError, EvalResult, FunctionId, Oid, SqlType, functions, operators};
 
 pub(super) fn is_reg_type(ty: SqlType) -> bool {
     use SqlType as T;
@@ -62,12 +61,27 @@ fn built_in(text: &str, ty: SqlType) -> EvalResult<Option<u32>> {
             Err(error) if error.0.state.as_str() == "42704" => Ok(None),
             Err(error) => Err(error),
         },
-        SqlType::REGPROC => match functions::by_name(&name.to_lowercase()) {
+        SqlType::REGPROC => match functions::by_name(&identifier(name)) {
             [] => Ok(None),
             [only] => Ok(Some(only.id.0)),
             _ => Err(EvalError::new("42725", format!("more than one function named \"{text}\""))),
         },
-        SqlType::REGPROCEDURE => Ok(procedure(name)),
+        SqlType::REGPROCEDURE => {
+            let (name, args) = signature(name)?;
+            Ok(functions::by_name(&identifier(name)).iter().find(|f| *f.args == *args).map(|f| f.id.0))
+        }
+        SqlType::REGOPER => match operators::by_name(name) {
+            [] => Ok(None),
+            [only] => Ok(Some(only.oid.0)),
+            _ => Err(EvalError::new("42725", format!("more than one operator named {text}"))),
+        },
+        SqlType::REGOPERATOR => {
+            let (name, args) = signature(name)?;
+            Ok(operators::by_name(name)
+                .iter()
+                .find(|op| args == [op.left.unwrap_or(Oid(0)), op.right])
+                .map(|op| op.oid.0))
+        }
         SqlType::REGCOLLATION => Ok(match name {
             "\"default\"" => Some(100),
             "\"C\"" => Some(950),
@@ -78,15 +92,24 @@ fn built_in(text: &str, ty: SqlType) -> EvalResult<Option<u32>> {
     }
 }
 
-/// `name(type, type)`.
-fn procedure(text: &str) -> Option<u32> {
-    let (name, args) = text.strip_suffix(')')?.split_once('(')?;
-    let types: Option<Vec<Oid>> = match args.trim() {
-        "" => Some(Vec::new()),
-        list => list.split(',').map(|arg| parse_name(arg).ok().map(|ty| ty.oid)).collect(),
-    };
-    let types = types?;
-    functions::by_name(&name.trim().to_lowercase()).iter().find(|f| *f.args == *types).map(|f| f.id.0)
+fn identifier(text: &str) -> String {
+    let quoted = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    quoted.map_or_else(|| text.to_ascii_lowercase(), |name| name.replace("\"\"", "\""))
+}
+
+/// The parts of `name(type, type)`. `NONE`, for the left operand of a prefix operator, is OID 0.
+fn signature(text: &str) -> EvalResult<(&str, Vec<Oid>)> {
+    let expected = |side: &str| EvalError::new("22P02", format!("expected a {side} parenthesis"));
+    let (name, args) = text.split_once('(').ok_or_else(|| expected("left"))?;
+    let args = args.trim_end().strip_suffix(')').ok_or_else(|| expected("right"))?.trim();
+    // The comma in `numeric(10,2)` does not end an argument.
+    let mut depth = 0;
+    let args = args.split_terminator(|c| {
+        depth += i32::from(c == '(') - i32::from(c == ')');
+        c == ',' && depth == 0
+    });
+    let oid = |arg: &str| if arg.trim().eq_ignore_ascii_case("none") { Ok(Oid(0)) } else { Ok(parse_name(arg)?.oid) };
+    Ok((name.trim(), args.map(oid).collect::<EvalResult<_>>()?))
 }
 
 pub(super) fn write(out: &mut String, oid: u32, ty: SqlType, ctx: &EvalContext<'_>) {
@@ -97,19 +120,28 @@ pub(super) fn write(out: &mut String, oid: u32, ty: SqlType, ctx: &EvalContext<'
     if oid == 0 {
         return out.push('-');
     }
-    match built_in_name(oid, base).or_else(|| ctx.environment.name_of_oid(base, oid)) {
+    match built_in_name(oid, base, ctx.environment).or_else(|| ctx.environment.name_of_oid(base, oid)) {
         Some(name) => out.push_str(&name),
         None => super::number::write_int(out, i64::from(oid)),
     }
 }
 
-fn built_in_name(oid: u32, ty: SqlType) -> Option<String> {
+fn built_in_name(oid: u32, ty: SqlType, session: &dyn Environment) -> Option<String> {
+    let type_name = |oid: Oid| types::format_type_under(session, oid, None);
+    // A name that alone would be ambiguous is qualified.
+    let schema =
+        |overloads: usize| if overloads > 1 { session.quote_identifier("pg_catalog") + "." } else { String::new() };
     match ty {
-        SqlType::REGTYPE => types::by_oid(Oid(oid)).map(|_| types::format_type_be(Oid(oid))),
-        SqlType::REGPROC => functions::by_id(FunctionId(oid)).map(|f| quote_identifier(f.name)),
+        SqlType::REGTYPE => types::by_oid(Oid(oid)).map(|_| type_name(Oid(oid))),
+        SqlType::REGPROC => functions::by_id(FunctionId(oid))
+            .map(|f| schema(functions::by_name(f.name).len()) + &session.quote_identifier(f.name)),
         SqlType::REGPROCEDURE => functions::by_id(FunctionId(oid)).map(|f| {
-            let args: Vec<String> = f.args.iter().map(|arg| types::format_type_be(*arg)).collect();
-            format!("{}({})", quote_identifier(f.name), args.join(","))
+            let args: Vec<String> = f.args.iter().copied().map(type_name).collect();
+            format!("{}({})", session.quote_identifier(f.name), args.join(","))
+        }),
+        SqlType::REGOPER => operators::by_oid(Oid(oid)).map(|op| schema(operators::by_name(op.name).len()) + op.name),
+        SqlType::REGOPERATOR => operators::by_oid(Oid(oid)).map(|op| {
+            format!("{}({},{})", op.name, op.left.map_or_else(|| "NONE".to_owned(), type_name), type_name(op.right))
         }),
         SqlType::REGCOLLATION => match oid {
             100 => Some("\"default\"".to_owned()),
@@ -118,176 +150,5 @@ fn built_in_name(oid: u32, ty: SqlType) -> Option<String> {
             _ => None,
         },
         _ => None,
-    }
-}
-
-/// As `quote_ident`: in quotes unless it is a plain lower-case name that is no reserved word.
-pub(crate) fn quote_identifier(name: &str) -> String {
-    let plain = name.starts_with(|c: char| c.is_ascii_lowercase() || c == '_')
-        && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_')
-        && RESERVED.binary_search(&name).is_err();
-    if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
-}
-
-/// PostgreSQL's key words that are not unreserved, sorted.
-const RESERVED: [&str; 151] = [
-    "all",
-    "analyse",
-    "analyze",
-    "and",
-    "any",
-    "array",
-    "as",
-    "asc",
-    "asymmetric",
-    "authorization",
-    "between",
-    "bigint",
-    "binary",
-    "bit",
-    "boolean",
-    "both",
-    "case",
-    "cast",
-    "char",
-    "character",
-    "check",
-    "coalesce",
-    "collate",
-    "collation",
-    "column",
-    "concurrently",
-    "constraint",
-    "create",
-    "cross",
-    "current_catalog",
-    "current_date",
-    "current_role",
-    "current_schema",
-    "current_time",
-    "current_timestamp",
-    "current_user",
-    "dec",
-    "decimal",
-    "default",
-    "deferrable",
-    "desc",
-    "distinct",
-    "do",
-    "else",
-    "end",
-    "except",
-    "exists",
-    "extract",
-    "false",
-    "fetch",
-    "float",
-    "for",
-    "foreign",
-    "freeze",
-    "from",
-    "full",
-    "grant",
-    "greatest",
-    "group",
-    "grouping",
-    "having",
-    "ilike",
-    "in",
-    "initially",
-    "inner",
-    "inout",
-    "int",
-    "integer",
-    "intersect",
-    "interval",
-    "into",
-    "is",
-    "isnull",
-    "join",
-    "lateral",
-    "leading",
-    "least",
-    "left",
-    "like",
-    "limit",
-    "localtime",
-    "localtimestamp",
-    "national",
-    "natural",
-    "nchar",
-    "none",
-    "normalize",
-    "not",
-    "notnull",
-    "null",
-    "nullif",
-    "numeric",
-    "offset",
-    "on",
-    "only",
-    "or",
-    "order",
-    "out",
-    "outer",
-    "overlaps",
-    "overlay",
-    "placing",
-    "position",
-    "precision",
-    "primary",
-    "real",
-    "references",
-    "returning",
-    "right",
-    "row",
-    "select",
-    "session_user",
-    "setof",
-    "similar",
-    "smallint",
-    "some",
-    "substring",
-    "symmetric",
-    "table",
-    "tablesample",
-    "then",
-    "time",
-    "timestamp",
-    "to",
-    "trailing",
-    "treat",
-    "trim",
-    "true",
-    "union",
-    "unique",
-    "user",
-    "using",
-    "values",
-    "varchar",
-    "variadic",
-    "verbose",
-    "when",
-    "where",
-    "window",
-    "with",
-    "xmlattributes",
-    "xmlconcat",
-    "xmlelement",
-    "xmlexists",
-    "xmlforest",
-    "xmlnamespaces",
-    "xmlparse",
-    "xmlpi",
-    "xmlroot",
-    "xmlserialize",
-    "xmltable",
-];
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_key_words_are_sorted() {
-        assert!(super::RESERVED.is_sorted());
     }
 }

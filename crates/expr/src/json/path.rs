@@ -12,16 +12,21 @@ pub(crate) fn array_index(index: i64, len: usize) -> Option<usize> {
 pub(crate) fn value_at<'a>(document: &'a Jsonb, path: &[&str]) -> Option<&'a Jsonb> {
     path.iter().try_fold(document, |value, step| match value {
         Jsonb::Object(_) => value.field(step),
-        Jsonb::Array(_) => value.element(step.trim().parse().ok()?),
+        Jsonb::Array(_) => value.element(step.trim_ascii_start().parse().ok()?),
         _ => None,
     })
 }
 
-/// The same in the text of a document. Of equal keys the last one counts.
-pub(crate) fn node_at<'n, 'a>(document: &'n Node<'a>, path: &[&str]) -> Option<&'n Node<'a>> {
-    path.iter().try_fold(document, |node, step| match &node.kind {
-        NodeKind::Object(pairs) => pairs.iter().rev().find(|(key, _)| key == step).map(|(_, value)| value),
-        NodeKind::Array(elements) => elements.get(array_index(step.trim().parse().ok()?, elements.len())?),
+/// The same in the text of a document. Of equal keys, the last one under which the rest of the path exists counts.
+pub(crate) fn node_at<'n, 'a>(node: &'n Node<'a>, path: &[&str]) -> Option<&'n Node<'a>> {
+    let Some((step, rest)) = path.split_first() else { return Some(node) };
+    match &node.kind {
+        NodeKind::Object(pairs) => {
+            pairs.iter().rev().filter(|(key, _)| key == step).find_map(|(_, value)| node_at(value, rest))
+        }
+        NodeKind::Array(elements) => {
+            node_at(elements.get(array_index(step.trim_ascii_start().parse().ok()?, elements.len())?)?, rest)
+        }
         _ => None,
-    })
+    }
 }

@@ -2,7 +2,8 @@
 
 use super::digits::{self, Digits};
 use super::{DISPLAY_SCALE_MAX, Numeric, Repr, SCALE_MAX, SIGNIFICANT_DIGITS_MIN};
-use crate::{EvalError, EvalResult};
+use crate::cancel::Progress;
+use crate::{EvalContext, EvalError, EvalResult};
 
 /// Powers of ten that fit an i128.
 const POWERS: [i128; 39] = {
@@ -178,28 +179,30 @@ impl Numeric {
     }
 
     /// The greatest common divisor, never negative.
-    pub fn gcd(&self, other: &Numeric) -> EvalResult<Numeric> {
+    pub fn gcd(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         let (Some(mut a), Some(mut b)) = (self.to_digits(), other.to_digits()) else { return Ok(Numeric::NAN) };
         let scale = a.scale.max(b.scale);
+        let mut progress = Progress::new(ctx);
         while !b.is_zero() {
+            progress.advance(b.digits.len())?;
             (a, b) = (b.clone(), remainder(&a, &b));
         }
         Numeric::from_digits(a.abs().with_scale(scale))
     }
 
     /// The least common multiple, never negative.
-    pub fn lcm(&self, other: &Numeric) -> EvalResult<Numeric> {
+    pub fn lcm(&self, other: &Numeric, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         let (Some(a), Some(b)) = (self.to_digits(), other.to_digits()) else { return Ok(Numeric::NAN) };
         let scale = a.scale.max(b.scale);
         if a.is_zero() || b.is_zero() {
             return Numeric::from_digits(Digits::zero(scale));
         }
-        let gcd = self.gcd(other)?;
+        let gcd = self.gcd(other, ctx)?;
         self.div_trunc(&gcd)?.mul(other)?.abs().with_display_scale(scale)
     }
 
     /// `n!`. 22003 where the result is beyond what numeric can hold.
-    pub fn factorial(n: i64) -> EvalResult<Numeric> {
+    pub fn factorial(n: i64, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         if n < 0 {
             return Err(EvalError::new("22003", "factorial of a negative number is undefined"));
         }
@@ -207,7 +210,9 @@ impl Numeric {
             return Err(super::overflow());
         }
         let mut product = Numeric::ONE;
+        let mut progress = Progress::new(ctx);
         for factor in 2..=n {
+            progress.advance(factor as usize)?;
             product = product.mul(&Numeric::from(factor))?;
         }
         Ok(product)

@@ -205,7 +205,7 @@ impl Digits {
         }
         let mut sums = vec![0_u64; self.digits.len() + other.digits.len()];
         // Carries are spread before the sums can overflow: each product is below 10^8.
-        for (i, a) in self.digits.iter().enumerate() {
+        for (i, a) in self.digits.iter().enumerate().filter(|(_, a)| **a != 0) {
             for (j, b) in other.digits.iter().enumerate() {
                 sums[i + j + 1] += u64::from(*a) * u64::from(*b);
             }

@@ -14,6 +14,7 @@ mod digits;
 mod rounding;
 mod series;
 mod text;
+mod variance;
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
@@ -21,6 +22,7 @@ use std::hash::{Hash, Hasher};
 pub(crate) use arithmetic::division_by_zero;
 pub(crate) use convert::out_of_range;
 use digits::Digits;
+pub(crate) use variance::NumericMoments;
 
 use crate::{EvalError, EvalResult};
 

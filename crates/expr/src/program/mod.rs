@@ -67,8 +67,11 @@ pub fn can_push_down(expr: &Expr) -> bool {
             operators::by_function(*function).is_some() && args.iter().all(can_push_down)
         }
         Expr::Cast { arg, method, ty, .. } => {
-            let through_catalog = *method == CastMethod::InOut && (is_reg(*ty) || is_reg(tree::type_of(arg)));
-            !through_catalog && can_push_down(arg)
+            let from = tree::type_of(arg);
+            let through_catalog = *method != CastMethod::Relabel && (is_reg(*ty) || is_reg(from));
+            // Programs do not carry array_nulls.
+            let parses_array = *method == CastMethod::InOut && ty.element().is_some();
+            !through_catalog && !parses_array && can_push_down(arg)
         }
         Expr::And(list) | Expr::Or(list) | Expr::Coalesce { args: list, .. } => list.iter().all(can_push_down),
         Expr::Not(arg) | Expr::IsNull { arg, .. } | Expr::IsBool { arg, .. } => can_push_down(arg),
@@ -84,6 +87,7 @@ pub fn can_push_down(expr: &Expr) -> bool {
 }
 
 fn is_reg(ty: SqlType) -> bool {
+    let ty = ty.element().unwrap_or(ty);
     ty.oid.0 == 24 || (2202..=2206).contains(&ty.oid.0) || matches!(ty.oid.0, 4089 | 4096 | 3734 | 3769 | 4191)
 }
 

@@ -1,94 +1,104 @@
-//! PostgreSQL's regular expressions, run by the `regex` and `fancy-regex` crates.
+//! PostgreSQL's regular expressions.
 //!
-//! An ARE is translated ([`translate`]) to their syntax. Two things differ in kind: PostgreSQL takes the
-//! longest match where those take the first alternative that matches (patterns with alternatives are
-//! therefore compiled for the longest match), and what needs backtracking runs under a step limit and ends
-//! with an error instead of running for ever.
+//! Which text a pattern and its groups match is not decided by the order of alternatives, as in Perl and the Rust crates.
+//! Each subexpression prefers its longest or its shortest match, and earlier subexpressions take priority
+//! (PostgreSQL's manual, "Regular Expression Matching Rules"). A search therefore has two steps. An automaton finds
+//! where a match starts; `regex-automata` does this for the patterns that it can express. Then [`matcher`] chooses the
+//! end of the match and divides it among the groups.
+//!
+//! * [`options`], [`parse`], [`classes`]: from the pattern's text to a syntax tree.
+//! * [`automaton`], [`plan`]: the compiled form.
+//! * [`scanner`], [`matcher`]: a search in one text.
 
-mod translate;
+mod automaton;
+mod classes;
+mod matcher;
+mod options;
+mod parse;
+mod plan;
+mod scanner;
 
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use automaton::{Automaton, Fragment};
+pub(crate) use classes::is_alphanumeric;
+pub(crate) use matcher::Matcher;
+pub(crate) use options::Options;
+use plan::Part;
+
 use crate::{EvalError, EvalResult};
 
-pub(crate) use translate::Options;
-
-/// Steps of backtracking in one search.
-const STEPS_MAX: usize = 1_000_000;
-/// Bytes of a compiled pattern.
-const PROGRAM_BYTES_MAX: usize = 10 << 20;
 const PATTERN_BYTES_MAX: usize = 64 << 10;
+/// The nesting of groups, which the compiler and the matcher follow by recursion.
+const DEPTH_MAX: usize = 250;
 const CACHE_ENTRIES: usize = 32;
 
-/// A compiled pattern; cheap to clone.
-#[derive(Clone)]
-pub(crate) struct Regex(Arc<fancy_regex::Regex>);
+/// Why a pattern is invalid, in PostgreSQL's words.
+type Reason = &'static str;
+const TOO_COMPLEX: Reason = "regular expression is too complex";
+
+/// A byte range of the text.
+pub(crate) type Span = (usize, usize);
 
 /// The spans of a match: the whole, then each group; `None` for a group that took no part.
-pub(crate) type Captures = Vec<Option<(usize, usize)>>;
+pub(crate) type Captures = Vec<Option<Span>>;
+
+/// A compiled pattern.
+pub(crate) struct Regex {
+    automaton: Automaton,
+    root: Part,
+    /// The body of each lookaround, inner ones first, and whether it looks ahead.
+    lookarounds: Vec<(Fragment, bool)>,
+    groups: usize,
+    case_insensitive: bool,
+    /// Finds the start of a match much faster than `automaton`.
+    searcher: Option<regex_automata::meta::Regex>,
+}
 
 struct Cached {
     pattern: String,
     options: Options,
-    regex: Regex,
+    regex: Arc<Regex>,
 }
 
 thread_local! {
-    /// The most recently used patterns of this thread, the last one first. What is in it never shows.
+    /// The patterns that this thread has compiled, the most recently used first.
     static CACHE: RefCell<Vec<Cached>> = const { RefCell::new(Vec::new()) };
 }
 
 impl Regex {
-    /// 2201B where the pattern is not a valid one.
-    pub(crate) fn new(pattern: &str, options: Options) -> EvalResult<Regex> {
+    /// 2201B if the pattern is invalid.
+    pub(crate) fn new(pattern: &str, options: Options) -> EvalResult<Arc<Regex>> {
         CACHE.with_borrow_mut(|cache| {
             if let Some(at) = cache.iter().position(|c| c.options == options && c.pattern == pattern) {
                 cache[..=at].rotate_right(1);
                 return Ok(cache[0].regex.clone());
             }
-            let regex = compile(pattern, options)?;
+            let invalid = |reason| EvalError::new("2201B", format!("invalid regular expression: {reason}"));
+            let regex = Arc::new(Regex::compile(pattern, options).map_err(invalid)?);
             cache.truncate(CACHE_ENTRIES - 1);
             cache.insert(0, Cached { pattern: pattern.to_owned(), options, regex: regex.clone() });
             Ok(regex)
         })
     }
 
-    pub(crate) fn is_match(&self, text: &str) -> EvalResult<bool> {
-        self.0.is_match(text).map_err(failed)
-    }
-
-    /// The first match that begins at the byte `from` or later.
-    pub(crate) fn captures(&self, text: &str, from: usize) -> EvalResult<Option<Captures>> {
-        let found = self.0.captures_from_pos(text, from).map_err(failed)?;
-        Ok(found.map(|captures| (0..captures.len()).map(|at| captures.get(at).map(|m| (m.start(), m.end()))).collect()))
-    }
-
-    /// The number of groups.
-    pub(crate) fn groups(&self) -> usize {
-        self.0.captures_len() - 1
-    }
-}
-
-fn failed(_: fancy_regex::Error) -> EvalError {
-    EvalError::new("54001", "regular expression is too complex")
-        .with_detail(format!("The search took more than {STEPS_MAX} steps."))
-}
-
-fn compile(pattern: &str, options: Options) -> EvalResult<Regex> {
-    let invalid = |reason: &str| EvalError::new("2201B", format!("invalid regular expression: {reason}"));
-    if pattern.len() > PATTERN_BYTES_MAX {
-        return Err(invalid("regular expression is too complex"));
-    }
-    let translated = translate::translate(pattern, options).map_err(invalid)?;
-    let built = fancy_regex::RegexBuilder::new(&translated.pattern)
-        .backtrack_limit(STEPS_MAX)
-        .delegate_size_limit(PROGRAM_BYTES_MAX)
-        .leftmost_longest(options.longest && translated.wants_longest)
-        .build();
-    match built {
-        Ok(regex) => Ok(Regex(Arc::new(regex))),
-        Err(fancy_regex::Error::CompileError(_)) => Err(invalid("regular expression is too complex")),
-        Err(_) => Err(invalid("quantifier operand invalid")),
+    fn compile(pattern: &str, options: Options) -> Result<Regex, Reason> {
+        if pattern.len() > PATTERN_BYTES_MAX {
+            return Err(TOO_COMPLEX);
+        }
+        let (pattern, options) = options.with_prefixes(pattern)?;
+        let tree = parse::parse(pattern, options)?;
+        let mut builder = automaton::Builder::new(&tree.groups);
+        let root = Part::of(&tree.root, &mut builder)?;
+        let lookarounds = tree.lookarounds.iter().map(|(body, ahead)| Ok((builder.fragment(body)?, *ahead)));
+        Ok(Regex {
+            lookarounds: lookarounds.collect::<Result<_, Reason>>()?,
+            automaton: builder.finish(),
+            root,
+            groups: tree.groups.len(),
+            case_insensitive: options.case_insensitive,
+            searcher: automaton::searcher(&tree.root),
+        })
     }
 }

@@ -2,7 +2,7 @@
 
 use super::modifier::{interval_field, interval_precision_only};
 use super::{by_name, by_oid, typmod_in, typmod_out};
-use crate::{EvalError, EvalResult, Oid, SqlType};
+use crate::{Environment, EvalError, EvalResult, Oid, SqlType};
 
 /// As PostgreSQL's function of this name: `character varying(20)`, `integer[]`. `typmod: None` is a
 /// modifier that is not given at all (NULL), which `bpchar` and `bit` tell from -1. "???" for unknown
@@ -38,6 +38,14 @@ pub fn format_type(oid: Oid, typmod: Option<i32>) -> String {
         _ if oid == Oid(1562) => with("bit varying"),
         _ => with(entry.name),
     }
+}
+
+/// As [`format_type`]. Under `quote_all_identifiers`, a name that is not a keyword of SQL's grammar is quoted.
+pub(crate) fn format_type_under(session: &dyn Environment, oid: Oid, typmod: Option<i32>) -> String {
+    let written = format_type(oid, typmod);
+    let name = written.trim_end_matches("[]");
+    let is_identifier = by_name(name).is_some() && crate::quote_identifier(name) == name;
+    if is_identifier { session.quote_identifier(name) + &written[name.len()..] } else { written }
 }
 
 /// The name without modifier, as messages have it.

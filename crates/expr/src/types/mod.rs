@@ -10,6 +10,7 @@ pub(crate) mod modifier;
 mod record;
 mod table;
 
+pub(crate) use format::format_type_under;
 pub use format::{format_type, format_type_be, parse_name};
 pub use modifier::{numeric_precision_and_scale, typmod_in, typmod_out};
 pub use record::RecordColumns;

@@ -14,13 +14,7 @@ pub(super) fn read_parameter(
     eval: &EvalContext<'_>,
 ) -> SqlResult<Datum> {
     let value = match format {
-        0 => {
-            let text = std::str::from_utf8(bytes).map_err(|error| not_utf8(bytes, error.valid_up_to()))?;
-            if text.contains('\0') {
-                return Err(SqlError::new("22021", "invalid byte sequence for encoding \"UTF8\": 0x00"));
-            }
-            Datum::parse(text, ty.base(), eval)?
-        }
+        0 => Datum::parse(expr::encoding::utf8_text(bytes)?, ty.base(), eval)?,
         1 => Datum::from_binary(bytes, ty.base(), eval).map_err(|error| with_parameter(error.into(), at))?,
         other => return Err(SqlError::new("22023", format!("unsupported format code: {other}"))),
     };
@@ -32,10 +26,4 @@ fn with_parameter(mut error: SqlError, at: usize) -> SqlError {
         error.0.message = format!("incorrect binary data format in bind parameter {}", at + 1);
     }
     error
-}
-
-/// 22021, naming the bytes as PostgreSQL does.
-pub(super) fn not_utf8(bytes: &[u8], valid_up_to: usize) -> SqlError {
-    let wrong: Vec<String> = bytes[valid_up_to..].iter().take(4).map(|byte| format!("0x{byte:02x}")).collect();
-    SqlError::new("22021", format!("invalid byte sequence for encoding \"UTF8\": {}", wrong.join(" ")))
 }

@@ -1,0 +1,37 @@
+//! The send functions of types, called by name: a value's binary form as a bytea.
+
+use super::native::{Call, Table};
+use crate::{Datum, EvalResult};
+
+pub(super) const FUNCTIONS: &[Table] = &[&[
+    ("boolsend", send),
+    ("byteasend", send),
+    ("charsend", send),
+    ("namesend", send),
+    ("textsend", send),
+    ("bpcharsend", send),
+    ("varcharsend", send),
+    ("int2send", send),
+    ("int4send", send),
+    ("int8send", send),
+    ("oidsend", send),
+    ("float4send", send),
+    ("float8send", send),
+    ("numeric_send", send),
+    ("date_send", send),
+    ("time_send", send),
+    ("timetz_send", send),
+    ("timestamp_send", send),
+    ("timestamptz_send", send),
+    ("interval_send", send),
+    ("uuid_send", send),
+    ("json_send", send),
+    ("jsonb_send", send),
+    ("array_send", send),
+]];
+
+fn send(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let mut out = Vec::new();
+    args.iter().try_for_each(|value| value.to_binary(call.arg_type(0), call.ctx, &mut out))?;
+    Ok(Datum::Bytea(out.into()))
+}

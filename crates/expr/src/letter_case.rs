@@ -1,0 +1,40 @@
+//! Upper and lower case. As in PostgreSQL, one character maps to one character, whatever surrounds it.
+
+pub(crate) fn lower_char(c: char) -> char {
+    // Only İ has a longer mapping, and its first character is the simple one.
+    c.to_lowercase().next().unwrap_or(c)
+}
+
+pub(crate) fn upper_char(c: char) -> char {
+    let mut upper = c.to_uppercase();
+    let simple = match c {
+        _ if upper.len() == 1 => upper.next(),
+        // Greek letters with an iota subscript have a capital of one character beside the one of two.
+        '\u{1f80}'..='\u{1faf}' => char::from_u32(u32::from(c) | 8),
+        '\u{1fb3}' | '\u{1fc3}' | '\u{1ff3}' => char::from_u32(u32::from(c) + 9),
+        _ => None,
+    };
+    simple.unwrap_or(c)
+}
+
+pub(crate) fn lower(text: &str) -> String {
+    if text.is_ascii() { text.to_ascii_lowercase() } else { text.chars().map(lower_char).collect() }
+}
+
+pub(crate) fn upper(text: &str) -> String {
+    if text.is_ascii() { text.to_ascii_uppercase() } else { text.chars().map(upper_char).collect() }
+}
+
+/// Capitalises each run of letters and digits. With `ascii_only`, as in the collation "C", other characters are neither.
+pub(crate) fn initcap(text: &str, ascii_only: bool) -> String {
+    let mut in_word = false;
+    let map = |c: char| {
+        let is_known = c.is_ascii() || !ascii_only;
+        match std::mem::replace(&mut in_word, is_known && crate::regular::is_alphanumeric(c)) {
+            _ if !is_known => c,
+            true => lower_char(c),
+            false => upper_char(c),
+        }
+    };
+    text.chars().map(map).collect()
+}
