@@ -2,14 +2,17 @@
 //!
 //! * [`options`]: what was asked for, checked.
 //! * [`text`], [`csv`], [`binary`]: the three formats, cut into fields and put together from them.
+//! * [`lines`], [`rows`]: from the client's bytes to lines, and to rows of values.
 //! * [`from`]: rows come from the client, and go the way of INSERT.
 //! * [`to`]: rows go to the client.
 
 mod binary;
+mod columns;
 mod csv;
 mod from;
 mod lines;
 mod options;
+mod rows;
 mod text;
 mod to;
 

@@ -1,5 +1,7 @@
 //! The options of COPY with PostgreSQL's defaults and objections.
 
+use expr::encoding::{Converter, Encoding};
+
 use crate::parse::ast::{CopyHeader, CopyStatement, Name};
 use crate::session::CopyFormat;
 use crate::{SqlError, SqlResult};
@@ -15,6 +17,8 @@ pub(super) struct Options {
     pub force_quote: Columns,
     pub force_not_null: Columns,
     pub force_null: Columns,
+    /// To and from the encoding of the data.
+    pub converter: Converter,
 }
 
 /// Which columns an option is for.
@@ -119,17 +123,26 @@ impl Options {
         if given.freeze && !copy.from {
             return Err(SqlError::new("0A000", "COPY freeze only available using COPY FROM"));
         }
-        if let Some(encoding) = &given.encoding {
-            let plain = encoding.to_ascii_lowercase().replace(['-', '_'], "");
-            if !matches!(plain.as_str(), "utf8" | "unicode" | "sqlascii") {
-                return Err(SqlError::not_supported(format!("COPY in encoding {encoding}")));
-            }
-        }
+        let encoding = given.encoding.as_deref().map_or(Some(Encoding::UTF8), Encoding::named);
+        let encoding =
+            encoding.ok_or_else(|| invalid("argument to option \"encoding\" must be a valid encoding name"))?;
+        let converter = encoding.converter()?;
         if given.default.is_some() {
             return Err(SqlError::not_supported("the option DEFAULT of COPY"));
         }
         let (format, header) = (given.format, given.header);
-        Ok(Options { format, delimiter, null, header, quote, escape, force_quote, force_not_null, force_null })
+        Ok(Options {
+            format,
+            delimiter,
+            null,
+            header,
+            quote,
+            escape,
+            force_quote,
+            force_not_null,
+            force_null,
+            converter,
+        })
     }
 }
 

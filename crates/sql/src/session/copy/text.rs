@@ -1,9 +1,12 @@
 //! COPY's text format: fields between delimiters, backslash sequences.
 
+use expr::encoding::utf8_text;
+
 use super::Fields;
+use crate::SqlResult;
 
 /// Cuts a line into fields.
-pub(super) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) {
+pub(super) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) -> SqlResult<()> {
     out.clear();
     let mut at = 0;
     loop {
@@ -17,10 +20,14 @@ pub(super) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) {
         let is_null = raw == null;
         if !is_null {
             unescape(raw, out);
+            // An escape can stand for any byte.
+            if out.current().len() < raw.len() {
+                utf8_text(out.current())?;
+            }
         }
         out.end(is_null);
         if at >= line.len() {
-            return;
+            return Ok(());
         }
         at += 1;
     }
@@ -31,10 +38,11 @@ fn unescape(raw: &[u8], out: &mut Fields) {
     while at < raw.len() {
         let byte = raw[at];
         at += 1;
-        let Some(next) = raw.get(at).copied().filter(|_| byte == b'\\') else {
+        if byte != b'\\' {
             out.push(byte);
             continue;
-        };
+        }
+        let Some(next) = raw.get(at).copied() else { return };
         at += 1;
         match next {
             b'b' => out.push(8),
@@ -101,7 +109,7 @@ mod tests {
 
     fn fields(line: &str) -> Vec<Option<String>> {
         let mut out = Fields::default();
-        split(line.as_bytes(), b'\t', b"\\N", &mut out);
+        split(line.as_bytes(), b'\t', b"\\N", &mut out).unwrap();
         (0..out.len()).map(|at| out.get(at).map(|bytes| String::from_utf8(bytes.to_vec()).unwrap())).collect()
     }
 
@@ -114,7 +122,10 @@ mod tests {
         assert_eq!(fields("1\ta\\tb\t\\N\t"), [some("1"), some("a\tb"), None, some("")]);
         assert_eq!(fields(""), [some("")]);
         assert_eq!(fields("\\\\N\t\\x41\\101\\q"), [some("\\N"), some("AAq")]);
-        assert_eq!(fields("a\\"), [some("a\\")], "a backslash at the end stands for itself");
+        assert_eq!(fields("a\\"), [some("a")], "a backslash at the end is dropped");
+        for line in ["a\\000", "\\xe9"] {
+            assert_eq!(split(line.as_bytes(), b'\t', b"", &mut Fields::default()).unwrap_err().state(), "22021");
+        }
     }
 
     #[test]

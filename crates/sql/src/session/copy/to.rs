@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use expr::{EvalContext, Row};
 
+use super::columns::copied_columns;
 use super::options::Options;
 use super::{binary, csv, text};
 use crate::catalog::Catalog;
@@ -60,7 +61,7 @@ impl Session {
             let out = answer.out();
             out.copy_out(options.format, fields.len())?;
             let mut piece = Piece { data: Vec::with_capacity(PIECE_BYTES), ends: Vec::new() };
-            writer.begin(&mut piece);
+            writer.begin(&mut piece)?;
             let mut count = 0_u64;
             loop {
                 let rows = query.fetch(exec::BATCH_ROWS).await?;
@@ -87,7 +88,6 @@ impl Session {
     }
 }
 
-/// `SELECT columns FROM ONLY name`.
 impl Session {
     /// The query whose rows are copied.
     fn copied(&self, copy: &CopyStatement, catalog: &Arc<Catalog>) -> SqlResult<Statement> {
@@ -96,8 +96,8 @@ impl Session {
             CopySource::Table { name, columns } => {
                 let table = self.find_table(catalog, name)?;
                 crate::session::utility::require_copyable(&table)?;
-                let visible = || table.visible_columns().map(|column| Name::new(column.name.clone(), 0));
-                let columns = if columns.is_empty() { visible().collect() } else { columns.clone() };
+                let columns: Vec<Name> =
+                    copied_columns(&table, columns)?.into_iter().map(|column| column.name).collect();
                 Ok(Statement::Query(Box::new(select(name, &columns))))
             }
         }
@@ -154,7 +154,7 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    fn begin(&self, piece: &mut Piece) {
+    fn begin(&self, piece: &mut Piece) -> SqlResult<()> {
         let out = &mut piece.data;
         if self.options.format == CopyFormat::Binary {
             // It has no message of its own: as PostgreSQL has it, clients look for it in front of the first row.
@@ -172,16 +172,19 @@ impl Writer<'_> {
                 }
             }
             out.push(b'\n');
+            self.options.converter.encode(out, 0)?;
             piece.end_message();
         }
+        Ok(())
     }
 
     fn put(&mut self, out: &mut Vec<u8>, row: &Row, eval: &EvalContext<'_>) -> SqlResult<()> {
         match self.options.format {
             CopyFormat::Binary => self.put_binary(out, row, eval),
             _ => {
+                let start = out.len();
                 self.put_line(out, row, eval);
-                Ok(())
+                Ok(self.options.converter.encode(out, start)?)
             }
         }
     }

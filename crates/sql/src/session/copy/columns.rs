@@ -1,0 +1,37 @@
+//! The columns of a table that COPY reads or writes.
+
+use expr::SqlType;
+
+use crate::catalog::{ColumnDescriptor, Table};
+use crate::parse::ast::Name;
+use crate::{SqlError, SqlResult};
+
+pub(super) struct Column {
+    pub name: Name,
+    pub ty: SqlType,
+}
+
+/// The named columns; without names, all that are not generated.
+pub(super) fn copied_columns(table: &Table, names: &[Name]) -> SqlResult<Vec<Column>> {
+    if names.is_empty() {
+        let is_given = |column: &&ColumnDescriptor| column.generated.is_none();
+        let columns = table.visible_columns().filter(is_given);
+        return Ok(columns.map(|column| Column { name: Name::new(column.name.clone(), 0), ty: column.ty }).collect());
+    }
+    let mut columns: Vec<Column> = Vec::with_capacity(names.len());
+    for name in names {
+        let Some(column) = table.column_named(name.as_str()) else {
+            let message = format!("column \"{name}\" of relation \"{}\" does not exist", table.name);
+            return Err(SqlError::new("42703", message));
+        };
+        if column.generated.is_some() {
+            return Err(SqlError::new("42P10", format!("column \"{name}\" is a generated column"))
+                .with_detail("Generated columns cannot be used in COPY."));
+        }
+        if columns.iter().any(|known| known.name == *name) {
+            return Err(SqlError::new("42701", format!("column \"{name}\" specified more than once")));
+        }
+        columns.push(Column { name: name.clone(), ty: column.ty });
+    }
+    Ok(columns)
+}
