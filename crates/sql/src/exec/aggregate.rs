@@ -8,7 +8,7 @@ use env::Reservation;
 use expr::{Accumulator, Aggregate as Call, Datum, Expr, Row, SqlType};
 
 use super::hash_key::{KeyMap, KeySet};
-use super::sort::{SortedKey, compare_keys, sort_key};
+use super::sort::{SortedKey, by_key, sort_key};
 use super::{BATCH_ROWS, BoxOperator, Context, Operator, row_bytes};
 use crate::SqlResult;
 
@@ -64,6 +64,7 @@ impl<'p> Aggregate<'p> {
             for row in &rows {
                 let key = ctx.compute(self.keys, row).await?;
                 for (number, set) in sets.iter().enumerate() {
+                    ctx.step().await?;
                     let kept = key.iter().enumerate().map(|(at, value)| match set.contains(&at) {
                         true => value.clone(),
                         false => Datum::Null,
@@ -73,7 +74,12 @@ impl<'p> Aggregate<'p> {
                 }
             }
         }
-        groups.into_iter().map(|group| finish(self.calls, ctx, group)).collect()
+        let mut rows = Vec::with_capacity(groups.len());
+        for group in groups {
+            ctx.step().await?;
+            rows.push(finish(self.calls, ctx, group).await?);
+        }
+        Ok(rows)
     }
 }
 
@@ -128,13 +134,13 @@ async fn feed(calls: &[Call], ctx: &Context, group: &mut Group, row: &Row, held:
     Ok(())
 }
 
-fn finish(calls: &[Call], ctx: &Context, group: Group) -> SqlResult<Row> {
+async fn finish(calls: &[Call], ctx: &Context, group: Group) -> SqlResult<Row> {
     let mut row = group.key;
     for (call, mut state) in calls.iter().zip(group.states) {
-        if let Some(mut ordered) = state.ordered.take() {
-            ordered.sort_by(|(a, _), (b, _)| compare_keys(&call.order_by, a, b));
-            for (_, args) in &ordered {
-                state.accumulator.update(args, &ctx.eval())?;
+        if let Some(ordered) = state.ordered.take() {
+            for (_, args) in by_key(ctx, &call.order_by, ordered).await? {
+                ctx.step().await?;
+                state.accumulator.update(&args, &ctx.eval())?;
             }
         }
         row.push(state.accumulator.finish()?);

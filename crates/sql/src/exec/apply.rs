@@ -3,11 +3,15 @@
 //! The outer row's values go into parameter slots, then the inner plan runs. An inner plan that depends on no outer row
 //! runs once and its answer is kept.
 
+mod membership;
+
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use expr::{Datum, Expr, FunctionId, Row, SqlType};
 
+use self::membership::Membership;
+use super::deferred_error::DeferredError;
 use super::eval::is_inequality;
 use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, Operator, Scope, collect, open, open_for};
 use crate::plan::{self, ApplyKind};
@@ -22,15 +26,18 @@ pub(crate) struct Apply<'p> {
     inner_ctx: Option<Context>,
     /// The answer of an inner plan that no outer row changes.
     kept: Option<Kept>,
-    /// LATERAL: outer rows not yet joined, and the one that is being joined.
+    /// Outer rows that the subquery has not run for yet.
     pending: std::vec::IntoIter<Row>,
+    /// LATERAL: the outer row that is being joined.
     joining: Option<Joining<'p>>,
     outer_done: bool,
+    error: DeferredError,
 }
 
 enum Kept {
     Value(Datum),
     Rows(Arc<HeldRows>),
+    Members(Box<Membership>),
 }
 
 struct Joining<'p> {
@@ -70,6 +77,7 @@ impl<'p> Apply<'p> {
             pending: Vec::new().into_iter(),
             joining: None,
             outer_done: false,
+            error: DeferredError::default(),
         })
     }
 
@@ -109,7 +117,7 @@ impl<'p> Apply<'p> {
             return Ok(value.clone());
         }
         self.bind(ctx, row).await?;
-        let mut inner = open(&self.node.inner, &self.scope)?;
+        let mut inner = open_for(&self.node.inner, &self.scope, &rows_needed(&self.node.kind))?;
         let value = match &self.node.kind {
             ApplyKind::Scalar => scalar(&mut *inner, self.inner_ctx()).await?,
             ApplyKind::Exists => Datum::Bool(inner.next(self.inner_ctx()).await?.is_some()),
@@ -134,8 +142,16 @@ impl<'p> Apply<'p> {
         operators: &'p [FunctionId],
         all: bool,
     ) -> SqlResult<Datum> {
-        let rows = self.inner_rows(ctx, row).await?;
+        if self.kept.is_none() && self.is_constant() && Membership::serves(operators, all) {
+            let types = self.node.inner.fields.iter().map(|field| field.ty).collect();
+            let members = Membership::read(&mut *open(&self.node.inner, &self.scope)?, types, ctx).await?;
+            self.kept = Some(Kept::Members(Box::new(members)));
+        }
         let left = ctx.compute(left, row).await?;
+        if let Some(Kept::Members(members)) = &mut self.kept {
+            return Ok(members.contains(&left).map_or(Datum::Null, |found| Datum::Bool(found != all)));
+        }
+        let rows = self.inner_rows(ctx, row).await?;
         let mut unknown = false;
         for right in rows.rows() {
             match compare_rows(ctx, operators, &left, right).await? {
@@ -174,19 +190,21 @@ impl<'p> Apply<'p> {
         Ok(Joining { outer, inner, found: false })
     }
 
-    async fn next_lateral(
+    async fn join_lateral(
         &mut self,
         ctx: &Context,
         left_join: bool,
         condition: Option<&'p Expr>,
-    ) -> SqlResult<Option<Vec<Row>>> {
+        out: &mut Vec<Row>,
+    ) -> SqlResult<()> {
         let width = self.node.inner.fields.len();
-        let mut out = Vec::new();
         while out.len() < BATCH_ROWS && !self.outer_done {
             let Some(mut joining) = self.joining.take() else {
+                if out.len() >= self.demand.rows() {
+                    break;
+                }
                 match self.pending.next() {
                     Some(outer) => self.joining = Some(self.start_joining(ctx, outer).await?),
-                    None if out.len() >= self.demand.rows() => break,
                     None => match self.outer.next(ctx).await? {
                         Some(rows) => self.pending = rows.into_iter(),
                         None => self.outer_done = true,
@@ -216,8 +234,36 @@ impl<'p> Apply<'p> {
             }
             self.joining = Some(joining);
         }
-        Ok(Some(out).filter(|out| !out.is_empty()))
+        Ok(())
     }
+
+    /// Outer rows with the subquery's value: no more than are wanted, since each may cost a query.
+    async fn add_values(&mut self, ctx: &Context, out: &mut Vec<Row>) -> SqlResult<()> {
+        if self.pending.len() == 0 {
+            self.pending = self.outer.next(ctx).await?.unwrap_or_default().into_iter();
+        }
+        while out.len() < self.demand.rows()
+            && let Some(mut row) = self.pending.next()
+        {
+            ctx.step().await?;
+            let value = self.value(ctx, &row).await?;
+            row.push(value);
+            out.push(row);
+        }
+        Ok(())
+    }
+}
+
+/// One row says that there is one. A second one is an error for a scalar subquery.
+fn rows_needed(kind: &ApplyKind) -> Demand {
+    let rows = match kind {
+        ApplyKind::Exists => 1,
+        ApplyKind::Scalar => 2,
+        _ => return Demand::default(),
+    };
+    let demand = Demand::stated();
+    demand.state(rows);
+    demand
 }
 
 /// NULL for no row, 21000 for more than one.
@@ -257,15 +303,14 @@ async fn compare_rows(
 #[async_trait]
 impl Operator for Apply<'_> {
     async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if let ApplyKind::Lateral { left_join, condition } = &self.node.kind {
-            return self.next_lateral(ctx, *left_join, condition.as_ref()).await;
-        }
-        let Some(mut rows) = self.outer.next(ctx).await? else { return Ok(None) };
-        for row in &mut rows {
-            ctx.breathe().await?;
-            let value = self.value(ctx, row).await?;
-            row.push(value);
-        }
-        Ok(Some(rows))
+        self.error.raise()?;
+        let mut out = Vec::new();
+        let outcome = match &self.node.kind {
+            ApplyKind::Lateral { left_join, condition } => {
+                self.join_lateral(ctx, *left_join, condition.as_ref(), &mut out).await
+            }
+            _ => self.add_values(ctx, &mut out).await,
+        };
+        self.error.batch(out, outcome)
     }
 }

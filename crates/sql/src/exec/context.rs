@@ -1,12 +1,13 @@
 //! What a running statement has at hand, and what it may hold.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 
 use env::{Budget, Env, Reservation};
 use expr::{Datum, Row};
 use txn::Transaction;
 
+use super::pace::Pace;
 use super::row_format::Formats;
 use super::row_places::RowPlaces;
 use super::write::DeferredChecks;
@@ -41,33 +42,12 @@ pub(crate) struct Shared {
     pub sharing: Sharing,
     pub formats: Arc<Formats>,
     pub places: RowPlaces,
-    pub breaths: AtomicU32,
+    pub breaths: Pace,
 }
-
-/// Batches of a statement between two turns of others: some ten thousand rows.
-const BREATHS_PER_TURN: u32 = 16;
-
-/// Rows that a loop handles between two checks for cancellation.
-const ROWS_PER_BREATH: usize = 128;
 
 impl Context {
     pub fn txn(&self) -> &Transaction {
         &self.shared.txn
-    }
-
-    /// Between two batches: has somebody asked for the statement to end? Now and then others get their turn: a statement that
-    /// computes for hours and waits for nothing would keep its thread, and what runs there, its own time limit included.
-    pub async fn breathe(&self) -> SqlResult<()> {
-        self.shared.watch.check()?;
-        if self.shared.breaths.fetch_add(1, Ordering::Relaxed) % BREATHS_PER_TURN == BREATHS_PER_TURN - 1 {
-            tokio::task::yield_now().await;
-        }
-        Ok(())
-    }
-
-    /// [`Context::breathe`] for a loop over rows, which calls this with the position of each row.
-    pub async fn breathe_at(&self, position: usize) -> SqlResult<()> {
-        if position % ROWS_PER_BREATH == ROWS_PER_BREATH - 1 { self.breathe().await } else { Ok(()) }
     }
 
     /// The same statement over another catalog: its own changes.
@@ -89,7 +69,7 @@ impl Context {
             sharing: shared.sharing,
             formats: Arc::default(),
             places: RowPlaces::default(),
-            breaths: AtomicU32::new(0),
+            breaths: Pace::default(),
         };
         Context { shared: Arc::new(shared), params: self.params.clone() }
     }
@@ -154,16 +134,5 @@ pub(crate) fn row_bytes(row: &Row) -> usize {
 }
 
 pub(crate) fn datum_bytes(datum: &Datum) -> usize {
-    let beyond = match datum {
-        Datum::Text(text) => text.len() + 16,
-        Datum::Bytea(bytes) => bytes.len() + 16,
-        Datum::Array(array) => 64 + array.elements.iter().map(datum_bytes).sum::<usize>(),
-        Datum::Record(fields) => 16 + fields.iter().map(datum_bytes).sum::<usize>(),
-        Datum::Interval(_) => 16,
-        Datum::Numeric(_) => 16,
-        // A document of unknown depth: what its text form would take is not known without making it.
-        Datum::Jsonb(_) => 256,
-        _ => 0,
-    };
-    size_of::<Datum>() + beyond
+    size_of::<Datum>() + datum.heap_bytes()
 }

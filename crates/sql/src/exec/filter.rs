@@ -3,32 +3,33 @@
 use async_trait::async_trait;
 use expr::{Expr, Row};
 
+use super::deferred_error::DeferredError;
+use super::sorted_lists::Specialised;
 use super::{BoxOperator, Context, Demand, Operator};
 use crate::SqlResult;
 
 pub(crate) struct Filter<'p> {
     input: BoxOperator<'p>,
-    condition: &'p Expr,
+    condition: Specialised<'p>,
     demand: Demand,
     /// Not looked at yet.
     waiting: std::vec::IntoIter<Row>,
+    error: DeferredError,
 }
 
 impl<'p> Filter<'p> {
     pub fn new(input: BoxOperator<'p>, condition: &'p Expr, demand: &Demand) -> Filter<'p> {
         let demand = demand.on(std::slice::from_ref(condition));
-        Filter { input, condition, demand, waiting: Vec::new().into_iter() }
+        let condition = Specialised::new(condition);
+        Filter { input, condition, demand, waiting: Vec::new().into_iter(), error: DeferredError::default() }
     }
-}
 
-#[async_trait]
-impl Operator for Filter<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
+    async fn fill(&mut self, ctx: &Context, kept: &mut Vec<Row>) -> SqlResult<()> {
         let most = self.demand.rows();
+        let condition = self.condition.get(ctx);
         loop {
-            let mut kept = Vec::with_capacity(self.waiting.len().min(most));
             for row in self.waiting.by_ref() {
-                if ctx.holds(self.condition, &row).await? {
+                if ctx.holds(condition, &row).await? {
                     kept.push(row);
                     if kept.len() == most {
                         break;
@@ -36,11 +37,21 @@ impl Operator for Filter<'_> {
                 }
             }
             if !kept.is_empty() {
-                return Ok(Some(kept));
+                return Ok(());
             }
-            let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
+            let Some(rows) = self.input.next(ctx).await? else { return Ok(()) };
             ctx.breathe().await?;
             self.waiting = rows.into_iter();
         }
+    }
+}
+
+#[async_trait]
+impl Operator for Filter<'_> {
+    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
+        self.error.raise()?;
+        let mut kept = Vec::new();
+        let outcome = self.fill(ctx, &mut kept).await;
+        self.error.batch(kept, outcome)
     }
 }

@@ -3,13 +3,17 @@
 use async_trait::async_trait;
 use expr::{Datum, Row};
 
+use super::deferred_error::DeferredError;
 use super::hash_key::{KeyMap, has_null};
+use super::sorted_lists::Specialised;
 use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, Operator, Scope, open, open_for};
 use crate::SqlResult;
 use crate::plan::{Join, JoinKind};
 
 pub(crate) struct HashJoin<'p> {
     join: &'p Join,
+    condition: Option<Specialised<'p>>,
+    error: DeferredError,
     left: BoxOperator<'p>,
     right: BoxOperator<'p>,
     demand: Demand,
@@ -38,6 +42,8 @@ impl<'p> HashJoin<'p> {
     pub fn open(join: &'p Join, scope: &Scope<'p>, demand: &Demand) -> SqlResult<HashJoin<'p>> {
         Ok(HashJoin {
             join,
+            condition: join.condition.as_ref().map(Specialised::new),
+            error: DeferredError::default(),
             left: open_for(&join.left, scope, demand)?,
             right: open(&join.right, scope)?,
             demand: demand.clone(),
@@ -86,12 +92,13 @@ impl<'p> HashJoin<'p> {
         let mut found = false;
         let first_out = out.len();
         while at != NONE {
+            ctx.step().await?;
             let mut pair = Vec::with_capacity(left.len() + table.rows.rows()[at].len());
             pair.extend(left.iter().cloned());
             pair.extend(table.rows.rows()[at].iter().cloned());
-            let matches = match &join.condition {
+            let matches = match &mut self.condition {
                 None => true,
-                Some(condition) => ctx.holds(condition, &pair).await?,
+                Some(condition) => ctx.holds(condition.get(ctx), &pair).await?,
             };
             if matches {
                 found = true;
@@ -111,6 +118,24 @@ impl<'p> HashJoin<'p> {
             JoinKind::Anti if !found => out.push(left),
             JoinKind::Left | JoinKind::Full if !found => out.push(pad_right(left, join.right.fields.len())),
             _ => {}
+        }
+        Ok(())
+    }
+
+    /// Joins left rows until the batch is full.
+    async fn fill(&mut self, ctx: &Context, out: &mut Vec<Row>) -> SqlResult<()> {
+        while out.len() < BATCH_ROWS && !self.left_done {
+            match self.pending.next() {
+                Some(left) => self.probe(ctx, left, out).await?,
+                None if out.len() >= self.demand.rows() => break,
+                None => match self.left.next(ctx).await? {
+                    Some(rows) => {
+                        ctx.breathe().await?;
+                        self.pending = rows.into_iter();
+                    }
+                    None => self.left_done = true,
+                },
+            }
         }
         Ok(())
     }
@@ -160,23 +185,10 @@ impl Operator for HashJoin<'_> {
         if self.table.is_none() {
             self.table = Some(self.build(ctx).await?);
         }
+        self.error.raise()?;
+        ctx.breathe().await?;
         let mut out = Vec::new();
-        while out.len() < BATCH_ROWS && !self.left_done {
-            match self.pending.next() {
-                Some(left) => self.probe(ctx, left, &mut out).await?,
-                None if out.len() >= self.demand.rows() => break,
-                None => match self.left.next(ctx).await? {
-                    Some(rows) => {
-                        ctx.breathe().await?;
-                        self.pending = rows.into_iter();
-                    }
-                    None => self.left_done = true,
-                },
-            }
-        }
-        if !out.is_empty() {
-            return Ok(Some(out));
-        }
-        Ok(if keeps_right(self.join.kind) { self.unmatched() } else { None })
+        let outcome = self.fill(ctx, &mut out).await;
+        Ok(self.error.batch(out, outcome)?.or_else(|| self.unmatched()))
     }
 }

@@ -8,24 +8,35 @@ use expr::Row;
 use keyspace::{Key, Span};
 use txn::{ScanSpec, Visible};
 
+use super::deferred_error::DeferredError;
+use super::demand::Pieces;
 use super::hash_join::pad_right;
-use super::scan::{Located, Reader, lock};
+use super::scan::{Located, Reader, keep_passing, lock};
+use super::sorted_lists::Specialised;
 use super::spans::{Targets, targets};
-use super::{BoxOperator, Context, Operator};
+use super::{BoxOperator, Context, Demand, Operator};
 use crate::plan::{JoinKind, Scan};
 use crate::{SqlError, SqlResult};
 
+/// Input rows that are looked up together at most: each may name many rows.
+const KEYS_MAX: usize = 256;
+
 pub(crate) struct LookupJoin<'p> {
-    input: BoxOperator<'p>,
+    input: Pieces<'p>,
     lookup: Lookup<'p>,
     reader: Option<Reader>,
+    demand: Demand,
+    /// How many input rows were last looked up together. It starts at the demand, and doubles.
+    keys_max: usize,
+    error: DeferredError,
 }
 
 /// What is joined, apart from where the rows come from.
 struct Lookup<'p> {
     kind: JoinKind,
     scan: &'p Scan,
-    condition: Option<&'p expr::Expr>,
+    filter: Option<Specialised<'p>>,
+    condition: Option<Specialised<'p>>,
 }
 
 impl<'p> LookupJoin<'p> {
@@ -34,13 +45,37 @@ impl<'p> LookupJoin<'p> {
         kind: JoinKind,
         scan: &'p Scan,
         condition: Option<&'p expr::Expr>,
+        demand: &Demand,
     ) -> SqlResult<LookupJoin<'p>> {
         match kind {
             JoinKind::Right | JoinKind::Full => {
                 Err(SqlError::new("XX000", "a lookup join cannot keep rows that no input row names"))
             }
-            _ => Ok(LookupJoin { input, lookup: Lookup { kind, scan, condition }, reader: None }),
+            _ => {
+                let (filter, condition) = (scan.filter.as_ref().map(Specialised::new), condition.map(Specialised::new));
+                let lookup = Lookup { kind, scan, filter, condition };
+                let (input, demand, error) = (Pieces::new(input), demand.clone(), DeferredError::default());
+                Ok(LookupJoin { input, lookup, reader: None, demand, keys_max: 0, error })
+            }
         }
+    }
+
+    async fn fill(&mut self, ctx: &Context, out: &mut Vec<Row>) -> SqlResult<()> {
+        while out.is_empty() {
+            self.keys_max = self.demand.rows().max(self.keys_max * 2).min(KEYS_MAX);
+            let Some(rows) = self.input.next(ctx, self.keys_max).await? else { break };
+            ctx.breathe().await?;
+            let reader = match &mut self.reader {
+                Some(reader) => reader,
+                none => none.insert(Reader::new(self.lookup.scan, ctx)?),
+            };
+            let found = self.lookup.look_up(ctx, reader, &rows).await?;
+            for (left, found) in rows.into_iter().zip(found) {
+                let found = self.lookup.filter_and_lock(ctx, found).await?;
+                self.lookup.join(ctx, left, found, out).await?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -60,6 +95,7 @@ impl Lookup<'_> {
                 Targets::Points(keys) => points.extend(keys.into_iter().map(|key| (at, key))),
                 Targets::Spans(spans) => {
                     for span in spans {
+                        ctx.step().await?;
                         let entries = read_span(ctx, span, self.scan.reverse).await?;
                         found[at].extend(reader.rows(ctx, entries, locate).await?);
                     }
@@ -90,15 +126,16 @@ impl Lookup<'_> {
         Ok(found)
     }
 
-    async fn join(&self, ctx: &Context, left: Row, found: Vec<Located>, out: &mut Vec<Row>) -> SqlResult<()> {
+    async fn join(&mut self, ctx: &Context, left: Row, found: Vec<Located>, out: &mut Vec<Row>) -> SqlResult<()> {
         let mut matched = false;
         for Located { row: right, .. } in found {
+            ctx.step().await?;
             let mut pair = Vec::with_capacity(left.len() + right.len());
             pair.extend(left.iter().cloned());
             pair.extend(right);
-            let holds = match self.condition {
+            let holds = match &mut self.condition {
                 None => true,
-                Some(condition) => ctx.holds(condition, &pair).await?,
+                Some(condition) => ctx.holds(condition.get(ctx), &pair).await?,
             };
             if holds {
                 matched = true;
@@ -117,16 +154,12 @@ impl Lookup<'_> {
         Ok(())
     }
 
-    async fn filter_and_lock(&self, ctx: &Context, rows: Vec<Located>) -> SqlResult<Vec<Located>> {
-        let mut kept = match &self.scan.filter {
+    async fn filter_and_lock(&mut self, ctx: &Context, rows: Vec<Located>) -> SqlResult<Vec<Located>> {
+        let mut kept = match &mut self.filter {
             None => rows,
             Some(filter) => {
                 let mut kept = Vec::with_capacity(rows.len());
-                for located in rows {
-                    if ctx.holds(filter, &located.row).await? {
-                        kept.push(located);
-                    }
-                }
+                keep_passing(ctx, filter.get(ctx), rows, &mut kept).await?;
                 kept
             }
         };
@@ -155,31 +188,9 @@ async fn read_span(ctx: &Context, span: Span, reverse: bool) -> SqlResult<Vec<(K
 #[async_trait]
 impl Operator for LookupJoin<'_> {
     async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        while let Some(rows) = self.input.next(ctx).await? {
-            ctx.breathe().await?;
-            let reader = match self.reader.take() {
-                Some(reader) => reader,
-                None => Reader::new(self.lookup.scan, ctx)?,
-            };
-            let mut out = Vec::new();
-            // Not too many at once: each may name many rows.
-            let mut rows = rows.into_iter();
-            loop {
-                let some: Vec<Row> = rows.by_ref().take(256).collect();
-                if some.is_empty() {
-                    break;
-                }
-                let found = self.lookup.look_up(ctx, &reader, &some).await?;
-                for (left, found) in some.into_iter().zip(found) {
-                    let found = self.lookup.filter_and_lock(ctx, found).await?;
-                    self.lookup.join(ctx, left, found, &mut out).await?;
-                }
-            }
-            self.reader = Some(reader);
-            if !out.is_empty() {
-                return Ok(Some(out));
-            }
-        }
-        Ok(None)
+        self.error.raise()?;
+        let mut out = Vec::new();
+        let outcome = self.fill(ctx, &mut out).await;
+        self.error.batch(out, outcome)
     }
 }

@@ -7,13 +7,15 @@
 //! * A batch is never empty and has about [`BATCH_ROWS`] rows.
 //! * What leaves traces when it makes a row makes no more than are wanted ([`Demand`]).
 //! * Every operator that holds rows charges them to the statement's budget (53200 when it is used up).
-//! * Cancellation is checked where work goes on without awaiting: once per batch.
+//! * An error in a row is raised only when the rows before it have been consumed ([`deferred_error`]).
+//! * Every loop notices cancellation and lets other tasks run ([`pace`]).
 //! * Reads see what earlier statements of the transaction wrote, never what this one writes (no Halloween problem).
 
 mod aggregate;
 mod apply;
 mod context;
 mod cte;
+mod deferred_error;
 mod demand;
 mod distinct;
 mod eval;
@@ -21,10 +23,12 @@ mod filter;
 mod function_scan;
 mod hash_join;
 mod hash_key;
+mod init_plan;
 mod limit;
 mod lock_rows;
 mod lookup_join;
 mod nested_loop;
+mod pace;
 mod point;
 mod profile;
 mod project;
@@ -37,6 +41,7 @@ mod set_operation;
 mod set_rows;
 mod shard;
 mod sort;
+mod sorted_lists;
 mod spans;
 mod values;
 pub(crate) mod verify;
@@ -95,7 +100,8 @@ fn open_node<'p>(plan: &'p Plan, scope: &Scope<'p>, demand: &Demand) -> SqlResul
             Box::new(virtual_scan::VirtualScan::new(table, columns, equal, filter.as_ref()))
         }
         Node::LookupJoin { input, kind, scan, condition } => {
-            Box::new(lookup_join::LookupJoin::new(open_for(input, scope, demand)?, *kind, scan, condition.as_ref())?)
+            let input = open_for(input, scope, demand)?;
+            Box::new(lookup_join::LookupJoin::new(input, *kind, scan, condition.as_ref(), demand)?)
         }
         Node::LockRows { input, targets, limit } => {
             Box::new(lock_rows::LockRows::open(input, targets, limit.as_ref(), scope, demand)?)
@@ -148,6 +154,9 @@ fn open_node<'p>(plan: &'p Plan, scope: &Scope<'p>, demand: &Demand) -> SqlResul
         }
         Node::WorkingTable { id } => Box::new(cte::WorkingTable::open(*id, scope)),
         Node::With { ctes, body } => Box::new(cte::With::open(ctes, body, scope, demand)?),
+        Node::InitPlan { slot, value, body } => {
+            Box::new(init_plan::InitPlan::new(*slot, open(value, scope)?, open_for(body, scope, demand)?))
+        }
         Node::CteScan { id } => Box::new(cte::CteScan::open(*id, scope, demand)),
     })
 }
@@ -158,7 +167,7 @@ fn open_scan<'p>(node: &'p Scan, demand: &Demand) -> BoxOperator<'p> {
         Some(filter) if node.lock.is_none() && demand.concerns(filter) => {
             Box::new(filter::Filter::new(Box::new(scan::Scan::unfiltered(node)), filter, demand))
         }
-        _ => Box::new(scan::Scan::new(node)),
+        _ => Box::new(scan::Scan::for_demand(node, demand)),
     }
 }
 

@@ -3,13 +3,17 @@
 use async_trait::async_trait;
 use expr::Row;
 
+use super::deferred_error::DeferredError;
 use super::hash_join::{keeps_right, pad_left, pad_right};
+use super::sorted_lists::Specialised;
 use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, Operator, Scope, collect, open, open_for};
 use crate::SqlResult;
 use crate::plan::{Join, JoinKind};
 
 pub(crate) struct NestedLoop<'p> {
     join: &'p Join,
+    condition: Option<Specialised<'p>>,
+    error: DeferredError,
     left: BoxOperator<'p>,
     right: BoxOperator<'p>,
     demand: Demand,
@@ -32,6 +36,8 @@ impl<'p> NestedLoop<'p> {
     pub fn open(join: &'p Join, scope: &Scope<'p>, demand: &Demand) -> SqlResult<NestedLoop<'p>> {
         Ok(NestedLoop {
             join,
+            condition: join.condition.as_ref().map(Specialised::new),
+            error: DeferredError::default(),
             left: open_for(&join.left, scope, demand)?,
             right: open(&join.right, scope)?,
             demand: demand.clone(),
@@ -52,17 +58,15 @@ impl<'p> NestedLoop<'p> {
             if out.len() >= BATCH_ROWS {
                 return Ok(Some(current));
             }
-            if current.at.is_multiple_of(BATCH_ROWS) {
-                ctx.breathe().await?;
-            }
+            ctx.step().await?;
             let at = current.at;
             current.at += 1;
             let mut pair = Vec::with_capacity(current.left.len() + right[at].len());
             pair.extend(current.left.iter().cloned());
             pair.extend(right[at].iter().cloned());
-            let matches = match &join.condition {
+            let matches = match &mut self.condition {
                 None => true,
-                Some(condition) => ctx.holds(condition, &pair).await?,
+                Some(condition) => ctx.holds(condition.get(ctx), &pair).await?,
             };
             if !matches {
                 continue;
@@ -89,11 +93,36 @@ impl<'p> NestedLoop<'p> {
         Ok(None)
     }
 
+    /// Joins left rows until the batch is full.
+    async fn fill(&mut self, ctx: &Context, out: &mut Vec<Row>) -> SqlResult<()> {
+        while out.len() < BATCH_ROWS && !self.left_done {
+            let current = match self.current.take() {
+                Some(current) => current,
+                None => match self.pending.next() {
+                    Some(left) => Current { left, at: 0, found: false },
+                    None if out.len() >= self.demand.rows() => break,
+                    None => {
+                        match self.left.next(ctx).await? {
+                            Some(rows) => {
+                                ctx.breathe().await?;
+                                self.pending = rows.into_iter();
+                            }
+                            None => self.left_done = true,
+                        }
+                        continue;
+                    }
+                },
+            };
+            self.current = self.advance(ctx, current, out).await?;
+        }
+        Ok(())
+    }
+
     fn unmatched(&mut self) -> Option<Vec<Row>> {
         let right = self.held.as_ref()?.rows();
         let left_width = self.join.left.fields.len();
         let mut out = Vec::new();
-        while out.len() < BATCH_ROWS && self.unmatched_from < right.len() {
+        while out.len() < BATCH_ROWS && self.unmatched_from < self.matched.len() {
             if !self.matched[self.unmatched_from] {
                 out.push(pad_left(left_width, &right[self.unmatched_from]));
             }
@@ -111,27 +140,10 @@ impl Operator for NestedLoop<'_> {
             self.matched = vec![false; if keeps_right(self.join.kind) { held.len() } else { 0 }];
             self.held = Some(held);
         }
+        self.error.raise()?;
+        ctx.breathe().await?;
         let mut out = Vec::new();
-        while out.len() < BATCH_ROWS && !self.left_done {
-            let current = match self.current.take() {
-                Some(current) => current,
-                None => match self.pending.next() {
-                    Some(left) => Current { left, at: 0, found: false },
-                    None if out.len() >= self.demand.rows() => break,
-                    None => {
-                        match self.left.next(ctx).await? {
-                            Some(rows) => self.pending = rows.into_iter(),
-                            None => self.left_done = true,
-                        }
-                        continue;
-                    }
-                },
-            };
-            self.current = self.advance(ctx, current, &mut out).await?;
-        }
-        if !out.is_empty() {
-            return Ok(Some(out));
-        }
-        Ok(if keeps_right(self.join.kind) { self.unmatched() } else { None })
+        let outcome = self.fill(ctx, &mut out).await;
+        Ok(self.error.batch(out, outcome)?.or_else(|| self.unmatched()))
     }
 }

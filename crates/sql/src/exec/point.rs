@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use expr::keys::KeyColumn;
 use expr::rows::Layout;
 use expr::{Datum, Expr, Row, SqlType};
 use keyspace::Key;
 
 use super::row_format::{Formats, TableFormat, malformed};
 use crate::SqlResult;
-use crate::plan::{KeyRange, KeyRanges, Node, Plan, Scan};
+use crate::plan::{Conversion, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
 
 pub(crate) struct PointRead {
     format: Arc<TableFormat>,
@@ -94,16 +95,17 @@ fn column(expr: &Expr) -> Option<usize> {
 
 fn key_parts(scan: &Scan, format: &TableFormat) -> Option<Vec<Part>> {
     let KeyRanges::Some(ranges) = &scan.ranges else { return None };
-    let [KeyRange { equal, lower: None, upper: None }] = &ranges[..] else { return None };
+    let [KeyRange { equal, .. }] = &ranges[..] else { return None };
     let primary = format.primary();
     let is_plain = scan.index == primary.id && scan.filter.is_none() && scan.lock.is_none();
     if !is_plain || equal.len() != primary.key.len() {
         return None;
     }
-    let part = |expr: &Expr| match expr {
-        Expr::Param { index, .. } => Some(Part::Param(*index)),
-        Expr::Const { value, .. } => Some(Part::Const(value.clone())),
+    let part = |(value, (column, _)): (&KeyMatch, &(KeyColumn, usize))| match value {
+        KeyMatch::Value(value) if Conversion::between(column.ty, value.ty()) != Some(Conversion::None) => None,
+        KeyMatch::Value(Expr::Param { index, .. }) => Some(Part::Param(*index)),
+        KeyMatch::Value(Expr::Const { value, .. }) => Some(Part::Const(value.clone())),
         _ => None,
     };
-    equal.iter().map(part).collect()
+    equal.iter().zip(&primary.key).map(part).collect()
 }

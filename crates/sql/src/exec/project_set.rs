@@ -4,6 +4,7 @@
 use async_trait::async_trait;
 use expr::{Expr, Row};
 
+use super::deferred_error::DeferredError;
 use super::set_rows::SetRows;
 use super::{BATCH_ROWS, BoxOperator, Context, Demand, Operator};
 use crate::SqlResult;
@@ -16,11 +17,42 @@ pub(crate) struct ProjectSet<'p> {
     /// Input rows that are not yet begun, and the one that is under way.
     pending: std::vec::IntoIter<Row>,
     current: Option<(Row, SetRows)>,
+    error: DeferredError,
 }
 
 impl<'p> ProjectSet<'p> {
     pub fn new(input: BoxOperator<'p>, exprs: &'p [SetExpr], demand: &Demand) -> ProjectSet<'p> {
-        ProjectSet { input, exprs, demand: demand.clone(), pending: Vec::new().into_iter(), current: None }
+        let (pending, error) = (Vec::new().into_iter(), DeferredError::default());
+        ProjectSet { input, exprs, demand: demand.clone(), pending, current: None, error }
+    }
+
+    async fn fill(&mut self, ctx: &Context, batch: &mut Vec<Row>) -> SqlResult<()> {
+        let mut begun = 0;
+        while batch.len() < BATCH_ROWS {
+            let Some((input, sets)) = &mut self.current else {
+                if self.pending.as_slice().is_empty() && batch.len() >= self.demand.rows() {
+                    break;
+                }
+                begun += 1;
+                if begun % BATCH_ROWS == 1 {
+                    ctx.breathe().await?;
+                }
+                if self.begin(ctx).await? {
+                    continue;
+                }
+                break;
+            };
+            let mut row = Row::new();
+            if sets.next(&mut row)? {
+                batch.push(assembled(ctx, self.exprs, input, row).await?);
+            } else {
+                self.current = None;
+            }
+        }
+        if self.current.is_some() {
+            ctx.breathe().await?;
+        }
+        Ok(())
     }
 
     /// Begins the next input row; `false` at the end of the input.
@@ -67,32 +99,9 @@ async fn assembled(ctx: &Context, exprs: &[SetExpr], input: &Row, sets: Row) -> 
 #[async_trait]
 impl Operator for ProjectSet<'_> {
     async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
+        self.error.raise()?;
         let mut batch = Vec::new();
-        let mut begun = 0;
-        while batch.len() < BATCH_ROWS {
-            let Some((input, sets)) = &mut self.current else {
-                if self.pending.as_slice().is_empty() && batch.len() >= self.demand.rows() {
-                    break;
-                }
-                begun += 1;
-                if begun % BATCH_ROWS == 1 {
-                    ctx.breathe().await?;
-                }
-                if self.begin(ctx).await? {
-                    continue;
-                }
-                break;
-            };
-            let mut row = Row::new();
-            if sets.next(&mut row)? {
-                batch.push(assembled(ctx, self.exprs, input, row).await?);
-            } else {
-                self.current = None;
-            }
-        }
-        if self.current.is_some() {
-            ctx.breathe().await?;
-        }
-        Ok((!batch.is_empty()).then_some(batch))
+        let outcome = self.fill(ctx, &mut batch).await;
+        self.error.batch(batch, outcome)
     }
 }

@@ -9,33 +9,37 @@
 //! it.
 
 mod merge;
+mod push_down;
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use expr::program::{Program, can_push_down};
 use expr::rows::{Layout, take_tuple};
 use expr::{Datum, Expr, Row};
 use keyspace::{Key, Span};
 use txn::{LockMode, LockSpec, LockWait, ScanSpec, Visible};
 
 use self::merge::Merge;
+use super::deferred_error::DeferredError;
 use super::row_format::{IndexFormat, TableFormat, malformed};
+use super::sorted_lists::Specialised;
 use super::spans::{Targets, targets};
-use super::{BATCH_ROWS, Context, Operator};
+use super::{BATCH_ROWS, Context, Demand, Operator};
 use crate::catalog::SystemColumn;
 use crate::plan;
-use crate::plan::expression::columns;
+use crate::plan::failure::can_fail;
 use crate::{SqlError, SqlResult};
 
 pub(crate) struct Scan<'p> {
     node: &'p plan::Scan,
     /// Rows are to be locked.
     lock: Option<(LockMode, LockWait)>,
-    filter: Option<&'p Expr>,
+    filter: Option<Specialised<'p>>,
+    demand: Demand,
     state: State,
+    error: DeferredError,
 }
 
 #[expect(clippy::large_enum_variant, reason = "there is one for each scan of a plan")]
@@ -52,6 +56,8 @@ pub(crate) struct Reader {
     access: Access,
     /// They follow what is read: no entry has them.
     system_columns: Vec<SystemColumn>,
+    /// What ranges filter by, once the first span has been opened.
+    program: OnceLock<Option<Bytes>>,
 }
 
 enum Access {
@@ -117,7 +123,7 @@ impl Reader {
                 layout: format.primary().layout(&node.table, columns, &places)?,
             }
         };
-        Ok(Reader { format, index, access, system_columns })
+        Ok(Reader { format, index, access, system_columns, program: OnceLock::new() })
     }
 
     pub fn index(&self) -> &IndexFormat {
@@ -220,22 +226,32 @@ impl Reader {
 
 impl<'p> Scan<'p> {
     pub fn new(node: &'p plan::Scan) -> Scan<'p> {
-        Scan { node, lock: node.lock, filter: node.filter.as_ref(), state: State::NotStarted }
+        let (filter, error) = (node.filter.as_ref().map(Specialised::new), DeferredError::default());
+        Scan { node, lock: node.lock, filter, demand: Demand::default(), state: State::NotStarted, error }
     }
 
-    /// A scan whose filter, which no range could evaluate, is looked after by somebody else.
+    /// A scan whose consumer may stop early.
+    pub fn for_demand(node: &'p plan::Scan, demand: &Demand) -> Scan<'p> {
+        Scan { demand: demand.clone(), ..Scan::new(node) }
+    }
+
+    /// A scan whose filter, which no range could evaluate, is evaluated by the operator above.
     pub fn unfiltered(node: &'p plan::Scan) -> Scan<'p> {
-        Scan { node, lock: node.lock, filter: None, state: State::NotStarted }
+        Scan { filter: None, ..Scan::new(node) }
     }
 
     /// A scan for a statement that is going to change the rows.
     pub fn locking(node: &'p plan::Scan, mode: LockMode) -> Scan<'p> {
-        let lock = node.lock.or(Some((mode, LockWait::Block { timeout: None })));
-        Scan { node, lock, filter: node.filter.as_ref(), state: State::NotStarted }
+        Scan { lock: node.lock.or(Some((mode, LockWait::Block { timeout: None }))), ..Scan::new(node) }
     }
 
     async fn start(&mut self, ctx: &Context) -> SqlResult<()> {
         let reader = Reader::new(self.node, ctx)?;
+        // A range that does not know where the consumer stops would raise the errors of rows beyond that.
+        let may_stop_early = self.demand.rows() < usize::MAX && self.node.limit_hint.is_none();
+        if may_stop_early && self.node.filter.as_ref().is_some_and(can_fail) {
+            reader.program.get_or_init(|| None);
+        }
         let source = match targets(ctx, reader.index(), &self.node.ranges, &Row::new()).await? {
             Targets::Points(keys) => Source::Points(in_order(keys, self.node.reverse)),
             Targets::Spans(spans) if self.node.shards_read().is_some() => {
@@ -292,25 +308,13 @@ impl Request<'_> {
 
     /// The filter for the ranges to evaluate, where they can: over the transaction's own writes they cannot.
     fn program(&self, ctx: &Context, span: &Span) -> Option<Bytes> {
-        let filter = self.node.filter.as_ref().filter(|filter| can_push_down(filter))?;
+        let filter = self.node.filter.as_ref()?;
         let Access::Direct { layout } = &self.reader.access else { return None };
         let is_located = self.reader.is_primary() || (self.lock.is_none() && !self.reader.needs_key());
-        let mut is_readable = true;
-        columns(filter, &mut |column| is_readable &= column < layout.width);
-        if !is_located || !is_readable || ctx.txn().has_buffered_writes_in(span) {
+        if !is_located || ctx.txn().has_buffered_writes_in(span) {
             return None;
         }
-        let shared = &ctx.shared;
-        let program = Program {
-            layout: layout.clone(),
-            filter: Some(filter.clone()),
-            output: (0..layout.width).collect(),
-            params: ctx.params.clone(),
-            statement_time: shared.statement_time,
-            transaction_time: shared.transaction_time,
-            settings: shared.active.eval.clone(),
-        };
-        Some(program.encode().into())
+        self.reader.program.get_or_init(|| push_down::program(filter, layout, ctx)).clone()
     }
 }
 
@@ -320,6 +324,7 @@ impl Source {
         match self {
             Source::Points(keys) => {
                 while !keys.is_empty() {
+                    ctx.breathe().await?;
                     let now: Vec<Key> = keys.drain(..keys.len().min(BATCH_ROWS)).collect();
                     let lock = request.lock_spec(false);
                     let values = ctx.txn().get_many(&now, lock, Visible::EarlierStatements, false).await?;
@@ -346,6 +351,7 @@ impl Source {
                     return Ok(Some(Page { entries, is_pushed, is_locked }));
                 }
                 *open = None;
+                ctx.step().await?;
             },
             Source::Shards(merge) => merge.next(ctx, request.reader.index()).await,
         }
@@ -362,6 +368,21 @@ fn unpack(entries: Vec<(Key, Bytes)>, width: usize) -> SqlResult<Vec<Located>> {
     Ok(out)
 }
 
+/// Moves the rows that pass the filter to `kept`, up to the first for which it fails.
+pub(super) async fn keep_passing(
+    ctx: &Context,
+    filter: &Expr,
+    rows: Vec<Located>,
+    kept: &mut Vec<Located>,
+) -> SqlResult<()> {
+    for located in rows {
+        if ctx.holds(filter, &located.row).await? {
+            kept.push(located);
+        }
+    }
+    Ok(())
+}
+
 /// Locks rows and drops those that were skipped because somebody else has them.
 pub(crate) async fn lock(ctx: &Context, rows: &mut Vec<Located>, mode: LockMode, wait: LockWait) -> SqlResult<()> {
     let keys: Vec<Key> = rows.iter().map(|row| row.key.clone()).collect();
@@ -376,10 +397,11 @@ pub(crate) async fn lock(ctx: &Context, rows: &mut Vec<Located>, mode: LockMode,
 #[async_trait]
 impl Operator for Scan<'_> {
     async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
+        self.error.raise()?;
         if matches!(self.state, State::NotStarted) {
             self.start(ctx).await?;
         }
-        let (node, lock_wanted, filter) = (self.node, self.lock, self.filter);
+        let (node, lock_wanted) = (self.node, self.lock);
         loop {
             let State::Running { reader, source } = &mut self.state else { return Ok(None) };
             ctx.breathe().await?;
@@ -396,20 +418,16 @@ impl Operator for Scan<'_> {
             } else {
                 reader.rows(ctx, page.entries, lock_wanted.is_some()).await?
             };
-            if let Some(filter) = filter.filter(|_| !page.is_pushed) {
-                let mut kept = Vec::with_capacity(rows.len());
-                for located in rows {
-                    if ctx.holds(filter, &located.row).await? {
-                        kept.push(located);
-                    }
-                }
-                rows = kept;
+            let mut outcome = Ok(());
+            if let Some(filter) = self.filter.as_mut().filter(|_| !page.is_pushed) {
+                let read = std::mem::take(&mut rows);
+                outcome = keep_passing(ctx, filter.get(ctx), read, &mut rows).await;
             }
             if let Some((mode, wait)) = lock_wanted.filter(|_| !page.is_locked && !rows.is_empty()) {
                 lock(ctx, &mut rows, mode, wait).await?;
             }
-            if !rows.is_empty() {
-                return Ok(Some(rows.into_iter().map(|located| located.row).collect()));
+            if let Some(batch) = self.error.batch(rows.into_iter().map(|located| located.row).collect(), outcome)? {
+                return Ok(Some(batch));
             }
         }
     }

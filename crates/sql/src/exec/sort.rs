@@ -2,12 +2,15 @@
 //!
 //! A sort holds all its input; a top-n at most twice the rows it was asked for.
 
+mod merge;
+
 use std::cmp::Ordering;
 
 use async_trait::async_trait;
 use env::Reservation;
 use expr::{Datum, Expr, Row, SortKey, compare};
 
+pub(crate) use self::merge::sorted;
 use super::limit::row_count;
 use super::{BATCH_ROWS, BoxOperator, Context, Operator, datum_bytes, row_bytes};
 use crate::SqlResult;
@@ -81,7 +84,7 @@ impl<'p> Sort<'p> {
                     rows.push((key, row));
                 }
                 if let Some(keep) = keep.filter(|keep| rows.len() >= keep.saturating_mul(2).max(BATCH_ROWS)) {
-                    self.sort(&mut rows);
+                    rows = by_key(ctx, self.keys, rows).await?;
                     rows.truncate(keep);
                     bound = rows.last().map(|(key, _)| key.clone());
                     held.clear();
@@ -91,15 +94,19 @@ impl<'p> Sort<'p> {
                 }
             }
         }
-        self.sort(&mut rows);
+        rows = by_key(ctx, self.keys, rows).await?;
         rows.truncate(keep.unwrap_or(usize::MAX));
         Ok(Sorted { rows: rows.into_iter().rev().map(|(_, row)| row).collect(), _held: held })
     }
+}
 
-    /// Stable: rows with equal keys stay in the order they came in.
-    fn sort(&self, rows: &mut [(SortedKey, Row)]) {
-        rows.sort_by(|(a, _), (b, _)| compare_keys(self.keys, a, b));
-    }
+/// Stable: rows with equal keys stay in the order they came in.
+pub(crate) async fn by_key(
+    ctx: &Context,
+    keys: &[SortKey],
+    rows: Vec<(SortedKey, Row)>,
+) -> SqlResult<Vec<(SortedKey, Row)>> {
+    sorted(ctx, rows, |(a, _), (b, _)| compare_keys(keys, a, b)).await
 }
 
 #[async_trait]
@@ -108,6 +115,7 @@ impl Operator for Sort<'_> {
         if self.sorted.is_none() {
             self.sorted = Some(self.run(ctx).await?);
         }
+        ctx.breathe().await?;
         let Some(sorted) = &mut self.sorted else { unreachable!("it was just made") };
         let from = sorted.rows.len().saturating_sub(BATCH_ROWS);
         let mut batch = sorted.rows.split_off(from);

@@ -1,16 +1,18 @@
-//! From the conditions of a scan to spans of keys.
-//!
-//! A condition on a column never lets its NULLs through, so bounds on a column leave out the end at which its NULLs stand.
+//! Evaluates the key ranges of a scan to spans of keys.
 
-use expr::keys::{self, KeyColumn};
-use expr::{Datum, Row};
+mod convert;
+mod interval;
+
+use expr::{Datum, Expr, Row, SqlType};
 use keyspace::{Key, Span};
-use smallvec::SmallVec;
+use smallvec::{SmallVec, smallvec};
 
-use super::Context;
+use self::convert::Position;
+use self::interval::Interval;
 use super::row_format::IndexFormat;
+use super::{Context, Operator};
 use crate::SqlResult;
-use crate::plan::{KeyRange, KeyRanges};
+use crate::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan, like_prefix};
 
 /// What a scan has to read: disjoint.
 #[derive(Debug, PartialEq)]
@@ -25,6 +27,16 @@ impl Targets {
     pub fn of_index(index: &IndexFormat) -> Targets {
         Targets::Spans(vec![Span::prefix(Key::from(index.prefix()))])
     }
+
+    fn of(index: &IndexFormat, mut points: Vec<Key>, mut spans: Vec<Span>) -> Targets {
+        if spans.is_empty() {
+            points.sort_unstable_by(|a, b| index.order_of(a).cmp(index.order_of(b)));
+            points.dedup();
+            return Targets::Points(points);
+        }
+        spans.extend(points.into_iter().map(Span::point));
+        Targets::Spans(disjoint(spans))
+    }
 }
 
 /// The part of an index that `ranges` describe; `outer` is the row that the expressions are over.
@@ -32,96 +44,126 @@ pub(crate) async fn targets(ctx: &Context, index: &IndexFormat, ranges: &KeyRang
     let list = match ranges {
         KeyRanges::All => return Ok(Targets::of_index(index)),
         KeyRanges::Nothing => return Ok(Targets::Points(Vec::new())),
+        KeyRanges::Union(scans) => return Box::pin(union(ctx, index, scans)).await,
         KeyRanges::Some(list) => list,
     };
-    let mut points = Vec::new();
-    let mut spans = Vec::new();
+    let (mut points, mut spans) = (Vec::new(), Vec::new());
     for range in list {
-        match target(ctx, index, range, outer).await? {
-            Target::Nothing => {}
-            Target::Point(key) => points.push(key),
-            Target::Spans(some) => spans.extend(some),
+        let next_column = index.key.get(range.equal.len()).map(|(column, _)| column);
+        let bounds = match next_column.filter(|_| !range.bounds.is_empty()) {
+            Some(column) => Some((interval(ctx, &range.bounds, column.ty, outer).await?, column)),
+            None => None,
+        };
+        if bounds.as_ref().is_some_and(|(interval, _)| interval.is_empty) {
+            continue;
         }
-    }
-    if spans.is_empty() {
-        points.sort_unstable_by(|a, b| index.order_of(a).cmp(index.order_of(b)));
-        points.dedup();
-        return Ok(Targets::Points(points));
-    }
-    spans.extend(points.into_iter().map(Span::point));
-    Ok(Targets::Spans(disjoint(spans)))
-}
-
-enum Target {
-    Nothing,
-    Point(Key),
-    /// One, or one in each shard.
-    Spans(SmallVec<[Span; 1]>),
-}
-
-async fn target(ctx: &Context, index: &IndexFormat, range: &KeyRange, outer: &Row) -> SqlResult<Target> {
-    let equal = ctx.compute(&range.equal, outer).await?;
-    if equal.iter().any(Datum::is_null) {
-        return Ok(Target::Nothing);
-    }
-    if let (None, None) = (&range.lower, &range.upper)
-        && let Some(key) = index.point(&equal)?
-    {
-        return Ok(Target::Point(key));
-    }
-    let prefixes = index.prefixes_of(&equal)?;
-    let Some((column, _)) = index.key.get(equal.len()) else {
-        return Ok(Target::Spans(prefixes.into_iter().map(|prefix| Span::prefix(prefix.into())).collect()));
-    };
-    let mut bounds = [None, None];
-    for (bound, given) in bounds.iter_mut().zip([&range.lower, &range.upper]) {
-        if let Some((expr, inclusive)) = given {
-            let value = ctx.value(expr, outer).await?;
-            if value.is_null() {
-                return Ok(Target::Nothing);
+        for values in combinations(ctx, index, range, outer).await? {
+            if let Some(key) = index.point(&values)? {
+                points.push(key);
+                continue;
             }
-            *bound = Some((value, *inclusive));
+            for prefix in index.prefixes_of(&values)? {
+                let span = match &bounds {
+                    Some((interval, column)) => interval.span(prefix, column)?,
+                    None => Span::prefix(prefix.into()),
+                };
+                spans.extend(Some(span).filter(|span| !span.is_empty()));
+            }
         }
     }
-    let [lower, upper] = &bounds;
-    let mut spans = SmallVec::new();
-    for prefix in prefixes {
-        let span = bounded(prefix, column, lower, upper)?;
-        if !span.is_empty() {
-            spans.push(span);
-        }
-    }
-    Ok(Target::Spans(spans))
+    Ok(Targets::of(index, points, spans))
 }
 
-type Bound = Option<(Datum, bool)>;
-
-/// The keys below `prefix` whose next column lies between two values.
-fn bounded(prefix: Vec<u8>, column: &KeyColumn, lower: &Bound, upper: &Bound) -> SqlResult<Span> {
-    if lower.is_none() && upper.is_none() {
-        return Ok(Span::prefix(prefix.into()));
+/// The values that the range's leading columns may have, in the key encodings of those columns.
+async fn combinations(
+    ctx: &Context,
+    index: &IndexFormat,
+    range: &KeyRange,
+    outer: &Row,
+) -> SqlResult<SmallVec<[Row; 1]>> {
+    let mut all: SmallVec<[Row; 1]> = smallvec![Row::with_capacity(range.equal.len())];
+    for (part, (column, _)) in range.equal.iter().zip(&index.key) {
+        let (values, ty): (SmallVec<[Datum; 1]>, SqlType) = match part {
+            KeyMatch::Null => {
+                all.iter_mut().for_each(|values| values.push(Datum::Null));
+                continue;
+            }
+            KeyMatch::Value(value) => (smallvec![ctx.value(value, outer).await?], value.ty()),
+            KeyMatch::OneOf(list) => (ctx.compute(list, outer).await?.into(), list.first().map_or(column.ty, Expr::ty)),
+            KeyMatch::AnyOf(array) => match ctx.value(array, outer).await? {
+                Datum::Array(array) => (array.elements.iter().cloned().collect(), array.element),
+                _ => return Ok(SmallVec::new()),
+            },
+        };
+        let key = |value: Datum| match Position::of(value, ty, column.ty, &ctx.eval()) {
+            Position::At(key) => Some(key),
+            Position::Between { .. } => None,
+        };
+        let keys: SmallVec<[Datum; 1]> = values.into_iter().filter(|value| !value.is_null()).filter_map(key).collect();
+        if let [key] = &keys[..] {
+            all.iter_mut().for_each(|values| values.push(key.clone()));
+        } else {
+            let extended = |values: &Row, key: &Datum| values.iter().chain([key]).cloned().collect();
+            all = all.iter().flat_map(|values| keys.iter().map(move |key| extended(values, key))).collect();
+        }
     }
-    // In a descending column the larger values come first.
-    let (first, last) = if column.descending { (upper, lower) } else { (lower, upper) };
-    let at = |value: &Datum| -> SqlResult<Key> {
-        let mut key = prefix.clone();
-        keys::put(&mut key, value, column)?;
-        Ok(Key::from(key))
-    };
-    let nulls = || at(&Datum::Null);
-    let start = match first {
-        Some((value, true)) => at(value)?,
-        Some((value, false)) => at(value)?.prefix_end(),
-        None if column.nulls_first => nulls()?.prefix_end(),
-        None => Key::from(prefix.clone()),
-    };
-    let end = match last {
-        Some((value, true)) => at(value)?.prefix_end(),
-        Some((value, false)) => at(value)?,
-        None if column.nulls_first => Key::from(prefix.clone()).prefix_end(),
-        None => nulls()?,
-    };
-    Ok(Span::new(start, end))
+    Ok(all)
+}
+
+async fn interval(ctx: &Context, bounds: &[KeyBound], column: SqlType, outer: &Row) -> SqlResult<Interval> {
+    let mut interval = Interval::default();
+    for bound in bounds {
+        let (KeyBound::Lower { value: expr, .. } | KeyBound::Upper { value: expr, .. } | KeyBound::Like(expr)) = bound
+        else {
+            continue;
+        };
+        let position = |value| Position::of(value, expr.ty(), column, &ctx.eval());
+        match (bound, ctx.value(expr, outer).await?) {
+            (_, Datum::Null) => interval.is_empty = true,
+            (KeyBound::Lower { inclusive, .. }, value) => interval.above(position(value), *inclusive),
+            (KeyBound::Upper { inclusive, .. }, value) => interval.below(position(value), *inclusive),
+            (_, Datum::Text(pattern)) => interval.like(&pattern),
+            (_, other) => unreachable!("a LIKE pattern is text, not {other:?}"),
+        }
+    }
+    Ok(interval)
+}
+
+/// The keys in `primary` of the rows that the scans find.
+async fn union(ctx: &Context, primary: &IndexFormat, scans: &[Scan]) -> SqlResult<Targets> {
+    for scan in scans {
+        if reads_whole_index(ctx, &scan.ranges).await? {
+            return Ok(Targets::of_index(primary));
+        }
+    }
+    let mut keys = Vec::new();
+    let mut held = ctx.reservation();
+    for scan in scans {
+        let mut entries = super::scan::Scan::new(scan);
+        while let Some(rows) = entries.next(ctx).await? {
+            // The table is larger than the keys of these rows, but reading it needs no memory.
+            if held.grow(rows.iter().map(super::row_bytes).sum()).is_err() {
+                return Ok(Targets::of_index(primary));
+            }
+            for row in rows {
+                keys.extend(primary.point(&row)?);
+            }
+        }
+    }
+    Ok(Targets::of(primary, keys, Vec::new()))
+}
+
+/// Is a range bounded by nothing but a LIKE pattern that begins with a wildcard?
+async fn reads_whole_index(ctx: &Context, ranges: &KeyRanges) -> SqlResult<bool> {
+    let KeyRanges::Some(ranges) = ranges else { return Ok(false) };
+    for range in ranges {
+        if let ([], [KeyBound::Like(pattern)]) = (&range.equal[..], &range.bounds[..])
+            && matches!(ctx.value(pattern, &[]).await?, Datum::Text(pattern) if like_prefix(&pattern).is_empty())
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Sorted, with what overlaps or touches made one.
@@ -139,47 +181,7 @@ fn disjoint(mut spans: Vec<Span>) -> Vec<Span> {
 
 #[cfg(test)]
 mod tests {
-    use expr::SqlType;
-
     use super::*;
-
-    /// Which of NULL, 1 … 5 lie between the bounds.
-    fn found(descending: bool, nulls_first: bool, lower: Option<(i32, bool)>, upper: Option<(i32, bool)>) -> String {
-        let column = KeyColumn { ty: SqlType::INT4, descending, nulls_first };
-        let bound = |bound: Option<(i32, bool)>| bound.map(|(value, inclusive)| (Datum::Int4(value), inclusive));
-        let span = bounded(b"p".to_vec(), &column, &bound(lower), &bound(upper)).unwrap();
-        let values = [Datum::Null].into_iter().chain((1..=5).map(Datum::Int4));
-        let mut out = String::new();
-        for value in values {
-            let mut key = b"p".to_vec();
-            keys::put(&mut key, &value, &column).unwrap();
-            key.push(b'x');
-            if span.contains(&key) {
-                out.push_str(&match value {
-                    Datum::Int4(value) => value.to_string(),
-                    _ => "N".to_owned(),
-                });
-            }
-        }
-        out
-    }
-
-    #[test]
-    fn bounds_leave_out_nulls_and_know_directions() {
-        for descending in [false, true] {
-            for nulls_first in [false, true] {
-                let found = |lower, upper| found(descending, nulls_first, lower, upper);
-                assert_eq!(found(Some((2, true)), Some((4, true))), "234");
-                assert_eq!(found(Some((2, false)), Some((4, false))), "3");
-                assert_eq!(found(Some((4, true)), None), "45");
-                assert_eq!(found(Some((4, false)), None), "5");
-                assert_eq!(found(None, Some((2, true))), "12");
-                assert_eq!(found(None, Some((2, false))), "1");
-                assert_eq!(found(None, None), "N12345", "no condition, no exclusion");
-                assert_eq!(found(Some((4, true)), Some((2, true))), "");
-            }
-        }
-    }
 
     #[test]
     fn overlapping_spans_become_one() {

@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use async_trait::async_trait;
 use expr::{Accumulator, Aggregate, Datum, Expr, Row, compare, functions};
 
-use super::sort::{SortedKey, compare_keys, sort_key};
+use super::sort::{SortedKey, compare_keys, sort_key, sorted};
 use super::{BATCH_ROWS, BoxOperator, Context, HeldRows, Operator, collect};
 use crate::plan::{FrameBound, FrameExclude, FrameUnit, WindowCall, WindowFunction};
 use crate::{SqlError, SqlResult};
@@ -36,20 +36,25 @@ impl<'p> Window<'p> {
     async fn run(&mut self, ctx: &Context) -> SqlResult<Vec<Row>> {
         let held = collect(self.input.as_mut(), ctx).await?;
         let width = held.rows().first().map_or(0, Vec::len);
-        let mut rows: Vec<Row> = held.rows().to_vec();
+        let mut rows: Vec<Row> = Vec::with_capacity(held.len());
+        for batch in held.rows().chunks(BATCH_ROWS) {
+            ctx.breathe().await?;
+            rows.extend_from_slice(batch);
+        }
         let mut more = HeldRows::new(ctx);
         for call in self.calls {
-            let sorted = sort_by_window(ctx, call, rows).await?;
+            let mut sorted = sort_by_window(ctx, call, rows).await?;
             rows = Vec::with_capacity(sorted.len());
             let mut start = 0;
             while start < sorted.len() {
                 ctx.breathe().await?;
                 let same = |at: usize| order_of(&call.partition_by, &sorted[at].0, &sorted[start].0).is_eq();
                 let end = (start..sorted.len()).find(|at| !same(*at)).unwrap_or(sorted.len());
-                let part: Vec<Row> = sorted[start..end].iter().map(|(_, _, row)| row.clone()).collect();
-                let order = sorted[start..end].iter().map(|(_, key, _)| key.clone()).collect();
+                let take = |(_, key, row): &mut (Row, SortedKey, Row)| (std::mem::take(key), std::mem::take(row));
+                let (order, part): (Vec<SortedKey>, Vec<Row>) = sorted[start..end].iter_mut().map(take).unzip();
                 let values = Partition::new(&part, order, call).compute(ctx, call).await?;
                 for (mut row, value) in part.into_iter().zip(values) {
+                    ctx.step().await?;
                     more.push(vec![value.clone()])?;
                     row.push(value);
                     rows.push(row);
@@ -71,12 +76,13 @@ fn order_of<'k>(types: impl IntoIterator<Item = &'k Expr>, a: &[Datum], b: &[Dat
 async fn sort_by_window(ctx: &Context, call: &WindowCall, rows: Vec<Row>) -> SqlResult<Vec<(Row, SortedKey, Row)>> {
     let mut out = Vec::with_capacity(rows.len());
     for row in rows {
+        ctx.step().await?;
         let partition = ctx.compute(&call.partition_by, &row).await?;
         let order = sort_key(ctx, &call.order_by, &row).await?;
         out.push((partition, order, row));
     }
-    out.sort_by(|a, b| order_of(&call.partition_by, &a.0, &b.0).then_with(|| compare_keys(&call.order_by, &a.1, &b.1)));
-    Ok(out)
+    let by_order = |a: &SortedKey, b: &SortedKey| compare_keys(&call.order_by, a, b);
+    sorted(ctx, out, |a, b| order_of(&call.partition_by, &a.0, &b.0).then_with(|| by_order(&a.1, &b.1))).await
 }
 
 impl<'r> Partition<'r> {
@@ -106,6 +112,7 @@ impl<'r> Partition<'r> {
     async fn aggregate(&self, ctx: &Context, call: &WindowCall, aggregate: &Aggregate) -> SqlResult<Vec<Datum>> {
         let mut args = Vec::with_capacity(self.rows.len());
         for row in self.rows {
+            ctx.step().await?;
             let counts = match &aggregate.filter {
                 Some(filter) => ctx.holds(filter, row).await?,
                 None => true,
@@ -115,11 +122,18 @@ impl<'r> Partition<'r> {
         let grows =
             matches!(call.frame.start, FrameBound::UnboundedPreceding) && call.frame.exclude == FrameExclude::NoOthers;
         let mut carried = (Accumulator::new(aggregate)?, 0);
-        let mut out = Vec::with_capacity(self.rows.len());
+        let mut out: Vec<Datum> = Vec::with_capacity(self.rows.len());
+        let mut previous = None;
         for at in 0..self.rows.len() {
+            ctx.step().await?;
             let (start, end) = self.frame(ctx, call, at).await?;
+            if previous.replace((start, end)) == Some((start, end)) && call.frame.exclude == FrameExclude::NoOthers {
+                out.push(out[at - 1].clone());
+                continue;
+            }
             if grows && end >= carried.1 {
                 for args in args[carried.1..end].iter().flatten() {
+                    ctx.step().await?;
                     carried.0.update(args, &ctx.eval())?;
                 }
                 carried.1 = end;
@@ -128,6 +142,7 @@ impl<'r> Partition<'r> {
             }
             let mut accumulator = Accumulator::new(aggregate)?;
             for within in (start..end).filter(|within| !self.is_excluded(call, at, *within)) {
+                ctx.step().await?;
                 if let Some(args) = &args[within] {
                     accumulator.update(args, &ctx.eval())?;
                 }
@@ -142,6 +157,7 @@ impl<'r> Partition<'r> {
         let mut out = Vec::with_capacity(count);
         let mut dense = 0;
         for (at, row) in self.rows.iter().enumerate() {
+            ctx.step().await?;
             let (first, after) = self.peers[at];
             dense += i64::from(first == at);
             out.push(match name {

@@ -9,29 +9,62 @@
 //! LATERAL (…)                       join, where what it takes from the left are conditions
 //! ```
 //!
-//! A subquery that finds its rows by an index is left as it is when it would otherwise have to be computed for all groups:
-//! looking a few up is cheaper than reading the table.
+//! A join reads the subquery's tables for all outer rows at once, also the rows that no outer row asks for. So a
+//! subquery stays as it is if it is volatile, if a scalar one could fail on such rows, or if an index finds its few rows
+//! more cheaply.
 
 use expr::{Aggregate, Datum, Expr, SqlType};
 
 use super::nulls::{is_never_null, is_not_null};
 use super::pull::{correlated_equality, fill_slots, has_slot, pull_conditions};
-use super::{deeper, sargs, take};
+use super::push_filters::push_filters;
+use super::{Planning, deeper, estimate, sargs, take};
+use crate::SqlResult;
 use crate::plan::expression::{boolean, conjunction, conjuncts, constant, is_volatile, map_columns};
-use crate::plan::{Apply, ApplyKind, Field, Join, JoinKind, Node, Plan};
+use crate::plan::failure::{aggregate_can_fail, can_fail};
+use crate::plan::{Apply, ApplyKind, Field, JoinKind, Node, Plan};
 
-pub fn decorrelate(plan: &mut Plan) {
+/// For up to so many outer rows, a subquery that an index serves runs once for each.
+const FEW_ROWS: f64 = 100.0;
+
+pub fn decorrelate(plan: &mut Plan, planning: &mut Planning<'_>) -> SqlResult<()> {
     for input in plan.node.inputs_mut() {
-        deeper(|| decorrelate(input));
+        deeper(|| decorrelate(input, planning))?;
     }
     match &plan.node {
         Node::Filter { input, .. } if matches!(input.node, Node::Apply(_)) => filter_over_apply(plan),
-        Node::Apply(apply) => match apply.kind {
-            ApplyKind::Scalar => scalar(plan),
-            ApplyKind::Lateral { .. } => lateral(plan),
-            _ => {}
-        },
-        _ => {}
+        Node::Apply(Apply { kind: ApplyKind::Scalar, .. }) => scalar(plan),
+        Node::Apply(Apply { kind: ApplyKind::Lateral { .. }, .. }) => lateral(plan),
+        _ => return Ok(()),
+    }
+    planning.check_cancelled()
+}
+
+impl Apply {
+    fn slots(&self) -> Vec<usize> {
+        self.bindings.iter().map(|(slot, _)| *slot).collect()
+    }
+
+    /// Does running the subquery once give what running it for each outer row gives?
+    fn may_run_once(&self) -> bool {
+        let is_pure = || {
+            !self.bindings.iter().any(|(_, expr)| is_volatile(expr))
+                && !self.inner.has_effects()
+                && !self.inner.any_expr(is_volatile)
+        };
+        self.guard.is_none() && (self.bindings.is_empty() || is_pure())
+    }
+
+    /// Only a single table can be the inner side of a lookup join. A larger subquery would be computed whole.
+    fn is_cheaper_per_row(&self) -> bool {
+        let mut inner = &*self.inner;
+        while let Node::Project { input, .. } = &inner.node {
+            inner = input;
+        }
+        !matches!(inner.node, Node::Scan(_) | Node::VirtualScan { .. })
+            && !self.bindings.is_empty()
+            && estimate::rows(&self.outer) <= FEW_ROWS
+            && finds_by_index(inner, &self.slots())
     }
 }
 
@@ -53,7 +86,13 @@ enum Wanted {
 fn filter_over_apply(plan: &mut Plan) {
     let Node::Filter { input, condition } = &mut plan.node else { return };
     let Node::Apply(apply) = &mut input.node else { return };
-    if !matches!(apply.kind, ApplyKind::Exists | ApplyKind::Compare { all: false, .. }) || apply.guard.is_some() {
+    let is_join = match &apply.kind {
+        // An uncorrelated EXISTS runs once as it is, and stops at its first row.
+        ApplyKind::Exists => !apply.bindings.is_empty(),
+        ApplyKind::Compare { left, all: false, .. } => !left.iter().any(is_volatile),
+        _ => false,
+    };
+    if !is_join || !apply.may_run_once() || apply.is_cheaper_per_row() {
         return;
     }
     let verdict = apply.outer.fields.len();
@@ -72,33 +111,18 @@ fn filter_over_apply(plan: &mut Plan) {
     rest.remove(at);
     let apply = apply_of(take(input));
     let kind = if wanted == Wanted::Match { JoinKind::Semi } else { JoinKind::Anti };
-    let outer_fields = apply.outer.fields.clone();
-    let join =
-        Join { kind, left: apply.outer, right: apply.inner, equal: Vec::new(), condition: conjunction(conditions) };
-    let join = Plan::new(Node::Join(join), outer_fields);
+    let join = Plan::join(kind, *apply.outer, *apply.inner, conjunction(conditions));
     // The verdict's column stays where it was, now that its value is known.
-    let mut exprs = own_columns(&join.fields);
+    let mut exprs = join.columns();
     exprs.push(boolean(wanted == Wanted::Match));
     let fields = std::mem::take(&mut plan.fields);
     let mut below = Plan::new(Node::Project { input: Box::new(join), exprs }, fields.clone());
-    decorrelate_again(&mut below);
+    // The estimates of the joins above count on conditions being in their scans.
+    push_filters(&mut below);
     *plan = match conjunction(rest) {
         None => below,
         Some(condition) => Plan::new(Node::Filter { input: Box::new(below), condition }, fields),
     };
-    if matches!(&plan.node, Node::Filter { input, .. } if matches!(input.node, Node::Apply(_))) {
-        filter_over_apply(plan);
-    }
-}
-
-/// What stood below the subquery may be a subquery under a condition as well, once the conditions are pushed again.
-fn decorrelate_again(plan: &mut Plan) {
-    super::push_filters::push_filters(plan);
-    let Node::Project { input, .. } = &mut plan.node else { return };
-    let Node::Join(join) = &mut input.node else { return };
-    if matches!(join.left.node, Node::Filter { .. } | Node::Apply(_)) {
-        decorrelate(&mut join.left);
-    }
 }
 
 fn asks_for(condition: &Expr, verdict: usize) -> Option<Wanted> {
@@ -130,13 +154,10 @@ fn can_be_anti(apply: &Apply) -> bool {
 /// The conditions, over outer row ++ inner row, under which an inner row is a match.
 fn join_conditions(apply: &mut Apply) -> Option<Vec<Expr>> {
     let outer = apply.outer.fields.len();
-    if apply.bindings.iter().any(|(_, expr)| is_volatile(expr)) || apply.inner.has_effects() {
-        return None;
-    }
-    if apply.kind_is_exists() {
+    if matches!(apply.kind, ApplyKind::Exists) {
         keep_existence(&mut apply.inner);
     }
-    let slots: Vec<usize> = apply.bindings.iter().map(|(slot, _)| *slot).collect();
+    let slots = apply.slots();
     let mut conditions = pull_conditions(&mut apply.inner, &slots)?;
     for condition in &mut conditions {
         map_columns(condition, &mut |index| index + outer);
@@ -149,12 +170,6 @@ fn join_conditions(apply: &mut Apply) -> Option<Vec<Expr>> {
         }
     }
     Some(conditions)
-}
-
-impl Apply {
-    fn kind_is_exists(&self) -> bool {
-        matches!(self.kind, ApplyKind::Exists)
-    }
 }
 
 /// Whether there is a row does not depend on the select list, on the order, or on how often a row is there.
@@ -178,23 +193,15 @@ fn is_positive(expr: &Expr) -> bool {
         || matches!(expr, Expr::Const { value: Datum::Int4(n), .. } if *n > 0)
 }
 
-fn own_columns(fields: &[Field]) -> Vec<Expr> {
-    fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect()
-}
-
 // Scalar subqueries.
 
 /// `Apply` of a subquery that gives one value.
 fn scalar(plan: &mut Plan) {
     let Node::Apply(apply) = &mut plan.node else { return };
-    let eligible = !apply.bindings.is_empty()
-        && apply.guard.is_none()
-        && !apply.bindings.iter().any(|(_, expr)| is_volatile(expr))
-        && !apply.inner.has_effects();
-    if !eligible {
+    if apply.bindings.is_empty() || !apply.may_run_once() {
         return;
     }
-    let slots: Vec<usize> = apply.bindings.iter().map(|(slot, _)| *slot).collect();
+    let slots = apply.slots();
     if let Some(joined) = grouped(apply, &slots).or_else(|| unique(apply, &slots)) {
         let fields = std::mem::take(&mut plan.fields);
         *plan = joined;
@@ -223,6 +230,8 @@ fn grouped(apply: &mut Apply, slots: &[usize]) -> Option<Plan> {
     });
     if !keys.is_empty()
         || aggregate_has_slots
+        || aggregates.iter().any(aggregate_can_fail)
+        || aggregate.any_expr(can_fail)
         || value.is_some_and(|value| has_slot(value, slots))
         || finds_by_index(input, slots)
     {
@@ -256,17 +265,8 @@ fn grouped(apply: &mut Apply, slots: &[usize]) -> Option<Plan> {
         let key = Expr::Column { index: outer + at, ty: crate::plan::expression::type_of(&inner) };
         on.push(Expr::Call { function: equals, args: vec![key, outer_side], ty: SqlType::BOOL });
     }
-    let outer_plan = take(&mut apply.outer);
-    let outer_fields = outer_plan.fields.clone();
-    let joined_fields = outer_fields.iter().chain(&groups.fields).cloned().collect();
-    let join = Join {
-        kind: JoinKind::Left,
-        left: Box::new(outer_plan),
-        right: Box::new(groups),
-        equal: Vec::new(),
-        condition: conjunction(on),
-    };
-    let join = Plan::new(Node::Join(join), joined_fields);
+    let mut exprs = apply.outer.columns();
+    let join = Plan::join(JoinKind::Left, take(&mut apply.outer), groups, conjunction(on));
     // An outer row without a group has the aggregates of no rows: NULL, and 0 for counts.
     let of_group = |number: usize| {
         let column = Expr::Column { index: outer + width + number, ty: aggregates[number].ty };
@@ -283,7 +283,6 @@ fn grouped(apply: &mut Apply, slots: &[usize]) -> Option<Plan> {
         }
         None => columns.into_iter().next()?,
     };
-    let mut exprs = own_columns(&outer_fields);
     exprs.push(result);
     Some(Plan::new(Node::Project { input: Box::new(join), exprs }, Vec::new()))
 }
@@ -312,7 +311,7 @@ fn unique(apply: &mut Apply, slots: &[usize]) -> Option<Plan> {
         node => node,
     };
     let Node::Scan(scan) = scan else { return None };
-    if !sargs::is_single_row(scan) {
+    if !sargs::is_single_row(scan) || apply.inner.any_expr(can_fail) {
         return None;
     }
     let mut conditions = pull_conditions(&mut apply.inner, slots)?;
@@ -320,20 +319,9 @@ fn unique(apply: &mut Apply, slots: &[usize]) -> Option<Plan> {
         map_columns(condition, &mut |index| index + outer);
         fill_slots(condition, &apply.bindings);
     }
-    let (outer_plan, inner) = (take(&mut apply.outer), take(&mut apply.inner));
-    let outer_fields = outer_plan.fields.clone();
-    let value = Expr::Column { index: outer, ty: inner.fields[0].ty };
-    let fields = outer_fields.iter().chain(&inner.fields).cloned().collect();
-    let join = Join {
-        kind: JoinKind::Left,
-        left: Box::new(outer_plan),
-        right: Box::new(inner),
-        equal: Vec::new(),
-        condition: conjunction(conditions),
-    };
-    let join = Plan::new(Node::Join(join), fields);
-    let mut exprs = own_columns(&outer_fields);
-    exprs.push(value);
+    let mut exprs = apply.outer.columns();
+    exprs.push(Expr::Column { index: outer, ty: apply.inner.fields[0].ty });
+    let join = Plan::join(JoinKind::Left, take(&mut apply.outer), take(&mut apply.inner), conjunction(conditions));
     Some(Plan::new(Node::Project { input: Box::new(join), exprs }, Vec::new()))
 }
 
@@ -341,13 +329,12 @@ fn unique(apply: &mut Apply, slots: &[usize]) -> Option<Plan> {
 
 fn lateral(plan: &mut Plan) {
     let Node::Apply(apply) = &mut plan.node else { return };
-    let ApplyKind::Lateral { left_join, condition } = &mut apply.kind else { return };
-    if apply.bindings.iter().any(|(_, expr)| is_volatile(expr)) || apply.inner.has_effects() {
+    if !apply.may_run_once() || apply.is_cheaper_per_row() {
         return;
     }
-    let slots: Vec<usize> = apply.bindings.iter().map(|(slot, _)| *slot).collect();
+    let slots = apply.slots();
+    let ApplyKind::Lateral { left_join, condition } = &mut apply.kind else { return };
     let outer = apply.outer.fields.len();
-    let width = apply.inner.fields.len();
     let Some(mut conditions) = pull_conditions(&mut apply.inner, &slots) else { return };
     for condition in &mut conditions {
         map_columns(condition, &mut |index| index + outer);
@@ -355,22 +342,8 @@ fn lateral(plan: &mut Plan) {
     }
     conditions.extend(condition.take().into_iter().flat_map(conjuncts));
     let kind = if *left_join { JoinKind::Left } else { JoinKind::Inner };
-    let (left, right) = (take(&mut apply.outer), take(&mut apply.inner));
-    let widened = right.fields.len() > width;
-    let fields: Vec<Field> = left.fields.iter().chain(&right.fields).cloned().collect();
-    let join = Join {
-        kind,
-        left: Box::new(left),
-        right: Box::new(right),
-        equal: Vec::new(),
-        condition: conjunction(conditions),
-    };
-    let own = std::mem::take(&mut plan.fields);
-    let join = Plan::new(Node::Join(join), fields);
-    *plan = if widened {
-        let exprs = own_columns(&own);
-        Plan::new(Node::Project { input: Box::new(join), exprs }, own)
-    } else {
-        Plan { fields: own, ..join }
-    };
+    let join = Plan::join(kind, take(&mut apply.outer), take(&mut apply.inner), conjunction(conditions));
+    // Pulling the conditions up may have added columns.
+    let fields = std::mem::take(&mut plan.fields);
+    *plan = Plan { fields: fields.clone(), ..join.keep(fields.len()) };
 }

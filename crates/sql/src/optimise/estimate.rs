@@ -5,8 +5,10 @@
 use expr::{Datum, Expr, operators};
 
 use super::deeper;
-use super::sargs::{SargKind, conditions_of, sargs, usable};
-use crate::plan::{ApplyKind, Join, JoinKind, KeyRanges, Node, Plan, Scan, SetKind};
+use super::sargs::{is_single_row, usable};
+use crate::catalog::IndexDescriptor;
+use crate::plan::index::shards_with;
+use crate::plan::{ApplyKind, Join, JoinKind, KeyBound, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan, SetKind};
 
 /// What a table is taken to have.
 pub const TABLE_ROWS: f64 = 10_000.0;
@@ -21,6 +23,18 @@ pub const EQUALITY: f64 = 0.005;
 pub const RANGE: f64 = 1.0 / 3.0;
 pub const BETWEEN: f64 = 0.05;
 pub const OTHER: f64 = 0.25;
+
+/// The parts of an index with one bound, and with NULL. They are low enough for the index to be chosen: a wrong choice
+/// of the index costs a small factor, a wrong choice against it the whole table.
+const OPEN_RANGE: f64 = 0.15;
+const NULLS: f64 = 0.1;
+
+/// The value assumed for a LIMIT, or for the length of an array, that is a parameter.
+const UNKNOWN_COUNT: u64 = 10;
+
+/// When indexes are compared, a list counts as no longer than this. The table's size is a guess, and a long list is a
+/// sign of a large table.
+const KEYS_COSTED_MAX: f64 = 20.0;
 
 pub fn estimate(plan: &mut Plan) {
     for input in plan.node.inputs_mut() {
@@ -78,7 +92,7 @@ fn node_rows(plan: &Plan) -> f64 {
         },
         Node::Recursive { base, .. } => rows(base) * 10.0,
         Node::WorkingTable { .. } => 100.0,
-        Node::With { body, .. } => rows(body),
+        Node::With { body, .. } | Node::InitPlan { body, .. } => rows(body),
         Node::CteScan { .. } => 1000.0,
         Node::Insert(insert) => rows(&insert.input),
         Node::Update(update) => rows(&update.input),
@@ -87,9 +101,15 @@ fn node_rows(plan: &Plan) -> f64 {
 }
 
 fn at_most(rows: f64, limit: Option<&Expr>) -> f64 {
-    match limit.and_then(number) {
-        Some(limit) => rows.min(limit as f64),
-        None => rows,
+    limit.map_or(rows, |limit| rows.min(expected_count(limit) as f64))
+}
+
+/// The value of a LIMIT or OFFSET, or a guess.
+pub fn expected_count(count: &Expr) -> u64 {
+    match count {
+        // LIMIT ALL.
+        Expr::Const { .. } => number(count).unwrap_or(u64::MAX),
+        _ => UNKNOWN_COUNT,
     }
 }
 
@@ -111,50 +131,84 @@ fn scan_rows(scan: &Scan) -> f64 {
     let filtered = match (&scan.ranges, &scan.filter) {
         // Ranges have been chosen: what is left of the conditions comes on top.
         (KeyRanges::Nothing, _) => return 0.0,
-        (KeyRanges::Some(_), filter) => range_rows(scan) * filter.as_ref().map_or(1.0, selectivity),
-        (KeyRanges::All, None) => table_rows(scan),
-        (KeyRanges::All, Some(filter)) => unranged_rows(scan, filter),
+        (KeyRanges::Some(_), filter) => RangeSize::of_scan(scan).rows * filter.as_ref().map_or(1.0, selectivity),
+        (KeyRanges::All | KeyRanges::Union(_), None) => table_rows(scan),
+        (KeyRanges::All | KeyRanges::Union(_), Some(_)) if is_single_row(scan) => 1.0,
+        (KeyRanges::All | KeyRanges::Union(_), Some(filter)) => table_rows(scan) * selectivity(filter),
     };
     let limited = scan.limit_hint.map_or(filtered, |limit| filtered.min(limit as f64));
     limited.max(1.0)
 }
 
-/// Rows of the ranges themselves.
-pub fn range_rows(scan: &Scan) -> f64 {
-    let KeyRanges::Some(ranges) = &scan.ranges else { return table_rows(scan) };
-    let Some(index) = scan.table.index(scan.index) else { return table_rows(scan) };
-    let one = |range: &crate::plan::KeyRange| {
-        if index.unique && range.equal.len() >= index.columns.len() {
-            return 1.0;
-        }
-        let bounds = match (&range.lower, &range.upper) {
-            (Some(_), Some(_)) => BETWEEN,
-            (None, None) => 1.0,
-            _ => RANGE,
-        };
-        (table_rows(scan) * EQUALITY.powi(range.equal.len() as i32) * bounds).max(1.0)
-    };
-    ranges.iter().map(one).sum()
+/// How much of an index some key ranges are.
+#[derive(Clone, Copy)]
+pub struct RangeSize {
+    /// The places where reading starts, in all shards together.
+    pub seeks: f64,
+    pub rows: f64,
+    /// The most shards that one range lies in.
+    pub shards: f64,
 }
 
-fn unranged_rows(scan: &Scan, filter: &Expr) -> f64 {
-    let sargs = sargs(&scan.table, &scan.columns, conditions_of(filter));
-    let unique = usable(scan).any(|index| {
-        index.unique
-            && index.columns.iter().all(|part| {
-                sargs.iter().any(|sarg| {
-                    sarg.column == part.column && matches!(&sarg.kind, SargKind::In(values) if values.len() == 1)
-                })
-            })
-    });
-    if unique { 1.0 } else { table_rows(scan) * selectivity(filter) }
+impl RangeSize {
+    fn of_scan(scan: &Scan) -> RangeSize {
+        match (&scan.ranges, scan.table.index(scan.index)) {
+            (KeyRanges::Some(ranges), Some(index)) => RangeSize::of(scan, index, ranges).0,
+            _ => RangeSize { seeks: 1.0, rows: table_rows(scan), shards: 1.0 },
+        }
+    }
+
+    /// For choosing among indexes: see [`KEYS_COSTED_MAX`].
+    pub fn for_costing(scan: &Scan, index: &IndexDescriptor, ranges: &[KeyRange]) -> RangeSize {
+        let (size, keys) = RangeSize::of(scan, index, ranges);
+        let part = (KEYS_COSTED_MAX / keys).min(1.0);
+        RangeSize { seeks: size.seeks * part, rows: (size.rows * part).min(table_rows(scan)), ..size }
+    }
+
+    /// Also returns the number of key prefixes.
+    fn of(scan: &Scan, index: &IndexDescriptor, ranges: &[KeyRange]) -> (RangeSize, f64) {
+        let mut size = RangeSize { seeks: 0.0, rows: 0.0, shards: 1.0 };
+        let mut all_keys = 0.0;
+        for range in ranges {
+            let keys: f64 = range.equal.iter().map(key_count).product();
+            let has_null = range.equal.iter().any(|part| matches!(part, KeyMatch::Null));
+            let is_point = index.unique && range.equal.len() == index.columns.len() && !has_null;
+            let shards = f64::from(shards_with(index, range.equal.len()));
+            all_keys += keys;
+            size.seeks += keys * shards;
+            size.rows += keys * if is_point { 1.0 } else { (table_rows(scan) * part_per_key(range)).max(1.0) };
+            size.shards = size.shards.max(shards);
+        }
+        (size, all_keys)
+    }
+}
+
+fn key_count(values: &KeyMatch) -> f64 {
+    match values {
+        KeyMatch::Value(_) | KeyMatch::Null => 1.0,
+        KeyMatch::OneOf(list) => list.len() as f64,
+        KeyMatch::AnyOf(_) => UNKNOWN_COUNT as f64,
+    }
+}
+
+/// The part of a table that lies in a range, for one combination of its values.
+fn part_per_key(range: &KeyRange) -> f64 {
+    let equal = range.equal.iter().map(|part| if matches!(part, KeyMatch::Null) { NULLS } else { EQUALITY });
+    let has_lower = range.bounds.iter().any(|bound| matches!(bound, KeyBound::Lower { .. } | KeyBound::Like(_)));
+    let has_upper = range.bounds.iter().any(|bound| matches!(bound, KeyBound::Upper { .. } | KeyBound::Like(_)));
+    let bounds = match (has_lower, has_upper) {
+        (true, true) => BETWEEN,
+        (false, false) => 1.0,
+        _ => OPEN_RANGE,
+    };
+    equal.product::<f64>() * bounds
 }
 
 fn join_rows(join: &Join) -> f64 {
     let (left, right) = (rows(&join.left), rows(&join.right));
     let mut matched = left * right * join.condition.as_ref().map_or(1.0, selectivity);
     for key in &join.equal {
-        matched /= distinct_values(&join.left, &key.left).max(distinct_values(&join.right, &key.right)).max(1.0);
+        matched /= distinct_values(&join.left, left, &key.left).max(distinct_values(&join.right, right, &key.right));
     }
     let matched = matched.max(1.0);
     match join.kind {
@@ -167,9 +221,8 @@ fn join_rows(join: &Join) -> f64 {
     }
 }
 
-/// How many different values an expression takes over a plan's rows.
-pub fn distinct_values(plan: &Plan, expr: &Expr) -> f64 {
-    let rows = rows(plan);
+/// How many different values an expression takes over a plan of so many `rows`. At least 1.
+pub fn distinct_values(plan: &Plan, rows: f64, expr: &Expr) -> f64 {
     let unique = match expr {
         Expr::Column { index, .. } => is_unique_column(plan, *index),
         Expr::Cast { arg, .. } => matches!(**arg, Expr::Column { index, .. } if is_unique_column(plan, index)),
@@ -241,26 +294,27 @@ fn row_cost(scan: &Scan) -> f64 {
     if scan.is_covered() { 1.0 } else { 1.0 + LOOKUP_COST }
 }
 
-/// Places in which each range is looked for.
-fn shards(scan: &Scan) -> f64 {
-    f64::from(scan.shards_read().unwrap_or(1))
+pub fn scan_cost(scan: &Scan) -> f64 {
+    match &scan.ranges {
+        KeyRanges::Nothing => 0.0,
+        KeyRanges::All => scan.limit_hint.map_or(table_rows(scan), |limit| limit as f64) * row_cost(scan),
+        KeyRanges::Some(_) => {
+            let size = RangeSize::of_scan(scan);
+            size.seeks * LOOKUP_COST + size.rows * row_cost(scan)
+        }
+        KeyRanges::Union(scans) => {
+            scans.iter().map(|scan| scan_cost(scan) + RangeSize::of_scan(scan).rows * LOOKUP_COST).sum()
+        }
+    }
 }
 
 /// The cost of a plan whose inputs have theirs.
 fn cost(plan: &Plan) -> f64 {
     let inputs: f64 = plan.node.inputs().iter().map(|input| input.cost).sum();
     match &plan.node {
-        Node::Scan(scan) => match &scan.ranges {
-            KeyRanges::Nothing => 0.0,
-            KeyRanges::All => scan.limit_hint.map_or(table_rows(scan), |limit| limit as f64) * row_cost(scan),
-            KeyRanges::Some(ranges) => {
-                ranges.len() as f64 * shards(scan) * LOOKUP_COST + range_rows(scan) * row_cost(scan)
-            }
-        },
+        Node::Scan(scan) => scan_cost(scan),
         Node::VirtualScan { .. } | Node::Values { .. } | Node::FunctionScan { .. } => plan.rows,
-        Node::LookupJoin { input, scan, .. } => {
-            inputs + input.rows * (shards(scan) * LOOKUP_COST + range_rows(scan) * row_cost(scan))
-        }
+        Node::LookupJoin { input, scan, .. } => inputs + input.rows * scan_cost(scan),
         Node::Join(join) if join.equal.is_empty() => inputs + join.left.rows * join.right.rows * 0.1,
         Node::Join(join) => inputs + join.left.rows * 0.5 + join.right.rows,
         Node::Apply(apply) if apply.bindings.is_empty() => inputs,

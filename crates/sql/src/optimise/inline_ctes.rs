@@ -48,9 +48,7 @@ fn reads(plan: &Plan, id: usize) -> usize {
 }
 
 fn is_pure(plan: &Plan) -> bool {
-    let mut volatile = false;
-    plan.all_exprs(&mut |expr| volatile = volatile || is_volatile(expr));
-    !volatile && !plan.has_effects() && !has_recursion(plan)
+    !plan.any_expr(is_volatile) && !plan.has_effects() && !has_recursion(plan)
 }
 
 fn has_recursion(plan: &Plan) -> bool {

@@ -1,13 +1,14 @@
 //! Equalities between the two sides of a join become keys to hash by.
 //!
-//! Both sides of a key are of one type whose equal values hash alike: where PostgreSQL compares two integer types,
-//! both are widened, and `character` is compared without its trailing blanks, as text.
+//! Equal values of a key's two sides must hash alike. That holds within a type, and among the integer, the floating-point
+//! and the text types; a date or timestamp is converted to the type of the other side.
 
 use expr::{CastMethod, Expr, FunctionId, SqlType, operators};
 
 use super::deeper;
 use super::push_filters::{Side, side_of};
-use crate::plan::expression::{conjunction, conjuncts, is_volatile, map_columns, type_of};
+use super::sargs::is_later_datetime;
+use crate::plan::expression::{conjunction, conjuncts, is_volatile, map_columns};
 use crate::plan::{JoinKey, Node, Plan};
 
 pub fn find_join_keys(plan: &mut Plan) {
@@ -29,7 +30,7 @@ pub fn find_join_keys(plan: &mut Plan) {
 /// The key that a condition over left row ++ right row is, if it is one.
 pub fn join_key(condition: &Expr, left: usize) -> Option<JoinKey> {
     let Expr::Call { function, args, .. } = condition else { return None };
-    let operator = operators::by_function(*function).filter(|operator| operator.name == "=" && operator.can_hash)?;
+    let operator = operators::by_function(*function).filter(|operator| operator.name == "=")?;
     let [first, second] = &args[..] else { return None };
     if is_volatile(condition) {
         return None;
@@ -45,29 +46,17 @@ pub fn join_key(condition: &Expr, left: usize) -> Option<JoinKey> {
 }
 
 fn of_one_type(left: Expr, right: Expr, equals: FunctionId) -> Option<JoinKey> {
-    let (a, b) = (type_of(&left).base(), type_of(&right).base());
-    let is_integer = |ty: SqlType| matches!(ty, SqlType::INT2 | SqlType::INT4 | SqlType::INT8);
-    if is_integer(a) && is_integer(b) && a != b {
-        let equals = equality_of(SqlType::INT8)?;
-        return Some(JoinKey { left: cast(left, SqlType::INT8), right: cast(right, SqlType::INT8), equals });
+    let (a, b) = (left.ty().base(), right.ty().base());
+    if is_later_datetime(a, b) {
+        return Some(JoinKey { left: cast(left, b), right, equals: equality_of(b)? });
     }
-    if a == SqlType::BPCHAR && b == SqlType::BPCHAR {
-        let equals = equality_of(SqlType::TEXT)?;
-        return Some(JoinKey { left: cast(left, SqlType::TEXT), right: cast(right, SqlType::TEXT), equals });
+    if is_later_datetime(b, a) {
+        return Some(JoinKey { left, right: cast(right, a), equals: equality_of(a)? });
     }
-    let operator = operators::by_function(equals)?;
-    // Of two types otherwise (float4 = float8) equal values may hash differently.
-    (operator.left == Some(operator.right) || is_name(a) && is_name(b)).then_some(JoinKey { left, right, equals })
-}
-
-fn is_name(ty: SqlType) -> bool {
-    matches!(ty, SqlType::NAME | SqlType::TEXT | SqlType::VARCHAR)
+    JoinKey::hashes(equals).then_some(JoinKey { left, right, equals })
 }
 
 fn cast(expr: Expr, ty: SqlType) -> Expr {
-    if type_of(&expr).base() == ty {
-        return expr;
-    }
     Expr::Cast { arg: Box::new(expr), method: CastMethod::Function, ty, explicit: false }
 }
 

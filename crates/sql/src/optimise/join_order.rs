@@ -4,27 +4,30 @@
 //! again from the smallest relation on, each time with the relation that makes the fewest rows. Relations that no
 //! condition connects come last. The original order decides between equals.
 
-use expr::{Expr, SqlType};
+use expr::Expr;
 
 use super::estimate::{self, distinct_values, selectivity};
-use super::{deeper, take};
-use crate::plan::expression::{columns, conjunction, conjuncts, map_columns};
+use super::{Planning, deeper, take};
+use crate::SqlResult;
+use crate::plan::expression::{columns, conjunction, conjuncts, is_volatile, map_columns};
 use crate::plan::{Field, Join, JoinKind, Node, Plan};
 
-pub fn order_joins(plan: &mut Plan) {
+pub fn order_joins(plan: &mut Plan, planning: &mut Planning<'_>) -> SqlResult<()> {
     if !is_inner_join(plan) {
-        for input in plan.node.inputs_mut() {
-            deeper(|| order_joins(input));
-        }
-        return;
+        return plan.node.inputs_mut().into_iter().try_for_each(|input| deeper(|| order_joins(input, planning)));
     }
     let fields = std::mem::take(&mut plan.fields);
     let mut group = Group::default();
     group.gather(take(plan));
     for relation in &mut group.relations {
-        deeper(|| order_joins(&mut relation.plan));
+        deeper(|| order_joins(&mut relation.plan, planning))?;
+        relation.rows = estimate::rows(&relation.plan);
     }
-    *plan = group.together(fields);
+    let conditions: Vec<Condition> =
+        std::mem::take(&mut group.conditions).into_iter().map(|expr| group.condition(expr)).collect();
+    let order = group.order(&conditions, planning)?;
+    *plan = group.build(&order, conditions, fields, planning)?;
+    Ok(())
 }
 
 fn is_inner_join(plan: &Plan) -> bool {
@@ -36,6 +39,14 @@ struct Relation {
     /// Its first column in the group's original row.
     start: usize,
     rows: f64,
+}
+
+struct Condition {
+    /// Over the group's original row.
+    expr: Expr,
+    /// The relations that must be joined before it is evaluated.
+    needs: Vec<usize>,
+    selectivity: f64,
 }
 
 #[derive(Default)]
@@ -57,8 +68,8 @@ impl Group {
         }
         let Node::Join(Join { left, right, condition, .. }) = plan.node else { unreachable!("it was just looked at") };
         let start = self.width;
-        self.gather(*left);
-        self.gather(*right);
+        deeper(|| self.gather(*left));
+        deeper(|| self.gather(*right));
         for mut condition in condition.into_iter().flat_map(conjuncts) {
             map_columns(&mut condition, &mut |index| index + start);
             self.conditions.push(condition);
@@ -81,70 +92,46 @@ impl Group {
         out
     }
 
-    fn together(mut self, fields: Vec<Field>) -> Plan {
-        for relation in &mut self.relations {
-            relation.rows = estimate::rows(&relation.plan);
-        }
-        let conditions: Vec<(Expr, Vec<usize>)> = std::mem::take(&mut self.conditions)
-            .into_iter()
-            .map(|condition| {
-                let needs = self.needs(&condition);
-                (condition, needs)
-            })
-            .collect();
-        let order = self.order(&conditions);
-        self.build(&order, conditions, fields)
+    fn condition(&self, expr: Expr) -> Condition {
+        // A volatile condition is evaluated once for each joined row.
+        let needs = if is_volatile(&expr) { (0..self.relations.len()).collect() } else { self.needs(&expr) };
+        let selectivity = self.equality(&expr).unwrap_or_else(|| selectivity(&expr));
+        Condition { expr, needs, selectivity }
     }
 
-    /// Numbers of relations, in the order of joining.
-    fn order(&self, conditions: &[(Expr, Vec<usize>)]) -> Vec<usize> {
+    /// The numbers of the relations, in the order of joining.
+    fn order(&self, conditions: &[Condition], planning: &Planning<'_>) -> SqlResult<Vec<usize>> {
         let count = self.relations.len();
-        let smallest = (0..count).min_by(|a, b| self.relations[*a].rows.total_cmp(&self.relations[*b].rows));
-        let first = smallest.expect("a join has relations");
-        let mut order = vec![first];
-        let mut rows = self.relations[first].rows;
+        let mut order = Vec::with_capacity(count);
+        let mut is_joined = vec![false; count];
+        let mut rows = 1.0;
         while order.len() < count {
-            let rest = (0..count).filter(|relation| !order.contains(relation));
-            let candidates = rest.map(|relation| {
-                let (connected, result) = self.joined_rows(&order, rows, relation, conditions);
-                (!connected, result, relation)
+            planning.check_cancelled()?;
+            // For each relation, the selectivity of the conditions that connect it with those joined so far.
+            let mut connections: Vec<Option<f64>> = vec![None; count];
+            for condition in conditions.iter().filter(|condition| condition.needs.len() > 1) {
+                let mut missing = condition.needs.iter().filter(|need| !is_joined[**need]);
+                if let (Some(last), None) = (missing.next(), missing.next()) {
+                    *connections[*last].get_or_insert(1.0) *= condition.selectivity;
+                }
+            }
+            let candidates = (0..count).filter(|relation| !is_joined[*relation]).map(|relation| {
+                let result = rows * self.relations[relation].rows * connections[relation].unwrap_or(1.0);
+                (connections[relation].is_none(), f64::max(result, 1.0), relation)
             });
-            let best = candidates.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)).then(a.2.cmp(&b.2)));
-            let (_, result, relation) = best.expect("there is one left");
+            let best = candidates.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
+            let (_, result, relation) = best.expect("a relation is left");
             rows = result;
+            is_joined[relation] = true;
             order.push(relation);
         }
-        order
-    }
-
-    /// Is the relation connected with those joined already, and how many rows does it make with them?
-    fn joined_rows(
-        &self,
-        order: &[usize],
-        rows: f64,
-        relation: usize,
-        conditions: &[(Expr, Vec<usize>)],
-    ) -> (bool, f64) {
-        let next = &self.relations[relation];
-        let mut result = rows * next.rows;
-        let mut connected = false;
-        for (condition, needs) in conditions {
-            let now = needs.contains(&relation)
-                && needs.len() > 1
-                && needs.iter().all(|need| *need == relation || order.contains(need));
-            if !now {
-                continue;
-            }
-            connected = true;
-            result *= self.equality(condition).unwrap_or_else(|| selectivity(condition));
-        }
-        (connected, result.max(1.0))
+        Ok(order)
     }
 
     /// The selectivity of an equality between relations.
     fn equality(&self, condition: &Expr) -> Option<f64> {
-        let Expr::Call { args, .. } = condition else { return None };
-        if expr::operators::by_function(function_of(condition)?)?.name != "=" {
+        let Expr::Call { function, args, .. } = condition else { return None };
+        if expr::operators::by_function(*function)?.name != "=" {
             return None;
         }
         let most = args.iter().map(|side| self.distinct_in_own(side)).fold(1.0, f64::max);
@@ -156,60 +143,46 @@ impl Group {
         let own = &self.relations[relation];
         let mut side = side.clone();
         map_columns(&mut side, &mut |column| column - own.start);
-        distinct_values(&own.plan, &side)
+        distinct_values(&own.plan, own.rows, &side)
     }
 
-    fn build(mut self, order: &[usize], mut conditions: Vec<(Expr, Vec<usize>)>, fields: Vec<Field>) -> Plan {
-        // Where each original column is in the row made so far.
-        let mut places = vec![usize::MAX; self.width];
-        let mut joined: Vec<usize> = Vec::with_capacity(order.len());
+    fn build(
+        mut self,
+        order: &[usize],
+        mut conditions: Vec<Condition>,
+        fields: Vec<Field>,
+        planning: &Planning<'_>,
+    ) -> SqlResult<Plan> {
+        // The position of each original column in the row built so far.
+        let mut positions = vec![usize::MAX; self.width];
+        let mut is_joined = vec![false; order.len()];
         let mut plan: Option<Plan> = None;
         for number in order {
+            planning.check_cancelled()?;
             let relation = &mut self.relations[*number];
             let next = take(&mut relation.plan);
-            let offset = plan.as_ref().map_or(0, |plan| plan.fields.len());
-            for column in 0..next.fields.len() {
-                places[relation.start + column] = offset + column;
+            let offset = plan.as_ref().map_or(0, Plan::width);
+            for column in 0..next.width() {
+                positions[relation.start + column] = offset + column;
             }
-            joined.push(*number);
-            let (ready, later): (Vec<_>, Vec<_>) =
-                conditions.into_iter().partition(|(_, needs)| needs.iter().all(|need| joined.contains(need)));
-            conditions = later;
-            let ready = ready.into_iter().map(|(mut condition, _)| {
-                map_columns(&mut condition, &mut |column| places[column]);
-                condition
-            });
-            plan = Some(match plan {
-                None => match conjunction(ready) {
-                    None => next,
-                    Some(condition) => next.filter(condition),
-                },
-                Some(left) => {
-                    let fields = left.fields.iter().chain(&next.fields).cloned().collect();
-                    let join = Join {
-                        kind: JoinKind::Inner,
-                        left: Box::new(left),
-                        right: Box::new(next),
-                        equal: Vec::new(),
-                        condition: conjunction(ready),
-                    };
-                    Plan::new(Node::Join(join), fields)
-                }
+            is_joined[*number] = true;
+            let ready = conditions.extract_if(.., |condition| condition.needs.iter().all(|need| is_joined[*need]));
+            let ready = conjunction(ready.map(|Condition { mut expr, .. }| {
+                map_columns(&mut expr, &mut |column| positions[column]);
+                expr
+            }));
+            plan = Some(match (plan, ready) {
+                (Some(left), ready) => Plan::join(JoinKind::Inner, left, next, ready),
+                (None, Some(condition)) => next.filter(condition),
+                (None, None) => next,
             });
         }
         let plan = plan.expect("a join has relations");
-        if places.iter().enumerate().all(|(column, place)| column == *place) {
-            return Plan { fields, ..plan };
+        if positions.iter().enumerate().all(|(column, position)| column == *position) {
+            return Ok(Plan { fields, ..plan });
         }
-        let exprs =
-            places.iter().zip(&fields).map(|(place, field)| Expr::Column { index: *place, ty: field.ty }).collect();
-        Plan::new(Node::Project { input: Box::new(plan), exprs }, fields)
-    }
-}
-
-fn function_of(condition: &Expr) -> Option<expr::FunctionId> {
-    match condition {
-        Expr::Call { function, ty, .. } if ty.base() == SqlType::BOOL => Some(*function),
-        _ => None,
+        let column = |(position, field): (&usize, &Field)| Expr::Column { index: *position, ty: field.ty };
+        let exprs = positions.iter().zip(&fields).map(column).collect();
+        Ok(Plan::new(Node::Project { input: Box::new(plan), exprs }, fields))
     }
 }

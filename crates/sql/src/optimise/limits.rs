@@ -2,6 +2,7 @@
 
 use super::deeper;
 use super::estimate::number;
+use crate::plan::expression::is_volatile;
 use crate::plan::{ApplyKind, JoinKind, Node, Plan};
 
 use expr::{Datum, Expr, SqlType};
@@ -9,7 +10,7 @@ use expr::{Datum, Expr, SqlType};
 pub fn push_limits(plan: &mut Plan) {
     if let Node::Limit { input, limit: Some(limit), offset, with_ties: None } = &mut plan.node {
         let most = match offset {
-            None => Some(limit.clone()),
+            None => Some(limit.clone()).filter(|limit| !is_volatile(limit)),
             Some(offset) => together(limit, offset),
         };
         if let Some(most) = most {
@@ -42,7 +43,7 @@ fn together(limit: &Expr, offset: &Expr) -> Option<Expr> {
 /// No more than `most` rows of the plan will be read.
 fn push(plan: &mut Plan, most: &Expr) {
     match &mut plan.node {
-        Node::Project { input, .. } => push(input, most),
+        Node::Project { input, .. } | Node::InitPlan { body: input, .. } => push(input, most),
         // Rows that are skipped do not count: what is below goes on.
         Node::Sort { limit, .. } | Node::LockRows { limit, .. } if limit.is_none() => *limit = Some(most.clone()),
         Node::Scan(scan) => {

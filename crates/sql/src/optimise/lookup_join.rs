@@ -10,25 +10,28 @@ use keyspace::IndexId;
 
 use super::access::best_cost;
 use super::estimate::{self, EQUALITY, LOOKUP_COST, table_rows};
-use super::sargs::{Converted, Sarg, SargKind, conditions_of, converted, sargs, usable};
-use super::{deeper, take};
-use crate::catalog::{ColumnId, IndexDescriptor, RelationKind};
+use super::sargs::{self, Columns, Sarg, usable};
+use super::{Planning, deeper, take};
+use crate::SqlResult;
+use crate::catalog::{IndexDescriptor, RelationKind};
 use crate::plan::expression::{conjunction, conjuncts, map_columns};
 use crate::plan::index::{covers, shards_with};
-use crate::plan::{Join, JoinKey, JoinKind, KeyRange, KeyRanges, Node, Plan, Scan};
+use crate::plan::{Join, JoinKey, JoinKind, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
 
-pub fn lookup_joins(plan: &mut Plan) {
+pub fn lookup_joins(plan: &mut Plan, planning: &mut Planning<'_>) -> SqlResult<()> {
     for input in plan.node.inputs_mut() {
-        deeper(|| lookup_joins(input));
+        deeper(|| lookup_joins(input, planning))?;
     }
-    let Node::Join(join) = &plan.node else { return };
-    if join.equal.is_empty() {
-        return;
+    if let Node::Join(join) = &plan.node
+        && !join.equal.is_empty()
+    {
+        planning.check_cancelled()?;
+        match plan_lookup(join) {
+            Some(lookup) => make_lookup(plan, lookup),
+            None => build_on_smaller(plan),
+        }
     }
-    match plan_lookup(join) {
-        Some(lookup) => make_lookup(plan, lookup),
-        None => build_on_smaller(plan),
-    }
+    Ok(())
 }
 
 /// An index, and which join keys give its leading columns their values.
@@ -37,7 +40,7 @@ struct Lookup {
     keys: Vec<usize>,
     /// Conditions of the scan's filter that give a column its value.
     consumed: Vec<usize>,
-    values: Vec<Expr>,
+    values: Vec<KeyMatch>,
 }
 
 fn plan_lookup(join: &Join) -> Option<Lookup> {
@@ -49,8 +52,7 @@ fn plan_lookup(join: &Join) -> Option<Lookup> {
         return None;
     }
     let outer = estimate::rows(&join.left);
-    let sargs =
-        scan.filter.as_ref().map_or(Vec::new(), |filter| sargs(&scan.table, &scan.columns, conditions_of(filter)));
+    let sargs = sargs::of_scan(scan);
     let candidates = usable(scan).filter_map(|index| {
         let lookup = lookup_by(scan, index, &join.equal, &sargs);
         if lookup.keys.is_empty() {
@@ -73,50 +75,18 @@ fn plan_lookup(join: &Join) -> Option<Lookup> {
 fn lookup_by(scan: &Scan, index: &IndexDescriptor, keys: &[JoinKey], sargs: &[Sarg]) -> Lookup {
     let mut lookup = Lookup { index: index.id, keys: Vec::new(), consumed: Vec::new(), values: Vec::new() };
     for part in &index.columns {
-        let Some(ty) = scan.table.column(part.column).map(|column| column.ty.base()) else { break };
-        let found = keys.iter().enumerate().find_map(|(number, key)| {
-            let value = if is_column(scan, &key.right, part.column) { value_for(key, ty) } else { None };
-            value.map(|value| (number, value))
-        });
-        if let Some((number, value)) = found {
+        let gives_column = |key: &JoinKey| Columns::of(scan).matched(&key.right, key.left.ty()) == Some(part.column);
+        if let Some(number) = keys.iter().position(gives_column) {
             lookup.keys.push(number);
-            lookup.values.push(value);
+            lookup.values.push(KeyMatch::Value(keys[number].left.clone()));
             continue;
         }
-        let given = sargs.iter().find_map(|sarg| match &sarg.kind {
-            SargKind::In(values) if sarg.column == part.column && values.len() == 1 && sarg.exact => {
-                Some((sarg.condition, &values[0]))
-            }
-            _ => None,
-        });
-        let Some((condition, value)) = given else { break };
+        let mut on_column = sargs.iter().filter(|sarg| sarg.column == part.column);
+        let Some((condition, value)) = on_column.find_map(|sarg| Some((sarg.condition, sarg.value()?))) else { break };
         lookup.consumed.push(condition);
-        lookup.values.push(value.clone());
+        lookup.values.push(KeyMatch::Value(value.clone()));
     }
     lookup
-}
-
-/// The column itself, or the column widened for the comparison.
-fn is_column(scan: &Scan, expr: &Expr, column: ColumnId) -> bool {
-    match expr {
-        Expr::Column { index, .. } => scan.columns[*index] == column,
-        Expr::Cast { arg, .. } => matches!(**arg, Expr::Column { index, .. } if scan.columns[index] == column),
-        _ => false,
-    }
-}
-
-/// The outer side as a value of the column's type; also where the comparison widened it.
-fn value_for(key: &JoinKey, ty: expr::SqlType) -> Option<Expr> {
-    match converted(&key.left, ty) {
-        Converted::Value(value) => Some(value),
-        Converted::Never | Converted::No => match &key.left {
-            Expr::Cast { arg, explicit: false, .. } => match converted(arg, ty) {
-                Converted::Value(value) => Some(value),
-                _ => None,
-            },
-            _ => None,
-        },
-    }
 }
 
 fn make_lookup(plan: &mut Plan, lookup: Lookup) {

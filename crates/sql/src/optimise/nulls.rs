@@ -1,7 +1,7 @@
 //! What NULLs do to a condition: the base of turning outer joins into inner ones.
 
 use expr::functions;
-use expr::{Datum, Expr};
+use expr::{Datum, Expr, FunctionId, Quantifier};
 
 use crate::catalog::SystemColumn;
 use crate::plan::{JoinKind, Node, Plan};
@@ -13,7 +13,10 @@ pub fn rejects_nulls(condition: &Expr, column: &dyn Fn(usize) -> bool) -> bool {
         Expr::Or(list) => list.iter().all(|part| rejects_nulls(part, column)),
         Expr::IsNull { arg, negated: true } => is_null_with(arg, column),
         Expr::IsBool { arg, value: Some(_), negated: false } => is_null_with(arg, column),
-        Expr::Not(arg) => is_null_with(arg, column),
+        // Over an empty array ANY is false and ALL is true, also for NULL.
+        Expr::AnyAll { left, operator, quantifier: Quantifier::Any, .. } if is_strict(*operator) => {
+            is_null_with(left, column) || is_null_with(condition, column)
+        }
         Expr::Const { value: Datum::Bool(false) | Datum::Null, .. } => true,
         other => is_null_with(other, column),
     }
@@ -24,16 +27,20 @@ pub fn is_null_with(expr: &Expr, column: &dyn Fn(usize) -> bool) -> bool {
     match expr {
         Expr::Column { index, .. } => column(*index),
         Expr::Const { value, .. } => value.is_null(),
-        Expr::Call { function, args, .. } => {
-            functions::by_id(*function).is_some_and(|entry| entry.strict)
-                && args.iter().any(|arg| is_null_with(arg, column))
-        }
+        Expr::Call { function, args, .. } => is_strict(*function) && args.iter().any(|arg| is_null_with(arg, column)),
         Expr::Cast { arg, .. } | Expr::Not(arg) | Expr::Field { arg, .. } => is_null_with(arg, column),
-        Expr::InList { left, .. } | Expr::AnyAll { left, .. } => is_null_with(left, column),
-        Expr::Subscript { array, .. } | Expr::Slice { array, .. } => is_null_with(array, column),
+        Expr::InList { left, .. } => is_null_with(left, column),
+        Expr::AnyAll { array, .. } | Expr::Subscript { array, .. } | Expr::Slice { array, .. } => {
+            is_null_with(array, column)
+        }
         Expr::And(list) | Expr::Or(list) => !list.is_empty() && list.iter().all(|part| is_null_with(part, column)),
         _ => false,
     }
+}
+
+/// Is the function's result NULL whenever an argument is?
+pub fn is_strict(function: FunctionId) -> bool {
+    functions::by_id(function).is_some_and(|entry| entry.strict && !entry.returns_set)
 }
 
 /// Is this output column never NULL?
@@ -51,6 +58,7 @@ pub fn is_not_null(plan: &Plan, column: usize) -> bool {
         Node::Sort { input, .. }
         | Node::Limit { input, .. }
         | Node::Distinct { input, .. }
+        | Node::InitPlan { body: input, .. }
         | Node::LockRows { input, .. } => is_not_null(input, column),
         Node::Project { input, exprs } => is_never_null(&exprs[column], input),
         Node::Values { rows } => {

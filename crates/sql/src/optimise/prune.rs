@@ -7,7 +7,7 @@ use expr::Expr;
 
 use super::{deeper, take};
 use crate::plan::expression::{columns, is_volatile, map_columns};
-use crate::plan::{ApplyKind, JoinKind, KeyRanges, Node, Plan, Scan, SetExpr, SetKind, WindowFunction};
+use crate::plan::{ApplyKind, JoinKind, Node, Plan, Scan, SetExpr, SetKind, WindowFunction};
 
 pub fn prune(plan: &mut Plan) {
     exact(plan);
@@ -151,6 +151,12 @@ fn keep(plan: &mut Plan, needed: &[bool]) -> Places {
             plan.fields.clone_from(&body.fields);
             places
         }
+        Node::InitPlan { value, body, .. } => {
+            exact(value);
+            let places = deeper(|| keep(body, needed));
+            plan.fields.clone_from(&body.fields);
+            places
+        }
         // All columns of the inputs matter: they are compared, or written.
         node => {
             for input in node.inputs_mut() {
@@ -280,22 +286,12 @@ fn keep_of_lookup(plan: &mut Plan, needed: &[bool]) -> Places {
     wanted.resize(outer + inner, false);
     condition.iter().for_each(|condition| read(&mut wanted, condition));
     let (of_outer, of_inner) = wanted.split_at_mut(outer);
-    if let KeyRanges::Some(ranges) = &scan.ranges {
-        for range in ranges {
-            range.equal.iter().for_each(|expr| read(of_outer, expr));
-            range.lower.iter().chain(&range.upper).for_each(|(expr, _)| read(of_outer, expr));
-        }
-    }
+    scan.ranges.exprs_mut(&mut |expr| read(of_outer, expr));
     let is_filter = matches!(kind, JoinKind::Semi | JoinKind::Anti);
     let mut inner_fields = if is_filter { vec![unread(); inner] } else { plan.fields[outer..].to_vec() };
     let inner_places = keep_of_scan(scan, &mut inner_fields, of_inner);
     let outer_places = deeper(|| keep(input, of_outer));
-    if let KeyRanges::Some(ranges) = &mut scan.ranges {
-        for range in ranges {
-            range.equal.iter_mut().for_each(|expr| moved(expr, &outer_places));
-            range.lower.iter_mut().chain(&mut range.upper).for_each(|(expr, _)| moved(expr, &outer_places));
-        }
-    }
+    scan.ranges.exprs_mut(&mut |expr| moved(expr, &outer_places));
     let offset = input.fields.len();
     let places: Places = outer_places
         .iter()
@@ -319,7 +315,7 @@ fn keep_of_apply(plan: &mut Plan, needed: &[bool]) -> Places {
     let Node::Apply(apply) = &mut plan.node else { unreachable!("the caller has looked") };
     let outer = apply.outer.fields.len();
     let lateral = matches!(apply.kind, ApplyKind::Lateral { .. });
-    if !lateral && !needed[outer] && !apply.inner.has_effects() {
+    if !lateral && !needed[outer] && !apply.inner.has_effects() && !apply.inner.any_expr(is_volatile) {
         // Nobody reads what the subquery says.
         let inner = take(&mut apply.outer);
         *plan = inner;

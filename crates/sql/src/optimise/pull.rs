@@ -25,9 +25,7 @@ pub fn pull_conditions(plan: &mut Plan, slots: &[usize]) -> Option<Vec<Expr>> {
 }
 
 pub fn refers_to_slots(plan: &Plan, slots: &[usize]) -> bool {
-    let mut found = false;
-    plan.all_exprs(&mut |expr| found = found || has_slot(expr, slots));
-    found
+    plan.any_expr(|expr| has_slot(expr, slots))
 }
 
 pub fn has_slot(expr: &Expr, slots: &[usize]) -> bool {

@@ -7,8 +7,12 @@ use expr::{Datum, Expr};
 
 use super::nulls::rejects_nulls;
 use super::{deeper, make_empty, take};
-use crate::plan::expression::{columns, conjunction, conjuncts, contains, is_volatile, map_columns, substitute};
+use crate::plan::expression::{
+    columns, conjunction, conjuncts, contains, is_volatile, map_columns, parts, substitute, walk,
+};
 use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan, SetExpr, SetKind};
+
+const COPIED_NODES_MAX: usize = 1000;
 
 pub fn push_filters(plan: &mut Plan) {
     push(plan, Vec::new());
@@ -26,7 +30,8 @@ fn push_into(plan: &mut Plan, mut conditions: Vec<Expr>) {
     let above = match &mut plan.node {
         Node::Filter { input, condition } => {
             let condition = std::mem::replace(condition, crate::plan::expression::boolean(true));
-            conditions.extend(conjuncts(condition));
+            // The inner condition comes first: the outer ones may fail for rows that it removes.
+            conditions.splice(..0, conjuncts(condition));
             conditions.retain(|condition| !matches!(condition, Expr::Const { value: Datum::Bool(true), .. }));
             // The columns may have been renamed on the way up; their names belong to whoever is on top.
             let fields = std::mem::take(&mut plan.fields);
@@ -45,8 +50,7 @@ fn push_into(plan: &mut Plan, mut conditions: Vec<Expr>) {
             return;
         }
         Node::Project { input, exprs } => {
-            let (mut down, up) =
-                split(conditions, |condition| !refers_to(condition, |index| is_volatile(&exprs[index])));
+            let (mut down, up) = split(conditions, |condition| passes_projection(condition, exprs));
             down.iter_mut().for_each(|condition| substitute(condition, exprs));
             push(input, down);
             up
@@ -105,6 +109,11 @@ fn push_into(plan: &mut Plan, mut conditions: Vec<Expr>) {
             push(body, conditions);
             return;
         }
+        Node::InitPlan { value, body, .. } => {
+            push(value, Vec::new());
+            push(body, conditions);
+            return;
+        }
         node => {
             for input in node.inputs_mut() {
                 push(input, Vec::new());
@@ -117,6 +126,14 @@ fn push_into(plan: &mut Plan, mut conditions: Vec<Expr>) {
         let input = Box::new(take(plan));
         *plan = Plan::new(Node::Filter { input, condition }, fields);
     }
+}
+
+/// May a condition move below a projection? It then holds copies of the expressions that it refers to, and copies of
+/// copies would double with each level of `SELECT a + a AS a FROM (…)`.
+fn passes_projection(condition: &Expr, exprs: &[Expr]) -> bool {
+    let mut added = 0;
+    columns(condition, &mut |index| parts(&exprs[index], &mut |part| walk(part, &mut |_| added += 1)));
+    added <= COPIED_NODES_MAX && !refers_to(condition, |index| is_volatile(&exprs[index]))
 }
 
 fn is_never_true(condition: &Expr) -> bool {
@@ -171,19 +188,6 @@ fn push_join(join: &mut Join, conditions: Vec<Expr>) -> Vec<Expr> {
     }
     let on: Vec<Expr> = join.condition.take().into_iter().flat_map(conjuncts).collect();
     let (mut to_left, mut to_right, mut stay, mut above) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    for condition in conditions {
-        let side = side_of(&condition, left);
-        let volatile = is_volatile(&condition);
-        match (join.kind, side) {
-            _ if volatile => above.push(condition),
-            (JoinKind::Inner, Side::Left | Side::None) => to_left.push(condition),
-            (JoinKind::Inner, Side::Right) => to_right.push(condition),
-            (JoinKind::Inner, Side::Both) => stay.push(condition),
-            (JoinKind::Left | JoinKind::Semi | JoinKind::Anti, Side::Left | Side::None) => to_left.push(condition),
-            (JoinKind::Right, Side::Right | Side::None) => to_right.push(condition),
-            _ => above.push(condition),
-        }
-    }
     for condition in on {
         let side = side_of(&condition, left);
         let volatile = is_volatile(&condition);
@@ -195,6 +199,19 @@ fn push_join(join: &mut Join, conditions: Vec<Expr>) -> Vec<Expr> {
             }
             (JoinKind::Inner | JoinKind::Semi, Side::None) => to_left.push(condition),
             _ => stay.push(condition),
+        }
+    }
+    for condition in conditions {
+        let side = side_of(&condition, left);
+        let volatile = is_volatile(&condition);
+        match (join.kind, side) {
+            _ if volatile => above.push(condition),
+            (JoinKind::Inner, Side::Left | Side::None) => to_left.push(condition),
+            (JoinKind::Inner, Side::Right) => to_right.push(condition),
+            (JoinKind::Inner, Side::Both) => stay.push(condition),
+            (JoinKind::Left | JoinKind::Semi | JoinKind::Anti, Side::Left | Side::None) => to_left.push(condition),
+            (JoinKind::Right, Side::Right | Side::None) => to_right.push(condition),
+            _ => above.push(condition),
         }
     }
     to_right.iter_mut().for_each(|condition| map_columns(condition, &mut |index| index - left));
@@ -216,7 +233,7 @@ fn push_apply(apply: &mut Apply, conditions: Vec<Expr>) -> Vec<Expr> {
             *left_join = false;
         }
         if !*left_join {
-            conditions.extend(condition.take().into_iter().flat_map(conjuncts));
+            conditions.splice(..0, condition.take().into_iter().flat_map(conjuncts));
         }
     }
     let lateral = match &apply.kind {

@@ -1,82 +1,211 @@
-//! Conditions that an index can answer: a column compared with something that is the same for the whole scan.
+//! Search arguments: conditions that compare a column with something that is the same for the whole scan.
 
-use expr::{CastMethod, Datum, Expr, FunctionId, Quantifier, SqlType, operators};
+use expr::{Datum, Expr, FunctionId, Quantifier, SqlType, operators};
 
 use crate::catalog::{ColumnId, IndexDescriptor, IndexState, TableDescriptor};
-use crate::plan::Scan;
-use crate::plan::expression::{boolean, is_row_free, is_volatile, type_of};
+use crate::plan::expression::{boolean, is_row_free, is_volatile};
+use crate::plan::failure::keeps_value;
+use crate::plan::{Conversion, JoinKind, KeyBound, KeyMatch, Node, Plan, Scan, like_prefix};
 
 /// One condition on one column.
 #[derive(Clone, Debug)]
 pub struct Sarg {
     pub column: ColumnId,
     pub kind: SargKind,
-    /// Which of the conditions it is.
+    /// The position of the condition that it comes from.
     pub condition: usize,
-    /// It says all that the condition says: the rows of the range need not be looked at again.
+    /// It is equivalent to the condition, so the rows of its range need no filter.
     pub exact: bool,
 }
 
 #[derive(Clone, Debug)]
 pub enum SargKind {
-    /// Equal to one of these; a single one for plain equality.
-    In(Vec<Expr>),
-    /// Above this (or equal to it).
-    Lower(Expr, bool),
-    Upper(Expr, bool),
-    /// Nothing can meet the condition.
-    Never,
+    Match(KeyMatch),
+    Bound(KeyBound),
 }
 
-/// Longer lists are walked, not looked up one by one.
-const LIST_MAX: usize = 10_000;
+impl Sarg {
+    /// The value that the column must equal, if that is what it says.
+    pub fn value(&self) -> Option<&Expr> {
+        match &self.kind {
+            SargKind::Match(KeyMatch::Value(value)) => Some(value),
+            _ => None,
+        }
+    }
+}
 
-/// All sargs among conditions over these columns of a table.
-pub fn sargs(table: &TableDescriptor, columns: &[ColumnId], conditions: &[Expr]) -> Vec<Sarg> {
-    let over = Over { table, columns };
-    let mut out = Vec::new();
-    for (number, condition) in conditions.iter().enumerate() {
-        let mut found = |column: usize, kind: SargKind, exact: bool| {
-            out.push(Sarg { column: columns[column], kind, condition: number, exact });
+/// The columns of a scan, which conditions refer to by position.
+#[derive(Clone, Copy)]
+pub struct Columns<'t> {
+    pub table: &'t TableDescriptor,
+    pub ids: &'t [ColumnId],
+}
+
+impl<'t> Columns<'t> {
+    pub fn of(scan: &'t Scan) -> Columns<'t> {
+        Columns { table: &scan.table, ids: &scan.columns }
+    }
+
+    /// All search arguments among `conditions`, which are numbered from `first`.
+    pub fn sargs<'e>(self, conditions: impl IntoIterator<Item = &'e Expr>, first: usize) -> Vec<Sarg> {
+        let mut out = Vec::new();
+        for (number, condition) in conditions.into_iter().enumerate() {
+            self.search(condition, &mut |column, kind, exact| {
+                out.push(Sarg { column, kind, condition: first + number, exact });
+            });
+        }
+        out
+    }
+
+    fn search(self, condition: &Expr, found: &mut dyn FnMut(ColumnId, SargKind, bool)) -> Option<()> {
+        let is_equality = |function| operators::by_function(function).is_some_and(|operator| operator.name == "=");
+        let (column, kind) = match condition {
+            Expr::Call { function, args, .. } => {
+                let [left, right] = &args[..] else { return None };
+                return match is_free(right) {
+                    true => self.comparison(*function, left, right, found),
+                    false if is_free(left) => self.comparison(operators::commutator(*function)?, right, left, found),
+                    false => None,
+                };
+            }
+            Expr::InList { left, list, equals, negated: false } if is_equality(*equals) && list.iter().all(is_free) => {
+                let column = self.matched(left, list.first()?.ty())?;
+                (column, SargKind::Match(KeyMatch::OneOf(list.clone())))
+            }
+            Expr::AnyAll { left, array, operator, quantifier: Quantifier::Any }
+                if is_equality(*operator) && is_free(array) =>
+            {
+                let column = self.matched(left, array.ty().element()?)?;
+                (column, SargKind::Match(KeyMatch::AnyOf((**array).clone())))
+            }
+            Expr::IsNull { arg, negated } => {
+                let column = self.table.column(self.plain(arg)?).filter(|column| !column.not_null)?;
+                (column.id, if *negated { SargKind::Bound(KeyBound::NotNull) } else { SargKind::Match(KeyMatch::Null) })
+            }
+            Expr::IsBool { arg, value: Some(value), negated: false } => (self.plain(arg)?, is(*value)),
+            Expr::Not(arg) => (self.plain(arg)?, is(false)),
+            other => (self.plain(other)?, is(true)),
         };
-        match condition {
-            Expr::Call { function, args, .. } if args.len() == 2 => {
-                over.comparison(*function, &args[0], &args[1], &mut found)
+        found(column, kind, true);
+        Some(())
+    }
+
+    fn comparison(
+        self,
+        function: FunctionId,
+        operand: &Expr,
+        value: &Expr,
+        found: &mut dyn FnMut(ColumnId, SargKind, bool),
+    ) -> Option<()> {
+        let (column, conversion) = self.compared(operand, value.ty())?;
+        let exact = conversion != Conversion::Widened;
+        let lower = |inclusive| SargKind::Bound(KeyBound::Lower { value: value.clone(), inclusive });
+        let upper = |inclusive| SargKind::Bound(KeyBound::Upper { value: value.clone(), inclusive });
+        match operators::by_function(function)?.name {
+            "=" if exact => found(column, SargKind::Match(KeyMatch::Value(value.clone())), true),
+            "=" => {
+                found(column, lower(true), false);
+                found(column, upper(true), false);
             }
-            Expr::InList { left, list, equals, negated: false } if list.len() <= LIST_MAX => {
-                over.membership(left, list, *equals, &mut found);
-            }
-            Expr::AnyAll { left, array, operator, quantifier: Quantifier::Any } => {
-                if let Some(list) = elements(array) {
-                    over.membership(left, &list, *operator, &mut found);
-                }
-            }
-            Expr::Column { index, .. } => found(*index, SargKind::In(vec![boolean(true)]), true),
-            Expr::Not(arg) => {
-                if let Expr::Column { index, .. } = **arg {
-                    found(index, SargKind::In(vec![boolean(false)]), true);
-                }
+            name @ (">" | ">=") => found(column, lower(name == ">="), exact),
+            name @ ("<" | "<=") => found(column, upper(name == "<="), exact),
+            "~~" if value.ty().base() == SqlType::TEXT && may_have_prefix(value) => {
+                found(column, SargKind::Bound(KeyBound::Like(value.clone())), false);
             }
             _ => {}
         }
+        Some(())
     }
-    out
+
+    /// The column that `operand` is, if a value of type `value` equals at most one of its keys.
+    pub fn matched(self, operand: &Expr, value: SqlType) -> Option<ColumnId> {
+        let (column, conversion) = self.compared(operand, value)?;
+        (conversion != Conversion::Widened).then_some(column)
+    }
+
+    /// The column that `operand` is, if the order of its keys serves a comparison with a value of type `value`.
+    fn compared(self, operand: &Expr, value: SqlType) -> Option<(ColumnId, Conversion)> {
+        let column = match operand {
+            // The cast is the conversion that the comparison of the two types makes itself.
+            Expr::Cast { arg, ty, .. } if *ty == value.base() && is_later_datetime(arg.ty().base(), *ty) => {
+                self.plain(arg)?
+            }
+            other => self.plain(other)?,
+        };
+        Some((column, Conversion::between(self.table.column(column)?.ty, value)?))
+    }
+
+    fn plain(self, expr: &Expr) -> Option<ColumnId> {
+        plain_column(expr).map(|index| self.ids[index])
+    }
 }
 
-/// Is there an index, unique with no NULLs in the way, whose columns all have one value: at most one row?
+/// The input column that an expression is, perhaps as a value of a wider type.
+pub fn plain_column(expr: &Expr) -> Option<usize> {
+    match expr {
+        Expr::Column { index, .. } => Some(*index),
+        Expr::Cast { arg, .. } if keeps_value(expr) => plain_column(arg),
+        _ => None,
+    }
+}
+
+/// Is a value of type `from` converted to `to` when the two are compared?
+pub fn is_later_datetime(from: SqlType, to: SqlType) -> bool {
+    matches!(
+        (from, to),
+        (SqlType::DATE, SqlType::TIMESTAMP | SqlType::TIMESTAMPTZ) | (SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ)
+    )
+}
+
+fn is(value: bool) -> SargKind {
+    SargKind::Match(KeyMatch::Value(boolean(value)))
+}
+
+fn is_free(expr: &Expr) -> bool {
+    is_row_free(expr) && !is_volatile(expr)
+}
+
+fn may_have_prefix(pattern: &Expr) -> bool {
+    match pattern {
+        Expr::Const { value: Datum::Text(pattern), .. } => !like_prefix(pattern).is_empty(),
+        _ => true,
+    }
+}
+
+/// The search arguments of a scan's filter.
+pub fn of_scan(scan: &Scan) -> Vec<Sarg> {
+    Columns::of(scan).sargs(scan.filter.iter().flat_map(conditions_of), 0)
+}
+
+/// Does the filter give a value to each column of a unique index, so that at most one row passes?
 pub fn is_single_row(scan: &Scan) -> bool {
-    let Some(filter) = &scan.filter else { return false };
-    let sargs = sargs(&scan.table, &scan.columns, conditions_of(filter));
-    usable(scan)
-        .any(|index| index.unique && index.columns.iter().all(|part| has_one_value(&sargs, part.column).is_some()))
+    let sargs = of_scan(scan);
+    usable(scan).any(|index| index.unique && index.columns.iter().all(|part| value_of(&sargs, part.column).is_some()))
 }
 
-/// Is there an index whose first column is compared for equality with a value of this kind?
+/// Is there an index whose first column must equal a value of this kind?
 pub fn finds_by(scan: &Scan, value: &dyn Fn(&Expr) -> bool) -> bool {
-    let Some(filter) = &scan.filter else { return false };
-    let sargs = sargs(&scan.table, &scan.columns, conditions_of(filter));
-    usable(scan)
-        .any(|index| index.columns.first().and_then(|part| has_one_value(&sargs, part.column)).is_some_and(value))
+    let sargs = of_scan(scan);
+    usable(scan).any(|index| index.columns.first().and_then(|part| value_of(&sargs, part.column)).is_some_and(value))
+}
+
+/// Does this output column come, unchanged, from an index column of a table that conditions on it are pushed down to?
+pub fn is_indexed(plan: &Plan, column: usize) -> bool {
+    match &plan.node {
+        Node::Scan(scan) => {
+            usable(scan).flat_map(|index| &index.columns).any(|part| part.column == scan.columns[column])
+        }
+        Node::Filter { input, .. } | Node::Sort { input, limit: None, .. } | Node::InitPlan { body: input, .. } => {
+            is_indexed(input, column)
+        }
+        Node::Project { input, exprs } => plain_column(&exprs[column]).is_some_and(|column| is_indexed(input, column)),
+        Node::Apply(apply) => column < apply.outer.width() && is_indexed(&apply.outer, column),
+        Node::Join(join) => match column.checked_sub(join.left.width()) {
+            None => join.kind != JoinKind::Full && is_indexed(&join.left, column),
+            Some(column) => join.kind != JoinKind::Full && is_indexed(&join.right, column),
+        },
+        _ => false,
+    }
 }
 
 pub fn conditions_of(filter: &Expr) -> &[Expr] {
@@ -86,255 +215,11 @@ pub fn conditions_of(filter: &Expr) -> &[Expr] {
     }
 }
 
+/// The indexes that a scan may read.
 pub fn usable(scan: &Scan) -> impl Iterator<Item = &IndexDescriptor> {
     scan.table.indexes.iter().filter(|index| index.state == IndexState::Public)
 }
 
-fn has_one_value(sargs: &[Sarg], column: ColumnId) -> Option<&Expr> {
-    sargs.iter().find_map(|sarg| match &sarg.kind {
-        SargKind::In(values) if sarg.column == column && values.len() == 1 => values.first(),
-        _ => None,
-    })
-}
-
-fn is_free(expr: &Expr) -> bool {
-    is_row_free(expr) && !is_volatile(expr)
-}
-
-/// A column of the scan, also where it is only seen as another type of the same representation.
-fn plain_column(expr: &Expr) -> Option<usize> {
-    match expr {
-        Expr::Column { index, .. } => Some(*index),
-        Expr::Cast { arg, method: CastMethod::Relabel, ty, .. } if is_text(*ty) && is_text(type_of(arg)) => {
-            plain_column(arg)
-        }
-        _ => None,
-    }
-}
-
-fn is_text(ty: SqlType) -> bool {
-    matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR)
-}
-
-struct Over<'t> {
-    table: &'t TableDescriptor,
-    columns: &'t [ColumnId],
-}
-
-impl Over<'_> {
-    fn column_type(&self, column: usize) -> Option<SqlType> {
-        self.table.column(self.columns[column]).map(|column| column.ty.base())
-    }
-
-    fn comparison(
-        &self,
-        function: FunctionId,
-        left: &Expr,
-        right: &Expr,
-        found: &mut dyn FnMut(usize, SargKind, bool),
-    ) {
-        let (column, value, function) = match (plain_column(left), plain_column(right)) {
-            (Some(column), _) if is_free(right) => (column, right, function),
-            (_, Some(column)) if is_free(left) => match operators::commutator(function) {
-                Some(mirrored) => (column, left, mirrored),
-                None => return,
-            },
-            _ => return,
-        };
-        let (Some(operator), Some(ty)) = (operators::by_function(function), self.column_type(column)) else { return };
-        if !is_ordering(ty) {
-            return;
-        }
-        match operator.name {
-            "=" => match converted(value, ty) {
-                Converted::Value(value) => found(column, SargKind::In(vec![value]), true),
-                Converted::Never => found(column, SargKind::Never, true),
-                Converted::No => {}
-            },
-            "<" | "<=" | ">" | ">=" => {
-                let inclusive = operator.name.ends_with('=');
-                match converted(value, ty) {
-                    Converted::Value(value) if operator.name.starts_with('<') => {
-                        found(column, SargKind::Upper(value, inclusive), true);
-                    }
-                    Converted::Value(value) => found(column, SargKind::Lower(value, inclusive), true),
-                    Converted::Never if is_null(value) => found(column, SargKind::Never, true),
-                    _ => {}
-                }
-            }
-            "~~" if is_text(ty) => like(column, value, found),
-            _ => {}
-        }
-    }
-
-    fn membership(&self, left: &Expr, list: &[Expr], equals: FunctionId, found: &mut dyn FnMut(usize, SargKind, bool)) {
-        let Some(column) = plain_column(left) else { return };
-        let Some(ty) = self.column_type(column).filter(|ty| is_ordering(*ty)) else { return };
-        if operators::by_function(equals).is_none_or(|operator| operator.name != "=") || !list.iter().all(is_free) {
-            return;
-        }
-        let mut values = Vec::with_capacity(list.len());
-        for value in list {
-            match converted(value, ty) {
-                Converted::Value(value) => values.push(value),
-                Converted::Never => {}
-                Converted::No => return,
-            }
-        }
-        if values.is_empty() {
-            found(column, SargKind::Never, true);
-        } else {
-            found(column, SargKind::In(values), true);
-        }
-    }
-}
-
-/// Types whose operators `=`, `<` … order values as keys are ordered.
-fn is_ordering(ty: SqlType) -> bool {
-    matches!(
-        ty,
-        SqlType::BOOL
-            | SqlType::INT2
-            | SqlType::INT4
-            | SqlType::INT8
-            | SqlType::FLOAT4
-            | SqlType::FLOAT8
-            | SqlType::NUMERIC
-            | SqlType::TEXT
-            | SqlType::VARCHAR
-            | SqlType::BPCHAR
-            | SqlType::NAME
-            | SqlType::BYTEA
-            | SqlType::DATE
-            | SqlType::TIME
-            | SqlType::TIMETZ
-            | SqlType::TIMESTAMP
-            | SqlType::TIMESTAMPTZ
-            | SqlType::INTERVAL
-            | SqlType::UUID
-            | SqlType::OID
-            | SqlType::JSONB
-            | SqlType::CHAR
-    )
-}
-
-fn is_null(expr: &Expr) -> bool {
-    matches!(expr, Expr::Const { value: Datum::Null, .. })
-}
-
-pub enum Converted {
-    /// The value as one of the column's type.
-    Value(Expr),
-    /// No value of the column's type equals it.
-    Never,
-    No,
-}
-
-/// A value to look for among keys of type `ty`: keys are bytes, so it must be of that very type.
-pub fn converted(value: &Expr, ty: SqlType) -> Converted {
-    if is_null(value) {
-        return Converted::Never;
-    }
-    let given = type_of(value).base();
-    if given == ty || is_text(given) && is_text(ty) || is_oid(given) && is_oid(ty) {
-        return Converted::Value(value.clone());
-    }
-    let width = |ty: SqlType| match ty {
-        SqlType::INT2 => Some(2),
-        SqlType::INT4 => Some(4),
-        SqlType::INT8 => Some(8),
-        _ => None,
-    };
-    let (Some(from), Some(to)) = (width(given), width(ty)) else { return Converted::No };
-    if let Expr::Const { value, .. } = value {
-        let number = match value {
-            Datum::Int2(n) => i64::from(*n),
-            Datum::Int4(n) => i64::from(*n),
-            Datum::Int8(n) => *n,
-            _ => return Converted::No,
-        };
-        let fitting = match ty {
-            SqlType::INT2 => i16::try_from(number).ok().map(Datum::Int2),
-            SqlType::INT4 => i32::try_from(number).ok().map(Datum::Int4),
-            _ => Some(Datum::Int8(number)),
-        };
-        return fitting.map_or(Converted::Never, |value| Converted::Value(Expr::Const { value, ty }));
-    }
-    if from > to {
-        return Converted::No;
-    }
-    let arg = Box::new(value.clone());
-    Converted::Value(Expr::Cast { arg, method: CastMethod::Function, ty, explicit: false })
-}
-
-fn is_oid(ty: SqlType) -> bool {
-    matches!(
-        ty,
-        SqlType::OID
-            | SqlType::REGCLASS
-            | SqlType::REGTYPE
-            | SqlType::REGPROC
-            | SqlType::REGPROCEDURE
-            | SqlType::REGNAMESPACE
-            | SqlType::REGROLE
-    )
-}
-
-/// The elements of an array that is written out.
-fn elements(array: &Expr) -> Option<Vec<Expr>> {
-    match array {
-        Expr::Array { elements, .. } if elements.len() <= LIST_MAX => {
-            let nested = elements.iter().any(|element| type_of(element).element().is_some());
-            (!nested).then(|| elements.clone())
-        }
-        Expr::Const { value: Datum::Array(array), .. }
-            if array.dimensions.len() <= 1 && array.elements.len() <= LIST_MAX =>
-        {
-            let element = |value: &Datum| Expr::Const { value: value.clone(), ty: array.element };
-            Some(array.elements.iter().map(element).collect())
-        }
-        _ => None,
-    }
-}
-
-/// `LIKE 'abc%'`: texts from `abc` up to, not including, `abd`.
-fn like(column: usize, pattern: &Expr, found: &mut dyn FnMut(usize, SargKind, bool)) {
-    let Expr::Const { value: Datum::Text(pattern), .. } = pattern else { return };
-    let mut prefix = String::new();
-    let mut chars = pattern.chars();
-    loop {
-        match chars.next() {
-            Some('%' | '_') | None => break,
-            Some('\\') => match chars.next() {
-                Some(escaped) => prefix.push(escaped),
-                None => return,
-            },
-            Some(plain) => prefix.push(plain),
-        }
-    }
-    if prefix.is_empty() {
-        return;
-    }
-    let text = |text: String| Expr::Const { value: Datum::text(text), ty: SqlType::TEXT };
-    let after = text_after(&prefix);
-    found(column, SargKind::Lower(text(prefix), true), false);
-    if let Some(after) = after {
-        found(column, SargKind::Upper(text(after), false), false);
-    }
-}
-
-/// The first text (by bytes) after all that begin with `prefix`.
-fn text_after(prefix: &str) -> Option<String> {
-    let mut chars: Vec<char> = prefix.chars().collect();
-    while let Some(last) = chars.pop() {
-        let next = match last {
-            '\u{d7ff}' => Some('\u{e000}'),
-            last => char::from_u32(last as u32 + 1),
-        };
-        if let Some(next) = next {
-            chars.push(next);
-            return Some(chars.into_iter().collect());
-        }
-    }
-    None
+fn value_of(sargs: &[Sarg], column: ColumnId) -> Option<&Expr> {
+    sargs.iter().filter(|sarg| sarg.column == column).find_map(Sarg::value)
 }

@@ -5,8 +5,13 @@ use expr::operators;
 use expr::{Datum, EvalContext, Expr, SqlType};
 
 use super::deeper;
+use super::nulls::is_strict;
+use super::sargs::conditions_of;
 use crate::plan::Plan;
-use crate::plan::expression::{boolean, constant, parts, parts_mut, same, type_of};
+use crate::plan::expression::{
+    boolean, conjuncts, constant, is_row_free, is_volatile, parts, parts_mut, same, type_of,
+};
+use crate::plan::failure::can_fail;
 
 pub fn simplify(plan: &mut Plan) {
     plan.node.exprs_mut(&mut simplify_expr);
@@ -27,15 +32,43 @@ pub fn simplify_expr(expr: &mut Expr) {
         }
         Expr::Or(list) => {
             let list = in_lists(flat(std::mem::take(list), false));
-            *expr = junction(list, false);
+            *expr = match junction(list, false) {
+                Expr::Or(list) => factored(list),
+                simpler => simpler,
+            };
         }
         Expr::Not(arg) => {
             if let Some(simpler) = negation(arg) {
                 *expr = simpler;
             }
         }
+        Expr::Call { function, args, ty } if args.iter().any(is_null) && is_strict(*function) => {
+            *expr = constant(Datum::Null, *ty);
+        }
         _ => fold(expr),
     }
+}
+
+fn is_null(expr: &Expr) -> bool {
+    matches!(expr, Expr::Const { value: Datum::Null, .. })
+}
+
+/// `(a AND b) OR (a AND c)` as `a AND (b OR c)`, where `a` can then be a join key or an index condition.
+fn factored(alternatives: Vec<Expr>) -> Expr {
+    let has = |alternative: &Expr, term: &Expr| conditions_of(alternative).iter().any(|other| same(other, term));
+    let is_common = |term: &&Expr| alternatives[1..].iter().all(|other| has(other, term)) && !can_fail(term);
+    let mut common: Vec<Expr> = conditions_of(&alternatives[0]).iter().filter(is_common).cloned().collect();
+    if common.is_empty() {
+        return Expr::Or(alternatives);
+    }
+    let rest = alternatives.into_iter().map(|alternative| {
+        let mut terms = conjuncts(alternative);
+        terms.retain(|term| !common.iter().any(|known| same(known, term)));
+        junction(terms, true)
+    });
+    let rest = junction(in_lists(flat(rest.collect(), false)), false);
+    common.push(rest);
+    junction(common, true)
 }
 
 /// Nested ANDs (ORs) as one list.
@@ -114,8 +147,7 @@ fn in_lists(list: Vec<Expr>) -> Vec<Expr> {
 
 /// `column = expression without columns`, or a list of such.
 fn is_equality_with_free_side(expr: &Expr) -> bool {
-    use crate::plan::expression::is_row_free;
-    match expr {
+    let has_shape = match expr {
         Expr::Call { function, args, .. } => match &args[..] {
             [left, right] => {
                 let equals = operators::by_function(*function).is_some_and(|operator| operator.name == "=");
@@ -125,7 +157,8 @@ fn is_equality_with_free_side(expr: &Expr) -> bool {
         },
         Expr::InList { left, list, negated: false, .. } => !is_row_free(left) && list.iter().all(is_row_free),
         _ => false,
-    }
+    };
+    has_shape && !is_volatile(expr)
 }
 
 /// NOT moved inside, where that says the same also for NULL.
@@ -135,6 +168,8 @@ fn negation(arg: &mut Expr) -> Option<Expr> {
         Expr::Const { value: Datum::Bool(value), .. } => boolean(!*value),
         Expr::Const { value: Datum::Null, .. } => constant(Datum::Null, SqlType::BOOL),
         Expr::Not(inner) => std::mem::replace(&mut **inner, none()),
+        // A row with some NULL fields is neither NULL nor NOT NULL.
+        Expr::IsNull { arg, .. } if arg.ty().base() == SqlType::RECORD => return None,
         Expr::IsNull { negated, .. }
         | Expr::IsBool { negated, .. }
         | Expr::IsDistinct { negated, .. }
@@ -178,12 +213,17 @@ fn all_constant(expr: &Expr) -> bool {
 /// Does the result depend on the arguments alone, not on settings, the catalog or the clock?
 fn is_foldable(expr: &Expr) -> bool {
     match expr {
-        Expr::Call { function, .. } => functions::by_id(*function)
+        Expr::Call { function, .. }
+        | Expr::AnyAll { operator: function, .. }
+        | Expr::InList { equals: function, .. }
+        | Expr::IsDistinct { equals: function, .. }
+        | Expr::NullIf { equals: function, .. } => functions::by_id(*function)
             .is_some_and(|entry| entry.volatility == Volatility::Immutable && !entry.returns_set),
         // Text forms of times and of floating point depend on settings, those of reg* types on the catalog.
         Expr::Cast { arg, ty, .. } => {
             let from = type_of(arg);
-            is_plain(from) && is_plain(*ty) && !(is_float(from) && ty.is_string())
+            let prints_float = is_float(element_of(from)) && element_of(*ty).is_string();
+            is_plain(element_of(from)) && is_plain(element_of(*ty)) && !prints_float
         }
         Expr::Row { .. } | Expr::Field { .. } => false,
         _ => true,
@@ -194,8 +234,11 @@ fn is_float(ty: SqlType) -> bool {
     matches!(ty.base(), SqlType::FLOAT4 | SqlType::FLOAT8)
 }
 
+fn element_of(ty: SqlType) -> SqlType {
+    ty.element().unwrap_or(ty)
+}
+
 fn is_plain(ty: SqlType) -> bool {
-    let ty = ty.element().unwrap_or(ty);
     matches!(
         ty.base(),
         SqlType::BOOL

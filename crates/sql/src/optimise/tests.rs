@@ -10,7 +10,7 @@ use std::fmt::Write;
 use expr::{Oid, SqlType, types};
 use keyspace::{IndexId, TableId};
 
-use super::optimise_traced;
+use super::{Planning, optimise_traced};
 use crate::SqlResult;
 use crate::bind::{self, Environment};
 use crate::catalog::{Catalog, IndexColumn, IndexDescriptor, IndexState, RelationKind, TableDescriptor, testing};
@@ -75,14 +75,15 @@ impl Story {
         }
         let fields = bound.plan.fields.clone();
         let mut failed = None;
-        let plan = optimise_traced(bound.plan, |pass, plan| {
+        let mut planning = Planning { slots: bound.slots, cancellation: &|| Ok(()) };
+        let plan = optimise_traced(bound.plan, &mut planning, |pass, plan| {
             let after = text(plan);
             if trace && after != before {
                 failed = failed.take().or(writeln!(out, "{pass}:\n{after}").err());
             }
             before = after;
             check(plan);
-        });
+        })?;
         assert_eq!(plan.fields, fields, "the columns of the result are as before");
         if !trace {
             writeln!(out, "{}", text(&plan))?;

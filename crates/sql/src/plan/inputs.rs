@@ -28,6 +28,7 @@ impl Node {
             Node::Apply(apply) => vec![&apply.outer, &apply.inner],
             Node::SetOperation { left, right, .. } => vec![left, right],
             Node::Recursive { base, step, .. } => vec![base, step],
+            Node::InitPlan { value, body, .. } => vec![value, body],
             Node::With { ctes, body } => ctes.iter().map(|cte| &cte.plan).chain([&**body]).collect(),
             Node::Insert(insert) => {
                 let conflicts = match &insert.on_conflict {
@@ -65,6 +66,7 @@ impl Node {
             Node::Apply(apply) => smallvec![&mut *apply.outer, &mut *apply.inner],
             Node::SetOperation { left, right, .. } => smallvec![&mut **left, &mut **right],
             Node::Recursive { base, step, .. } => smallvec![&mut **base, &mut **step],
+            Node::InitPlan { value, body, .. } => smallvec![&mut **value, &mut **body],
             Node::With { ctes, body } => ctes.iter_mut().map(|cte| &mut cte.plan).chain([&mut **body]).collect(),
             Node::Insert(insert) => {
                 let conflicts = match &mut insert.on_conflict {
@@ -149,6 +151,7 @@ impl Node {
             | Node::Recursive { .. }
             | Node::WorkingTable { .. }
             | Node::With { .. }
+            | Node::InitPlan { .. }
             | Node::CteScan { .. } => {}
             Node::LockRows { limit, .. } => limit.iter().for_each(visit),
         }
@@ -223,6 +226,7 @@ impl Node {
             | Node::Recursive { .. }
             | Node::WorkingTable { .. }
             | Node::With { .. }
+            | Node::InitPlan { .. }
             | Node::CteScan { .. } => {}
             Node::LockRows { limit, .. } => limit.iter_mut().for_each(visit),
         }
@@ -238,6 +242,28 @@ impl Plan {
         }
     }
 
+    /// Does `test` hold for an expression of the plan or of any below it?
+    pub fn any_expr(&self, test: impl Fn(&Expr) -> bool) -> bool {
+        let mut found = false;
+        self.all_exprs(&mut |expr| found = found || test(expr));
+        found
+    }
+
+    /// References to all its output columns.
+    pub(crate) fn columns(&self) -> Vec<Expr> {
+        self.fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect()
+    }
+
+    /// A join whose keys are not chosen yet.
+    pub(crate) fn join(kind: JoinKind, left: Plan, right: Plan, condition: Option<Expr>) -> Plan {
+        let mut fields = left.fields.clone();
+        if !matches!(kind, JoinKind::Semi | JoinKind::Anti) {
+            fields.extend(right.fields.iter().cloned());
+        }
+        let join = Join { kind, left: Box::new(left), right: Box::new(right), equal: Vec::new(), condition };
+        Plan::new(Node::Join(join), fields)
+    }
+
     /// Does it, or anything below it, change rows or lock them?
     pub fn has_effects(&self) -> bool {
         matches!(self.node, Node::Insert(_) | Node::Update(_) | Node::Delete(_) | Node::LockRows { .. })
@@ -246,22 +272,12 @@ impl Plan {
 }
 
 fn scan_exprs<'p>(scan: &'p Scan, visit: &mut dyn FnMut(&'p Expr)) {
-    if let KeyRanges::Some(ranges) = &scan.ranges {
-        for range in ranges {
-            range.equal.iter().for_each(&mut *visit);
-            range.lower.iter().chain(&range.upper).for_each(|(expr, _)| visit(expr));
-        }
-    }
+    scan.ranges.exprs(visit);
     scan.filter.iter().for_each(visit);
 }
 
 fn scan_exprs_mut(scan: &mut Scan, visit: &mut dyn FnMut(&mut Expr)) {
-    if let KeyRanges::Some(ranges) = &mut scan.ranges {
-        for range in ranges {
-            range.equal.iter_mut().for_each(&mut *visit);
-            range.lower.iter_mut().chain(&mut range.upper).for_each(|(expr, _)| visit(expr));
-        }
-    }
+    scan.ranges.exprs_mut(visit);
     scan.filter.iter_mut().for_each(visit);
 }
 

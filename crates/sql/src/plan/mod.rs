@@ -8,12 +8,15 @@
 mod deparse;
 pub mod explain;
 pub(crate) mod expression;
+pub(crate) mod failure;
 pub(crate) mod index;
 mod inputs;
+mod key_range;
 
 use std::sync::Arc;
 
 pub use explain::{ExplainStyle, explain};
+pub use key_range::{Conversion, KeyBound, KeyMatch, KeyRange, KeyRanges, like_prefix};
 
 use expr::{Aggregate, Expr, FunctionId, Oid, SortKey, SqlType};
 use keyspace::IndexId;
@@ -130,6 +133,12 @@ pub enum Node {
     CteScan {
         id: usize,
     },
+    /// Runs `value`, which returns one row of one column, and then `body` with that value in a parameter slot.
+    InitPlan {
+        slot: usize,
+        value: Box<Plan>,
+        body: Box<Plan>,
+    },
     /// Locks the rows of tables below it (`FOR UPDATE …`): `columns` locate each table's key columns in the input.
     LockRows {
         input: Box<Plan>,
@@ -158,24 +167,6 @@ pub struct Scan {
     /// Rows at most, when nothing above needs more (an upper bound to fetch by, not a semantic limit).
     pub limit_hint: Option<u64>,
     pub lock: Option<(LockMode, LockWait)>,
-}
-
-/// What part of an index. Expressions refer to no columns of the scan itself: constants, parameters, and in a
-/// `LookupJoin` the columns of the outer row.
-#[derive(Clone, Debug)]
-pub enum KeyRanges {
-    All,
-    /// Each: equality on the leading columns, then optionally bounds on the next one. Sorted and made disjoint when run.
-    Some(Vec<KeyRange>),
-    /// A condition is known to be false.
-    Nothing,
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct KeyRange {
-    pub equal: Vec<Expr>,
-    pub lower: Option<(Expr, bool)>,
-    pub upper: Option<(Expr, bool)>,
 }
 
 #[derive(Clone, Debug)]
@@ -219,6 +210,19 @@ pub struct JoinKey {
     pub left: Expr,
     pub right: Expr,
     pub equals: FunctionId,
+}
+
+impl JoinKey {
+    /// Is this the function of an `=` that holds exactly for the values that the executor hashes and sorts alike?
+    pub fn hashes(equals: FunctionId) -> bool {
+        expr::operators::by_function(equals).is_some_and(|operator| {
+            let is_one_family = |left: Oid| {
+                left == operator.right
+                    || Conversion::between(left.into(), operator.right.into()) == Some(Conversion::None)
+            };
+            operator.name == "=" && operator.can_hash && operator.left.is_some_and(is_one_family)
+        })
+    }
 }
 
 /// A subquery evaluated per row of the outer side. Output: the outer row, then what `kind` says.

@@ -75,7 +75,9 @@ impl Session {
             may_be_historic: true,
         };
         let mut bound = bind::bind(statement, environment)?;
-        bound.plan = optimise::optimise(bound.plan);
+        let mut planning = optimise::Planning { slots: bound.slots, cancellation: &|| self.watch.check() };
+        bound.plan = optimise::optimise(bound.plan, &mut planning)?;
+        bound.slots = planning.slots;
         Ok(Planned::new(validity, bound))
     }
 }

@@ -4,6 +4,7 @@
 //! computes is shown (with VERBOSE) as that node's output.
 
 pub mod json;
+mod key_ranges;
 mod text;
 mod title;
 
@@ -265,6 +266,7 @@ impl Viewer {
             Node::Recursive { .. } => Title::of("Recursive Union"),
             Node::WorkingTable { .. } => Title::of("WorkTable Scan"),
             Node::With { .. } => Title::of("With"),
+            Node::InitPlan { slot, .. } => Title::of("InitPlan").written(format!("InitPlan (returns ${})", slot + 1)),
             Node::CteScan { id } => {
                 let name = self.ctes.iter().find(|(known, _)| known == id).map_or("?", |(_, name)| name);
                 Title::of("CTE Scan").on(name, "CTE Name", name).with("Alias", name)
@@ -292,8 +294,8 @@ impl Viewer {
         let names = self.table_columns(&scan.table, &scan.columns);
         let index = scan.table.index(scan.index);
         match (&scan.ranges, index) {
-            (KeyRanges::Some(ranges), Some(index)) => {
-                details.push(("Index Cond", one(self.ranges(scan, index, ranges, outer))))
+            (KeyRanges::Some(_) | KeyRanges::Union(_), Some(_)) => {
+                details.push(("Index Cond", one(key_ranges::condition(scan, outer))));
             }
             (KeyRanges::Nothing, _) => details.push(("One-Time Filter", one("false".to_owned()))),
             _ => {}
@@ -307,6 +309,7 @@ impl Viewer {
         let is_whole = matches!(scan.ranges, KeyRanges::All | KeyRanges::Nothing);
         let (node, by) = match index {
             None => ("Seq Scan", None),
+            Some(_) if matches!(scan.ranges, KeyRanges::Union(_)) => ("Index Union Scan", None),
             Some(index) if is_primary && is_whole && (!scan.reverse || index.name.is_empty()) => ("Seq Scan", None),
             Some(index) if index.name.is_empty() => ("Row Id Scan", None),
             Some(index) if is_primary || !scan.is_covered() => ("Index Scan", Some(&*index.name)),
@@ -314,37 +317,6 @@ impl Viewer {
         };
         let alias = self.relations.name(&scan.table.name, &scan.columns);
         Title::of(node).towards(scan.reverse, by.is_some()).using(by).on_table(&scan.table.name, alias)
-    }
-
-    fn ranges(
-        &self,
-        scan: &Scan,
-        index: &crate::catalog::IndexDescriptor,
-        ranges: &[KeyRange],
-        outer: &[String],
-    ) -> String {
-        const SHOWN_MAX: usize = 10;
-        let one = |range: &KeyRange| {
-            let mut parts: Vec<String> = Vec::new();
-            for (part, value) in index.columns.iter().zip(&range.equal) {
-                parts.push(format!("({} = {})", column_name(&scan.table, part.column), expression(value, outer)));
-            }
-            if let Some(part) = index.columns.get(range.equal.len()) {
-                let name = column_name(&scan.table, part.column);
-                if let Some((value, inclusive)) = &range.lower {
-                    parts.push(format!("({name} >{} {})", if *inclusive { "=" } else { "" }, expression(value, outer)));
-                }
-                if let Some((value, inclusive)) = &range.upper {
-                    parts.push(format!("({name} <{} {})", if *inclusive { "=" } else { "" }, expression(value, outer)));
-                }
-            }
-            parts.join(" AND ")
-        };
-        let mut shown: Vec<String> = ranges.iter().take(SHOWN_MAX).map(one).collect();
-        if ranges.len() > SHOWN_MAX {
-            shown.push(format!("… ({} ranges)", ranges.len()));
-        }
-        shown.join(" OR ")
     }
 
     fn join(&self, join: &Join, details: &mut Vec<Detail>) -> Title {
@@ -442,7 +414,7 @@ impl Viewer {
                 names
             }
             Node::SetOperation { left, .. } => self.names(left),
-            Node::With { body, .. } => self.names(body),
+            Node::With { body, .. } | Node::InitPlan { body, .. } => self.names(body),
             _ => plan.fields.iter().map(|field| field.name.clone()).collect(),
         }
     }

@@ -1,0 +1,78 @@
+//! Which expressions can raise an error for some rows and not for others.
+//!
+//! Such an expression must not be evaluated for rows that the query as written would never give it: `val::int` is fine
+//! for the rows of `WHERE kind = 'number'`, and fails for the others.
+
+use expr::functions::{self, Volatility};
+use expr::{Aggregate, CastMethod, Expr, FunctionId, SqlType, operators};
+
+use super::expression::parts;
+
+/// False only if evaluation is known to succeed for every row, or to fail for all rows alike.
+pub fn can_fail(expr: &Expr) -> bool {
+    let is_total = match expr {
+        Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. } => return false,
+        Expr::Cast { arg, .. } if matches!(**arg, Expr::Const { .. }) => return false,
+        Expr::Cast { arg, ty, .. } => keeps_value(expr) || ty.base() == SqlType::TEXT && arg.ty().is_string(),
+        Expr::Call { function, .. }
+        | Expr::AnyAll { operator: function, .. }
+        | Expr::InList { equals: function, .. }
+        | Expr::IsDistinct { equals: function, .. }
+        | Expr::NullIf { equals: function, .. } => is_total(*function),
+        Expr::And(_)
+        | Expr::Or(_)
+        | Expr::Not(_)
+        | Expr::IsNull { .. }
+        | Expr::IsBool { .. }
+        | Expr::Case { .. }
+        | Expr::Coalesce { .. }
+        | Expr::Extreme { .. }
+        | Expr::Row { .. }
+        | Expr::Field { .. }
+        | Expr::Subscript { .. } => true,
+        _ => false,
+    };
+    let mut fails = !is_total;
+    parts(expr, &mut |part| fails = fails || can_fail(part));
+    fails
+}
+
+/// The same for the aggregate function itself, apart from its arguments.
+pub fn aggregate_can_fail(aggregate: &Aggregate) -> bool {
+    let Some(entry) = expr::aggregates::by_kind(aggregate.function) else { return true };
+    let argument = aggregate.args.first().map_or(SqlType::VOID, |arg| arg.ty().base());
+    match entry.function.name {
+        "count" | "min" | "max" | "bool_and" | "bool_or" | "every" | "string_agg" | "json_agg" | "jsonb_agg" => false,
+        "sum" | "avg" => !matches!(argument, SqlType::INT2 | SqlType::INT4 | SqlType::INT8 | SqlType::NUMERIC),
+        "array_agg" => argument.element().is_some(),
+        _ => true,
+    }
+}
+
+/// Is this a cast that gives every value another type and leaves it, and the order of values, as it is?
+pub fn keeps_value(expr: &Expr) -> bool {
+    use SqlType as T;
+    let Expr::Cast { arg, ty, method, .. } = expr else { return false };
+    let widens = matches!(
+        (arg.ty().base(), ty.base()),
+        (T::TEXT | T::VARCHAR | T::NAME, T::TEXT | T::VARCHAR)
+            | (T::INT2, T::INT4 | T::INT8 | T::NUMERIC | T::FLOAT4 | T::FLOAT8)
+            | (T::INT4, T::INT8 | T::NUMERIC | T::FLOAT8)
+            | (T::INT8, T::NUMERIC)
+            | (T::FLOAT4, T::FLOAT8)
+    );
+    // A modifier shortens or rounds.
+    ty.typmod < 0 && *method != CastMethod::InOut && (widens || arg.ty().base() == *ty)
+}
+
+fn is_total(function: FunctionId) -> bool {
+    if let Some(operator) = operators::by_function(function) {
+        return matches!(
+            operator.name,
+            "=" | "<>" | "<" | "<=" | ">" | ">=" | "~~" | "!~~" | "~~*" | "!~~*" | "@>" | "<@" | "&&" | "?"
+        );
+    }
+    functions::by_id(function).is_some_and(|entry| {
+        entry.volatility != Volatility::Volatile && (entry.leakproof || matches!(entry.name, "lower" | "upper" | "now"))
+    })
+}
