@@ -5,6 +5,7 @@
 mod command_line;
 mod contention;
 mod demo;
+mod fuzz;
 mod hostile;
 mod house;
 mod isolation;
