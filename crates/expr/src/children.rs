@@ -24,6 +24,7 @@ impl Expr {
                 let branches = whens.iter().flat_map(|(when, then)| [when, then]);
                 branches.chain(otherwise.as_deref()).collect()
             }
+            Expr::Let { value, body, .. } => vec![value, body],
             Expr::AnyAll { left, array, .. } => vec![left, array],
             Expr::InList { left, list, .. } => std::iter::once(&**left).chain(list).collect(),
             Expr::Subscript { array, indexes, .. } => std::iter::once(&**array).chain(indexes).collect(),

@@ -54,6 +54,7 @@ impl Expr {
             | Expr::Field { ty, .. }
             | Expr::Subscript { ty, .. }
             | Expr::Slice { ty, .. } => *ty,
+            Expr::Let { body, .. } => body.ty(),
             Expr::And(_)
             | Expr::Or(_)
             | Expr::Not(_)
@@ -134,6 +135,12 @@ impl Expr {
                     Some(otherwise) => return otherwise.operand(row, ctx),
                     None => Operand::Made(Datum::Null),
                 }
+            }
+            Expr::Let { slot, value, body } => {
+                let mut params = ctx.params.to_vec();
+                params.resize(params.len().max(slot + 1), Datum::Null);
+                params[*slot] = value.eval(row, ctx)?;
+                Operand::Made(body.eval(row, &ctx.with_params(&params))?)
             }
             Expr::Coalesce { args, .. } => {
                 for arg in args {
@@ -355,7 +362,9 @@ fn extreme<'a>(
 /// Elements of the array's own type are its inner dimensions.
 fn array(elements: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
     let values = elements.iter().map(|element| element.eval(row, ctx)).collect::<EvalResult<Vec<_>>>()?;
-    let element = ty.element().unwrap_or(SqlType::TEXT).base();
+    let element = ty.element().unwrap_or(SqlType::TEXT);
+    // The modifier of a record names its columns.
+    let element = if element.base() == SqlType::RECORD { element } else { element.base() };
     let nested = elements.first().is_some_and(|first| first.ty().element().is_some() && first.ty().oid != element.oid);
     if nested { functions::nest_arrays(element, values) } else { Ok(crate::io::array_from_elements(element, values)) }
 }

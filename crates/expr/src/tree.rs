@@ -60,6 +60,13 @@ pub enum Expr {
         otherwise: Option<Box<Expr>>,
         ty: SqlType,
     },
+    /// Evaluates `value` once, then `body` with that value in the parameter slot `slot`. It keeps a volatile operand
+    /// that `body` uses several times from being evaluated several times.
+    Let {
+        slot: usize,
+        value: Box<Expr>,
+        body: Box<Expr>,
+    },
     Coalesce {
         args: Vec<Expr>,
         ty: SqlType,

@@ -6,58 +6,74 @@
 
 use expr::functions::{self, FunctionKind};
 use expr::resolve::{self, CallShape};
-use expr::{Aggregate, AggregateKind, Expr, SqlType};
+use expr::{Aggregate, AggregateKind, Expr, SortKey};
 
-use super::grouping::same_aggregate;
+use super::call::result_type;
 use super::marks::Mark;
+use super::pending::{aggregate_exprs, same_value};
 use super::scope::Clause;
-use super::select::one_aggregate_exprs;
 use super::stage::{any_column, children};
 use super::subquery::PendingSubquery;
 use super::{Binder, type_of};
 use crate::SqlResult;
 use crate::parse::ast;
-use crate::plan::ApplyKind;
 use crate::plan::expression::walk;
 
 impl Binder<'_> {
     pub(super) fn aggregate(&mut self, call: &ast::Call, name: &str, at: ast::At) -> SqlResult<Expr> {
-        let known_slots: Vec<usize> = self.levels.iter().map(|level| level.bindings.len()).collect();
-        let mut aggregate = self.aggregate_call(call, name, at)?;
-        let own = self.levels.len() - 1;
-        let depth = one_aggregate_exprs(&mut aggregate).filter_map(|expr| self.depth_of(expr)).max().unwrap_or(own);
+        let known_slots = self.known_slots();
+        let mut aggregate = self.aggregate_call(call, name, Clause::AggregateArguments, at)?;
+        let depth = self.move_to_own_level(aggregate_exprs(&mut aggregate), &known_slots, at)?;
         self.check_clause(self.levels[depth].clause, at)?;
-        if depth < own {
-            self.move_out(&mut aggregate, depth, known_slots[depth], at)?;
-        }
         let ty = aggregate.ty;
-        let pending = &mut self.levels[depth].pending.aggregates;
-        let known = pending.iter().position(|other| same_aggregate(other, &aggregate));
-        let number = known.unwrap_or_else(|| {
-            pending.push(aggregate);
-            pending.len() - 1
-        });
+        let level = &mut self.levels[depth];
+        let number = level.pending.add_aggregate(aggregate, level.clause);
         let value = self.marked(Mark::Aggregate(number), ty);
         Ok(self.reach(depth, value, at))
     }
 
-    /// The call itself, its arguments as the innermost level sees them.
-    fn aggregate_call(&mut self, call: &ast::Call, name: &str, at: ast::At) -> SqlResult<Aggregate> {
+    /// The call itself, its arguments as the innermost level sees them. `clause` says what they may hold.
+    pub(super) fn aggregate_call(
+        &mut self,
+        call: &ast::Call,
+        name: &str,
+        clause: Clause,
+        at: ast::At,
+    ) -> SqlResult<Aggregate> {
         if call.within_group {
             return Err(self.error_at(at, "0A000", "ordered-set aggregates (WITHIN GROUP) are not supported"));
         }
-        let args = self.in_clause(Clause::AggregateArguments, |binder| binder.exprs(&call.args))?;
+        let args = self.in_clause(clause, |binder| binder.exprs(&call.args))?;
         let oids: Vec<_> = args.iter().map(|arg| type_of(arg).oid).collect();
         let shape = CallShape { types: &oids, names: &[], variadic: call.variadic };
         let found = resolve::function(name, functions::by_name(name), shape).map_err(self.placed(at))?;
         if found.function.kind != FunctionKind::Aggregate {
             return Err(self.error_at(at, "42809", format!("{name} is not an aggregate function")));
         }
+        if args.is_empty() && !call.star {
+            let message = format!("{name}(*) must be used to call a parameterless aggregate function");
+            return Err(self.error_at(at, "42809", message));
+        }
+        if !call.arg_names.is_empty() {
+            return Err(self.error_at(at, "0A000", "aggregates cannot use named arguments"));
+        }
+        let mut order_by = self.in_clause(clause, |binder| binder.sort_keys(&call.order_by))?;
+        let subqueries = &self.level().pending.subqueries;
+        let position = |key: &SortKey| args.iter().position(|arg| same_value(arg, &key.expr, subqueries));
+        let sorted_args: Option<Vec<usize>> = order_by.iter().map(position).collect();
         let args = self.call_args(&found, args, at)?;
-        let order_by = self.in_clause(Clause::AggregateArguments, |binder| binder.sort_keys(&call.order_by))?;
-        if call.distinct && order_by.iter().any(|key| !args.iter().any(|arg| super::stage::same(arg, &key.expr))) {
-            let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
-            return Err(self.error_at(at, "42P10", message));
+        if call.distinct {
+            let Some(sorted_args) = sorted_args else {
+                let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
+                return Err(self.error_at(at, "42P10", message));
+            };
+            for (position, arg) in args.iter().enumerate() {
+                self.require_equality(type_of(arg), at)?;
+                // PostgreSQL removes duplicates by sorting, which shows in the aggregates that collect their input.
+                if name.ends_with("_agg") && !sorted_args.contains(&position) {
+                    order_by.push(SortKey { expr: arg.clone(), descending: false, nulls_first: false });
+                }
+            }
         }
         let filter = match &call.filter {
             Some(written) => {
@@ -67,7 +83,7 @@ impl Binder<'_> {
             None => None,
         };
         let function = AggregateKind(found.function.id.0);
-        Ok(Aggregate { function, args, distinct: call.distinct, filter, order_by, ty: SqlType::from(found.result) })
+        Ok(Aggregate { function, ty: result_type(&found, &args), args, distinct: call.distinct, filter, order_by })
     }
 
     /// `clause`: what is being bound of the query that the aggregate belongs to.
@@ -83,7 +99,7 @@ impl Binder<'_> {
     }
 
     /// How deep the innermost level is that an expression, bound in the innermost of all, takes columns from.
-    fn depth_of(&self, expr: &Expr) -> Option<usize> {
+    pub(super) fn depth_of(&self, expr: &Expr) -> Option<usize> {
         let own = self.levels.len() - 1;
         let mut depth: Option<usize> = None;
         walk(expr, &mut |part| {
@@ -106,10 +122,7 @@ impl Binder<'_> {
         if !subquery.bindings.is_empty() {
             return Some(self.levels.len() - 1);
         }
-        let mut depth: Option<usize> = None;
-        if let ApplyKind::Compare { left, .. } = &subquery.kind {
-            depth = left.iter().filter_map(|operand| self.depth_of(operand)).max();
-        }
+        let mut depth = subquery.operands().iter().filter_map(|operand| self.depth_of(operand)).max();
         subquery.inner.all_exprs(&mut |expr| {
             walk(expr, &mut |part| {
                 if let Expr::Param { index, .. } = part {
@@ -125,44 +138,58 @@ impl Binder<'_> {
         self.levels.iter().position(|level| level.bindings.iter().any(|(known, _)| *known == slot))
     }
 
-    /// Puts an aggregate of an enclosing query over that query's own columns. `known_slots`: how many of them had been
-    /// asked for before.
-    fn move_out(&mut self, aggregate: &mut Aggregate, depth: usize, known_slots: usize, at: ast::At) -> SqlResult<()> {
-        if any_mark(aggregate, |mark| matches!(mark, Mark::Subquery(_))) {
+    /// For each level, how many of its columns subqueries have asked for.
+    pub(super) fn known_slots(&self) -> Vec<usize> {
+        self.levels.iter().map(|level| level.bindings.len()).collect()
+    }
+
+    /// Finds the level that a call with these arguments belongs to, and puts them over that level's own columns.
+    /// `known_slots` is from before they were bound.
+    pub(super) fn move_to_own_level(
+        &mut self,
+        mut args: Vec<&mut Expr>,
+        known_slots: &[usize],
+        at: ast::At,
+    ) -> SqlResult<usize> {
+        let innermost = self.levels.len() - 1;
+        let depth = args.iter().filter_map(|arg| self.depth_of(arg)).max().unwrap_or(innermost);
+        if depth == innermost {
+            return Ok(depth);
+        }
+        if any_mark(&args, |mark| matches!(mark, Mark::Subquery(_))) {
             let message = "a subquery in the arguments of an outer query's aggregate is not supported";
             return Err(self.error_at(at, "0A000", message));
         }
         let bindings = &mut self.levels[depth].bindings;
-        one_aggregate_exprs(aggregate).for_each(|expr| fill_slots(expr, bindings));
+        args.iter_mut().for_each(|arg| fill_slots(arg, bindings));
         // The others were for the arguments alone.
-        bindings.truncate(known_slots);
-        if any_mark(aggregate, |mark| matches!(mark, Mark::Aggregate(_))) {
+        bindings.truncate(known_slots[depth]);
+        if any_mark(&args, |mark| matches!(mark, Mark::Aggregate(_) | Mark::Grouping(_))) {
             return Err(self.error_at(at, "42803", "aggregate function calls cannot be nested"));
         }
-        Ok(())
+        Ok(depth)
     }
 
     /// Does an expression of the innermost level need its aggregates, be it for a subquery?
     pub(super) fn holds_aggregate(&self, expr: &Expr) -> bool {
         let own = self.levels.len() - 1;
         any_column(expr, &mut |index| match Mark::of(index) {
-            Some(Mark::Aggregate(_)) => true,
+            Some(Mark::Aggregate(_) | Mark::Grouping(_)) => true,
             Some(Mark::Subquery(number)) => {
                 let subquery = &self.levels[own].pending.subqueries[number];
-                let operands: &[Expr] = match &subquery.kind {
-                    ApplyKind::Compare { left, .. } => left,
-                    _ => &[],
-                };
                 let bound = subquery.bindings.iter().map(|(_, expr)| expr);
-                bound.chain(operands).any(|expr| self.holds_aggregate(expr))
+                bound.chain(subquery.operands()).any(|expr| self.holds_aggregate(expr))
+            }
+            Some(Mark::Set(number)) => {
+                self.levels[own].pending.sets[number].args.iter().any(|arg| self.holds_aggregate(arg))
             }
             _ => false,
         })
     }
 }
 
-fn any_mark(aggregate: &mut Aggregate, wanted: fn(Mark) -> bool) -> bool {
-    one_aggregate_exprs(aggregate).any(|expr| any_column(expr, &mut |index| Mark::of(index).is_some_and(wanted)))
+fn any_mark(exprs: &[&mut Expr], wanted: fn(Mark) -> bool) -> bool {
+    exprs.iter().any(|expr| any_column(expr, &mut |index| Mark::of(index).is_some_and(wanted)))
 }
 
 /// Puts the columns that slots stand for in their place.

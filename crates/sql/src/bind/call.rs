@@ -6,8 +6,8 @@ use expr::resolve::{self, ArgSource, CallShape, ResolvedFunction};
 use expr::{Expr, SqlType};
 
 use super::marks::Mark;
+use super::row::{holds_records, named_field};
 use super::scope::Clause;
-use super::select::PendingSet;
 use super::{Binder, literal, type_of};
 use crate::SqlResult;
 use crate::parse::ast;
@@ -16,21 +16,24 @@ use crate::plan::SetCall;
 impl Binder<'_> {
     pub(super) fn call(&mut self, call: &ast::Call, at: ast::At) -> SqlResult<Expr> {
         let name = self.function_name(&call.name, at)?;
-        if name == "count" && call.star {
-            return self.aggregate_or_window(call, name, Vec::new(), at);
+        if call.over.is_some() {
+            return self.window_call(call, name, at);
         }
-        if call.star {
-            return Err(self.error_at(
-                at,
-                "42809",
-                format!("{name}(*) specified, but {name} is not an aggregate function"),
-            ));
-        }
-        let kind = functions::by_name(name).first().map(|entry| entry.kind);
-        if matches!(kind, Some(FunctionKind::Aggregate | FunctionKind::Window)) || call.over.is_some() {
-            return self.aggregate_or_window(call, name, Vec::new(), at);
+        match functions::by_name(name).first().map(|entry| entry.kind) {
+            Some(FunctionKind::Window) if !call.within_group => {
+                return Err(self.error_at(at, "42809", format!("window function {name} requires an OVER clause")));
+            }
+            Some(FunctionKind::Aggregate | FunctionKind::Window) => return self.aggregate(call, name, at),
+            _ => {}
         }
         let args = self.exprs(&call.args)?;
+        // `name(row)` is another way to write `(row).name`.
+        if let ([row], [_], []) = (&args[..], &call.name[..], functions::by_name(name))
+            && let Some(field) = named_field(row, name)
+        {
+            self.refuse_aggregate_syntax(call, name, at)?;
+            return Ok(field);
+        }
         let found = match self.resolve_call(name, call, &args, at)? {
             Ok(found) => found,
             Err(cast_to) => {
@@ -39,13 +42,9 @@ impl Binder<'_> {
                 return self.coerce(arg, cast_to, CastContext::Explicit, at);
             }
         };
-        match found.function.kind {
-            FunctionKind::Aggregate | FunctionKind::Window => return self.aggregate_or_window(call, name, args, at),
-            FunctionKind::Procedure => {
-                let hint = "To call a procedure, use CALL.";
-                return Err(self.error_at(at, "42809", format!("{name}() is a procedure")).with_hint(hint));
-            }
-            FunctionKind::Function => {}
+        if found.function.kind == FunctionKind::Procedure {
+            let hint = "To call a procedure, use CALL.";
+            return Err(self.error_at(at, "42809", format!("{name}() is a procedure")).with_hint(hint));
         }
         self.refuse_aggregate_syntax(call, name, at)?;
         if found.function.returns_set {
@@ -77,6 +76,15 @@ impl Binder<'_> {
         let names: Vec<&str> = call.arg_names.iter().map(ast::Name::as_str).collect();
         let shape = CallShape { types: &oids, names: &names, variadic: call.variadic };
         match resolve::function(name, functions::by_name(name), shape) {
+            Ok(found) if call.variadic && found.function.variadic == Some(SqlType::ANY.oid) => {
+                if args.last().is_none_or(|array| type_of(array).element().is_none()) {
+                    return Err(self.error_at(at, "42804", "VARIADIC argument must be an array"));
+                }
+                // Each of these functions has a counterpart that takes its arguments from an array.
+                let name = format!("variadic_{name}");
+                let shape = CallShape { variadic: false, ..shape };
+                resolve::function(&name, functions::by_name(&name), shape).map(Ok).map_err(self.placed(at))
+            }
             Ok(found) => Ok(Ok(found)),
             Err(error) => match oids[..] {
                 [arg] if let Some(to) = resolve::as_coercion(name, arg) => Ok(Err(SqlType::from(to))),
@@ -86,14 +94,16 @@ impl Binder<'_> {
     }
 
     fn refuse_aggregate_syntax(&self, call: &ast::Call, name: &str, at: ast::At) -> SqlResult<()> {
-        let what = if call.distinct {
+        let what: &str = if call.star {
+            &format!("{name}(*)")
+        } else if call.within_group {
+            "WITHIN GROUP"
+        } else if call.distinct {
             "DISTINCT"
         } else if !call.order_by.is_empty() {
             "ORDER BY"
         } else if call.filter.is_some() {
             "FILTER"
-        } else if call.within_group {
-            "WITHIN GROUP"
         } else {
             return Ok(());
         };
@@ -119,7 +129,11 @@ impl Binder<'_> {
             };
             let wanted = SqlType::from(*ty);
             let any = matches!(wanted, SqlType::ANY | SqlType::UNKNOWN);
-            out.push(if any { self.settle(arg, at)? } else { self.implicit(arg, wanted, at)? });
+            out.push(match arg {
+                Expr::Const { .. } if found.function.name == "pg_typeof" => arg,
+                _ if any => self.settle(arg, at)?,
+                _ => self.implicit(arg, wanted, at)?,
+            });
         }
         if let Some(first) = found.variadic_from {
             let elements: Vec<Expr> = out.drain(first..).collect();
@@ -143,20 +157,7 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Expr> {
         let args = self.call_args(found, args, at)?;
-        Ok(Expr::Call { function: found.function.id, args, ty: SqlType::from(found.result) })
-    }
-
-    // ---- aggregates and windows ----
-
-    fn aggregate_or_window(&mut self, call: &ast::Call, name: &str, _bound: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
-        if call.over.is_some() {
-            return self.window_call(call, name, at);
-        }
-        let is_aggregate = functions::by_name(name).iter().any(|entry| entry.kind == FunctionKind::Aggregate);
-        if !is_aggregate {
-            return Err(self.error_at(at, "42P20", format!("window function {name} requires an OVER clause")));
-        }
-        self.aggregate(call, name, at)
+        Ok(Expr::Call { function: found.function.id, ty: result_type(found, &args), args })
     }
 
     /// Binds part of a statement under the rules of another clause.
@@ -176,7 +177,7 @@ impl Binder<'_> {
     /// In a select list: a mark that `ProjectSet` replaces.
     fn set_in_expression(&mut self, found: &ResolvedFunction<'_>, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
         match self.level().clause {
-            Clause::SelectList | Clause::OrderBy | Clause::DistinctOn | Clause::GroupBy => {}
+            Clause::SelectList | Clause::OrderBy | Clause::DistinctOn | Clause::GroupBy | Clause::SingleRow => {}
             Clause::FromFunction => {
                 return Err(self.error_at(at, "0A000", "set-returning functions must appear at top level of FROM"));
             }
@@ -200,15 +201,14 @@ impl Binder<'_> {
                 ));
             }
         }
-        let (call, names) = self.set_call(found, args, at)?;
-        let ty = if names.len() == 1 && call.columns.len() == 1 { call.columns[0] } else { SqlType::RECORD };
+        let (call, _) = self.set_call(found, args, at)?;
+        let ty = result_type(found, &call.args);
         let level = self.level();
-        level.pending.sets.push(PendingSet { call, at, is_below_groups: false });
-        let mark = Mark::Set(level.pending.sets.len() - 1);
+        let mark = Mark::Set(level.pending.add_set(call, level.clause, at));
         Ok(self.marked(mark, ty))
     }
 
-    /// The call with its columns' names and types.
+    /// The call, and the names of its columns. A function without OUT parameters has one column and no name for it.
     pub(super) fn set_call(
         &mut self,
         found: &ResolvedFunction<'_>,
@@ -216,28 +216,12 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<(SetCall, Vec<String>)> {
         let args = self.call_args(found, args, at)?;
-        let out: Vec<(&str, SqlType)> = found.function.out_columns().collect();
-        let (names, columns) = if out.is_empty() {
-            (vec![found.function.name.to_owned()], vec![SqlType::from(found.result)])
-        } else {
-            out.into_iter().map(|(name, ty)| (name.to_owned(), self.polymorphic_column(ty, &args))).unzip()
-        };
-        Ok((SetCall { function: found.function.id, args, columns }, names))
-    }
-
-    /// The type of an OUT column that is declared by the type of an argument.
-    fn polymorphic_column(&self, declared: SqlType, args: &[Expr]) -> SqlType {
-        match declared {
-            SqlType::ANYELEMENT => args
-                .iter()
-                .find_map(|arg| type_of(arg).element())
-                .or_else(|| args.first().map(type_of))
-                .unwrap_or(SqlType::TEXT),
-            SqlType::ANYARRAY => {
-                args.iter().map(type_of).find(|ty| ty.element().is_some()).unwrap_or(SqlType::TEXT_ARRAY)
-            }
-            other => other,
+        let (names, mut columns): (Vec<String>, Vec<SqlType>) =
+            out_columns(found, &args).map(|(name, ty)| (name.to_owned(), ty)).unzip();
+        if columns.is_empty() {
+            columns.push(result_type(found, &args));
         }
+        Ok((SetCall { function: found.function.id, args, columns }, names))
     }
 
     /// A function call in FROM, whatever it returns.
@@ -253,31 +237,34 @@ impl Binder<'_> {
             Err(_) => Err(self.error_at(at, "0A000", format!("a conversion to {name} in FROM is not supported"))),
         }
     }
+}
 
-    /// `(f(…)).*` where f returns a row of named columns.
-    pub(super) fn out_columns(&mut self, call: &ast::Call, at: ast::At) -> SqlResult<Option<Vec<(String, Expr)>>> {
-        let written = self.function_name(&call.name, at)?.to_owned();
-        let Some(entry) = functions::by_name(&written).first() else { return Ok(None) };
-        let columns: Vec<_> = entry.out_columns().collect();
-        if columns.len() < 2 {
-            return Ok(None);
+/// The type of a call's result. A record keeps the columns that OUT parameters or polymorphic arguments give it.
+pub(super) fn result_type(found: &ResolvedFunction<'_>, args: &[Expr]) -> SqlType {
+    let result = SqlType::from(found.result);
+    if !holds_records(result) {
+        return result;
+    }
+    if found.function.out_columns().count() > 1 {
+        return SqlType::record_of(out_columns(found, args).map(|(name, ty)| (name.into(), ty)));
+    }
+    let mut modifiers = args.iter().map(type_of).filter(|ty| holds_records(*ty)).map(|ty| ty.typmod);
+    match modifiers.next() {
+        Some(first) if found.function.result != found.result && modifiers.all(|other| other == first) => {
+            result.with_typmod(first)
         }
-        let record = self.call(call, at)?;
-        let field = |(index, (name, ty)): (usize, (&str, SqlType))| {
-            (name.to_owned(), Expr::Field { arg: Box::new(record.clone()), index, ty })
-        };
-        Ok(Some(columns.into_iter().enumerate().map(field).collect()))
+        _ => result,
     }
+}
 
-    /// `(f(…)).column` where f returns a row of named columns.
-    pub(super) fn out_column(&mut self, call: &ast::Call, name: &ast::Name, at: ast::At) -> SqlResult<Option<Expr>> {
-        let written = self.function_name(&call.name, at)?.to_owned();
-        let Some(entry) = functions::by_name(&written).first() else { return Ok(None) };
-        let Some((index, (_, ty))) = entry.out_columns().enumerate().find(|(_, (column, _))| *column == name.as_str())
-        else {
-            return Ok(None);
-        };
-        let record = self.call(call, at)?;
-        Ok(Some(Expr::Field { arg: Box::new(record), index, ty }))
-    }
+/// The OUT columns of a call, with polymorphic types resolved by the arguments.
+fn out_columns(found: &ResolvedFunction<'_>, args: &[Expr]) -> impl Iterator<Item = (&'static str, SqlType)> {
+    let types = || args.iter().map(type_of);
+    let element = types().find_map(SqlType::element).or_else(|| types().next()).unwrap_or(SqlType::TEXT);
+    let array = types().find(|ty| ty.element().is_some()).unwrap_or(SqlType::TEXT_ARRAY);
+    found.function.out_columns().map(move |(name, ty)| match ty {
+        SqlType::ANYELEMENT => (name, element),
+        SqlType::ANYARRAY => (name, array),
+        _ => (name, ty),
+    })
 }

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use expr::casts::{self, CastContext};
-use expr::{CastMethod, Datum, Expr, SqlType, resolve, types};
+use expr::{CastMethod, Datum, Expr, Oid, SqlType, resolve, types};
 
+use super::row::holds_records;
 use super::{Binder, literal, type_of};
 use crate::parse::ast::{self, ExprKind};
 use crate::{SqlError, SqlResult};
@@ -44,10 +45,6 @@ impl Binder<'_> {
             } else {
                 expr
             }));
-        }
-        // A row in parentheses is any record.
-        if to.oid == SqlType::RECORD.oid && matches!(expr, Expr::Row { .. }) {
-            return Ok(Ok(expr));
         }
         Ok(match casts::pathway(from.oid, to.oid, context) {
             Some(method) => Ok(cast(expr, method, to, explicit)),
@@ -118,7 +115,7 @@ impl Binder<'_> {
             let at = odd.map_or(0, |count| exprs[count - 1].1);
             self.placed(at)(error)
         })?;
-        let ty = SqlType::from(common).with_typmod(resolve::common_typmod(&types, common));
+        let ty = with_common_modifier(common, &types);
         let coerced =
             exprs.into_iter().map(|(expr, at)| self.implicit(expr, ty.base(), at)).collect::<SqlResult<_>>()?;
         Ok((coerced, ty))
@@ -132,6 +129,13 @@ impl Binder<'_> {
     pub(super) fn type_name(&self, name: &ast::TypeName) -> SqlResult<SqlType> {
         resolve_type(name, self.environment.source)
     }
+}
+
+/// The common type with the modifier that all of `types` share. A NULL among records does not erase their columns.
+pub(super) fn with_common_modifier(common: Oid, types: &[SqlType]) -> SqlType {
+    let counts = |ty: &SqlType| *ty != SqlType::UNKNOWN || !holds_records(common.into());
+    let types: Vec<SqlType> = types.iter().copied().filter(counts).collect();
+    SqlType::from(common).with_typmod(resolve::common_typmod(&types, common))
 }
 
 fn cast(arg: Expr, method: CastMethod, ty: SqlType, explicit: bool) -> Expr {

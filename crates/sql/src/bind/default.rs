@@ -23,7 +23,7 @@ pub fn bind_over_row(
     text: &str,
     ty: Option<SqlType>,
 ) -> SqlResult<Expr> {
-    bind_text(catalog, path, text, Binder::table_scope(table, None, 0), Clause::Check, ty)
+    bind_text(catalog, path, text, Binder::table_scope(table, None), Clause::Check, ty)
 }
 
 /// An expression over nothing, with its type: `AS OF SYSTEM TIME …`.

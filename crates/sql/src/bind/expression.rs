@@ -3,14 +3,16 @@
 use expr::casts::CastContext;
 use expr::{Expr, SqlType, types};
 
+use super::row::anonymous_row;
 use super::{Binder, literal, type_of};
 use crate::SqlResult;
-use crate::parse::ast::{self, ExprKind, SpecialValue, Subscript};
+use crate::parse::ast::{self, ExprKind, SpecialValue};
+use crate::plan::expression::is_volatile;
 
 impl Binder<'_> {
     pub(super) fn expr(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
         // A tree is at most `parse::DEPTH_MAX` high, and each level takes a few frames.
-        stacker::maybe_grow(64 << 10, 2 << 20, || self.expr_here(written))
+        stacker::maybe_grow(64 << 10, 2 << 20, || self.with_collation(written, |binder| binder.expr_here(written)))
     }
 
     pub(super) fn exprs(&mut self, written: &[ast::Expr]) -> SqlResult<Vec<Expr>> {
@@ -28,10 +30,7 @@ impl Binder<'_> {
             ExprKind::Param(number) => self.param(*number, at),
             ExprKind::Column(names) => self.column(names, at),
             // A table's row as a value: `t.* = u.*`.
-            ExprKind::Star(table) if !table.is_empty() => {
-                let fields = self.star(table, at)?.into_iter().map(|(_, expr, _)| expr).collect();
-                Ok(Expr::Row { fields, ty: SqlType::RECORD })
-            }
+            ExprKind::Star(table) if !table.is_empty() => self.whole_row_of(table, at),
             ExprKind::Star(_) | ExprKind::FieldStar(_) => {
                 Err(self.error_at(at, "42601", "row expansion via \"*\" is not supported here"))
             }
@@ -48,21 +47,7 @@ impl Binder<'_> {
                 let arg = self.expr(arg)?;
                 self.prefix(symbol, arg, at)
             }
-            ExprKind::Binary(binary) => {
-                let symbol = self.operator_symbol(&binary.operator, at)?;
-                let (left, right) = (self.expr(&binary.left)?, self.expr(&binary.right)?);
-                let are_written =
-                    matches!((&binary.left.kind, &binary.right.kind), (ExprKind::Row(_), ExprKind::Row(_)));
-                match (symbol, left, right) {
-                    // Whole rows are values, of which NULLs are equal parts; rows that are written out are not.
-                    ("=" | "<>", Expr::Row { fields: left, .. }, Expr::Row { fields: right, .. })
-                        if !are_written && left.len() == right.len() =>
-                    {
-                        self.same_rows(left, right, symbol == "=", at)
-                    }
-                    (_, left, right) => self.binary(symbol, left, right, at),
-                }
-            }
+            ExprKind::Binary(binary) => self.operation(binary, at),
             ExprKind::And(list) => Ok(Expr::And(self.conditions(list, "AND")?)),
             ExprKind::Or(list) => Ok(Expr::Or(self.conditions(list, "OR")?)),
             ExprKind::Not(arg) => {
@@ -82,11 +67,7 @@ impl Binder<'_> {
                 let escape = like.escape.as_ref().map(|escape| self.expr(escape)).transpose()?;
                 self.like(like.kind, like.negated, arg, pattern, escape, at)
             }
-            ExprKind::InList { arg, list, negated } => {
-                let arg = self.expr(arg)?;
-                let list = list.iter().map(|item| Ok((self.expr(item)?, item.at))).collect::<SqlResult<_>>()?;
-                self.in_list(arg, list, *negated, at)
-            }
+            ExprKind::InList { arg, list, negated } => self.in_list(arg, list, *negated, at),
             ExprKind::InQuery { arg, query, negated } => self.in_query(arg, query, *negated, at),
             ExprKind::AnyArray { left, operator, array, all } => {
                 let symbol = self.operator_symbol(operator, at)?;
@@ -109,7 +90,7 @@ impl Binder<'_> {
                 };
                 self.coerce(bound, to, CastContext::Explicit, at)
             }
-            ExprKind::Collate(arg, name) => self.collate(arg, name, at),
+            ExprKind::Collate(arg, _) => self.collated(arg, at),
             ExprKind::Call(call) => self.call(call, at),
             ExprKind::Special(value, precision) => self.special(*value, *precision, at),
             ExprKind::Coalesce(args) => {
@@ -118,24 +99,13 @@ impl Binder<'_> {
             }
             ExprKind::NullIf(pair) => {
                 let (left, right) = (self.expr(&pair.0)?, self.expr(&pair.1)?);
-                let ty = type_of(&left);
                 let (left, right, equals) = self.equality(left, right, at)?;
-                let ty = if ty == SqlType::UNKNOWN { type_of(&left) } else { ty };
+                let ty = type_of(&left);
                 Ok(Expr::NullIf { left: Box::new(left), right: Box::new(right), equals, ty })
             }
-            ExprKind::Greatest(args) => {
-                let (args, ty) = self.unified(args, "GREATEST")?;
-                Ok(Expr::Extreme { args, greatest: true, ty })
-            }
-            ExprKind::Least(args) => {
-                let (args, ty) = self.unified(args, "LEAST")?;
-                Ok(Expr::Extreme { args, greatest: false, ty })
-            }
-            ExprKind::Row(fields) => {
-                // Fields stay of unknown type here: a comparison with another row decides it.
-                let fields = self.exprs(fields)?;
-                Ok(Expr::Row { fields, ty: SqlType::RECORD })
-            }
+            ExprKind::Greatest(args) => self.extreme(args, true, at),
+            ExprKind::Least(args) => self.extreme(args, false, at),
+            ExprKind::Row(fields) => self.row_fields(fields).map(anonymous_row),
             ExprKind::Array(elements) => self.array(elements, None, at),
             ExprKind::Grouping(args) => self.grouping(args, at),
             ExprKind::Default => Err(self.error_at(at, "42601", "DEFAULT is not allowed in this context")),
@@ -156,9 +126,9 @@ impl Binder<'_> {
 
     /// Binds what may be evaluated only for some rows: a set there would have no meaning.
     fn without_sets<T>(&mut self, what: &str, bind: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
-        let before = self.level().pending.sets.len();
+        let before = self.level().pending.last_set;
         let bound = bind(self)?;
-        match self.level().pending.sets.get(before).map(|set| set.at) {
+        match self.level().pending.last_set.filter(|at| Some(*at) != before) {
             Some(at) => Err(self.misplaced_set(at, format!("set-returning functions are not allowed in {what}"))),
             None => Ok(bound),
         }
@@ -182,58 +152,35 @@ impl Binder<'_> {
         self.unify(bound, context)
     }
 
-    fn is_null(&mut self, written: &ast::Expr, negated: bool) -> SqlResult<Expr> {
-        match self.expr(written)? {
-            // A row is null if all its fields are, not null if none is: two different tests.
-            Expr::Row { fields, .. } => {
-                let tests = fields.into_iter().map(|field| Expr::IsNull { arg: Box::new(field), negated });
-                Ok(Expr::And(tests.collect()))
-            }
-            arg => Ok(Expr::IsNull { arg: Box::new(self.settle(arg, written.at)?), negated }),
-        }
-    }
-
-    fn is_distinct(&mut self, left: &ast::Expr, right: &ast::Expr, negated: bool, at: ast::At) -> SqlResult<Expr> {
-        let (left, right) = (self.expr(left)?, self.expr(right)?);
-        if let (Expr::Row { fields: left, .. }, Expr::Row { fields: right, .. }) = (&left, &right) {
-            if left.len() != right.len() {
-                return Err(self.error_at(at, "42601", "unequal number of entries in row expressions"));
-            }
-            return self.same_rows(left.clone(), right.clone(), negated, at);
-        }
-        self.distinct_pair(left, right, negated, at)
-    }
-
-    /// Field by field, NULLs being the same.
-    fn same_rows(&mut self, left: Vec<Expr>, right: Vec<Expr>, same: bool, at: ast::At) -> SqlResult<Expr> {
-        let tests =
-            left.into_iter().zip(right).map(|(a, b)| self.distinct_pair(a, b, same, at)).collect::<SqlResult<_>>()?;
-        Ok(if same { Expr::And(tests) } else { Expr::Or(tests) })
-    }
-
-    fn distinct_pair(&mut self, left: Expr, right: Expr, negated: bool, at: ast::At) -> SqlResult<Expr> {
-        let (left, right, equals) = self.equality(left, right, at)?;
-        Ok(Expr::IsDistinct { left: Box::new(left), right: Box::new(right), equals, negated })
-    }
-
-    fn between(&mut self, between: &ast::Between, at: ast::At) -> SqlResult<Expr> {
-        let (arg, low, high) = (self.expr(&between.arg)?, self.expr(&between.low)?, self.expr(&between.high)?);
-        let within = |binder: &mut Self, low: &Expr, high: &Expr| {
-            let above = binder.binary(if between.negated { "<" } else { ">=" }, arg.clone(), low.clone(), at)?;
-            let below = binder.binary(if between.negated { ">" } else { "<=" }, arg.clone(), high.clone(), at)?;
-            let both = vec![above, below];
-            Ok::<Expr, crate::SqlError>(if between.negated { Expr::Or(both) } else { Expr::And(both) })
-        };
-        let straight = within(self, &low, &high)?;
-        if !between.symmetric {
-            return Ok(straight);
-        }
-        let turned = within(self, &high, &low)?;
-        Ok(if between.negated { Expr::And(vec![straight, turned]) } else { Expr::Or(vec![straight, turned]) })
+    fn extreme(&mut self, args: &[ast::Expr], greatest: bool, at: ast::At) -> SqlResult<Expr> {
+        let (args, ty) = self.unified(args, if greatest { "GREATEST" } else { "LEAST" })?;
+        self.require_ordering(ty, at)?;
+        Ok(Expr::Extreme { args, greatest, ty })
     }
 
     fn case(&mut self, case: &ast::Case) -> SqlResult<Expr> {
-        let operand = case.operand.as_ref().map(|operand| self.expr(operand)).transpose()?;
+        let Some(written) = &case.operand else { return self.case_branches(case, None) };
+        let operand = self.expr(written)?;
+        let operand = self.settle(operand, written.at)?;
+        self.evaluated_once(operand, |binder, operand| binder.case_branches(case, Some(operand)))
+    }
+
+    /// Builds an expression that uses `value` several times. A volatile value is still evaluated only once.
+    pub(super) fn evaluated_once(
+        &mut self,
+        value: Expr,
+        build: impl FnOnce(&mut Self, Expr) -> SqlResult<Expr>,
+    ) -> SqlResult<Expr> {
+        if !is_volatile(&value) {
+            return build(self, value);
+        }
+        let slot = self.let_slot.unwrap_or_else(|| self.new_slot());
+        self.let_slot = Some(slot);
+        let body = build(self, Expr::Param { index: slot, ty: type_of(&value) })?;
+        Ok(Expr::Let { slot, value: Box::new(value), body: Box::new(body) })
+    }
+
+    fn case_branches(&mut self, case: &ast::Case, operand: Option<Expr>) -> SqlResult<Expr> {
         let mut conditions = Vec::with_capacity(case.whens.len());
         let mut results = Vec::with_capacity(case.whens.len() + 1);
         // PostgreSQL looks at ELSE first when it chooses the type.
@@ -289,94 +236,6 @@ impl Binder<'_> {
             })?
         };
         Ok(Expr::Array { elements, ty })
-    }
-
-    fn subscript(&mut self, array: &ast::Expr, subscripts: &[Subscript], at: ast::At) -> SqlResult<Expr> {
-        let array = self.expr(array)?;
-        let ty = type_of(&array);
-        let Some(element) = ty.element() else {
-            let message = format!(
-                "cannot subscript type {} because it does not support subscripting",
-                types::format_type_be(ty.oid)
-            );
-            return Err(self.error_at(at, "42804", message));
-        };
-        let mut index = |written: &ast::Expr| {
-            let bound = self.expr(written)?;
-            self.coerce(bound, SqlType::INT4, CastContext::Assignment, written.at)
-        };
-        let is_slice = subscripts.iter().any(|subscript| matches!(subscript, Subscript::Slice(..)));
-        if !is_slice {
-            let indexes = subscripts
-                .iter()
-                .map(|subscript| match subscript {
-                    Subscript::Index(written) => index(written),
-                    Subscript::Slice(..) => unreachable!("there is no slice among them"),
-                })
-                .collect::<SqlResult<_>>()?;
-            return Ok(Expr::Subscript { array: Box::new(array), indexes, ty: element });
-        }
-        let mut bounds = Vec::with_capacity(subscripts.len());
-        for subscript in subscripts {
-            bounds.push(match subscript {
-                // Beside a slice a lone index means 1 to it.
-                Subscript::Index(written) => {
-                    let upper = index(written)?;
-                    (Some(Expr::Const { value: expr::Datum::Int4(1), ty: SqlType::INT4 }), Some(upper))
-                }
-                Subscript::Slice(lower, upper) => {
-                    (lower.as_ref().map(&mut index).transpose()?, upper.as_ref().map(&mut index).transpose()?)
-                }
-            });
-        }
-        Ok(Expr::Slice { array: Box::new(array), bounds, ty })
-    }
-
-    fn field(&mut self, arg: &ast::Expr, name: &ast::Name, at: ast::At) -> SqlResult<Expr> {
-        if let ExprKind::Call(call) = &arg.kind
-            && let Some(expr) = self.out_column(call, name, arg.at)?
-        {
-            return Ok(expr);
-        }
-        let bound = self.expr(arg)?;
-        if let (ExprKind::Column(row), Expr::Row { .. }) = (&arg.kind, &bound) {
-            // `(t).a` is t.a.
-            let column: Vec<ast::Name> = row.iter().chain([name]).cloned().collect();
-            return self.column(&column, at);
-        }
-        let ty = type_of(&bound).base();
-        let message = if ty == SqlType::RECORD {
-            format!("could not identify column \"{name}\" in record data type")
-        } else {
-            format!(
-                "column notation .{name} applied to type {}, which is not a composite type",
-                types::format_type_be(ty.oid)
-            )
-        };
-        Err(self.error_at(at, if ty == SqlType::RECORD { "42703" } else { "42809" }, message))
-    }
-
-    /// Text sorts by its bytes (collation "C"), which is what the names below stand for.
-    fn collate(&mut self, arg: &ast::Expr, name: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
-        let bound = self.expr(arg)?;
-        let bound = self.settle(bound, arg.at)?;
-        let ty = type_of(&bound);
-        if !ty.is_string() && !ty.element().is_some_and(SqlType::is_string) {
-            let message = format!("collations are not supported by type {}", types::format_type_be(ty.oid));
-            return Err(self.error_at(at, "42804", message));
-        }
-        let known = match name {
-            [name] => Some(name),
-            [schema, name] if schema.as_str() == "pg_catalog" => Some(name),
-            _ => None,
-        };
-        match known.map(ast::Name::as_str) {
-            Some("C" | "POSIX" | "default" | "ucs_basic") => Ok(bound),
-            _ => {
-                let written = name.iter().map(ast::Name::as_str).collect::<Vec<_>>().join(".");
-                Err(self.error_at(at, "42704", format!("collation \"{written}\" for encoding \"UTF8\" does not exist")))
-            }
-        }
     }
 
     /// `CURRENT_DATE` and its relatives: the transaction's start in various types, and the session's names.

@@ -4,10 +4,12 @@ use expr::casts::CastContext;
 use expr::{Expr, SqlType, types};
 
 use super::from::row_columns;
+use super::row::is_star;
 use super::scope::{Clause, Scope};
+use super::sets::project_sets;
 use super::stage::{Applied, apply_subqueries};
 use super::subquery::PendingSubquery;
-use super::{Binder, query, type_of};
+use super::{Binder, type_of};
 use crate::catalog::{
     ColumnDescriptor, ColumnId, Identity, IndexDescriptor, IndexState, RelationKind, Table, TableUse,
 };
@@ -17,14 +19,7 @@ use crate::{SqlError, SqlResult};
 
 impl Binder<'_> {
     pub(super) fn insert(&mut self, insert: &ast::Insert) -> SqlResult<Plan> {
-        let outside = self.ctes.len();
-        let ctes = match &insert.with {
-            Some(with) => self.with(with)?,
-            None => Vec::new(),
-        };
-        let plan = self.insert_here(insert)?;
-        self.ctes.truncate(outside);
-        Ok(query::with_ctes(ctes, plan))
+        self.in_with(insert.with.as_ref(), |binder| binder.insert_here(insert))
     }
 
     fn insert_here(&mut self, insert: &ast::Insert) -> SqlResult<Plan> {
@@ -40,7 +35,9 @@ impl Binder<'_> {
                     if source.with.is_none()
                         && source.order_by.is_empty()
                         && source.limit.is_none()
-                        && source.offset.is_none() =>
+                        && source.offset.is_none()
+                        && source.locking.is_empty()
+                        && !rows.iter().flatten().any(is_star) =>
                 {
                     self.insert_values(insert, &table, &targets, rows)?
                 }
@@ -125,7 +122,8 @@ impl Binder<'_> {
         targets: &[ColumnId],
         rows: &[Vec<ast::Expr>],
     ) -> SqlResult<Plan> {
-        let (bound, level) = self.in_level(Scope::default(), Clause::Values, |binder| {
+        let clause = if rows.len() == 1 { Clause::SingleRow } else { Clause::Values };
+        let (bound, level) = self.in_level(Scope::default(), clause, |binder| {
             let mut bound = Vec::with_capacity(rows.len());
             for row in rows {
                 if row.len() != rows[0].len() {
@@ -143,12 +141,21 @@ impl Binder<'_> {
             }
             Ok(bound)
         })?;
-        if level.pending.subqueries.is_empty() {
+        let mut pending = level.pending;
+        if pending.subqueries.is_empty() && pending.sets.is_empty() {
             return Ok(values(table, bound));
         }
         let fields = row_fields(table);
         let rows = bound.into_iter().map(|mut row| {
-            let input = apply_subqueries(Plan::one_row(), &mut row, &level.pending.subqueries, &mut Applied::default());
+            let mut applied = Applied::default();
+            let input = project_sets(
+                Plan::one_row(),
+                row.iter_mut().collect(),
+                &pending.sets,
+                &mut pending.subqueries,
+                &mut applied,
+            );
+            let input = apply_subqueries(input, &mut row, &pending.subqueries, &mut applied);
             Plan::new(Node::Project { input: Box::new(input), exprs: row }, fields.clone())
         });
         let together = rows.reduce(|left, right| {
@@ -160,17 +167,27 @@ impl Binder<'_> {
     }
 
     fn insert_cell(&mut self, insert: &ast::Insert, column: &ColumnDescriptor, written: &ast::Expr) -> SqlResult<Expr> {
-        let is_default = matches!(written.kind, ExprKind::Default);
-        if is_default || self.overridden(insert, column, written.at)? {
+        if matches!(written.kind, ExprKind::Default) {
             return self.default_of(column);
         }
         let bound = self.expr(written)?;
-        self.assign(bound, column, written.at)
+        self.given_value(insert, column, bound, written.at)
+    }
+
+    /// What a column gets when the statement gives it `value`.
+    fn given_value(
+        &mut self,
+        insert: &ast::Insert,
+        column: &ColumnDescriptor,
+        value: Expr,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let value = self.assign(value, column, at)?;
+        if self.overridden(insert, column)? { self.default_of(column) } else { Ok(value) }
     }
 
     /// May a value be given for this column? True: it may, and is ignored (OVERRIDING USER VALUE).
-    fn overridden(&self, insert: &ast::Insert, column: &ColumnDescriptor, at: ast::At) -> SqlResult<bool> {
-        let _ = at;
+    fn overridden(&self, insert: &ast::Insert, column: &ColumnDescriptor) -> SqlResult<bool> {
         if column.generated.is_some() {
             let error =
                 SqlError::new("428C9", format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name));
@@ -228,8 +245,7 @@ impl Binder<'_> {
         let mut cells = Vec::with_capacity(columns.len());
         for (index, column) in columns.iter().enumerate() {
             let given = Expr::Column { index, ty: plan.fields[index].ty };
-            let ignored = self.overridden(insert, column, source.at)?;
-            cells.push(if ignored { self.default_of(column)? } else { self.assign(given, column, source.at)? });
+            cells.push(self.given_value(insert, column, given, source.at)?);
         }
         let row = self.whole_row(table, &targets[..cells.len()], cells)?;
         let fields = row_fields(table);
@@ -288,18 +304,13 @@ impl Binder<'_> {
                 return Err(error.with_hint("For example, ON CONFLICT (column_name)."));
             }
             None => Vec::new(),
-            Some(target) => self.arbiters(target, table)?,
+            Some(target) => self.arbiters(target, table, self.insert_scope(table, insert.alias.as_ref()))?,
         };
         let Some(update) = &clause.update else {
             return Ok(OnConflict { arbiters, action: ConflictAction::DoNothing });
         };
-        let width = row_columns(table).count();
-        let alias = insert.alias.as_ref().map(ast::Name::as_str);
-        let existing = Binder::table_scope(table, alias, 0);
-        let mut excluded = Binder::table_scope(table, Some("excluded"), width);
-        let mut scope = existing;
-        scope.relations.append(&mut excluded.relations);
-        scope.width = 2 * width;
+        let scope =
+            self.insert_scope(table, insert.alias.as_ref()).joined(Binder::table_scope(table, Some("excluded")));
         let (bound, level) = self.in_level(scope, Clause::Update, |binder| {
             let mut assignments = Vec::new();
             for assignment in &update.assignments {
@@ -307,7 +318,7 @@ impl Binder<'_> {
             }
             let condition = match &update.filter {
                 Some(written) => {
-                    let bound = binder.expr(written)?;
+                    let bound = binder.in_clause(Clause::Where, |binder| binder.expr(written))?;
                     Some(binder.condition(bound, "WHERE", written.at)?)
                 }
                 None => None,
@@ -349,21 +360,29 @@ impl Binder<'_> {
         Ok(ConflictAction::UpdateByQuery { id, columns, rows })
     }
 
-    fn arbiters(&self, target: &ConflictTarget, table: &Table) -> SqlResult<Vec<keyspace::IndexId>> {
+    fn arbiters(&mut self, target: &ConflictTarget, table: &Table, scope: Scope) -> SqlResult<Vec<keyspace::IndexId>> {
         match target {
             ConflictTarget::Constraint(name) => {
                 let found = table.indexes.iter().find(|index| index.constraint.is_some() && index.name == name.text);
+                if table.checks.iter().any(|check| check.name == name.text) {
+                    return Err(SqlError::new("42809", "constraint in ON CONFLICT clause has no associated index"));
+                }
                 found.map(|index| vec![index.id]).ok_or_else(|| {
                     let message = format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
                     self.error_at(name.at, "42704", message)
                 })
             }
             ConflictTarget::Columns { items, filter, at } => {
+                // An index over all rows satisfies any predicate, so the predicate only has to be valid.
                 if let Some(filter) = filter {
-                    return Err(self.error_at(filter.at, "0A000", "partial indexes in ON CONFLICT are not supported"));
+                    self.in_level(scope, Clause::Where, |binder| binder.expr(filter))?;
                 }
                 let mut columns = Vec::with_capacity(items.len());
                 for item in items {
+                    if item.direction != ast::Direction::Default || item.nulls_first.is_some() {
+                        let message = "ASC/DESC and NULLS FIRST/LAST are not allowed in ON CONFLICT clause";
+                        return Err(self.error_at(*at, "42P10", message));
+                    }
                     let ExprKind::Column(names) = &item.expr.kind else {
                         return Err(self.error_at(
                             item.expr.at,

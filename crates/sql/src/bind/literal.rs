@@ -9,7 +9,7 @@ use expr::{
 /// `42`, `4200000000`, `4.2`: the smallest of int4, int8 and numeric that holds it, as PostgreSQL has it.
 pub(super) fn number(digits: &str) -> Expr {
     if let Ok(value) = digits.parse::<i32>() {
-        return Expr::Const { value: Datum::Int4(value), ty: SqlType::INT4 };
+        return integer(value);
     }
     if let Ok(value) = digits.parse::<i64>() {
         return Expr::Const { value: Datum::Int8(value), ty: SqlType::INT8 };
@@ -29,6 +29,10 @@ pub(super) fn null() -> Expr {
     Expr::Const { value: Datum::Null, ty: SqlType::UNKNOWN }
 }
 
+pub(super) fn integer(value: i32) -> Expr {
+    Expr::Const { value: Datum::Int4(value), ty: SqlType::INT4 }
+}
+
 pub(super) fn boolean(value: bool) -> Expr {
     Expr::Const { value: Datum::Bool(value), ty: SqlType::BOOL }
 }
@@ -38,7 +42,7 @@ pub(super) fn boolean(value: bool) -> Expr {
 pub(super) fn typed(value: Datum, to: SqlType, explicit: bool) -> EvalResult<Expr> {
     let is_text = to == SqlType::TEXT || to == SqlType::VARCHAR;
     if value.is_null() || is_text {
-        return Ok(Expr::Const { value, ty: to.base() });
+        return Ok(Expr::Const { value, ty: to });
     }
     match &value {
         Datum::Text(text) if to.typmod < 0 && means_one_thing(text, to) => {

@@ -20,22 +20,30 @@
 mod aggregate;
 mod call;
 mod coerce;
+mod collation;
+mod comparison;
+mod cte;
 mod default;
 mod expression;
 mod from;
 mod grouping;
 mod insert;
+mod join;
 mod limit;
 mod literal;
 mod marks;
 mod modify;
 mod operator;
+mod pending;
 mod query;
 mod returning;
+mod row;
 mod scope;
 mod select;
+mod sets;
 mod stage;
 mod subquery;
+mod subscript;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -92,18 +100,21 @@ pub fn stars(query: &ast::Statement, environment: Environment<'_>) -> SqlResult<
 }
 
 fn bound<'a>(statement: &ast::Statement, environment: Environment<'a>) -> SqlResult<(Binder<'a>, Plan)> {
-    // Hardly any statement names a system column: scans have those that turn out to be named.
+    // System columns and row witnesses are rarely needed. A statement that turns out to need them is bound again.
     let mut system_columns = Vec::new();
+    let mut adds_witnesses = false;
     loop {
         let mut binder = Binder::new(environment);
         binder.system_columns = system_columns;
+        binder.adds_witnesses = adds_witnesses;
         if environment.may_be_historic {
             binder.system_time = statement.system_time().map(|written| written.text.clone());
         }
         let plan = binder.statement(statement);
-        if binder.missed.is_empty() {
+        if binder.missed.is_empty() && (adds_witnesses || !binder.missed_witness) {
             return Ok((binder, plan?));
         }
+        adds_witnesses |= binder.missed_witness;
         system_columns = std::mem::take(&mut binder.system_columns);
         system_columns.append(&mut binder.missed);
     }
@@ -116,11 +127,17 @@ struct Binder<'a> {
     params: Vec<Option<SqlType>>,
     /// The next parameter slot for a correlated column.
     next_slot: usize,
+    /// The slot that all `Let` expressions share: the body of one never refers to the value of another.
+    let_slot: Option<usize>,
     /// Enclosing queries, outermost first; the last one is being bound.
     levels: Vec<scope::Level>,
     /// CTEs in scope, innermost last.
-    ctes: Vec<query::CteInScope>,
+    ctes: Vec<cte::CteInScope>,
     next_cte: usize,
+    /// How many CTEs have been bound completely.
+    bound_ctes: usize,
+    /// How many queries and data-modifying statements enclose what is being bound.
+    nesting: usize,
     /// Views being expanded, against those that contain themselves.
     views: Vec<Oid>,
     tables: Vec<(Table, TableUse)>,
@@ -130,6 +147,10 @@ struct Binder<'a> {
     system_columns: Vec<SystemColumn>,
     /// The statement names these, which scans do not have.
     missed: Vec<SystemColumn>,
+    /// Subqueries on the nullable side of an outer join get a [`scope::Relation::witness`].
+    adds_witnesses: bool,
+    /// The statement uses the whole row of such a subquery, which has no witness.
+    missed_witness: bool,
     /// Where text literals stand.
     literals: Vec<(Arc<str>, ast::At)>,
     /// [`stars`]
@@ -145,14 +166,19 @@ impl<'a> Binder<'a> {
             // Slots come after the statement's own parameters, whose number is not known before its end.
             next_slot: largest_param(environment.source).max(params.len()),
             params,
+            let_slot: None,
             levels: Vec::new(),
             ctes: Vec::new(),
             next_cte: 0,
+            bound_ctes: 0,
+            nesting: 0,
             views: Vec::new(),
             tables: Vec::new(),
             system_time: None,
             system_columns: Vec::new(),
             missed: Vec::new(),
+            adds_witnesses: false,
+            missed_witness: false,
             literals: Vec::new(),
             stars: Vec::new(),
         }

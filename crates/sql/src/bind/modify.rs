@@ -4,9 +4,10 @@ use expr::Expr;
 
 use super::from::row_columns;
 use super::returning::own_xid;
-use super::scope::{Clause, Level};
+use super::row::is_star;
+use super::scope::{Clause, Scope};
 use super::stage::{Applied, any_column, apply_subqueries, substitute};
-use super::{Binder, marks, query};
+use super::{Binder, marks};
 use crate::SqlResult;
 use crate::catalog::{ColumnDescriptor, ColumnId, SystemColumn, Table};
 use crate::parse::ast::{self, Assignment, ExprKind, TableRef};
@@ -14,16 +15,9 @@ use crate::plan::{Delete, Node, Plan, Update};
 
 impl Binder<'_> {
     pub(super) fn update(&mut self, update: &ast::Update) -> SqlResult<Plan> {
-        let outside = self.ctes.len();
-        let ctes = match &update.with {
-            Some(with) => self.with(with)?,
-            None => Vec::new(),
-        };
-        self.levels.push(Level::default());
-        let plan = self.update_in_level(update);
-        self.levels.pop();
-        self.ctes.truncate(outside);
-        Ok(query::with_ctes(ctes, plan?))
+        self.in_with(update.with.as_ref(), |binder| {
+            Ok(binder.in_level(Scope::default(), Clause::default(), |binder| binder.update_in_level(update))?.0)
+        })
     }
 
     fn update_in_level(&mut self, update: &ast::Update) -> SqlResult<Plan> {
@@ -60,16 +54,9 @@ impl Binder<'_> {
     }
 
     pub(super) fn delete(&mut self, delete: &ast::Delete) -> SqlResult<Plan> {
-        let outside = self.ctes.len();
-        let ctes = match &delete.with {
-            Some(with) => self.with(with)?,
-            None => Vec::new(),
-        };
-        self.levels.push(Level::default());
-        let plan = self.delete_in_level(delete);
-        self.levels.pop();
-        self.ctes.truncate(outside);
-        Ok(query::with_ctes(ctes, plan?))
+        self.in_with(delete.with.as_ref(), |binder| {
+            Ok(binder.in_level(Scope::default(), Clause::default(), |binder| binder.delete_in_level(delete))?.0)
+        })
     }
 
     fn delete_in_level(&mut self, delete: &ast::Delete) -> SqlResult<Plan> {
@@ -93,9 +80,8 @@ impl Binder<'_> {
         others: &[TableRef],
     ) -> SqlResult<Plan> {
         let alias = alias.map(|name| ast::Alias { name: name.clone(), columns: Vec::new() });
-        let mut items = vec![TableRef::Relation { name: name.clone(), only: false, alias, sampled: None }];
-        items.extend(others.iter().cloned());
-        self.from(&items)
+        let target = self.catalog_relation(name, alias.as_ref())?;
+        self.from(Some(target), others)
     }
 
     /// Binds one entry of SET.
@@ -105,40 +91,33 @@ impl Binder<'_> {
         assignment: &Assignment,
         out: &mut Vec<(ColumnId, Expr)>,
     ) -> SqlResult<()> {
-        match assignment {
-            Assignment::One(target, written) => self.assign_one(table, target, written, out),
-            Assignment::Many(targets, written) => match &written.kind {
-                ExprKind::Row(values) => {
-                    if values.len() != targets.len() {
-                        return Err(self.error_at(
-                            written.at,
-                            "42601",
-                            "number of columns does not match number of values",
-                        ));
-                    }
-                    targets
-                        .iter()
-                        .zip(values)
-                        .try_for_each(|(target, value)| self.assign_one(table, target, value, out))
-                }
-                _ if targets.len() == 1 => self.assign_one(table, &targets[0], written, out),
-                ExprKind::Subquery(query) => {
-                    let Some(values) = self.row_query(query, targets.len())? else {
-                        let message = "number of columns does not match number of values";
-                        return Err(self.error_at(written.at, "42601", message));
-                    };
-                    for (target, value) in targets.iter().zip(values) {
-                        let column = self.updated_column(table, target, false, out)?;
-                        out.push((column.id, self.assign(value, column, written.at)?));
-                    }
-                    Ok(())
-                }
-                _ => {
-                    let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
-                    Err(self.error_at(written.at, "0A000", message))
-                }
-            },
+        let (targets, written) = match assignment {
+            Assignment::One(target, written) => return self.assign_one(table, target, written, out),
+            Assignment::Many(targets, written) => (targets, written),
+        };
+        let values = match &written.kind {
+            ExprKind::Row(values) if values.len() == targets.len() && !values.iter().any(is_star) => {
+                return targets
+                    .iter()
+                    .zip(values)
+                    .try_for_each(|(target, value)| self.assign_one(table, target, value, out));
+            }
+            ExprKind::Row(values) => self.row_fields(values)?,
+            ExprKind::Subquery(query) => self.row_query(query)?,
+            _ if targets.len() == 1 => return self.assign_one(table, &targets[0], written, out),
+            _ => {
+                let message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
+                return Err(self.error_at(written.at, "0A000", message));
+            }
+        };
+        if values.len() != targets.len() {
+            return Err(self.error_at(written.at, "42601", "number of columns does not match number of values"));
         }
+        for (target, value) in targets.iter().zip(values) {
+            let column = self.updated_column(table, target, false, out)?;
+            out.push((column.id, self.assign(value, column, written.at)?));
+        }
+        Ok(())
     }
 
     fn assign_one(

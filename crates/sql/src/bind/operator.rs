@@ -1,4 +1,4 @@
-//! Operators, comparisons of rows, and what SQL defines through operators.
+//! Operators, and the pattern matches that SQL defines through them.
 
 use expr::{Expr, FunctionId, Quantifier, SqlType, functions, resolve};
 
@@ -22,12 +22,10 @@ impl Binder<'_> {
         Ok(Expr::Call { function: found.operator.function, args: vec![arg], ty: SqlType::from(found.result) })
     }
 
-    pub(super) fn binary(&mut self, symbol: &str, left: Expr, right: Expr, at: ast::At) -> SqlResult<Expr> {
-        if let (Expr::Row { .. }, Expr::Row { .. }) = (&left, &right) {
-            return self.compare_rows(symbol, left, right, at);
-        }
+    pub(super) fn binary(&mut self, symbol: &str, mut left: Expr, mut right: Expr, at: ast::At) -> SqlResult<Expr> {
         let found =
             resolve::operator(symbol, Some(type_of(&left).oid), type_of(&right).oid).map_err(self.placed(at))?;
+        self.align_records(&mut left, &mut right, at)?;
         let left_type = found.left.map_or_else(|| type_of(&left), SqlType::from);
         let left = self.implicit(left, left_type, at)?;
         let right = self.implicit(right, SqlType::from(found.right), at)?;
@@ -42,45 +40,7 @@ impl Binder<'_> {
                 let left = args.pop().expect("there is one left");
                 Ok((left, right, function))
             }
-            _ => Err(self.error_at(at, "0A000", "comparing rows is not supported here")),
-        }
-    }
-
-    /// `(a, b) op (c, d)`: pairwise for = and <>, lexicographic for the others.
-    fn compare_rows(&mut self, symbol: &str, left: Expr, right: Expr, at: ast::At) -> SqlResult<Expr> {
-        let (Expr::Row { fields: left, .. }, Expr::Row { fields: right, .. }) = (left, right) else {
-            return Err(self.error_at(at, "XX000", "two rows are compared"));
-        };
-        if left.len() != right.len() {
-            return Err(self.error_at(at, "42601", "unequal number of entries in row expressions"));
-        }
-        if left.is_empty() {
-            return Err(self.error_at(at, "0A000", "cannot compare rows of zero length"));
-        }
-        let pairs: Vec<(Expr, Expr)> = left.into_iter().zip(right).collect();
-        match symbol {
-            "=" => Ok(Expr::And(pairs.into_iter().map(|(a, b)| self.binary("=", a, b, at)).collect::<SqlResult<_>>()?)),
-            "<>" => {
-                Ok(Expr::Or(pairs.into_iter().map(|(a, b)| self.binary("<>", a, b, at)).collect::<SqlResult<_>>()?))
-            }
-            "<" | "<=" | ">" | ">=" => {
-                let strict = &symbol[..1];
-                let mut out: Option<Expr> = None;
-                for (a, b) in pairs.into_iter().rev() {
-                    let Some(rest) = out else {
-                        out = Some(self.binary(symbol, a, b, at)?);
-                        continue;
-                    };
-                    let (first, same) = (self.binary(strict, a.clone(), b.clone(), at)?, self.binary("=", a, b, at)?);
-                    out = Some(Expr::Or(vec![first, Expr::And(vec![same, rest])]));
-                }
-                out.ok_or_else(|| self.error_at(at, "0A000", "cannot compare rows of zero length"))
-            }
-            _ => Err(self.error_at(
-                at,
-                "0A000",
-                format!("could not determine interpretation of row comparison operator {symbol}"),
-            )),
+            _ => Err(self.error_at(at, "XX000", "an equality is not a call with two arguments")),
         }
     }
 
@@ -114,35 +74,6 @@ impl Binder<'_> {
             array: Box::new(array),
             operator: found.operator.function,
             quantifier: if all { Quantifier::All } else { Quantifier::Any },
-        })
-    }
-
-    pub(super) fn in_list(
-        &mut self,
-        left: Expr,
-        list: Vec<(Expr, ast::At)>,
-        negated: bool,
-        at: ast::At,
-    ) -> SqlResult<Expr> {
-        let mut oids = vec![type_of(&left).oid];
-        oids.extend(list.iter().map(|(item, _)| type_of(item).oid));
-        let plain = !matches!(left, Expr::Row { .. }) && list.len() > 1;
-        if plain && let Ok(common) = resolve::common_type(&oids, "IN") {
-            let found = resolve::operator("=", Some(common), common).map_err(self.placed(at))?;
-            let left = self.implicit(left, found.left.map_or(SqlType::from(common), SqlType::from), at)?;
-            let wanted = SqlType::from(found.right);
-            let list = list.into_iter().map(|(item, at)| self.implicit(item, wanted, at)).collect::<SqlResult<_>>()?;
-            return Ok(Expr::InList { left: Box::new(left), list, equals: found.operator.function, negated });
-        }
-        let symbol = if negated { "<>" } else { "=" };
-        let mut terms = Vec::with_capacity(list.len());
-        for (item, _) in list {
-            terms.push(self.binary(symbol, left.clone(), item, at)?);
-        }
-        Ok(match terms.len() {
-            1 => terms.remove(0),
-            _ if negated => Expr::And(terms),
-            _ => Expr::Or(terms),
         })
     }
 

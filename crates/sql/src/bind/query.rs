@@ -1,25 +1,16 @@
-//! Queries around their SELECTs: WITH, set operations, VALUES, ORDER BY and LIMIT.
+//! Queries around their SELECTs: set operations, VALUES, ORDER BY and LIMIT.
 
-use expr::casts::CastContext;
 use expr::{Expr, SortKey, SqlType, resolve};
 
-use super::scope::{Clause, Column, Level, Relation, Scope};
+use super::Binder;
+use super::coerce::with_common_modifier;
+use super::from::columns_of;
+use super::row::is_star;
+use super::scope::{Clause, Level, Relation, Scope};
 use super::select::Around;
-use super::{Binder, type_of};
-use crate::parse::ast::{self, QueryBody, Statement};
-use crate::plan::{Cte, Field, Node, Plan, SetKind};
+use crate::parse::ast::{self, QueryBody};
+use crate::plan::{Field, Node, Plan, SetKind};
 use crate::{SqlError, SqlResult};
-
-/// A name that WITH brought in.
-#[derive(Clone, Debug)]
-pub(super) struct CteInScope {
-    pub name: String,
-    pub id: usize,
-    pub fields: Vec<Field>,
-    /// Within its own recursive part it means the rows of the round before.
-    pub working: bool,
-    pub used: bool,
-}
 
 impl Binder<'_> {
     /// A query whose columns all have a type.
@@ -35,129 +26,24 @@ impl Binder<'_> {
 
     /// A query whose literals may still be of unknown type: what surrounds it decides.
     pub(super) fn open_query(&mut self, query: &ast::Query) -> SqlResult<Plan> {
-        stacker::maybe_grow(128 << 10, 2 << 20, || {
-            let outside = self.ctes.len();
-            let ctes = match &query.with {
-                Some(with) => self.with(with)?,
-                None => Vec::new(),
-            };
-            let body = self.body(query)?;
-            self.ctes.truncate(outside);
-            Ok(with_ctes(ctes, body))
-        })
-    }
-
-    /// The CTEs of a WITH clause; they stay in scope until the caller takes them out.
-    pub(super) fn with(&mut self, with: &ast::With) -> SqlResult<Vec<Cte>> {
-        let mut ctes = Vec::with_capacity(with.ctes.len());
-        for (number, cte) in with.ctes.iter().enumerate() {
-            if with.ctes[..number].iter().any(|other| other.name == cte.name) {
-                return Err(self.error_at(
-                    cte.name.at,
-                    "42712",
-                    format!("WITH query name \"{}\" specified more than once", cte.name),
-                ));
-            }
-            if let Some(at) = cte.search_or_cycle {
-                return Err(self.error_at(at, "0A000", "SEARCH and CYCLE clauses are not supported"));
-            }
-            let id = self.new_cte();
-            let mut plan = match &cte.statement {
-                Statement::Query(query) if with.recursive => self.maybe_recursive(cte, query, id)?,
-                Statement::Query(query) => self.query(query)?,
-                statement => self.statement(statement)?,
-            };
-            self.rename(&mut plan, &cte.columns, &cte.name)?;
-            let fields = plan.fields.clone();
-            self.ctes.push(CteInScope { name: cte.name.text.clone(), id, fields, working: false, used: false });
-            ctes.push(Cte { id, name: cte.name.text.clone(), plan });
-        }
-        Ok(ctes)
-    }
-
-    /// Gives a CTE's or a view's columns the names in parentheses.
-    fn rename(&self, plan: &mut Plan, names: &[ast::Name], of: &ast::Name) -> SqlResult<()> {
-        if names.len() > plan.fields.len() {
-            let message = format!(
-                "WITH query \"{of}\" has {} columns available but {} columns specified",
-                plan.fields.len(),
-                names.len()
-            );
-            return Err(self.error_at(of.at, "42P10", message));
-        }
-        for (field, name) in plan.fields.iter_mut().zip(names) {
-            field.name.clone_from(&name.text);
-        }
-        Ok(())
-    }
-
-    fn maybe_recursive(&mut self, cte: &ast::Cte, query: &ast::Query, id: usize) -> SqlResult<Plan> {
-        let QueryBody::SetOperation { kind: SetKind::Union, all, left, right, at } = &query.body else {
-            return self.query(query);
-        };
-        if query.with.is_some() {
-            return self.query(query);
-        }
-        let mut base = self.query(left)?;
-        self.rename(&mut base, &cte.columns, &cte.name)?;
-        self.ctes.push(CteInScope {
-            name: cte.name.text.clone(),
-            id,
-            fields: base.fields.clone(),
-            working: true,
-            used: false,
-        });
-        let step = self.open_query(right)?;
-        let used = self.ctes.pop().is_some_and(|cte| cte.used);
-        if !used {
-            return self.query(query);
-        }
-        if !query.order_by.is_empty() || query.limit.is_some() || query.offset.is_some() {
-            return Err(self.error_at(*at, "0A000", "ORDER BY and LIMIT in a recursive query are not implemented"));
-        }
-        if step.width() != base.width() {
-            let message = "each UNION query must have the same number of columns";
-            return Err(self.error_at(column_place(right, 0), "42601", message));
-        }
-        let types: Vec<SqlType> = base.fields.iter().map(|field| field.ty).collect();
-        for (position, (field, given)) in base.fields.iter().zip(&step.fields).enumerate() {
-            if given.ty != SqlType::UNKNOWN
-                && given.ty.oid != field.ty.oid
-                && !resolve::can_coerce(given.ty.oid, field.ty.oid, CastContext::Implicit)
-            {
-                let message = format!(
-                    "recursive query \"{}\" column {} has type {} in non-recursive term but type {} overall",
-                    cte.name,
-                    position + 1,
-                    field.ty,
-                    given.ty
-                );
-                return Err(self
-                    .error_at(*at, "42804", message)
-                    .with_hint("Cast the output of the non-recursive term to the correct type."));
-            }
-        }
-        let step = self.convert(step, &types, *at)?;
-        let fields = base.fields.clone();
-        Ok(Plan::new(Node::Recursive { id, base: Box::new(base), step: Box::new(step), distinct: !all }, fields))
+        stacker::maybe_grow(128 << 10, 2 << 20, || self.in_with(query.with.as_ref(), |binder| binder.body(query)))
     }
 
     fn body(&mut self, query: &ast::Query) -> SqlResult<Plan> {
-        let around = Around {
-            order_by: &query.order_by,
-            limit: query.limit.as_ref(),
-            offset: query.offset.as_ref(),
-            with_ties: query.with_ties,
-            locking: &query.locking,
-        };
         let plan = match &query.body {
-            QueryBody::Select(select) => return self.select(select, &around),
+            QueryBody::Select(select) => return self.select(select, &Around::of(query)),
             QueryBody::Values(rows) => self.values(rows, query.at)?,
             QueryBody::SetOperation { kind, all, left, right, at } => {
-                self.set_operation(*kind, *all, left, right, *at)?
+                let operands = (self.open_query(left)?, self.open_query(right)?);
+                self.set_operation(*kind, *all, operands, right, *at)?
             }
             QueryBody::Nested(inner) => self.open_query(inner)?,
         };
+        self.sorted_and_limited(plan, query)
+    }
+
+    /// Applies the clauses that follow the body of a query which is no SELECT.
+    pub(super) fn sorted_and_limited(&mut self, plan: Plan, query: &ast::Query) -> SqlResult<Plan> {
         if let Some(locking) = query.locking.first() {
             let what = match &query.body {
                 QueryBody::Values(_) => "cannot be applied to VALUES",
@@ -167,34 +53,30 @@ impl Binder<'_> {
         }
         let is_union = matches!(query.body, QueryBody::SetOperation { .. });
         let (plan, keys, width) = self.sort_output(plan, &query.order_by, is_union)?;
-        Ok(self.limited(plan, &around, &keys, false)?.keep(width))
+        Ok(self.limited(plan, &Around::of(query), &keys, false)?.keep(width))
     }
 
     fn values(&mut self, rows: &[Vec<ast::Expr>], at: ast::At) -> SqlResult<Plan> {
-        let width = rows.first().map_or(0, Vec::len);
         self.levels.push(Level { clause: Clause::Values, ..Level::default() });
-        let mut columns: Vec<Vec<(Expr, ast::At)>> = vec![Vec::with_capacity(rows.len()); width];
-        for row in rows {
-            if row.len() != width {
+        let mut columns: Vec<Vec<(Expr, ast::At)>> = Vec::new();
+        for (number, row) in rows.iter().enumerate() {
+            let entries = self.row_entries(row)?;
+            if number == 0 {
+                columns.resize_with(entries.len(), || Vec::with_capacity(rows.len()));
+            }
+            if entries.len() != columns.len() {
                 let at = row.first().map_or(at, |expr| expr.at);
                 return Err(self.error_at(at, "42601", "VALUES lists must all be the same length"));
             }
-            for (column, written) in columns.iter_mut().zip(row) {
-                column.push((self.expr(written)?, written.at));
-            }
+            columns.iter_mut().zip(entries).for_each(|(column, entry)| column.push(entry));
         }
+        let width = columns.len();
         let mut types = Vec::with_capacity(width);
         let mut cells: Vec<std::vec::IntoIter<Expr>> = Vec::with_capacity(width);
         for column in columns {
-            // All unknown: what surrounds the VALUES decides.
-            if column.iter().all(|(expr, _)| type_of(expr) == SqlType::UNKNOWN) {
-                types.push(SqlType::UNKNOWN);
-                cells.push(column.into_iter().map(|(expr, _)| expr).collect::<Vec<_>>().into_iter());
-            } else {
-                let (exprs, ty) = self.unify(column, "VALUES")?;
-                types.push(ty);
-                cells.push(exprs.into_iter());
-            }
+            let (exprs, ty) = self.unify(column, "VALUES")?;
+            types.push(ty);
+            cells.push(exprs.into_iter());
         }
         let mut rows: Vec<Vec<Expr>> =
             (0..rows.len()).map(|_| cells.iter_mut().filter_map(Iterator::next).collect()).collect();
@@ -224,12 +106,13 @@ impl Binder<'_> {
         together.ok_or_else(|| SqlError::new("42601", "VALUES without rows"))
     }
 
-    fn set_operation(
+    /// `written`: the right operand, for the positions of errors.
+    pub(super) fn set_operation(
         &mut self,
         kind: SetKind,
         all: bool,
-        left: &ast::Query,
-        right: &ast::Query,
+        (left, right): (Plan, Plan),
+        written: &ast::Query,
         at: ast::At,
     ) -> SqlResult<Plan> {
         let word = match kind {
@@ -237,8 +120,7 @@ impl Binder<'_> {
             SetKind::Intersect => "INTERSECT",
             SetKind::Except => "EXCEPT",
         };
-        let place = |column| column_place(right, column);
-        let (left, right) = (self.open_query(left)?, self.open_query(right)?);
+        let place = |column| column_place(written, column);
         if left.width() != right.width() {
             let message = format!("each {word} query must have the same number of columns");
             return Err(self.error_at(place(0), "42601", message));
@@ -250,7 +132,10 @@ impl Binder<'_> {
                 continue;
             }
             let common = resolve::common_type(&[a.ty.oid, b.ty.oid], word).map_err(self.placed(place(column)))?;
-            types.push(SqlType::from(common).with_typmod(resolve::common_typmod(&[a.ty, b.ty], common)));
+            if kind != SetKind::Union || !all {
+                self.require_equality(common.into(), place(column))?;
+            }
+            types.push(with_common_modifier(common, &[a.ty, b.ty]));
         }
         let (left, right) = (self.convert(left, &types, at)?, self.convert(right, &types, at)?);
         let named = left.fields.iter().zip(&types);
@@ -260,42 +145,44 @@ impl Binder<'_> {
 
     /// The plan with its columns converted to `types`.
     pub(super) fn convert(&mut self, mut plan: Plan, types: &[SqlType], at: ast::At) -> SqlResult<Plan> {
+        for (column, ty) in types.iter().enumerate() {
+            self.type_literals(&mut plan, column, ty.base(), at)?;
+        }
         if plan.fields.iter().zip(types).all(|(field, ty)| field.ty.oid == ty.oid) {
             return Ok(plan);
         }
-        // Where the expressions are at hand they are converted themselves: a parameter then learns its type.
-        match &mut plan.node {
-            Node::Project { exprs, .. } => {
-                for ((expr, field), ty) in exprs.iter_mut().zip(&mut plan.fields).zip(types) {
-                    let bound = std::mem::replace(expr, super::literal::null());
-                    *expr = self.implicit(bound, ty.base(), at)?;
-                    field.ty = *ty;
-                }
-                Ok(plan)
-            }
-            Node::Values { rows } => {
-                for row in rows {
-                    for (expr, ty) in row.iter_mut().zip(types) {
-                        let bound = std::mem::replace(expr, super::literal::null());
-                        *expr = self.implicit(bound, ty.base(), at)?;
-                    }
-                }
-                for (field, ty) in plan.fields.iter_mut().zip(types) {
-                    field.ty = *ty;
-                }
-                Ok(plan)
-            }
-            _ => {
-                let columns: Vec<Expr> =
-                    plan.fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect();
-                let exprs = columns
-                    .into_iter()
-                    .zip(types)
-                    .map(|(column, ty)| self.implicit(column, ty.base(), at))
-                    .collect::<SqlResult<_>>()?;
-                Ok(plan.project(exprs))
-            }
+        let columns = plan.column_exprs().into_iter();
+        let exprs =
+            columns.zip(types).map(|(column, ty)| self.implicit(column, ty.base(), at)).collect::<SqlResult<_>>()?;
+        Ok(plan.project(exprs))
+    }
+
+    /// Gives a column of unknown type the type `ty` where its literals and parameters are, so that a parameter learns it.
+    fn type_literals(&mut self, plan: &mut Plan, column: usize, ty: SqlType, at: ast::At) -> SqlResult<()> {
+        if plan.fields[column].ty != SqlType::UNKNOWN {
+            return Ok(());
         }
+        match &mut plan.node {
+            Node::Project { input, exprs } => {
+                if let Expr::Column { index, ty: passed } = &mut exprs[column] {
+                    self.type_literals(input, *index, ty, at)?;
+                    *passed = input.fields[*index].ty;
+                }
+                exprs[column] = self.implicit(exprs[column].clone(), ty, at)?;
+            }
+            Node::Limit { input, .. }
+            | Node::Sort { input, .. }
+            | Node::Distinct { input, .. }
+            | Node::LockRows { input, .. }
+            | Node::With { body: input, .. } => {
+                self.type_literals(input, column, ty, at)?;
+                plan.fields[column].ty = input.fields[column].ty;
+                return Ok(());
+            }
+            _ => return Ok(()),
+        }
+        plan.fields[column].ty = ty;
+        Ok(())
     }
 
     /// ORDER BY over a query's output columns. The keys may add columns: `width` is what is to be kept.
@@ -309,14 +196,7 @@ impl Binder<'_> {
         if order_by.is_empty() {
             return Ok((plan, Vec::new(), width));
         }
-        let columns = plan.fields.iter().enumerate().map(|(index, field)| Column {
-            name: field.name.clone(),
-            ty: field.ty,
-            index,
-            origin: None,
-            hidden: false,
-        });
-        let columns: Vec<Column> = columns.collect();
+        let columns = columns_of(&plan.fields);
         let targets: Vec<super::target::BoundTarget> = columns
             .iter()
             .map(|column| super::target::BoundTarget {
@@ -326,18 +206,11 @@ impl Binder<'_> {
                 at: 0,
             })
             .collect();
-        let relation = Relation {
-            name: "*VALUES*".to_owned(),
-            schema: None,
-            columns: columns.clone(),
-            table: None,
-            anonymous: true,
-        };
-        let scope = Scope { relations: vec![relation], visible: columns, width };
+        let scope = Scope::of(Relation { anonymous: true, ..Relation::derived("*VALUES*", columns) }, width);
         self.levels.push(Level { scope, clause: Clause::OrderBy, ..Level::default() });
         let mut keys = Vec::with_capacity(order_by.len());
         for item in order_by {
-            let expr = match self.target_reference(&item.expr, &targets, true)? {
+            let expr = match self.target_reference(&item.expr, &targets, Clause::OrderBy)? {
                 Some(position) => targets[position].expr.clone(),
                 None if is_union => {
                     if let ast::ExprKind::Column(names) = &item.expr.kind
@@ -373,22 +246,13 @@ impl Binder<'_> {
 }
 
 /// Where a column of a query is written; what `*` stands for is where the star is.
-fn column_place(query: &ast::Query, column: usize) -> ast::At {
+pub(super) fn column_place(query: &ast::Query, column: usize) -> ast::At {
     let exprs: Vec<&ast::Expr> = match &query.body {
         QueryBody::Select(select) => select.targets.iter().map(|target| &target.expr).collect(),
         QueryBody::Values(rows) => rows.first().into_iter().flatten().collect(),
         QueryBody::SetOperation { left, .. } => return column_place(left, column),
         QueryBody::Nested(inner) => return column_place(inner, column),
     };
-    let is_star = |expr: &&&ast::Expr| matches!(expr.kind, ast::ExprKind::Star(_) | ast::ExprKind::FieldStar(_));
-    let found = exprs.iter().take(column + 1).find(is_star).or(exprs.get(column));
+    let found = exprs.iter().take(column + 1).find(|expr| is_star(expr)).or(exprs.get(column));
     found.map_or(query.at, |expr| expr.start())
-}
-
-pub(super) fn with_ctes(ctes: Vec<Cte>, body: Plan) -> Plan {
-    if ctes.is_empty() {
-        return body;
-    }
-    let fields = body.fields.clone();
-    Plan::new(Node::With { ctes, body: Box::new(body) }, fields)
 }

@@ -15,7 +15,7 @@ use super::insert::whole_row_fields;
 use super::scope::{Clause, Column, Scope};
 use super::stage::{Applied, apply_subqueries, substitute};
 use super::subquery::PendingSubquery;
-use super::{Binder, query, type_of};
+use super::{Binder, cte, type_of};
 use crate::SqlResult;
 use crate::catalog::{SystemColumn, Table};
 use crate::parse::ast;
@@ -101,15 +101,14 @@ impl Binder<'_> {
         table: &Table,
         may_update: bool,
     ) -> SqlResult<Returning> {
-        let mut scope = Binder::table_scope(table, insert.alias.as_ref().map(ast::Name::as_str), 0);
+        let mut scope = self.insert_scope(table, insert.alias.as_ref());
         let mut row = whole_row_fields(table);
         let width = row.len();
         let mut written = Vec::new();
         for column in &self.system_columns {
             let Some(value) = written_value(table, *column, may_update.then_some(width)) else { continue };
             let field = system_field(table, *column);
-            let (name, index) = (field.name.clone(), scope.width);
-            scope.relations[0].columns.push(Column { name, ty: field.ty, index, origin: field.origin, hidden: true });
+            scope.relations[0].columns.push(Column { hidden: true, ..Column::of_field(scope.width, &field) });
             scope.width += 1;
             row.push(field);
             written.push(value);
@@ -128,6 +127,6 @@ impl Binder<'_> {
         let rows = Plan::new(Node::CteScan { id }, changed.fields.clone());
         let rows = apply_subqueries(rows, &mut exprs, &subqueries, &mut Applied::default());
         let body = Plan::new(Node::Project { input: Box::new(rows), exprs }, fields);
-        query::with_ctes(vec![Cte { id, name: "changed".to_owned(), plan: changed }], body)
+        cte::with_ctes(vec![Cte { id, name: "changed".to_owned(), plan: changed }], body)
     }
 }

@@ -3,12 +3,16 @@
 use expr::{Expr, Oid, SqlType};
 
 use super::Binder;
+use super::collation::Collation;
 use super::marks::Mark;
-use super::select::Pending;
+use super::pending::Pending;
+use super::stage::substitute_typed;
 use crate::SqlResult;
 use crate::catalog::SystemColumn;
 use crate::catalog::quote::quote_ident;
 use crate::parse::ast;
+use crate::plan::Field;
+use crate::plan::expression::map_columns;
 
 /// One query being bound: its names, and what of it enclosed queries refer to.
 #[derive(Default)]
@@ -22,6 +26,8 @@ pub(super) struct Level {
     pub clause: Clause,
     /// Columns that are named where only groups may be spoken of, if there are any, and where: errors point there.
     pub mentions: Vec<(usize, ast::At)>,
+    /// For each expression being bound, outermost first: the explicit collations of its operands so far.
+    pub collations: Vec<Vec<(Collation, ast::At)>>,
 }
 
 /// The clause an expression stands in: decides whether aggregates, window and set-returning functions are allowed,
@@ -42,7 +48,10 @@ pub(super) enum Clause {
     AggregateFilter,
     WindowArguments,
     WindowDefinition,
+    WindowFrame,
     Values,
+    /// The only row of an INSERT, which may hold set-returning functions.
+    SingleRow,
     Limit,
     Offset,
     Update,
@@ -82,7 +91,8 @@ impl Clause {
             Clause::AggregateFilter => "FILTER",
             Clause::WindowArguments => "window function calls",
             Clause::WindowDefinition => "window definitions",
-            Clause::Values => "VALUES",
+            Clause::WindowFrame => "window frame offsets",
+            Clause::Values | Clause::SingleRow => "VALUES",
             Clause::Limit => "LIMIT",
             Clause::Offset => "OFFSET",
             Clause::Update => "UPDATE",
@@ -114,6 +124,28 @@ pub(super) struct Relation {
     pub table: Option<Oid>,
     /// An unnamed subquery has columns but no name to qualify them by.
     pub anonymous: bool,
+    /// A function that returns a scalar: the relation's name stands for that value, not for a row.
+    pub is_scalar: bool,
+    /// It is on the nullable side of an outer join.
+    pub nullable: bool,
+    /// A column that is NULL only where an outer join found no row. It tells a missing row from a row of NULLs.
+    pub witness: Option<usize>,
+}
+
+impl Relation {
+    /// A relation that is no table.
+    pub fn derived(name: &str, columns: Vec<Column>) -> Relation {
+        Relation {
+            name: name.to_owned(),
+            schema: None,
+            columns,
+            table: None,
+            anonymous: false,
+            is_scalar: false,
+            nullable: false,
+            witness: None,
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -124,15 +156,28 @@ pub(super) struct Column {
     pub origin: Option<(Oid, i16)>,
     /// Not shown by `*` (the hidden row id).
     pub hidden: bool,
+    /// The value of a column that USING merges, where it is not simply the column at `index`.
+    pub computed: Option<Expr>,
 }
 
 impl Scope {
+    /// The names of one relation, in a row of `width` columns.
+    pub fn of(relation: Relation, width: usize) -> Scope {
+        Scope { visible: relation.columns.clone(), relations: vec![relation], width }
+    }
+
     /// The names of two joined rows; the right row's columns follow the left row's.
     pub fn joined(mut self, mut right: Scope) -> Scope {
         let shift = self.width;
         let moved = right.relations.iter_mut().flat_map(|relation| &mut relation.columns).chain(&mut right.visible);
         for column in moved {
             column.index += shift;
+            if let Some(computed) = &mut column.computed {
+                map_columns(computed, &mut |index| index + shift);
+            }
+        }
+        for witness in right.relations.iter_mut().filter_map(|relation| relation.witness.as_mut()) {
+            *witness += shift;
         }
         self.relations.append(&mut right.relations);
         self.visible.append(&mut right.visible);
@@ -147,8 +192,16 @@ impl Scope {
 }
 
 impl Column {
+    pub fn of_field(index: usize, field: &Field) -> Column {
+        Column { name: field.name.clone(), ty: field.ty, index, origin: field.origin, hidden: false, computed: None }
+    }
+
     pub fn expr(&self) -> Expr {
-        Expr::Column { index: self.index, ty: self.ty }
+        self.computed.clone().unwrap_or(Expr::Column { index: self.index, ty: self.ty })
+    }
+
+    fn is(&self, other: &Column) -> bool {
+        self.index == other.index && self.computed.is_some() == other.computed.is_some()
     }
 }
 
@@ -158,23 +211,17 @@ impl Scope {
         let written = columns.iter().filter(|column| !column.hidden).map(|column| {
             let name = quote_ident(&column.name);
             let mut namesakes = self.visible.iter().filter(|other| !other.hidden && other.name == column.name);
-            if namesakes.next().is_some_and(|one| one.index == column.index) && namesakes.next().is_none() {
+            if namesakes.next().is_some_and(|one| one.is(column)) && namesakes.next().is_none() {
                 return Some(name);
             }
             let has_it = |relation: &&Relation| {
                 let mut same = relation.columns.iter().filter(|other| other.name == column.name);
-                !relation.anonymous && same.next().is_some_and(|one| one.index == column.index) && same.next().is_none()
+                !relation.anonymous && same.next().is_some_and(|one| one.is(column)) && same.next().is_none()
             };
             self.relations.iter().find(has_it).map(|relation| format!("{}.{name}", quote_ident(&relation.name)))
         });
         written.collect::<Option<Vec<String>>>().map(|names| names.join(", "))
     }
-}
-
-/// What a name turned out to be, before it is known how far out it is.
-enum Found {
-    Column(Column),
-    WholeRow(Relation),
 }
 
 impl Binder<'_> {
@@ -189,6 +236,9 @@ impl Binder<'_> {
         if let Some(column) = system_column.filter(|column| !is_at_hand(column)) {
             self.missed.push(column);
         }
+        if let [database, _, _, _] = names {
+            self.check_database(database, names, at)?;
+        }
         for depth in (0..self.levels.len()).rev() {
             let found = match names {
                 [name] => self.unqualified(depth, name.as_str(), at)?,
@@ -198,21 +248,58 @@ impl Binder<'_> {
                 }
                 _ => return Err(self.error_at(at, "42601", "improper qualified name (too many dotted names)")),
             };
-            match found {
-                Some(Found::Column(column)) => return Ok(self.reach(depth, column.expr(), at)),
-                Some(Found::WholeRow(relation)) => {
-                    let visible: Vec<&Column> = relation.columns.iter().filter(|column| !column.hidden).collect();
-                    let ty = SqlType::record_of(visible.iter().map(|column| (column.name.as_str().into(), column.ty)));
-                    let fields = visible.into_iter().map(|column| self.reach(depth, column.expr(), at)).collect();
-                    return Ok(Expr::Row { fields, ty });
-                }
-                None => {}
+            if let Some(column) = found {
+                return Ok(self.reach(depth, column.expr(), at));
             }
+        }
+        if names.len() == 1 && self.find_relation(names, at)?.is_some() {
+            return self.whole_row_of(names, at);
         }
         Err(self.missing_column(names, at))
     }
 
-    fn unqualified(&self, depth: usize, name: &str, at: ast::At) -> SqlResult<Option<Found>> {
+    /// Whether a bare name stands for a relation. A column of any level takes precedence.
+    pub(super) fn names_relation(&self, name: &ast::Name) -> bool {
+        let mut scopes = self.levels.iter().map(|level| &level.scope);
+        let is_column = |column: &Column| !column.hidden && column.name == name.text;
+        !scopes.clone().any(|scope| scope.visible.iter().any(is_column))
+            && scopes.any(|scope| !scope.relation(None, name.as_str()).is_empty())
+    }
+
+    /// The innermost relation called `t` or `s.t`, and its level.
+    fn find_relation(&self, names: &[ast::Name], at: ast::At) -> SqlResult<Option<(usize, &Relation)>> {
+        let Some((name, qualifiers)) = names.split_last() else { return Ok(None) };
+        for depth in (0..self.levels.len()).rev() {
+            if let Some(relation) = self.relation_at(depth, qualifiers.last(), name, at)? {
+                return Ok(Some((depth, relation)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The same, for a relation that must exist.
+    pub(super) fn named_relation(&self, names: &[ast::Name], at: ast::At) -> SqlResult<(usize, Relation)> {
+        match self.find_relation(names, at)? {
+            Some((depth, relation)) => Ok((depth, relation.clone())),
+            None => Err(self.missing_relation(names, at)),
+        }
+    }
+
+    fn relation_at(
+        &self,
+        depth: usize,
+        schema: Option<&ast::Name>,
+        name: &ast::Name,
+        at: ast::At,
+    ) -> SqlResult<Option<&Relation>> {
+        match self.levels[depth].scope.relation(schema.map(ast::Name::as_str), name.as_str())[..] {
+            [] => Ok(None),
+            [relation] => Ok(Some(relation)),
+            _ => Err(self.error_at(at, "42P09", format!("table reference \"{name}\" is ambiguous"))),
+        }
+    }
+
+    fn unqualified(&self, depth: usize, name: &str, at: ast::At) -> SqlResult<Option<Column>> {
         let scope = &self.levels[depth].scope;
         let mut system_columns: Vec<&Column> = Vec::new();
         if let Some(column) = SystemColumn::named(name) {
@@ -222,16 +309,11 @@ impl Binder<'_> {
         }
         let shown = scope.visible.iter().filter(|column| !column.hidden && column.name == name);
         let mut found = shown.chain(system_columns);
-        if let Some(column) = found.next() {
-            if found.next().is_some() {
-                return Err(self.error_at(at, "42702", format!("column reference \"{name}\" is ambiguous")));
-            }
-            return Ok(Some(Found::Column(column.clone())));
+        let column = found.next();
+        if found.next().is_some() {
+            return Err(self.error_at(at, "42702", format!("column reference \"{name}\" is ambiguous")));
         }
-        Ok(match scope.relation(None, name)[..] {
-            [relation] => Some(Found::WholeRow(relation.clone())),
-            _ => None,
-        })
+        Ok(column.cloned())
     }
 
     fn qualified(
@@ -241,26 +323,17 @@ impl Binder<'_> {
         relation: &ast::Name,
         name: &ast::Name,
         at: ast::At,
-    ) -> SqlResult<Option<Found>> {
-        let scope = &self.levels[depth].scope;
-        let relations = scope.relation(schema.map(ast::Name::as_str), relation.as_str());
-        let relation = match relations[..] {
-            [] => return Ok(None),
-            [relation] => relation,
-            _ => {
-                let message = format!("table reference \"{}\" is ambiguous", relation.as_str());
-                return Err(self.error_at(at, "42P09", message));
-            }
-        };
+    ) -> SqlResult<Option<Column>> {
+        let Some(relation) = self.relation_at(depth, schema, relation, at)? else { return Ok(None) };
         let mut columns = relation.columns.iter().filter(|column| !column.hidden && column.name == name.as_str());
         match (columns.next(), columns.next()) {
-            (Some(column), None) => Ok(Some(Found::Column(column.clone()))),
+            (Some(column), None) => Ok(Some(column.clone())),
             (Some(_), Some(_)) => Err(self.error_at(at, "42702", format!("column reference \"{name}\" is ambiguous"))),
             (None, _) => {
                 if let Some(column) = SystemColumn::named(name.as_str())
                     && let Some(column) = self.system_column(relation, column, at)?
                 {
-                    return Ok(Some(Found::Column(column.clone())));
+                    return Ok(Some(column.clone()));
                 }
                 let message = format!("column {}.{} does not exist", relation.name, name.as_str());
                 Err(self.error_at(at, "42703", message))
@@ -286,75 +359,54 @@ impl Binder<'_> {
         Ok(found)
     }
 
-    /// The expression as the innermost level sees it: itself, or a parameter slot that the level it belongs to fills.
-    pub(super) fn reach(&mut self, depth: usize, column: Expr, at: ast::At) -> Expr {
-        self.mention(depth, &column, at);
-        if depth + 1 == self.levels.len() {
-            return column;
-        }
-        let (Expr::Column { index, ty }, bindings) = (&column, &self.levels[depth].bindings) else { return column };
-        let known =
-            bindings.iter().find(|(_, bound)| matches!(bound, Expr::Column { index: other, .. } if other == index));
-        let slot = match known {
-            Some((slot, _)) => *slot,
-            None => {
-                let slot = self.new_slot();
-                self.levels[depth].bindings.push((slot, column.clone()));
-                slot
-            }
-        };
-        Expr::Param { index: slot, ty: *ty }
+    /// An expression over the columns of level `depth`, as the innermost level sees it: the columns of an enclosing
+    /// query become parameter slots, which that query fills.
+    pub(super) fn reach(&mut self, depth: usize, mut expr: Expr, at: ast::At) -> Expr {
+        substitute_typed(&mut expr, &mut |index, ty| {
+            self.mention(depth, index, at);
+            (depth + 1 < self.levels.len()).then(|| Expr::Param { index: self.slot_for(depth, index, ty), ty })
+        });
+        expr
     }
 
-    fn mention(&mut self, depth: usize, column: &Expr, at: ast::At) {
+    fn slot_for(&mut self, depth: usize, index: usize, ty: SqlType) -> usize {
+        let mut bindings = self.levels[depth].bindings.iter();
+        let known = bindings.find(|(_, bound)| matches!(bound, Expr::Column { index: other, .. } if *other == index));
+        if let Some((slot, _)) = known {
+            return *slot;
+        }
+        let slot = self.new_slot();
+        self.levels[depth].bindings.push((slot, Expr::Column { index, ty }));
+        slot
+    }
+
+    fn mention(&mut self, depth: usize, column: usize, at: ast::At) {
         let level = &mut self.levels[depth];
-        if let Expr::Column { index, .. } = column
-            && level.clause.is_over_groups()
-        {
-            level.mentions.push((*index, at));
+        if level.clause.is_over_groups() {
+            level.mentions.push((column, at));
         }
     }
 
     fn missing_column(&self, names: &[ast::Name], at: ast::At) -> crate::SqlError {
-        let text = |names: &[ast::Name]| names.iter().map(ast::Name::as_str).collect::<Vec<_>>().join(".");
-        match names {
-            [name] => {
-                let error = self.error_at(at, "42703", format!("column \"{name}\" does not exist"));
-                match self.similar_column(name.as_str()) {
-                    Some(similar) => {
-                        error.with_hint(format!("Perhaps you meant to reference the column \"{similar}\"."))
-                    }
-                    None => error,
-                }
-            }
-            [relation @ .., _] => {
-                let error = self.error_at(
-                    at,
-                    "42P01",
-                    format!(
-                        "missing FROM-clause entry for table \"{}\"",
-                        relation.last().map_or("", ast::Name::as_str)
-                    ),
-                );
-                let aliased = self.levels.iter().flat_map(|level| &level.scope.relations).find(|other| {
-                    other
-                        .table
-                        .and_then(|oid| self.catalog().table(oid))
-                        .is_some_and(|table| table.name == text(relation))
-                        && other.name != text(relation)
-                });
-                match aliased {
-                    Some(other) => {
-                        let mut error = error
-                            .with_hint(format!("Perhaps you meant to reference the table alias \"{}\".", other.name));
-                        error.0.message =
-                            format!("invalid reference to FROM-clause entry for table \"{}\"", text(relation));
-                        error
-                    }
-                    None => error,
-                }
-            }
-            [] => self.error_at(at, "42601", "a column without a name"),
+        let [name] = names else { return self.missing_relation(&names[..names.len().saturating_sub(1)], at) };
+        let error = self.error_at(at, "42703", format!("column \"{name}\" does not exist"));
+        match self.similar_column(name.as_str()) {
+            Some(similar) => error.with_hint(format!("Perhaps you meant to reference the column \"{similar}\".")),
+            None => error,
+        }
+    }
+
+    fn missing_relation(&self, names: &[ast::Name], at: ast::At) -> crate::SqlError {
+        let name = names.last().map_or("", ast::Name::as_str);
+        let aliased = self.levels.iter().flat_map(|level| &level.scope.relations).find(|other| {
+            let table = other.table.and_then(|oid| self.catalog().table(oid));
+            table.is_some_and(|table| table.name == name) && other.name != name
+        });
+        match aliased {
+            Some(other) => self
+                .error_at(at, "42P01", format!("invalid reference to FROM-clause entry for table \"{name}\""))
+                .with_hint(format!("Perhaps you meant to reference the table alias \"{}\".", other.name)),
+            None => self.error_at(at, "42P01", format!("missing FROM-clause entry for table \"{name}\"")),
         }
     }
 
@@ -394,45 +446,23 @@ impl Binder<'_> {
         qualifier: &[ast::Name],
         at: ast::At,
     ) -> SqlResult<Vec<(String, Expr, Option<(Oid, i16)>)>> {
-        if qualifier.is_empty() {
-            let scope = &self.level().scope;
-            if scope.relations.is_empty() {
+        let (depth, columns) = if qualifier.is_empty() {
+            if self.level().scope.relations.is_empty() {
                 return Err(self.error_at(at, "42601", "SELECT * with no tables specified is not valid"));
             }
-            let columns = named_exprs(&self.level().scope.visible);
-            let own = self.levels.len() - 1;
-            columns.iter().for_each(|(_, column, _)| self.mention(own, column, at));
-            return Ok(columns);
-        }
-        let (name, schema) = match qualifier {
-            [name] => (name, None),
-            [.., schema, name] => (name, Some(schema.as_str())),
-            [] => unreachable!("an empty qualifier was answered above"),
+            (self.levels.len() - 1, self.level().scope.visible.clone())
+        } else {
+            let (depth, relation) = self.named_relation(qualifier, at)?;
+            (depth, relation.columns)
         };
-        for depth in (0..self.levels.len()).rev() {
-            if let [relation, ..] = self.levels[depth].scope.relation(schema, name.as_str())[..] {
-                let columns = named_exprs(&relation.columns);
-                return Ok(columns
-                    .into_iter()
-                    .map(|(name, column, origin)| (name, self.reach(depth, column, at), origin))
-                    .collect());
-            }
-        }
-        Err(self.error_at(at, "42P01", format!("missing FROM-clause entry for table \"{name}\"")))
+        let shown = columns.into_iter().filter(|column| !column.hidden);
+        Ok(shown.map(|column| (column.name.clone(), self.reach(depth, column.expr(), at), column.origin)).collect())
     }
 
     /// A mark of the innermost level.
     pub(super) fn marked(&self, mark: Mark, ty: SqlType) -> Expr {
         Expr::Column { index: mark.column(), ty }
     }
-}
-
-fn named_exprs(columns: &[Column]) -> Vec<(String, Expr, Option<(Oid, i16)>)> {
-    columns
-        .iter()
-        .filter(|column| !column.hidden)
-        .map(|column| (column.name.clone(), column.expr(), column.origin))
-        .collect()
 }
 
 /// Levenshtein's distance.

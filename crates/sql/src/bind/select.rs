@@ -2,49 +2,21 @@
 
 mod locking;
 
-use std::collections::{BTreeMap, BTreeSet};
+use expr::{Datum, Expr, SortKey};
 
-use expr::{Aggregate, Datum, Expr, SortKey, SqlType};
-
+use super::grouping::Grouping;
 use super::marks::Mark;
+use super::pending::{Pending, aggregate_exprs, same_value, window_exprs};
 use super::scope::{Clause, Level};
-use super::stage::{Applied, any_column, apply_subqueries, same, substitute};
+use super::sets::{needs_sets, project_sets};
+use super::stage::{Applied, apply_subqueries, same, substitute};
 use super::subquery::PendingSubquery;
 use super::target::BoundTarget;
 use super::{Binder, type_of};
 use crate::parse::ast::{self, Distinctness, OrderItem};
 use crate::plan::expression::{is_volatile, map_columns};
-use crate::plan::{ApplyKind, Field, LockTarget, Node, Plan, SetCall, SetExpr, WindowCall, WindowFunction};
+use crate::plan::{Field, LockTarget, Node, Plan, SetCall};
 use crate::{SqlError, SqlResult};
-
-/// What was met in the expressions of a level and waits for its stage.
-#[derive(Default)]
-pub(super) struct Pending {
-    pub aggregates: Vec<Aggregate>,
-    pub windows: Vec<WindowCall>,
-    pub subqueries: Vec<PendingSubquery>,
-    pub sets: Vec<PendingSet>,
-    pub groupings: Vec<(Vec<Expr>, ast::At)>,
-    pub named_windows: Vec<(ast::Name, ast::WindowSpec)>,
-}
-
-impl Pending {
-    pub fn is_more_than_subqueries(&self) -> bool {
-        let others = [self.aggregates.len(), self.windows.len(), self.sets.len(), self.groupings.len()];
-        others.iter().any(|count| *count > 0)
-    }
-}
-
-/// A set-returning function in an expression.
-pub(super) struct PendingSet {
-    pub call: SetCall,
-    pub at: ast::At,
-    /// It is grouped by, and so was computed before.
-    pub is_below_groups: bool,
-}
-
-/// Where the columns of set-returning functions are in the row, by number.
-type SetPlaces = BTreeMap<usize, (usize, Vec<SqlType>)>;
 
 /// What stands around a SELECT in its query.
 pub(super) struct Around<'q> {
@@ -53,6 +25,18 @@ pub(super) struct Around<'q> {
     pub offset: Option<&'q ast::Expr>,
     pub with_ties: bool,
     pub locking: &'q [ast::Locking],
+}
+
+impl Around<'_> {
+    pub fn of(query: &ast::Query) -> Around<'_> {
+        Around {
+            order_by: &query.order_by,
+            limit: query.limit.as_ref(),
+            offset: query.offset.as_ref(),
+            with_ties: query.with_ties,
+            locking: &query.locking,
+        }
+    }
 }
 
 /// Everything above FROM and WHERE, bound over the columns of FROM.
@@ -110,28 +94,27 @@ impl Binder<'_> {
     }
 
     fn select_in_level(&mut self, select: &ast::Select, around: &Around<'_>) -> SqlResult<Plan> {
-        let mut plan = self.from(&select.from)?;
+        let mut plan = self.from(None, &select.from)?;
         let mut locks = Vec::new();
         for locking in around.locking {
             locks.append(&mut self.locked_tables(&mut plan, locking)?);
         }
-        self.level().pending.named_windows.clone_from(&select.windows);
         if let Some(filter) = &select.filter {
             plan = self.filtered(plan, filter, Clause::Where)?;
         }
+        self.named_windows(&select.windows)?;
         let mut upper = self.upper(select, around)?;
-        let targets = upper.targets.clone();
-        let mut grouping = self.group_by(&select.group_by, &targets)?;
+        let mut grouping = self.group_by(select, &mut upper.targets)?;
         let mut pending = std::mem::take(&mut self.level().pending);
-        self.check_groupings(&pending.groupings, &grouping.keys)?;
-        plan = grouped_sets(plan, &mut grouping.keys, &mut upper, &mut pending);
-        let grouped = !select.group_by.is_empty() || !pending.aggregates.is_empty() || upper.having.is_some();
+        let has_aggregates = !pending.aggregates.is_empty() || !pending.groupings.is_empty();
+        let grouped = !select.group_by.is_empty() || has_aggregates || upper.having.is_some();
         locking::check(select, around.locking, grouped, &pending)?;
         if grouped {
-            for (expr, start) in upper.written(select, around) {
-                self.regroup(expr, &mut grouping, start)?;
-            }
-            plan = self.aggregated(plan, &mut grouping, &mut upper, &mut pending)?;
+            // Subqueries and set-returning calls in keys and aggregates run below the aggregation, as they were bound.
+            let (subqueries, sets) = (pending.subqueries.clone(), pending.sets.clone());
+            self.regroup_all(upper.written(select, around), &mut grouping, &mut pending)?;
+            plan = below_groups(plan, &mut grouping, &mut pending, subqueries, &sets);
+            plan = aggregated(plan, grouping, &mut upper, &mut pending);
         }
         let mut applied = Applied::default();
         if let Some(mut having) = upper.having.take() {
@@ -139,7 +122,8 @@ impl Binder<'_> {
             plan = plan.filter(having);
         }
         plan = windows(plan, &mut upper, &mut pending, &mut applied);
-        plan = sets(plan, &mut upper, &mut pending, &mut applied);
+        plan = self.distinct_before_sets(plan, &mut upper, &pending, &mut applied)?;
+        plan = project_sets(plan, upper.exprs().collect(), &pending.sets, &mut pending.subqueries, &mut applied);
         plan = apply_subqueries(plan, upper.exprs(), &pending.subqueries, &mut applied);
         self.output(plan, select, around, upper, locks)
     }
@@ -154,7 +138,7 @@ impl Binder<'_> {
     }
 
     fn upper(&mut self, select: &ast::Select, around: &Around<'_>) -> SqlResult<Upper> {
-        let targets = self.in_clause(Clause::SelectList, |binder| binder.targets(&select.targets))?;
+        let mut targets = self.in_clause(Clause::SelectList, |binder| binder.targets(&select.targets))?;
         let having = match &select.having {
             Some(written) => {
                 let bound = self.in_clause(Clause::Having, |binder| binder.expr(written))?;
@@ -164,113 +148,79 @@ impl Binder<'_> {
         };
         let mut order_by = Vec::with_capacity(around.order_by.len());
         for item in around.order_by {
-            let (expr, position) = self.ordered(&item.expr, &targets, Clause::OrderBy)?;
+            let (expr, position) = self.clause_item(&item.expr, &mut targets, Clause::OrderBy)?;
             order_by.push((self.sort_key(item, expr)?, position));
         }
         let mut distinct_on = Vec::new();
-        if let Distinctness::On(list) = &select.distinct {
-            for written in list {
-                distinct_on.push(self.ordered(written, &targets, Clause::DistinctOn)?);
+        match &select.distinct {
+            Distinctness::All => {}
+            Distinctness::Distinct => {
+                for target in &mut targets {
+                    target.expr = self.settle(target.expr.clone(), target.at)?;
+                    self.require_equality(type_of(&target.expr), target.at)?;
+                }
+            }
+            Distinctness::On(list) => {
+                for written in list {
+                    let (expr, position) = self.clause_item(written, &mut targets, Clause::DistinctOn)?;
+                    self.require_equality(type_of(&expr), written.at)?;
+                    let subqueries = &self.level().pending.subqueries;
+                    let sorted = order_by.iter().find(|(key, _)| same_value(&key.expr, &expr, subqueries));
+                    distinct_on.push((sorted.map_or(expr, |(key, _)| key.expr.clone()), position));
+                }
             }
         }
         Ok(Upper { targets, having, order_by, distinct_on })
     }
 
-    /// An ORDER BY or DISTINCT ON expression, and which entry of the select list it is.
-    fn ordered(
+    /// Turns all that is computed after the aggregation into expressions over groups. `exprs` begin with the select list.
+    fn regroup_all(
         &mut self,
-        written: &ast::Expr,
-        targets: &[BoundTarget],
-        clause: Clause,
-    ) -> SqlResult<(Expr, Option<usize>)> {
-        if let Some(position) = self.target_reference(written, targets, true)? {
-            return Ok((targets[position].expr.clone(), Some(position)));
+        exprs: Vec<(&mut Expr, ast::At)>,
+        grouping: &mut Grouping,
+        pending: &mut Pending,
+    ) -> SqlResult<()> {
+        for (position, (expr, start)) in exprs.into_iter().enumerate() {
+            match grouping.column_of_target(position) {
+                Some(column) => *expr = column,
+                None => self.regroup(expr, grouping, pending, start)?,
+            }
         }
-        let bound = self.in_clause(clause, |binder| binder.expr(written))?;
-        let bound = self.settle(bound, written.at)?;
-        let position = targets.iter().position(|target| same(&target.expr, &bound));
-        Ok((bound, position))
+        let mut windows = std::mem::take(&mut pending.windows);
+        for expr in windows.iter_mut().flat_map(window_exprs) {
+            self.regroup(expr, grouping, pending, 0)?;
+        }
+        pending.windows = windows;
+        Ok(())
     }
 
-    /// `upper` is over groups already.
-    fn aggregated(
-        &mut self,
-        mut plan: Plan,
-        grouping: &mut super::grouping::Grouping,
+    /// With ORDER BY, DISTINCT ON chooses its rows before set-returning functions multiply them, unless a key is one.
+    fn distinct_before_sets(
+        &self,
+        plan: Plan,
         upper: &mut Upper,
-        pending: &mut Pending,
+        pending: &Pending,
+        applied: &mut Applied,
     ) -> SqlResult<Plan> {
-        // What the aggregation itself computes may hold subqueries: they are evaluated per row below it.
-        let mut applied = Applied::default();
-        plan = apply_subqueries(plan, aggregate_exprs(&mut pending.aggregates), &pending.subqueries, &mut applied);
-        // A key with a subquery is matched as it was written, so the keys are adapted last.
-        for call in &mut pending.windows {
-            for expr in window_exprs(call) {
-                self.regroup(expr, grouping, 0)?;
+        let Upper { targets, order_by, distinct_on, .. } = upper;
+        if pending.sets.is_empty() || order_by.is_empty() || distinct_on.is_empty() {
+            return Ok(plan);
+        }
+        let sorted = order_by.iter_mut().map(|(key, position)| (&mut key.expr, *position));
+        let mut keys: Vec<_> = sorted.chain(distinct_on.iter_mut().map(|(expr, position)| (expr, *position))).collect();
+        if keys.iter().any(|(key, _)| needs_sets(key, &pending.sets, &pending.subqueries)) {
+            return Ok(plan);
+        }
+        let plan = apply_subqueries(plan, keys.iter_mut().map(|(key, _)| &mut **key), &pending.subqueries, applied);
+        let mut exprs = plan.column_exprs();
+        for (key, position) in keys {
+            *key = Expr::Column { index: place(&mut exprs, key.clone(), None), ty: type_of(key) };
+            if let Some(position) = position {
+                targets[position].expr = key.clone();
             }
         }
-        for call in &mut pending.sets {
-            for arg in &mut call.call.args {
-                self.regroup(arg, grouping, call.at)?;
-            }
-        }
-        let keys_hold: Vec<bool> = (0..pending.subqueries.len())
-            .map(|number| {
-                grouping
-                    .keys
-                    .iter()
-                    .any(|key| any_column(key, &mut |index| Mark::of(index) == Some(Mark::Subquery(number))))
-            })
-            .collect();
-        let mut below = pending.subqueries.clone();
-        for (number, subquery) in pending.subqueries.iter_mut().enumerate() {
-            if keys_hold[number] || applied.has(number) {
-                continue;
-            }
-            for (_, expr) in &mut subquery.bindings {
-                self.regroup(expr, grouping, 0)?;
-            }
-            if let ApplyKind::Compare { left, .. } = &mut subquery.kind {
-                for expr in left {
-                    self.regroup(expr, grouping, 0)?;
-                }
-            }
-        }
-        plan = apply_subqueries(plan, &mut grouping.keys, &below, &mut applied);
-        below.clear();
-        let keys = grouping.keys.len();
-        let mut number_aggregates = |expr: &mut Expr| {
-            substitute(expr, &mut |index| match Mark::of(index) {
-                Some(Mark::Aggregate(number)) => {
-                    Some(Expr::Column { index: keys + number, ty: pending.aggregates[number].ty })
-                }
-                _ => None,
-            });
-        };
-        upper.exprs().for_each(&mut number_aggregates);
-        upper.having.iter_mut().for_each(&mut number_aggregates);
-        pending.windows.iter_mut().flat_map(window_exprs).for_each(&mut number_aggregates);
-        set_args(&mut pending.sets).for_each(&mut number_aggregates);
-        for subquery in &mut pending.subqueries {
-            subquery.bindings.iter_mut().for_each(|(_, expr)| number_aggregates(expr));
-            if let ApplyKind::Compare { left, .. } = &mut subquery.kind {
-                left.iter_mut().for_each(&mut number_aggregates);
-            }
-        }
-        let mut fields: Vec<Field> = grouping.keys.iter().map(|key| key_field(&plan, key)).collect();
-        fields.extend(pending.aggregates.iter().map(|aggregate| Field {
-            name: "?column?".to_owned(),
-            ty: aggregate.ty,
-            origin: None,
-        }));
-        let node = Node::Aggregate {
-            input: Box::new(plan),
-            keys: grouping.keys.clone(),
-            grouping_sets: grouping.sets.clone(),
-            aggregates: pending.aggregates.clone(),
-            ordered: false,
-        };
-        Ok(Plan::new(node, fields))
+        let keys = order_by.iter().map(|(key, _)| key.clone()).collect();
+        self.first_of_each(plan.project(exprs), distinct_on.drain(..).map(|(expr, _)| expr).collect(), keys)
     }
 
     /// Select list, DISTINCT, ORDER BY, locks, LIMIT; what was only sorted or locked by is dropped at the end.
@@ -285,13 +235,6 @@ impl Binder<'_> {
         let width = upper.targets.len();
         let mut exprs: Vec<Expr> = upper.targets.iter().map(|target| target.expr.clone()).collect();
         let distinct = matches!(select.distinct, Distinctness::Distinct);
-        let place = |exprs: &mut Vec<Expr>, expr: Expr, position: Option<usize>| {
-            let known = position.or_else(|| exprs.iter().position(|other| same(other, &expr)));
-            known.unwrap_or_else(|| {
-                exprs.push(expr);
-                exprs.len() - 1
-            })
-        };
         let mut keys = Vec::with_capacity(upper.order_by.len());
         for ((key, position), item) in upper.order_by.into_iter().zip(around.order_by) {
             let ty = type_of(&key.expr);
@@ -331,14 +274,7 @@ impl Binder<'_> {
         } else if on.is_empty() {
             plan = plan.sort(keys.clone());
         } else {
-            self.check_distinct_on(&on, &keys)?;
-            let mut all = keys.clone();
-            all.extend(on.iter().filter(|expr| !keys.iter().any(|key| same(&key.expr, expr))).map(|expr| SortKey {
-                expr: expr.clone(),
-                descending: false,
-                nulls_first: false,
-            }));
-            plan = distinct_rows(plan.sort(all), Some(on));
+            plan = self.first_of_each(plan, on, keys.clone())?;
         }
         if let Some(exprs) = late {
             let fields = plan.fields[..exprs.len()].to_vec();
@@ -352,13 +288,32 @@ impl Binder<'_> {
         Ok(plan.keep(width))
     }
 
-    fn check_distinct_on(&self, on: &[Expr], keys: &[SortKey]) -> SqlResult<()> {
-        let leading = &keys[..keys.len().min(on.len())];
-        if leading.iter().all(|key| on.iter().any(|expr| same(expr, &key.expr))) {
-            return Ok(());
+    /// DISTINCT ON. Rows must be sorted by all of `on` before they are sorted by anything else.
+    fn first_of_each(&self, plan: Plan, on: Vec<Expr>, mut keys: Vec<SortKey>) -> SqlResult<Plan> {
+        let leading = keys.iter().take_while(|key| on.iter().any(|expr| same(expr, &key.expr))).count();
+        let unsorted: Vec<&Expr> =
+            on.iter().filter(|expr| !keys[..leading].iter().any(|key| same(expr, &key.expr))).collect();
+        if leading < keys.len() && !unsorted.is_empty() {
+            return Err(SqlError::new(
+                "42P10",
+                "SELECT DISTINCT ON expressions must match initial ORDER BY expressions",
+            ));
         }
-        Err(SqlError::new("42P10", "SELECT DISTINCT ON expressions must match initial ORDER BY expressions"))
+        keys.extend(unsorted.into_iter().map(|expr| SortKey {
+            expr: expr.clone(),
+            descending: false,
+            nulls_first: false,
+        }));
+        Ok(distinct_rows(plan.sort(keys), Some(on)))
     }
+}
+
+/// The position of `expr` in a projection, unless that is `known`. It is added if it is missing.
+fn place(exprs: &mut Vec<Expr>, expr: Expr, known: Option<usize>) -> usize {
+    known.or_else(|| exprs.iter().position(|other| same(other, &expr))).unwrap_or_else(|| {
+        exprs.push(expr);
+        exprs.len() - 1
+    })
 }
 
 /// What may do something in the select list (draw a number, take a lock) is computed when the rows are in order, for
@@ -409,125 +364,44 @@ fn key_field(plan: &Plan, key: &Expr) -> Field {
     }
 }
 
-fn aggregate_exprs(aggregates: &mut [Aggregate]) -> impl Iterator<Item = &mut Expr> {
-    aggregates.iter_mut().flat_map(one_aggregate_exprs)
-}
-
-pub(super) fn one_aggregate_exprs(aggregate: &mut Aggregate) -> impl Iterator<Item = &mut Expr> {
-    aggregate.args.iter_mut().chain(&mut aggregate.filter).chain(aggregate.order_by.iter_mut().map(|key| &mut key.expr))
-}
-
-fn window_exprs(call: &mut WindowCall) -> Vec<&mut Expr> {
-    let mut out: Vec<&mut Expr> = call.args.iter_mut().chain(&mut call.filter).chain(&mut call.partition_by).collect();
-    out.extend(call.order_by.iter_mut().map(|key| &mut key.expr));
-    if let WindowFunction::Aggregate(aggregate) = &mut call.function {
-        out.extend(one_aggregate_exprs(aggregate));
-    }
-    out
-}
-
-/// Set-returning functions of the select list, below the rest of it.
-fn sets(plan: Plan, upper: &mut Upper, pending: &mut Pending, applied: &mut Applied) -> Plan {
-    let mut places = SetPlaces::new();
-    let all = (0..pending.sets.len()).filter(|number| !pending.sets[*number].is_below_groups).collect();
-    let plan = project_sets(plan, &all, &mut places, pending, applied);
-    upper.exprs().for_each(|expr| replace_sets(expr, &places));
-    plan
-}
-
-/// Those that are grouped by come below the grouping.
-fn grouped_sets(plan: Plan, keys: &mut [Expr], upper: &mut Upper, pending: &mut Pending) -> Plan {
-    let mut wanted = BTreeSet::new();
-    keys.iter().for_each(|key| wanted.extend(sets_in(key)));
-    if wanted.is_empty() {
-        return plan;
-    }
-    // The calls in the arguments of a call were bound, and so numbered, before it.
-    for number in (0..pending.sets.len()).rev() {
-        if wanted.contains(&number) {
-            pending.sets[number].call.args.iter().for_each(|arg| wanted.extend(sets_in(arg)));
-        }
-    }
-    let mut places = SetPlaces::new();
-    let plan = project_sets(plan, &wanted, &mut places, pending, &mut Applied::default());
-    for number in wanted {
-        let set = &mut pending.sets[number];
-        (set.is_below_groups, set.call.args) = (true, Vec::new());
-    }
-    let having = upper.having.take();
-    upper.having = having.map(|mut having| {
-        replace_sets(&mut having, &places);
-        having
-    });
-    keys.iter_mut().chain(upper.exprs()).for_each(|expr| replace_sets(expr, &places));
-    plan
-}
-
-fn sets_in(expr: &Expr) -> BTreeSet<usize> {
-    let mut found = BTreeSet::new();
-    any_column(expr, &mut |index| {
-        if let Some(Mark::Set(number)) = Mark::of(index) {
-            found.insert(number);
-        }
-        false
-    });
-    found
-}
-
-/// Calls that stand side by side are in one `ProjectSet`; those in the arguments of others in one further down.
-fn project_sets(
+/// Puts on the plan what the keys and the arguments of aggregates need for each row.
+fn below_groups(
     mut plan: Plan,
-    wanted: &BTreeSet<usize>,
-    places: &mut SetPlaces,
+    grouping: &mut Grouping,
     pending: &mut Pending,
-    applied: &mut Applied,
+    mut subqueries: Vec<PendingSubquery>,
+    sets: &[SetCall],
 ) -> Plan {
-    let mut depths: BTreeMap<usize, usize> = BTreeMap::new();
-    for number in wanted {
-        let inner = pending.sets[*number].call.args.iter().flat_map(sets_in);
-        let depth = inner.map(|inner| depths.get(&inner).map_or(0, |depth| depth + 1)).max().unwrap_or(0);
-        depths.insert(*number, depth);
-    }
-    for depth in 0..=depths.values().copied().max().unwrap_or(0) {
-        let numbers: Vec<usize> = wanted.iter().copied().filter(|number| depths[number] == depth).collect();
-        if numbers.is_empty() {
-            break;
-        }
-        for number in &numbers {
-            let args = &mut pending.sets[*number].call.args;
-            args.iter_mut().for_each(|arg| replace_sets(arg, places));
-            plan = apply_subqueries(plan, args, &pending.subqueries, applied);
-        }
-        let columns =
-            plan.fields.iter().enumerate().map(|(index, field)| SetExpr::Scalar(Expr::Column { index, ty: field.ty }));
-        let mut exprs: Vec<SetExpr> = columns.collect();
-        let mut fields = plan.fields.clone();
-        for number in numbers {
-            let call = &pending.sets[number].call;
-            places.insert(number, (fields.len(), call.columns.clone()));
-            fields.extend(call.columns.iter().map(|ty| Field { name: "?column?".to_owned(), ty: *ty, origin: None }));
-            exprs.push(SetExpr::Set(call.clone()));
-        }
-        plan = Plan::new(Node::ProjectSet { input: Box::new(plan), exprs }, fields);
-    }
-    plan
+    let mut applied = Applied::default();
+    plan = project_sets(plan, grouping.keys.iter_mut().collect(), sets, &mut subqueries, &mut applied);
+    let exprs = pending.aggregates.iter_mut().flat_map(aggregate_exprs).chain(&mut grouping.keys);
+    apply_subqueries(plan, exprs, &subqueries, &mut applied)
 }
 
-/// Puts the columns of a `ProjectSet` in the place of the marks of its calls.
-fn replace_sets(expr: &mut Expr, places: &SetPlaces) {
-    substitute(expr, &mut |index| {
-        let Some(Mark::Set(number)) = Mark::of(index) else { return None };
-        let (first, columns) = places.get(&number)?;
-        let mut fields = columns.iter().enumerate().map(|(offset, ty)| Expr::Column { index: first + offset, ty: *ty });
-        Some(match columns.len() {
-            1 => fields.next().expect("there is one"),
-            _ => Expr::Row { fields: fields.collect(), ty: SqlType::RECORD },
-        })
+/// The aggregation: its keys, then its aggregates.
+fn aggregated(plan: Plan, grouping: Grouping, upper: &mut Upper, pending: &mut Pending) -> Plan {
+    let aggregates = std::mem::take(&mut pending.aggregates);
+    let first = grouping.keys.len();
+    // Without keys and aggregates the groups do not depend on any row, so FROM and WHERE are not evaluated.
+    let plan = if first + aggregates.len() == 0 { Plan::one_row() } else { plan };
+    replace_marks(upper, pending, |mark| match mark {
+        Mark::Aggregate(number) => Some(Expr::Column { index: first + number, ty: aggregates[number].ty }),
+        _ => None,
     });
+    let mut fields: Vec<Field> = grouping.keys.iter().map(|key| key_field(&plan, key)).collect();
+    fields.extend(aggregates.iter().map(|call| Field { name: "?column?".to_owned(), ty: call.ty, origin: None }));
+    let Grouping { keys, sets: grouping_sets, .. } = grouping;
+    Plan::new(Node::Aggregate { input: Box::new(plan), keys, grouping_sets, aggregates, ordered: false }, fields)
 }
 
-fn set_args(sets: &mut [PendingSet]) -> impl Iterator<Item = &mut Expr> {
-    sets.iter_mut().flat_map(|set| &mut set.call.args)
+/// Replaces the marks of a stage in all that later stages compute.
+fn replace_marks(upper: &mut Upper, pending: &mut Pending, column: impl Fn(Mark) -> Option<Expr>) {
+    let mut replace = |expr: &mut Expr| substitute(expr, &mut |index| column(Mark::of(index)?));
+    upper.exprs().for_each(&mut replace);
+    upper.having.iter_mut().for_each(&mut replace);
+    pending.windows.iter_mut().flat_map(window_exprs).for_each(&mut replace);
+    pending.sets.iter_mut().flat_map(|call| &mut call.args).for_each(&mut replace);
+    pending.subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs).for_each(&mut replace);
 }
 
 /// Window calls: their results follow the columns they are computed from.
@@ -535,17 +409,14 @@ fn windows(mut plan: Plan, upper: &mut Upper, pending: &mut Pending, applied: &m
     if pending.windows.is_empty() {
         return plan;
     }
-    plan = apply_subqueries(plan, pending.windows.iter_mut().flat_map(window_exprs), &pending.subqueries, applied);
+    let mut calls = std::mem::take(&mut pending.windows);
+    plan = apply_subqueries(plan, calls.iter_mut().flat_map(window_exprs), &pending.subqueries, applied);
     let width = plan.width();
-    let mut replace = |expr: &mut Expr| {
-        substitute(expr, &mut |index| match Mark::of(index) {
-            Some(Mark::Window(number)) => Some(Expr::Column { index: width + number, ty: pending.windows[number].ty }),
-            _ => None,
-        });
-    };
-    upper.exprs().for_each(&mut replace);
-    set_args(&mut pending.sets).for_each(&mut replace);
+    replace_marks(upper, pending, |mark| match mark {
+        Mark::Window(number) => Some(Expr::Column { index: width + number, ty: calls[number].ty }),
+        _ => None,
+    });
     let mut fields = plan.fields.clone();
-    fields.extend(pending.windows.iter().map(|call| Field { name: "?column?".to_owned(), ty: call.ty, origin: None }));
-    Plan::new(Node::Window { input: Box::new(plan), calls: pending.windows.clone() }, fields)
+    fields.extend(calls.iter().map(|call| Field { name: "?column?".to_owned(), ty: call.ty, origin: None }));
+    Plan::new(Node::Window { input: Box::new(plan), calls }, fields)
 }

@@ -50,6 +50,11 @@ impl Plan {
         Plan::new(Node::Sort { input: Box::new(self), keys, limit: None }, fields)
     }
 
+    /// An expression for each of its columns.
+    pub(super) fn column_exprs(&self) -> Vec<Expr> {
+        self.fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect()
+    }
+
     /// The first `width` columns.
     pub(crate) fn keep(self, width: usize) -> Plan {
         if self.width() == width {
@@ -86,6 +91,7 @@ pub(super) fn children(expr: &mut Expr) -> Vec<&mut Expr> {
         Expr::Case { whens, otherwise, .. } => {
             whens.iter_mut().flat_map(|(when, then)| [when, then]).chain(otherwise.as_deref_mut()).collect()
         }
+        Expr::Let { value, body, .. } => vec![value, body],
         Expr::AnyAll { left, array, .. } => vec![left, array],
         Expr::InList { left, list, .. } => std::iter::once(&mut **left).chain(list).collect(),
         Expr::Subscript { array, indexes, .. } => std::iter::once(&mut **array).chain(indexes).collect(),

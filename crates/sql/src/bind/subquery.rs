@@ -2,7 +2,10 @@
 
 use expr::{Expr, SqlType, resolve};
 
+use super::comparison::Operand;
 use super::marks::Mark;
+use super::pending::same_value;
+use super::row::holds_records;
 use super::{Binder, type_of};
 use crate::SqlResult;
 use crate::parse::ast::{self, OperatorName};
@@ -16,6 +19,40 @@ pub(super) struct PendingSubquery {
     pub bindings: Vec<(usize, Expr)>,
     pub kind: ApplyKind,
     pub ty: SqlType,
+    /// The number of the first subquery of the level that is written like this one.
+    pub first_alike: usize,
+    fingerprint: u64,
+}
+
+impl PendingSubquery {
+    /// Its expressions over the row of the level that it stands in.
+    pub fn outer_exprs(&mut self) -> impl Iterator<Item = &mut Expr> {
+        let operands: &mut [Expr] = match &mut self.kind {
+            ApplyKind::Compare { left, .. } => left,
+            _ => &mut [],
+        };
+        self.bindings.iter_mut().map(|(_, expr)| expr).chain(operands)
+    }
+
+    /// The left operands of ANY or ALL.
+    pub fn operands(&self) -> &[Expr] {
+        match &self.kind {
+            ApplyKind::Compare { left, .. } => left,
+            _ => &[],
+        }
+    }
+
+    fn is_like(&self, other: &PendingSubquery, subqueries: &[PendingSubquery]) -> bool {
+        let same_kind = || match (&self.kind, &other.kind) {
+            (ApplyKind::Compare { operators: a, all: x, .. }, ApplyKind::Compare { operators: b, all: y, .. }) => {
+                a == b
+                    && x == y
+                    && self.operands().iter().zip(other.operands()).all(|(a, b)| same_value(a, b, subqueries))
+            }
+            (a, b) => std::mem::discriminant(a) == std::mem::discriminant(b),
+        };
+        self.fingerprint == other.fingerprint && self.ty == other.ty && same_kind()
+    }
 }
 
 impl Binder<'_> {
@@ -27,11 +64,30 @@ impl Binder<'_> {
         Ok((inner, bindings))
     }
 
-    fn pend(&mut self, inner: Plan, bindings: Vec<(usize, Expr)>, kind: ApplyKind, ty: SqlType) -> Expr {
-        let level = self.level();
-        level.pending.subqueries.push(PendingSubquery { inner, bindings, kind, ty });
-        let mark = Mark::Subquery(level.pending.subqueries.len() - 1);
-        self.marked(mark, ty)
+    fn pend(
+        &mut self,
+        written: &ast::Subquery,
+        inner: Plan,
+        bindings: Vec<(usize, Expr)>,
+        kind: ApplyKind,
+        ty: SqlType,
+    ) -> Expr {
+        let subqueries = &mut self.level().pending.subqueries;
+        let number = subqueries.len();
+        let mut new =
+            PendingSubquery { inner, bindings, kind, ty, first_alike: number, fingerprint: written.fingerprint };
+        new.first_alike = subqueries.iter().position(|other| other.is_like(&new, subqueries)).unwrap_or(number);
+        subqueries.push(new);
+        self.marked(Mark::Subquery(number), ty)
+    }
+
+    /// Refuses to compare `wanted` values with a subquery of `width` columns.
+    pub(super) fn check_subquery_width(&self, wanted: usize, width: usize, at: ast::At) -> SqlResult<()> {
+        if wanted == width {
+            return Ok(());
+        }
+        let amount = if wanted < width { "many" } else { "few" };
+        Err(self.error_at(at, "42601", format!("subquery has too {amount} columns")))
     }
 
     fn single_column(&self, plan: &Plan, at: ast::At) -> SqlResult<SqlType> {
@@ -41,44 +97,41 @@ impl Binder<'_> {
         }
     }
 
-    pub(super) fn scalar_query(&mut self, query: &ast::Query, at: ast::At) -> SqlResult<Expr> {
+    pub(super) fn scalar_query(&mut self, query: &ast::Subquery, at: ast::At) -> SqlResult<Expr> {
         let (inner, bindings) = self.inner_query(query)?;
         let ty = self.single_column(&inner, at)?;
-        Ok(self.pend(inner, bindings, ApplyKind::Scalar, ty))
+        Ok(self.pend(query, inner, bindings, ApplyKind::Scalar, ty))
     }
 
-    /// The columns of a query's only row, as one value with its fields; `None` if there are not `width` of them.
-    pub(super) fn row_query(&mut self, query: &ast::Query, width: usize) -> SqlResult<Option<Vec<Expr>>> {
+    /// The columns of a query's only row. They are NULL if it has none.
+    pub(super) fn row_query(&mut self, query: &ast::Subquery) -> SqlResult<Vec<Expr>> {
         let (inner, bindings) = self.inner_query(query)?;
-        if inner.width() != width {
-            return Ok(None);
-        }
         let types: Vec<SqlType> = inner.fields.iter().map(|field| field.ty).collect();
         let columns = types.iter().enumerate().map(|(index, ty)| Expr::Column { index, ty: *ty }).collect();
         let inner = inner.project(vec![Expr::Row { fields: columns, ty: SqlType::RECORD }]);
-        let row = self.pend(inner, bindings, ApplyKind::Scalar, SqlType::RECORD);
+        let row = self.pend(query, inner, bindings, ApplyKind::Scalar, SqlType::RECORD);
         let field = |(index, ty)| Expr::Field { arg: Box::new(row.clone()), index, ty };
-        Ok(Some(types.into_iter().enumerate().map(field).collect()))
+        Ok(types.into_iter().enumerate().map(field).collect())
     }
 
-    pub(super) fn exists(&mut self, query: &ast::Query) -> SqlResult<Expr> {
+    pub(super) fn exists(&mut self, query: &ast::Subquery) -> SqlResult<Expr> {
         let (inner, bindings) = self.inner_query(query)?;
-        Ok(self.pend(inner, bindings, ApplyKind::Exists, SqlType::BOOL))
+        Ok(self.pend(query, inner, bindings, ApplyKind::Exists, SqlType::BOOL))
     }
 
-    pub(super) fn array_query(&mut self, query: &ast::Query, at: ast::At) -> SqlResult<Expr> {
+    pub(super) fn array_query(&mut self, query: &ast::Subquery, at: ast::At) -> SqlResult<Expr> {
         let (inner, bindings) = self.inner_query(query)?;
         let element = self.single_column(&inner, at)?;
         let ty = if element.element().is_some() { Some(element) } else { element.array() };
         let ty =
             ty.ok_or_else(|| self.error_at(at, "42704", format!("could not find array type for data type {element}")))?;
-        Ok(self.pend(inner, bindings, ApplyKind::Array, ty.base()))
+        Ok(self.pend(query, inner, bindings, ApplyKind::Array, if holds_records(ty) { ty } else { ty.base() }))
     }
 
     pub(super) fn in_query(
         &mut self,
         arg: &ast::Expr,
-        query: &ast::Query,
+        query: &ast::Subquery,
         negated: bool,
         at: ast::At,
     ) -> SqlResult<Expr> {
@@ -90,7 +143,7 @@ impl Binder<'_> {
         &mut self,
         left: &ast::Expr,
         operator: &OperatorName,
-        query: &ast::Query,
+        query: &ast::Subquery,
         all: bool,
         at: ast::At,
     ) -> SqlResult<Expr> {
@@ -103,18 +156,18 @@ impl Binder<'_> {
         &mut self,
         left: &ast::Expr,
         symbol: &str,
-        query: &ast::Query,
+        query: &ast::Subquery,
         all: bool,
         at: ast::At,
     ) -> SqlResult<Expr> {
-        let left = match self.expr(left)? {
-            Expr::Row { fields, .. } => fields,
-            single => vec![single],
+        let left = match self.operand(left)? {
+            Operand::Row(fields) => fields,
+            Operand::Value(value) => vec![value],
         };
         let (mut inner, bindings) = self.inner_query(query)?;
-        if left.len() != inner.fields.len() {
-            let few = if left.len() < inner.fields.len() { "too many" } else { "too few" };
-            return Err(self.error_at(at, "42601", format!("subquery has {few} columns")));
+        self.check_subquery_width(left.len(), inner.width(), at)?;
+        if left.is_empty() {
+            return Err(self.error_at(at, "0A000", "cannot compare rows of zero length"));
         }
         if left.len() > 1 && !matches!((symbol, all), ("=", false) | ("<>", true)) {
             return Err(self.error_at(
@@ -130,6 +183,11 @@ impl Binder<'_> {
         for (position, operand) in left.into_iter().enumerate() {
             let given = inner.fields[position].ty;
             let found = resolve::operator(symbol, Some(type_of(&operand).oid), given.oid).map_err(self.placed(at))?;
+            if SqlType::from(found.result) != SqlType::BOOL {
+                let ty = expr::types::format_type_be(found.result);
+                let message = format!("row comparison operator must yield type boolean, not type {ty}");
+                return Err(self.error_at(at, "42804", message));
+            }
             let wanted = found.left.map_or_else(|| type_of(&operand), SqlType::from);
             operands.push(self.implicit(operand, wanted, at)?);
             operators.push(found.operator.function);
@@ -141,6 +199,6 @@ impl Binder<'_> {
         if converted {
             inner = inner.project(columns);
         }
-        Ok(self.pend(inner, bindings, ApplyKind::Compare { left: operands, operators, all }, SqlType::BOOL))
+        Ok(self.pend(query, inner, bindings, ApplyKind::Compare { left: operands, operators, all }, SqlType::BOOL))
     }
 }

@@ -1,7 +1,10 @@
 //! Select lists and RETURNING: expressions and the names their columns get; ORDER BY and its references to them.
 
-use expr::{Expr, Oid, SortKey, types};
+use expr::{Expr, Oid, SortKey};
 
+use super::marks::Mark;
+use super::pending::same_value;
+use super::scope::Clause;
 use super::{Binder, type_of};
 use crate::parse::ast::{self, Direction, ExprKind, OrderItem};
 use crate::{SqlError, SqlResult};
@@ -30,7 +33,7 @@ impl Binder<'_> {
                     out.extend(columns.into_iter().map(|(name, expr, origin)| BoundTarget { name, expr, origin, at }));
                 }
                 ExprKind::FieldStar(arg) => {
-                    for (name, expr) in self.expanded(arg, at)? {
+                    for (name, expr) in self.all_fields(arg, at)? {
                         out.push(BoundTarget { name, expr, origin: None, at });
                     }
                 }
@@ -38,7 +41,7 @@ impl Binder<'_> {
                     let expr = self.expr(&target.expr)?;
                     let name = match &target.alias {
                         Some(alias) => alias.text.clone(),
-                        None => column_name(kind).unwrap_or_else(|| "?column?".to_owned()),
+                        None => self.output_name(kind, &expr),
                     };
                     let origin = self.origin_of(&expr);
                     out.push(BoundTarget { name, expr, origin, at: target.expr.start() });
@@ -52,34 +55,14 @@ impl Binder<'_> {
         Ok(out)
     }
 
-    /// The columns of `(row).*`.
-    fn expanded(&mut self, arg: &ast::Expr, at: ast::At) -> SqlResult<Vec<(String, Expr)>> {
-        match &arg.kind {
-            ExprKind::Call(call) => {
-                if let Some(columns) = self.out_columns(call, arg.at)? {
-                    return Ok(columns);
-                }
-            }
-            ExprKind::Column(names) => {
-                if let Expr::Row { .. } = self.expr(arg)? {
-                    return Ok(self.star(names, at)?.into_iter().map(|(name, expr, _)| (name, expr)).collect());
-                }
-            }
-            _ => {}
+    /// The name of a column without an alias. That of a subquery may come from a `*`, so it is taken from the plan.
+    fn output_name(&mut self, written: &ExprKind, bound: &Expr) -> String {
+        if let (ExprKind::Subquery(_), Expr::Column { index, .. }) = (written, bound)
+            && let Some(Mark::Subquery(number)) = Mark::of(*index)
+        {
+            return self.level().pending.subqueries[number].inner.fields[0].name.clone();
         }
-        let bound = self.expr(arg)?;
-        match bound {
-            Expr::Row { fields, .. } => {
-                Ok(fields.into_iter().enumerate().map(|(number, expr)| (format!("f{}", number + 1), expr)).collect())
-            }
-            other if type_of(&other).base() == expr::SqlType::RECORD => {
-                Err(self.error_at(at, "0A000", "expanding a row with (expression).* is not supported here"))
-            }
-            other => {
-                let message = format!("type {} is not composite", types::format_type_be(type_of(&other).oid));
-                Err(self.error_at(arg.at, "42809", message))
-            }
-        }
+        column_name(written).unwrap_or_else(|| "?column?".to_owned())
     }
 
     fn origin_of(&mut self, expr: &Expr) -> Option<(Oid, i16)> {
@@ -88,34 +71,61 @@ impl Binder<'_> {
         relations.iter().flat_map(|relation| &relation.columns).find(|column| column.index == *index)?.origin
     }
 
+    /// An item of ORDER BY, DISTINCT ON or GROUP BY, and the entry of the select list that it stands for or repeats.
+    /// Such an entry gets its type here if it had none.
+    pub(super) fn clause_item(
+        &mut self,
+        written: &ast::Expr,
+        targets: &mut [BoundTarget],
+        clause: Clause,
+    ) -> SqlResult<(Expr, Option<usize>)> {
+        let position = match self.target_reference(written, targets, clause)? {
+            Some(position) => position,
+            None => {
+                let bound = self.in_clause(clause, |binder| binder.expr(written))?;
+                let subqueries = &self.level().pending.subqueries;
+                match targets.iter().position(|target| same_value(&bound, &target.expr, subqueries)) {
+                    Some(position) => position,
+                    None => return Ok((self.settle(bound, written.at)?, None)),
+                }
+            }
+        };
+        let target = &mut targets[position];
+        target.expr = self.settle(target.expr.clone(), target.at)?;
+        Ok((target.expr.clone(), Some(position)))
+    }
+
     /// The select list entry that a number or (for ORDER BY always, for GROUP BY where FROM has no such column) a bare name
     /// stands for.
     pub(super) fn target_reference(
         &mut self,
         written: &ast::Expr,
         targets: &[BoundTarget],
-        order_by: bool,
+        clause: Clause,
     ) -> SqlResult<Option<usize>> {
-        let clause = if order_by { "ORDER BY" } else { "GROUP BY" };
+        let prefers_input = clause == Clause::GroupBy;
+        let clause = clause.name();
         match &written.kind {
-            ExprKind::Number(digits) => match digits.parse::<usize>() {
+            ExprKind::Number(digits) if let Ok(number) = digits.parse::<i32>() => match usize::try_from(number) {
                 Ok(number) if (1..=targets.len()).contains(&number) => Ok(Some(number - 1)),
-                Ok(number) => {
+                _ => {
                     Err(self.error_at(written.at, "42P10", format!("{clause} position {number} is not in select list")))
                 }
-                Err(_) => Err(self.error_at(written.at, "42601", format!("non-integer constant in {clause}"))),
             },
-            ExprKind::Text(_) => Err(self.error_at(written.at, "42601", format!("non-integer constant in {clause}"))),
+            ExprKind::Number(_) | ExprKind::Text(_) | ExprKind::Bool(_) | ExprKind::Null => {
+                Err(self.error_at(written.at, "42601", format!("non-integer constant in {clause}")))
+            }
             ExprKind::Column(names) => {
                 let [name] = &names[..] else { return Ok(None) };
-                if !order_by
+                if prefers_input
                     && self.level().scope.visible.iter().any(|column| !column.hidden && column.name == name.text)
                 {
                     return Ok(None);
                 }
                 let mut named = targets.iter().enumerate().filter(|(_, target)| target.name == name.text);
                 let Some((position, first)) = named.next() else { return Ok(None) };
-                if named.any(|(_, other)| !super::stage::same(&other.expr, &first.expr)) {
+                let subqueries = &self.level().pending.subqueries;
+                if named.any(|(_, other)| !same_value(&other.expr, &first.expr, subqueries)) {
                     return Err(self.error_at(written.at, "42702", format!("{clause} \"{name}\" is ambiguous")));
                 }
                 Ok(Some(position))
@@ -150,12 +160,7 @@ impl Binder<'_> {
                 }
             },
         };
-        let ty = type_of(&expr);
-        if matches!(ty, expr::SqlType::JSON) || ty.oid.0 == 142 {
-            let message = format!("could not identify an ordering operator for type {}", types::format_type_be(ty.oid));
-            let hint = "Use an explicit ordering operator or modify the query.";
-            return Err(self.error_at(item.expr.at, "42883", message).with_hint(hint));
-        }
+        self.require_ordering(type_of(&expr), item.expr.at)?;
         Ok(SortKey { expr, descending, nulls_first: item.nulls_first.unwrap_or(descending) })
     }
 }
@@ -169,7 +174,7 @@ fn column_name(kind: &ExprKind) -> Option<String> {
 fn weighted_name(kind: &ExprKind) -> Option<(String, u8)> {
     let strong = |name: &str| Some((name.to_owned(), 2));
     match kind {
-        ExprKind::Column(names) => names.last().and_then(|name| strong(&name.text)),
+        ExprKind::Column(names) | ExprKind::Star(names) => names.last().and_then(|name| strong(&name.text)),
         ExprKind::Field(_, name) => strong(&name.text),
         ExprKind::Subscript(arg, _) | ExprKind::Collate(arg, _) => weighted_name(&arg.kind),
         ExprKind::Call(call) => call.name.last().and_then(|name| strong(&name.text)),
@@ -183,7 +188,6 @@ fn weighted_name(kind: &ExprKind) -> Option<(String, u8)> {
         ExprKind::ArrayQuery(_) | ExprKind::Array(_) => strong("array"),
         ExprKind::Row(_) => strong("row"),
         ExprKind::Subquery(query) => subquery_name(query).and_then(|name| strong(&name)),
-        ExprKind::Bool(_) => Some(("bool".to_owned(), 1)),
         ExprKind::Cast(arg, ty) => match weighted_name(&arg.kind) {
             Some((name, 2)) => Some((name, 2)),
             _ => ty.names.last().map(|name| (name.text.clone(), 1)),
@@ -197,10 +201,16 @@ fn weighted_name(kind: &ExprKind) -> Option<(String, u8)> {
 }
 
 fn subquery_name(query: &ast::Query) -> Option<String> {
-    let ast::QueryBody::Select(select) = &query.body else { return None };
-    let target = select.targets.first()?;
+    let select = match &query.body {
+        ast::QueryBody::Select(select) => select,
+        ast::QueryBody::Values(_) => return Some("column1".to_owned()),
+        ast::QueryBody::SetOperation { left: first, .. } | ast::QueryBody::Nested(first) => {
+            return subquery_name(first);
+        }
+    };
+    let target = select.targets.first().filter(|target| !super::row::is_star(&target.expr))?;
     match &target.alias {
         Some(alias) => Some(alias.text.clone()),
-        None => column_name(&target.expr.kind),
+        None => column_name(&target.expr.kind).or_else(|| Some("?column?".to_owned())),
     }
 }

@@ -3,8 +3,9 @@
 use expr::casts::CastContext;
 use expr::functions::{self, FunctionKind};
 use expr::resolve::{self, CallShape};
-use expr::{Expr, SortKey, SqlType};
+use expr::{Expr, SortKey, SqlType, types};
 
+use super::call::result_type;
 use super::marks::Mark;
 use super::scope::Clause;
 use super::{Binder, type_of};
@@ -38,11 +39,15 @@ impl Binder<'_> {
         if call.distinct {
             return Err(self.error_at(at, "0A000", "DISTINCT is not implemented for window functions"));
         }
-        let is_aggregate =
-            call.star || functions::by_name(name).first().is_some_and(|entry| entry.kind == FunctionKind::Aggregate);
+        if call.within_group {
+            return Err(self.error_at(at, "0A000", format!("OVER is not supported for ordered-set aggregate {name}")));
+        }
+        if !call.order_by.is_empty() {
+            return Err(self.error_at(at, "0A000", "aggregate ORDER BY is not implemented for window functions"));
+        }
+        let is_aggregate = functions::by_name(name).first().is_some_and(|entry| entry.kind == FunctionKind::Aggregate);
         let (function, args, filter, ty) = if is_aggregate {
-            let aggregate =
-                self.in_clause(Clause::WindowArguments, |binder| binder.window_aggregate(call, name, at))?;
+            let aggregate = self.aggregate_call(call, name, Clause::WindowArguments, at)?;
             let ty = aggregate.ty;
             (WindowFunction::Aggregate(aggregate), Vec::new(), None, ty)
         } else {
@@ -61,53 +66,37 @@ impl Binder<'_> {
                 return Err(self.error_at(at, "0A000", "FILTER is not implemented for non-aggregate window functions"));
             }
             let args = self.call_args(&found, args, at)?;
-            (WindowFunction::Builtin(found.function.id), args, None, SqlType::from(found.result))
+            let ty = result_type(&found, &args);
+            (WindowFunction::Builtin(found.function.id), args, None, ty)
         };
         let Some(spec) = &call.over else {
             return Err(self.error_at(at, "42P20", "a window function call without OVER"));
         };
-        let (partition_by, order_by, frame) = self.window(spec)?;
-        let level = self.level();
-        level.pending.windows.push(WindowCall { function, args, filter, partition_by, order_by, frame, ty });
-        let mark = Mark::Window(level.pending.windows.len() - 1);
+        let (partition_by, order_by, frame) = self.window(spec, usize::MAX)?;
+        let call = WindowCall { function, args, filter, partition_by, order_by, frame, ty };
+        let mark = Mark::Window(self.level().pending.add_window(call, clause));
         Ok(self.marked(mark, ty))
     }
 
-    /// An aggregate computed over a window: its arguments may hold aggregates of the query.
-    fn window_aggregate(&mut self, call: &ast::Call, name: &str, at: ast::At) -> SqlResult<expr::Aggregate> {
-        let args = self.exprs(&call.args)?;
-        let oids: Vec<_> = args.iter().map(|arg| type_of(arg).oid).collect();
-        let shape = CallShape { types: &oids, names: &[], variadic: call.variadic };
-        let found = resolve::function(name, functions::by_name(name), shape).map_err(self.placed(at))?;
-        let args = self.call_args(&found, args, at)?;
-        let filter = match &call.filter {
-            Some(written) => {
-                let bound = self.expr(written)?;
-                Some(self.condition(bound, "FILTER", written.at)?)
+    /// Binds the WINDOW clause. Each definition is checked, even if no call uses it.
+    pub(super) fn named_windows(&mut self, windows: &[(ast::Name, ast::WindowSpec)]) -> SqlResult<()> {
+        self.level().pending.named_windows = windows.to_vec();
+        for (position, (name, spec)) in windows.iter().enumerate() {
+            if windows[..position].iter().any(|(other, _)| other == name) {
+                return Err(self.error_at(spec.at, "42P20", format!("window \"{name}\" is already defined")));
             }
-            None => None,
-        };
-        let function = expr::AggregateKind(found.function.id.0);
-        Ok(expr::Aggregate {
-            function,
-            args,
-            distinct: false,
-            filter,
-            order_by: Vec::new(),
-            ty: SqlType::from(found.result),
-        })
+            self.window(spec, position)?;
+        }
+        Ok(())
     }
 
-    fn window(&mut self, spec: &ast::WindowSpec) -> SqlResult<(Vec<Expr>, Vec<SortKey>, WindowFrame)> {
+    /// `visible`: how many named windows it may refer to. A definition sees only those before it.
+    fn window(&mut self, spec: &ast::WindowSpec, visible: usize) -> SqlResult<(Vec<Expr>, Vec<SortKey>, WindowFrame)> {
         let named = match &spec.base {
             Some(name) => {
-                let found = self
-                    .level()
-                    .pending
-                    .named_windows
-                    .iter()
-                    .find(|(known, _)| known == name)
-                    .map(|(_, spec)| spec.clone());
+                let mut windows = self.level().pending.named_windows.iter().take(visible).enumerate();
+                let found = windows.find(|(_, (known, _))| known == name);
+                let found = found.map(|(position, (_, spec))| (position, spec.clone()));
                 Some(
                     found
                         .ok_or_else(|| self.error_at(spec.at, "42704", format!("window \"{name}\" does not exist")))?,
@@ -116,12 +105,12 @@ impl Binder<'_> {
             None => None,
         };
         if spec.is_reference
-            && let Some(named) = &named
+            && let Some((position, named)) = &named
         {
-            return self.window(named);
+            return self.window(named, *position);
         }
         let (mut partition_by, mut order_by) = (Vec::new(), Vec::new());
-        if let (Some(named), Some(name)) = (named, &spec.base) {
+        if let (Some((position, named)), Some(name)) = (named, &spec.base) {
             if !spec.partition_by.is_empty() {
                 return Err(self.error_at(
                     spec.at,
@@ -129,7 +118,8 @@ impl Binder<'_> {
                     format!("cannot override PARTITION BY clause of window \"{name}\""),
                 ));
             }
-            if !spec.order_by.is_empty() && !named.order_by.is_empty() {
+            (partition_by, order_by, _) = stacker::maybe_grow(64 << 10, 1 << 20, || self.window(&named, position))?;
+            if !spec.order_by.is_empty() && !order_by.is_empty() {
                 return Err(self.error_at(
                     spec.at,
                     "42P20",
@@ -143,12 +133,13 @@ impl Binder<'_> {
                     format!("cannot copy window \"{name}\" because it has a frame clause"),
                 ));
             }
-            (partition_by, order_by, _) = self.window(&named)?;
         }
         self.in_clause(Clause::WindowDefinition, |binder| {
             for written in &spec.partition_by {
                 let bound = binder.expr(written)?;
-                partition_by.push(binder.settle(bound, written.at)?);
+                let bound = binder.settle(bound, written.at)?;
+                binder.require_equality(type_of(&bound), written.at)?;
+                partition_by.push(bound);
             }
             order_by.extend(binder.sort_keys(&spec.order_by)?);
             let frame = binder.frame(spec, &order_by)?;
@@ -184,16 +175,24 @@ impl Binder<'_> {
         Ok(WindowFrame { unit: frame.unit, start, end, exclude: frame.exclude })
     }
 
+    /// An offset is the same for all rows, so it cannot refer to their columns.
+    fn frame_offset(&mut self, written: &ast::Expr, unit: FrameUnit) -> SqlResult<Expr> {
+        let offset = self.in_clause(Clause::WindowFrame, |binder| binder.expr(written))?;
+        let word = format!("{unit:?}").to_uppercase();
+        if self.depth_of(&offset) == Some(self.levels.len() - 1) {
+            return Err(self.error_at(written.at, "42P10", format!("argument of {word} must not contain variables")));
+        }
+        if unit == FrameUnit::Range {
+            return Ok(offset);
+        }
+        self.try_coerce(offset, SqlType::INT8, CastContext::Assignment, written.at)?.map_err(|other| {
+            let ty = types::format_type_be(type_of(&other).oid);
+            self.error_at(written.at, "42804", format!("argument of {word} must be type bigint, not type {ty}"))
+        })
+    }
+
     fn frame_bound(&mut self, bound: &Bound, unit: FrameUnit) -> SqlResult<FrameBound> {
-        let mut offset = |written: &ast::Expr| {
-            let expr = self.expr(written)?;
-            match unit {
-                FrameUnit::Rows | FrameUnit::Groups => {
-                    self.coerce(expr, SqlType::INT8, CastContext::Implicit, written.at)
-                }
-                FrameUnit::Range => Ok(expr),
-            }
-        };
+        let mut offset = |written: &ast::Expr| self.frame_offset(written, unit);
         Ok(match bound {
             Bound::UnboundedPreceding => FrameBound::UnboundedPreceding,
             Bound::Preceding(written) => FrameBound::Preceding(offset(written)?),

@@ -1,5 +1,7 @@
 //! The parser's place in the token list: looking ahead, taking tokens, names and lists, and syntax errors.
 
+use std::hash::{DefaultHasher, Hasher};
+
 use super::ast::{At, Expr, Name, ObjectName};
 use super::keyword::{Category, Kw};
 use super::lexer::{Token, TokenKind, syntax_error};
@@ -121,6 +123,22 @@ impl<'a> Parser<'a> {
 
     pub(super) fn mark(&self) -> usize {
         self.next
+    }
+
+    /// A hash of the tokens taken since `mark`, without the parentheses at either end. Unquoted words are folded.
+    pub(super) fn fingerprint(&self, mark: usize) -> u64 {
+        let tokens = &self.tokens[mark..self.next];
+        let first = tokens.iter().position(|token| token.kind != TokenKind::LeftParen).unwrap_or(0);
+        let last = tokens.iter().rposition(|token| token.kind != TokenKind::RightParen).unwrap_or(0);
+        let mut hasher = DefaultHasher::new();
+        for token in tokens.iter().take(last + 1).skip(first) {
+            let is_word = matches!(token.kind, TokenKind::Word | TokenKind::Keyword(_));
+            for byte in token.text(self.source).bytes() {
+                hasher.write_u8(if is_word { byte.to_ascii_lowercase() } else { byte });
+            }
+            hasher.write_u8(0);
+        }
+        hasher.finish()
     }
 
     pub(super) fn back_to(&mut self, mark: usize) {

@@ -28,9 +28,8 @@ const COLLATE: Power = 12;
 const SIGN: Power = 13;
 
 /// What stands between parentheses.
-#[expect(clippy::large_enum_variant, reason = "it is taken apart where it is made")]
 pub enum Parenthesized {
-    Query(Query),
+    Query(Box<Subquery>),
     Exprs(Vec<Expr>),
 }
 
@@ -265,7 +264,7 @@ impl Parser<'_> {
     fn in_list(&mut self, arg: Expr, negated: bool, at: At) -> SqlResult<Expr> {
         let arg = Box::new(arg);
         let kind = match self.parentheses()? {
-            Parenthesized::Query(query) => ExprKind::InQuery { arg, query: Box::new(query), negated },
+            Parenthesized::Query(query) => ExprKind::InQuery { arg, query, negated },
             Parenthesized::Exprs(list) => ExprKind::InList { arg, list, negated },
         };
         Ok(Expr::new(kind, at))
@@ -276,7 +275,7 @@ impl Parser<'_> {
         let all = self.advance().kind == TokenKind::Keyword(Kw::All);
         let left = Box::new(left);
         let kind = match self.parentheses()? {
-            Parenthesized::Query(query) => ExprKind::AnyQuery { left, operator, query: Box::new(query), all },
+            Parenthesized::Query(query) => ExprKind::AnyQuery { left, operator, query, all },
             Parenthesized::Exprs(mut list) => match (list.pop(), list.is_empty()) {
                 (Some(array), true) => ExprKind::AnyArray { left, operator, array: Box::new(array), all },
                 _ => return Err(self.unexpected()),
@@ -367,7 +366,7 @@ impl Parser<'_> {
     fn parenthesized_primary(&mut self) -> SqlResult<Expr> {
         let at = self.at();
         let expr = match self.parentheses()? {
-            Parenthesized::Query(query) => Expr::new(ExprKind::Subquery(Box::new(query)), at),
+            Parenthesized::Query(query) => Expr::new(ExprKind::Subquery(query), at),
             Parenthesized::Exprs(mut list) if list.len() == 1 => match list.pop() {
                 Some(expr) => expr,
                 None => return Err(self.unexpected()),
@@ -388,8 +387,10 @@ impl Parser<'_> {
     }
 
     fn parenthesis_content(&mut self) -> SqlResult<Parenthesized> {
+        let mark = self.mark();
+        let subquery = |query, parser: &Self| Box::new(Subquery { query, fingerprint: parser.fingerprint(mark) });
         if self.begins_query() {
-            return Ok(Parenthesized::Query(self.query()?));
+            return Ok(Parenthesized::Query(subquery(self.query()?, self)));
         }
         if self.peek() != TokenKind::LeftParen {
             return Ok(Parenthesized::Exprs(self.expressions()?));
@@ -398,9 +399,9 @@ impl Parser<'_> {
         let first = match self.parentheses()? {
             Parenthesized::Query(query) => {
                 if self.peek() == TokenKind::RightParen || self.continues_query() {
-                    return Ok(Parenthesized::Query(self.query_from(query, at)?));
+                    return Ok(Parenthesized::Query(subquery(self.query_from(query.query, at)?, self)));
                 }
-                Expr::new(ExprKind::Subquery(Box::new(query)), at)
+                Expr::new(ExprKind::Subquery(query), at)
             }
             Parenthesized::Exprs(mut list) if list.len() == 1 => match list.pop() {
                 Some(expr) => expr,
@@ -472,7 +473,7 @@ impl Parser<'_> {
             Kw::Array => {
                 self.advance();
                 match self.parentheses()? {
-                    Parenthesized::Query(query) => ExprKind::ArrayQuery(Box::new(query)),
+                    Parenthesized::Query(query) => ExprKind::ArrayQuery(query),
                     Parenthesized::Exprs(_) => return Err(self.unexpected()),
                 }
             }
@@ -480,7 +481,7 @@ impl Parser<'_> {
                 self.advance();
                 let inside = self.at();
                 match self.parentheses()? {
-                    Parenthesized::Query(query) => ExprKind::Exists(Box::new(query)),
+                    Parenthesized::Query(query) => ExprKind::Exists(query),
                     Parenthesized::Exprs(_) => return Err(self.error_at("syntax error at or near \"(\"", inside)),
                 }
             }

@@ -50,7 +50,7 @@ impl Parser<'_> {
     /// A query in its own parentheses, whatever their number.
     fn parenthesized_query(&mut self) -> SqlResult<Query> {
         match self.parentheses()? {
-            Parenthesized::Query(query) => Ok(query),
+            Parenthesized::Query(subquery) => Ok(subquery.query),
             Parenthesized::Exprs(_) => Err(self.unexpected()),
         }
     }
@@ -103,16 +103,23 @@ impl Parser<'_> {
         }
     }
 
-    /// ORDER BY, LIMIT, OFFSET, FETCH, FOR UPDATE.
+    /// ORDER BY, LIMIT, OFFSET, FETCH, FOR UPDATE. Parentheses do not make a subquery: clauses outside them join those
+    /// inside, and none may be given twice.
     fn query_clauses(&mut self, with: Option<With>, body: QueryBody, at: At) -> SqlResult<Query> {
-        let mut query = Query { with, ..bare(body, at) };
+        let mut query = bare(body, at);
+        if let Some(with) = with {
+            self.refuse_second(query.with.is_some(), "WITH", with.at)?;
+            query.with = Some(with);
+        }
         if self.is(Kw::Order) {
+            self.refuse_second(!query.order_by.is_empty(), "ORDER BY", self.at())?;
             query.order_by = self.order_by()?;
         }
         let (mut limited, mut offset) = (false, false);
         loop {
             match self.peek() {
                 TokenKind::Keyword(Kw::Limit) if !limited => {
+                    self.refuse_second(query.limit.is_some(), "LIMIT", self.at())?;
                     self.advance();
                     query.limit = if self.take_kw(Kw::All) { None } else { Some(self.expression()?) };
                     if self.peek() == TokenKind::Comma {
@@ -122,10 +129,12 @@ impl Parser<'_> {
                     limited = true;
                 }
                 TokenKind::Keyword(Kw::Fetch) if !limited => {
+                    self.refuse_second(query.limit.is_some(), "LIMIT", self.at())?;
                     self.fetch_first(&mut query)?;
                     limited = true;
                 }
                 TokenKind::Keyword(Kw::Offset) if !offset => {
+                    self.refuse_second(query.offset.is_some(), "OFFSET", self.at())?;
                     self.advance();
                     query.offset = Some(self.expression()?);
                     let _ = self.take_kw(Kw::Row) || self.take_kw(Kw::Rows);
@@ -138,10 +147,17 @@ impl Parser<'_> {
         if query.with_ties && query.order_by.is_empty() {
             return Err(self.error_at("WITH TIES cannot be specified without ORDER BY clause", query.at));
         }
+        if query.with_ties && query.limit.as_ref().is_some_and(|limit| matches!(limit.kind, ExprKind::Null)) {
+            return Err(crate::SqlError::new("2201W", "row count cannot be null in FETCH FIRST ... WITH TIES clause"));
+        }
         if query.with_ties && query.locking.iter().any(|locking| locking.wait == LockWait::SkipLocked) {
             return Err(self.error_at("SKIP LOCKED and WITH TIES options cannot be used together", query.at));
         }
         Ok(query)
+    }
+
+    fn refuse_second(&self, is_given: bool, clause: &str, at: At) -> SqlResult<()> {
+        if is_given { Err(self.error_at(format!("multiple {clause} clauses not allowed"), at)) } else { Ok(()) }
     }
 
     fn fetch_first(&mut self, query: &mut Query) -> SqlResult<()> {
@@ -292,7 +308,8 @@ impl Parser<'_> {
         let mut select = Select { distinct: self.distinctness()?, ..Select::default() };
         let no_targets = [Kw::From, Kw::Where, Kw::Into, Kw::Group, Kw::Having, Kw::Window];
         let ends = matches!(self.peek(), TokenKind::RightParen | TokenKind::Semicolon | TokenKind::End);
-        if !ends && !self.is_one_of(&no_targets) && !self.continues_query() {
+        let needs_targets = !matches!(select.distinct, Distinctness::All);
+        if needs_targets || !ends && !self.is_one_of(&no_targets) && !self.continues_query() {
             select.targets = self.targets()?;
         }
         if self.take_kw(Kw::Into) {

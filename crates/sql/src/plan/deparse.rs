@@ -5,6 +5,8 @@ use expr::operators;
 use expr::types::format_type;
 use expr::{Aggregate, Datum, EvalContext, Expr, Quantifier, SortKey, SqlType};
 
+use super::expression::with_slot_filled;
+
 /// An expression over columns of these names.
 pub fn expression(expr: &Expr, names: &[String]) -> String {
     Deparse { names }.expr(expr)
@@ -88,6 +90,7 @@ impl Deparse<'_> {
                     otherwise.as_ref().map_or(String::new(), |otherwise| format!(" ELSE {}", self.expr(otherwise)));
                 format!("CASE{whens}{otherwise} END")
             }
+            Expr::Let { slot, value, body } => self.expr(&with_slot_filled(body, *slot, value)),
             Expr::Coalesce { args, .. } => format!("COALESCE({})", self.list(args)),
             Expr::NullIf { left, right, .. } => format!("NULLIF({}, {})", self.expr(left), self.expr(right)),
             Expr::Extreme { args, greatest, .. } => {

@@ -22,7 +22,9 @@ pub fn parts<'e>(expr: &'e Expr, visit: &mut dyn FnMut(&'e Expr)) {
         | Expr::IsNull { arg, .. }
         | Expr::IsBool { arg, .. }
         | Expr::Field { arg, .. } => visit(arg),
-        Expr::IsDistinct { left, right, .. } | Expr::NullIf { left, right, .. } => {
+        Expr::IsDistinct { left, right, .. }
+        | Expr::NullIf { left, right, .. }
+        | Expr::Let { value: left, body: right, .. } => {
             visit(left);
             visit(right);
         }
@@ -70,7 +72,9 @@ pub fn parts_mut(expr: &mut Expr, visit: &mut dyn FnMut(&mut Expr)) {
         | Expr::IsNull { arg, .. }
         | Expr::IsBool { arg, .. }
         | Expr::Field { arg, .. } => visit(arg),
-        Expr::IsDistinct { left, right, .. } | Expr::NullIf { left, right, .. } => {
+        Expr::IsDistinct { left, right, .. }
+        | Expr::NullIf { left, right, .. }
+        | Expr::Let { value: left, body: right, .. } => {
             visit(left);
             visit(right);
         }
@@ -118,6 +122,21 @@ pub fn contains(expr: &Expr, found: &mut dyn FnMut(&Expr) -> bool) -> bool {
 pub fn walk<'e>(expr: &'e Expr, visit: &mut dyn FnMut(&'e Expr)) {
     visit(expr);
     parts(expr, &mut |part| walk(part, visit));
+}
+
+/// The body of a [`Expr::Let`] with `value` in the place of its slot.
+pub fn with_slot_filled(body: &Expr, slot: usize, value: &Expr) -> Expr {
+    fn fill(expr: &mut Expr, slot: usize, value: &Expr) {
+        match expr {
+            Expr::Param { index, .. } if *index == slot => *expr = value.clone(),
+            // In its own body an inner `Let` hides the slot.
+            Expr::Let { slot: inner, value: part, .. } if *inner == slot => fill(part, slot, value),
+            _ => parts_mut(expr, &mut |part| fill(part, slot, value)),
+        }
+    }
+    let mut body = body.clone();
+    fill(&mut body, slot, value);
+    body
 }
 
 /// Renumbers the columns that an expression refers to.
@@ -237,6 +256,9 @@ pub fn same(a: &Expr, b: &Expr) -> bool {
                 && a.len() == b.len()
                 && a.iter().zip(b).all(|(a, b)| same(&a.0, &b.0) && same(&a.1, &b.1))
                 && optional(c.as_deref(), d.as_deref())
+        }
+        (Expr::Let { slot: i, value: a, body: b }, Expr::Let { slot: j, value: c, body: d }) => {
+            i == j && same(a, c) && same(b, d)
         }
         (Expr::Coalesce { args: a, ty: x }, Expr::Coalesce { args: b, ty: y }) => x == y && all(a, b),
         (

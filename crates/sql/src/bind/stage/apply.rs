@@ -10,7 +10,7 @@ use expr::Expr;
 use super::{any_column, children};
 use crate::bind::marks::Mark;
 use crate::bind::subquery::PendingSubquery;
-use crate::plan::expression::{conjunction, is_volatile, same};
+use crate::plan::expression::{conjunction, is_volatile, same, with_slot_filled};
 use crate::plan::{Apply, ApplyKind, Field, Node, Plan};
 
 /// The subqueries that have an `Apply` already, by number.
@@ -21,12 +21,6 @@ pub(in crate::bind) struct Applied(BTreeMap<usize, Output>);
 struct Output {
     column: usize,
     guard: Vec<Expr>,
-}
-
-impl Applied {
-    pub fn has(&self, number: usize) -> bool {
-        self.0.contains_key(&number)
-    }
 }
 
 /// Puts an `Apply` on the plan for each subquery that is marked in `exprs`, and replaces the marks by columns.
@@ -73,6 +67,12 @@ impl Planner<'_> {
             Expr::And(terms) => self.in_turn(plan, terms, |term| is_not(term, false)),
             Expr::Or(terms) => self.in_turn(plan, terms, |term| is_not(term, true)),
             Expr::Coalesce { args, .. } => self.in_turn(plan, args, is_null),
+            // Guards are evaluated outside the `Let`, so its value becomes a column.
+            Expr::Let { slot, value, body } if has_subquery(body) => {
+                let plan = self.deciding(plan, value);
+                *expr = with_slot_filled(body, *slot, value);
+                self.visit(plan, expr)
+            }
             other => children(other).into_iter().fold(plan, |plan, child| self.visit(plan, child)),
         };
         self.guard.truncate(depth);

@@ -110,6 +110,9 @@ impl Writer<'_> {
                 self.inside(out, right, true, Parent::Operator);
             }),
             Expr::Case { whens, otherwise, ty } => self.case(out, whens, otherwise.as_deref(), *ty),
+            Expr::Let { slot, value, body } => {
+                self.expr(out, &crate::plan::expression::with_slot_filled(body, *slot, value), implicit);
+            }
             Expr::Coalesce { args, .. } => self.listed(out, "COALESCE(", args, ")"),
             Expr::NullIf { left, right, .. } => {
                 out.push_str("NULLIF(");

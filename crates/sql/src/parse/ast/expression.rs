@@ -1,6 +1,6 @@
 //! Scalar expressions.
 
-use super::{At, Name, OperatorName, OrderItem, Query, TypeName};
+use super::{At, Name, OperatorName, OrderItem, Subquery, TypeName};
 
 #[derive(Clone, Debug)]
 pub struct Expr {
@@ -59,7 +59,7 @@ pub enum ExprKind {
     },
     InQuery {
         arg: Box<Expr>,
-        query: Box<Query>,
+        query: Box<Subquery>,
         negated: bool,
     },
     /// `left op ANY|ALL (array)`
@@ -73,12 +73,12 @@ pub enum ExprKind {
     AnyQuery {
         left: Box<Expr>,
         operator: OperatorName,
-        query: Box<Query>,
+        query: Box<Subquery>,
         all: bool,
     },
-    Exists(Box<Query>),
-    Subquery(Box<Query>),
-    ArrayQuery(Box<Query>),
+    Exists(Box<Subquery>),
+    Subquery(Box<Subquery>),
+    ArrayQuery(Box<Subquery>),
     Case(Box<Case>),
     Cast(Box<Expr>, Box<TypeName>),
     Collate(Box<Expr>, Vec<Name>),

@@ -17,6 +17,22 @@ pub struct Query {
     pub at: At,
 }
 
+/// A query inside an expression.
+#[derive(Clone, Debug)]
+pub struct Subquery {
+    pub query: Query,
+    /// A hash of its tokens. It lets ORDER BY, DISTINCT ON and GROUP BY recognise a subquery that is written twice.
+    pub fingerprint: u64,
+}
+
+impl std::ops::Deref for Subquery {
+    type Target = Query;
+
+    fn deref(&self) -> &Query {
+        &self.query
+    }
+}
+
 #[derive(Clone, Debug)]
 pub enum QueryBody {
     Select(Box<Select>),
