@@ -86,6 +86,17 @@ pub struct TableDescriptor {
     pub referenced_by: Vec<Oid>,
     /// `WITH (…)`, as given.
     pub options: Vec<(String, String)>,
+    /// `None` is DEFAULT: the primary key.
+    pub replica_identity: Option<ReplicaIdentity>,
+    /// The index of [`ReplicaIdentity::Index`], which may have been dropped since.
+    pub replica_index: Option<Oid>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplicaIdentity {
+    Nothing,
+    Full,
+    Index,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -144,6 +155,15 @@ pub struct ColumnDescriptor {
     pub identity: Option<Identity>,
     pub hidden: bool,
     pub dropped: bool,
+    /// Set by COLLATE, unless that names the default.
+    pub collation: Option<Oid>,
+}
+
+impl ColumnDescriptor {
+    /// The column's entry in `pg_collation`; 0 if its type is not collatable.
+    pub fn collation_oid(&self) -> Oid {
+        self.collation.or_else(|| self.ty.entry().map(|entry| entry.collation)).unwrap_or(Oid(0))
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -239,6 +259,8 @@ impl TableDescriptor {
             foreign_keys: Vec::new(),
             referenced_by: Vec::new(),
             options: Vec::new(),
+            replica_identity: None,
+            replica_index: None,
         }
     }
 
@@ -289,6 +311,7 @@ impl TableDescriptor {
             identity: None,
             hidden: false,
             dropped: false,
+            collation: None,
         });
         self.columns.last_mut().expect("it was just pushed")
     }

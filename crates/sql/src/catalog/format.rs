@@ -117,15 +117,16 @@ record!(CommentDescriptor { 1 object, 2 texts });
 record!(ExtensionDescriptor { 1 oid, 2 database, 3 name, 4 schema, 5 version });
 record!(TableDescriptor {
     1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind, 7 columns, 8 next_column, 9 indexes, 10 next_index,
-    11 checks, 12 foreign_keys, 13 referenced_by, 14 options,
+    11 checks, 12 foreign_keys, 13 referenced_by, 14 options, 15 replica_identity, 16 replica_index,
 });
+codes!(ReplicaIdentity { 1 Nothing, 2 Full, 3 Index });
 record!(SequenceDescriptor {
     1 storage, 2 ty, 3 start, 4 increment, 5 min, 6 max, 7 cache, 8 cycle, 9 owned_by,
 });
 record!(Dependency { 1 object, 2 column });
 record!(ColumnDescriptor {
     1 id, 2 attnum, 3 name, 4 ty, 5 not_null, 6 default, 7 default_uses, 8 generated, 9 missing, 10 identity,
-    11 hidden, 12 dropped,
+    11 hidden, 12 dropped, 13 collation,
 });
 record!(IndexDescriptor {
     1 id, 2 oid, 3 name, 4 unique, 5 primary, 6 columns, 7 include, 8 constraint, 9 state, 10 shards,
@@ -219,6 +220,7 @@ mod tests {
                         identity,
                         hidden: flags[1],
                         dropped: flags[2],
+                        collation: flags[0].then_some(oid),
                     }
                 },
             )
@@ -343,6 +345,8 @@ mod tests {
                         checks,
                         foreign_keys,
                         referenced_by,
+                        replica_identity: (!options.is_empty()).then_some(ReplicaIdentity::Index),
+                        replica_index: (!options.is_empty()).then_some(owner),
                         options,
                     }
                 },

@@ -96,9 +96,7 @@ impl Parser<'_> {
             elements: Vec::new(),
             inherits: Vec::new(),
             unsupported: None,
-            options: Vec::new(),
-            on_commit: None,
-            tablespace: None,
+            storage: TableStorage::default(),
         };
         if self.is(Kw::Of) || self.is(Kw::Partition) {
             self.skip_statement();
@@ -122,7 +120,7 @@ impl Parser<'_> {
             self.name()?;
             self.parenthesized(Self::index_element)?;
         }
-        self.table_tail(&mut table)?;
+        table.storage = self.table_storage()?;
         Ok(ddl(Ddl::CreateTable(table)))
     }
 
@@ -131,16 +129,17 @@ impl Parser<'_> {
         self.could_be_name_at(1) && matches!(self.peek_at(2), TokenKind::Comma | TokenKind::RightParen)
     }
 
-    fn table_tail(&mut self, table: &mut CreateTable) -> SqlResult<()> {
+    fn table_storage(&mut self) -> SqlResult<TableStorage> {
+        let mut storage = TableStorage::default();
         if self.take_kw(Kw::Using) {
-            self.name()?;
+            storage.access_method = Some(self.name()?);
         }
-        table.options = self.with_options()?;
+        storage.options = self.with_options()?;
         if self.take_kw(Kw::Without) {
             self.expect_kw(Kw::Oids)?;
         }
         if self.take_kws(&[Kw::On, Kw::Commit]) {
-            table.on_commit = Some(if self.take_kw(Kw::Drop) {
+            storage.on_commit = Some(if self.take_kw(Kw::Drop) {
                 OnCommit::Drop
             } else if self.take_kws(&[Kw::Delete, Kw::Rows]) {
                 OnCommit::DeleteRows
@@ -150,14 +149,14 @@ impl Parser<'_> {
             });
         }
         if self.take_kw(Kw::Tablespace) {
-            table.tablespace = Some(self.name()?);
+            storage.tablespace = Some(self.name()?);
         }
-        Ok(())
+        Ok(storage)
     }
 
-    fn create_table_as(&mut self, mut table: CreateTable) -> SqlResult<Ddl> {
+    fn create_table_as(&mut self, table: CreateTable) -> SqlResult<Ddl> {
         let columns = if self.peek() == TokenKind::LeftParen { self.parenthesized_names()? } else { Vec::new() };
-        self.table_tail(&mut table)?;
+        let storage = self.table_storage()?;
         self.expect_kw(Kw::As)?;
         if self.is(Kw::Execute) {
             return Err(SqlError::not_supported("CREATE TABLE AS EXECUTE"));
@@ -170,8 +169,7 @@ impl Parser<'_> {
             persistence: table.persistence,
             materialized: false,
             columns,
-            options: table.options,
-            on_commit: table.on_commit,
+            storage,
             query,
             with_data,
         }))
@@ -216,23 +214,37 @@ impl Parser<'_> {
     fn table_element(&mut self) -> SqlResult<TableElement> {
         if self.take_kw(Kw::Like) {
             let table = self.object_name()?;
-            let (mut including, mut excluding) = (Vec::new(), Vec::new());
-            loop {
-                let list = if self.take_kw(Kw::Including) {
-                    &mut including
-                } else if self.take_kw(Kw::Excluding) {
-                    &mut excluding
-                } else {
-                    break;
-                };
-                list.push(self.label()?.text);
+            let mut options = Vec::new();
+            while self.is_one_of(&[Kw::Including, Kw::Excluding]) {
+                options.push(self.like_option()?);
             }
-            return Ok(TableElement::Like { table, including, excluding });
+            return Ok(TableElement::Like { table, options });
         }
         if self.begins_table_constraint() {
             return self.table_constraint().map(TableElement::Constraint);
         }
         self.column_definition().map(TableElement::Column)
+    }
+
+    fn like_option(&mut self) -> SqlResult<LikeOption> {
+        const PROPERTIES: [Kw; 10] = [
+            Kw::All,
+            Kw::Comments,
+            Kw::Compression,
+            Kw::Constraints,
+            Kw::Defaults,
+            Kw::Generated,
+            Kw::Identity,
+            Kw::Indexes,
+            Kw::Statistics,
+            Kw::Storage,
+        ];
+        let including = self.is(Kw::Including);
+        self.advance();
+        if !self.is_one_of(&PROPERTIES) {
+            return Err(self.unexpected());
+        }
+        Ok(LikeOption { including, property: self.label()?.text })
     }
 
     pub(super) fn begins_table_constraint(&self) -> bool {
@@ -266,7 +278,11 @@ impl Parser<'_> {
         if !self.deferral_word(&mut deferral)? {
             return Ok(false);
         }
-        match constraints.last_mut() {
+        let is_key = |kind: &ColumnConstraintKind| {
+            use ColumnConstraintKind::{PrimaryKey, References, Unique};
+            matches!(kind, PrimaryKey { .. } | Unique { .. } | References(_))
+        };
+        match constraints.last_mut().filter(|last| is_key(&last.kind)) {
             Some(last) => last.deferral = deferral,
             None => return Err(self.error_at("misplaced DEFERRABLE clause", at)),
         }
@@ -274,7 +290,11 @@ impl Parser<'_> {
     }
 
     fn deferral_word(&mut self, deferral: &mut Deferral) -> SqlResult<bool> {
+        let at = self.at();
         if self.take_kws(&[Kw::Not, Kw::Deferrable]) {
+            if deferral.initially_deferred || (self.is(Kw::Initially) && self.is_at(1, Kw::Deferred)) {
+                return Err(self.error_at("constraint declared INITIALLY DEFERRED must be DEFERRABLE", at));
+            }
             *deferral = Deferral::default();
         } else if self.take_kw(Kw::Deferrable) {
             deferral.deferrable = true;
@@ -321,18 +341,20 @@ impl Parser<'_> {
             }
             TokenKind::Keyword(Kw::Primary) => {
                 self.expect_kws(&[Kw::Primary, Kw::Key])?;
-                ColumnConstraintKind::PrimaryKey { options: self.index_options()? }
+                ColumnConstraintKind::PrimaryKey { options: self.with_options()? }
             }
             TokenKind::Keyword(Kw::Unique) => {
                 self.advance();
                 let nulls_not_distinct = self.nulls_not_distinct()?;
-                ColumnConstraintKind::Unique { nulls_not_distinct, options: self.index_options()? }
+                ColumnConstraintKind::Unique { nulls_not_distinct, options: self.with_options()? }
             }
             TokenKind::Keyword(Kw::References) => ColumnConstraintKind::References(self.references()?),
             _ if name.is_some() => return Err(self.unexpected()),
             _ => return Ok(None),
         };
-        Ok(Some(ColumnConstraint { name, kind, deferral: Deferral::default(), at }))
+        let is_key = matches!(kind, ColumnConstraintKind::PrimaryKey { .. } | ColumnConstraintKind::Unique { .. });
+        let tablespace = if is_key { self.index_tablespace()? } else { None };
+        Ok(Some(ColumnConstraint { name, kind, tablespace, deferral: Deferral::default(), at }))
     }
 
     fn generated(&mut self) -> SqlResult<ColumnConstraintKind> {
@@ -378,13 +400,8 @@ impl Parser<'_> {
         Ok(not)
     }
 
-    /// `[WITH (…)] [USING INDEX TABLESPACE name]`
-    fn index_options(&mut self) -> SqlResult<Vec<Setting>> {
-        let options = self.with_options()?;
-        if self.take_kws(&[Kw::Using, Kw::Index, Kw::Tablespace]) {
-            self.name()?;
-        }
-        Ok(options)
+    fn index_tablespace(&mut self) -> SqlResult<Option<Name>> {
+        if self.take_kws(&[Kw::Using, Kw::Index, Kw::Tablespace]) { self.name().map(Some) } else { Ok(None) }
     }
 
     fn references(&mut self) -> SqlResult<References> {
@@ -460,7 +477,10 @@ impl Parser<'_> {
                 return Err(self.unexpected());
             }
         };
-        let mut constraint = TableConstraint { name, kind, deferral: Deferral::default(), not_valid: false, at };
+        let is_key = matches!(keyword, Kw::Primary | Kw::Unique);
+        let tablespace = if is_key { self.index_tablespace()? } else { None };
+        let mut constraint =
+            TableConstraint { name, kind, tablespace, deferral: Deferral::default(), not_valid: false, at };
         loop {
             if self.take_kws(&[Kw::Not, Kw::Valid]) {
                 constraint.not_valid = true;
@@ -469,9 +489,16 @@ impl Parser<'_> {
                     *no_inherit = true;
                 }
             } else if !self.deferral_word(&mut constraint.deferral)? {
-                return Ok(constraint);
+                break;
             }
         }
+        let misfit = match keyword {
+            Kw::Check if constraint.deferral.deferrable => "CHECK constraints cannot be marked DEFERRABLE",
+            Kw::Primary if constraint.not_valid => "PRIMARY KEY constraints cannot be marked NOT VALID",
+            Kw::Unique if constraint.not_valid => "UNIQUE constraints cannot be marked NOT VALID",
+            _ => return Ok(constraint),
+        };
+        Err(SqlError::new("0A000", misfit))
     }
 
     fn key_constraint(&mut self, primary: bool) -> SqlResult<TableConstraintKind> {
@@ -484,7 +511,7 @@ impl Parser<'_> {
         }
         let columns = self.parenthesized_names()?;
         let include = self.include()?;
-        let options = self.index_options()?;
+        let options = self.with_options()?;
         Ok(match primary {
             true => TableConstraintKind::PrimaryKey { columns, include, options },
             false => TableConstraintKind::Unique { columns, include, nulls_not_distinct, options },
@@ -505,7 +532,8 @@ impl Parser<'_> {
             parser.operator()
         })?;
         self.include()?;
-        self.index_options()?;
+        self.with_options()?;
+        self.index_tablespace()?;
         if self.take_kw(Kw::Where) {
             self.parenthesized_source_expression()?;
         }
@@ -648,13 +676,7 @@ impl Parser<'_> {
         let if_not_exists = self.if_not_exists();
         let name = self.object_name()?;
         let columns = if self.peek() == TokenKind::LeftParen { self.parenthesized_names()? } else { Vec::new() };
-        if self.take_kw(Kw::Using) {
-            self.name()?;
-        }
-        let options = self.with_options()?;
-        if self.take_kw(Kw::Tablespace) {
-            self.name()?;
-        }
+        let storage = self.table_storage()?;
         self.expect_kw(Kw::As)?;
         let query = self.source_query()?;
         let with_data = self.with_data()?;
@@ -664,8 +686,7 @@ impl Parser<'_> {
             persistence: Persistence::Permanent,
             materialized: true,
             columns,
-            options,
-            on_commit: None,
+            storage,
             query,
             with_data,
         }))

@@ -144,20 +144,26 @@ impl Parser<'_> {
             }
             Kw::Cluster => {
                 self.expect_kws(&[Kw::Cluster, Kw::On])?;
-                self.name()?;
-                Ok(AlterTableAction::NoEffect("CLUSTER ON"))
+                Ok(AlterTableAction::ClusterOn(self.name()?))
             }
-            Kw::Replica => {
-                self.expect_kws(&[Kw::Replica, Kw::Identity])?;
-                if self.take_kws(&[Kw::Using, Kw::Index]) {
-                    self.name()?;
-                } else {
-                    self.label()?;
-                }
-                Ok(AlterTableAction::NoEffect("REPLICA IDENTITY"))
-            }
+            Kw::Replica => self.replica_identity().map(AlterTableAction::ReplicaIdentity),
             _ => self.alter_table_unsupported(keyword),
         }
+    }
+
+    fn replica_identity(&mut self) -> SqlResult<ReplicaIdentityClause> {
+        self.expect_kws(&[Kw::Replica, Kw::Identity])?;
+        if self.take_kw(Kw::Default) {
+            return Ok(ReplicaIdentityClause::Default);
+        }
+        if self.take_kw(Kw::Full) {
+            return Ok(ReplicaIdentityClause::Full);
+        }
+        if self.take_kw(Kw::Nothing) {
+            return Ok(ReplicaIdentityClause::Nothing);
+        }
+        self.expect_kws(&[Kw::Using, Kw::Index])?;
+        self.name().map(ReplicaIdentityClause::Index)
     }
 
     fn alter_table_unsupported(&mut self, keyword: Kw) -> SqlResult<AlterTableAction> {
@@ -258,7 +264,7 @@ impl Parser<'_> {
         }
         if self.take_kw(Kw::Reset) {
             self.settings()?;
-            return Ok(ColumnChange::NoEffect("RESET"));
+            return Ok(ColumnChange::Hint(ColumnHint::ResetOptions));
         }
         if self.is(Kw::Set)
             && self.is_one_of_at(
@@ -285,17 +291,15 @@ impl Parser<'_> {
         if self.take_kws(&[Kw::Not, Kw::Null]) {
             return Ok(ColumnChange::SetNotNull);
         }
-        if self.take_kw(Kw::Statistics) {
-            self.signed_integer()?;
-            return Ok(ColumnChange::NoEffect("SET STATISTICS"));
-        }
-        if self.is_one_of(&[Kw::Storage, Kw::Compression]) {
-            self.advance();
-            self.label()?;
-            return Ok(ColumnChange::NoEffect("SET STORAGE"));
-        }
-        self.settings()?;
-        Ok(ColumnChange::NoEffect("SET"))
+        Ok(ColumnChange::Hint(if self.take_kw(Kw::Statistics) {
+            ColumnHint::Statistics(self.signed_integer()?)
+        } else if self.take_kw(Kw::Storage) {
+            ColumnHint::Storage(self.label()?)
+        } else if self.take_kw(Kw::Compression) {
+            ColumnHint::Compression(self.label()?)
+        } else {
+            ColumnHint::Options(self.settings()?)
+        }))
     }
 
     fn is_one_of_at(&self, ahead: usize, keywords: &[Kw]) -> bool {
@@ -349,14 +353,13 @@ impl Parser<'_> {
             return Ok(AlterTableAction::SetLogged(false));
         }
         if self.take_kws(&[Kw::Access, Kw::Method]) {
-            self.name()?;
-            return Ok(AlterTableAction::NoEffect("SET ACCESS METHOD"));
+            return Ok(AlterTableAction::SetAccessMethod(self.name()?));
         }
         self.expect_kw(Kw::Without)?;
         if !self.take_kw(Kw::Cluster) {
             self.expect_kw(Kw::Oids)?;
         }
-        Ok(AlterTableAction::NoEffect("SET WITHOUT"))
+        Ok(AlterTableAction::SetWithout)
     }
 
     fn alter_sequence(&mut self) -> SqlResult<Statement> {

@@ -27,6 +27,7 @@ impl Parser<'_> {
             Kw::Alter => self.alter(),
             Kw::Drop => self.drop_statement(),
             Kw::Truncate => self.truncate(),
+            Kw::Reindex => self.reindex().map(|reindex| Statement::Ddl(Box::new(Ddl::Reindex(reindex)))),
             Kw::Comment => self.comment(),
             Kw::Grant | Kw::Revoke => self.grant(),
             Kw::Refresh => self.refresh(),
@@ -77,8 +78,7 @@ impl Parser<'_> {
             persistence: Persistence::Permanent,
             materialized: false,
             columns: Vec::new(),
-            options: Vec::new(),
-            on_commit: None,
+            storage: TableStorage::default(),
             query: SourceQuery { query: *query, text },
             with_data: true,
         };
@@ -519,7 +519,6 @@ impl Parser<'_> {
             Kw::Vacuum => self.vacuum(),
             Kw::Analyze | Kw::Analyse => self.analyze(),
             Kw::Cluster => self.cluster(),
-            Kw::Reindex => self.reindex(),
             Kw::Lock => self.lock_table(),
             Kw::Check => {
                 self.expect_kws(&[Kw::Check, Kw::Table])?;
@@ -627,7 +626,7 @@ impl Parser<'_> {
         Ok(Utility::Cluster { table: Some(table), index })
     }
 
-    fn reindex(&mut self) -> SqlResult<Utility> {
+    fn reindex(&mut self) -> SqlResult<Reindex> {
         self.expect_kw(Kw::Reindex)?;
         let mut concurrently = false;
         if self.peek() == TokenKind::LeftParen {
@@ -646,8 +645,7 @@ impl Parser<'_> {
             }
         };
         concurrently |= self.take_kw(Kw::Concurrently);
-        let name = if self.could_be_name() { Some(self.object_name()?) } else { None };
-        Ok(Utility::Reindex { kind, name, concurrently })
+        Ok(Reindex { kind, name: self.object_name()?, concurrently })
     }
 
     fn lock_table(&mut self) -> SqlResult<Utility> {

@@ -13,10 +13,10 @@ use super::prepared::Prepared;
 use super::run::{Limit, Outcome, Place, read_only_error};
 use super::{Notice, Server, Session};
 use crate::catalog::ddl::{self, AfterCommit, DdlContext, DdlHost};
-use crate::catalog::{Catalog, Table};
+use crate::catalog::{Catalog, ForeignKeyDescriptor, Table};
 use crate::error::{SCHEMA_CHANGED, TRY_AGAIN};
 use crate::exec::{self, Context, Profile, Scope};
-use crate::parse::ast::{Ddl, GrantObjects, ObjectKind, TypeName};
+use crate::parse::ast::{Ddl, GrantObjects, ObjectKind, ReindexKind, TypeName};
 use crate::plan::Plan;
 use crate::{Retry, SqlError, SqlResult};
 
@@ -68,6 +68,7 @@ impl Change<'_> {
             Ddl::SetSchema { object, .. } | Ddl::OwnerTo { object, .. } => return with_kind("ALTER", object.kind),
             Ddl::Drop(drop) => return with_kind("DROP", drop.kind),
             Ddl::Truncate(_) => "TRUNCATE TABLE",
+            Ddl::Reindex(_) => "REINDEX",
             Ddl::Comment { .. } => "COMMENT",
             Ddl::Grant(grant) => match (&grant.objects, grant.revoke) {
                 (Some(GrantObjects::Default(_)), _) => "ALTER DEFAULT PRIVILEGES",
@@ -79,6 +80,21 @@ impl Change<'_> {
             Ddl::RefreshMaterializedView { .. } => "REFRESH MATERIALIZED VIEW",
         };
         name.to_owned()
+    }
+}
+
+/// The name of a statement that PostgreSQL does not allow in a transaction block.
+fn needs_own_transaction(statement: &Ddl) -> Option<&'static str> {
+    match statement {
+        Ddl::Drop(drop) if drop.concurrently => Some("DROP INDEX CONCURRENTLY"),
+        Ddl::Reindex(reindex) if reindex.concurrently => Some("REINDEX CONCURRENTLY"),
+        Ddl::Reindex(reindex) => match reindex.kind {
+            ReindexKind::Index | ReindexKind::Table => None,
+            ReindexKind::Schema => Some("REINDEX SCHEMA"),
+            ReindexKind::Database => Some("REINDEX DATABASE"),
+            ReindexKind::System => Some("REINDEX SYSTEM"),
+        },
+        _ => None,
     }
 }
 
@@ -119,6 +135,9 @@ impl Session {
     ) -> SqlResult<Outcome> {
         if matches!(statement, Ddl::CreateIndex(create) if create.concurrently) {
             return self.create_index_online(statement, prepared, place, limit).await;
+        }
+        if let Some(command) = needs_own_transaction(statement) {
+            self.forbid_block_here(command, place)?;
         }
         let changed = self.change_catalog(&Change::Statement(statement), &prepared.source, None, limit).await?;
         Ok(Outcome::done(changed.tag))
@@ -329,6 +348,16 @@ impl DdlHost for Host<'_> {
             *analysis.lock() = Some(analysed);
             Ok(rows)
         })
+    }
+
+    fn validate_foreign_key<'a>(
+        &'a self,
+        catalog: &'a Arc<Catalog>,
+        table: &'a Table,
+        key: &'a ForeignKeyDescriptor,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        let ctx = self.ctx.with_catalog(catalog.clone());
+        Box::pin(async move { exec::verify::validate_foreign_key(&ctx, table, key).await })
     }
 
     fn to_text(&self, value: &Datum, ty: SqlType) -> SqlResult<String> {

@@ -98,7 +98,7 @@ fn names_tables(prepared: &Prepared) -> bool {
                 | Utility::LockTable { .. }
                 | Utility::Analyze { .. }
                 | Utility::Cluster { .. }
-                | Utility::Reindex { .. }
+                | Utility::CheckTable(_)
         ),
         _ => false,
     }

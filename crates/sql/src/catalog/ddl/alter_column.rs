@@ -1,12 +1,14 @@
 //! ALTER TABLE … ALTER COLUMN.
 
-use expr::{Expr, SqlType, types};
+use expr::casts::CastContext;
+use expr::resolve::can_coerce;
+use expr::{SqlType, types};
 
 use super::alter_table::Alteration;
-use super::{Editor, columns, constraints, sequence, view};
+use super::{Editor, columns, constraints, parameters, sequence, view};
 use crate::catalog::quote::quote_ident;
-use crate::catalog::{ColumnDescriptor, ColumnId, Identity, TableDescriptor};
-use crate::parse::ast::{self, ColumnChange, Name, SourceExpr};
+use crate::catalog::{ColumnDescriptor, ColumnId, Identity, SystemColumn, TableDescriptor};
+use crate::parse::ast::{self, ColumnChange, ExprKind, Name, SequenceOption, SourceExpr};
 use crate::{SqlError, SqlResult};
 
 pub(super) async fn apply(
@@ -17,6 +19,9 @@ pub(super) async fn apply(
 ) -> SqlResult<()> {
     let mut table = alteration.table(editor);
     let Some(column) = table.column_named(&name.text).cloned() else {
+        if SystemColumn::named(name.as_str()).is_some() {
+            return Err(SqlError::new("0A000", format!("cannot alter system column \"{name}\"")));
+        }
         let message = format!("column \"{name}\" of relation \"{}\" does not exist", table.name);
         return Err(SqlError::new("42703", message));
     };
@@ -39,10 +44,14 @@ pub(super) async fn apply(
         ColumnChange::DropNotNull => drop_not_null(&mut table, id)?,
         ColumnChange::SetType { ty, collation, using } => {
             let to = columns::bind_type(editor, ty, &name.text)?;
-            columns::check_collation(to, collation.as_deref())?;
+            columns::column_mut(&mut table, id).collation = columns::check_collation(to, collation.as_deref())?;
+            if column.identity.is_some() {
+                retype_identity(editor, &table, id, ty, to).await?;
+            }
             set_type(alteration, editor, &mut table, id, to, using.as_ref())?;
         }
         ColumnChange::AddIdentity { always, options } => {
+            columns::check_identity_type(column.ty)?;
             if column.identity.is_some() {
                 let message = format!("column \"{name}\" of relation \"{}\" is already an identity column", table.name);
                 return Err(SqlError::new("55000", message));
@@ -68,6 +77,9 @@ pub(super) async fn apply(
             if let Some(always) = always {
                 let identity = if *always { Identity::Always } else { Identity::ByDefault };
                 columns::column_mut(&mut table, id).identity = Some(identity);
+            }
+            if options.iter().any(|option| matches!(option, SequenceOption::As(_) | SequenceOption::OwnedBy(_))) {
+                return Err(SqlError::new("42601", "this sequence option is not supported here"));
             }
             if !options.is_empty()
                 && let Some(sequence) = sequence::owned_by(editor, table.oid, id)
@@ -99,7 +111,7 @@ pub(super) async fn apply(
             }
             editor.notice("00000", format!("{message}, skipping"));
         }
-        ColumnChange::NoEffect(_) => {}
+        ColumnChange::Hint(hint) => parameters::check_column_hint(hint)?,
     }
     editor.save_table(table);
     Ok(())
@@ -117,12 +129,31 @@ fn clear_default(table: &mut TableDescriptor, id: ColumnId) {
 
 fn drop_not_null(table: &mut TableDescriptor, id: ColumnId) -> SqlResult<()> {
     let in_key = table.indexes.iter().any(|index| index.primary && index.columns.iter().any(|key| key.column == id));
+    let mut replica_index = table.indexes.iter().filter(|index| Some(index.oid) == table.replica_index);
+    let in_replica_index = replica_index.any(|index| index.columns.iter().any(|key| key.column == id));
     let column = columns::column_mut(table, id);
+    if in_replica_index && !in_key {
+        let message = format!("column \"{}\" is in index used as replica identity", column.name);
+        return Err(SqlError::new("42P16", message));
+    }
     if in_key {
         return Err(SqlError::new("42P16", format!("column \"{}\" is in a primary key", column.name)));
     }
     column.not_null = false;
     Ok(())
+}
+
+/// The sequence of an identity column has the column's type.
+async fn retype_identity(
+    editor: &mut Editor<'_>,
+    table: &TableDescriptor,
+    id: ColumnId,
+    written: &ast::TypeName,
+    to: SqlType,
+) -> SqlResult<()> {
+    columns::check_identity_type(to)?;
+    let Some(sequence) = sequence::owned_by(editor, table.oid, id) else { return Ok(()) };
+    sequence::change(editor, &sequence, &[SequenceOption::As(written.clone())]).await
 }
 
 fn set_type(
@@ -134,71 +165,63 @@ fn set_type(
     using: Option<&SourceExpr>,
 ) -> SqlResult<()> {
     let column = table.column(id).expect("the column is one of the table's").clone();
-    let from = column.ty;
+    let (from, name) = (column.ty, &column.name);
+    let original = alteration.original().clone();
+    if original.column(id).is_some_and(|original| original.ty != from) {
+        return Err(SqlError::new("0A000", format!("cannot alter type of column \"{name}\" twice")));
+    }
     if from == to && using.is_none() {
         return Ok(());
     }
-    let original = alteration.original().clone();
+    let source = using.map_or_else(|| quote_ident(name), |using| using.text.clone());
+    let own = crate::bind::type_of(&editor.bind_over(&original, &source, None)?);
+    if own != SqlType::UNKNOWN && !can_coerce(own.oid, to.oid, CastContext::Assignment) {
+        return Err(not_castable(name, to, using.is_some()));
+    }
     view::check_type_is_free(editor, &original, &column)?;
-    let keys = table.indexes.iter().flat_map(|index| &index.columns);
-    if keys.into_iter().any(|key| key.column == id) {
+    let default = converted_default(editor, &column, to)?;
+    if table.indexes.iter().flat_map(|index| &index.columns).any(|key| key.column == id) {
         constraints::check_indexable(to)?;
     }
-    check_default(editor, &column, to)?;
-    if using.is_none() && !expr::resolve::can_coerce(from.oid, to.oid, expr::casts::CastContext::Assignment) {
-        let (name, ty) = (&column.name, types::format_type(to.oid, None));
-        return Err(SqlError::new("42804", format!("column \"{name}\" cannot be cast automatically to type {ty}"))
-            .with_hint(format!("You might need to specify \"USING {}::{to}\".", quote_ident(name))));
+    let rewrites = using.is_some() || !keeps_values(from, to);
+    let changed = columns::column_mut(table, id);
+    (changed.ty, changed.default) = (to, default);
+    alteration.retyped(id);
+    if rewrites {
+        changed.missing = None;
+        alteration.set_value(id, editor.bind_over(&original, &source, Some(to))?);
     }
-    columns::column_mut(table, id).ty = to;
-    for check in table.checks.iter().filter(|check| check.columns.contains(&id)) {
-        editor.bind_check(table, &check.condition)?;
-        alteration.check_constraint(check.oid);
-    }
-    for key in table.foreign_keys.iter().filter(|key| key.columns.contains(&id)) {
-        alteration.check_constraint(key.oid);
-    }
-    if using.is_none() && keeps_values(from, to) {
-        return Ok(());
-    }
-    let source = match using {
-        Some(using) => using.text.clone(),
-        None => quote_ident(&column.name),
-    };
-    let value = editor.bind_over(&original, &source, to)?;
-    if alteration.is_empty() {
-        alteration.rewrite();
-    } else {
-        alteration.set_value(id, value);
-    }
-    columns::column_mut(table, id).missing = None;
     Ok(())
 }
 
-/// A default must be of the new type too.
-fn check_default(editor: &Editor<'_>, column: &ColumnDescriptor, to: SqlType) -> SqlResult<()> {
-    if editor.bind_default(&ColumnDescriptor { ty: to, ..column.clone() }).is_err() {
+fn not_castable(column: &str, to: SqlType, has_using: bool) -> SqlError {
+    let ty = types::format_type(to.oid, None);
+    if has_using {
+        let message =
+            format!("result of USING clause for column \"{column}\" cannot be cast automatically to type {ty}");
+        return SqlError::new("42804", message).with_hint("You might need to add an explicit cast.");
+    }
+    SqlError::new("42804", format!("column \"{column}\" cannot be cast automatically to type {ty}"))
+        .with_hint(format!("You might need to specify \"USING {}::{to}\".", quote_ident(column)))
+}
+
+/// The column's default for its new type. A quoted literal keeps the old type, and is cast from there.
+fn converted_default(editor: &Editor<'_>, column: &ColumnDescriptor, to: SqlType) -> SqlResult<Option<String>> {
+    let Some(mut default) = column.default.clone() else { return Ok(None) };
+    if column.ty.oid != to.oid && matches!(crate::parse::parse_expression(&default)?.kind, ExprKind::Text(_)) {
+        default = format!("{default}::{}", types::format_type(column.ty.oid, Some(-1)));
+    }
+    let converted = ColumnDescriptor { ty: to, default: Some(default), ..column.clone() };
+    if editor.bind_default(&converted).is_err() {
         let ty = types::format_type(to.oid, None);
         let message = format!("default for column \"{}\" cannot be cast automatically to type {ty}", column.name);
         return Err(SqlError::new("42804", message));
     }
-    Ok(())
+    Ok(converted.default)
 }
 
 /// Every value of the old type is stored as the same value of the new one is.
 fn keeps_values(from: SqlType, to: SqlType) -> bool {
     let is_text = |ty: SqlType| matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR);
     is_text(from) && is_text(to) && (to.typmod < 0 || (from.typmod >= 0 && to.typmod >= from.typmod))
-}
-
-/// Does it have to be computed for each row?
-pub(super) fn is_volatile(expr: &Expr) -> bool {
-    use expr::functions::Volatility;
-    let own = match expr {
-        Expr::Call { function, .. } => {
-            expr::functions::by_id(*function).is_none_or(|entry| entry.volatility == Volatility::Volatile)
-        }
-        _ => false,
-    };
-    own || expr.children().into_iter().any(is_volatile)
 }

@@ -1,4 +1,4 @@
-//! ALTER TABLE: its actions one after the other on the descriptor, then what they ask of the rows, once.
+//! ALTER TABLE: its actions on the descriptor, in PostgreSQL's order, then what they ask of the rows, once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,19 +6,36 @@ use std::sync::Arc;
 use expr::{Expr, Oid};
 use keyspace::IndexId;
 
+use super::alter_order::{self, Step};
 use super::constraints::{self, KeySpec};
 use super::create_table::{self, table_key};
-use super::dependencies::Object;
+use super::dependencies::{Object, foreign_keys_on};
 use super::drop::drop_all;
-use super::{AfterCommit, Editor, alter_column, columns, index_options, rename, rewrite, role, split};
-use crate::catalog::{ColumnId, DescriptorKind, IndexDescriptor, IndexState, RelationKind, Table, TableDescriptor};
+use super::{
+    AfterCommit, Editor, alter_column, columns, index, index_options, parameters, rename, replica_identity, rewrite,
+    role, split, view,
+};
+use crate::catalog::{
+    ColumnId, DescriptorKind, ForeignKeyDescriptor, IndexState, RelationKind, SystemColumn, Table, TableDescriptor,
+};
 use crate::parse::ast::{
     AlterTable, AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, DropBehavior, Name, ObjectKind,
     Setting, TableConstraint, TableConstraintKind,
 };
+use crate::plan::Check;
+use crate::plan::expression::is_volatile;
 use crate::{SqlError, SqlResult};
 
 pub(super) async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()> {
+    if matches!(alter.kind, ObjectKind::Index | ObjectKind::Table)
+        && editor.find_relation(&alter.name).is_none()
+        && editor.find_index(&alter.name)?.is_some()
+    {
+        for action in &alter.actions {
+            index::alter(editor, &alter.name.name, action).await?;
+        }
+        return Ok(());
+    }
     let Some(table) = rename::find_or_skip(editor, &alter.name, alter.if_exists)? else { return Ok(()) };
     check_kind(&table, alter.kind)?;
     editor.lock_with_dependents((DescriptorKind::Relation, table.oid));
@@ -27,8 +44,21 @@ pub(super) async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlRes
     }
     let is_empty = rewrite::is_empty(editor, &table).await?;
     let mut alteration = Alteration::new(table, is_empty);
-    for action in &alter.actions {
-        alteration.apply(editor, action).await?;
+    // The positions of ADD COLUMN IF NOT EXISTS subcommands whose column exists: their constraints are skipped too.
+    let mut skipped = BTreeSet::new();
+    for (position, step) in alter_order::steps(&alter.actions) {
+        match step {
+            _ if skipped.contains(&position) => {}
+            Step::Action(AlterTableAction::AddColumn { if_not_exists: true, column })
+                if alteration.table(editor).column_named(column.name.as_str()).is_some() =>
+            {
+                editor.notice("42701", format!("{}, skipping", column_exists(&alteration.original, &column.name)));
+                skipped.insert(position);
+            }
+            Step::Action(action) => alteration.apply(editor, action).await?,
+            Step::ColumnKeys(column) => alteration.add_column_keys(editor, column).await?,
+            Step::ColumnConstraints(column) => alteration.add_column_constraints(editor, column).await?,
+        }
     }
     alteration.finish(editor).await
 }
@@ -78,6 +108,8 @@ pub(super) struct Alteration {
     /// Constraints and columns that rows which exist must be seen to obey.
     unchecked: BTreeSet<Oid>,
     unchecked_not_null: BTreeSet<ColumnId>,
+    /// Columns with a new type or new values.
+    retyped: BTreeSet<ColumnId>,
 }
 
 impl Alteration {
@@ -90,6 +122,7 @@ impl Alteration {
             values: BTreeMap::new(),
             unchecked: BTreeSet::new(),
             unchecked_not_null: BTreeSet::new(),
+            retyped: BTreeSet::new(),
         }
     }
 
@@ -97,18 +130,10 @@ impl Alteration {
         &self.original
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.is_empty
-    }
-
     /// The table with the actions so far.
     pub fn table(&self, editor: &Editor<'_>) -> TableDescriptor {
         let table = editor.catalog.table(self.original.oid);
         TableDescriptor::clone(table.expect("an altered table is in the catalog"))
-    }
-
-    pub fn rewrite(&mut self) {
-        self.must_rewrite = true;
     }
 
     pub fn set_value(&mut self, column: ColumnId, value: Expr) {
@@ -120,8 +145,8 @@ impl Alteration {
         self.unchecked_not_null.insert(column);
     }
 
-    pub fn check_constraint(&mut self, constraint: Oid) {
-        self.unchecked.insert(constraint);
+    pub fn retyped(&mut self, column: ColumnId) {
+        self.retyped.insert(column);
     }
 
     async fn apply(&mut self, editor: &mut Editor<'_>, action: &AlterTableAction) -> SqlResult<()> {
@@ -129,9 +154,7 @@ impl Alteration {
             return self.apply_to_other(editor, action).await;
         }
         match action {
-            AlterTableAction::AddColumn { if_not_exists, column } => {
-                self.add_column(editor, *if_not_exists, column).await
-            }
+            AlterTableAction::AddColumn { column, .. } => self.add_column(editor, column).await,
             AlterTableAction::DropColumn { name, if_exists, behavior } => {
                 self.drop_column(editor, name, *if_exists, *behavior)
             }
@@ -144,7 +167,7 @@ impl Alteration {
             AlterTableAction::AlterConstraint { name, deferral } => {
                 let mut table = self.table(editor);
                 let Some(key) = table.foreign_keys.iter_mut().find(|key| key.name == name.text) else {
-                    return Err(no_constraint(&table, &name.text));
+                    return Err(wrong_constraint(&table, name, "a foreign key constraint"));
                 };
                 key.deferrable = deferral.deferrable;
                 key.initially_deferred = deferral.initially_deferred;
@@ -152,31 +175,32 @@ impl Alteration {
                 Ok(())
             }
             AlterTableAction::SetOptions(settings) => self.set_options(editor, settings),
-            AlterTableAction::ResetOptions(settings) => {
-                if settings.iter().any(|setting| setting.value.is_some()) {
-                    return Err(SqlError::new("42601", "RESET must not include values for parameters"));
-                }
-                let mut table = self.table(editor);
-                table.options.retain(|(name, _)| !settings.iter().any(|setting| setting.name.text == *name));
-                editor.save_table(table);
-                Ok(())
-            }
+            AlterTableAction::ResetOptions(settings) => self.reset_options(editor, settings),
             AlterTableAction::SplitAt(rows) => {
                 let table = Arc::new(self.table(editor));
                 let points = split::points(editor, &table, rows)?;
                 editor.after_commit(AfterCommit::SplitAt(points));
                 Ok(())
             }
-            AlterTableAction::OwnerTo(_)
-            | AlterTableAction::SetTablespace(_)
-            | AlterTableAction::SetLogged(_)
-            | AlterTableAction::NoEffect(_)
-            | AlterTableAction::NotSupported(_) => self.apply_to_other(editor, action).await,
+            AlterTableAction::ReplicaIdentity(clause) => {
+                let mut table = self.table(editor);
+                replica_identity::set(&mut table, clause)?;
+                editor.save_table(table);
+                Ok(())
+            }
+            AlterTableAction::SetTablespace(name) => parameters::check_tablespace(Some(name)),
+            AlterTableAction::SetAccessMethod(name) => parameters::check_table_access_method(Some(name)),
+            AlterTableAction::ClusterOn(name) => index::of_table(&self.table(editor), name).map(drop),
+            AlterTableAction::SetLogged(_) | AlterTableAction::SetWithout => Ok(()),
+            AlterTableAction::OwnerTo(_) | AlterTableAction::NotSupported(_) => {
+                self.apply_to_other(editor, action).await
+            }
         }
     }
 
     /// What can be said of views and sequences too.
     async fn apply_to_other(&mut self, editor: &mut Editor<'_>, action: &AlterTableAction) -> SqlResult<()> {
+        let is_view = matches!(self.original.kind, RelationKind::View { .. });
         match action {
             AlterTableAction::OwnerTo(owner) => {
                 let owner = role::find(editor, owner)?.oid;
@@ -184,26 +208,25 @@ impl Alteration {
                 let table = Arc::new(self.table(editor));
                 rename::set_table_owner(editor, &table, owner)
             }
-            AlterTableAction::SetTablespace(name) if name.as_str() != "pg_default" => {
-                Err(SqlError::new("42704", format!("tablespace \"{name}\" does not exist")))
-            }
-            AlterTableAction::SetTablespace(_) | AlterTableAction::SetLogged(_) | AlterTableAction::NoEffect(_) => {
-                Ok(())
-            }
+            AlterTableAction::SetOptions(settings) if is_view => self.set_options(editor, settings),
+            AlterTableAction::ResetOptions(settings) if is_view => self.reset_options(editor, settings),
+            AlterTableAction::SetLogged(_) if !is_view => Ok(()),
             AlterTableAction::NotSupported(what) => Err(SqlError::not_supported(what)),
             AlterTableAction::AlterColumn {
                 name,
                 change: change @ (ColumnChange::SetDefault(_) | ColumnChange::DropDefault),
-            } if matches!(self.original.kind, RelationKind::View { .. }) => {
-                alter_column::apply(self, editor, name, change).await
-            }
+            } if is_view => alter_column::apply(self, editor, name, change).await,
             _ => Err(not_on_this_kind(&self.original, action)),
         }
     }
 
     fn set_options(&self, editor: &mut Editor<'_>, settings: &[Setting]) -> SqlResult<()> {
         let mut table = self.table(editor);
-        for (name, value) in create_table::storage_options(settings)? {
+        let options = match table.kind {
+            RelationKind::View { .. } => parameters::of_view(settings)?,
+            _ => parameters::of_table(settings)?,
+        };
+        for (name, value) in options {
             table.options.retain(|(known, _)| *known != name);
             table.options.push((name, value));
         }
@@ -211,29 +234,50 @@ impl Alteration {
         Ok(())
     }
 
+    fn reset_options(&self, editor: &mut Editor<'_>, settings: &[Setting]) -> SqlResult<()> {
+        if settings.iter().any(|setting| setting.value.is_some()) {
+            return Err(SqlError::new("42601", "RESET must not include values for parameters"));
+        }
+        let is_reset = |name: &str| settings.iter().any(|it| it.namespace.is_none() && it.name.text == name);
+        let mut table = self.table(editor);
+        table.options.retain(|(name, _)| !is_reset(name));
+        editor.save_table(table);
+        Ok(())
+    }
+
     // ---- columns ----
 
-    async fn add_column(
+    async fn add_column(&mut self, editor: &mut Editor<'_>, definition: &ColumnDefinition) -> SqlResult<()> {
+        let mut table = self.table(editor);
+        if table.column_named(definition.name.as_str()).is_some() {
+            return Err(SqlError::new("42701", column_exists(&table, &definition.name)));
+        }
+        view::hide_new_column(editor, &table, definition.name.as_str())?;
+        let id = columns::add(editor, &mut table, definition).await?;
+        self.fill_new_column(editor, &mut table, id)?;
+        editor.save_table(table);
+        Ok(())
+    }
+
+    async fn add_column_keys(&mut self, editor: &mut Editor<'_>, definition: &ColumnDefinition) -> SqlResult<()> {
+        let mut table = self.table(editor);
+        let mut specs = create_table::column_keys(definition);
+        specs.sort_by_key(|spec| !spec.primary);
+        for spec in specs {
+            if !create_table::repeats_key(&table, &spec) {
+                self.add_key(editor, &mut table, spec).await?;
+            }
+        }
+        editor.save_table(table);
+        Ok(())
+    }
+
+    async fn add_column_constraints(
         &mut self,
         editor: &mut Editor<'_>,
-        if_not_exists: bool,
         definition: &ColumnDefinition,
     ) -> SqlResult<()> {
         let mut table = self.table(editor);
-        let name = &definition.name.text;
-        if table.column_named(name).is_some() {
-            let message = format!("column \"{name}\" of relation \"{}\" already exists", table.name);
-            if if_not_exists {
-                editor.notice("42701", format!("{message}, skipping"));
-                return Ok(());
-            }
-            return Err(SqlError::new("42701", message));
-        }
-        let id = columns::add(editor, &mut table, definition).await?;
-        self.fill_new_column(editor, &mut table, id)?;
-        for spec in create_table::column_keys(definition) {
-            self.add_key(editor, &mut table, spec).await?;
-        }
         for constraint in &definition.constraints {
             if let ColumnConstraintKind::Check { condition, .. } = &constraint.kind {
                 let oid = constraints::add_check(editor, &mut table, constraint.name.as_ref(), condition, true).await?;
@@ -249,16 +293,16 @@ impl Alteration {
 
     /// Rows that exist get the default: noted once if it is one value, computed for each of them if it is not.
     fn fill_new_column(&mut self, editor: &Editor<'_>, table: &mut TableDescriptor, id: ColumnId) -> SqlResult<()> {
-        if self.is_empty {
-            return Ok(());
-        }
         let column = table.column(id).expect("it was just added").clone();
         let default = editor.bind_default(&column)?;
-        if alter_column::is_volatile(&default) {
+        if is_volatile(&default) {
             self.set_value(id, default);
             return Ok(());
         }
         let value = editor.cx.host.evaluate(&default)?;
+        if self.is_empty {
+            return Ok(());
+        }
         if value.is_null() {
             if column.not_null {
                 self.unchecked_not_null.insert(id);
@@ -280,6 +324,9 @@ impl Alteration {
     ) -> SqlResult<()> {
         let table = self.table(editor);
         let Some(column) = table.column_named(&name.text) else {
+            if SystemColumn::named(name.as_str()).is_some() {
+                return Err(SqlError::new("0A000", format!("cannot drop system column \"{name}\"")));
+            }
             let message = format!("column \"{name}\" of relation \"{}\" does not exist", table.name);
             if if_exists {
                 editor.notice("00000", format!("{message}, skipping"));
@@ -287,10 +334,7 @@ impl Alteration {
             }
             return Err(SqlError::new("42703", message));
         };
-        let id = column.id;
-        self.values.remove(&id);
-        self.unchecked_not_null.remove(&id);
-        drop_all(editor, &[Object::Column { table: table.oid, column: id }], behavior)
+        drop_all(editor, &[Object::Column { table: table.oid, column: column.id }], behavior)
     }
 
     // ---- constraints ----
@@ -365,6 +409,11 @@ impl Alteration {
         if found.constraint.is_some() {
             return Err(SqlError::new("55000", format!("index \"{index}\" is already associated with a constraint")));
         }
+        if let Some(at) = found.columns.iter().position(|key| key.descending || key.nulls_first) {
+            let message = format!("index \"{index}\" column number {} does not have default sorting behavior", at + 1);
+            return Err(SqlError::new("42809", message));
+        }
+        constraints::check_constraint_name(&table, name.unwrap_or(index).as_str())?;
         if primary {
             return self.use_primary(editor, table, at, name).await;
         }
@@ -388,25 +437,15 @@ impl Alteration {
         name: Option<&Name>,
     ) -> SqlResult<()> {
         let index = table.indexes.remove(at);
-        let names: Vec<String> = key_names(&table, &index);
-        let columns = names.iter().map(String::as_str).collect();
         let own = Name::new(index.name.clone(), 0);
         let name = name.unwrap_or(&own);
         if name.text != index.name {
             renaming_notice(editor, &index.name, &name.text);
         }
         // The index gives its name up before the key takes it.
-        editor.save_table(table.clone());
+        let saved = editor.save_table(table.clone());
         let options = index_options::of(&index);
-        let spec = KeySpec {
-            name: Some(name),
-            primary: true,
-            columns,
-            include: Vec::new(),
-            nulls_not_distinct: false,
-            options: &options,
-            deferral: Default::default(),
-        };
+        let spec = KeySpec { name: Some(name), primary: true, ..KeySpec::like(&saved, &index, &options) };
         self.add_key(editor, &mut table, spec).await?;
         editor.save_table(table);
         Ok(())
@@ -423,8 +462,9 @@ impl Alteration {
         let found = table.constraint_oids().find(|oid| table.constraint_name(*oid) == Some(name.as_str()));
         match found {
             Some(constraint) => {
-                self.unchecked.remove(&constraint);
-                drop_all(editor, &[Object::Constraint { table: table.oid, constraint }], behavior)
+                let is_primary = table.primary().is_some_and(|index| index.constraint == Some(constraint));
+                drop_all(editor, &[Object::Constraint { table: table.oid, constraint }], behavior)?;
+                if is_primary { view::drop_users_of_primary_key(editor, &table, name, behavior) } else { Ok(()) }
             }
             None if if_exists => {
                 let message = format!("constraint \"{name}\" of relation \"{}\" does not exist, skipping", table.name);
@@ -440,7 +480,7 @@ impl Alteration {
         let checks = table.checks.iter_mut().map(|check| (&check.name, check.oid, &mut check.validated));
         let keys = table.foreign_keys.iter_mut().map(|key| (&key.name, key.oid, &mut key.validated));
         let Some((_, oid, validated)) = checks.chain(keys).find(|(known, ..)| **known == name.text) else {
-            return Err(no_constraint(&table, &name.text));
+            return Err(wrong_constraint(&table, name, "a foreign key or check constraint"));
         };
         if !*validated {
             *validated = true;
@@ -475,50 +515,67 @@ impl Alteration {
             editor.save_table(table.clone());
         }
         let table = Arc::new(table);
-        if must_copy {
-            for column in std::mem::take(&mut self.unchecked_not_null) {
-                self.check_not_null_before(editor, &table, column).await?;
-            }
-            rewrite::copy_rows(editor, &self.original, &table, &self.values).await?;
-        } else if !self.is_empty {
-            // (One may be gone again, by a later action of the same statement.)
-            for index in self.new_indexes.iter().filter(|id| table.index(**id).is_some()) {
-                rewrite::build_index(editor, &table, *index).await?;
-            }
-        }
-        self.check(editor, &table).await
-    }
-
-    /// Looks for NULLs before the rows are written again: NOT NULL has its own words for rows that exist.
-    async fn check_not_null_before(&self, editor: &mut Editor<'_>, table: &Table, id: ColumnId) -> SqlResult<()> {
-        let old = self.original.column(id).filter(|column| !column.dropped);
-        match old {
-            _ if self.values.contains_key(&id) => Ok(()),
-            None => Err(null_in(table, id)),
-            Some(column) if column.not_null => Ok(()),
-            Some(_) => {
-                editor.flush().await?;
-                rewrite::check_not_null(editor, &self.original, id).await
-            }
-        }
-    }
-
-    async fn check(&self, editor: &mut Editor<'_>, table: &Table) -> SqlResult<()> {
+        let checks = self.checks_to_validate(editor, &table)?;
+        let keys = self.foreign_keys_to_validate(editor, &table)?;
         if self.is_empty {
             return Ok(());
         }
         editor.flush().await?;
-        for column in &self.unchecked_not_null {
-            rewrite::check_not_null(editor, table, *column).await?;
+        if must_copy {
+            rewrite::copy_rows(editor, &self.original, &table, &self.values, checks).await?;
+        } else {
+            for index in &self.new_indexes {
+                rewrite::build_index(editor, &table, *index).await?;
+            }
+            for column in &self.unchecked_not_null {
+                rewrite::check_not_null(editor, &table, *column).await?;
+            }
+            for check in checks {
+                rewrite::check_condition(editor, &table, &check.name, check.condition).await?;
+            }
         }
-        for check in table.checks.iter().filter(|check| self.unchecked.contains(&check.oid)) {
-            let condition = editor.bind_check(table, &check.condition)?;
-            rewrite::check_condition(editor, table, &check.name, condition).await?;
-        }
-        for key in table.foreign_keys.iter().filter(|key| self.unchecked.contains(&key.oid)) {
-            rewrite::check_foreign_key(editor, table, key).await?;
+        let catalog = editor.snapshot();
+        for (child, key) in &keys {
+            if child.oid != table.oid {
+                rewrite::keep_rows(editor, child);
+            }
+            editor.cx.host.validate_foreign_key(&catalog, child, key).await?;
         }
         Ok(())
+    }
+
+    /// The CHECK constraints that are new, or are on a column with a new type. All of them must still be valid expressions.
+    fn checks_to_validate(&self, editor: &Editor<'_>, table: &Table) -> SqlResult<Vec<Check>> {
+        let mut checks = Vec::new();
+        for check in &table.checks {
+            if self.unchecked.contains(&check.oid) || check.columns.iter().any(|id| self.retyped.contains(id)) {
+                let condition = editor.bind_check(table, &check.condition)?;
+                checks.extend(check.validated.then(|| Check { name: check.name.as_str().into(), condition }));
+            }
+        }
+        Ok(checks)
+    }
+
+    /// The foreign keys that are new, or have a rewritten column on either side, each with its referencing table.
+    fn foreign_keys_to_validate(
+        &self,
+        editor: &Editor<'_>,
+        table: &Table,
+    ) -> SqlResult<Vec<(Table, ForeignKeyDescriptor)>> {
+        let mut keys = BTreeMap::new();
+        for key in table.foreign_keys.iter().filter(|key| self.unchecked.contains(&key.oid)) {
+            keys.insert(key.oid, (table.clone(), key.clone()));
+        }
+        for column in &self.retyped {
+            for (child, key) in foreign_keys_on(&editor.catalog, table, *column) {
+                let parent = editor.catalog.table(key.target).expect("a foreign key's target is in the catalog");
+                constraints::check_comparable(child, &key.columns, parent, &key.target_columns, &key.name)?;
+                if key.validated && self.values.contains_key(column) {
+                    keys.insert(key.oid, (child.clone(), key.clone()));
+                }
+            }
+        }
+        Ok(keys.into_values().collect())
     }
 }
 
@@ -532,6 +589,8 @@ fn not_on_this_kind(table: &TableDescriptor, action: &AlterTableAction) -> SqlEr
         AlterTableAction::ValidateConstraint { .. } => "VALIDATE CONSTRAINT",
         AlterTableAction::AlterConstraint { .. } => "ALTER CONSTRAINT",
         AlterTableAction::SplitAt(_) => "SPLIT AT",
+        AlterTableAction::ReplicaIdentity(_) => "REPLICA IDENTITY",
+        AlterTableAction::ClusterOn(_) => "CLUSTER ON",
         _ => "SET",
     };
     let message = format!("ALTER action {action} cannot be performed on relation \"{}\"", table.name);
@@ -539,15 +598,16 @@ fn not_on_this_kind(table: &TableDescriptor, action: &AlterTableAction) -> SqlEr
     SqlError::new("42809", message).with_detail(format!("This operation is not supported for {kinds}."))
 }
 
-fn null_in(table: &TableDescriptor, id: ColumnId) -> SqlError {
-    let column = table.column(id).map_or("", |column| &column.name);
-    SqlError::new("23502", format!("column \"{column}\" of relation \"{}\" contains null values", table.name))
-        .on_column(column)
+fn column_exists(table: &TableDescriptor, name: &Name) -> String {
+    format!("column \"{name}\" of relation \"{}\" already exists", table.name)
 }
 
-pub(super) fn key_names(table: &TableDescriptor, index: &IndexDescriptor) -> Vec<String> {
-    let columns = index.columns.iter().filter_map(|key| table.column(key.column));
-    columns.map(|column| column.name.clone()).collect()
+/// The error for a constraint that does not exist, or is not of the kind `wanted`.
+fn wrong_constraint(table: &TableDescriptor, name: &Name, wanted: &str) -> SqlError {
+    if !super::names::has_constraint(table, name.as_str()) {
+        return no_constraint(table, name.as_str());
+    }
+    SqlError::new("42809", format!("constraint \"{name}\" of relation \"{}\" is not {wanted}", table.name))
 }
 
 fn no_constraint(table: &TableDescriptor, name: &str) -> SqlError {

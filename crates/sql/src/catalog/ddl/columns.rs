@@ -3,9 +3,11 @@
 use expr::{Oid, SqlType, TypeCategory, types};
 
 use super::Editor;
-use super::names;
 use super::sequence::{self, SequenceSpec};
-use crate::catalog::{ColumnDescriptor, ColumnId, Identity, RelationKind, SystemColumn, TableDescriptor};
+use super::{names, text};
+use crate::catalog::{
+    Catalog, ColumnDescriptor, ColumnId, DescriptorKind, Identity, RelationKind, SystemColumn, TableDescriptor,
+};
 use crate::parse::ast::{self, ColumnConstraintKind, ColumnDefinition, ExprKind, SequenceOption, SourceExpr};
 use crate::{SqlError, SqlResult};
 
@@ -20,17 +22,13 @@ pub(super) async fn add(
     definition: &ColumnDefinition,
 ) -> SqlResult<ColumnId> {
     let name = &definition.name.text;
-    check_name(table, name)?;
-    if table.columns.len() >= COLUMNS_MAX {
-        return Err(SqlError::new("54011", format!("tables can have at most {COLUMNS_MAX} columns")));
-    }
     let serial = serial_type(&definition.ty);
     let ty = match serial {
         Some(ty) => ty,
         None => bind_type(editor, &definition.ty, name)?,
     };
-    check_collation(ty, definition.collation.as_deref())?;
-    let id = table.add_column(name, ty).id;
+    let id = define(table, name, ty)?;
+    column_mut(table, id).collation = check_collation(ty, definition.collation.as_deref())?;
     let mut nullability = Nullability::default();
     if serial.is_some() {
         own_sequence(editor, table, id, &[], None).await?;
@@ -41,6 +39,15 @@ pub(super) async fn add(
     }
     column_mut(table, id).not_null |= nullability.not_null;
     Ok(id)
+}
+
+/// Appends a nullable column without a default.
+pub(super) fn define(table: &mut TableDescriptor, name: &str, ty: SqlType) -> SqlResult<ColumnId> {
+    check_name(table, name)?;
+    if table.columns.iter().filter(|column| !column.hidden).count() >= COLUMNS_MAX {
+        return Err(SqlError::new("54011", format!("tables can have at most {COLUMNS_MAX} columns")));
+    }
+    Ok(table.add_column(name, ty).id)
 }
 
 pub(super) fn check_name(table: &TableDescriptor, name: &str) -> SqlResult<()> {
@@ -72,7 +79,11 @@ fn serial_type(ty: &ast::TypeName) -> Option<SqlType> {
 }
 
 pub(super) fn bind_type(editor: &Editor<'_>, ty: &ast::TypeName, column: &str) -> SqlResult<SqlType> {
-    let bound = editor.bind_type(ty)?;
+    check_storable(editor.bind_type(ty)?, column)
+}
+
+/// 42P16 for a pseudo-type.
+pub(super) fn check_storable(bound: SqlType, column: &str) -> SqlResult<SqlType> {
     let category = bound.entry().map_or(TypeCategory::User, |entry| entry.category);
     if category == TypeCategory::Pseudo || bound == SqlType::UNKNOWN {
         let name = types::format_type(bound.oid, None);
@@ -81,19 +92,31 @@ pub(super) fn bind_type(editor: &Editor<'_>, ty: &ast::TypeName, column: &str) -
     Ok(bound)
 }
 
-/// Text is compared byte by byte: the collations that do so are the ones there are.
-pub(super) fn check_collation(ty: SqlType, collation: Option<&[ast::Name]>) -> SqlResult<()> {
-    let Some([.., name]) = collation else { return Ok(()) };
+/// Text is compared byte by byte: the collations that do so are the ones there are. Returns the OID in `pg_collation`, or
+/// `None` for the default.
+pub(super) fn check_collation(ty: SqlType, collation: Option<&[ast::Name]>) -> SqlResult<Option<Oid>> {
+    let Some([.., name]) = collation else { return Ok(None) };
     let is_collatable = ty.entry().is_some_and(|entry| entry.collation != Oid(0));
     if !is_collatable {
         let ty = types::format_type(ty.oid, None);
         return Err(SqlError::new("42804", format!("collations are not supported by type {ty}")));
     }
     match name.as_str() {
-        "default" | "C" | "POSIX" | "ucs_basic" | "C.UTF-8" | "C.utf8" => Ok(()),
-        other => Err(SqlError::new("0A000", format!("collation \"{other}\" is not supported"))
+        "default" => Ok(None),
+        "C" => Ok(Some(Oid(950))),
+        "POSIX" => Ok(Some(Oid(951))),
+        "ucs_basic" => Ok(Some(Oid(12_340))),
+        "C.UTF-8" | "C.utf8" => Ok(Some(Oid(12_341))),
+        other if is_locale(other) => Err(SqlError::new("0A000", format!("collation \"{other}\" is not supported"))
             .with_hint("Use \"C\", which is also the default.")),
+        other => Err(SqlError::new("42704", format!("collation \"{other}\" for encoding \"UTF8\" does not exist"))),
     }
+}
+
+/// True for the names that PostgreSQL takes from the operating system and from ICU: `en_US.utf8`, `de-x-icu`.
+fn is_locale(name: &str) -> bool {
+    name.ends_with("-x-icu")
+        || matches!(name.as_bytes(), [b'a'..=b'z', b'a'..=b'z', b'_', b'A'..=b'Z', b'A'..=b'Z', ..])
 }
 
 /// What a column's constraints say of NULL: they must not contradict each other.
@@ -149,6 +172,13 @@ async fn apply(
     Ok(())
 }
 
+pub(super) fn check_identity_type(ty: SqlType) -> SqlResult<()> {
+    match ty {
+        SqlType::INT2 | SqlType::INT4 | SqlType::INT8 => Ok(()),
+        _ => Err(SqlError::new("22023", "identity column type must be smallint, integer, or bigint")),
+    }
+}
+
 /// Gives the column a sequence that it owns, and the default that draws from it.
 pub(super) async fn own_sequence(
     editor: &mut Editor<'_>,
@@ -159,8 +189,9 @@ pub(super) async fn own_sequence(
 ) -> SqlResult<()> {
     let column = table.column(id).expect("the column is one of the table's");
     let (column_name, ty) = (column.name.clone(), column.ty);
-    if !matches!(ty, SqlType::INT2 | SqlType::INT4 | SqlType::INT8) {
-        return Err(SqlError::new("22023", "identity column type must be smallint, integer, or bigint"));
+    check_identity_type(ty)?;
+    if options.iter().any(|option| matches!(option, SequenceOption::As(_))) {
+        return Err(SqlError::new("42601", "conflicting or redundant options"));
     }
     let named = options.iter().find_map(|option| match option {
         SequenceOption::SequenceName(name) => Some(name.name.text.clone()),
@@ -190,6 +221,15 @@ pub(super) async fn own_sequence(
     Ok(())
 }
 
+/// The table and column of which `relation` is the identity sequence.
+pub(super) fn identity_owner(catalog: &Catalog, relation: &TableDescriptor) -> Option<(Oid, ColumnId)> {
+    let RelationKind::Sequence(sequence) = &relation.kind else { return None };
+    sequence.owned_by.filter(|(table, column)| {
+        let column = catalog.table(*table).and_then(|table| table.column(*column));
+        column.is_some_and(|column| column.identity.is_some() && column.default == Some(nextval(relation.oid)))
+    })
+}
+
 /// The text of a default that draws from a sequence: by OID, so that a new name of the sequence changes nothing.
 fn nextval(sequence: Oid) -> String {
     format!("nextval('{sequence}'::regclass)")
@@ -209,13 +249,35 @@ pub(super) fn set_default(
     let written = ColumnDescriptor { default: Some(default.text.clone()), ..column.clone() };
     editor.bind_default(&written)?;
     let is_null = matches!(default.expr.kind, ExprKind::Null);
-    let column = column_mut(table, id);
-    (column.default, column.default_uses) = match sequence {
+    let (stored, uses) = match sequence {
         Some(sequence) => (Some(nextval(sequence)), vec![sequence]),
         None if is_null => (None, Vec::new()),
-        None => (Some(default.text.clone()), Vec::new()),
+        None => with_sequence_oids(editor, &default.text).map(|(text, uses)| (Some(text), uses))?,
     };
+    uses.iter().for_each(|sequence| editor.rely_on((DescriptorKind::Relation, *sequence)));
+    let column = column_mut(table, id);
+    (column.default, column.default_uses) = (stored, uses);
     Ok(())
+}
+
+/// The text of an expression with OIDs in place of the names of sequences, and those OIDs.
+fn with_sequence_oids(editor: &Editor<'_>, source: &str) -> SqlResult<(String, Vec<Oid>)> {
+    let (mut uses, mut missing) = (Vec::new(), None);
+    let changed = text::change_relation_literals(source, |name| {
+        let Some(relation) = editor.find_literal(name) else {
+            missing = Some(name.to_owned());
+            return None;
+        };
+        let oid = matches!(relation.kind, RelationKind::Sequence(_)).then_some(relation.oid)?;
+        uses.push(oid);
+        Some(oid.to_string())
+    })?;
+    if let Some(name) = missing {
+        return Err(SqlError::new("42P01", format!("relation \"{name}\" does not exist")));
+    }
+    uses.sort_unstable();
+    uses.dedup();
+    Ok((changed, uses))
 }
 
 /// The name in `nextval('name')` and `nextval('name'::regclass)`.

@@ -1,16 +1,17 @@
-//! Keys, checks and references: made parts of a table's descriptor. Whether rows that exist obey them is `validate`'s.
+//! Keys, checks and references: made parts of a table's descriptor. ALTER TABLE validates existing rows.
 
 use std::collections::BTreeSet;
 
+use expr::casts::CastContext;
 use expr::{Oid, SqlType, types};
 use keyspace::IndexId;
 
 use super::dependencies::unique_index_on;
 use super::editor::no_relation;
-use super::{Editor, columns, index_options, names, walk};
+use super::{Editor, columns, index_options, names, parameters, text, walk};
 use crate::catalog::{
     CheckDescriptor, ColumnId, DescriptorKind, ForeignKeyDescriptor, IndexColumn, IndexDescriptor, IndexState,
-    RelationKind, Table, TableDescriptor,
+    RelationKind, SystemColumn, Table, TableDescriptor,
 };
 use crate::parse::ast::{self, Deferral, Name, ObjectName, References, Setting, SourceExpr};
 use crate::{SqlError, SqlResult};
@@ -23,7 +24,42 @@ pub(super) struct KeySpec<'a> {
     pub include: Vec<&'a str>,
     pub nulls_not_distinct: bool,
     pub options: &'a [Setting],
+    pub tablespace: Option<&'a Name>,
     pub deferral: Deferral,
+}
+
+impl<'a> KeySpec<'a> {
+    /// An unnamed key on the columns of an existing index.
+    pub fn like(table: &'a TableDescriptor, index: &IndexDescriptor, options: &'a [Setting]) -> KeySpec<'a> {
+        let name_of = |id: ColumnId| table.column(id).map(|column| column.name.as_str());
+        KeySpec {
+            name: None,
+            primary: index.primary,
+            columns: index.columns.iter().filter_map(|key| name_of(key.column)).collect(),
+            include: index.include.iter().copied().filter_map(name_of).collect(),
+            nulls_not_distinct: false,
+            options,
+            tablespace: None,
+            deferral: Deferral::default(),
+        }
+    }
+}
+
+/// PostgreSQL's limit on the columns of an index or a foreign key.
+const KEY_COLUMNS_MAX: usize = 32;
+
+pub(super) fn check_index_width(columns: usize) -> SqlResult<()> {
+    if columns > KEY_COLUMNS_MAX {
+        return Err(SqlError::new("54011", format!("cannot use more than {KEY_COLUMNS_MAX} columns in an index")));
+    }
+    Ok(())
+}
+
+pub(super) fn check_not_system_column(name: &str) -> SqlResult<()> {
+    match SystemColumn::named(name) {
+        Some(_) => Err(SqlError::new("0A000", "index creation on system columns is not supported")),
+        None => Ok(()),
+    }
 }
 
 /// Adds the constraint with its index. A primary key becomes the index that holds the rows, in place of the one on the
@@ -44,6 +80,8 @@ pub(super) async fn add_key(
         let message = format!("multiple primary keys for table \"{}\" are not allowed", table.name);
         return Err(SqlError::new("42P16", message));
     }
+    parameters::check_tablespace(spec.tablespace)?;
+    check_index_width(spec.columns.len() + spec.include.len())?;
     let shards = index_options::shards(editor, spec.options).await?;
     let what = if spec.primary { "primary key constraint" } else { "unique constraint" };
     let keys = key_columns(table, &spec.columns, what)?;
@@ -104,6 +142,7 @@ fn key_columns(table: &TableDescriptor, names: &[&str], what: &str) -> SqlResult
     let mut keys = Vec::with_capacity(names.len());
     for name in names {
         let Some(column) = table.column_named(name) else {
+            check_not_system_column(name)?;
             return Err(SqlError::new("42703", format!("column \"{name}\" named in key does not exist")));
         };
         if keys.contains(&column.id) {
@@ -140,14 +179,14 @@ pub(super) fn check_indexable(ty: SqlType) -> SqlResult<()> {
 fn key_name(editor: &Editor<'_>, table: &TableDescriptor, spec: &KeySpec<'_>) -> SqlResult<String> {
     let taken = |name: &str| table.name == name || names::has_constraint(table, name) || has_index(table, name);
     if let Some(name) = spec.name {
-        check_constraint_name(table, &name.text)?;
-        if taken(&name.text) {
+        if table.name == name.text || has_index(table, &name.text) {
             return Err(SqlError::new("42P07", format!("relation \"{name}\" already exists")));
         }
         editor.check_free(table.schema, &name.text)?;
+        check_constraint_name(table, &name.text)?;
         return Ok(name.text.clone());
     }
-    let joined = names::join_columns(spec.columns.iter().copied());
+    let joined = names::join_index_columns(spec.columns.iter().chain(&spec.include).copied());
     let (second, label) = if spec.primary { (None, "pkey") } else { (Some(joined.as_str()), "key") };
     Ok(names::choose_relation(&editor.catalog, table.schema, &table.name, second, label, taken))
 }
@@ -156,7 +195,7 @@ pub(super) fn has_index(table: &TableDescriptor, name: &str) -> bool {
     table.named_indexes().any(|index| index.name == name)
 }
 
-fn check_constraint_name(table: &TableDescriptor, name: &str) -> SqlResult<()> {
+pub(super) fn check_constraint_name(table: &TableDescriptor, name: &str) -> SqlResult<()> {
     if names::has_constraint(table, name) {
         let message = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
         return Err(SqlError::new("42710", message));
@@ -190,7 +229,8 @@ pub(super) async fn add_check(
         }
     };
     let oid = editor.oid().await?;
-    table.checks.push(CheckDescriptor { oid, name, condition: condition.text.clone(), columns, validated });
+    let condition = text::unqualify_columns(&condition.text)?;
+    table.checks.push(CheckDescriptor { oid, name, condition, columns, validated });
     Ok(oid)
 }
 
@@ -221,7 +261,10 @@ pub(super) async fn add_foreign_key(
         let message = "number of referencing and referenced columns for foreign key disagree";
         return Err(SqlError::new("42830", message));
     }
-    if unique_index_on(&target, &theirs).is_none() || theirs.iter().collect::<BTreeSet<_>>().len() != theirs.len() {
+    if theirs.iter().collect::<BTreeSet<_>>().len() != theirs.len() {
+        return Err(SqlError::new("42830", "foreign key referenced-columns list must not contain duplicates"));
+    }
+    if unique_index_on(&target, &theirs).is_none() {
         let message =
             format!("there is no unique constraint matching given keys for referenced table \"{}\"", target.name);
         return Err(SqlError::new("42830", message));
@@ -319,8 +362,19 @@ fn foreign_key_name(table: &TableDescriptor, name: Option<&Name>, columns: &[&st
     }
 }
 
-/// Each pair of columns must have an equality.
-fn check_comparable(
+/// PostgreSQL's rule: the referenced column's index compares the two types, or the referencing type is implicitly cast.
+fn can_reference(own: SqlType, referenced: SqlType) -> bool {
+    const FAMILIES: [&[SqlType]; 3] = [
+        &[SqlType::INT2, SqlType::INT4, SqlType::INT8],
+        &[SqlType::FLOAT4, SqlType::FLOAT8],
+        &[SqlType::DATE, SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ],
+    ];
+    FAMILIES.iter().any(|family| family.contains(&own.base()) && family.contains(&referenced.base()))
+        || expr::resolve::can_coerce(own.oid, referenced.oid, CastContext::Implicit)
+}
+
+/// 42804 unless each column can reference its counterpart.
+pub(super) fn check_comparable(
     table: &TableDescriptor,
     own: &[ColumnId],
     target: &TableDescriptor,
@@ -330,7 +384,7 @@ fn check_comparable(
     for (own, theirs) in own.iter().zip(theirs) {
         let own = table.column(*own).expect("found above");
         let theirs = target.column(*theirs).expect("found above");
-        if expr::resolve::operator("=", Some(theirs.ty.oid), own.ty.oid).is_ok() {
+        if can_reference(own.ty, theirs.ty) {
             continue;
         }
         let type_name = |ty: SqlType| types::format_type(ty.oid, None);

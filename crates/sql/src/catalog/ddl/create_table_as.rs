@@ -12,18 +12,21 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> S
     if create.materialized {
         return Err(SqlError::not_supported("a materialized view"));
     }
-    let started = create_table::start(editor, &create.name, create.if_not_exists, create.persistence).await?;
+    let started =
+        create_table::start(editor, &create.name, create.if_not_exists, create.persistence, &create.storage).await?;
     let Some(mut table) = started else { return Ok("CREATE TABLE AS".into()) };
-    table.options = create_table::storage_options(&create.options)?;
-    let query = editor.bind_query(&create.query.query)?.plan;
+    let bound = editor.bind_query(&create.query.query)?;
+    for (source, how) in &bound.tables {
+        editor.cx.used.record(source, *how);
+    }
+    let query = bound.plan;
     if create.columns.len() > query.fields.len() {
         return Err(SqlError::new("42601", "too many column names were specified"));
     }
     for (at, field) in query.fields.iter().enumerate() {
         let name = create.columns.get(at).map_or(field.name.as_str(), Name::as_str);
-        columns::check_name(&table, name)?;
         let ty = if field.ty == SqlType::UNKNOWN { SqlType::TEXT } else { field.ty };
-        table.add_column(name, ty);
+        columns::define(&mut table, name, columns::check_storable(ty, name)?)?;
     }
     let columns = table.columns.iter().map(|column| column.id).collect();
     let table = create_table::finish(editor, table);

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use expr::Oid;
 
 use crate::catalog::quote::quote_ident;
-use crate::catalog::{Catalog, ColumnId, IndexState, RelationKind, SearchPath, Table, TableDescriptor};
+use crate::catalog::{
+    Catalog, ColumnId, ForeignKeyDescriptor, IndexState, RelationKind, SearchPath, Table, TableDescriptor,
+};
 
 /// Something that can be dropped, or that goes when something else does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -173,9 +175,25 @@ pub(crate) fn unique_index_on(table: &TableDescriptor, columns: &[ColumnId]) -> 
         table.named_indexes().filter(|index| index.unique && index.state == IndexState::Public).collect();
     candidates.sort_by_key(|index| !index.primary);
     let fits = |index: &&crate::catalog::IndexDescriptor| {
-        index.columns.len() == wanted.len() && index.columns.iter().all(|c| wanted.contains(&c.column))
+        index.columns.len() == wanted.len() && wanted.iter().all(|id| index.columns.iter().any(|key| key.column == *id))
     };
     candidates.into_iter().find(fits).map(|index| index.oid)
+}
+
+/// The foreign keys that have this column on either side, each with its referencing table.
+pub(crate) fn foreign_keys_on<'c>(
+    catalog: &'c Catalog,
+    table: &TableDescriptor,
+    column: ColumnId,
+) -> Vec<(&'c Table, &'c ForeignKeyDescriptor)> {
+    let children: BTreeSet<Oid> = table.referenced_by.iter().copied().chain([table.oid]).collect();
+    let children = children.into_iter().filter_map(|child| catalog.table(child));
+    let keys = children.flat_map(|child| child.foreign_keys.iter().map(move |key| (child, key)));
+    keys.filter(|(child, key)| {
+        (child.oid == table.oid && key.columns.contains(&column))
+            || (key.target == table.oid && key.target_columns.contains(&column))
+    })
+    .collect()
 }
 
 /// As PostgreSQL's messages name an object: with its schema where the search path would not find it.

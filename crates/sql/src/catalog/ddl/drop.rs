@@ -6,6 +6,7 @@ use std::sync::Arc;
 use expr::Oid;
 use keyspace::IndexId;
 
+use super::columns;
 use super::dependencies::{Dependents, Kind, Object, describe};
 use super::editor::{Editor, shown};
 use crate::catalog::{CommentDescriptor, Descriptor, DescriptorKind, RelationKind, Table, TableDescriptor, builtin};
@@ -16,6 +17,12 @@ use crate::{SqlError, SqlResult};
 const REPORTED_MAX: usize = 100;
 
 pub(super) fn drop_objects(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
+    if drop.concurrently && drop.names.len() > 1 {
+        return Err(SqlError::new("0A000", "DROP INDEX CONCURRENTLY does not support dropping multiple objects"));
+    }
+    if drop.concurrently && drop.behavior == DropBehavior::Cascade {
+        return Err(SqlError::new("0A000", "DROP INDEX CONCURRENTLY does not support CASCADE"));
+    }
     let mut roots = Vec::new();
     for name in &drop.names {
         let found = match drop.kind {
@@ -105,7 +112,37 @@ fn find_relation(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> Sq
         ObjectKind::Table => matches!(table.kind, RelationKind::Table { .. }),
         _ => false,
     };
-    if fits { Ok(Some(Object::Relation(table.oid))) } else { Err(wrong_kind(&table, kind)) }
+    if !fits {
+        return Err(wrong_kind(&table, kind));
+    }
+    if let Some((owner, column)) = columns::identity_owner(&editor.catalog, &table) {
+        let this = describe(&editor.catalog, editor.cx.path, Object::Relation(table.oid));
+        let column = describe(&editor.catalog, editor.cx.path, Object::Column { table: owner, column });
+        return Err(SqlError::new("2BP01", format!("cannot drop {this} because {column} requires it"))
+            .with_hint(format!("You can drop {column} instead.")));
+    }
+    Ok(Some(Object::Relation(table.oid)))
+}
+
+/// DROP TYPE and DROP DOMAIN fail for the only types that exist: built-in ones, and the row types of tables and views.
+pub(super) fn check_type_is_absent(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlResult<()> {
+    let may_be_builtin = name.schema.as_ref().is_none_or(|schema| schema.as_str() == "pg_catalog");
+    let is_builtin = may_be_builtin && expr::types::by_name(name.name.as_str()).is_some();
+    let relation = editor.find_relation(name).filter(|relation| !matches!(relation.kind, RelationKind::Sequence(_)));
+    let name = shown(name);
+    match relation {
+        None if !is_builtin => Ok(()),
+        _ if kind == ObjectKind::Domain => Err(SqlError::new("42809", format!("\"{name}\" is not a domain"))),
+        Some(relation) if !is_builtin => {
+            let relation = describe(&editor.catalog, editor.cx.path, Object::Relation(relation.oid));
+            Err(SqlError::new("2BP01", format!("cannot drop type {name} because {relation} requires it"))
+                .with_hint(format!("You can drop {relation} instead.")))
+        }
+        _ => Err(SqlError::new(
+            "2BP01",
+            format!("cannot drop type {name} because it is required by the database system"),
+        )),
+    }
 }
 
 /// `"v" is not a table`, with the statement that would do.

@@ -239,9 +239,9 @@ impl<'a> Editor<'a> {
         }
     }
 
-    /// An expression over the visible columns of a table.
-    pub fn bind_over(&self, table: &TableDescriptor, text: &str, ty: SqlType) -> SqlResult<Expr> {
-        bind::bind_over_row(&self.catalog, self.cx.path, &Arc::new(table.clone()), text, Some(ty))
+    /// An expression over the visible columns of a table, as a value of `ty` if that is given.
+    pub fn bind_over(&self, table: &TableDescriptor, text: &str, ty: Option<SqlType>) -> SqlResult<Expr> {
+        bind::bind_over_row(&self.catalog, self.cx.path, &Arc::new(table.clone()), text, ty)
     }
 
     pub fn bind_query(&self, query: &Query) -> SqlResult<Bound> {
@@ -312,6 +312,24 @@ impl<'a> Editor<'a> {
     pub fn find_relation(&self, name: &ObjectName) -> Option<Table> {
         let schema = name.schema.as_ref().map(|schema| schema.text.as_str());
         self.catalog.resolve_relation(self.cx.path, schema, &name.name.text).cloned()
+    }
+
+    /// The table of the index with this name, and the index's OID.
+    pub fn find_index(&self, name: &ObjectName) -> SqlResult<Option<(Table, Oid)>> {
+        self.check_database(name)?;
+        let schema = name.schema.as_ref().map(|schema| schema.text.as_str());
+        let found = self.catalog.index_by_name(self.cx.path, schema, &name.name.text);
+        Ok(found.map(|(table, index)| (table.clone(), index.oid)))
+    }
+
+    /// The relation that the text of a `regclass` literal names.
+    pub fn find_literal(&self, text: &str) -> Option<Table> {
+        if let Ok(oid) = text.parse() {
+            return self.catalog.table(Oid(oid)).cloned();
+        }
+        let mut parts = crate::catalog::quote::split_name(text).ok()?;
+        let name = parts.pop()?;
+        self.catalog.resolve_relation(self.cx.path, parts.last().map(String::as_str), &name).cloned()
     }
 
     /// The name is free, or it is an error.

@@ -3,13 +3,14 @@
 //! Built within the transaction: every row that exists gets an entry. With CONCURRENTLY it is only defined here, write-only, and
 //! the session builds it (`session::online_index`).
 
-use expr::Oid;
+use expr::casts::{self, CastContext};
+use expr::{CastMethod, Oid, SqlType, types};
 
 use super::dependencies::Object;
 use super::editor::no_relation;
-use super::{Editor, constraints, drop, index_options, names, rename, rewrite};
+use super::{Editor, constraints, drop, index_options, names, parameters, rename, rewrite};
 use crate::catalog::{DescriptorKind, IndexColumn, IndexDescriptor, IndexState, RelationKind, TableDescriptor};
-use crate::parse::ast::{CreateIndex, Direction, DropBehavior, IndexElement, IndexExpr, Name};
+use crate::parse::ast::{AlterTableAction, CreateIndex, Direction, DropBehavior, IndexElement, IndexExpr, Name};
 use crate::{SqlError, SqlResult};
 
 pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateIndex) -> SqlResult<()> {
@@ -65,12 +66,15 @@ pub(super) fn end_build(editor: &mut Editor<'_>, oid: Oid, succeeded: bool) -> S
 fn check_supported(create: &CreateIndex) -> SqlResult<()> {
     match create.method.as_ref().map(Name::as_str) {
         // A hash index finds equal values only; an ordered one does that too.
-        None | Some("btree" | "hash") => {}
+        Some("hash") => check_hash_index(create)?,
+        None | Some("btree") => {}
         Some(method @ ("gin" | "gist" | "brin" | "spgist")) => {
             return Err(SqlError::not_supported(format!("access method \"{method}\"")).with_hint("Use btree."));
         }
         Some(method) => return Err(SqlError::new("42704", format!("access method \"{method}\" does not exist"))),
     }
+    parameters::check_tablespace(create.tablespace.as_ref())?;
+    constraints::check_index_width(create.columns.len() + create.include.len())?;
     if create.filter.is_some() {
         return Err(SqlError::not_supported("a partial index"));
     }
@@ -78,6 +82,42 @@ fn check_supported(create: &CreateIndex) -> SqlResult<()> {
         return Err(SqlError::not_supported("NULLS NOT DISTINCT"));
     }
     Ok(())
+}
+
+/// Refuses what PostgreSQL's hash indexes cannot do.
+fn check_hash_index(create: &CreateIndex) -> SqlResult<()> {
+    let is_ordered = |key: &IndexElement| key.direction != Direction::Default || key.nulls_first.is_some();
+    let features = [
+        (create.unique, "unique indexes"),
+        (!create.include.is_empty(), "included columns"),
+        (create.columns.len() > 1, "multicolumn indexes"),
+        (create.columns.iter().any(is_ordered), "ASC/DESC options"),
+    ];
+    match features.into_iter().find(|(is_used, _)| *is_used) {
+        Some((_, feature)) => Err(SqlError::new("0A000", format!("access method \"hash\" does not support {feature}"))),
+        None => Ok(()),
+    }
+}
+
+/// The index of `table` with this name.
+pub(super) fn of_table<'t>(table: &'t TableDescriptor, name: &Name) -> SqlResult<&'t IndexDescriptor> {
+    let missing = || SqlError::new("42704", format!("index \"{name}\" for table \"{}\" does not exist", table.name));
+    table.named_indexes().find(|index| index.name == name.text).ok_or_else(missing)
+}
+
+/// A subcommand of ALTER INDEX. Only physical hints apply to an index.
+pub(super) async fn alter(editor: &Editor<'_>, name: &Name, action: &AlterTableAction) -> SqlResult<()> {
+    match action {
+        AlterTableAction::SetOptions(settings) => {
+            index_options::check_alterable(settings)?;
+            index_options::shards(editor, settings).await.map(drop)
+        }
+        AlterTableAction::ResetOptions(settings) => index_options::check_alterable(settings),
+        AlterTableAction::SetTablespace(tablespace) => parameters::check_tablespace(Some(tablespace)),
+        AlterTableAction::NotSupported(what) => Err(SqlError::not_supported(what)),
+        _ => Err(SqlError::new("42809", format!("ALTER action cannot be performed on relation \"{name}\""))
+            .with_detail("This operation is not supported for indexes.")),
+    }
 }
 
 async fn describe(
@@ -88,13 +128,14 @@ async fn describe(
 ) -> SqlResult<IndexDescriptor> {
     let columns = create.columns.iter().map(|element| key(table, element)).collect::<SqlResult<Vec<_>>>()?;
     let include: Vec<&str> = create.include.iter().map(Name::as_str).collect();
+    let included = include.iter().copied();
     let include = constraints::included_columns(table, &include)?;
     let shards = index_options::shards(editor, &create.options).await?;
     let name = match &create.name {
         Some(name) => name.text.clone(),
         None => {
             let keys = columns.iter().filter_map(|key| table.column(key.column)).map(|column| column.name.as_str());
-            let joined = names::join_columns(keys);
+            let joined = names::join_index_columns(keys.chain(included));
             let taken = |name: &str| constraints::has_index(table, name);
             names::choose_relation(&editor.catalog, table.schema, &table.name, Some(&joined), "idx", taken)
         }
@@ -118,21 +159,35 @@ fn key(table: &TableDescriptor, element: &IndexElement) -> SqlResult<IndexColumn
         return Err(SqlError::not_supported("an index on an expression"));
     };
     let Some(column) = table.column_named(&name.text) else {
+        constraints::check_not_system_column(name.as_str())?;
         return Err(SqlError::new("42703", format!("column \"{name}\" does not exist")));
     };
     constraints::check_indexable(column.ty)?;
     super::columns::check_collation(column.ty, element.collation.as_deref())?;
-    check_operator_class(element)?;
+    check_operator_class(element, column.ty)?;
     let descending = element.direction == Direction::Descending;
     Ok(IndexColumn { column: column.id, descending, nulls_first: element.nulls_first.unwrap_or(descending) })
 }
 
-/// The default class of each type, and those that order as it does (text compares byte by byte in any case).
-fn check_operator_class(element: &IndexElement) -> SqlResult<()> {
+/// Accepts the default operator class of a type and the pattern classes, which have the same order: text is compared
+/// byte by byte in any case.
+fn check_operator_class(element: &IndexElement, ty: SqlType) -> SqlResult<()> {
     let Some(name) = element.operator_class.as_ref().and_then(|names| names.last()) else { return Ok(()) };
-    let name = name.as_str();
-    if name.ends_with("_ops") && !name.contains("gin") && !name.contains("gist") && !name.contains("trgm") {
+    let accepts = |input: Oid| casts::pathway(ty.oid, input, CastContext::Implicit) == Some(CastMethod::Relabel);
+    let is_accepted = match name.as_str() {
+        "array_ops" => ty.element().is_some(),
+        "varchar_ops" | "varchar_pattern_ops" | "text_pattern_ops" => accepts(SqlType::TEXT.oid),
+        "bpchar_pattern_ops" => accepts(SqlType::BPCHAR.oid),
+        other => {
+            let input = other.strip_suffix("_ops").and_then(types::by_name).filter(|entry| !entry.is_array());
+            let input = input.filter(|entry| constraints::check_indexable(SqlType::from(entry.oid)).is_ok());
+            let message = format!("operator class \"{name}\" does not exist for access method \"btree\"");
+            accepts(input.ok_or_else(|| SqlError::new("42704", message))?.oid)
+        }
+    };
+    if is_accepted {
         return Ok(());
     }
-    Err(SqlError::new("42704", format!("operator class \"{name}\" does not exist for access method \"btree\"")))
+    let ty = types::format_type(ty.oid, None);
+    Err(SqlError::new("42804", format!("operator class \"{name}\" does not accept data type {ty}")))
 }

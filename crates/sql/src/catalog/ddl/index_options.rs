@@ -1,6 +1,7 @@
 //! `WITH (…)` of an index.
 
 use super::Editor;
+use super::parameters::{self, Values, invalid};
 use crate::catalog::IndexDescriptor;
 use crate::parse::ast::{Name, Setting, SettingValue};
 use crate::{SqlError, SqlResult};
@@ -15,19 +16,15 @@ const SHARDED_SINCE: u32 = 2;
 
 /// In how many shards the index is to lie, if in several. Parameters that PostgreSQL has are accepted, without effect.
 pub(super) async fn shards(editor: &Editor<'_>, settings: &[Setting]) -> SqlResult<Option<u32>> {
-    const WITHOUT_EFFECT: [&str; 2] = ["fillfactor", "deduplicate_items"];
+    parameters::check_distinct(settings)?;
     let mut shards = None;
     for setting in settings {
-        let name = setting.name.as_str();
-        if let Some(namespace) = &setting.namespace {
-            return Err(invalid(format!("unrecognized parameter namespace \"{namespace}\"")));
-        }
-        if name == HASH_SHARDS {
-            if shards.replace(count(setting)?).is_some() {
-                return Err(invalid(format!("parameter \"{name}\" specified more than once")));
-            }
-        } else if !WITHOUT_EFFECT.contains(&name) {
-            return Err(invalid(format!("unrecognized parameter \"{name}\"")));
+        parameters::check_no_namespace(setting)?;
+        let (name, value) = (setting.name.as_str(), parameters::value_of(setting));
+        match name {
+            HASH_SHARDS => shards = Some(count(&value)?),
+            "fillfactor" => parameters::check_value(name, &value, Some(Values::Integer(10, 100)))?,
+            _ => parameters::check_value(name, &value, (name == "deduplicate_items").then_some(Values::Boolean))?,
         }
     }
     if shards.is_some() && !editor.cx.host.works_at(SHARDED_SINCE).await {
@@ -37,8 +34,7 @@ pub(super) async fn shards(editor: &Editor<'_>, settings: &[Setting]) -> SqlResu
     Ok(shards)
 }
 
-fn count(setting: &Setting) -> SqlResult<u32> {
-    let text = setting.value.as_ref().map_or_else(|| "true".to_owned(), SettingValue::to_text);
+fn count(text: &str) -> SqlResult<u32> {
     let Ok(count) = text.parse::<i64>() else {
         return Err(invalid(format!("invalid value for integer option \"{HASH_SHARDS}\": {text}")));
     };
@@ -49,8 +45,12 @@ fn count(setting: &Setting) -> SqlResult<u32> {
     }
 }
 
-fn invalid(message: String) -> SqlError {
-    SqlError::new("22023", message)
+/// ALTER INDEX … SET and RESET. The number of shards is part of every key, and stays as it is.
+pub(super) fn check_alterable(settings: &[Setting]) -> SqlResult<()> {
+    if settings.iter().any(|setting| setting.name.as_str() == HASH_SHARDS) {
+        return Err(SqlError::not_supported("changing hash_shards of an index").with_hint("Create a new index."));
+    }
+    Ok(())
 }
 
 /// With what an index like this one is made.

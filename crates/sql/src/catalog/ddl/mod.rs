@@ -15,6 +15,7 @@
 //! transaction reads anew.
 
 mod alter_column;
+mod alter_order;
 mod alter_table;
 mod columns;
 mod comment;
@@ -28,9 +29,14 @@ mod editor;
 mod ids;
 mod index;
 mod index_options;
+mod like;
+mod mentions;
 mod names;
+mod parameters;
 mod placement;
+mod reindex;
 mod rename;
+mod replica_identity;
 mod rewrite;
 mod role;
 mod schema;
@@ -48,11 +54,11 @@ use expr::{Datum, Oid, Row, SqlType};
 use keyspace::{IndexId, Key};
 use txn::Transaction;
 
-pub(crate) use self::dependencies::unique_index_on;
+pub(crate) use self::dependencies::{foreign_keys_on, unique_index_on};
 pub use self::ids::IdPool;
 pub(crate) use self::rewrite::as_build_error;
 pub(crate) use self::schema::EXTENSIONS;
-use super::{Catalog, SearchPath, Table, UsedTables};
+use super::{Catalog, ForeignKeyDescriptor, SearchPath, Table, UsedTables};
 use crate::parse::ast;
 use crate::plan::Plan;
 use crate::session::Notice;
@@ -86,6 +92,14 @@ pub trait DdlHost: Send + Sync {
         plan: &'a Plan,
         each: &'a mut (dyn FnMut(Vec<Row>) -> SqlResult<()> + Send),
     ) -> BoxFuture<'a, SqlResult<u64>>;
+
+    /// 23503 unless every row of the table, those that this statement wrote included, satisfies the foreign key.
+    fn validate_foreign_key<'a>(
+        &'a self,
+        catalog: &'a Arc<Catalog>,
+        table: &'a Table,
+        key: &'a ForeignKeyDescriptor,
+    ) -> BoxFuture<'a, SqlResult<()>>;
 
     /// A value's text form, whatever the session's settings are.
     fn to_text(&self, value: &Datum, ty: SqlType) -> SqlResult<String>;
@@ -186,6 +200,7 @@ async fn run(editor: &mut Editor<'_>, statement: &ast::Ddl) -> SqlResult<String>
             drop_objects(editor, objects).map(|()| tag)
         }
         Ddl::Truncate(truncate) => done(truncate::truncate(editor, truncate).await, "TRUNCATE TABLE"),
+        Ddl::Reindex(reindex) => done(reindex::reindex(editor, reindex).await, "REINDEX"),
         Ddl::Comment { object, text } => done(comment::set(editor, object, text.as_deref()), "COMMENT"),
         Ddl::Grant(grant) => role::grant(editor, grant).map(|()| grant_tag(grant).to_owned()),
     }
@@ -198,7 +213,9 @@ fn done(result: SqlResult<()>, tag: &str) -> SqlResult<String> {
 fn drop_objects(editor: &mut Editor<'_>, objects: &ast::DropObjects) -> SqlResult<()> {
     use ast::ObjectKind as Kind;
     match objects.kind {
-        Kind::Table | Kind::View | Kind::Sequence | Kind::Index | Kind::Schema => drop::drop_objects(editor, objects),
+        Kind::Table | Kind::View | Kind::Sequence | Kind::Index | Kind::Schema | Kind::MaterializedView => {
+            drop::drop_objects(editor, objects)
+        }
         Kind::Database => database::drop_databases(editor, objects),
         Kind::Role => role::drop_roles(editor, objects),
         Kind::Extension => schema::drop_extensions(editor, objects),
@@ -210,6 +227,9 @@ fn drop_objects(editor: &mut Editor<'_>, objects: &ast::DropObjects) -> SqlResul
 fn drop_what_is_not(editor: &Editor<'_>, kind: ast::ObjectKind, objects: &ast::DropObjects) -> SqlResult<()> {
     let word = words(kind).to_lowercase();
     for name in &objects.names {
+        if matches!(kind, ast::ObjectKind::Type | ast::ObjectKind::Domain) {
+            drop::check_type_is_absent(editor, kind, name)?;
+        }
         let message = match &objects.member {
             Some(member) => format!("{word} \"{member}\" for relation \"{name}\" does not exist"),
             None => format!("{word} \"{name}\" does not exist"),

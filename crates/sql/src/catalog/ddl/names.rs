@@ -64,6 +64,18 @@ pub(super) fn join_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> St
     clip(&joined, NAME_MAX).to_owned()
 }
 
+/// [`join_columns`] for the key and INCLUDE columns of an index, where a repeated column gets a number.
+pub(super) fn join_index_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> String {
+    let mut names: Vec<String> = Vec::new();
+    for column in columns {
+        let mut candidates =
+            std::iter::once(column.to_owned()).chain((1..=names.len()).map(|n| format!("{column}{n}")));
+        let name = candidates.find(|name| !names.contains(name));
+        names.extend(name);
+    }
+    join_columns(names.iter().map(String::as_str))
+}
+
 /// A name for a relation or index that the schema does not have; constraint names of its tables are avoided too, as an
 /// index and its constraint have one name.
 pub(super) fn choose_relation(

@@ -101,31 +101,27 @@ fn check_not_builtin(table: &TableDescriptor) -> SqlResult<()> {
     Ok(())
 }
 
-/// ALTER TABLE may be said of views, sequences and indexes too.
+/// ALTER TABLE and ALTER INDEX rename a relation of any kind.
 fn rename_relation(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: bool, to: &str) -> SqlResult<()> {
-    let schema = object.name.schema.as_ref().map(|schema| schema.text.as_str());
-    let index = editor.catalog.index_by_name(editor.cx.path, schema, &object.name.name.text);
-    if let Some((table, index)) = index.map(|(table, index)| (table.clone(), index.oid)) {
+    if let Some((table, index)) = editor.find_index(&object.name)? {
         return rename_index(editor, &table, index, to);
     }
     let Some(table) = find_or_skip(editor, &object.name, if_exists)? else { return Ok(()) };
     let fits = match object.kind {
         ObjectKind::View => matches!(table.kind, RelationKind::View { .. }),
         ObjectKind::Sequence => matches!(table.kind, RelationKind::Sequence(_)),
-        ObjectKind::Index => false,
         _ => true,
     };
     if !fits {
-        let word = match object.kind {
-            ObjectKind::View => "a view",
-            ObjectKind::Sequence => "a sequence",
-            _ => "an index",
-        };
+        let word = if object.kind == ObjectKind::View { "a view" } else { "a sequence" };
         return Err(SqlError::new("42809", format!("\"{}\" is not {word}", table.name)));
     }
     editor.check_free(table.schema, to)?;
     let mut renamed = TableDescriptor::clone(&table);
     renamed.name = to.to_owned();
+    for check in &mut renamed.checks {
+        check.condition = text::unqualify_columns(&check.condition)?;
+    }
     let renamed = editor.save_table(renamed);
     view::follow(editor, &table, &renamed)
 }
@@ -135,13 +131,16 @@ fn rename_index(editor: &mut Editor<'_>, table: &Table, index: Oid, to: &str) ->
     editor.check_free(table.schema, to)?;
     let mut renamed = TableDescriptor::clone(table);
     let index = renamed.indexes.iter_mut().find(|i| i.oid == index).expect("it was found by name");
+    if index.constraint.is_some() {
+        super::constraints::check_constraint_name(table, to)?;
+    }
     index.name = to.to_owned();
     editor.save_table(renamed);
     Ok(())
 }
 
 fn rename_constraint(editor: &mut Editor<'_>, table: &Table, name: &str, to: &str) -> SqlResult<()> {
-    if names::has_constraint(table, to) {
+    if names::has_constraint(table, name) && names::has_constraint(table, to) {
         let message = format!("constraint \"{to}\" for relation \"{}\" already exists", table.name);
         return Err(SqlError::new("42710", message));
     }
@@ -163,6 +162,9 @@ fn rename_constraint(editor: &mut Editor<'_>, table: &Table, name: &str, to: &st
 
 /// The texts of defaults and checks name columns: those of this table follow.
 fn rename_column(editor: &mut Editor<'_>, table: &Table, name: &str, to: &str) -> SqlResult<()> {
+    if matches!(table.kind, RelationKind::Sequence(_)) {
+        return Err(SqlError::new("42809", format!("cannot rename columns of relation \"{}\"", table.name)));
+    }
     let Some(column) = table.column_named(name) else {
         return Err(SqlError::new("42703", format!("column \"{name}\" does not exist")));
     };
@@ -178,7 +180,7 @@ fn rename_column(editor: &mut Editor<'_>, table: &Table, name: &str, to: &str) -
         let condition = crate::parse::parse_expression(&check.condition)?;
         check.condition = text::rename_column(&check.condition, &condition, name, to);
     }
-    view::check_no_view_uses(editor, table, id, "renaming a column that a view uses")?;
+    view::check_column_rename(editor, table, id, to)?;
     editor.save_table(renamed);
     Ok(())
 }
@@ -196,6 +198,9 @@ pub(super) fn set_schema(
     let schema = editor.schema_named(&to.text)?;
     if builtin::is_builtin_schema(schema) {
         return Err(SqlError::new("42501", format!("permission denied for schema {to}")));
+    }
+    if matches!(&table.kind, RelationKind::Sequence(sequence) if sequence.owned_by.is_some()) {
+        return Err(SqlError::new("0A000", "cannot move an owned sequence into another schema"));
     }
     if schema == table.schema {
         return Ok(());

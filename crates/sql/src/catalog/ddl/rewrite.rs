@@ -12,9 +12,8 @@ use keyspace::{IndexId, index_span};
 use txn::{ScanSpec, Visible};
 
 use super::Editor;
-use super::dependencies::kind_word;
-use crate::catalog::{ColumnDescriptor, ColumnId, ForeignKeyDescriptor, RelationKind, Table, TableDescriptor};
-use crate::plan::{Field, Insert, Join, JoinKey, JoinKind, KeyRanges, Node, Plan, Scan};
+use crate::catalog::{ColumnDescriptor, ColumnId, RelationKind, Table, TableDescriptor};
+use crate::plan::{Check, Field, Insert, KeyRanges, Node, Plan, Scan};
 use crate::{SqlError, SqlResult};
 
 /// Nobody adds or changes rows until the transaction ends, or it fails: so statements begin that look at rows to change what
@@ -41,12 +40,14 @@ pub(super) async fn is_empty(editor: &Editor<'_>, table: &TableDescriptor) -> Sq
 }
 
 /// Writes the rows of `old` under the new storage id of `new`. A column that is in `values` gets that (over the visible
-/// columns of `old`), another one what it had. Both descriptors are the same relation; `new` is saved already.
+/// columns of `old`), another one what it had. Both descriptors are the same relation; `new` is saved already. The new rows
+/// must satisfy `checks` and NOT NULL.
 pub(super) async fn copy_rows(
     editor: &mut Editor<'_>,
     old: &Table,
     new: &Table,
     values: &BTreeMap<ColumnId, Expr>,
+    checks: Vec<Check>,
 ) -> SqlResult<()> {
     let visible: Vec<&ColumnDescriptor> = old.visible_columns().collect();
     let mut exprs = Vec::new();
@@ -64,7 +65,7 @@ pub(super) async fn copy_rows(
     }
     let fields = new.visible_columns().map(field).collect();
     let input = plan(Node::Project { input: Box::new(scan(old, None)), exprs }, fields);
-    insert(editor, new, input, columns, None).await
+    insert(editor, new, input, columns, checks, None).await
 }
 
 /// Gives every row of `table` its entry in the index, which is among its indexes already, and new.
@@ -73,7 +74,7 @@ pub(super) async fn build_index(editor: &mut Editor<'_>, table: &Table, index: I
     editor.own_index(storage, index);
     let columns: Vec<&ColumnDescriptor> = table.visible_columns().chain(table.row_id()).collect();
     let ids = columns.iter().map(|column| column.id).collect();
-    insert(editor, table, scan_of(table, &columns, None), ids, Some(index)).await
+    insert(editor, table, scan_of(table, &columns, None), ids, Vec::new(), Some(index)).await
 }
 
 async fn insert(
@@ -81,14 +82,19 @@ async fn insert(
     table: &Table,
     input: Plan,
     columns: Vec<ColumnId>,
+    checks: Vec<Check>,
     only_index: Option<IndexId>,
 ) -> SqlResult<()> {
-    let (checks, on_conflict, returning) = (Vec::new(), None, Vec::new());
+    let (on_conflict, returning) = (None, Vec::new());
     let insert = Insert { table: table.clone(), input, columns, checks, on_conflict, returning, only_index };
     let insert = plan(Node::Insert(Box::new(insert)), Vec::new());
     editor.flush().await?;
     let result = editor.cx.host.run(&editor.snapshot(), &insert, &mut |_| Ok(())).await;
-    result.map(|_| ()).map_err(|error| as_build_error(error, table))
+    result.map(|_| ()).map_err(|error| match (error.state(), &error.0.constraint, &error.0.column) {
+        ("23514", Some(constraint), _) => check_violation(editor, table, constraint),
+        ("23502", _, Some(column)) => null_violation(editor, table, column),
+        _ => as_build_error(error, table),
+    })
 }
 
 /// What INSERT says of a duplicate, as building an index says it.
@@ -114,10 +120,12 @@ pub(super) async fn check_condition(
     if !any_row(editor, scan(table, Some(violated))).await? {
         return Ok(());
     }
+    Err(check_violation(editor, table, constraint))
+}
+
+fn check_violation(editor: &Editor<'_>, table: &Table, constraint: &str) -> SqlError {
     let message = format!("check constraint \"{constraint}\" of relation \"{}\" is violated by some row", table.name);
-    Err(SqlError::new("23514", message)
-        .on_table(editor.schema_name(table.schema), &table.name)
-        .on_constraint(constraint))
+    SqlError::new("23514", message).on_table(editor.schema_name(table.schema), &table.name).on_constraint(constraint)
 }
 
 /// 23502 if the column has a NULL.
@@ -128,94 +136,19 @@ pub(super) async fn check_not_null(editor: &Editor<'_>, table: &Table, column: C
     if !any_row(editor, scan(table, Some(Expr::IsNull { arg, negated: false }))).await? {
         return Ok(());
     }
-    let message = format!("column \"{}\" of relation \"{}\" contains null values", column.name, table.name);
-    Err(SqlError::new("23502", message).on_table(editor.schema_name(table.schema), &table.name).on_column(&column.name))
+    Err(null_violation(editor, table, &column.name))
 }
 
-/// 23503 if a row refers to none.
-pub(super) async fn check_foreign_key(editor: &Editor<'_>, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<()> {
-    let target = editor.catalog.table(key.target).expect("a foreign key's target is in the catalog").clone();
-    let mut has_values = Vec::new();
-    let mut equal = Vec::new();
-    for (own, theirs) in key.columns.iter().zip(&key.target_columns) {
-        let (own, theirs) = (column(table, *own), column(&target, *theirs));
-        has_values.push(Expr::IsNull { arg: Box::new(own.clone()), negated: true });
-        equal.push(join_key(own, theirs)?);
-    }
-    let fields = table.visible_columns().map(field).collect();
-    let join = Join {
-        kind: JoinKind::Anti,
-        left: Box::new(scan(table, Some(Expr::And(has_values)))),
-        right: Box::new(scan(&target, None)),
-        equal,
-        condition: None,
-    };
-    let orphans = plan(Node::Join(join), fields);
-    let Some(row) = first_row(editor, orphans).await? else { return Ok(()) };
-    let mut names = Vec::new();
-    let mut values = Vec::new();
-    for column in &key.columns {
-        let index = table.visible_columns().position(|visible| visible.id == *column).expect("a visible column");
-        let descriptor = table.column(*column).expect("a visible column");
-        names.push(descriptor.name.clone());
-        values.push(editor.cx.host.to_text(&row[index], descriptor.ty)?);
-    }
-    let message =
-        format!("insert or update on table \"{}\" violates foreign key constraint \"{}\"", table.name, key.name);
-    let (names, values) = (names.join(", "), values.join(", "));
-    let detail = format!("Key ({names})=({values}) is not present in {} \"{}\".", kind_word(&target), target.name);
-    Err(SqlError::new("23503", message)
-        .with_detail(detail)
-        .on_table(editor.schema_name(table.schema), &table.name)
-        .on_constraint(&key.name))
-}
-
-fn column(table: &TableDescriptor, id: ColumnId) -> Expr {
-    let index = table.visible_columns().position(|visible| visible.id == id).expect("keys are on visible columns");
-    Expr::Column { index, ty: table.column(id).expect("a visible column").ty }
-}
-
-/// Both sides brought to the types that their equality compares.
-fn join_key(left: Expr, right: Expr) -> SqlResult<JoinKey> {
-    let (Expr::Column { ty: own, .. }, Expr::Column { ty: theirs, .. }) = (&left, &right) else {
-        unreachable!("both are columns");
-    };
-    let operator = expr::resolve::operator("=", Some(own.oid), theirs.oid)?;
-    let equals = operator.operator.function;
-    let (own, theirs) = (*own, *theirs);
-    let to_left = operator.left.expect("equality has two sides");
-    Ok(JoinKey { left: convert(left, own, to_left)?, right: convert(right, theirs, operator.right)?, equals })
-}
-
-fn convert(arg: Expr, from: SqlType, to: expr::Oid) -> SqlResult<Expr> {
-    if from.oid == to {
-        return Ok(arg);
-    }
-    let ty = SqlType::from(to);
-    let method = expr::casts::pathway(from.oid, to, expr::casts::CastContext::Implicit)
-        .ok_or_else(|| SqlError::new("42804", format!("type {from} cannot be compared with type {ty}")))?;
-    Ok(Expr::Cast { arg: Box::new(arg), method, ty, explicit: false })
+fn null_violation(editor: &Editor<'_>, table: &Table, column: &str) -> SqlError {
+    let message = format!("column \"{column}\" of relation \"{}\" contains null values", table.name);
+    SqlError::new("23502", message).on_table(editor.schema_name(table.schema), &table.name).on_column(column)
 }
 
 async fn any_row(editor: &Editor<'_>, rows: Plan) -> SqlResult<bool> {
-    Ok(first_row(editor, rows).await?.is_some())
-}
-
-async fn first_row(editor: &Editor<'_>, rows: Plan) -> SqlResult<Option<expr::Row>> {
     let one = Expr::Const { value: expr::Datum::Int8(1), ty: SqlType::INT8 };
     let fields = rows.fields.clone();
     let limited = plan(Node::Limit { input: Box::new(rows), limit: Some(one), offset: None, with_ties: None }, fields);
-    let mut found = None;
-    let snapshot = editor.snapshot();
-    editor
-        .cx
-        .host
-        .run(&snapshot, &limited, &mut |rows| {
-            found = found.take().or_else(|| rows.into_iter().next());
-            Ok(())
-        })
-        .await?;
-    Ok(found)
+    Ok(editor.cx.host.run(&editor.snapshot(), &limited, &mut |_| Ok(())).await? > 0)
 }
 
 fn scan(table: &Table, filter: Option<Expr>) -> Plan {

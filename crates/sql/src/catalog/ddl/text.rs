@@ -1,9 +1,20 @@
 //! Changing names within SQL text that the catalog keeps: the text stays as its author wrote it, except for the names.
 
-use crate::catalog::quote::quote_ident;
-use crate::parse::ast::{At, Expr, Name, Query};
+use super::walk::{self, Part};
+use crate::SqlResult;
+use crate::catalog::quote::{quote_ident, quote_literal};
+use crate::parse::ast::{At, Expr, ExprKind, Name, ObjectName, Query};
+use crate::parse::parse_expression;
 
-use super::walk;
+/// A place in the text of a query that names a relation.
+pub(super) enum RelationName<'a> {
+    From {
+        name: &'a ObjectName,
+        has_alias: bool,
+    },
+    /// The text of a `regclass` literal.
+    Literal(&'a str),
+}
 
 /// One name's place in a text and what is to stand there.
 struct Edit {
@@ -23,11 +34,32 @@ pub(super) fn rename_column(text: &str, expr: &Expr, from: &str, to: &str) -> St
     apply(text, edits)
 }
 
-/// Replaces names of relations in the text of a query. `change` gets each name's parts and says what is to stand there.
+/// The text of an expression over one table without the table's name before its columns, so that it can be renamed.
+pub(super) fn unqualify_columns(text: &str) -> SqlResult<String> {
+    let mut edits = Vec::new();
+    walk::expressions(&parse_expression(text)?, &mut |expr| edits.extend(without_qualifier(expr)));
+    Ok(apply(text, edits))
+}
+
+/// Replaces the `regclass` literals in the text of an expression. `change` gets and returns the text between the quotes.
+pub(super) fn change_relation_literals(
+    text: &str,
+    mut change: impl FnMut(&str) -> Option<String>,
+) -> SqlResult<String> {
+    let mut edits = Vec::new();
+    walk::expressions(&parse_expression(text)?, &mut |expr| {
+        if let Some((name, at)) = walk::relation_literal(expr) {
+            edits.extend(change(name).and_then(|new| literal_edit(text, name, at, &new)));
+        }
+    });
+    Ok(apply(text, edits))
+}
+
+/// Replaces names of relations in the text of a query with what `change` returns.
 pub(super) fn change_relations(
     text: &str,
     query: &Query,
-    change: impl FnMut(&crate::parse::ast::ObjectName) -> Option<String>,
+    change: impl FnMut(RelationName<'_>) -> Option<String>,
 ) -> String {
     apply(text, relation_edits(text, query, change))
 }
@@ -37,7 +69,7 @@ pub(super) fn settle(
     text: &str,
     query: &Query,
     stars: Vec<(At, String)>,
-    change: impl FnMut(&crate::parse::ast::ObjectName) -> Option<String>,
+    change: impl FnMut(RelationName<'_>) -> Option<String>,
 ) -> String {
     let mut edits = relation_edits(text, query, change);
     for (at, columns) in stars {
@@ -72,20 +104,37 @@ fn star_length(text: &str) -> Option<usize> {
     Some(text.len() - rest.len() + 1)
 }
 
-fn relation_edits(
-    text: &str,
-    query: &Query,
-    mut change: impl FnMut(&crate::parse::ast::ObjectName) -> Option<String>,
-) -> Vec<Edit> {
+fn relation_edits(text: &str, query: &Query, mut change: impl FnMut(RelationName<'_>) -> Option<String>) -> Vec<Edit> {
     let mut edits = Vec::new();
-    walk::relations(query, &mut |name| {
-        if let Some(replacement) = change(name) {
-            let start = name.at() as usize;
-            let last = edit(text, &name.name, String::new());
-            edits.push(Edit { at: start, length: last.at + last.length - start, replacement });
+    walk::query_parts(query, &mut |part| match part {
+        Part::Relation { name, alias } => {
+            if let Some(replacement) = change(RelationName::From { name, has_alias: alias.is_some() }) {
+                let start = name.at() as usize;
+                let last = edit(text, &name.name, String::new());
+                edits.push(Edit { at: start, length: last.at + last.length - start, replacement });
+            }
         }
+        Part::Expr(expr) => {
+            if let Some((name, at)) = walk::relation_literal(expr) {
+                edits.extend(change(RelationName::Literal(name)).and_then(|new| literal_edit(text, name, at, &new)));
+            }
+        }
+        Part::Join(_) => {}
     });
     edits
+}
+
+/// Shortens a column reference to the column's name.
+fn without_qualifier(expr: &Expr) -> Option<Edit> {
+    let ExprKind::Column(names) = &expr.kind else { return None };
+    let [first, .., last] = &names[..] else { return None };
+    Some(Edit { at: first.at as usize, length: (last.at - first.at) as usize, replacement: String::new() })
+}
+
+/// `None` if the literal is not written in plain quotes.
+fn literal_edit(text: &str, old: &str, at: At, new: &str) -> Option<Edit> {
+    let (at, written) = (at as usize, quote_literal(old));
+    text.get(at..)?.starts_with(&written).then(|| Edit { at, length: written.len(), replacement: quote_literal(new) })
 }
 
 fn edit(text: &str, name: &Name, replacement: String) -> Edit {

@@ -7,13 +7,14 @@ use std::collections::BTreeSet;
 
 use expr::Oid;
 
-use super::{Editor, text, walk};
-use crate::catalog::quote::quote_ident;
-use crate::catalog::{
-    ColumnDescriptor, ColumnId, Dependency, DescriptorKind, RelationKind, SystemColumn, Table, TableDescriptor,
-};
-use crate::parse::ast::{CreateView, Name, ObjectName, Persistence, Query, Statement};
-use crate::plan::{Field, Node, Plan};
+use super::dependencies::Object;
+use super::mentions::Mentions;
+use super::text::{self, RelationName};
+use super::{Editor, drop, parameters};
+use crate::catalog::quote::{quote_ident, split_name};
+use crate::catalog::{ColumnDescriptor, ColumnId, Dependency, DescriptorKind, RelationKind, Table, TableDescriptor};
+use crate::parse::ast::{CreateView, DropBehavior, Name, ObjectName, Persistence, Query, Statement};
+use crate::plan::{Field, Plan};
 use crate::{SqlError, SqlResult};
 
 pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlResult<()> {
@@ -38,12 +39,10 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlR
     let query = &create.query.query;
     let plan = editor.bind_query(query)?.plan;
     let fields = columns_of(&plan, &create.columns)?;
-    let kind = RelationKind::View {
-        definition: qualify(editor, &create.query.text)?,
-        depends_on: dependencies(editor, &plan, query),
-    };
+    let definition = qualify(editor, &create.query.text)?;
+    let kind = RelationKind::View { depends_on: dependencies(editor, &parse_query(&definition)?), definition };
     rely_on_all(editor, &kind);
-    let view = match old {
+    let mut view = match old {
         Some(old) => replace(&old, kind, &fields)?,
         None => {
             let mut view = TableDescriptor::empty(editor.oid().await?, editor.database(), schema, name, kind);
@@ -54,6 +53,7 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlR
             view
         }
     };
+    view.options = parameters::of_view(&create.options)?;
     editor.save_table(view);
     Ok(())
 }
@@ -130,8 +130,11 @@ fn parse_query(definition: &str) -> SqlResult<Query> {
 fn qualify(editor: &Editor<'_>, definition: &str) -> SqlResult<String> {
     // Positions in the statement's tree are the statement's; the definition is parsed by itself.
     let query = parse_query(definition)?;
-    let with_schema = |name: &ObjectName| {
-        let table = editor.find_relation(name).filter(|_| name.schema.is_none())?;
+    let with_schema = |name: RelationName<'_>| {
+        let table = match name {
+            RelationName::From { name, .. } => editor.find_relation(name).filter(|_| name.schema.is_none())?,
+            RelationName::Literal(text) => editor.find_literal(text)?,
+        };
         Some(qualified(editor, &table))
     };
     let settled = text::settle(definition, &query, editor.stars(definition, &query)?, with_schema);
@@ -148,30 +151,28 @@ fn qualified(editor: &Editor<'_>, table: &TableDescriptor) -> String {
     format!("{}.{}", quote_ident(editor.schema_name(table.schema)), quote_ident(&table.name))
 }
 
-/// The relations that the query names, and the columns of them that its plan reads.
-fn dependencies(editor: &Editor<'_>, plan: &Plan, query: &Query) -> Vec<Dependency> {
+/// The relations that the query names, and those of their columns that it may use.
+fn dependencies(editor: &Editor<'_>, query: &Query) -> Vec<Dependency> {
+    let mentions = Mentions::of(query);
+    let is_stored = |table: &Table| !matches!(table.kind, RelationKind::Virtual);
     let mut found = BTreeSet::new();
-    let mut named = Vec::new();
-    walk::relations(query, &mut |name| named.extend(editor.find_relation(name)));
-    for table in named.iter().filter(|table| !matches!(table.kind, RelationKind::Virtual)) {
+    for table in mentions.literals.iter().filter_map(|text| editor.find_literal(text)).filter(is_stored) {
         found.insert(Dependency { object: table.oid, column: None });
     }
-    scanned_columns(plan, &mut |table, column| {
-        if named.iter().any(|named| named.oid == table) {
-            found.insert(Dependency { object: table, column: Some(column) });
-        }
-    });
+    for (name, range) in &mentions.relations {
+        let Some(table) = editor.find_relation(name).filter(is_stored) else { continue };
+        found.insert(Dependency { object: table.oid, column: None });
+        let used = table.visible_columns().filter(|column| mentions.may_use(range, &column.name));
+        found.extend(used.map(|column| Dependency { object: table.oid, column: Some(column.id) }));
+    }
     found.into_iter().collect()
 }
 
-fn scanned_columns(plan: &Plan, found: &mut dyn FnMut(Oid, ColumnId)) {
-    if let Node::Scan(scan) = &plan.node
-        && !matches!(scan.table.kind, RelationKind::Virtual)
-    {
-        let own = scan.columns.iter().filter(|column| SystemColumn::of(**column).is_none());
-        own.for_each(|column| found(scan.table.oid, *column));
+fn query_of(view: &TableDescriptor) -> SqlResult<Query> {
+    match &view.kind {
+        RelationKind::View { definition, .. } => parse_query(definition),
+        _ => Err(SqlError::new("XX000", format!("\"{}\" is not a view", view.name))),
     }
-    plan.node.inputs().into_iter().for_each(|input| scanned_columns(input, found));
 }
 
 fn rely_on_all(editor: &mut Editor<'_>, kind: &RelationKind) {
@@ -207,9 +208,16 @@ fn rewrite_users(editor: &mut Editor<'_>, table: &Table, old_schema: &str, old_n
         let mut view = TableDescriptor::clone(&view);
         let RelationKind::View { definition, .. } = &mut view.kind else { continue };
         let query = parse_query(definition)?;
-        *definition = text::change_relations(definition, &query, |name| {
-            let is_it = name.name.text == old_name && name.schema.as_ref().is_some_and(|s| s.text == old_schema);
-            is_it.then(|| replacement.clone())
+        let keeps_name = old_name != table.name && Mentions::of(&query).needs_alias(old_name, &table.name);
+        let alias = if keeps_name { format!(" AS {}", quote_ident(old_name)) } else { String::new() };
+        *definition = text::change_relations(definition, &query, |name| match name {
+            RelationName::From { name, has_alias } => {
+                let is_it = name.name.text == old_name && name.schema.as_ref().is_some_and(|s| s.text == old_schema);
+                is_it.then(|| if has_alias { replacement.clone() } else { format!("{replacement}{alias}") })
+            }
+            RelationName::Literal(text) => {
+                split_name(text).is_ok_and(|parts| parts == [old_schema, old_name]).then(|| replacement.clone())
+            }
         });
         editor.save_table(view);
     }
@@ -226,14 +234,73 @@ fn user_of_column(editor: &Editor<'_>, table: Oid, column: ColumnId) -> Option<T
     users_of(editor, table).into_iter().find(uses)
 }
 
-/// The text of a view cannot follow every change of a column.
-pub(super) fn check_no_view_uses(editor: &Editor<'_>, table: &Table, column: ColumnId, what: &str) -> SqlResult<()> {
-    match user_of_column(editor, table.oid, column) {
-        Some(view) => Err(SqlError::not_supported(what)
-            .with_detail(format!("View \"{}\" uses it.", view.name))
-            .with_hint("Drop the view and create it again afterwards.")),
-        None => Ok(()),
+/// The text of a view cannot follow the renaming of a column, and must not come to mean that column by its new name.
+pub(super) fn check_column_rename(editor: &Editor<'_>, table: &Table, column: ColumnId, to: &str) -> SqlResult<()> {
+    let refusal = |detail: String| {
+        SqlError::not_supported("renaming a column that a view uses")
+            .with_detail(detail)
+            .with_hint("Drop the view and create it again afterwards.")
+    };
+    if let Some(view) = user_of_column(editor, table.oid, column) {
+        return Err(refusal(format!("View \"{}\" uses it.", view.name)));
     }
+    for view in users_of(editor, table.oid) {
+        if Mentions::of(&query_of(&view)?).is_captured_by(to) {
+            return Err(refusal(format!("View \"{}\" uses another column named \"{to}\".", view.name)));
+        }
+    }
+    Ok(())
+}
+
+/// Keeps a column that is about to be added from changing what views mean. Where its name could, the view reads the table
+/// through a subquery that lists the columns it has used so far.
+pub(super) fn hide_new_column(editor: &mut Editor<'_>, table: &TableDescriptor, column: &str) -> SqlResult<()> {
+    for view in users_of(editor, table.oid) {
+        let query = query_of(&view)?;
+        if !Mentions::of(&query).is_captured_by(column) {
+            continue;
+        }
+        let mut view = TableDescriptor::clone(&view);
+        let RelationKind::View { definition, depends_on } = &mut view.kind else { continue };
+        let is_used = |id| depends_on.contains(&Dependency { object: table.oid, column: Some(id) });
+        let used = table.visible_columns().filter(|column| is_used(column.id));
+        let names: Vec<String> = used.map(|column| quote_ident(&column.name)).collect();
+        let subquery = format!("(SELECT {} FROM {})", names.join(", "), qualified(editor, table));
+        *definition = text::change_relations(definition, &query, |name| {
+            let RelationName::From { name, has_alias } = name else { return None };
+            editor.find_relation(name).filter(|found| found.oid == table.oid)?;
+            Some(if has_alias { subquery.clone() } else { format!("{subquery} AS {}", quote_ident(&table.name)) })
+        });
+        // A subquery has no system columns and no primary key. A view that needs them stays as it is.
+        if parse_query(definition).and_then(|query| editor.bind_query(&query)).is_ok() {
+            editor.save_table(view);
+        }
+    }
+    Ok(())
+}
+
+/// Drops, or refuses to leave behind, the views that group by a primary key which has just been dropped.
+pub(super) fn drop_users_of_primary_key(
+    editor: &mut Editor<'_>,
+    table: &TableDescriptor,
+    constraint: &Name,
+    behavior: DropBehavior,
+) -> SqlResult<()> {
+    let mut broken = Vec::new();
+    for view in users_of(editor, table.oid) {
+        if editor.bind_query(&query_of(&view)?).is_err_and(|error| error.state() == "42803") {
+            broken.push(view);
+        }
+    }
+    let Some(first) = broken.first() else { return Ok(()) };
+    if behavior == DropBehavior::Restrict {
+        let constraint = format!("constraint {constraint} on table {}", table.name);
+        return Err(SqlError::new("2BP01", format!("cannot drop {constraint} because other objects depend on it"))
+            .with_detail(format!("view {} depends on {constraint}", first.name))
+            .with_hint("Use DROP ... CASCADE to drop the dependent objects too."));
+    }
+    let roots: Vec<Object> = broken.iter().map(|view| Object::Relation(view.oid)).collect();
+    drop::drop_all(editor, &roots, behavior)
 }
 
 pub(super) fn check_type_is_free(editor: &Editor<'_>, table: &Table, column: &ColumnDescriptor) -> SqlResult<()> {

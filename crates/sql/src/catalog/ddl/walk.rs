@@ -1,33 +1,66 @@
 //! Looking through a syntax tree for the columns and relations that it names.
 
 use crate::parse::ast::{
-    Cte, Expr, ExprKind, GroupItem, JoinConstraint, Name, ObjectName, Query, QueryBody, Select, Statement, Subscript,
-    TableRef,
+    Alias, At, Bound, Cte, Expr, ExprKind, GroupItem, JoinConstraint, JoinRef, Name, ObjectName, Query, QueryBody,
+    Select, Statement, Subscript, TableRef, WindowSpec,
 };
 
-/// Calls `found` with the column of each column reference. Queries inside are not entered: the expressions that the
+/// Calls `found` with an expression and all that it contains. Queries inside are not entered: the expressions that the
 /// catalog keeps for a table may not have any.
+pub(super) fn expressions(expr: &Expr, found: &mut dyn FnMut(&Expr)) {
+    found(expr);
+    each_child(expr, &mut |child| expressions(child, found));
+}
+
+/// Calls `found` with the column of each column reference.
 pub(super) fn column_names(expr: &Expr, found: &mut dyn FnMut(&Name)) {
-    if let ExprKind::Column(names) = &expr.kind
-        && let Some(name) = names.last()
-    {
-        found(name);
+    expressions(expr, &mut |expr| {
+        if let ExprKind::Column(names) = &expr.kind
+            && let Some(name) = names.last()
+        {
+            found(name);
+        }
+    });
+}
+
+/// The text and position of the literal in `'name'::regclass`, `nextval('name')`, `currval('name')` and `setval('name', …)`.
+pub(super) fn relation_literal(expr: &Expr) -> Option<(&str, At)> {
+    let literal: &Expr = match &expr.kind {
+        ExprKind::Cast(arg, ty) if ty.dimensions == 0 && ty.names.last()?.as_str() == "regclass" => arg,
+        ExprKind::Call(call) if matches!(call.name.last()?.as_str(), "nextval" | "currval" | "setval") => {
+            call.args.first()?
+        }
+        _ => return None,
+    };
+    match &literal.kind {
+        ExprKind::Text(text) => Some((text, literal.at)),
+        _ => None,
     }
-    each_child(expr, &mut |child| column_names(child, found));
 }
 
-/// Calls `found` with each name in a query that is a relation's, and not that of a WITH query around it.
-pub(super) fn relations(query: &Query, found: &mut dyn FnMut(&ObjectName)) {
-    Relations { ctes: Vec::new(), found }.query(query);
+/// A node of a query's syntax tree.
+pub(super) enum Part<'a> {
+    /// A name in FROM that is not that of a WITH query.
+    Relation {
+        name: &'a ObjectName,
+        alias: Option<&'a Alias>,
+    },
+    Join(&'a JoinRef),
+    Expr(&'a Expr),
 }
 
-struct Relations<'a> {
+/// Calls `found` with the parts of a query and of its subqueries.
+pub(super) fn query_parts(query: &Query, found: &mut dyn FnMut(Part<'_>)) {
+    Walker { ctes: Vec::new(), found }.query(query);
+}
+
+struct Walker<'a> {
     /// Names of WITH queries in scope, the innermost last.
     ctes: Vec<String>,
-    found: &'a mut dyn FnMut(&ObjectName),
+    found: &'a mut dyn FnMut(Part<'_>),
 }
 
-impl Relations<'_> {
+impl Walker<'_> {
     fn query(&mut self, query: &Query) {
         let outer = self.ctes.len();
         if let Some(with) = &query.with {
@@ -69,21 +102,27 @@ impl Relations<'_> {
         select.from.iter().for_each(|table| self.table(table));
         select.targets.iter().for_each(|target| self.expr(&target.expr));
         select.filter.iter().chain(&select.having).for_each(|expr| self.expr(expr));
-        for item in &select.group_by {
-            if let GroupItem::Expr(expr) = item {
-                self.expr(expr);
-            }
-        }
+        select.group_by.iter().for_each(|item| self.group_item(item));
+        select.windows.iter().for_each(|(_, window)| window_children(window, &mut |expr| self.expr(expr)));
         if let crate::parse::ast::Distinctness::On(list) = &select.distinct {
             list.iter().for_each(|expr| self.expr(expr));
         }
     }
 
+    fn group_item(&mut self, item: &GroupItem) {
+        match item {
+            GroupItem::Expr(expr) => self.expr(expr),
+            GroupItem::Empty => {}
+            GroupItem::Rollup(list, _) | GroupItem::Cube(list, _) => list.iter().for_each(|expr| self.expr(expr)),
+            GroupItem::Sets(items, _) => items.iter().for_each(|item| self.group_item(item)),
+        }
+    }
+
     fn table(&mut self, table: &TableRef) {
         match table {
-            TableRef::Relation { name, .. } => {
+            TableRef::Relation { name, alias, .. } => {
                 if name.schema.is_some() || !self.ctes.contains(&name.name.text) {
-                    (self.found)(name);
+                    (self.found)(Part::Relation { name, alias: alias.as_ref() });
                 }
             }
             TableRef::Query { query, .. } => self.query(query),
@@ -91,6 +130,7 @@ impl Relations<'_> {
                 functions.calls.iter().flat_map(|function| &function.call.args).for_each(|expr| self.expr(expr));
             }
             TableRef::Join(join) => {
+                (self.found)(Part::Join(join));
                 self.table(&join.left);
                 self.table(&join.right);
                 if let JoinConstraint::On(condition) = &join.constraint {
@@ -101,12 +141,22 @@ impl Relations<'_> {
     }
 
     fn expr(&mut self, expr: &Expr) {
+        (self.found)(Part::Expr(expr));
         match &expr.kind {
             ExprKind::Exists(query) | ExprKind::Subquery(query) | ExprKind::ArrayQuery(query) => self.query(query),
             ExprKind::InQuery { query, .. } | ExprKind::AnyQuery { query, .. } => self.query(query),
             _ => {}
         }
         each_child(expr, &mut |child| self.expr(child));
+    }
+}
+
+fn window_children(window: &WindowSpec, visit: &mut dyn FnMut(&Expr)) {
+    window.partition_by.iter().chain(window.order_by.iter().map(|item| &item.expr)).for_each(&mut *visit);
+    for bound in window.frame.iter().flat_map(|frame| std::iter::once(&frame.start).chain(&frame.end)) {
+        if let Bound::Preceding(offset) | Bound::Following(offset) = bound {
+            visit(offset);
+        }
     }
 }
 
@@ -184,7 +234,8 @@ fn each_child(expr: &Expr, visit: &mut dyn FnMut(&Expr)) {
         ExprKind::Call(call) => {
             call.args.iter().for_each(&mut *visit);
             call.order_by.iter().for_each(|item| visit(&item.expr));
-            call.filter.iter().for_each(visit);
+            call.filter.iter().for_each(&mut *visit);
+            call.over.iter().for_each(|window| window_children(window, visit));
         }
         ExprKind::NullIf(pair) => {
             visit(&pair.0);

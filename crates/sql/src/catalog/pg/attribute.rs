@@ -73,7 +73,7 @@ fn attribute(relation: &VirtualRelation, of: Oid, attnum: i16, column: &ColumnDe
         attisdropped: column.dropped,
         attislocal: true,
         attinhcount: 0,
-        attcollation: entry.map_or(Oid(0), |entry| entry.collation),
+        attcollation: column.collation_oid(),
         attmissingval: missing.map(|text| array(SqlType::TEXT, vec![Datum::text(text.as_str())])),
     }
 }

@@ -5,7 +5,7 @@ use expr::{Datum, Oid, Row, SqlType};
 use super::relations::{self, VirtualRelation};
 use super::row::{Equal, array, row};
 use super::{VirtualContext, acl_name};
-use crate::catalog::{IndexDescriptor, Named, RelationKind, SchemaDescriptor, Table, TableDescriptor};
+use crate::catalog::{IndexDescriptor, Named, RelationKind, ReplicaIdentity, SchemaDescriptor, Table, TableDescriptor};
 
 /// Access methods.
 const HEAP: Oid = Oid(2);
@@ -84,7 +84,7 @@ fn relation(pg_class: &VirtualRelation, table: &TableDescriptor) -> Row {
         relrowsecurity: false,
         relforcerowsecurity: false,
         relispopulated: true,
-        relreplident: if kind == 'r' && builtin.is_none() { 'd' } else { 'n' },
+        relreplident: if kind == 'r' && builtin.is_none() { replica_identity(table) } else { 'n' },
         relispartition: false,
         relrewrite: Oid(0),
         relfrozenxid: Oid(0),
@@ -169,5 +169,14 @@ pub(super) fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> 
     match equal.oid("seqrelid") {
         Some(oid) => cx.catalog.table(oid).and_then(make).into_iter().collect(),
         None => cx.own_relations().into_iter().filter_map(make).collect(),
+    }
+}
+
+fn replica_identity(table: &TableDescriptor) -> char {
+    match table.replica_identity {
+        None => 'd',
+        Some(ReplicaIdentity::Nothing) => 'n',
+        Some(ReplicaIdentity::Full) => 'f',
+        Some(ReplicaIdentity::Index) => 'i',
     }
 }

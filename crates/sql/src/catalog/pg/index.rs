@@ -46,9 +46,9 @@ fn one(pg_index: &VirtualRelation, table: &TableDescriptor, index: &IndexDescrip
         indcheckxmin: index.state == IndexState::Newer,
         indisready: true,
         indislive: true,
-        indisreplident: false,
+        indisreplident: table.replica_index == Some(index.oid),
         indkey: Int2Vector(attnums),
-        indcollation: OidVector(types().map(|ty| ty.entry().map_or(Oid(0), |entry| entry.collation)).collect()),
+        indcollation: OidVector(index.columns.iter().map(|key| table.column(key.column).map_or(Oid(0), |column| column.collation_oid())).collect()),
         indclass: OidVector(types().map(operator_class).collect()),
         indoption: Int2Vector(index.columns.iter().map(|key| option(key.descending, key.nulls_first)).collect()),
     }

@@ -26,6 +26,7 @@ pub enum Ddl {
     OwnerTo { object: ObjectReference, owner: RoleName },
     Drop(DropObjects),
     Truncate(Truncate),
+    Reindex(Reindex),
     Comment { object: ObjectReference, text: Option<String> },
     Grant(Grant),
     RefreshMaterializedView { name: ObjectName, concurrently: bool, with_data: bool },
@@ -48,6 +49,13 @@ pub struct CreateTable {
     pub inherits: Vec<ObjectName>,
     /// `PARTITION BY …`, `PARTITION OF …`, `OF type`: not supported; what it was.
     pub unsupported: Option<&'static str>,
+    pub storage: TableStorage,
+}
+
+/// The clauses that follow the columns of a new table.
+#[derive(Clone, Debug, Default)]
+pub struct TableStorage {
+    pub access_method: Option<Name>,
     /// `WITH (…)`
     pub options: Vec<Setting>,
     pub on_commit: Option<OnCommit>,
@@ -65,7 +73,14 @@ pub enum OnCommit {
 pub enum TableElement {
     Column(ColumnDefinition),
     Constraint(TableConstraint),
-    Like { table: ObjectName, including: Vec<String>, excluding: Vec<String> },
+    Like { table: ObjectName, options: Vec<LikeOption> },
+}
+
+/// `INCLUDING property` or `EXCLUDING property`.
+#[derive(Clone, Debug)]
+pub struct LikeOption {
+    pub including: bool,
+    pub property: String,
 }
 
 #[derive(Clone, Debug)]
@@ -80,6 +95,8 @@ pub struct ColumnDefinition {
 pub struct ColumnConstraint {
     pub name: Option<Name>,
     pub kind: ColumnConstraintKind,
+    /// `USING INDEX TABLESPACE`
+    pub tablespace: Option<Name>,
     pub deferral: Deferral,
     pub at: At,
 }
@@ -116,6 +133,8 @@ pub struct References {
 pub struct TableConstraint {
     pub name: Option<Name>,
     pub kind: TableConstraintKind,
+    /// `USING INDEX TABLESPACE`
+    pub tablespace: Option<Name>,
     pub deferral: Deferral,
     pub not_valid: bool,
     pub at: At,
@@ -138,8 +157,7 @@ pub struct CreateTableAs {
     pub persistence: Persistence,
     pub materialized: bool,
     pub columns: Vec<Name>,
-    pub options: Vec<Setting>,
-    pub on_commit: Option<OnCommit>,
+    pub storage: TableStorage,
     pub query: SourceQuery,
     pub with_data: bool,
 }
@@ -348,8 +366,11 @@ pub enum AlterTableAction {
     OwnerTo(RoleName),
     SetTablespace(Name),
     SetLogged(bool),
-    /// `CLUSTER ON`, `SET WITHOUT OIDS`, `REPLICA IDENTITY …`: nothing to do here.
-    NoEffect(&'static str),
+    SetAccessMethod(Name),
+    ClusterOn(Name),
+    /// `SET WITHOUT CLUSTER` and `SET WITHOUT OIDS`, which hold for every table.
+    SetWithout,
+    ReplicaIdentity(ReplicaIdentityClause),
     NotSupported(&'static str),
     /// `SPLIT AT VALUES (…), (…)`: cuts the table's range at these keys.
     SplitAt(Vec<Vec<Expr>>),
@@ -381,8 +402,41 @@ pub enum ColumnChange {
     DropExpression {
         if_exists: bool,
     },
-    /// `SET STATISTICS`, `SET STORAGE`, `SET (…)`, `SET COMPRESSION`: nothing to do here.
-    NoEffect(&'static str),
+    Hint(ColumnHint),
+}
+
+/// Advice on how to store or analyze a column.
+#[derive(Clone, Debug)]
+pub enum ColumnHint {
+    Statistics(i64),
+    Storage(Name),
+    Compression(Name),
+    Options(Vec<Setting>),
+    ResetOptions,
+}
+
+#[derive(Clone, Debug)]
+pub enum ReplicaIdentityClause {
+    Default,
+    Full,
+    Nothing,
+    Index(Name),
+}
+
+#[derive(Clone, Debug)]
+pub struct Reindex {
+    pub kind: ReindexKind,
+    pub name: ObjectName,
+    pub concurrently: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReindexKind {
+    Index,
+    Table,
+    Schema,
+    Database,
+    System,
 }
 
 /// What a DROP, COMMENT, RENAME or ALTER … is about.

@@ -78,11 +78,6 @@ pub enum Utility {
         table: Option<ObjectName>,
         index: Option<Name>,
     },
-    Reindex {
-        kind: ReindexKind,
-        name: Option<ObjectName>,
-        concurrently: bool,
-    },
     /// No tables: all user tables of the database.
     CheckTable(Vec<ObjectName>),
     Checkpoint,
@@ -273,15 +268,6 @@ pub enum Discard {
 pub struct MaintenanceTarget {
     pub table: ObjectName,
     pub columns: Vec<Name>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReindexKind {
-    Index,
-    Table,
-    Schema,
-    Database,
-    System,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use txn::LockMode;
 
 use crate::SqlResult;
+use crate::catalog::ddl::foreign_keys_on;
 use crate::catalog::{Catalog, RelationKind, Table};
 use crate::parse::ast::{
-    AlterTableAction, ColumnConstraintKind, ColumnDefinition, Ddl, DropBehavior, ObjectKind, ObjectName,
-    TableConstraint, TableConstraintKind, TableElement,
+    AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DropBehavior, ObjectKind, ObjectName,
+    ReindexKind, TableConstraint, TableConstraintKind, TableElement,
 };
 use crate::session::Session;
 use crate::session::block::Open;
@@ -51,7 +52,7 @@ impl Session {
         Ok(catalog)
     }
 
-    /// Tables that lose their rows without being named.
+    /// Tables that the statement affects without naming them.
     fn reached_by_cascade(&self, statement: &Ddl, catalog: &Arc<Catalog>) -> Vec<Table> {
         match statement {
             Ddl::Truncate(truncate) if truncate.behavior == DropBehavior::Cascade => {
@@ -74,6 +75,28 @@ impl Session {
                 let relations =
                     drop.names.iter().filter_map(schema).flat_map(|schema| catalog.relations_in(schema.oid));
                 relations.filter(|table| matches!(table.kind, RelationKind::Table { .. })).cloned().collect()
+            }
+            Ddl::AlterTable(alter) => {
+                let Some(table) = self.table_behind(catalog, &alter.name) else { return Vec::new() };
+                let retyped = alter.actions.iter().filter_map(|action| match action {
+                    AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } => {
+                        table.column_named(name.as_str())
+                    }
+                    _ => None,
+                });
+                // The foreign keys on such a column are validated again, so their other ends must not change.
+                let keys = retyped.flat_map(|column| foreign_keys_on(catalog, &table, column.id));
+                let ends = keys.flat_map(|(child, key)| [child.oid, key.target]).filter(|oid| *oid != table.oid);
+                ends.filter_map(|oid| catalog.table(oid).cloned()).collect()
+            }
+            Ddl::Reindex(reindex) => {
+                let database = self.state.database.oid;
+                let relations = match (reindex.kind, catalog.schema(database, reindex.name.name.as_str())) {
+                    (ReindexKind::Schema, Some(schema)) => catalog.relations_in(schema.oid),
+                    (ReindexKind::Database, _) => catalog.relations(database),
+                    _ => Vec::new(),
+                };
+                relations.into_iter().filter(|table| table.indexes.len() > 1).cloned().collect()
             }
             _ => Vec::new(),
         }
@@ -122,6 +145,9 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
             found(&object.name, CHANGE);
         }
         Ddl::Drop(drop) if is_of_table(drop.kind) => drop.names.iter().for_each(|name| found(name, CHANGE)),
+        Ddl::Reindex(reindex) if matches!(reindex.kind, ReindexKind::Index | ReindexKind::Table) => {
+            found(&reindex.name, LockMode::TableShare);
+        }
         Ddl::Truncate(truncate) => truncate.tables.iter().for_each(|name| found(name, CHANGE)),
         _ => {}
     }

@@ -38,13 +38,6 @@ impl Session {
                 self.find_tables(table.iter().cloned().collect(), limit).await?;
                 done("CLUSTER")
             }
-            // Indexes are kept in order by construction.
-            Utility::Reindex { concurrently, .. } => {
-                if *concurrently {
-                    self.forbid_block_here("REINDEX CONCURRENTLY", place)?;
-                }
-                done("REINDEX")
-            }
             Utility::CheckTable(names) => {
                 self.check_tables(names, limit).await?;
                 done("CHECK TABLE")

@@ -1,0 +1,111 @@
+//! CHECK TABLE finds damage that is planted below the SQL layer, and REINDEX repairs a damaged index.
+
+use bytes::Bytes;
+use expr::{Datum, rows};
+use keyspace::{FIRST_USER_TABLE, Key, NodeId, Span, encoding};
+use sql::SqlError;
+use txn::{KeyValue, ScanSpec, TxnOptions, Visible};
+
+use crate::support::{block_on, cluster, connect, run};
+
+const SCHEMA: &str = "
+    CREATE TABLE part (
+        id int PRIMARY KEY,
+        code int UNIQUE,
+        name varchar(4) NOT NULL,
+        stock int CHECK (stock >= 0),
+        parent int REFERENCES part
+    );
+    CREATE INDEX ON part (id, code) INCLUDE (stock);
+    INSERT INTO part VALUES (1, 10, 'bolt', 5, NULL), (2, 20, 'nut', 5, 1)";
+
+/// The positions of the two secondary indexes among the stored entries, which begin with the two rows.
+const UNIQUE_INDEX: usize = 2;
+const COVERING_INDEX: usize = 4;
+
+type Writes = Vec<(Key, Option<Bytes>)>;
+
+/// The stored value of the second row, with one column replaced. Column ids count from 1.
+fn second_row_with(column: u32, value: Datum) -> Option<Bytes> {
+    let original = [Datum::Int4(20), Datum::text("nut"), Datum::Int4(5), Datum::Int4(1)];
+    let mut out = Vec::new();
+    rows::start(&mut out);
+    for (id, original) in (2..).zip(&original) {
+        rows::put_column(&mut out, id, if id == column { &value } else { original });
+    }
+    Some(out.into())
+}
+
+/// Applies the writes that `damage` derives from the table's six entries. Returns the error of CHECK TABLE, and whether
+/// the table is sound after REINDEX.
+fn check_after(damage: impl FnOnce(&[KeyValue]) -> Writes) -> (SqlError, bool) {
+    block_on(async {
+        let (server, below) = cluster(Vec::new()).await;
+        let mut session = connect(&server).await;
+        run(&mut session, SCHEMA).await.unwrap();
+        assert_eq!(run(&mut session, "CHECK TABLE part").await.unwrap().tags, ["CHECK TABLE"]);
+
+        let prefix = |table: u64| {
+            let mut key = Vec::new();
+            encoding::put_uint(&mut key, table);
+            Key::from(key)
+        };
+        let span = Span::new(prefix(FIRST_USER_TABLE.0), prefix(u64::from(u32::MAX)));
+        let visible = Visible::Everything;
+        let spec = ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, visible, untracked: false };
+        let txn = below.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
+        let entries = txn.scan(spec).next_page().await.unwrap();
+        assert_eq!(entries.len(), 6);
+        for (key, value) in damage(&entries) {
+            txn.put(key, value, true).unwrap();
+        }
+        txn.commit().await.unwrap();
+
+        let error = run(&mut session, "CHECK TABLE").await.err().expect("the damage is found");
+        (error, run(&mut session, "REINDEX TABLE part; CHECK TABLE part").await.is_ok())
+    })
+}
+
+#[test]
+fn damaged_rows_are_found() {
+    let cases = [
+        (Some(Bytes::from_static(b"\xff")), "cannot be decoded", "(id)=(2)"),
+        (second_row_with(4, Datum::Int8(5)), "\"stock\" that is not of type integer", "(id)=(2)"),
+        (second_row_with(3, Datum::text("washer")), "\"name\" that is not of type character varying(4)", "(id)=(2)"),
+        (second_row_with(3, Datum::Null), "not-null column \"name\"", "(id)=(2)"),
+        (second_row_with(4, Datum::Int4(-1)), "check constraint \"part_stock_check\"", "(id)=(2)"),
+        (second_row_with(2, Datum::Int4(10)), "unique index \"part_code_key\"", "(id)=(2)"),
+        (second_row_with(5, Datum::Int4(7)), "foreign key constraint \"part_parent_fkey\"", "(parent)=(7)"),
+    ];
+    for (value, message, key) in cases {
+        let (error, is_repaired) = check_after(|entries| vec![(entries[1].key.clone(), value)]);
+        assert_eq!(error.state(), "XX001", "{error}");
+        assert!(error.0.message.contains(message), "{error}");
+        assert!(error.0.detail.as_ref().is_some_and(|detail| detail.contains(key)), "{:?}", error.0.detail);
+        assert!(!is_repaired, "{error}");
+    }
+}
+
+#[test]
+fn damaged_indexes_are_found_and_rebuilt() {
+    let expect = |(error, is_repaired): (SqlError, bool), message: &str, detail: &str| {
+        assert_eq!((error.state(), error.0.message.as_str()), ("XX002", message));
+        assert_eq!(error.0.detail.as_deref(), Some(detail));
+        assert!(is_repaired, "{error}");
+    };
+    expect(
+        check_after(|entries| vec![(entries[UNIQUE_INDEX].key.clone(), None)]),
+        "index \"part_code_key\" of table \"part\" has no entry for a row",
+        "Key (id)=(1).",
+    );
+    expect(
+        check_after(|entries| vec![(entries[1].key.clone(), second_row_with(4, Datum::Int4(6)))]),
+        "index \"part_id_code_stock_idx\" of table \"part\" has a wrong entry for a row",
+        "Key (id)=(2).",
+    );
+    expect(
+        check_after(|entries| vec![(entries[1].key.clone(), None), (entries[COVERING_INDEX + 1].key.clone(), None)]),
+        "index \"part_code_key\" of table \"part\" has an entry that matches no row",
+        "Key (code)=(20).",
+    );
+}
