@@ -37,6 +37,7 @@
 mod bounds;
 mod checksum;
 mod codec;
+mod deleted;
 mod garbage;
 mod intent;
 mod read;
@@ -47,12 +48,13 @@ mod transfer;
 mod version;
 
 pub use checksum::checksum;
+pub use deleted::DeletedRun;
 pub use garbage::{Collected, CollectedRecords, clear_versions, collect_records, collect_versions};
 pub use intent::{Intent, Intents, get_intent, intents_of, put_intent, remove_intent, resolve_intent};
 pub use read::{changed_in, get, get_now, is_vacant, key_changed_since, newest, version_by_writer};
 pub use record::{Record, get_record, put_record, records, remove_record};
-pub use scan::{Direction, Limits, Rest, Row, Scan, Visit, scan};
+pub use scan::{Direction, Limits, Row, Scan, Visit, scan, scan_parts};
 pub use size::{Measured, approximate_bytes, highest_number, measure, row_at};
 pub use storage::{Error, Result};
 pub use transfer::{Cursor, clear_span, export_chunk, import_chunk};
-pub use version::{Version, VersionHead, put_version, remove_version};
+pub use version::{Version, VersionHead, put_version, remove_version, written_rows};

@@ -55,6 +55,7 @@ pub fn changed_in(
     }
     let mut iter = snapshot.iter(Family::Data, &span.start, &entries_end(&span.end));
     iter.seek(&span.start)?;
+    let mut passed = Vec::new();
     while iter.valid() {
         let (key, at) = split_data_key(iter.key())?;
         if key >= &span.end[..] {
@@ -69,7 +70,13 @@ pub fn changed_in(
         } else if at > from {
             return Ok(Some((key.into(), decode_head(at, iter.value())?)));
         } else {
-            iter.next()?; // mostly the only version of its key
+            // Most keys have one version, so a step is tried before a seek.
+            passed.clear();
+            passed.extend_from_slice(key);
+            iter.next()?;
+            if iter.valid() && split_data_key(iter.key())?.0 == passed {
+                iter.seek(&after_entries(&passed))?;
+            }
         }
     }
     Ok(None)

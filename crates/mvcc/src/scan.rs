@@ -7,6 +7,7 @@ use keyspace::{Key, Span, Timestamp, TxnId};
 use storage::{Family, Iter, SUFFIX_LEN, Snapshot};
 
 use crate::bounds::{after_entries, entries_end};
+use crate::deleted::{DeletedRun, RunFinder};
 use crate::version::{HEADER_LEN, data_key, decode_head, split_data_key};
 use crate::{Error, Result, VersionHead};
 
@@ -53,29 +54,55 @@ pub fn scan<E: From<Error>>(
     at: Timestamp,
     direction: Direction,
     limits: Limits,
-    mut visit: impl FnMut(Row<'_>) -> std::result::Result<Visit, E>,
+    visit: impl FnMut(Row<'_>) -> std::result::Result<Visit, E>,
 ) -> std::result::Result<Option<Span>, E> {
-    let mut scan = Scan::new(snapshot, span.clone(), at, direction);
-    let (mut rows, mut bytes) = (0, 0);
-    while let Some(row) = scan.next()? {
-        match visit(row)? {
-            Visit::Drop => {}
-            Visit::StopBefore => return Ok(Some(scan.rest(Rest::WithRow))),
-            Visit::Take { bytes: taken } => {
-                rows += 1;
-                bytes += taken;
-                if (limits.rows > 0 && rows >= limits.rows) || (limits.bytes > 0 && bytes >= limits.bytes) {
-                    return Ok(Some(scan.rest(Rest::WithoutRow)).filter(|rest| !rest.is_empty()));
-                }
-            }
-        }
+    let (rest, _runs) = scan_parts(snapshot, span, vec![span.clone()], at, direction, limits, visit)?;
+    Ok(rest)
+}
+
+/// [`scan`] for a caller that knows that all rows of `span` lie in `parts`, which are in key order. Also returns the runs of
+/// deleted keys that the scan stepped over.
+pub fn scan_parts<E: From<Error>>(
+    snapshot: &dyn Snapshot,
+    span: &Span,
+    mut parts: Vec<Span>,
+    at: Timestamp,
+    direction: Direction,
+    limits: Limits,
+    mut visit: impl FnMut(Row<'_>) -> std::result::Result<Visit, E>,
+) -> std::result::Result<(Option<Span>, Vec<DeletedRun>), E> {
+    if direction == Direction::Reverse {
+        parts.reverse();
     }
-    Ok(None)
+    let (mut rows, mut bytes, mut runs) = (0, 0, Vec::new());
+    for part in parts {
+        let is_hole = span.start < part.start && part.end < span.end;
+        let mut scan = Scan::new(snapshot, part, at, direction);
+        while let Some(row) = scan.next()? {
+            let rest = match visit(row)? {
+                Visit::Drop => continue,
+                Visit::StopBefore => Rest::WithRow,
+                Visit::Take { bytes: taken } => {
+                    rows += 1;
+                    bytes += taken;
+                    if (limits.rows == 0 || rows < limits.rows) && (limits.bytes == 0 || bytes < limits.bytes) {
+                        continue;
+                    }
+                    Rest::WithoutRow
+                }
+            };
+            runs.append(&mut scan.finder.runs);
+            return Ok((Some(scan.rest(span, rest)).filter(|rest| !rest.is_empty()), runs));
+        }
+        scan.finder.finish(&scan.span, direction, is_hole);
+        runs.append(&mut scan.finder.runs);
+    }
+    Ok((None, runs))
 }
 
 /// Does the rest of a scan include the row it stands on?
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rest {
+enum Rest {
     WithRow,
     WithoutRow,
 }
@@ -92,13 +119,15 @@ pub struct Scan<'s> {
     /// The stored version, in reverse: it is found out only behind it that it was the newest.
     stored: Vec<u8>,
     head: VersionHead,
+    finder: RunFinder,
 }
 
 impl<'s> Scan<'s> {
     pub fn new(snapshot: &'s dyn Snapshot, span: Span, at: Timestamp, direction: Direction) -> Scan<'s> {
         let iter = snapshot.iter(Family::Data, &span.start, &entries_end(&span.end));
         let head = VersionHead { at, writer: TxnId::default(), deleted: false, changes_key: false };
-        Scan { iter, span, at, direction, started: false, key: Vec::new(), stored: Vec::new(), head }
+        let finder = RunFinder::default();
+        Scan { iter, span, at, direction, started: false, key: Vec::new(), stored: Vec::new(), head, finder }
     }
 
     /// The next row, until there is none. Not to be called again after an error.
@@ -118,14 +147,23 @@ impl<'s> Scan<'s> {
         Ok(Some(Row { key: &self.key, value: &stored[HEADER_LEN..], at: self.head.at, writer: self.head.writer }))
     }
 
-    /// What is left of the span, seen from the row that was lent last.
-    pub fn rest(&self, rest: Rest) -> Span {
+    /// What is left of `span`, seen from the row that was lent last.
+    fn rest(&self, span: &Span, rest: Rest) -> Span {
         let here = Key::from(&self.key[..]);
         match (self.direction, rest) {
-            (Direction::Forward, Rest::WithRow) => Span::new(here, self.span.end.clone()),
-            (Direction::Forward, Rest::WithoutRow) => Span::new(here.successor(), self.span.end.clone()),
-            (Direction::Reverse, Rest::WithRow) => Span::new(self.span.start.clone(), here.successor()),
-            (Direction::Reverse, Rest::WithoutRow) => Span::new(self.span.start.clone(), here),
+            (Direction::Forward, Rest::WithRow) => Span::new(here, span.end.clone()),
+            (Direction::Forward, Rest::WithoutRow) => Span::new(here.successor(), span.end.clone()),
+            (Direction::Reverse, Rest::WithRow) => Span::new(span.start.clone(), here.successor()),
+            (Direction::Reverse, Rest::WithoutRow) => Span::new(span.start.clone(), here),
+        }
+    }
+
+    /// `is_deleted`: the newest version of the current key is the deletion in `head`.
+    fn note_key(&mut self, is_deleted: bool) {
+        if is_deleted {
+            self.finder.note_deleted(&self.key, self.head.at);
+        } else {
+            self.finder.note_row(&self.span, self.direction);
         }
     }
 
@@ -136,19 +174,24 @@ impl<'s> Scan<'s> {
             self.started = true;
             self.iter.seek(&self.span.start)?;
         }
+        let mut has_skipped_versions = false;
         while self.iter.valid() {
             let (key, at) = split_data_key(self.iter.key())?;
             if key >= &self.span.end[..] {
                 return Ok(false);
             }
+            let is_newest = !std::mem::take(&mut has_skipped_versions) || key != self.key;
             self.key.clear();
             self.key.extend_from_slice(key);
             if self.key[..] < self.span.start[..] {
                 self.skip_key()?;
             } else if at > self.at {
+                self.note_key(false);
                 self.skip_invisible()?;
+                has_skipped_versions = true;
             } else {
                 self.head = decode_head(at, self.iter.value())?;
+                self.note_key(is_newest && self.head.deleted);
                 if !self.head.deleted {
                     return Ok(true);
                 }
@@ -197,7 +240,8 @@ impl<'s> Scan<'s> {
             self.key.clear();
             self.key.extend_from_slice(key);
             let found = self.collect_visible()?;
-            self.leave_key_in_reverse()?;
+            let has_newer = self.leave_key_in_reverse()?;
+            self.note_key(found && !has_newer && self.head.deleted);
             if found && !self.head.deleted {
                 return Ok(true);
             }
@@ -247,17 +291,24 @@ impl<'s> Scan<'s> {
         Ok(())
     }
 
-    fn leave_key_in_reverse(&mut self) -> Result<()> {
+    /// Returns true if the key has a version that is too new.
+    fn leave_key_in_reverse(&mut self) -> Result<bool> {
+        let mut has_newer = false;
         for _ in 0..STEPS_MAX {
-            if !self.iter.valid() || split_data_key(self.iter.key())?.0 != self.key {
-                return Ok(());
+            if !self.iter.valid() {
+                return Ok(has_newer);
             }
+            let (key, at) = split_data_key(self.iter.key())?;
+            if key != self.key {
+                return Ok(has_newer);
+            }
+            has_newer |= at > self.at;
             self.iter.prev()?;
         }
         if self.iter.valid() && split_data_key(self.iter.key())?.0 == self.key {
             let before_newest = [&self.key[..], &[0; SUFFIX_LEN]].concat();
             self.iter.seek_for_prev(&before_newest)?;
         }
-        Ok(())
+        Ok(has_newer)
     }
 }

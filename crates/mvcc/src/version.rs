@@ -1,8 +1,8 @@
 //! One committed version of a key: `key ++ !timestamp` → format, flags, writer, value.
 
 use bytes::Bytes;
-use keyspace::{Timestamp, TxnId};
-use storage::{Batch, Family, SUFFIX_LEN};
+use keyspace::{Key, Timestamp, TxnId};
+use storage::{Batch, Family, Operation, SUFFIX_LEN};
 
 use crate::codec::Reader;
 use crate::{Error, Result};
@@ -55,6 +55,17 @@ pub fn put_version(
 /// Removes one version, as if it had never been.
 pub fn remove_version(batch: &mut Batch, key: &[u8], at: Timestamp) {
     batch.delete(Family::Data, data_key(key, at));
+}
+
+/// The keys at which `batch` writes a version that is not a deletion.
+pub fn written_rows(batch: &Batch) -> Vec<Key> {
+    let row = |operation: &Operation| match operation {
+        Operation::Put { family: Family::Data, key, value } if value[1] & DELETED == 0 => {
+            Some(Key(key.slice(..key.len() - SUFFIX_LEN)))
+        }
+        _ => None,
+    };
+    batch.operations().iter().filter_map(row).collect()
 }
 
 pub fn data_key(key: &[u8], at: Timestamp) -> Vec<u8> {

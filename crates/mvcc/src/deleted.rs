@@ -1,0 +1,78 @@
+//! Runs of deleted keys that a scan steps over. The caller may remember them, so that later scans can jump.
+
+use keyspace::{Key, Span, Timestamp};
+
+use crate::Direction;
+
+/// A shorter run is cheaper to step over than to remember.
+const RUN_KEYS_MIN: u64 = 16;
+
+/// A span in which the newest version of every key is a deletion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeletedRun {
+    pub span: Span,
+    /// The part of `span` from the first deleted key to the last.
+    pub deleted: Span,
+    /// The timestamp of the newest deletion. No row of `span` is visible at or above it.
+    pub since: Timestamp,
+    pub keys: u64,
+}
+
+/// Finds the runs in one scan of one span.
+#[derive(Default)]
+pub(crate) struct RunFinder {
+    /// The first and the last key of the current run, in scan order.
+    first: Vec<u8>,
+    last: Vec<u8>,
+    keys: u64,
+    since: Timestamp,
+    /// True once the scan has passed a key that is not deleted.
+    has_met_row: bool,
+    pub runs: Vec<DeletedRun>,
+}
+
+impl RunFinder {
+    /// The newest version of `key` is a deletion at `at`.
+    pub fn note_deleted(&mut self, key: &[u8], at: Timestamp) {
+        if self.keys == 0 {
+            key.clone_into(&mut self.first);
+        }
+        key.clone_into(&mut self.last);
+        self.keys += 1;
+        self.since = self.since.max(at);
+    }
+
+    /// The scan of `scanned` has met a key that is not known to be deleted.
+    pub fn note_row(&mut self, scanned: &Span, direction: Direction) {
+        if self.keys >= RUN_KEYS_MIN {
+            self.push_run(scanned, direction, false);
+        }
+        (self.keys, self.since, self.has_met_row) = (0, Timestamp::ZERO, true);
+    }
+
+    /// The scan has reached the end of `scanned`. A hole between two known runs is reported however few keys it has, so
+    /// that the three can become one.
+    pub fn finish(&mut self, scanned: &Span, direction: Direction, is_hole: bool) {
+        if self.keys >= RUN_KEYS_MIN || (is_hole && !self.has_met_row) {
+            self.push_run(scanned, direction, true);
+        }
+    }
+
+    /// A run extends to the bounds of the scan where no row is in between: the engine may have tombstones of its own there.
+    fn push_run(&mut self, scanned: &Span, direction: Direction, reaches_end: bool) {
+        let reaches_start = !self.has_met_row;
+        let ((low, extends_down), (high, extends_up)) = match direction {
+            Direction::Forward => ((&self.first, reaches_start), (&self.last, reaches_end)),
+            Direction::Reverse => ((&self.last, reaches_end), (&self.first, reaches_start)),
+        };
+        // Copies: the bounds may be slices of a large network buffer, and runs are kept for long.
+        let scanned = Span::new(Key::from(&scanned.start[..]), Key::from(&scanned.end[..]));
+        let deleted = match self.keys {
+            0 => scanned.clone(),
+            _ => Span::new(Key::from(&low[..]), Key::from(&high[..]).successor()),
+        };
+        let start = if extends_down { scanned.start } else { deleted.start.clone() };
+        let end = if extends_up { scanned.end } else { deleted.end.clone() };
+        self.runs.push(DeletedRun { span: Span::new(start, end), deleted, since: self.since, keys: self.keys });
+    }
+}
