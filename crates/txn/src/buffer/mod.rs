@@ -58,6 +58,10 @@ const VERSION_BYTES: usize = 200;
 /// What is taken from the shared budget at once.
 const RESERVE_BYTES: usize = 64 << 10;
 
+/// What a buffer may hold without charging the shared budget. When others have used the budget up, small transactions
+/// still succeed and large ones do not spill after every write.
+const UNCHARGED_BYTES: usize = 1 << 20;
+
 pub(crate) struct Buffer {
     keys: BTreeMap<Key, Versions>,
     /// Every write in `keys` in order, to find quickly what a savepoint undoes.
@@ -160,8 +164,9 @@ impl Buffer {
     /// Spills if `bytes` more are too many.
     fn make_room(&mut self, bytes: usize) -> TxnResult<()> {
         let wanted = self.bytes + bytes;
-        let fits_limit = wanted <= self.limit_bytes || self.keys.is_empty();
-        if fits_limit && self.reserve(wanted).is_ok() {
+        let fits = wanted <= self.limit_bytes && self.reserve(wanted).is_ok();
+        // A single write is in memory already, whatever its size; the next one spills it.
+        if fits || self.keys.is_empty() {
             return Ok(());
         }
         let Some(scratch) = self.scratch.clone() else {
@@ -169,11 +174,11 @@ impl Buffer {
                 why: format!("the transaction's writes do not fit into {} bytes", self.limit_bytes),
             });
         };
-        self.spill(&*scratch)?;
-        self.reserve(bytes).map_err(|why| TxnError::OutOfMemory { why: why.to_string() })
+        self.spill(&*scratch)
     }
 
     fn reserve(&mut self, wanted: usize) -> Result<(), env::BudgetExceeded> {
+        let wanted = wanted.saturating_sub(UNCHARGED_BYTES);
         match &mut self.reserved {
             Some(reserved) if wanted > reserved.bytes() => {
                 let missing = wanted - reserved.bytes();
@@ -184,9 +189,6 @@ impl Buffer {
     }
 
     fn spill(&mut self, scratch: &dyn Scratch) -> TxnResult<()> {
-        if self.keys.is_empty() {
-            return Ok(());
-        }
         let run = Run::write(scratch, self.keys.len(), self.keys.iter())?;
         tracing::debug!(keys = run.keys, bytes = run.bytes, "a write buffer was written out");
         self.runs.push(run);

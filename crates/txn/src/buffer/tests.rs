@@ -158,9 +158,8 @@ fn without_room_and_without_scratch_it_says_so() {
     let mut alone = Buffer::new(1 << 30, None, Some(&budget));
     assert!(matches!(fill(&mut alone), Err(TxnError::OutOfMemory { .. })));
     assert!(budget.used_bytes() <= budget.limit_bytes());
-    // With a place to write to, a full budget spills; the other buffer keeps what it has.
+    // With a place to write to, a buffer goes on while another one holds the whole budget.
     let mut spills = Buffer::new(1 << 30, Some(Arc::new(MemoryScratch::default())), Some(&budget));
-    drop(alone);
     assert_eq!(fill(&mut spills), Ok(20_000));
-    assert!(!spills.runs.is_empty() && spills.bytes() < 1 << 20);
+    assert!((1..8).contains(&spills.runs()) && spills.bytes() < 2 << 20);
 }
