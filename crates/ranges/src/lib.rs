@@ -15,7 +15,7 @@
 //! * [`store`]: the face; [`evaluate`]: what requests mean, one file per kind.
 //! * [`replica`]: what a leader keeps in memory, shared by both sides: [`leadership`] (who may answer),
 //!   [`read_cache`] and [`announcements`] (the handshake of readers and writers), [`intents`], [`locks`],
-//!   [`records`]; and what a follower knows of the past it may read in: [`closed`].
+//!   [`records`], [`empty_spans`], [`sequences`]; and what a follower knows of the past it may read in: [`closed`].
 //! * `roll`: a line for each replica, for those who poll all of them.
 //! * [`log_loop`]: drives all replicas, persists, applies; [`consensus`]: raft behind a plain struct.
 //! * [`size`] and [`load`]: what splits are decided on; `consistency`: whether replicas are the same.
@@ -39,6 +39,7 @@ pub mod command;
 mod committed;
 pub mod consensus;
 mod consistency;
+pub mod empty_spans;
 pub mod evaluate;
 pub mod garbage;
 pub mod intents;
@@ -56,6 +57,7 @@ pub mod registers;
 pub mod replica;
 mod roll;
 pub mod room;
+pub mod sequences;
 pub mod size;
 pub mod state;
 pub mod store;

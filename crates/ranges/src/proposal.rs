@@ -10,6 +10,7 @@ use rpc::{KvError, KvResult};
 use tokio::sync::oneshot;
 
 use crate::announcements::Announced;
+use crate::empty_spans::PendingWrite;
 use crate::records::Latch;
 use crate::replica::Replica;
 
@@ -38,12 +39,15 @@ pub struct Held {
     pub latch: Option<Latch>,
     /// The transaction whose locks end with the application of the entry.
     pub ends: Option<(Arc<Replica>, TxnId)>,
+    /// Keeps scans from remembering the written keys as empty.
+    pub pending: Option<PendingWrite>,
 }
 
 impl Completion {
     /// The entry is applied.
     pub fn applied(self) {
-        let Held { announced, latch, ends } = self.held;
+        let Held { announced, latch, ends, pending } = self.held;
+        drop(pending);
         drop(announced);
         drop(latch);
         if let Some((replica, txn)) = ends {

@@ -17,6 +17,7 @@ use tokio::sync::{Notify, watch};
 use crate::announcements::Announcements;
 use crate::closed::ClosedPast;
 use crate::consistency::{Comparisons, LastChecksum};
+use crate::empty_spans::EmptySpans;
 use crate::intents::IntentIndex;
 use crate::leadership::{LeaderView, Leadership};
 use crate::load::Load;
@@ -25,6 +26,7 @@ use crate::merging::Merging;
 use crate::read_cache::ReadCache;
 use crate::records::Records;
 use crate::roll::Notice;
+use crate::sequences::Sequences;
 use crate::state::{Applied, Identity};
 
 /// See [`Store::marks`](crate::Store::marks).
@@ -51,6 +53,8 @@ pub struct Replica {
     pub intents: IntentIndex,
     pub locks: Locks,
     pub records: Arc<Records>,
+    pub empty_spans: Arc<EmptySpans>,
+    pub sequences: Sequences,
     pub load: Load,
     pub checksum: LastChecksum,
     pub comparisons: Comparisons,
@@ -87,6 +91,8 @@ impl Replica {
             intents: IntentIndex::default(),
             locks: Locks::new(env.clone(), range, deadlocks),
             records: Arc::default(),
+            empty_spans: Arc::default(),
+            sequences: Sequences::default(),
             load: Load::default(),
             checksum: LastChecksum::default(),
             comparisons: Comparisons::default(),
@@ -255,6 +261,7 @@ impl Replica {
         self.leadership.pause();
         self.locks.clear();
         self.records.clear();
+        self.empty_spans.clear();
         self.cache.collapse();
         self.load.forget_quiet();
     }

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use env::{Counter, Env, Gauge, Histogram, Metrics, Mono};
 use foldhash::fast::FixedState;
+use futures::future::join_all;
 use hashbrown::HashMap;
 use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Timestamp, TxnId};
 use parking_lot::{Mutex, RwLock};
@@ -23,6 +24,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::admission::Admission;
 use crate::committed::Committed;
 use crate::consensus::Timing;
+use crate::evaluate::sequence::write_back_all;
 use crate::leadership::LeaderView;
 use crate::locks::Deadlocks;
 use crate::log_loop::{Input, LogLoop, waiting_identity};
@@ -466,6 +468,9 @@ impl Store {
     pub async fn hand_over(&self, limit: Duration) -> usize {
         let env = self.shared.env.clone();
         let deadline = env.now() + limit;
+        let led = self.leading().into_iter().filter_map(|status| self.shared.replica(status.descriptor.id));
+        let led: Vec<Arc<Replica>> = led.collect();
+        join_all(led.iter().map(|replica| write_back_all(&self.shared, replica))).await;
         let _stopped = self.shared.send(Input::Leave);
         // Other leaders hear of it with the answer to their next heartbeat; until then they may hand over to this node.
         let is_alone = self.replicas(|_| true).iter().all(|replica| replica.descriptor().replicas.len() <= 1);

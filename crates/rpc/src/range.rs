@@ -1,10 +1,13 @@
 //! Requests to one range, answered by its leader.
 
+mod sequence;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 
+pub use self::sequence::{Allocation, SequenceOptions, SequenceRequest, SequenceState};
 use crate::KvResult;
 
 /// Where a range lies and who holds it. The range itself is the only authority on it.
@@ -54,6 +57,8 @@ pub enum RangeBody {
     Admin(AdminRequest),
     FollowerRead(FollowerReadRequest),
     Close(CloseRequest),
+    SkipLocked(SkipLockedRequest),
+    Sequence(SequenceRequest),
 }
 
 #[derive(Clone, Debug)]
@@ -75,6 +80,7 @@ pub enum RangeReply {
         at: Timestamp,
         index: u64,
     },
+    Allocated(Allocation),
 }
 
 // ---- reading and locking ----
@@ -271,6 +277,26 @@ pub struct KeyValue {
     pub value: Bytes,
     /// When this version was committed; for one's own intents the transaction's start.
     pub at: Timestamp,
+}
+
+/// Locks the first candidates that are available (protocol.md, rule 38). A row is available if no other transaction has
+/// locked it, is writing it, or has changed it above `at`. Only the rows returned count as read at `at`. A repeated request
+/// may lock further rows, which are released with the transaction. Requires cluster version 3.
+#[derive(Clone, Debug)]
+pub struct SkipLockedRequest {
+    pub at: Timestamp,
+    pub txn: TxnId,
+    pub mode: LockMode,
+    pub candidates: Candidates,
+}
+
+#[derive(Clone, Debug)]
+pub enum Candidates {
+    /// The reply has one result, as for a scan.
+    Scan(ScanOp),
+    /// Rows that the transaction has read at `at`. The reply has one result for each key that was tried, in order: a row
+    /// without a value if the key was locked.
+    Keys { keys: Vec<Key>, rows_max: u64 },
 }
 
 /// A read of the past by any replica, leader or not, of a reader outside a transaction and without locks. The answer is

@@ -24,6 +24,7 @@
 //! | `route.rs` | from keys to the leaders of their ranges |
 //! | `buffer.rs`, `scratch.rs` | writes until commit, in memory and spilled |
 //! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans, own writes merged in |
+//! | `skip_locked.rs`, `sequence.rs` | job queues and sequences |
 //! | `hold.rs` | locks on what is no row |
 //! | `read_set.rs`, `lock_set.rs`, `moving.rs` | what must still hold when the transaction moves to a later number |
 //! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | the end |
@@ -41,6 +42,8 @@ mod scratch;
 mod read;
 mod read_ahead;
 mod scan;
+mod sequence;
+mod skip_locked;
 
 mod hold;
 mod lock_set;
@@ -61,7 +64,9 @@ pub mod fake;
 
 // What `sql` names of the messages, so that it need not know them.
 pub use rpc::cluster::IdKind;
-pub use rpc::range::{KeyValue, LockMode, LockSpec, LockWait, Waits};
+pub use rpc::range::{
+    Allocation, KeyValue, LockMode, LockSpec, LockWait, ScanOp, SequenceOptions, SequenceRequest, SequenceState, Waits,
+};
 
 pub use client::{Isolation, TxnClient, TxnOptions};
 pub use error::{Conflict, TxnError, TxnResult};
@@ -71,4 +76,5 @@ pub use owned::AheadRows;
 pub use route::Directory;
 pub use scan::{Scan, ScanSpec};
 pub use scratch::{MemoryScratch, Scratch, ScratchFile};
+pub use skip_locked::Untracked;
 pub use transaction::{ReadsNow, Savepoint, Sequence, Transaction, Visible};

@@ -37,7 +37,7 @@ impl Core {
     pub async fn move_statement(&self) -> TxnResult<()> {
         let has_writes = !self.state.lock().buffer.is_empty();
         let stamp = if has_writes { self.fresh_stamp().await? } else { self.client.fresh().await? };
-        self.state.lock().stamp = stamp;
+        self.state.lock().move_to(stamp);
         Ok(())
     }
 
@@ -45,7 +45,7 @@ impl Core {
     pub async fn move_all(&self) -> TxnResult<()> {
         let stamp = self.fresh_stamp().await?;
         self.refresh(stamp.at).await?;
-        self.state.lock().stamp = stamp;
+        self.state.lock().move_to(stamp);
         Ok(())
     }
 

@@ -67,8 +67,13 @@ impl Core {
         }
         if self.isolation == Isolation::Serializable && !untracked && !self.read_only {
             let mut state = self.state.lock();
-            for position in ask.iter().filter(|position| own.iter().all(|(mine, _)| mine != *position)) {
-                state.reads.add_key(&keys[*position]);
+            let skips = lock.is_some_and(|lock| lock.wait == LockWait::SkipLocked);
+            // `own` is in the order of positions.
+            let is_own = |position: usize| own.binary_search_by_key(&position, |(mine, _)| *mine).is_ok();
+            for position in ask {
+                if !is_own(position) && (!skips || values[position].is_some()) {
+                    state.reads.add_key(&keys[position]);
+                }
             }
         }
         for (position, value) in own {
@@ -336,7 +341,7 @@ impl Found {
     }
 }
 
-fn hull<'k>(keys: impl Iterator<Item = &'k Key> + Clone) -> Option<Span> {
+pub(crate) fn hull<'k>(keys: impl Iterator<Item = &'k Key> + Clone) -> Option<Span> {
     Some(Span::new(keys.clone().min()?.clone(), keys.max()?.successor()))
 }
 

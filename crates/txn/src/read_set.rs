@@ -41,6 +41,8 @@ pub(crate) struct ReadSet {
     statement: usize,
     /// Reads at which the list is next brought into order.
     tidy_at: usize,
+    /// Reads in these spans are not recorded for now.
+    untracked: Vec<Span>,
 }
 
 impl ReadSet {
@@ -48,13 +50,31 @@ impl ReadSet {
         self.reads.is_empty()
     }
 
+    /// Returns the argument for [`ReadSet::end_untracked`].
+    pub fn begin_untracked(&mut self, spans: &[Span]) -> usize {
+        let depth = self.untracked.len();
+        self.untracked.extend_from_slice(spans);
+        depth
+    }
+
+    pub fn end_untracked(&mut self, depth: usize) {
+        self.untracked.truncate(depth);
+    }
+
+    pub fn is_untracked(&self, span: &Span) -> bool {
+        self.untracked.iter().any(|untracked| untracked.contains_span(span))
+    }
+
     pub fn add_key(&mut self, key: &Key) {
+        if self.untracked.iter().any(|untracked| untracked.contains(key)) {
+            return;
+        }
         self.reads.push(Read::Point(key.clone()));
         self.bound();
     }
 
     pub fn add_span(&mut self, span: Span) {
-        if span.is_empty() {
+        if span.is_empty() || self.is_untracked(&span) {
             return;
         }
         // The pages of one scan become one span.

@@ -54,6 +54,9 @@ pub struct Scan {
 
 const FIRST_PAGE_ROWS: u64 = 512;
 
+/// Of the candidates of SKIP LOCKED few are needed, and each one that is read delays its writer.
+const FIRST_PAGE_CANDIDATES: u64 = 16;
+
 /// A scan without a limit never comes near it.
 const MANY_ROWS: u64 = 1 << 62;
 
@@ -62,16 +65,16 @@ const OWN_ROWS_MAX: usize = 4096;
 
 impl Scan {
     pub(crate) fn new(core: Arc<Core>, spec: ScanSpec) -> Scan {
-        let (at, below) = {
+        let (at, below, reads_candidates) = {
             let mut state = core.state.lock();
-            (state.stamp.at, state.open_view(spec.visible))
+            (state.stamp.at, state.open_view(spec.visible), state.reads.is_untracked(&spec.span))
         };
         Scan {
             at,
             below,
             left: (!spec.span.is_empty()).then(|| spec.span.clone()),
             rows_left: if spec.rows_max == 0 { u64::MAX } else { spec.rows_max },
-            page_rows: FIRST_PAGE_ROWS,
+            page_rows: if reads_candidates { FIRST_PAGE_CANDIDATES } else { FIRST_PAGE_ROWS },
             fetched: VecDeque::new(),
             covered: None,
             check_number: None,
@@ -92,6 +95,10 @@ impl Scan {
             if !page.is_empty() {
                 self.rows_left -= page.len() as u64;
                 return Ok(page);
+            }
+            if self.left.is_some() {
+                // A range on this node answers without suspending the task, which must notice a cancellation.
+                tokio::task::yield_now().await;
             }
         }
         Ok(Vec::new())
@@ -303,7 +310,12 @@ impl Scan {
     }
 }
 
-async fn next_range(core: &Core, left: &Span, reverse: bool, patience: &mut Patience) -> TxnResult<Arc<Route>> {
+pub(crate) async fn next_range(
+    core: &Core,
+    left: &Span,
+    reverse: bool,
+    patience: &mut Patience,
+) -> TxnResult<Arc<Route>> {
     let router = &core.client.router;
     Ok(if reverse {
         router.route_before(&left.end, patience).await?

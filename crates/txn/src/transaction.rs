@@ -73,6 +73,8 @@ pub(crate) struct State {
     /// The first sequence of the running statement.
     pub statement: Sequence,
     pub statements_begun: u64,
+    /// The statement, by `statements_begun`, for which `stamp` was fetched.
+    pub stamped_for: u64,
     savepoints: BTreeSet<Sequence>,
     /// What the scans that are open see of own writes: cursors outlive their statement.
     views: SmallVec<[Sequence; 4]>,
@@ -124,6 +126,7 @@ impl State {
             sequence: Sequence::FIRST,
             statement: Sequence::FIRST,
             statements_begun: 0,
+            stamped_for: 1,
             savepoints: BTreeSet::new(),
             views: SmallVec::new(),
             buffer,
@@ -172,6 +175,11 @@ impl State {
         if let Some(at) = self.views.iter().position(|view| *view == below) {
             self.views.swap_remove(at);
         }
+    }
+
+    /// Reads go on at `stamp`, which was fetched just now.
+    pub fn move_to(&mut self, stamp: Stamp) {
+        (self.stamp, self.stamped_for) = (stamp, self.statements_begun);
     }
 
     pub fn raise_commit_floor(&mut self, to: Timestamp) {
@@ -277,6 +285,12 @@ impl Transaction {
     /// Do its statements go on reading where the first one did, whatever they meet?
     pub fn keeps_snapshot(&self) -> bool {
         self.core.keeps_snapshot()
+    }
+
+    /// True if the timestamp at which the running statement reads was fetched for this statement.
+    pub fn has_fresh_snapshot(&self) -> bool {
+        let state = self.core.state.lock();
+        state.stamped_for == state.statements_begun && !state.has_adopted && !self.core.historic
     }
 
     pub fn isolation(&self) -> Isolation {

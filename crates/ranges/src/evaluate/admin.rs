@@ -4,7 +4,7 @@ use keyspace::{Key, RangeId, ReplicaId, SYSTEM_RANGE};
 use rpc::range::{AdminReply, AdminRequest, RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvError, KvResult};
 
-use super::{Evaluation, clear, engine_error, merge};
+use super::{Evaluation, clear, engine_error, merge, sequence};
 use crate::command::Body;
 use crate::consensus::MemberStep;
 use crate::consistency::Checksum;
@@ -23,6 +23,7 @@ pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<Ad
             let voter =
                 descriptor.replicas.iter().find(|replica| replica.node == to && replica.role == ReplicaRole::Voter);
             let Some(voter) = voter else { return Err(refused(request, "no voter of it is on that node")) };
+            sequence::write_back_all(request.shared, &request.replica).await;
             request.shared.send(Input::Transfer { range: request.replica.range, to: voter.replica })?;
             Ok(AdminReply::Done)
         }
@@ -85,6 +86,7 @@ async fn split(
     if right_replicas.len() != descriptor.replicas.len() {
         return Err(refused(request, "a split names one new replica for each of the range's"));
     }
+    sequence::write_back_all(request.shared, &request.replica).await;
     let encoded = Body::Split { at, right, right_replicas }.encode(ticket.term, ticket.epoch);
     request.send_proposal(&ticket, encoded, Held::default(), Input::ProposeSplit).await?;
     let descriptors = request.shared.descriptors_in(&descriptor.span);

@@ -80,7 +80,7 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
         }
         request.check_room(&writes.mutations)?;
         let ends = Some((request.replica.clone(), writes.txn));
-        let held = Held { announced: Some(announced), latch: None, ends };
+        let held = Held { announced: Some(announced), ends, ..Held::default() };
         request.propose(&ticket, batch, held).await?;
         // All locks of the transaction went with the entry.
         own.keep();

@@ -19,6 +19,7 @@ use rpc::{KvError, KvResult};
 use tokio::sync::oneshot;
 
 use super::{Evaluation, Patience, recovery};
+use crate::locks::Taken;
 
 /// Between two looks at what the holder has written.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
@@ -83,8 +84,32 @@ impl Evaluation<'_> {
         let _cleared_or_not = self.shared.env.timeout(AT_ONCE, is_cleared).await;
     }
 
+    /// Locks `key` for SKIP LOCKED, if no live transaction is in the way.
+    pub fn lock_unless_busy(&self, txn: TxnId, key: &Key, mode: LockMode) -> KvResult<Taken> {
+        let acquire = || self.replica.locks.acquire_now(txn, self.from, key, mode);
+        match acquire()? {
+            Taken::Busy { holder } if self.end_if_committed(holder) => acquire(),
+            busy @ Taken::Busy { .. } => {
+                self.release_locks_of_the_gone_later(txn, key, mode);
+                Ok(busy)
+            }
+            taken => Ok(taken),
+        }
+    }
+
+    /// A committed transaction keeps its locks in a range until its intents there are resolved, and a moment longer. A request
+    /// that does not wait must not be told that such a row is locked.
+    pub fn end_if_committed(&self, holder: TxnId) -> bool {
+        let is_committed = self.shared.committed.at(holder).is_some();
+        if is_committed {
+            probe!("ended_the_locks_of_a_committed_transaction");
+            self.replica.locks.end(holder);
+        }
+        is_committed
+    }
+
     /// For SKIP LOCKED, which passes many locked rows: their holders are looked at in the background, and mostly need not be.
-    pub fn release_locks_of_the_gone_later(&self, txn: TxnId, key: &Key, mode: LockMode) {
+    fn release_locks_of_the_gone_later(&self, txn: TxnId, key: &Key, mode: LockMode) {
         let holders = self.holders_to_look_at(txn, key, mode);
         if holders.is_empty() {
             return;

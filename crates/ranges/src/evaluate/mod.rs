@@ -25,6 +25,8 @@ mod recovery;
 mod refresh;
 mod release;
 mod resolve;
+pub(crate) mod sequence;
+mod skip_locked;
 mod writes;
 
 use std::sync::Arc;
@@ -33,8 +35,8 @@ use std::time::Duration;
 use env::{buggify, hesitate, moment, probe};
 use keyspace::{Epoch, Key, NodeId, RangeId, Span, TxnId};
 use rpc::range::{
-    AdminRequest, CommitRequest, Mutation, PrewriteRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest,
-    RangeResponse, ReadOp,
+    AdminRequest, Candidates, CommitRequest, Mutation, PrewriteRequest, RangeBody, RangeDescriptor, RangeReply,
+    RangeRequest, RangeResponse, ReadOp,
 };
 use rpc::{KvError, KvResult};
 use storage::Batch;
@@ -99,6 +101,11 @@ fn note_load(request: &Evaluation<'_>, body: &RangeBody) {
                 }
             }
         }
+        RangeBody::SkipLocked(wanted) => match &wanted.candidates {
+            Candidates::Scan(scan) => load.note_span(env, &scan.span),
+            Candidates::Keys { keys, .. } => keys.iter().take(1).for_each(|key| load.note_key(env, key)),
+        },
+        RangeBody::Sequence(sequence) => load.note_key(env, &sequence.key),
         RangeBody::CommitOneRange(CommitRequest { writes }) | RangeBody::Prewrite(PrewriteRequest { writes, .. }) => {
             writes.mutations.iter().for_each(|mutation| load.note_key(env, &mutation.key));
         }
@@ -155,6 +162,8 @@ impl Evaluation<'_> {
             RangeBody::Admin(admin) => admin::admin(&self, admin).await.map(RangeReply::Admin),
             RangeBody::FollowerRead(read) => follower::read(&self, read).await.map(RangeReply::Read),
             RangeBody::Close(close) => close::close(&self, close).await,
+            RangeBody::SkipLocked(wanted) => skip_locked::lock_available(&self, wanted).await.map(RangeReply::Read),
+            RangeBody::Sequence(wanted) => sequence::allocate(&self, wanted).await.map(RangeReply::Allocated),
         }
     }
 
@@ -328,8 +337,10 @@ impl Evaluation<'_> {
             drop(held.announced.take());
         }
         hesitate!(&self.shared.env, "hesitated_before_proposing", 0.002);
+        let rows = mvcc::written_rows(&writes);
+        held.pending = (!rows.is_empty()).then(|| self.replica.empty_spans.begin_write(rows));
         let encoded = Body::Writes(writes).encode(ticket.term, ticket.epoch);
-        let bytes_max = self.shared.env.knobs().entry_bytes_max * LARGE_ENTRY;
+        let bytes_max = (self.shared.env.knobs().entry_bytes_max * LARGE_ENTRY).min(ENTRY_BYTES_MAX);
         if encoded.len() > bytes_max {
             return Err(KvError::TooLarge { bytes: encoded.len() });
         }
@@ -371,6 +382,9 @@ impl Evaluation<'_> {
 
 /// One value that is larger than an entry should be still goes through the log, up to this many times.
 const LARGE_ENTRY: usize = 64;
+
+/// An entry must fit into a message of 64 MiB together with raft's headers, or it could be appended and never replicated.
+const ENTRY_BYTES_MAX: usize = 63 << 20;
 
 /// What an engine's error means to a client.
 pub fn engine_error(error: storage::Error) -> KvError {

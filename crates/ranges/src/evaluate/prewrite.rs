@@ -108,7 +108,7 @@ impl Piece<'_> {
                 continue;
             }
             request.check_room(&writes.mutations)?;
-            let held = Held { announced: Some(announced), latch, ends: None };
+            let held = Held { announced: Some(announced), latch, ..Held::default() };
             request.propose(&ticket, batch, held).await?;
             // With the intents they stay until those are resolved.
             own.keep();

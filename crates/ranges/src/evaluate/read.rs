@@ -22,16 +22,16 @@ use storage::Snapshot;
 
 use super::lock::AT_ONCE;
 use super::{Evaluation, Obstacle, Patience, engine_error, recovery};
+use crate::empty_spans::View;
 use crate::leadership::Ticket;
-use crate::locks::Taken;
 use crate::read_cache::Read;
 
 /// Bytes that a row takes in an answer beside its key and value.
-const ROW_OVERHEAD: usize = 16;
+pub(super) const ROW_OVERHEAD: usize = 16;
 /// Rows that a scan may ask for at most to be narrowed: a longer one is a page of a scan that goes on.
 const NARROWED_ROWS_MAX: u64 = 256;
 /// Bytes that a scan looks at in one request whose program lets little through: it occupies a thread that long.
-const VISITED_BYTES_MAX: usize = 1 << 20;
+pub(super) const VISITED_BYTES_MAX: usize = 1 << 20;
 /// The same for a look ahead, which is done again.
 const AHEAD_BYTES_MAX: usize = 64 << 10;
 
@@ -89,10 +89,10 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
     let at_once = env.now() + AT_ONCE;
     loop {
         let ticket = request.admit().await?;
-        let reads = within_range(request, &read, &mut programs)?;
+        let reads = within_range(request, &ticket, &read, &mut programs)?;
         // Before the first lock is taken: should the table be lost meanwhile, the transaction finds out.
         let lock_table = read.lock.map_or(LockTableId::NONE, |_| request.replica.locks.table());
-        match attempt(request, &read, &reads, &mut programs, &passed_over)? {
+        match attempt(request, &ticket, &read, &reads, &mut programs, &passed_over)? {
             Attempt::Obstacle(obstacle) => {
                 let began = env.now();
                 passed_over.extend(wait_out(request, &read, obstacle, at_once).await?);
@@ -156,16 +156,19 @@ async fn finish(request: &Evaluation<'_>, ticket: &Ticket, at: Timestamp) -> KvR
 }
 
 /// The program of one read, if it has one.
-struct Sieve {
+pub(super) struct Sieve {
     runner: Option<Runner>,
 }
 
 impl Sieve {
     fn of(op: &ReadOp) -> KvResult<Sieve> {
-        let program = match op {
+        Sieve::new(match op {
             ReadOp::Get { program, .. } | ReadOp::Scan(ScanOp { program, .. }) => program.as_ref(),
             ReadOp::Writer { .. } => None,
-        };
+        })
+    }
+
+    pub(super) fn new(program: Option<&Bytes>) -> KvResult<Sieve> {
         let Some(bytes) = program else { return Ok(Sieve { runner: None }) };
         match Program::decode(bytes) {
             Ok(Some(program)) => Ok(Sieve { runner: Some(Runner::new(program)) }),
@@ -175,7 +178,7 @@ impl Sieve {
     }
 
     /// What is to be sent of a row; `None` if it does not pass.
-    fn pass(&mut self, key: &[u8], value: &[u8]) -> KvResult<Option<Bytes>> {
+    pub(super) fn pass(&mut self, key: &[u8], value: &[u8]) -> KvResult<Option<Bytes>> {
         let Some(runner) = &mut self.runner else { return Ok(Some(Bytes::copy_from_slice(value))) };
         let mut tuple = Vec::new();
         let passes =
@@ -188,6 +191,7 @@ impl Sieve {
 /// that the cache is not raised over what nobody reads.
 fn within_range<'r>(
     request: &Evaluation<'_>,
+    ticket: &Ticket,
     read: &'r ReadRequest,
     programs: &mut [Sieve],
 ) -> KvResult<Vec<Narrowed<'r>>> {
@@ -201,7 +205,7 @@ fn within_range<'r>(
         let limited =
             matches!(op, ReadOp::Scan(scan) if (1..=NARROWED_ROWS_MAX).contains(&scan.rows_max) && !skips_locked);
         let span = match op {
-            ReadOp::Scan(scan) if limited => narrow(request, scan, read, program)?,
+            ReadOp::Scan(scan) if limited => narrow(request, ticket, scan, read, program)?,
             _ => span_of(op),
         };
         reads.push(Narrowed { op, span });
@@ -230,7 +234,14 @@ struct Narrowed<'r> {
 }
 
 /// A look ahead without any guarantee: what is read for the answer is read again, within these bounds.
-fn narrow(request: &Evaluation<'_>, scan: &ScanOp, read: &ReadRequest, program: &mut Sieve) -> KvResult<Span> {
+fn narrow(
+    request: &Evaluation<'_>,
+    ticket: &Ticket,
+    scan: &ScanOp,
+    read: &ReadRequest,
+    program: &mut Sieve,
+) -> KvResult<Span> {
+    let empty = request.replica.empty_spans.view(ticket);
     let snapshot = request.shared.engine.snapshot();
     let limits = Limits { rows: scan.rows_max, bytes: read.bytes_max };
     let mut visited = 0;
@@ -248,8 +259,7 @@ fn narrow(request: &Evaluation<'_>, scan: &ScanOp, read: &ReadRequest, program: 
             Ok(None) | Err(_) => Ok(Visit::Drop),
         }
     };
-    let rest = mvcc::scan(&*snapshot, &scan.span, read.at, direction(scan), limits, visit)
-        .map_err(|failure: Failure| failure.0)?;
+    let rest = scan_occupied(&empty, &*snapshot, &scan.span, read.at, direction(scan), limits, visit)?;
     Ok(match rest {
         None => scan.span.clone(),
         Some(rest) if scan.reverse => Span::new(rest.end, scan.span.end.clone()),
@@ -257,7 +267,25 @@ fn narrow(request: &Evaluation<'_>, scan: &ScanOp, read: &ReadRequest, program: 
     })
 }
 
-fn direction(scan: &ScanOp) -> Direction {
+/// [`mvcc::scan`] that jumps over the spans known to be empty, and records those that it finds. `empty` must be older than
+/// `snapshot`.
+pub(super) fn scan_occupied(
+    empty: &View<'_>,
+    snapshot: &dyn Snapshot,
+    span: &Span,
+    at: Timestamp,
+    direction: Direction,
+    limits: Limits,
+    visit: impl FnMut(Row<'_>) -> Result<Visit, Failure>,
+) -> KvResult<Option<Span>> {
+    let parts = empty.occupied_parts(span, at);
+    let (rest, runs) =
+        mvcc::scan_parts(snapshot, span, parts, at, direction, limits, visit).map_err(|failure| failure.0)?;
+    empty.record(runs);
+    Ok(rest)
+}
+
+pub(super) fn direction(scan: &ScanOp) -> Direction {
     if scan.reverse { Direction::Reverse } else { Direction::Forward }
 }
 
@@ -268,6 +296,7 @@ enum Attempt {
 
 fn attempt(
     request: &Evaluation<'_>,
+    ticket: &Ticket,
     read: &ReadRequest,
     reads: &[Narrowed<'_>],
     programs: &mut [Sieve],
@@ -285,8 +314,10 @@ fn attempt(
         Ok(intents) => intents,
         Err(obstacle) => return Ok(Attempt::Obstacle(obstacle)),
     };
+    let scans = reads.iter().any(|read| matches!(read.op, ReadOp::Scan(_)));
+    let empty = if scans { request.replica.empty_spans.view(ticket) } else { View::default() };
     let snapshot = request.shared.engine.snapshot();
-    let page = Page { request, read, snapshot: &*snapshot, intents, bytes: 0 };
+    let page = Page { request, read, snapshot: &*snapshot, empty, intents, bytes: 0 };
     Ok(Attempt::Done(page.fill(reads, programs)?))
 }
 
@@ -328,7 +359,7 @@ fn look(
 pub fn read_final(request: &Evaluation<'_>, read: &ReadRequest, snapshot: &dyn Snapshot) -> KvResult<ReadReply> {
     let mut programs = read.reads.iter().map(Sieve::of).collect::<KvResult<Vec<Sieve>>>()?;
     let reads: Vec<Narrowed<'_>> = read.reads.iter().map(|op| Narrowed { op, span: span_of(op) }).collect();
-    let page = Page { request, read, snapshot, intents: NotWaitedFor::default(), bytes: 0 };
+    let page = Page { request, read, snapshot, empty: View::default(), intents: NotWaitedFor::default(), bytes: 0 };
     Ok(ReadReply { results: page.fill(&reads, &mut programs)?, ..ReadReply::default() })
 }
 
@@ -347,6 +378,7 @@ struct Page<'p> {
     request: &'p Evaluation<'p>,
     read: &'p ReadRequest,
     snapshot: &'p dyn Snapshot,
+    empty: View<'p>,
     intents: NotWaitedFor,
     bytes: usize,
 }
@@ -468,8 +500,7 @@ impl Page<'_> {
             rows.push(row);
             Ok(Visit::Take { bytes })
         };
-        let rest = mvcc::scan(self.snapshot, narrowed, self.read.at, direction(scan), limits, visit)
-            .map_err(|failure: Failure| failure.0)?;
+        let rest = scan_occupied(&self.empty, self.snapshot, narrowed, self.read.at, direction(scan), limits, visit)?;
         let resume = rest_of(scan, narrowed, rest);
         add_own(&mut rows, own, resume.as_ref(), scan.reverse);
         self.bytes += rows.iter().map(row_bytes).sum::<usize>();
@@ -489,7 +520,7 @@ impl Page<'_> {
 }
 
 /// An error out of a scan: the engine's, or ours.
-struct Failure(KvError);
+pub(super) struct Failure(pub KvError);
 
 impl From<storage::Error> for Failure {
     fn from(error: storage::Error) -> Failure {
@@ -531,26 +562,7 @@ fn skips(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> Result<bool
     if request.replica.intents.get(key).is_some_and(|intent| intent.txn != txn) {
         return Ok(true);
     }
-    let acquire = || request.replica.locks.acquire_now(txn, request.from, key, mode).map_err(Failure);
-    match acquire()? {
-        Taken::Busy { holder } if end_if_committed(request, holder) => Ok(!acquire()?.is_ok()),
-        Taken::Busy { .. } => {
-            request.release_locks_of_the_gone_later(txn, key, mode);
-            Ok(true)
-        }
-        taken => Ok(!taken.is_ok()),
-    }
-}
-
-/// A transaction that is committed has its locks in several ranges until its intents there are resolved, and for a
-/// moment longer. Who would wait for it does not notice; who would not wait must not be told that the row is locked.
-fn end_if_committed(request: &Evaluation<'_>, holder: TxnId) -> bool {
-    let is_committed = request.shared.committed.at(holder).is_some();
-    if is_committed {
-        probe!("ended_the_locks_of_a_committed_transaction");
-        request.replica.locks.end(holder);
-    }
-    is_committed
+    Ok(!request.lock_unless_busy(txn, key, mode).map_err(Failure)?.is_ok())
 }
 
 /// Locks what is returned, and finds out whether it is still the newest.
@@ -595,7 +607,7 @@ impl Locking<'_> {
         let ask = || self.request.lock(self.txn, key, self.lock.mode, self.lock.wait);
         let answer = match ask().await {
             Err(KvError::LockNotAvailable { holder, timed_out: false, .. })
-                if end_if_committed(self.request, holder) =>
+                if self.request.end_if_committed(holder) =>
             {
                 ask().await
             }

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use env::{hesitate, probe};
-use keyspace::{Span, TxnId};
+use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::range::RefreshRequest;
 use rpc::{KvError, KvResult};
 
 use super::{Evaluation, Obstacle, Patience, engine_error, recovery};
+use crate::leadership::Ticket;
 use crate::read_cache::Read;
 
 /// How long a refresh waits for a younger commit in what it has read, which will most likely fail it anyway. That one may be waiting in
@@ -36,15 +37,8 @@ pub async fn refresh(request: &Evaluation<'_>, refresh: RefreshRequest) -> KvRes
             wait_or_die(request, obstacle, txn).await?;
             continue;
         }
-        let snapshot = request.shared.engine.snapshot();
-        let mut changed = None;
-        for span in spans.iter().filter(|_| !env::sabotage("refresh_nothing")) {
-            changed = mvcc::changed_in(&*snapshot, span, from, to).map_err(engine_error)?;
-            if changed.is_some() {
-                break;
-            }
-        }
-        drop(snapshot);
+        let changed =
+            if env::sabotage("refresh_nothing") { None } else { find_change(request, &ticket, &spans, from, to)? };
         request.replica.check_floor(from)?;
         if !request.confirm(&ticket).await {
             continue;
@@ -57,6 +51,20 @@ pub async fn refresh(request: &Evaluation<'_>, refresh: RefreshRequest) -> KvRes
             }
         };
     }
+}
+
+/// A span that has been empty since `from` has not changed.
+fn find_change(
+    request: &Evaluation<'_>,
+    ticket: &Ticket,
+    spans: &[Span],
+    from: Timestamp,
+    to: Timestamp,
+) -> KvResult<Option<(Key, mvcc::VersionHead)>> {
+    let empty = request.replica.empty_spans.view(ticket);
+    let snapshot = request.shared.engine.snapshot();
+    let mut parts = spans.iter().flat_map(|span| empty.occupied_parts(span, from));
+    parts.find_map(|part| mvcc::changed_in(&*snapshot, &part, from, to).transpose()).transpose().map_err(engine_error)
 }
 
 /// The refresher may hold intents that others wait for: it waits only for younger transactions (rule 10), and not for long. What

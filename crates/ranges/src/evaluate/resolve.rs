@@ -106,6 +106,6 @@ async fn resolve_some(
     }
     // It is decided, so its locks go with the first of its intents; before this leader hands its locks over, should it.
     let ends = Some((request.replica.clone(), txn));
-    let held = Held { announced: Some(announced), latch: None, ends };
+    let held = Held { announced: Some(announced), ends, ..Held::default() };
     request.propose(ticket, batch, held).await
 }

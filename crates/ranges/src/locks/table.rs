@@ -103,11 +103,9 @@ impl LockTable {
     /// Asks for `key`. With `wait` the request queues under that id, else it is refused when it cannot be
     /// granted at once.
     pub fn acquire(&mut self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode, wait: Option<WaitId>) -> Acquired {
-        // Almost every request finds nobody: one search of the tree, then.
-        let locks = match self.keys.get_mut(key) {
-            Some(locks) => locks,
-            None => self.keys.entry(key.clone()).or_default(),
-        };
+        // The table keeps a copy: the key may be a slice of a large network buffer.
+        let key = &Key::from(&key[..]);
+        let locks = self.keys.entry(key.clone()).or_default();
         let held = locks.mode_of(txn);
         if held.is_some_and(|held| held.includes(mode)) {
             return Acquired::Granted;

@@ -24,6 +24,8 @@ wire_enum!(RangeBody {
     10 => KeepLocks(request),
     11 => FollowerRead(request),
     12 => Close(request),
+    13 => SkipLocked(request),
+    14 => Sequence(request),
 });
 wire_enum!(RangeReply {
     1 => Read(reply),
@@ -36,6 +38,7 @@ wire_enum!(RangeReply {
     8 => Checked(reply),
     9 => Admin(reply),
     10 => Closed { at, index },
+    11 => Allocated(allocation),
 });
 
 wire_struct!(ReadRequest { at, txn, reads, lock, bytes_max });
@@ -70,6 +73,17 @@ wire_struct!(Newer { at, key, by });
 wire_struct!(Waits { locks, writers });
 wire_struct!(ReadResult { rows, resume });
 wire_struct!(KeyValue { key, value, at });
+
+wire_struct!(SkipLockedRequest { at, txn, mode, candidates });
+wire_enum!(Candidates {
+    1 => Scan(scan),
+    2 => Keys { keys, rows_max },
+});
+
+wire_struct!(SequenceRequest { key, options, count });
+wire_struct!(SequenceOptions { start, increment, min, max, cycle });
+wire_struct!(SequenceState { last_value, is_called });
+wire_struct!(Allocation { state, count });
 
 wire_struct!(FollowerReadRequest { read, further });
 wire_struct!(CloseRequest { at, further });

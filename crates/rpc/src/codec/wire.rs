@@ -239,6 +239,16 @@ impl Wire for u64 {
     }
 }
 
+impl Wire for i64 {
+    fn put(&self, out: &mut Output<'_>) {
+        out.put_varint(self.cast_unsigned());
+    }
+
+    fn take(input: &mut Input) -> Result<Self, DecodeError> {
+        input.take_varint().map(u64::cast_signed)
+    }
+}
+
 impl Wire for u32 {
     fn put(&self, out: &mut Output<'_>) {
         out.put_varint(u64::from(*self));
@@ -431,6 +441,12 @@ mod sample {
                 56 => u64::MAX - u64::from(byte),
                 shift => u64::from(byte) << shift,
             }
+        }
+    }
+
+    impl Sample for i64 {
+        fn sample(choices: &mut Choices<'_>) -> Self {
+            u64::sample(choices).cast_signed()
         }
     }
 

@@ -48,6 +48,13 @@ impl FakeOracle {
         Timestamp(self.state.lock().last)
     }
 
+    /// A timestamp for a write by a range itself.
+    pub(super) fn next(&self) -> Timestamp {
+        let last = &mut self.state.lock().last;
+        *last += 1;
+        Timestamp(*last)
+    }
+
     /// Time passes: the next number is above `at`.
     pub fn advance_to(&self, at: Timestamp) {
         let last = &mut self.state.lock().last;

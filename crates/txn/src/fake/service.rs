@@ -10,8 +10,8 @@ use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, TxnId};
 use parking_lot::Mutex;
 use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::range::{
-    AdminReply, AdminRequest, FollowerReadRequest, LockWait, RangeBody, RangeDescriptor, RangeReply, RangeRequest,
-    RangeResponse, ReplicaDescriptor, ReplicaRole,
+    AdminReply, AdminRequest, Candidates, FollowerReadRequest, LockWait, RangeBody, RangeDescriptor, RangeReply,
+    RangeRequest, RangeResponse, ReplicaDescriptor, ReplicaRole,
 };
 use rpc::{KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
 use tokio::sync::Notify;
@@ -34,6 +34,7 @@ pub enum Step {
     CheckKeys,
     Resolve,
     Forget,
+    Sequence,
 }
 
 /// What happens to the next message of a kind.
@@ -372,6 +373,8 @@ impl Fake {
             RangeBody::Resolve(resolve) => Ok(store.resolve(&span, resolve)),
             RangeBody::CheckKeys(check) => Ok(store.check_keys(check)),
             RangeBody::FollowerRead(follower_read) => store.read(&follower_read.read),
+            RangeBody::SkipLocked(wanted) => store.lock_available(wanted),
+            RangeBody::Sequence(sequence) => store.allocate(sequence),
             RangeBody::Close(_) => {
                 let what = "closing a range of the fake, whose followers have all that its leader has".to_owned();
                 Err(Stop::from(KvError::NotSupported { what }))
@@ -495,7 +498,8 @@ fn lock_timeout(body: &RangeBody) -> Option<Duration> {
 fn step_of(body: &RangeBody) -> Option<Step> {
     use rpc::range::RecordOp;
     Some(match body {
-        RangeBody::Read(_) | RangeBody::FollowerRead(_) => Step::Read,
+        RangeBody::Read(_) | RangeBody::FollowerRead(_) | RangeBody::SkipLocked(_) => Step::Read,
+        RangeBody::Sequence(_) => Step::Sequence,
         RangeBody::Refresh(_) => Step::Refresh,
         RangeBody::ReleaseLocks(_) | RangeBody::KeepLocks(_) => Step::ReleaseLocks,
         RangeBody::CommitOneRange(_) => Step::CommitOneRange,
@@ -530,6 +534,11 @@ fn keys_of(body: &RangeBody) -> Vec<Key> {
         RangeBody::Prewrite(prewrite) => {
             prewrite.writes.mutations.iter().map(|mutation| mutation.key.clone()).collect()
         }
+        RangeBody::SkipLocked(wanted) => match &wanted.candidates {
+            Candidates::Scan(scan) => vec![scan.span.start.clone()],
+            Candidates::Keys { keys, .. } => keys.clone(),
+        },
+        RangeBody::Sequence(sequence) => vec![sequence.key.clone()],
         RangeBody::Record(record) => vec![record.anchor.clone()],
         RangeBody::CheckKeys(check) => check.keys.clone(),
         RangeBody::ReleaseLocks(release) => release.keys.clone().unwrap_or_default(),

@@ -1,6 +1,9 @@
 //! Versions, intents and records of all ranges, and the rules by which requests change them. Everything here happens
 //! at once, under one mutex: what has to wait says so and is evaluated again when something has changed.
 
+mod sequence;
+mod skip_locked;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

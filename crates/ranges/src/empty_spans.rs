@@ -1,0 +1,225 @@
+//! Spans without a live row, which a leader remembers so that scans can jump over them (protocol.md, rule 39).
+//!
+//! A job queue deletes rows at its head, and their versions stay until garbage collection. Without this cache every
+//! dequeue would step over all of them.
+//!
+//! Scans add the runs of deleted keys that they find. A write removes its keys before it is proposed. A scan's snapshot
+//! may lack writes that were in flight when it began, or began later, so their keys are removed from what it adds.
+//! The cache holds for one term and one span of the range: only then do all writes pass through this replica.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use keyspace::{Key, Span, Timestamp};
+use mvcc::DeletedRun;
+use parking_lot::Mutex;
+
+use crate::leadership::Ticket;
+
+/// Spans remembered for one range. Those with the fewest keys are evicted first.
+const SEGMENTS_MAX: usize = 256;
+
+/// A reader can use a segment only if it is newer than all of its deletions. So neighbours merge only if their deletions
+/// differ in age by at most this factor. That keeps a logarithmic number of segments, and makes an old reader step over
+/// a number of keys proportional to its own age.
+const AGE_RATIO_MAX: u64 = 8;
+
+#[derive(Debug, Default)]
+pub struct EmptySpans {
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The term and the span epoch for which `segments` hold.
+    valid_for: (u64, u64),
+    /// Disjoint, in key order. Scans share the list; a change copies it if one is running.
+    segments: Arc<Vec<Segment>>,
+    next_id: u64,
+    /// The keys of writes that are not applied yet.
+    writes: BTreeMap<u64, Keys>,
+    /// For each running scan, the keys of the writes that its snapshot may lack.
+    scans: BTreeMap<u64, Vec<Keys>>,
+}
+
+type Keys = Arc<[Key]>;
+
+#[derive(Clone, Debug)]
+struct Segment {
+    run: DeletedRun,
+    /// The lowest `since` of the runs that were merged into this one.
+    oldest: Timestamp,
+}
+
+/// A write that is in flight. It must be kept until the write is applied or has failed.
+#[derive(Debug)]
+pub struct PendingWrite {
+    cache: Arc<EmptySpans>,
+    id: u64,
+}
+
+/// The cache as one request sees it. The default knows no spans and records none.
+#[derive(Default)]
+pub struct View<'c> {
+    registration: Option<Registration<'c>>,
+}
+
+struct Registration<'c> {
+    cache: &'c EmptySpans,
+    id: u64,
+    valid_for: (u64, u64),
+    segments: Arc<Vec<Segment>>,
+}
+
+impl EmptySpans {
+    /// Rows are about to be written at `keys`.
+    pub fn begin_write(self: &Arc<Self>, keys: Vec<Key>) -> PendingWrite {
+        let keys: Keys = keys.into();
+        let state = &mut *self.state.lock();
+        remove_keys(&mut state.segments, &keys);
+        state.scans.values_mut().for_each(|missed| missed.push(keys.clone()));
+        let id = state.next_id();
+        state.writes.insert(id, keys);
+        PendingWrite { cache: self.clone(), id }
+    }
+
+    /// A reader takes its view after it has waited for writers and before it takes its snapshot.
+    pub fn view(&self, ticket: &Ticket) -> View<'_> {
+        self.view_for((ticket.term, ticket.epoch.span))
+    }
+
+    fn view_for(&self, valid_for: (u64, u64)) -> View<'_> {
+        let state = &mut *self.state.lock();
+        if valid_for < state.valid_for {
+            return View::default();
+        }
+        if valid_for > state.valid_for {
+            (state.valid_for, state.segments) = (valid_for, Arc::default());
+        }
+        let id = state.next_id();
+        state.scans.insert(id, state.writes.values().cloned().collect());
+        View { registration: Some(Registration { cache: self, id, valid_for, segments: state.segments.clone() }) }
+    }
+
+    /// Frees the memory.
+    pub fn clear(&self) {
+        self.state.lock().segments = Arc::default();
+    }
+}
+
+impl State {
+    fn next_id(&mut self) -> u64 {
+        self.next_id += 1;
+        self.next_id
+    }
+}
+
+impl View<'_> {
+    /// The parts of `span` that may hold a row at or above `at`, in key order.
+    pub fn occupied_parts(&self, span: &Span, at: Timestamp) -> Vec<Span> {
+        uncovered(self.registration.as_ref().map_or(&[][..], |view| &view.segments[..]), span, at)
+    }
+
+    /// Adds runs that were found in a snapshot taken after this view.
+    pub fn record(&self, runs: Vec<DeletedRun>) {
+        let Some(view) = self.registration.as_ref().filter(|_| !runs.is_empty()) else { return };
+        let state = &mut *view.cache.state.lock();
+        if state.valid_for != view.valid_for {
+            return;
+        }
+        let segments = Arc::make_mut(&mut state.segments);
+        runs.iter().for_each(|run| insert(segments, run));
+        merge_neighbours(segments);
+        evict(segments);
+        for keys in &state.scans[&view.id] {
+            remove_keys(&mut state.segments, keys);
+        }
+    }
+}
+
+impl Drop for Registration<'_> {
+    fn drop(&mut self) {
+        self.cache.state.lock().scans.remove(&self.id);
+    }
+}
+
+impl Drop for PendingWrite {
+    fn drop(&mut self) {
+        self.cache.state.lock().writes.remove(&self.id);
+    }
+}
+
+/// The parts of `span` outside the segments that are empty at `at`.
+fn uncovered(segments: &[Segment], span: &Span, at: Timestamp) -> Vec<Span> {
+    let first = segments.partition_point(|segment| segment.run.span.end <= span.start);
+    let overlapping = segments[first..].iter().map(|segment| &segment.run).take_while(|run| run.span.start < span.end);
+    let (mut parts, mut from) = (Vec::new(), &span.start);
+    for run in overlapping.filter(|run| run.since <= at) {
+        if *from < run.span.start {
+            parts.push(Span::new(from.clone(), run.span.start.clone()));
+        }
+        from = &run.span.end;
+    }
+    if *from < span.end {
+        parts.push(Span::new(from.clone(), span.end.clone()));
+    }
+    parts
+}
+
+/// Adds the parts of `run` that no segment covers.
+fn insert(segments: &mut Vec<Segment>, run: &DeletedRun) {
+    for span in uncovered(segments, &run.span, Timestamp::MAX) {
+        let position = segments.partition_point(|segment| segment.run.span.start < span.start);
+        let part = DeletedRun { deleted: run.deleted.intersection(&span), span, ..*run };
+        segments.insert(position, Segment { run: part, oldest: run.since });
+    }
+}
+
+fn merge_neighbours(segments: &mut Vec<Segment>) {
+    let newest = segments.iter().map(|segment| segment.run.since).max().unwrap_or_default();
+    let age = |at: Timestamp| (newest.0 - at.0).saturating_add(1);
+    segments.dedup_by(|right, left| {
+        let since = left.run.since.max(right.run.since);
+        let with_keys = [&*left, &*right].into_iter().filter(|segment| segment.run.keys > 0);
+        let oldest = with_keys.map(|segment| segment.oldest).min().unwrap_or(since);
+        if left.run.span.end != right.run.span.start || age(oldest) > age(since).saturating_mul(AGE_RATIO_MAX) {
+            return false;
+        }
+        left.run.span.end = right.run.span.end.clone();
+        left.run.deleted.end = right.run.deleted.end.clone();
+        left.run.keys = left.run.keys.saturating_add(right.run.keys);
+        (left.run.since, left.oldest) = (since, oldest);
+        true
+    });
+}
+
+/// Splits the segments that contain one of `keys`. A side without deleted keys is dropped, so that rows appended beside a
+/// run leave no fragments.
+fn remove_keys(segments: &mut Arc<Vec<Segment>>, keys: &[Key]) {
+    for key in keys {
+        let position = segments.partition_point(|segment| segment.run.span.end <= *key);
+        let Some(Segment { run, oldest }) = segments.get(position).filter(|next| next.run.span.contains(key)).cloned()
+        else {
+            continue;
+        };
+        let sides = [Span::new(run.span.start.clone(), key.clone()), Span::new(key.successor(), run.span.end.clone())];
+        let keys = if run.deleted.contains(key) { run.keys.div_ceil(2) } else { run.keys };
+        let side = |span: Span| {
+            let run = DeletedRun { deleted: run.deleted.intersection(&span), span, since: run.since, keys };
+            (!run.deleted.is_empty()).then_some(Segment { run, oldest })
+        };
+        let segments = Arc::make_mut(segments);
+        segments.splice(position..=position, sides.into_iter().filter_map(side));
+        evict(segments);
+    }
+}
+
+fn evict(segments: &mut Vec<Segment>) {
+    while segments.len() > SEGMENTS_MAX {
+        let smallest = (0..segments.len()).min_by_key(|position| segments[*position].run.keys);
+        segments.remove(smallest.expect("the list is not empty"));
+    }
+}
+
+#[cfg(test)]
+mod tests;

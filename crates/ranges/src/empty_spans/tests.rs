@@ -1,0 +1,142 @@
+use std::cell::Cell;
+
+use keyspace::TxnId;
+use mvcc::{Direction, Limits, Visit};
+use proptest::prelude::*;
+use storage::{Batch, Durability, Engine, MemoryDisk, MemoryEngine, Snapshot};
+
+use super::*;
+
+const TERM: (u64, u64) = (1, 1);
+
+fn key(number: u16) -> Key {
+    Key::from(&[&[1], &number.to_be_bytes()[..]].concat()[..])
+}
+
+struct Table {
+    engine: MemoryEngine,
+    cache: Arc<EmptySpans>,
+    clock: Cell<u64>,
+}
+
+impl Table {
+    fn new() -> Table {
+        Table { engine: MemoryEngine::open(&MemoryDisk::new()), cache: Arc::default(), clock: Cell::new(0) }
+    }
+
+    fn now(&self) -> Timestamp {
+        Timestamp(self.clock.get())
+    }
+
+    /// Inserts or deletes the keys.
+    fn propose(&self, keys: std::ops::Range<u16>, is_insert: bool) -> (Batch, PendingWrite) {
+        self.clock.set(self.clock.get() + 1);
+        let (mut batch, value) = (Batch::new(), is_insert.then_some(&b"row"[..]));
+        keys.for_each(|number| mvcc::put_version(&mut batch, &key(number), self.now(), TxnId(1), value, false));
+        let pending = self.cache.begin_write(mvcc::written_rows(&batch));
+        (batch, pending)
+    }
+
+    fn apply(&self, (batch, _pending): (Batch, PendingWrite)) {
+        self.engine.write(&batch, Durability::Logged).unwrap();
+    }
+
+    fn write(&self, keys: std::ops::Range<u16>, is_insert: bool) {
+        self.apply(self.propose(keys, is_insert));
+    }
+
+    fn scan(&self, at: Timestamp, direction: Direction, rows: u64) -> Vec<Key> {
+        let view = self.cache.view_for(TERM);
+        scan_through(&view, &*self.engine.snapshot(), at, direction, rows)
+    }
+
+    /// The keys, deleted or not, that a scan at `at` still has to look at.
+    fn keys_to_visit(&self, keys: std::ops::Range<u16>, at: Timestamp) -> usize {
+        let parts = self.cache.view_for(TERM).occupied_parts(&Span::all(), at);
+        keys.filter(|number| parts.iter().any(|part| part.contains(&key(*number)))).count()
+    }
+}
+
+fn scan_through(view: &View<'_>, snapshot: &dyn Snapshot, at: Timestamp, direction: Direction, rows: u64) -> Vec<Key> {
+    let (span, mut found) = (Span::all(), Vec::new());
+    let (parts, limits) = (view.occupied_parts(&span, at), Limits { rows, bytes: 0 });
+    let scanned = mvcc::scan_parts::<mvcc::Error>(snapshot, &span, parts, at, direction, limits, |row| {
+        found.push(Key::from(row.key));
+        Ok(Visit::Take { bytes: 0 })
+    });
+    view.record(scanned.unwrap().1);
+    found
+}
+
+#[test]
+fn the_second_scan_jumps_over_deleted_rows() {
+    for direction in [Direction::Forward, Direction::Reverse] {
+        let table = Table::new();
+        table.write(0..201, true);
+        let before = table.now();
+        table.write(0..100, false);
+        table.write(101..201, false);
+        assert_eq!(table.scan(table.now(), direction, 1), [key(100)]);
+        assert_eq!(table.keys_to_visit(0..201, table.now()), 101);
+        assert_eq!(table.scan(before, direction, 0).len(), 201, "an older reader still sees them");
+    }
+}
+
+#[test]
+fn a_queue_keeps_few_segments_and_few_keys_to_step_over() {
+    let table = Table::new();
+    for job in 0..3_000 {
+        table.write(job..job + 1, true);
+        assert_eq!(table.scan(Timestamp::MAX, Direction::Forward, 1), [key(job)]);
+        table.write(job..job + 1, false);
+        // Now and then a job arrives late, in the middle of what is known to be empty.
+        if job % 7 == 0 && job > 50 {
+            table.write(job - 50..job - 49, true);
+            assert_eq!(table.scan(Timestamp::MAX, Direction::Forward, 1), [key(job - 50)]);
+            table.write(job - 50..job - 49, false);
+        }
+    }
+    assert!(table.cache.state.lock().segments.len() <= 16);
+    assert!(table.keys_to_visit(0..3_000, table.now()) <= 32);
+    assert!(table.keys_to_visit(0..3_000, Timestamp(table.now().0 - 20)) <= 200);
+}
+
+#[test]
+fn a_write_that_the_snapshot_lacks_is_not_covered() {
+    let table = Table::new();
+    table.write(0..100, false);
+    let in_flight = table.propose(10..11, true);
+    let view = table.cache.view_for(TERM);
+    let snapshot = table.engine.snapshot();
+    table.apply(in_flight);
+    table.write(20..21, true);
+    assert!(scan_through(&view, &*snapshot, Timestamp::MAX, Direction::Forward, 0).is_empty());
+    assert_eq!(table.keys_to_visit(0..100, Timestamp::MAX), 2);
+    assert_eq!(table.scan(Timestamp::MAX, Direction::Forward, 0), [key(10), key(20)]);
+}
+
+#[test]
+fn another_term_starts_without_spans() {
+    let table = Table::new();
+    table.write(0..100, false);
+    table.scan(table.now(), Direction::Forward, 0);
+    assert_eq!(table.cache.view_for((2, 1)).occupied_parts(&Span::all(), table.now()), [Span::all()]);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn scans_find_the_same_rows_with_and_without_the_cache(
+        steps in prop::collection::vec((0..120_u16, 1..50_u16, 0..3_u8, 0..6_u64, any::<bool>(), 0..4_u64), 1..60),
+    ) {
+        let table = Table::new();
+        for (first, count, kind, age, reverse, rows) in steps {
+            table.write(first..first + if kind == 0 { count % 4 } else { count }, kind == 0);
+            let at = Timestamp(table.now().0.saturating_sub(age));
+            let direction = if reverse { Direction::Reverse } else { Direction::Forward };
+            let expected = scan_through(&View::default(), &*table.engine.snapshot(), at, direction, rows);
+            prop_assert_eq!(table.scan(at, direction, rows), expected);
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! Allocating values of a sequence (rule 37).
+//!
+//! The stored state of a sequence is an ordinary version, and an upper bound of all values handed out. The leader
+//! counts in memory below a bound that it has stored itself, as long as that version is the newest. Any other write
+//! (`setval`, another leader, a gateway of an older release) therefore voids the counter, with no further protocol.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::future::join_all;
+use keyspace::{Key, Span, Timestamp, TxnId};
+use rpc::range::{Allocation, CommitRequest, LockTableId, Mutation, SequenceRequest, SequenceState, Writes};
+use rpc::{KvError, KvResult};
+
+use super::{Evaluation, commit_one_range, engine_error};
+use crate::replica::Replica;
+use crate::sequences::{Counter, Reservation, SharedCounter};
+use crate::store::Shared;
+
+/// The period over which demand is measured. A counter that is unused for a whole period is written back and freed.
+const PERIOD: Duration = Duration::from_millis(200);
+
+/// How long a split or a leader transfer waits for counters to be written back.
+const WRITE_BACK_TIMEOUT: Duration = Duration::from_millis(200);
+
+pub async fn allocate(request: &Evaluation<'_>, sequence: SequenceRequest) -> KvResult<Allocation> {
+    let SequenceRequest { key, options, count } = &sequence;
+    loop {
+        let ticket = request.admit().await?;
+        request.check_keys_inside([key])?;
+        // From here on the engine has every bound that was acknowledged before this request arrived. Confirming first
+        // means that no value is taken and then discarded.
+        if !request.confirm(&ticket).await {
+            continue;
+        }
+        let shared_counter = counter_of(request, key, *count);
+        let mut counter = shared_counter.lock().await;
+        while let Some(obstacle) = request.obstacle(&Span::point(key.clone()), Timestamp::MAX, None) {
+            request.wait_out(obstacle, None).await?;
+        }
+        let (version, stored) = newest_state(request, &sequence)?;
+        if !request.replica.leadership.holds(&ticket) {
+            continue;
+        }
+        counter.note_request();
+        counter.reservation.take_if(|reservation| reservation.version != version);
+        if let Some(allocation) = counter.reservation.as_mut().and_then(|reserved| reserved.allocate(options, *count)) {
+            return Ok(allocation);
+        }
+        let state = counter.reservation.map_or(stored, |reservation| reservation.state);
+        let allocation = state.allocate(options, *count);
+        if allocation.count == 0 {
+            return Ok(allocation);
+        }
+        let bound = state.allocate(options, count.saturating_add(counter.lookahead()));
+        // If the write is cancelled or its outcome is unknown, the old reservation must not be used again.
+        counter.reservation = None;
+        if let Some(version) = store(request, key, bound.state, version).await? {
+            let left = bound.count - allocation.count;
+            counter.reservation = Some(Reservation { version, options: *options, state: allocation.state, left });
+            return Ok(allocation);
+        }
+    }
+}
+
+/// Stores the exact state of the replica's sequences, so that their next leader continues without a gap.
+pub(crate) async fn write_back_all(shared: &Arc<Shared>, replica: &Arc<Replica>) {
+    let counters = replica.sequences.all();
+    if counters.is_empty() {
+        return;
+    }
+    let each = counters.into_iter().map(|(key, counter)| async move {
+        write_back(shared, replica, &key, &mut *counter.lock().await).await;
+    });
+    let _may_leave_gaps = shared.env.timeout(WRITE_BACK_TIMEOUT, join_all(each)).await;
+}
+
+/// A request that only reads the state creates no counter.
+fn counter_of(request: &Evaluation<'_>, key: &Key, count: u64) -> SharedCounter {
+    let sequences = &request.replica.sequences;
+    if count == 0 {
+        return sequences.get(key).unwrap_or_default();
+    }
+    let (counter, is_new) = sequences.get_or_create(key);
+    if is_new {
+        let (shared, replica) = (Arc::downgrade(request.shared), request.replica.clone());
+        request.shared.env.spawn("sequence counter", expire(shared, replica, Key::from(&key[..]), counter.clone()));
+    }
+    counter
+}
+
+/// Ends the counter's periods until it is idle, then frees it.
+async fn expire(shared: Weak<Shared>, replica: Arc<Replica>, key: Key, counter: SharedCounter) {
+    while let Some(period) = shared.upgrade().map(|shared| shared.env.sleep(PERIOD)) {
+        period.await;
+        let mut counter = counter.lock().await;
+        if counter.end_period() {
+            if let Some(shared) = shared.upgrade() {
+                write_back(&shared, &replica, &key, &mut counter).await;
+            }
+            replica.sequences.remove(&key);
+            return;
+        }
+    }
+}
+
+/// Gives up the reserved values and resets the counter. A failure only leaves a gap.
+async fn write_back(shared: &Arc<Shared>, replica: &Arc<Replica>, key: &Key, counter: &mut Counter) {
+    let Some(reservation) = std::mem::take(counter).reservation.filter(|reservation| reservation.left > 0) else {
+        return;
+    };
+    let request = Evaluation { shared, replica: replica.clone(), from: shared.node, epoch: replica.descriptor().epoch };
+    if let Err(error) = store(&request, key, reservation.state, reservation.version).await {
+        tracing::debug!(%key, %error, "unused values of a sequence were not given back");
+    }
+}
+
+/// The stored state and the timestamp of its version.
+fn newest_state(request: &Evaluation<'_>, sequence: &SequenceRequest) -> KvResult<(Timestamp, SequenceState)> {
+    let stored = mvcc::get_now(&*request.shared.engine, &sequence.key, Timestamp::MAX).map_err(engine_error)?;
+    let state = SequenceState::load(stored.as_ref().map(|version| &version.value[..]), &sequence.options)?;
+    Ok((stored.map_or(Timestamp::ZERO, |version| version.at), state))
+}
+
+/// Commits `state` unless the key has a version above `expected`. Returns the timestamp of the new version.
+async fn store(
+    request: &Evaluation<'_>,
+    key: &Key,
+    state: SequenceState,
+    expected: Timestamp,
+) -> KvResult<Option<Timestamp>> {
+    let request = Evaluation { from: request.shared.node, ..request.clone() };
+    let mutation = Mutation {
+        key: key.clone(),
+        value: Some(state.encode()),
+        changes_key: false,
+        must_be_absent: false,
+        lock_table: LockTableId::NONE,
+        seen: None,
+    };
+    let mut at = fresh_timestamp(&request).await?;
+    let (txn, mut attempt) = (TxnId::from(at), 0);
+    loop {
+        attempt += 1;
+        let mutations = vec![mutation.clone()];
+        let writes = Writes { txn, at, snapshot: expected, mutations, locked: Vec::new(), attempt };
+        match commit_one_range::commit(&request, CommitRequest { writes }).await {
+            Ok(version) => return Ok(Some(version)),
+            Err(KvError::WriteTooOld { .. }) => return Ok(None),
+            Err(KvError::Pushed { .. }) => at = fresh_timestamp(&request).await?,
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+async fn fresh_timestamp(request: &Evaluation<'_>) -> KvResult<Timestamp> {
+    let fresh = match request.shared.outside.get() {
+        Some(outside) => outside.fresh_timestamp().await,
+        None => Err(KvError::OracleUnavailable),
+    };
+    fresh.map_err(|error| KvError::Unavailable { range: request.replica.range, why: error.to_string() })
+}

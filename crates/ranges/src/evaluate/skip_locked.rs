@@ -1,0 +1,151 @@
+//! `SKIP LOCKED`: finding and locking the first available rows in one request (rule 38).
+//!
+//! Only the rows that are returned count as read. So the request neither raises the timestamp cache over the rows that it
+//! passes nor waits for their writers, and consumers of a queue push no commit of each other or of a producer.
+
+use env::probe;
+use keyspace::{Key, Timestamp};
+use mvcc::{Limits, Row, Visit};
+use rpc::KvResult;
+use rpc::range::{Candidates, KeyValue, ReadReply, ReadResult, ScanOp, SkipLockedRequest};
+
+use super::lock::AT_ONCE;
+use super::read::{Failure, ROW_OVERHEAD, Sieve, VISITED_BYTES_MAX, direction, scan_occupied};
+use super::{Evaluation, Obstacle, engine_error};
+use crate::leadership::Ticket;
+use crate::locks::Taken;
+use crate::read_cache::Read;
+
+pub async fn lock_available(request: &Evaluation<'_>, wanted: SkipLockedRequest) -> KvResult<ReadReply> {
+    loop {
+        let ticket = request.admit().await?;
+        // Before the first lock is taken: if the table is lost meanwhile, the commit finds out.
+        let lock_table = request.replica.locks.table();
+        let locker = Locker { request, wanted: &wanted };
+        let results = match &wanted.candidates {
+            Candidates::Keys { keys, rows_max } => {
+                request.check_keys_inside(keys)?;
+                locker.lock_keys(keys, *rows_max)?
+            }
+            Candidates::Scan(scan) => {
+                if !request.replica.descriptor().span.contains_span(&scan.span) {
+                    return Err(request.stale_epoch());
+                }
+                locker.settle_intents(scan).await?;
+                vec![locker.scan(&ticket, scan)?]
+            }
+        };
+        request.replica.check_floor(wanted.at)?;
+        if request.confirm(&ticket).await {
+            return Ok(ReadReply { results, lock_table, ..ReadReply::default() });
+        }
+    }
+}
+
+struct Locker<'l> {
+    request: &'l Evaluation<'l>,
+    wanted: &'l SkipLockedRequest,
+}
+
+impl Locker<'_> {
+    /// An intent may belong to a commit that was acknowledged, whose rows must be found. Transactions that stay undecided
+    /// for [`AT_ONCE`] are passed over (rule 23).
+    async fn settle_intents(&self, scan: &ScanOp) -> KvResult<()> {
+        let (request, txn) = (self.request, Some(self.wanted.txn));
+        let env = &request.shared.env;
+        let (mut passed_over, mut deadline) = (Vec::new(), None);
+        while let Some((key, intent)) =
+            request.replica.intents.foreign_in(&scan.span, self.wanted.at, txn, &passed_over)
+        {
+            let holder = intent.txn;
+            let settled = request.wait_out(Obstacle::Intent { key, intent, until: scan.span.end.clone() }, txn);
+            let left = deadline.get_or_insert_with(|| env.now() + AT_ONCE).since(env.now());
+            match env.timeout(left, settled).await {
+                Some(outcome) => outcome?,
+                None => {
+                    probe!("passed_over_an_undecided_transaction");
+                    passed_over.push(holder);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn scan(&self, ticket: &Ticket, scan: &ScanOp) -> KvResult<ReadResult> {
+        let shared = self.request.shared;
+        let mut program = Sieve::new(scan.program.as_ref())?;
+        let empty = self.request.replica.empty_spans.view(ticket);
+        let snapshot = shared.engine.snapshot();
+        let (mut rows, mut visited) = (Vec::new(), 0);
+        let visit = |row: Row<'_>| {
+            if visited >= VISITED_BYTES_MAX {
+                return Ok(Visit::StopBefore);
+            }
+            visited += row.key.len() + row.value.len() + ROW_OVERHEAD;
+            if row.at > self.wanted.at {
+                return Ok(Visit::Drop);
+            }
+            let Some(value) = program.pass(row.key, row.value).map_err(Failure)? else { return Ok(Visit::Drop) };
+            let key = Key::from(row.key);
+            if !self.try_lock(&key, row.at).map_err(Failure)? {
+                return Ok(Visit::Drop);
+            }
+            let bytes = key.len() + value.len() + ROW_OVERHEAD;
+            rows.push(KeyValue { key, value, at: row.at });
+            Ok(Visit::Take { bytes })
+        };
+        let limits = Limits { rows: scan.rows_max, bytes: shared.env.knobs().scan_page_bytes };
+        // The newest versions: a row that was changed above the timestamp is skipped in any case.
+        let resume = scan_occupied(&empty, &*snapshot, &scan.span, Timestamp::MAX, direction(scan), limits, visit)?;
+        Ok(ReadResult { rows, resume })
+    }
+
+    fn lock_keys(&self, keys: &[Key], rows_max: u64) -> KvResult<Vec<ReadResult>> {
+        let (mut results, mut locked) = (Vec::new(), 0);
+        for key in keys {
+            if locked == rows_max {
+                break;
+            }
+            let mut result = ReadResult::default();
+            if let Some(at) = self.newest_version(key)?.filter(|at| *at <= self.wanted.at)
+                && self.try_lock(key, at)?
+            {
+                result.rows.push(KeyValue { key: key.clone(), value: bytes::Bytes::new(), at });
+                locked += 1;
+            }
+            results.push(result);
+        }
+        Ok(results)
+    }
+
+    /// Locks the row if no other transaction has locked it or is writing it, and `version` is still its newest version.
+    /// The row then counts as read at the request's timestamp, by the handshake of rule 12.
+    fn try_lock(&self, key: &Key, version: Timestamp) -> KvResult<bool> {
+        let (replica, SkipLockedRequest { at, txn, mode, .. }) = (&self.request.replica, self.wanted);
+        if self.is_being_written(key) {
+            return Ok(false);
+        }
+        let taken = self.request.lock_unless_busy(*txn, key, *mode)?;
+        if !taken.is_ok() {
+            return Ok(false);
+        }
+        replica.cache.raise_point(key, Read { at: *at, reader: Some(*txn) });
+        let is_unchanged = !self.is_being_written(key) && self.newest_version(key)? == Some(version);
+        if !is_unchanged && taken == Taken::New {
+            replica.locks.release(*txn, std::slice::from_ref(key));
+        }
+        Ok(is_unchanged)
+    }
+
+    fn is_being_written(&self, key: &Key) -> bool {
+        let (replica, txn) = (&self.request.replica, self.wanted.txn);
+        replica.announcements.active_of_others(key, txn, false).is_some()
+            || replica.intents.get(key).is_some_and(|intent| intent.txn != txn)
+    }
+
+    /// The timestamp of the row's newest version, unless that is a deletion.
+    fn newest_version(&self, key: &Key) -> KvResult<Option<Timestamp>> {
+        let newest = mvcc::get_now(&*self.request.shared.engine, key, Timestamp::MAX).map_err(engine_error)?;
+        Ok(newest.map(|version| version.at))
+    }
+}

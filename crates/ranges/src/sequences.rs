@@ -1,0 +1,95 @@
+//! The counters of the sequences that a leader has served lately (protocol.md, rule 37).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use keyspace::{Key, Timestamp};
+use parking_lot::Mutex;
+use rpc::range::{Allocation, SequenceOptions, SequenceState};
+
+/// Requests in one period from which on values are reserved ahead. Below it every value is stored before it is
+/// returned, so a crash leaves no gap.
+const BUSY_REQUESTS: u64 = 16;
+
+/// Values reserved ahead at most: the largest gap that a crash leaves.
+const RESERVED_MAX: u64 = 256;
+
+#[derive(Debug, Default)]
+pub struct Sequences {
+    counters: Mutex<BTreeMap<Key, SharedCounter>>,
+}
+
+/// The lock is held while a new bound is stored; concurrent requests then share that write.
+pub type SharedCounter = Arc<tokio::sync::Mutex<Counter>>;
+
+#[derive(Debug, Default)]
+pub struct Counter {
+    pub reservation: Option<Reservation>,
+    requests: u64,
+    requests_before: u64,
+}
+
+/// Values between the exact state of a sequence and the bound that is stored.
+#[derive(Clone, Copy, Debug)]
+pub struct Reservation {
+    /// The timestamp of the version that holds the bound. The reservation is void once the key has a newer one.
+    pub version: Timestamp,
+    pub options: SequenceOptions,
+    pub state: SequenceState,
+    pub left: u64,
+}
+
+impl Sequences {
+    pub fn get(&self, key: &Key) -> Option<SharedCounter> {
+        self.counters.lock().get(key).cloned()
+    }
+
+    /// The counter of `key`, and whether this call has created it.
+    pub fn get_or_create(&self, key: &Key) -> (SharedCounter, bool) {
+        let mut counters = self.counters.lock();
+        if let Some(counter) = counters.get(key) {
+            return (counter.clone(), false);
+        }
+        let counter = SharedCounter::default();
+        counters.insert(Key::from(&key[..]), counter.clone());
+        (counter, true)
+    }
+
+    pub fn remove(&self, key: &Key) {
+        self.counters.lock().remove(key);
+    }
+
+    pub fn all(&self) -> Vec<(Key, SharedCounter)> {
+        self.counters.lock().iter().map(|(key, counter)| (key.clone(), counter.clone())).collect()
+    }
+}
+
+impl Counter {
+    pub fn note_request(&mut self) {
+        self.requests += 1;
+    }
+
+    /// Starts the next period. Returns true if there was no request in the last one.
+    pub fn end_period(&mut self) -> bool {
+        self.requests_before = std::mem::take(&mut self.requests);
+        self.requests_before == 0
+    }
+
+    /// Values to reserve beyond those that are needed now: about one period's worth.
+    pub fn lookahead(&self) -> u64 {
+        let demand = self.requests.max(self.requests_before);
+        if demand < BUSY_REQUESTS { 0 } else { demand.min(RESERVED_MAX) }
+    }
+}
+
+impl Reservation {
+    /// `None` if the reserved values are too few, or were computed with other options.
+    pub fn allocate(&mut self, options: &SequenceOptions, count: u64) -> Option<Allocation> {
+        if self.options != *options || self.left < count {
+            return None;
+        }
+        let allocation = self.state.allocate(options, count);
+        (self.state, self.left) = (allocation.state, self.left - count);
+        Some(allocation)
+    }
+}

@@ -1,0 +1,17 @@
+//! Values of SQL sequences, which are allocated outside of transactions (protocol.md, rule 37).
+
+use rpc::range::{Allocation, RangeBody, RangeReply, SequenceRequest};
+
+use crate::read::unexpected;
+use crate::{TxnClient, TxnResult};
+
+impl TxnClient {
+    /// Asks the leader of the sequence's range. Requires cluster version 3.
+    pub async fn allocate(&self, request: SequenceRequest) -> TxnResult<Allocation> {
+        let key = request.key.clone();
+        match self.ask(&key, RangeBody::Sequence(request)).await? {
+            RangeReply::Allocated(allocation) => Ok(allocation),
+            other => Err(unexpected(&other)),
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! # SKIP LOCKED
+//!
+//! `SKIP LOCKED` promises no consistent view of its table, so only the rows that it returns enter the read set
+//! (protocol.md, rule 38). The requests here also skip rows that were changed above the statement's timestamp. They are
+//! for statements with a [fresh snapshot](Transaction::has_fresh_snapshot), for which the writer of such a row has held its
+//! lock while the statement ran. They require cluster version 3.
+
+use std::collections::BTreeSet;
+
+use keyspace::{Key, Span, Timestamp};
+use rpc::range::{Candidates, LockMode, RangeBody, RangeReply, ReadResult, ScanOp, SkipLockedRequest};
+
+use crate::read::{hull, unexpected};
+use crate::route::{Patience, Sent};
+use crate::scan::next_range;
+use crate::transaction::Core;
+use crate::{Conflict, Isolation, Transaction, TxnError, TxnResult};
+
+/// While this exists, reads in some spans stay out of the read set: [`Transaction::untracked`].
+pub struct Untracked<'t> {
+    core: &'t Core,
+    /// Spans that were untracked before.
+    depth: usize,
+}
+
+impl Transaction {
+    /// For reading the candidates of `SKIP LOCKED`. The rows that are then locked enter the read set.
+    pub fn untracked(&self, spans: &[Span]) -> Untracked<'_> {
+        let core = &**self.core();
+        Untracked { core, depth: core.state.lock().reads.begin_untracked(spans) }
+    }
+
+    /// Locks and returns the first available rows of `scan` in one range. The result's `resume` is the rest of the whole
+    /// span. The transaction must not have written in the span.
+    pub async fn scan_available(&self, scan: &ScanOp, mode: LockMode) -> TxnResult<ReadResult> {
+        let core = self.core();
+        let (at, mut patience) = (self.stamp().at, Patience::new());
+        loop {
+            let route = next_range(core, &scan.span, scan.reverse, &mut patience).await?;
+            let piece = route.span().intersection(&scan.span);
+            core.begin_locking(&piece)?;
+            let request = || core.request(at, mode, Candidates::Scan(ScanOp { span: piece.clone(), ..scan.clone() }));
+            let Sent::Answer(reply) = core.client.router.send(&route, &mut patience, request).await? else { continue };
+            let Some(ReadResult { rows, resume }) = core.note_granted(reply, at, mode)?.pop() else {
+                return Err(TxnError::Corrupt { what: "a reply to a scan has no result".to_owned() });
+            };
+            core.state.lock().locks.answered(&piece);
+            let rest = if scan.reverse {
+                Span::new(scan.span.start.clone(), resume.map_or(piece.start, |resume| resume.end))
+            } else {
+                Span::new(resume.map_or(piece.end, |resume| resume.start), scan.span.end.clone())
+            };
+            return Ok(ReadResult { rows, resume: (!rest.is_empty()).then_some(rest) });
+        }
+    }
+
+    /// Tries to lock rows that the statement has read, in order, until it has `rows_max`. Returns whether each was locked,
+    /// for a prefix of `keys` that is not empty. The transaction must not have written these rows.
+    pub async fn lock_available(&self, keys: &[Key], mode: LockMode, rows_max: usize) -> TxnResult<Vec<bool>> {
+        let core = self.core();
+        let (at, mut patience) = (self.stamp().at, Patience::new());
+        let Some(first) = keys.first() else { return Ok(Vec::new()) };
+        let needed = rows_max.clamp(1, keys.len());
+        loop {
+            let route = core.client.router.route(first, &mut patience).await?;
+            let in_range = &keys[..keys.iter().take_while(|key| route.contains(key)).count()];
+            let Some(span) = hull(in_range.iter()).filter(|_| in_range.len() >= needed) else {
+                return core.lock_each_available(&keys[..needed], at, mode).await;
+            };
+            core.begin_locking(&span)?;
+            let request =
+                || core.request(at, mode, Candidates::Keys { keys: in_range.to_vec(), rows_max: needed as u64 });
+            let Sent::Answer(reply) = core.client.router.send(&route, &mut patience, request).await? else { continue };
+            let results = core.note_granted(reply, at, mode)?;
+            core.state.lock().locks.answered(&span);
+            return Ok(results.iter().map(|result| !result.rows.is_empty()).collect());
+        }
+    }
+}
+
+impl Core {
+    /// All of `keys` are wanted, so their ranges are asked in parallel.
+    async fn lock_each_available(&self, keys: &[Key], at: Timestamp, mode: LockMode) -> TxnResult<Vec<bool>> {
+        let Some(span) = hull(keys.iter()) else { return Ok(Vec::new()) };
+        self.begin_locking(&span)?;
+        let mut sorted = keys.to_vec();
+        sorted.sort_unstable();
+        let request =
+            |keys: &[Key]| self.request(at, mode, Candidates::Keys { keys: keys.to_vec(), rows_max: u64::MAX });
+        let mut locked = BTreeSet::new();
+        for (_, reply) in self.client.router.scatter(sorted, request).await {
+            let results = self.note_granted(reply?, at, mode)?;
+            locked.extend(results.into_iter().flat_map(|result| result.rows).map(|row| row.key));
+        }
+        self.state.lock().locks.answered(&span);
+        Ok(keys.iter().map(|key| locked.contains(key)).collect())
+    }
+
+    fn begin_locking(&self, span: &Span) -> TxnResult<()> {
+        if self.read_only {
+            return Err(TxnError::ReadOnly);
+        }
+        self.ask_for_locks_in(span.clone());
+        Ok(())
+    }
+
+    fn request(&self, at: Timestamp, mode: LockMode, candidates: Candidates) -> RangeBody {
+        RangeBody::SkipLocked(SkipLockedRequest { at, txn: self.id, mode, candidates })
+    }
+
+    /// Adds the rows of a reply to the lock set and the read set.
+    fn note_granted(&self, reply: RangeReply, at: Timestamp, mode: LockMode) -> TxnResult<Vec<ReadResult>> {
+        let reply = match reply {
+            RangeReply::Read(reply) => reply,
+            other => return Err(unexpected(&other)),
+        };
+        let state = &mut *self.state.lock();
+        for row in reply.results.iter().flat_map(|result| &result.rows) {
+            if !state.locks.grant(&row.key, mode, at, state.sequence, reply.lock_table) {
+                return Err(TxnError::serialization(Conflict::LockLost, Some(row.key.clone()), None));
+            }
+            if self.isolation == Isolation::Serializable {
+                state.reads.add_key(&row.key);
+            }
+        }
+        Ok(reply.results)
+    }
+}
+
+impl Drop for Untracked<'_> {
+    fn drop(&mut self) {
+        self.core.state.lock().reads.end_untracked(self.depth);
+    }
+}
