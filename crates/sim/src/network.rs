@@ -437,6 +437,8 @@ fn name_of(request: &Request) -> &'static str {
             RangeBody::CheckKeys(_) => "CheckKeys",
             RangeBody::FollowerRead(_) => "FollowerRead",
             RangeBody::Close(_) => "Close",
+            RangeBody::SkipLocked(_) => "SkipLocked",
+            RangeBody::Sequence(_) => "Sequence",
             _ => "Admin",
         },
     }

@@ -49,7 +49,7 @@ async fn simulate(world: &World) -> (sim::TraceHash, u64) {
 
 #[test]
 fn histories_of_a_healthy_cluster_are_right() {
-    for kind in Kind::ALL {
+    for kind in Kind::ALL.into_iter().chain([Kind::Queue, Kind::Sequence]) {
         let run = || World::run(kind as u64, |world| async move { record(&world, kind).await });
         assert_eq!(run(), run(), "{kind}");
     }
@@ -76,6 +76,8 @@ async fn record(world: &World, kind: Kind) -> sim::TraceHash {
     assert_eq!(world.violations(), []);
     let (acknowledged, judged) = recorded.counts();
     assert!(acknowledged > 300, "{kind}: {acknowledged} of {judged}");
-    assert_eq!(checker::judge_text(&recorded.history()).unwrap().judged(), judged, "as a file it is the same");
+    if Kind::ALL.contains(&kind) {
+        assert_eq!(checker::judge_text(&recorded.history()).unwrap().judged(), judged, "as a file it is the same");
+    }
     world.trace_hash()
 }

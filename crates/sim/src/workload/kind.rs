@@ -12,8 +12,10 @@ use super::g2::G2;
 use super::long_fork::LongFork;
 use super::monotonic::Monotonic;
 use super::notices::Notices;
+use super::queue::Queue;
 use super::recorder::{Recorded, Recorder};
 use super::register::Register;
+use super::sequence::Sequence;
 use super::sequential::Sequential;
 use super::set::Set;
 use super::upsert::Upsert;
@@ -32,11 +34,13 @@ pub enum Kind {
     Upsert,
     Families,
     Notices,
+    Queue,
+    Sequence,
 }
 
 impl Kind {
     /// What is watched while it goes on: nothing is written down.
-    pub const WATCHED: [Kind; 2] = [Kind::Families, Kind::Notices];
+    pub const WATCHED: [Kind; 4] = [Kind::Families, Kind::Notices, Kind::Queue, Kind::Sequence];
 
     /// Those with a history.
     pub const ALL: [Kind; 9] = [
@@ -64,13 +68,15 @@ impl Kind {
             Kind::Upsert => "upsert",
             Kind::Families => "families",
             Kind::Notices => "notices",
+            Kind::Queue => "queue",
+            Kind::Sequence => "sequence",
         }
     }
 
-    /// Append in every second seed, as it sees most; of the others one, or one more. And one of those that are watched.
+    /// Append in every second seed, as it sees most; of the others one, or one more. And one of each pair that is watched.
     pub(crate) fn draw(random: &mut Random) -> Vec<Kind> {
         let mut drawn = Kind::draw_recorded(random);
-        drawn.extend(random.pick(&Kind::WATCHED));
+        drawn.extend(Kind::WATCHED.chunks(2).filter_map(|pair| random.pick(pair)));
         drawn
     }
 
@@ -105,6 +111,8 @@ impl Kind {
             Kind::Upsert => Recorder::boxed(world, Upsert, Upserts::default()),
             Kind::Families => Families::boxed(world),
             Kind::Notices => Notices::boxed(world),
+            Kind::Queue => Queue::boxed(world),
+            Kind::Sequence => Sequence::boxed(world),
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! `bank`, `on_call`, `catalog`, `dropped` and `oracle` run in every seed and look all the time whether what they see can be. The others write down a
 //! history, and `checker` judges it at the end ([`Recorder`]); a seed has one or two of them ([`Kind`]), and besides `families` or
-//! `notices`, which look all the time, too.
+//! `notices` and `queue` or `sequence`, which look all the time, too.
 
 mod bank;
 mod catalog;
@@ -22,7 +22,9 @@ mod g2;
 mod long_fork;
 mod monotonic;
 mod notices;
+mod queue;
 mod register;
+mod sequence;
 mod sequential;
 mod set;
 mod upsert;
