@@ -1,73 +1,107 @@
 //! FOR UPDATE and its weaker relatives, above joins and filters.
 
+mod candidates;
+mod skip_locked;
+
 use async_trait::async_trait;
 use expr::{Datum, Expr, Row};
+use keyspace::Key;
 use txn::{LockMode, LockSpec};
 
-use super::demand::Pieces;
+use self::candidates::Candidates;
+use self::skip_locked::{FirstAvailable, open_locking_scan, sole_target};
 use super::limit::row_count;
 use super::row_locks::{Locked, RowLocks};
-use super::{Context, Demand, Operator, Scope, open_for};
+use super::{BoxOperator, Context, Demand, Operator, Scope, open_for};
 use crate::plan::{ApplyKind, JoinKind, LockTarget, Node, Plan};
 use crate::{SqlError, SqlResult};
 
+/// Chooses how rows are locked when the first ones are requested, and locks no more than are wanted.
 pub(crate) struct LockRows<'p> {
-    input: Pieces<'p>,
+    plan: &'p Plan,
     targets: &'p [LockTarget],
-    locks: RowLocks<'p>,
     limit: Option<&'p Expr>,
+    scope: Scope<'p>,
+    demand: Demand,
+    /// Produces locked rows, at most `wanted` in a batch.
+    locking: Option<BoxOperator<'p>>,
+    wanted: Demand,
     /// Rows that may still be locked; `None`: all that come.
     left: Option<u64>,
-    demand: Demand,
-    is_started: bool,
 }
 
 impl<'p> LockRows<'p> {
     pub fn open(
-        input: &'p Plan,
+        plan: &'p Plan,
         targets: &'p [LockTarget],
         limit: Option<&'p Expr>,
         scope: &Scope<'p>,
         demand: &Demand,
     ) -> SqlResult<LockRows<'p>> {
-        if let Some(target) = targets.iter().find(|target| target.key.iter().any(|column| is_made_up(input, *column))) {
+        if let Some(target) = targets.iter().find(|target| target.key.iter().any(|column| is_made_up(plan, *column))) {
             let message = format!("{} cannot be applied to the nullable side of an outer join", clause(target.mode));
             return Err(SqlError::new("0A000", message));
         }
-        let locks = RowLocks::new(input, scope.on_newer);
-        let input = Pieces::new(open_for(input, scope, demand)?);
-        Ok(LockRows { input, targets, locks, limit, left: None, demand: demand.clone(), is_started: false })
+        let (scope, demand) = (scope.clone(), demand.clone());
+        Ok(LockRows { plan, targets, limit, scope, demand, locking: None, wanted: Demand::stated(), left: None })
     }
 
-    /// As many rows as may be locked now; `None` at the end.
-    async fn rows(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        let left = self.left.map_or(usize::MAX, |left| usize::try_from(left).unwrap_or(usize::MAX));
-        if left == 0 {
-            return Ok(None);
+    async fn open_locking(&mut self, ctx: &Context) -> SqlResult<BoxOperator<'p>> {
+        let (plan, targets, on_newer) = (self.plan, self.targets, self.scope.on_newer);
+        let skipping = sole_target(ctx, targets, on_newer).await;
+        if let Some(target) = skipping
+            && let Some(scan) = open_locking_scan(ctx, plan, target.mode, &self.scope, &self.wanted).await?
+        {
+            return Ok(scan);
         }
-        self.input.next(ctx, left.min(self.demand.rows())).await
+        let candidates = Candidates::new(ctx, open_for(plan, &self.scope, &self.demand)?, plan, targets);
+        Ok(match skipping {
+            Some(target) => Box::new(FirstAvailable::new(candidates, target, &self.wanted)),
+            None => {
+                let locks = RowLocks::new(plan, on_newer);
+                Box::new(LockEach { candidates, targets, locks, demand: self.wanted.clone() })
+            }
+        })
     }
 }
 
 #[async_trait]
 impl Operator for LockRows<'_> {
     async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if !std::mem::replace(&mut self.is_started, true) {
+        if self.locking.is_none() {
             self.left = row_count(ctx, self.limit, "2201W", "LIMIT must not be negative").await?;
+            self.locking = Some(self.open_locking(ctx).await?);
         }
-        while let Some(mut rows) = self.rows(ctx).await? {
+        let left = self.left.map_or(usize::MAX, |left| usize::try_from(left).unwrap_or(usize::MAX));
+        let Some(locking) = self.locking.as_mut().filter(|_| left > 0) else { return Ok(None) };
+        self.wanted.state(left.min(self.demand.rows()));
+        let rows = locking.next(ctx).await?;
+        if let (Some(left), Some(rows)) = (&mut self.left, &rows) {
+            *left -= rows.len() as u64;
+        }
+        Ok(rows)
+    }
+}
+
+/// Locks as many candidates as rows are wanted, table by table.
+struct LockEach<'p> {
+    candidates: Candidates<'p>,
+    targets: &'p [LockTarget],
+    locks: RowLocks<'p>,
+    demand: Demand,
+}
+
+#[async_trait]
+impl Operator for LockEach<'_> {
+    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
+        let wanted = self.demand.rows();
+        while let Some(mut rows) = self.candidates.next(ctx, wanted).await? {
             ctx.breathe().await?;
-            let wants_all = self.left.is_none() && self.demand.rows() == usize::MAX;
+            self.candidates.check_snapshot(ctx)?;
             for target in self.targets {
-                rows = lock_target(ctx, &mut self.locks, target, rows, wants_all).await?;
+                rows = lock_target(ctx, &mut self.locks, target, rows, wanted == usize::MAX).await?;
             }
-            if self.locks.is_in_vain() {
-                continue;
-            }
-            if let Some(left) = &mut self.left {
-                *left -= rows.len() as u64;
-            }
-            if !rows.is_empty() {
+            if !self.locks.is_in_vain() && !rows.is_empty() {
                 return Ok(Some(rows));
             }
         }
@@ -120,24 +154,31 @@ async fn lock_target(
     rows: Vec<Row>,
     wants_all: bool,
 ) -> SqlResult<Vec<Row>> {
-    let format = ctx.shared.formats.of(&target.table)?;
-    let primary = format.primary();
-    let mut keys = Vec::with_capacity(rows.len());
-    let mut has_row = Vec::with_capacity(rows.len());
-    let mut sparse = vec![Datum::Null; format.columns.len()];
-    for row in &rows {
-        let parts = || target.key.iter().map(|at| &row[*at]);
-        let is_there = !parts().any(Datum::is_null);
-        has_row.push(is_there);
-        if is_there {
-            for ((_, place), part) in primary.key.iter().zip(parts()) {
-                sparse[*place] = part.clone();
-            }
-            keys.push(primary.key_of(&sparse)?);
-        }
-    }
+    let row_keys = row_keys(ctx, target, &rows)?;
+    let keys: Vec<Key> = row_keys.iter().flatten().cloned().collect();
     let lock = LockSpec { mode: target.mode, wait: target.wait, absent_too: false };
     let mut locked = locks.lock(ctx, &keys, lock, wants_all).await?.into_iter();
-    let kept = |(row, has_row)| if has_row { locked.next().unwrap_or(Locked::Gone).row(row) } else { Some(row) };
-    Ok(rows.into_iter().zip(has_row).filter_map(kept).collect())
+    let kept = |(row, key): (Row, Option<Key>)| match key {
+        Some(_) => locked.next().unwrap_or(Locked::Gone).row(row),
+        None => Some(row),
+    };
+    Ok(rows.into_iter().zip(row_keys).filter_map(kept).collect())
+}
+
+/// The primary key of the target's row in each of `rows`; `None` on the nullable side of an outer join.
+fn row_keys(ctx: &Context, target: &LockTarget, rows: &[Row]) -> SqlResult<Vec<Option<Key>>> {
+    let format = ctx.shared.formats.of(&target.table)?;
+    let primary = format.primary();
+    let mut sparse = vec![Datum::Null; format.columns.len()];
+    let key = |row: &Row| {
+        let parts = || target.key.iter().map(|at| &row[*at]);
+        if parts().any(Datum::is_null) {
+            return Ok(None);
+        }
+        for ((_, place), part) in primary.key.iter().zip(parts()) {
+            sparse[*place] = part.clone();
+        }
+        primary.key_of(&sparse).map(Some)
+    };
+    rows.iter().map(key).collect()
 }

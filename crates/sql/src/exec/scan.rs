@@ -10,6 +10,7 @@
 
 mod merge;
 mod push_down;
+mod skip_locked;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -22,6 +23,7 @@ use keyspace::{Key, Span};
 use txn::{LockMode, LockSpec, LockWait, ScanSpec, Visible};
 
 use self::merge::Merge;
+pub(crate) use self::skip_locked::SkipLockedScan;
 use super::deferred_error::DeferredError;
 use super::row_format::{IndexFormat, TableFormat, malformed};
 use super::sorted_lists::Specialised;
