@@ -10,7 +10,7 @@ use expr::{Expr, SortKey};
 
 use self::path::choose_path;
 use super::estimate::{self, expected_count};
-use super::sargs::{Columns, conditions_of};
+use super::sargs::{Columns, conditions_of, plain_column};
 use super::{deeper, take};
 use crate::catalog::ColumnId;
 use crate::plan::expression::{columns, is_volatile, same, substitute};
@@ -66,7 +66,11 @@ fn choose_in(plan: &mut Plan, wanted: &Wanted) -> bool {
         Node::Project { input, exprs } => {
             let mut below = wanted.clone();
             below.order.iter_mut().for_each(|key| substitute(&mut key.expr, exprs));
-            choose(input, &below)
+            if below.order.iter().all(|key| plain_column(&key.expr).is_some()) {
+                return choose(input, &below);
+            }
+            choose_indexes(input);
+            false
         }
         Node::Filter { input, .. } => choose(input, &Wanted::order(&wanted.order)),
         Node::LockRows { input, .. } => choose(input, wanted),

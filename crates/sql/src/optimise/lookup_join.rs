@@ -9,7 +9,7 @@ use expr::Expr;
 use keyspace::IndexId;
 
 use super::access::best_cost;
-use super::estimate::{self, EQUALITY, LOOKUP_COST, table_rows};
+use super::estimate::{self, EQUALITY, LOOKUP_COST};
 use super::sargs::{self, Columns, Sarg, usable};
 use super::{Planning, deeper, take};
 use crate::SqlResult;
@@ -17,6 +17,12 @@ use crate::catalog::{IndexDescriptor, RelationKind};
 use crate::plan::expression::{conjunction, conjuncts, map_columns};
 use crate::plan::index::{covers, shards_with};
 use crate::plan::{Join, JoinKey, JoinKind, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
+
+/// The rows that are expected for one value of a join key that is not unique.
+const FAN_OUT: f64 = 10.0;
+
+/// A list of values counts as no longer than this: the table's size is a guess, and a long list is a sign of a large one.
+const VALUES_COSTED_MAX: f64 = 100.0;
 
 pub fn lookup_joins(plan: &mut Plan, planning: &mut Planning<'_>) -> SqlResult<()> {
     for input in plan.node.inputs_mut() {
@@ -52,6 +58,7 @@ fn plan_lookup(join: &Join) -> Option<Lookup> {
         return None;
     }
     let outer = estimate::rows(&join.left);
+    let outer = if is_list(&join.left) { outer.min(VALUES_COSTED_MAX) } else { outer };
     let sargs = sargs::of_scan(scan);
     let candidates = usable(scan).filter_map(|index| {
         let lookup = lookup_by(scan, index, &join.equal, &sargs);
@@ -60,7 +67,7 @@ fn plan_lookup(join: &Join) -> Option<Lookup> {
         }
         let fixed = lookup.values.len();
         let is_unique = index.unique && fixed == index.columns.len();
-        let matched = if is_unique { 1.0 } else { (table_rows(scan) * EQUALITY.powi(fixed as i32)).max(1.0) };
+        let matched = if is_unique { 1.0 } else { (FAN_OUT * EQUALITY.powi(fixed as i32 - 1)).max(1.0) };
         let fetch = if covers(&scan.table, index, &scan.columns) { 1.0 } else { 1.0 + LOOKUP_COST };
         let shards = f64::from(shards_with(index, fixed));
         Some((outer * (LOOKUP_COST * shards + matched * fetch), lookup))
@@ -68,6 +75,15 @@ fn plan_lookup(join: &Join) -> Option<Lookup> {
     let (cost, lookup) = candidates.min_by(|a, b| a.0.total_cmp(&b.0))?;
     let hashed = best_cost(scan) + outer * 0.5;
     (cost < hashed).then_some(lookup)
+}
+
+/// Do the rows come from the statement itself, by VALUES or by a function such as `unnest`?
+fn is_list(plan: &Plan) -> bool {
+    match &plan.node {
+        Node::Values { .. } | Node::FunctionScan { .. } => true,
+        Node::Project { input, .. } | Node::ProjectSet { input, .. } | Node::Distinct { input, .. } => is_list(input),
+        _ => false,
+    }
 }
 
 /// Values for the leading columns of an index, from the outer sides of the join's equalities and from the scan's own

@@ -19,6 +19,7 @@
 //! | `choose indexes` | turns conditions on a scan into ranges of the best index, also of one that spares a Sort |
 //! | `order filters` | evaluates conditions that cannot fail before those that can |
 //! | `limits` | makes a Sort under a LIMIT a top-n, and a scan under one stop early |
+//! | `invariant subqueries` | computes an uncorrelated subquery inside a correlated one only once |
 //! | `estimate` | fills in rows and costs for EXPLAIN |
 //!
 //! Every pass takes polynomial time. There are no statistics yet: a table is taken to have [`estimate::TABLE_ROWS`] rows,
@@ -29,6 +30,7 @@ mod decorrelate;
 mod estimate;
 mod init_plans;
 mod inline_ctes;
+mod invariant_subqueries;
 mod join_keys;
 mod join_order;
 mod limits;
@@ -91,6 +93,7 @@ const PASSES: &[(&str, Pass)] = &[
     ("order filters", Pass::Walk(order_filters::order_filters)),
     ("limits", Pass::Walk(limits::push_limits)),
     ("prune", Pass::Walk(prune::prune)),
+    ("invariant subqueries", Pass::Walk(invariant_subqueries::share_invariant_subqueries)),
     ("estimate", Pass::Walk(estimate::estimate)),
 ];
 

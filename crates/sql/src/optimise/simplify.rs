@@ -142,7 +142,14 @@ fn in_lists(list: Vec<Expr>) -> Vec<Expr> {
             None => out.push(Expr::InList { left, list: values, equals, negated: false }),
         }
     }
-    out
+    let equality = |expr| match expr {
+        Expr::InList { left, mut list, equals, negated: false } if list.len() == 1 => {
+            list.insert(0, *left);
+            Expr::Call { function: equals, args: list, ty: SqlType::BOOL }
+        }
+        other => other,
+    };
+    out.into_iter().map(equality).collect()
 }
 
 /// `column = expression without columns`, or a list of such.

@@ -30,6 +30,7 @@ impl Session {
             user: self.state.role().name.to_string(),
             search_path: active.search_path.clone(),
             eval: active.eval.clone(),
+            optimizer: active.optimizer,
         };
         // A setting that plans do not depend on leaves the old ones as they are.
         let settings = match self.plan_settings.take() {
@@ -75,9 +76,11 @@ impl Session {
             may_be_historic: true,
         };
         let mut bound = bind::bind(statement, environment)?;
-        let mut planning = optimise::Planning { slots: bound.slots, cancellation: &|| self.watch.check() };
-        bound.plan = optimise::optimise(bound.plan, &mut planning)?;
-        bound.slots = planning.slots;
+        if validity.settings.optimizer {
+            let mut planning = optimise::Planning { slots: bound.slots, cancellation: &|| self.watch.check() };
+            bound.plan = optimise::optimise(bound.plan, &mut planning)?;
+            bound.slots = planning.slots;
+        }
         Ok(Planned::new(validity, bound))
     }
 }

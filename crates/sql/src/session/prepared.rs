@@ -66,6 +66,8 @@ pub(crate) struct PlanSettings {
     pub user: String,
     pub search_path: Vec<String>,
     pub eval: expr::Settings,
+    /// `cairn.optimizer`: if off, plans run as the binder makes them.
+    pub optimizer: bool,
 }
 
 impl Validity {

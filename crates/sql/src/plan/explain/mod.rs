@@ -111,6 +111,9 @@ impl Relations {
     }
 }
 
+/// A column that is computed by a longer expression is shown by its name.
+const NAME_BYTES_MAX: usize = 4096;
+
 struct Viewer {
     verbose: bool,
     /// Columns are shown with their tables' names.
@@ -379,7 +382,12 @@ impl Viewer {
             | Node::LockRows { input, .. } => self.names(input),
             Node::Project { input, exprs } => {
                 let names = self.names(input);
-                exprs.iter().map(|expr| expression(expr, &names)).collect()
+                // Expressions over expressions could double in length at each level.
+                let name = |(expr, field): (&Expr, &Field)| match expression(expr, &names) {
+                    text if text.len() > NAME_BYTES_MAX => field.name.clone(),
+                    text => text,
+                };
+                exprs.iter().zip(&plan.fields).map(name).collect()
             }
             Node::Join(join) => match join.kind {
                 JoinKind::Semi | JoinKind::Anti => self.names(&join.left),
