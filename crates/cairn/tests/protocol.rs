@@ -1,9 +1,13 @@
 //! The wire protocol of a real node. The expected messages are those that PostgreSQL 15 sends.
 
+use std::net::TcpStream;
+use std::process::Stdio;
 use std::time::Duration;
 
-use crate::process::Node;
-use crate::wire::{Wire, bind, execute, execute_rows, message, parse, query, sync};
+use crate::process::{Node, command, free_address};
+use crate::wire::{Wire, bind, execute, execute_rows, message, parse, query, startup, sync};
+
+const ROOT: &[u8] = b"user\0root\0database\0cairn\0\0";
 
 fn node(arguments: &[&str]) -> (tempfile::TempDir, Node) {
     let folder = tempfile::tempdir().expect("a folder can be made");
@@ -20,11 +24,66 @@ fn portal(text: &str) -> Vec<u8> {
 fn a_newer_minor_version_is_negotiated_down_to_3_0() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::connect(&node.sql);
-    let mut packet = crate::wire::startup(b"user\0root\0database\0cairn\0\0");
+    let mut packet = startup(ROOT);
     packet[7] = 2;
     wire.send(&packet);
     assert_eq!(wire.next(), Some((b'v', vec![0, 3, 0, 0, 0, 0, 0, 0])));
     assert!(wire.until_ready().errors.is_empty());
+}
+
+/// The SQLSTATE with which a new session is refused.
+fn refusal(address: &str) -> String {
+    let mut wire = Wire::connect(address);
+    wire.send(&startup(ROOT));
+    wire.until_ready().state().to_owned()
+}
+
+#[test]
+fn max_connections_is_shown_and_enforced() {
+    let (_folder, node) = node(&["--max-connections", "2"]);
+    let mut sessions = [(); 2].map(|()| Wire::session(&node.sql));
+    for text in ["show max_connections", "select setting from pg_settings where name = 'max_connections'"] {
+        assert_eq!(sessions[0].query(text).first.as_deref(), Some("2"));
+    }
+    assert_eq!(refusal(&node.sql), "53300");
+}
+
+#[test]
+fn a_node_that_waits_for_its_cluster_says_so() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let [sql, rpc, http, absent] = [(); 4].map(|()| free_address());
+    let child = command()
+        .args(["start", "--sql-addr", &sql, "--rpc-addr", &rpc, "--http-addr", &http])
+        .args(["--expect", "2", "--join", &format!("{rpc},{absent}"), "--data"])
+        .arg(folder.path().join("node"))
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("the binary starts");
+    let mut node = Node { child, url: String::new(), sql, rpc, http };
+    while TcpStream::connect(&node.sql).is_err() {
+        assert_eq!(node.child.try_wait().expect("a child can be polled"), None, "the node has ended");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    assert_eq!(refusal(&node.sql), "57P03");
+}
+
+#[test]
+fn client_sockets_have_a_keepalive_timer() {
+    let (_folder, node) = node(&[]);
+    let _session = Wire::session(&node.sql);
+    let port: u16 = node.sql.rsplit(':').next().and_then(|port| port.parse().ok()).expect("an address has a port");
+    let has_timer = || {
+        let sockets = std::fs::read_to_string("/proc/net/tcp").expect("Linux lists its sockets");
+        sockets.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).any(|columns| {
+            // Local address, state (1 is established) and pending timer (2 is keepalive).
+            columns[1].ends_with(&format!(":{port:04X}")) && columns[3] == "01" && columns[5].starts_with("02:")
+        })
+    };
+    // The retransmission timer is shown instead until the greeting is acknowledged.
+    assert!((0..100).any(|_| {
+        std::thread::sleep(Duration::from_millis(50));
+        has_timer()
+    }));
 }
 
 #[test]

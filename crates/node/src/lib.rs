@@ -48,3 +48,4 @@ pub use home::{Home, MemoryHome, RocksHome};
 pub use keyspace::Locality;
 pub use listeners::{Listeners, ListenersConfig, Process, scheduler};
 pub use node::Node;
+pub use sql::session::MAX_CONNECTIONS_LIMIT;

@@ -96,8 +96,8 @@ impl Listeners {
         let on_loopback =
             |listener: &TcpListener| listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
         let is_loopback = on_loopback(&rpc) && on_loopback(&sql) && on_loopback(&http);
-        let (sessions, authentication) = (config.max_connections, config.authentication_timeout);
-        let limits = Limits { sessions, authentication, ..Limits::default() };
+        let limits =
+            Limits { authentication: config.authentication_timeout, ..Limits::for_sessions(config.max_connections) };
         Ok(Listeners { rpc, sql, http, addresses, is_loopback, limits })
     }
 
@@ -112,7 +112,7 @@ impl Listeners {
     }
 
     /// Opens the store in `data` and starts a node on it. The addresses in `config` are replaced by those
-    /// that are listened on. Health and metrics are answered from the beginning, SQL when the node is ready.
+    /// that are listened on. Health and metrics are served at once; SQL clients get 57P03 until the node is ready.
     pub async fn start(self, data: &Path, config: NodeConfig, env: Env) -> Result<Process, NodeError> {
         let Listeners { rpc, sql, http, addresses, is_loopback: _, limits } = self;
         let listening = watch::Sender::new(true);
@@ -124,6 +124,11 @@ impl Listeners {
                 tracing::error!(%error, "the HTTP side has ended");
             }
         });
+
+        let source = page.clone();
+        let server = move || source.node.get().filter(|node| node.has_started()).map(|node| node.sql().clone());
+        let front = Front::new(env.clone(), server, limits);
+        env.spawn("sql", accept_clients(sql, env.clone(), front.clone(), listening.subscribe()));
 
         let (path, token) = (data.to_owned(), env.random_u64().max(1));
         let options = RocksOptions::with_cache(config.cache_bytes / 2);
@@ -154,8 +159,6 @@ impl Listeners {
         let node = Node::start(config, env.clone(), Arc::new(engine), home, transport).await?;
         let first = page.node.set(node.clone()).is_ok();
         assert!(first, "a process starts one node");
-        let front = Front::new(env.clone(), node.sql().clone(), limits);
-        env.spawn("sql", accept_clients(sql, node.clone(), front.clone(), listening.subscribe()));
         Ok(Process { node, front, listening })
     }
 }
@@ -170,7 +173,7 @@ impl Process {
         self.listening.send_replace(false);
         let env = self.node.env();
         if env.timeout(DRAIN, self.until_no_clients()).await.is_none() {
-            self.front.terminate_all();
+            self.node.sql().terminate_sessions();
             if env.timeout(TERMINATE, self.until_no_clients()).await.is_none() {
                 tracing::info!(connections = self.front.connections(), "closes the connections of idle clients");
             }
@@ -196,11 +199,8 @@ async fn prepare_peer(env: Env, accepted: std::io::Result<TcpStream>) -> std::io
     Ok(connection)
 }
 
-/// From when the node is ready until it stops.
-async fn accept_clients(listener: TcpListener, node: Node, front: Arc<Front>, mut listening: watch::Receiver<bool>) {
-    if !node.until_ready().await {
-        return;
-    }
+/// Until the process stops, or fails to start.
+async fn accept_clients(listener: TcpListener, env: Env, front: Arc<Front>, mut listening: watch::Receiver<bool>) {
     loop {
         let accepted = tokio::select! {
             biased;
@@ -216,12 +216,12 @@ async fn accept_clients(listener: TcpListener, node: Node, front: Arc<Front>, mu
                     continue;
                 }
                 let front = front.clone();
-                node.env().spawn("client", async move { front.serve(stream, Some(client)).await });
+                env.spawn("client", async move { front.serve(stream, Some(client)).await });
             }
             Err(error) => {
                 // Out of file descriptors, mostly: it may pass.
                 tracing::warn!(%error, "a connection could not be accepted");
-                node.env().sleep(ACCEPT_RETRY).await;
+                env.sleep(ACCEPT_RETRY).await;
             }
         }
     }

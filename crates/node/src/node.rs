@@ -291,6 +291,11 @@ impl Node {
         }
     }
 
+    /// True from when the node first became ready until it is stopped.
+    pub(crate) fn has_started(&self) -> bool {
+        *self.0.ready.borrow()
+    }
+
     /// Waits until clients can be served. False if the node was stopped before.
     pub async fn until_ready(&self) -> bool {
         let (mut ready, mut stopping) = (self.0.ready.subscribe(), self.0.stopping.subscribe());

@@ -81,11 +81,16 @@ pub struct Front {
 }
 
 impl Front {
-    pub fn new(env: Env, server: Arc<Server>, limits: Limits) -> Arc<Front> {
+    /// Clients get 57P03 for as long as `server` returns `None`.
+    pub fn new(
+        env: Env,
+        server: impl Fn() -> Option<Arc<Server>> + Send + Sync + 'static,
+        limits: Limits,
+    ) -> Arc<Front> {
         let newcomers = Places::new(limits.newcomers);
         Arc::new(Front {
             env,
-            server: Box::new(move || Some(server.clone())),
+            server: Box::new(server),
             limits,
             newcomers,
             connections: AtomicUsize::default(),
@@ -101,11 +106,6 @@ impl Front {
     {
         let _counted = Counted::among(&self.connections);
         startup::serve(self, stream, client_address).await;
-    }
-
-    /// Ends every session with 57P01: the node stops.
-    pub fn terminate_all(&self) {
-        (self.server)().inspect(|server| server.terminate_sessions());
     }
 
     /// Connections open now.

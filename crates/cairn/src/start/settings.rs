@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use env::Knobs;
-use node::{Formation, ListenersConfig, Locality, NodeConfig};
+use node::{Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, NodeConfig};
 use serde::{Deserialize, Serialize};
 
 use crate::Failure;
@@ -168,8 +168,8 @@ impl Settings {
                 .map_or(defaults.authentication_timeout, Duration::from_secs),
             max_connections: arguments.max_connections.or(file.max_connections).unwrap_or(defaults.max_connections),
         };
-        if !(1..=262_143).contains(&listeners.max_connections) {
-            return Err(Failure::new("--max-connections must be between 1 and 262143"));
+        if !(1..=MAX_CONNECTIONS_LIMIT).contains(&listeners.max_connections) {
+            return Err(Failure::new(format!("--max-connections must be between 1 and {MAX_CONNECTIONS_LIMIT}")));
         }
         let formation = Formation::from_flags(join, arguments.expect.or(file.expect)).map_err(Failure::new)?;
         let defaults = NodeConfig::default();
