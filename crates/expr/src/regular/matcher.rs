@@ -45,7 +45,11 @@ impl<'a> Matcher<'a> {
         let root = &self.regex.root;
         self.captures.clear();
         self.captures.resize(self.regex.groups + 1, None);
+        let origin = from;
         while let Some(start) = self.next_start(from)? {
+            if start == self.text.len() && from > origin && !self.search_reaches_end(origin)? {
+                break;
+            }
             if let Some(end) = self.choose_end(root, (start, self.text.len()), None, |_| true)? {
                 self.captures[0] = Some((start, end));
                 return Ok(Some((start, end)));
@@ -53,6 +57,22 @@ impl<'a> Matcher<'a> {
             from = start + 1;
         }
         Ok(None)
+    }
+
+    /// Whether PostgreSQL tries an empty match at the end of the text after back references have ruled out earlier ones.
+    /// It searches in rounds, each up to the earliest end of a candidate, and begins no round at the end of the text.
+    fn search_reaches_end(&mut self, mut from: usize) -> EvalResult<bool> {
+        let (fragment, length) = (self.regex.root.fragment, self.text.len());
+        while from < length {
+            let mut earliest = length;
+            self.scanner.scan(fragment, Direction::Forward, (from, length), Seeds::Everywhere, |end| {
+                earliest = end;
+                ControlFlow::Break(())
+            })?;
+            let Some(next) = self.text[earliest..].chars().next() else { return Ok(true) };
+            from = earliest + next.len_utf8();
+        }
+        Ok(false)
     }
 
     /// The spans of the match that was found last.

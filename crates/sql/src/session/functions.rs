@@ -493,7 +493,7 @@ impl Environment for Functions {
 
     fn name_of_oid(&self, kind: SqlType, oid: u32) -> Option<String> {
         let oid = Oid(oid);
-        let quote = super::settings::quote_identifier;
+        let quote = |name: &str| self.quote_identifier(name);
         match kind {
             SqlType::REGCLASS => {
                 let (schema, name) = match self.catalog.table(oid) {
@@ -513,6 +513,22 @@ impl Environment for Functions {
             SqlType::REGROLE => self.catalog.role_by_oid(oid).map(|role| quote(&role.name)),
             _ => None,
         }
+    }
+
+    fn check_cancelled(&self) -> EvalResult<()> {
+        self.state.watch.check().map_err(|error| {
+            let mut cancelled = EvalError::new("57014", error.0.message);
+            cancelled.0.state = error.0.state;
+            cancelled
+        })
+    }
+
+    fn array_nulls(&self) -> bool {
+        self.state.active().array_nulls
+    }
+
+    fn quotes_all_identifiers(&self) -> bool {
+        self.state.active().quote_all_identifiers
     }
 
     fn random_u64(&self) -> EvalResult<u64> {

@@ -17,11 +17,13 @@ pub(super) struct RowReader<'o> {
     parser: RowParser<'o>,
     /// The next line names the columns.
     awaits_header: bool,
+    /// No more data will be fed.
+    is_complete: bool,
 }
 
 enum Source<'o> {
     Lines(Lines<'o>),
-    Binary { reader: binary::Reader, is_complete: bool },
+    Binary(binary::Reader),
 }
 
 impl<'o> RowReader<'o> {
@@ -29,38 +31,38 @@ impl<'o> RowReader<'o> {
         let source = match options.format {
             CopyFormat::Text => Source::Lines(Lines::new(None, &options.converter)),
             CopyFormat::Csv => Source::Lines(Lines::new(Some((options.quote, options.escape)), &options.converter)),
-            CopyFormat::Binary => Source::Binary { reader: binary::Reader::default(), is_complete: false },
+            CopyFormat::Binary => Source::Binary(binary::Reader::default()),
         };
         let parser = RowParser { options, forced, relation, columns, fields: Fields::default(), line: 0 };
-        RowReader { source, parser, awaits_header: options.header != CopyHeader::No }
+        RowReader { source, parser, awaits_header: options.header != CopyHeader::No, is_complete: false }
     }
 
     pub fn feed(&mut self, data: &[u8]) -> SqlResult<()> {
         match &mut self.source {
             Source::Lines(lines) => lines.feed(data)?,
-            Source::Binary { reader, .. } => reader.feed(data),
+            Source::Binary(reader) => reader.feed(data),
         }
         Ok(())
     }
 
     /// Notes that no more data will be fed.
     pub fn finish(&mut self) -> SqlResult<()> {
+        self.is_complete = true;
         match &mut self.source {
-            Source::Lines(lines) => lines.finish()?,
-            Source::Binary { is_complete, .. } => *is_complete = true,
+            Source::Lines(lines) => lines.finish(),
+            Source::Binary(_) => Ok(()),
         }
-        Ok(())
     }
 
     /// The values of the next row; `None` until more is fed, and after the last.
     pub fn next(&mut self, eval: &EvalContext<'_>) -> SqlResult<Option<Row>> {
         let parser = &mut self.parser;
         match &mut self.source {
-            Source::Binary { reader, is_complete } => {
+            Source::Binary(reader) => {
                 if reader.next(parser.columns.len(), &mut parser.fields)? {
                     return parser.binary_row(eval).map(Some);
                 }
-                if *is_complete {
+                if self.is_complete {
                     reader.end()?;
                 }
                 Ok(None)
@@ -68,6 +70,8 @@ impl<'o> RowReader<'o> {
             Source::Lines(lines) => loop {
                 let (line, number) = match lines.next() {
                     Ok(Some(line)) => line,
+                    // Empty input has an empty header.
+                    Ok(None) if self.is_complete && self.awaits_header => (&[][..], 1),
                     Ok(None) => return Ok(None),
                     Err(error) => {
                         parser.line = lines.number();

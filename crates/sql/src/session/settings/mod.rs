@@ -86,6 +86,8 @@ pub(crate) struct Active {
     pub search_path: Vec<String>,
     /// What values look like.
     pub eval: expr::Settings,
+    pub array_nulls: bool,
+    pub quote_all_identifiers: bool,
     /// Notices of this rank and above reach the client.
     pub notice_rank: u8,
     /// `cairn.optimizer`: when false, plans run as they were bound.
@@ -318,18 +320,10 @@ pub(crate) fn set_text(name: &str, values: &[SettingValue]) -> SqlResult<String>
     }
     let quotes = is_list && !name.eq_ignore_ascii_case("datestyle");
     let text = |value: &SettingValue| match value {
-        SettingValue::Word(text) | SettingValue::Text(text) if quotes => quote_identifier(text),
+        SettingValue::Word(text) | SettingValue::Text(text) if quotes => expr::quote_identifier(text),
         value => value.to_text(),
     };
     Ok(values.iter().map(text).collect::<Vec<_>>().join(", "))
-}
-
-/// With quotes unless it reads the same without.
-pub(crate) fn quote_identifier(name: &str) -> String {
-    let mut chars = name.chars();
-    let plain =
-        matches!(chars.next(), Some('a'..='z' | '_')) && chars.all(|c| matches!(c, 'a'..='z' | '0'..='9' | '_'));
-    if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
 pub(crate) fn unrecognized(name: &str) -> SqlError {
@@ -378,6 +372,8 @@ struct Ids {
     default_read_only: SettingId,
     default_deferrable: SettingId,
     search_path: SettingId,
+    array_nulls: SettingId,
+    quote_all_identifiers: SettingId,
     time_zone: SettingId,
     date_style: SettingId,
     interval_style: SettingId,
@@ -400,6 +396,8 @@ static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
     default_read_only: SettingId::of("default_transaction_read_only"),
     default_deferrable: SettingId::of("default_transaction_deferrable"),
     search_path: SettingId::of("search_path"),
+    array_nulls: SettingId::of("array_nulls"),
+    quote_all_identifiers: SettingId::of("quote_all_identifiers"),
     time_zone: SettingId::of("TimeZone"),
     date_style: SettingId::of("DateStyle"),
     interval_style: SettingId::of("IntervalStyle"),
@@ -422,6 +420,8 @@ impl Active {
             default_deferrable: false,
             search_path: Vec::new(),
             eval: expr::Settings::default(),
+            array_nulls: true,
+            quote_all_identifiers: false,
             notice_rank: rank("notice"),
             optimizer: true,
         }
@@ -458,6 +458,8 @@ impl Active {
                 },
                 extra_float_digits: number(IDS.extra_float_digits) as i32,
             },
+            array_nulls: flag(IDS.array_nulls),
+            quote_all_identifiers: flag(IDS.quote_all_identifiers),
             notice_rank: rank(&text(IDS.client_min_messages)),
             optimizer: flag(IDS.optimizer),
         }
