@@ -56,12 +56,20 @@ impl Binder<'_> {
     fn function_name<'n>(&self, names: &'n [ast::Name], at: ast::At) -> SqlResult<&'n str> {
         match names {
             [name] => Ok(name.as_str()),
-            [schema, name] if matches!(schema.as_str(), "pg_catalog" | "public") => Ok(name.as_str()),
+            [schema, name] if self.has_functions(schema.as_str()) => Ok(name.as_str()),
             _ => {
                 let written = names.iter().map(ast::Name::as_str).collect::<Vec<_>>().join(".");
                 Err(self.error_at(at, "42883", format!("function {written}() does not exist")))
             }
         }
+    }
+
+    /// All functions are built in. They can be qualified with any schema that PostgreSQL might have them in.
+    fn has_functions(&self, schema: &str) -> bool {
+        let (catalog, database) = (self.catalog(), self.environment.path.database);
+        let has_extension = |oid| catalog.extensions(database).iter().any(|extension| extension.schema == oid);
+        matches!(schema, "pg_catalog" | "public")
+            || catalog.schema(database, schema).is_some_and(|schema| has_extension(schema.oid))
     }
 
     /// The overload; or (inner `Err`) the type that a call of a type's name converts to.

@@ -115,10 +115,7 @@ impl Binder<'_> {
         let table = self.resolve_table(name)?;
         let plan = match &table.kind {
             RelationKind::View { definition, .. } => self.view(&table, definition)?,
-            RelationKind::Sequence(_) => {
-                return Err(self.error_at(name.at(), "0A000", "reading a sequence as a table is not supported"));
-            }
-            RelationKind::Table { .. } | RelationKind::Virtual => {
+            RelationKind::Table { .. } | RelationKind::Sequence(_) | RelationKind::Virtual => {
                 self.uses(&table, TableUse::Read);
                 scan(&table, &self.system_columns)
             }
@@ -400,7 +397,9 @@ fn scan(table: &Table, system_columns: &[SystemColumn]) -> Plan {
         fields.extend(system_columns.iter().map(|column| system_field(table, *column)));
     }
     let node = match &table.kind {
-        RelationKind::Virtual => Node::VirtualScan { table: table.clone(), columns, equal: Vec::new(), filter: None },
+        RelationKind::Sequence(_) | RelationKind::Virtual => {
+            Node::VirtualScan { table: table.clone(), columns, equal: Vec::new(), filter: None }
+        }
         _ => Node::Scan(Scan {
             table: table.clone(),
             index: table.primary().map_or(keyspace::IndexId::PRIMARY, |index| index.id),

@@ -4,7 +4,7 @@
 use expr::{CastMethod, Datum, EvalContext, Expr, FunctionId, Oid, Quantifier, SqlType, functions, operators, types};
 
 use super::describe::relation_name;
-use crate::catalog::quote::{quote_ident, quote_literal};
+use crate::catalog::quote::quote_ident;
 use crate::catalog::{Catalog, SearchPath, Table};
 use crate::parse::ast::{ExprKind, SpecialValue};
 use crate::{bind, parse};
@@ -257,9 +257,23 @@ impl Writer<'_> {
             }),
             _ => {
                 let name = functions::by_id(function).map_or("?", |entry| entry.name);
-                self.listed(out, &format!("{}(", quote_ident(name)), args, ")");
+                if matches!(name, "current_user" | "session_user") {
+                    return out.push_str(&name.to_uppercase());
+                }
+                let schema = self.schema_to_show(function).map(|schema| quote_ident(schema) + ".").unwrap_or_default();
+                self.listed(out, &format!("{schema}{}(", quote_ident(name)), args, ")");
             }
         }
+    }
+
+    /// The schema of an extension's function, unless it is in the search path. PostgreSQL needs it to restore a dump.
+    fn schema_to_show(&self, function: FunctionId) -> Option<&str> {
+        let name = extension_of(function)?;
+        let extension =
+            self.catalog.extensions(self.path.database).into_iter().find(|extension| extension.name == name)?;
+        let schema =
+            self.catalog.schema_by_oid(extension.schema).filter(|schema| !self.path.schemas.contains(&schema.oid))?;
+        Some(&schema.name)
     }
 
     fn cast(&self, out: &mut String, arg: &Expr, ty: SqlType, method: CastMethod) {
@@ -353,20 +367,24 @@ impl Writer<'_> {
             Datum::Int4(number) if *number >= 0 => out.push_str(&number.to_string()),
             Datum::Oid(oid) if ty.base() == SqlType::REGCLASS => {
                 let name = self.catalog.table(Oid(*oid)).map(|table| relation_name(self.catalog, self.path, table));
-                out.push_str(&quote_literal(&name.unwrap_or_else(|| oid.to_string())));
+                out.push_str(&literal(&name.unwrap_or_else(|| oid.to_string())));
             }
             Datum::Numeric(_) => {
                 let text = value.text_form(ty, &EvalContext::detached());
-                let is_number = text.starts_with(|c: char| c.is_ascii_digit());
-                out.push_str(&if is_number { text } else { quote_literal(&text) });
+                out.push_str(&if is_plain_numeric(&text) { text } else { literal(&text) });
             }
-            other => out.push_str(&quote_literal(&other.text_form(ty, &EvalContext::detached()))),
+            other => out.push_str(&literal(&other.text_form(ty, &EvalContext::detached()))),
         }
     }
 
     fn type_name(&self, ty: SqlType) -> String {
         types::format_type(ty.oid, Some(ty.typmod))
     }
+}
+
+/// A string constant as it is read with `standard_conforming_strings`: a backslash needs no escape.
+fn literal(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
 }
 
 /// `1.5`, which the parser reads as numeric; `1` is an integer.
@@ -376,6 +394,15 @@ fn is_plain_numeric(text: &str) -> bool {
 
 fn is_untyped(expr: &Expr) -> bool {
     matches!(expr, Expr::Const { ty, .. } if ty.base() == SqlType::UNKNOWN)
+}
+
+/// The extension that PostgreSQL has a function in, by the numbering of `expr/data/extension_functions.tsv`.
+fn extension_of(function: FunctionId) -> Option<&'static str> {
+    match function.0 {
+        9000..=9034 => Some("pgcrypto"),
+        9035..=9044 => Some("uuid-ossp"),
+        _ => None,
+    }
 }
 
 /// The operator that a function is behind.

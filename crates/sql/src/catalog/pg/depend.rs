@@ -5,10 +5,11 @@ use expr::{Oid, Row};
 use super::VirtualContext;
 use super::attribute::{default_oid, has_default};
 use super::database::PLPGSQL;
+use super::describe::output_names;
 use super::relations::VirtualRelation;
 use super::row::{Equal, row};
 use crate::catalog::builtin::CAIRN;
-use crate::catalog::{Catalog, ColumnId, Dependency, RelationKind, Table, TableDescriptor};
+use crate::catalog::{Catalog, ColumnId, Dependency, Descriptor, RelationKind, Table, TableDescriptor};
 
 /// The catalogs' own OIDs, as `classid` has them.
 pub(super) mod class {
@@ -32,6 +33,12 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     for table in cx.own_relations() {
         out.of_relation(cx.catalog, table);
     }
+    let may_match = |column: &str, class: Oid| equal.oid(column).is_none_or(|wanted| wanted == class);
+    if may_match("classid", class::RULE) && may_match("refclassid", class::CONSTRAINT) {
+        for (view, key) in keys_that_views_group_by(cx) {
+            out.add((class::RULE, rule_oid(view), 0), (class::CONSTRAINT, key, 0), 'n');
+        }
+    }
     // `pg_dump` and schema migration tools skip only PostgreSQL's own schemas and the members of extensions. The schema
     // `cairn` is listed as part of the built-in extension, so that they neither dump nor drop it.
     let extension = (class::EXTENSION, PLPGSQL, 0);
@@ -40,6 +47,33 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         out.add((class::RELATION, view.oid, 0), extension, 'e');
     }
     out.rows
+}
+
+/// Views that select ungrouped columns of a table, each with the primary key that permits it. `pg_dump` must restore
+/// the key first. The dependency is not stored: a view has it if its query does not bind without the key.
+fn keys_that_views_group_by<'a>(cx: &VirtualContext<'a>) -> Vec<(&'a Table, Oid)> {
+    let mut scratch: Option<Catalog> = None;
+    let mut found = Vec::new();
+    for view in cx.own_relations() {
+        let RelationKind::View { definition, depends_on } = &view.kind else { continue };
+        if !definition.to_ascii_lowercase().contains("group") {
+            continue;
+        }
+        for table in depends_on.iter().filter(|on| on.column.is_none()).filter_map(|on| cx.catalog.table(on.object)) {
+            let Some(key) = table.primary().filter(|index| index.primary).and_then(|index| index.constraint) else {
+                continue;
+            };
+            let mut keyless = TableDescriptor::clone(table);
+            keyless.indexes[0].primary = false;
+            let catalog = scratch.get_or_insert_with(|| cx.catalog.clone());
+            catalog.put_own(Descriptor::Relation(Table::new(keyless)));
+            if output_names(catalog, cx.path, definition).is_none() {
+                found.push((view, key));
+            }
+            catalog.put_own(Descriptor::Relation(table.clone()));
+        }
+    }
+    found
 }
 
 struct Edges<'a> {
@@ -76,9 +110,6 @@ impl Edges<'_> {
                 let rule = (class::RULE, rule_oid(table), 0);
                 self.add(rule, this, 'i');
                 for Dependency { object, column } in depends_on {
-                    if catalog.constraint(*object).is_some() {
-                        self.add(rule, (class::CONSTRAINT, *object, 0), 'n');
-                    }
                     let Some(on) = catalog.table(*object) else { continue };
                     let on = column.map_or((class::RELATION, on.oid, 0), |column| part(on, column));
                     self.add(rule, on, 'n');

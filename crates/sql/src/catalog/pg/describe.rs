@@ -163,7 +163,8 @@ pub(crate) fn view_definition(catalog: &Catalog, path: &SearchPath, view: &Table
     Some(format!(" SELECT {columns} FROM ({definition}) {}({columns});", quote_ident(&view.name)))
 }
 
-fn output_names(catalog: &Catalog, path: &SearchPath, source: &str) -> Option<Vec<String>> {
+/// The names of a stored query's columns; `None` if it does not bind.
+pub(super) fn output_names(catalog: &Catalog, path: &SearchPath, source: &str) -> Option<Vec<String>> {
     let statement = parse::parse(source).ok()?.pop()?.statement;
     let environment = bind::Environment { catalog, path, source, param_types: &[], may_be_historic: false };
     Some(bind::bind(&statement, environment).ok()?.plan.fields.into_iter().map(|field| field.name).collect())

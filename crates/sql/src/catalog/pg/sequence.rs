@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use expr::{Datum, Row, SqlType};
+use expr::{Datum, Row};
 
 use super::VirtualContext;
 use crate::SqlResult;
@@ -11,11 +11,7 @@ use crate::catalog::{RelationKind, SequenceDescriptor, Table, TableDescriptor};
 
 /// A virtual relation with the sequence's OID and name, and the columns that every sequence has.
 pub(crate) fn sequence_relation(sequence: &TableDescriptor) -> Table {
-    let mut table = TableDescriptor { kind: RelationKind::Virtual, ..sequence.clone() };
-    for (name, ty) in [("last_value", SqlType::INT8), ("log_cnt", SqlType::INT8), ("is_called", SqlType::BOOL)] {
-        table.add_column(name, ty).not_null = true;
-    }
-    Arc::new(table)
+    Arc::new(TableDescriptor { kind: RelationKind::Virtual, ..sequence.clone() })
 }
 
 pub(super) async fn state(cx: &VirtualContext<'_>, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {

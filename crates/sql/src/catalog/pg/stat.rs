@@ -141,6 +141,8 @@ pub(super) async fn activity(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlR
             "active" => lock_waits.get(&session.session).map(|event| ("Lock", *event)),
             _ => Some(("Client", "ClientRead")),
         };
+        // A statement outside a transaction block is a transaction of its own.
+        let transaction_start = session.transaction_start.or(session.query_start.filter(|_| session.state == "active"));
         row! { equal.relation;
             datid: session.database,
             datname: database,
@@ -151,7 +153,7 @@ pub(super) async fn activity(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlR
             client_addr: session.client_address,
             client_port: session.client_port,
             backend_start: time(session.session_start),
-            xact_start: session.transaction_start.map(time),
+            xact_start: transaction_start.map(time),
             query_start: session.query_start.map(time),
             state_change: session.state_change.map(time),
             wait_event_type: wait.map(|(kind, _)| kind),

@@ -156,10 +156,6 @@ impl Functions {
     /// `column` is a name or an attribute number.
     fn column_exists(&self, table: &Datum, column: &Datum) -> EvalResult<bool> {
         let Some(table) = self.catalog.table(resolve(table, |name| self.relation(name))?) else { return Ok(false) };
-        let table = match table.kind {
-            RelationKind::Sequence(_) => pg::sequence_relation(table),
-            _ => table.clone(),
-        };
         let Datum::Text(name) = column else {
             let attnum = integer(column);
             let is_system =

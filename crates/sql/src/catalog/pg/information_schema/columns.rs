@@ -1,6 +1,6 @@
 //! `information_schema.columns`.
 
-use expr::types::numeric_precision_and_scale;
+use expr::types::{format_type, numeric_precision_and_scale};
 use expr::{Row, SqlType};
 
 use super::tables::data_type;
@@ -43,6 +43,7 @@ fn one(cx: &VirtualContext<'_>, equal: &Equal<'_>, table: &Table, column: &Colum
         numeric_precision_radix: size.radix,
         numeric_scale: size.scale,
         datetime_precision: size.fraction,
+        interval_type: interval_fields(column.ty),
         udt_catalog: cx.database_name(),
         udt_schema: "pg_catalog",
         udt_name: column.ty.entry().map(|entry| entry.name),
@@ -76,6 +77,12 @@ fn sequence_of<'a>(
         RelationKind::Sequence(sequence) if sequence.owned_by == Some((table.oid, column.id)) => Some(sequence),
         _ => None,
     })
+}
+
+/// The fields that an interval type is restricted to, such as `DAY TO SECOND(2)`.
+fn interval_fields(ty: SqlType) -> Option<String> {
+    let name = format_type(ty.oid, Some(ty.typmod));
+    name.strip_prefix("interval ").map(str::to_uppercase)
 }
 
 /// Bits of an integer type.
