@@ -70,7 +70,9 @@ impl Binder<'_> {
         let mut ctes = Vec::new();
         for CteInScope { name, id, state } in self.ctes.drain(outside..) {
             if let State::Bound { plan, order, .. } = state {
-                ctes.push((order, Cte { id, name, plan: *plan }));
+                let mut written = with.iter().flat_map(|with| &with.ctes);
+                let materialized = written.any(|cte| cte.name.text == name && cte.materialized == Some(true));
+                ctes.push((order, Cte { id, name, plan: *plan, materialized }));
             }
         }
         ctes.sort_by_key(|(order, _)| *order);

@@ -127,6 +127,6 @@ impl Binder<'_> {
         let rows = Plan::new(Node::CteScan { id }, changed.fields.clone());
         let rows = apply_subqueries(rows, &mut exprs, &subqueries, &mut Applied::default());
         let body = Plan::new(Node::Project { input: Box::new(rows), exprs }, fields);
-        cte::with_ctes(vec![Cte { id, name: "changed".to_owned(), plan: changed }], body)
+        cte::with_ctes(vec![Cte { id, name: "changed".to_owned(), plan: changed, materialized: true }], body)
     }
 }

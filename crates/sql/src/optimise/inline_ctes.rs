@@ -1,6 +1,6 @@
 //! A CTE that is read once, and neither changes rows nor calls something volatile, stands in for its reader.
 //!
-//! As in PostgreSQL from version 12 on; `MATERIALIZED` and `NOT MATERIALIZED` are hints that are not followed yet.
+//! `MATERIALIZED` prevents that, as in PostgreSQL. A `NOT MATERIALIZED` CTE with several readers is still computed once.
 
 use super::{deeper, take};
 use crate::plan::expression::is_volatile;
@@ -15,7 +15,7 @@ pub fn inline_ctes(plan: &mut Plan) {
     for at in (0..ctes.len()).rev() {
         let id = ctes[at].id;
         let readers = reads(body, id) + ctes[at + 1..].iter().map(|cte| reads(&cte.plan, id)).sum::<usize>();
-        let replaceable = readers <= 1 && is_pure(&ctes[at].plan);
+        let replaceable = readers <= 1 && !ctes[at].materialized && is_pure(&ctes[at].plan);
         if !replaceable {
             continue;
         }

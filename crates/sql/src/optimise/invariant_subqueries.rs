@@ -59,7 +59,7 @@ impl Sharing {
         self.next_id -= 1;
         let reader = Plan::new(Node::CteScan { id }, subquery.fields.clone());
         let name = format!("subquery_{}", usize::MAX - self.next_id);
-        self.ctes.push(Cte { id, name, plan: std::mem::replace(subquery, reader) });
+        self.ctes.push(Cte { id, name, plan: std::mem::replace(subquery, reader), materialized: true });
     }
 }
 

@@ -319,6 +319,8 @@ pub struct Cte {
     pub id: usize,
     pub name: String,
     pub plan: Plan,
+    /// `AS MATERIALIZED`: it is computed apart from its readers, whose conditions do not move into it.
+    pub materialized: bool,
 }
 
 #[derive(Clone, Debug)]
