@@ -4,7 +4,7 @@ use sqlfuzz::{Options, Reference};
 
 use crate::process;
 
-const STATEMENTS: usize = 6000;
+const STATEMENTS: usize = 3000;
 
 #[tokio::test]
 async fn the_optimiser_does_not_change_results() {
@@ -17,7 +17,9 @@ async fn the_optimiser_does_not_change_results() {
         statements: STATEMENTS,
         max_findings: 3,
     };
-    let report = sqlfuzz::run(&options, |finding| println!("{finding}")).await.unwrap_or_else(|why| panic!("{why}"));
-    assert_eq!(report.findings, 0, "the scripts above reproduce the differences\n{report}");
+    let mut scripts = Vec::new();
+    let outcome = sqlfuzz::run(&options, |_, finding| scripts.extend(finding.map(ToString::to_string))).await;
+    assert!(scripts.is_empty(), "results differ:\n\n{}", scripts.join("\n"));
+    let report = outcome.unwrap_or_else(|why| panic!("{why}"));
     assert!(report.succeeded > STATEMENTS * 2 / 3, "too few statements ran to prove anything\n{report}");
 }

@@ -41,8 +41,8 @@ pub struct Finding {
     case: Case,
 }
 
-/// Runs the fuzzer and passes each finding to `found` as soon as it is shrunk.
-pub async fn run(options: &Options, mut found: impl FnMut(Finding)) -> Result<Report, Error> {
+/// Runs the fuzzer. After each round, `observe` receives the totals so far and the round's finding.
+pub async fn run(options: &Options, mut observe: impl FnMut(&Report, Option<&Finding>)) -> Result<Report, Error> {
     let mut pair = Pair::create(&options.cairn, &options.reference).await?;
     let mut report = Report::default();
     let mut seed = options.seed;
@@ -52,8 +52,10 @@ pub async fn run(options: &Options, mut found: impl FnMut(Finding)) -> Result<Re
         if let Some(mut case) = run_round(&mut pair, seed, length, &mut report).await {
             let shrunk = shrink(&mut pair, &mut case).await;
             report.findings += 1;
-            found(Finding { seed, case });
+            observe(&report, Some(&Finding { seed, case }));
             shrunk?;
+        } else {
+            observe(&report, None);
         }
         seed = seed.wrapping_add(1);
     }

@@ -3,7 +3,9 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use sqlfuzz::{Options, Reference};
+use sqlfuzz::{Finding, Options, Reference, Report};
+
+const PROGRESS_LINES: usize = 20;
 
 /// Runs random SQL on Cairn and on a reference, and prints a short script for each difference.
 #[derive(Parser)]
@@ -35,7 +37,17 @@ async fn main() -> ExitCode {
         statements: arguments.statements,
         max_findings: arguments.max_findings,
     };
-    match sqlfuzz::run(&options, |finding| println!("{finding}")).await {
+    let mut reported = 0;
+    let observe = |report: &Report, finding: Option<&Finding>| {
+        if let Some(finding) = finding {
+            println!("{finding}");
+        }
+        if report.statements >= reported + options.statements.div_ceil(PROGRESS_LINES) {
+            reported = report.statements;
+            eprintln!("-- {reported} of {} statements", options.statements);
+        }
+    };
+    match sqlfuzz::run(&options, observe).await {
         Ok(report) => {
             println!("{report}");
             if report.findings == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }

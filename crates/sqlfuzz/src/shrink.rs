@@ -44,7 +44,8 @@ pub async fn shrink(pair: &mut Pair, case: &mut Case) -> Result<(), Error> {
     for position in (0..shrinker.last()).rev() {
         shrinker.simplify(position).await?;
     }
-    shrinker.simplify(shrinker.last()).await
+    shrinker.simplify(shrinker.last()).await?;
+    shrinker.remove_statements().await
 }
 
 impl Shrinker<'_> {

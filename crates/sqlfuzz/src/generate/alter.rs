@@ -55,7 +55,7 @@ impl Generator<'_> {
                 table.indexes.retain(|index| !index.columns.contains(&column.name));
                 sql!("DROP COLUMN {}{}", &column.name, self.maybe(50, |_| sql!(" CASCADE")))
             }
-            3..6 => {
+            3..6 if !table.columns[position].has_untyped_literal => {
                 let column = &mut table.columns[position];
                 column.family = column.family.neighbour(self.random);
                 column.type_name = self.random.pick(column.family.types());
@@ -80,8 +80,8 @@ impl Generator<'_> {
                 sql!("ALTER COLUMN {} {} NOT NULL", &column.name, if column.not_null { "SET" } else { "DROP" })
             }
             2 => {
-                let column = &table.columns[position];
-                sql!("ALTER COLUMN {} SET DEFAULT {}", &column.name, self.common_literal(column.family))
+                let column = &mut table.columns[position];
+                sql!("ALTER COLUMN {} SET DEFAULT {}", &column.name, self.stored_literal(column))
             }
             3 | 4 => {
                 let kind = self.random.pick(&["UNIQUE", "UNIQUE", "PRIMARY KEY"]);

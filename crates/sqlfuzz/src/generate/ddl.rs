@@ -28,7 +28,7 @@ impl Generator<'_> {
             elements.push(self.add_key(&mut table, "UNIQUE", format!("key{unique}")));
         }
         if self.random.percent(25) {
-            elements.push(self.check(&table));
+            elements.push(self.check(&mut table));
         }
         if self.random.percent(65) {
             elements.extend(self.add_foreign_key(&mut table));
@@ -45,18 +45,23 @@ impl Generator<'_> {
 
     pub(super) fn add_column(&mut self, table: &mut Table, family: Family, position: usize) -> Sql {
         let type_name = self.random.pick(family.types());
-        let column =
-            Column { name: family.column_name(position), family, type_name, not_null: self.random.percent(20) };
+        let (name, not_null) = (family.column_name(position), self.random.percent(20));
+        let mut column = Column { name, family, type_name, not_null, has_untyped_literal: false };
         let not_null = self.maybe(if column.not_null { 100 } else { 0 }, |_| sql!(" NOT NULL"));
-        let default = self.maybe(25, |this| sql!(" DEFAULT {}", this.common_literal(family)));
+        let default = self.maybe(25, |this| sql!(" DEFAULT {}", this.stored_literal(&mut column)));
         let definition = sql!("{} {}{}{}", &column.name, type_name, not_null, default);
         table.columns.push(column);
         definition
     }
 
-    pub(super) fn common_literal(&mut self, family: Family) -> Sql {
-        let value = self.random.pick(family.common_values());
-        if family.is_number() { Sql::from(value) } else { sql!("'{}'", value) }
+    /// A literal for a default or a check of `column`.
+    pub(super) fn stored_literal(&mut self, column: &mut Column) -> Sql {
+        let value = self.random.pick(column.family.common_values());
+        if column.family.is_number() {
+            return Sql::from(value);
+        }
+        column.has_untyped_literal = true;
+        sql!("'{}'", value)
     }
 
     /// Up to `most` columns, with a bias towards the first. Arrays cannot be indexed.
@@ -80,15 +85,16 @@ impl Generator<'_> {
         definition
     }
 
-    pub(super) fn check(&mut self, table: &Table) -> Sql {
-        let column = self.random.pick(&table.columns);
+    pub(super) fn check(&mut self, table: &mut Table) -> Sql {
+        let position = self.random.below(table.columns.len());
+        let column = table.columns[position].clone();
         let other = self
             .random
             .choose_where(&table.columns, |other| other.family == column.family && other.name != column.name);
         match other {
             Some(other) if self.random.percent(40) => sql!("CHECK ({} <> {})", &column.name, &other.name),
             _ if column.family.is_number() && self.random.percent(50) => sql!("CHECK ({} < 7)", &column.name),
-            _ => sql!("CHECK ({} <> {})", &column.name, self.common_literal(column.family)),
+            _ => sql!("CHECK ({} <> {})", &column.name, self.stored_literal(&mut table.columns[position])),
         }
     }
 

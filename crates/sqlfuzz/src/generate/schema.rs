@@ -8,6 +8,9 @@ pub struct Column {
     pub family: Family,
     pub type_name: &'static str,
     pub not_null: bool,
+    /// A default or check has a quoted literal for this column. It is stored as text, so a change of the column's
+    /// type would change its meaning.
+    pub has_untyped_literal: bool,
 }
 
 #[derive(Clone, Debug)]
