@@ -38,6 +38,9 @@ use crate::{Home, NodeConfig, NodeError};
 /// Time a stopping node gives its leaders to move.
 const HAND_OVER: Duration = Duration::from_secs(3);
 
+/// The write buffers of all transactions of a node together hold as much as this many full ones before they spill.
+const FULL_WRITE_BUFFERS: usize = 8;
+
 /// Time between two log lines of a node that is not ready yet.
 const NOT_READY_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -140,8 +143,9 @@ impl Node {
         store.connect(outside.clone());
         let oracle = Arc::new(ClusterOracle(placement.clone()));
         let seen_network = network.clone();
-        let txn =
-            TxnClient::new(env.clone(), place.node, network, oracle, Arc::new(directory)).with_scratch(home.scratch());
+        let txn = TxnClient::new(env.clone(), place.node, network, oracle, Arc::new(directory))
+            .with_scratch(home.scratch())
+            .with_budget(Budget::new(FULL_WRITE_BUFFERS.saturating_mul(env.knobs().write_buffer_bytes)));
         let sql = sql::session::Server::new(sql::session::ServerConfig {
             env: env.clone(),
             node: place.node,
