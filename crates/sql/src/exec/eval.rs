@@ -1,10 +1,14 @@
 //! Where operators meet `expr`: computing values, and doing what a value has to wait for.
 //!
-//! Evaluation itself never waits. A function that would have to (`nextval`, `pg_sleep`) stops the evaluation and leaves
-//! word of what it needs ([`Asks`]); it is done, and the expression is evaluated again with the answer at hand.
+//! Evaluation itself never waits. A function that would have to (`nextval`, `pg_sleep`) stops the evaluation and leaves a
+//! request with the session. The request is carried out, and the expression is evaluated again with the results of all
+//! earlier calls replayed ([`Replay`]).
 
-use expr::{Datum, EvalContext, EvalError, Expr, FunctionId, Row};
+mod replay;
 
+use expr::{Datum, EvalContext, Expr, FunctionId, Row};
+
+use self::replay::Replay;
 use super::Context;
 use crate::SqlResult;
 
@@ -22,47 +26,37 @@ impl Context {
     }
 
     pub async fn value(&self, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {
-        match expr.eval(row, &self.eval()) {
-            Ok(value) if !self.shared.functions.has_asked() => Ok(value),
-            result => self.value_with_answers(expr, row, result).await,
-        }
-    }
-
-    /// Goes on until the expression has all the answers it asks for.
-    async fn value_with_answers(
-        &self,
-        expr: &Expr,
-        row: &[Datum],
-        first: Result<Datum, EvalError>,
-    ) -> SqlResult<Datum> {
-        let functions = &self.shared.functions;
-        let mut result = first;
-        loop {
-            match result {
-                Err(error) if functions.is_waiting(&error) => {
-                    let answered = functions.answer(self).await;
-                    if answered.is_err() {
-                        functions.forget_answers();
-                    }
-                    answered?;
-                }
-                result => {
-                    functions.forget_answers();
-                    return Ok(result?);
-                }
-            }
-            result = expr.eval(row, &self.eval());
+        self.step().await?;
+        let replay = Replay::new(&self.shared.functions);
+        match expr.eval(row, &EvalContext { environment: &replay, ..self.eval() }) {
+            Err(error) if self.shared.functions.is_waiting(&error) => Box::pin(self.resume(expr, row, replay)).await,
+            result => Ok(result?),
         }
     }
 
     /// Is it true, neither false nor NULL?
     pub async fn holds(&self, condition: &Expr, row: &[Datum]) -> SqlResult<bool> {
-        match condition.eval_bool(row, &self.eval()) {
-            Ok(truth) if !self.shared.functions.has_asked() => Ok(truth == Some(true)),
-            Err(error) if !self.shared.functions.is_waiting(&error) => Err(error.into()),
-            _ => {
-                self.shared.functions.forget_answers();
-                Ok(matches!(self.value(condition, row).await?, Datum::Bool(true)))
+        self.step().await?;
+        let replay = Replay::new(&self.shared.functions);
+        match condition.eval_bool(row, &EvalContext { environment: &replay, ..self.eval() }) {
+            Err(error) if self.shared.functions.is_waiting(&error) => {
+                Ok(matches!(Box::pin(self.resume(condition, row, replay)).await?, Datum::Bool(true)))
+            }
+            truth => Ok(truth? == Some(true)),
+        }
+    }
+
+    /// Continues an evaluation that has stopped for a request, until it needs no further one.
+    async fn resume(&self, expr: &Expr, row: &[Datum], replay: Replay<'_>) -> SqlResult<Datum> {
+        let functions = &self.shared.functions;
+        loop {
+            functions.answer(self).await?;
+            replay.rewind();
+            let result = expr.eval(row, &EvalContext { environment: &replay, ..self.eval() });
+            functions.forget_answer();
+            match result {
+                Err(error) if functions.is_waiting(&error) => {}
+                result => return Ok(result?),
             }
         }
     }

@@ -25,7 +25,9 @@ impl Operator for Values<'_> {
         ctx.breathe().await?;
         let (now, rest) = self.rest.split_at(self.rest.len().min(BATCH_ROWS));
         self.rest = rest;
-        ctx.shared.functions.expect_rows(now.len());
+        if now.len() > 1 {
+            ctx.shared.functions.expect_evaluations(now.iter().flatten(), 1, &ctx.eval());
+        }
         let mut rows = Vec::with_capacity(now.len());
         for exprs in now {
             rows.push(ctx.compute(exprs, &[]).await?);

@@ -1,11 +1,9 @@
 //! Functions that only a session can answer: who it is, its settings, sequences, the catalog.
 //!
-//! Evaluation never waits; what a function has to wait for it asks for here. [`Functions::answer`] does it, between two
-//! evaluations of the same expression, and keeps the answers in the order they were asked for: the expression, evaluated
-//! again, finds them in that order.
+//! Evaluation never waits. A function that has to wait leaves a request here and stops the evaluation.
+//! [`Functions::answer`] carries the request out, and the function finds the result when the expression is evaluated again
+//! (`exec/eval.rs`).
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -17,9 +15,11 @@ use super::advisory::{LockName, Scope, Wanted};
 use super::block::warning;
 use super::catalog_functions::size::{self, Extent};
 use super::run::read_only_error;
+use super::sequence::StatementSequences;
 use super::signal::{self, Signal};
 use super::state::SessionState;
-use super::{neighbours, sequence, shared_snapshot};
+use super::{neighbours, shared_snapshot};
+use crate::catalog::sequence::SequenceState;
 use crate::catalog::{Catalog, SearchPath};
 use crate::exec::Context;
 use crate::{SqlError, SqlResult};
@@ -30,10 +30,7 @@ pub(crate) struct Functions {
     pub state: Arc<SessionState>,
     pub catalog: Arc<Catalog>,
     path: OnceLock<SearchPath>,
-    /// Rows that are about to be computed: how many numbers to draw from a sequence at once.
-    rows_ahead: AtomicUsize,
-    /// Something was asked since answers were last forgotten.
-    has_asked: AtomicBool,
+    pub(super) sequences: Mutex<StatementSequences>,
     asks: Mutex<Asks>,
 }
 
@@ -41,11 +38,8 @@ pub(crate) struct Functions {
 struct Asks {
     /// What an evaluation stopped for.
     waiting: Option<Ask>,
-    answers: Vec<Datum>,
-    /// Answers that this evaluation has used.
-    used: usize,
-    /// Numbers drawn ahead.
-    drawn: BTreeMap<Oid, VecDeque<i64>>,
+    /// Its result, until the next evaluation takes it.
+    answer: Option<Datum>,
 }
 
 /// Something that takes time.
@@ -99,15 +93,7 @@ const WAITING: SqlState = SqlState::new("CWAIT");
 
 impl Functions {
     pub fn new(server: Arc<Server>, state: Arc<SessionState>, catalog: Arc<Catalog>) -> Functions {
-        Functions {
-            server,
-            state,
-            catalog,
-            path: OnceLock::new(),
-            rows_ahead: AtomicUsize::new(1),
-            has_asked: AtomicBool::new(false),
-            asks: Mutex::default(),
-        }
+        Functions { server, state, catalog, path: OnceLock::new(), sequences: Mutex::default(), asks: Mutex::default() }
     }
 
     /// Where unqualified names are looked for.
@@ -118,26 +104,13 @@ impl Functions {
         })
     }
 
-    /// So many rows are about to be computed with the same expressions.
-    pub fn expect_rows(&self, rows: usize) {
-        self.rows_ahead.store(rows, Ordering::Relaxed);
-    }
-
-    pub fn has_asked(&self) -> bool {
-        self.has_asked.load(Ordering::Relaxed)
-    }
-
     pub fn is_waiting(&self, error: &EvalError) -> bool {
         error.0.state == WAITING
     }
 
-    /// The expression is through.
-    pub fn forget_answers(&self) {
-        let asks = &mut *self.asks.lock();
-        asks.answers.clear();
-        asks.used = 0;
-        asks.waiting = None;
-        self.has_asked.store(false, Ordering::Relaxed);
+    /// Drops a result that no evaluation has taken.
+    pub fn forget_answer(&self) {
+        self.asks.lock().answer = None;
     }
 
     /// Does what the evaluation stopped for.
@@ -180,44 +153,21 @@ impl Functions {
                 ctx.shared.watch.check()?;
                 Datum::Bool(sent)
             }
-            Ask::NextValue(sequence) => Datum::Int8(self.draw(sequence).await?),
+            Ask::NextValue(sequence) => Datum::Int8(self.nextval(ctx.txn(), sequence).await?),
             Ask::SetValue { sequence, value, is_called } => {
-                sequence::set(&self.server, &self.catalog, sequence, value, is_called).await?;
-                if is_called {
-                    self.state.drew(sequence, value);
-                }
+                Box::pin(self.setval(ctx.txn(), sequence, SequenceState { last_value: value, is_called })).await?;
                 Datum::Int8(value)
             }
         };
-        let asks = &mut *self.asks.lock();
-        asks.answers.push(answer);
-        asks.used = 0;
+        self.asks.lock().answer = Some(answer);
         Ok(())
-    }
-
-    async fn draw(&self, sequence: Oid) -> SqlResult<i64> {
-        let ahead = self.asks.lock().drawn.get_mut(&sequence).and_then(VecDeque::pop_front);
-        let value = match ahead {
-            Some(value) => value,
-            None => {
-                let count = self.rows_ahead.load(Ordering::Relaxed).max(1) as u64;
-                let mut values = sequence::draw(&self.server, &self.catalog, sequence, count).await?;
-                let first = values.pop_front();
-                self.asks.lock().drawn.insert(sequence, values);
-                first.ok_or_else(|| SqlError::new("XX000", "a sequence gave no number"))?
-            }
-        };
-        self.state.drew(sequence, value);
-        Ok(value)
     }
 
     /// The answer, or the error that stops the evaluation until it is there.
     fn ask(&self, ask: Ask) -> EvalResult<Datum> {
-        self.has_asked.store(true, Ordering::Relaxed);
         let asks = &mut *self.asks.lock();
-        if let Some(answer) = asks.answers.get(asks.used) {
-            asks.used += 1;
-            return Ok(answer.clone());
+        if let Some(answer) = asks.answer.take() {
+            return Ok(answer);
         }
         asks.waiting = Some(ask);
         let mut error = EvalError::new("XX000", "this function cannot be used here");
@@ -274,7 +224,7 @@ impl Functions {
 
     fn currval(&self, oid: u32) -> EvalResult<Datum> {
         let sequence = self.sequence_named(oid)?;
-        self.state.currval(sequence).map(Datum::Int8).ok_or_else(|| {
+        self.state.sequences(|sequences| sequences.currval(sequence)).map(Datum::Int8).ok_or_else(|| {
             let name = self.sequence_name(sequence);
             EvalError::new("55000", format!("currval of sequence \"{name}\" is not yet defined in this session"))
         })
@@ -402,9 +352,9 @@ impl Environment for Functions {
             }
             "nextval_oid" => self.ask(Ask::NextValue(self.sequence_named(oid(args[0]))?))?,
             "currval_oid" => self.currval(oid(args[0]))?,
-            "lastval" => match self.state.lastval() {
-                Some(value) => Datum::Int8(value),
-                None => return Err(EvalError::new("55000", "lastval is not yet defined in this session")),
+            "lastval" => match self.state.sequences(|sequences| sequences.lastval()) {
+                Some((sequence, value)) if self.catalog.table(sequence).is_some() => Datum::Int8(value),
+                _ => return Err(EvalError::new("55000", "lastval is not yet defined in this session")),
             },
             "setval_oid" | "setval3_oid" => {
                 let sequence = self.sequence_named(oid(args[0]))?;

@@ -1,119 +1,147 @@
-//! Drawing from sequences: small transactions of their own, so that nobody waits for the end of another's.
+//! `nextval` and `setval`. Both act outside the calling transaction, so no session waits for another one's commit.
 
-use std::collections::VecDeque;
+mod blocks;
+mod expected;
+
 use std::sync::Arc;
 
 use expr::Oid;
-use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnOptions, Visible};
+use txn::{Allocation, Isolation, LockMode, LockSpec, LockWait, Transaction, TxnOptions, TxnResult, Visible};
 
-use super::Server;
+use self::blocks::Blocks;
+pub(crate) use self::blocks::SessionSequences;
+use self::expected::ExpectedCalls;
+use super::cluster_version::V3;
+use super::{Functions, Server};
 use crate::catalog::sequence::{SequenceState, value_key};
-use crate::catalog::{Catalog, RelationKind, SequenceDescriptor, Table};
+use crate::catalog::{Catalog, RelationKind, SequenceDescriptor};
 use crate::{Retry, SqlError, SqlResult};
 
-/// Times to try while others draw too.
+/// Attempts of one change of a sequence's state that conflicts with others.
 const TRIES_MAX: u32 = 100;
+
+/// What one statement keeps of sequences.
+#[derive(Default)]
+pub(super) struct StatementSequences {
+    /// Values of CACHE 1 sequences that were allocated together for a batch of rows. They must not outlive the statement:
+    /// later values have to be above those that other sessions have got meanwhile.
+    blocks: Blocks,
+    expected: ExpectedCalls,
+}
 
 impl Server {
     /// The sequence's `last_value` and `is_called` at this moment, whatever the caller's snapshot is.
     pub(crate) async fn sequence_state(&self, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {
-        let client = &self.config.txn;
-        let stored = client.read_one(client.stamp().await?.at, &value_key(sequence.storage)).await?;
-        let Some(stored) = stored else { return Ok(SequenceState::initial(sequence)) };
-        SequenceState::decode(&stored).ok_or_else(|| SqlError::new("XX001", "a sequence's value cannot be read"))
+        Ok(sequence.current_state(&self.config.txn, self.is_version_active(V3).await).await?)
+    }
+
+    /// Up to `count` values.
+    async fn allocate(&self, sequence: &SequenceDescriptor, count: u64) -> SqlResult<Allocation> {
+        if self.is_version_active(V3).await {
+            return with_retries(|| self.config.txn.allocate(sequence.request(count))).await;
+        }
+        let allocate = || async {
+            let (txn, state) = self.lock_sequence(sequence).await?;
+            let allocation = state.allocate(&sequence.into(), count);
+            store(txn, sequence, allocation.state).await.map(|()| allocation)
+        };
+        Box::pin(with_retries(allocate)).await
+    }
+
+    /// A new transaction that has locked the sequence's stored state.
+    async fn lock_sequence(&self, sequence: &SequenceDescriptor) -> TxnResult<(Transaction, SequenceState)> {
+        let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
+        let txn = self.config.txn.begin(options).await?;
+        txn.begin_statement().await?;
+        let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
+        let mut found = txn.get_many(&[value_key(sequence.storage)], Some(lock), Visible::Everything, true).await?;
+        let state = SequenceState::load(found.pop().flatten().as_deref(), &sequence.into())?;
+        Ok((txn, state))
     }
 }
 
-/// Up to `count` numbers, or as many as the sequence's CACHE says if that is more; one at least.
-pub(super) async fn draw(server: &Server, catalog: &Arc<Catalog>, oid: Oid, count: u64) -> SqlResult<VecDeque<i64>> {
+impl Functions {
+    pub(super) async fn nextval(&self, txn: &Transaction, oid: Oid) -> SqlResult<i64> {
+        let (_, known) = find(&self.catalog, oid)?;
+        let wanted = self.sequences.lock().expected.take(oid);
+        let value = match self.with_blocks(known, |blocks| blocks.pop(oid, known)) {
+            Some(value) => value,
+            None => {
+                let catalog = self.current_catalog(txn, oid).await?;
+                let (name, sequence) = find(&catalog, oid)?;
+                let count = wanted.next_multiple_of(sequence.cache.max(1).cast_unsigned());
+                let mut values = self.server.allocate(sequence, count).await?;
+                let first = values.pop_first(sequence.increment).ok_or_else(|| exhausted(name, sequence))?;
+                self.with_blocks(known, |blocks| blocks.put(oid, known, values, sequence.increment));
+                first
+            }
+        };
+        self.state.sequences(|sequences| sequences.note_nextval(oid, value));
+        Ok(value)
+    }
+
+    pub(super) async fn setval(&self, txn: &Transaction, oid: Oid, state: SequenceState) -> SqlResult<()> {
+        let catalog = self.current_catalog(txn, oid).await?;
+        let (name, sequence) = find(&catalog, oid)?;
+        let (value, min, max) = (state.last_value, sequence.min, sequence.max);
+        if !(min..=max).contains(&value) {
+            let message = format!("setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})");
+            return Err(SqlError::new("22003", message));
+        }
+        with_retries(|| async { store(self.server.lock_sequence(sequence).await?.0, sequence, state).await }).await?;
+        self.sequences.lock().blocks.discard(oid);
+        self.state.sequences(|sequences| sequences.note_setval(oid, state));
+        Ok(())
+    }
+
+    fn with_blocks<T>(&self, sequence: &SequenceDescriptor, action: impl FnOnce(&mut Blocks) -> T) -> T {
+        if sequence.cache > 1 {
+            self.state.sequences(|sequences| action(&mut sequences.blocks))
+        } else {
+            action(&mut self.sequences.lock().blocks)
+        }
+    }
+
+    /// A catalog with the sequence as it is now, and with the transaction's own changes. The statement's catalog may be so old
+    /// that the sequence has been restarted since, and then its old values must not be continued.
+    async fn current_catalog(&self, txn: &Transaction, oid: Oid) -> SqlResult<Arc<Catalog>> {
+        if txn.has_fresh_snapshot() {
+            return Ok(self.catalog.clone());
+        }
+        let stamp = self.server.config.txn.stamp().await?;
+        let now = Box::pin(self.server.catalogs.at(stamp, Some(&self.catalog))).await?;
+        // An old snapshot may still use a sequence that has been dropped.
+        Ok(if now.table(oid).is_some() { now } else { self.catalog.clone() })
+    }
+}
+
+async fn with_retries<T, F: Future<Output = TxnResult<T>>>(attempt: impl Fn() -> F) -> SqlResult<T> {
     let mut tries = 0;
     loop {
-        match try_draw(server, catalog, oid, count).await {
+        match attempt().await.map_err(SqlError::from) {
             Err(error) if error.0.retry != Retry::No && tries < TRIES_MAX => tries += 1,
             result => return result,
         }
     }
 }
 
-/// `setval`.
-pub(super) async fn set(
-    server: &Server,
-    catalog: &Arc<Catalog>,
-    oid: Oid,
-    value: i64,
-    is_called: bool,
-) -> SqlResult<()> {
-    let mut tries = 0;
-    loop {
-        match try_set(server, catalog, oid, SequenceState { last_value: value, is_called }).await {
-            Err(error) if error.0.retry != Retry::No && tries < TRIES_MAX => tries += 1,
-            result => return result,
-        }
-    }
+async fn store(txn: Transaction, sequence: &SequenceDescriptor, state: SequenceState) -> TxnResult<()> {
+    txn.put(value_key(sequence.storage), Some(state.encode()), false)?;
+    txn.commit().await.map(drop)
 }
 
-fn find(catalog: &Catalog, oid: Oid) -> SqlResult<(Table, SequenceDescriptor)> {
+/// The name and the descriptor of a sequence.
+fn find(catalog: &Catalog, oid: Oid) -> SqlResult<(&str, &SequenceDescriptor)> {
     match catalog.table(oid) {
         Some(table) => match &table.kind {
-            RelationKind::Sequence(sequence) => Ok((table.clone(), sequence.clone())),
+            RelationKind::Sequence(sequence) => Ok((&table.name, sequence)),
             _ => Err(SqlError::new("42809", format!("\"{}\" is not a sequence", table.name))),
         },
         None => Err(SqlError::new("42P01", format!("relation with OID {oid} does not exist"))),
     }
 }
 
-/// A transaction, and the sequence as it is now. `catalog` is that of the statement which asks: it alone has what that
-/// one's transaction has changed, and it may be so old that others have restarted the sequence since. Nobody goes on
-/// with the old numbers then.
-async fn begin(
-    server: &Server,
-    catalog: &Arc<Catalog>,
-    oid: Oid,
-) -> SqlResult<(Transaction, Table, SequenceDescriptor)> {
-    let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
-    let txn = server.config.txn.begin(options).await?;
-    txn.begin_statement().await?;
-    let now = server.catalogs.at(txn.stamp(), Some(catalog)).await?;
-    // Who reads in the past may still use one that is gone.
-    let known = if now.table(oid).is_some() { &now } else { catalog };
-    let (table, sequence) = find(known, oid)?;
-    Ok((txn, table, sequence))
-}
-
-/// The sequence's state, locked.
-async fn read(txn: &Transaction, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {
-    let key = value_key(sequence.storage);
-    let wait = LockWait::Block { timeout: None };
-    let lock = LockSpec { mode: LockMode::Update, wait, absent_too: true };
-    let found = txn.get_many(&[key], Some(lock), Visible::Everything, true).await?;
-    match found.into_iter().next().flatten() {
-        None => Ok(SequenceState::initial(sequence)),
-        Some(value) => {
-            let state = SequenceState::decode(&value);
-            state.ok_or_else(|| SqlError::new("XX001", "a sequence's value cannot be read"))
-        }
-    }
-}
-
-async fn try_draw(server: &Server, catalog: &Arc<Catalog>, oid: Oid, count: u64) -> SqlResult<VecDeque<i64>> {
-    let (txn, table, sequence) = begin(server, catalog, oid).await?;
-    let count = count.max(sequence.cache.max(1) as u64).min(10_000);
-    let mut state = read(&txn, &sequence).await?;
-    let (first, count) = state.advance(&table.name, &sequence, count)?;
-    txn.put(value_key(sequence.storage), Some(state.encode()), false)?;
-    txn.commit().await?;
-    Ok((0..count).map(|at| first + at as i64 * sequence.increment).collect())
-}
-
-async fn try_set(server: &Server, catalog: &Arc<Catalog>, oid: Oid, state: SequenceState) -> SqlResult<()> {
-    let (txn, table, sequence) = begin(server, catalog, oid).await?;
-    let (value, min, max) = (state.last_value, sequence.min, sequence.max);
-    if !(min..=max).contains(&value) {
-        let message = format!("setval: value {value} is out of bounds for sequence \"{}\" ({min}..{max})", table.name);
-        return Err(SqlError::new("22003", message));
-    }
-    read(&txn, &sequence).await?;
-    txn.put(value_key(sequence.storage), Some(state.encode()), false)?;
-    txn.commit().await?;
-    Ok(())
+fn exhausted(name: &str, sequence: &SequenceDescriptor) -> SqlError {
+    let (which, bound) = if sequence.increment > 0 { ("maximum", sequence.max) } else { ("minimum", sequence.min) };
+    SqlError::new("2200H", format!("nextval: reached {which} value of sequence \"{name}\" ({bound})"))
 }

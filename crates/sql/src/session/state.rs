@@ -3,7 +3,6 @@
 //! Everything else of a [`Session`](super::Session) belongs to it alone; this part is shared with the statements that
 //! run, some of which outlive the call that started them (portals).
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -15,6 +14,7 @@ use txn::{LockHandle, Transaction};
 
 use super::advisory::AdvisoryLocks;
 use super::block::Modes;
+use super::sequence::SessionSequences;
 use super::settings::{Active, Settings};
 use super::shared_snapshot::SharedSnapshot;
 use super::{Notice, Watch};
@@ -60,9 +60,7 @@ struct Inner {
     notifies: Vec<(String, String)>,
     activity: Activity,
     lists: Lists,
-    /// `currval` by sequence, and which one was drawn from last.
-    drawn: BTreeMap<Oid, i64>,
-    last_drawn: Option<Oid>,
+    sequences: SessionSequences,
     /// Something was done that no rollback takes back.
     has_acted: bool,
 }
@@ -107,8 +105,7 @@ impl SessionState {
             notifies: Vec::new(),
             activity,
             lists: Lists::default(),
-            drawn: BTreeMap::new(),
-            last_drawn: None,
+            sequences: SessionSequences::default(),
             has_acted: false,
         };
         SessionState {
@@ -231,25 +228,12 @@ impl SessionState {
 
     // ---- sequences ----
 
-    pub fn drew(&self, sequence: Oid, value: i64) {
-        let mut inner = self.inner.lock();
-        inner.drawn.insert(sequence, value);
-        inner.last_drawn = Some(sequence);
-    }
-
-    pub fn currval(&self, sequence: Oid) -> Option<i64> {
-        self.inner.lock().drawn.get(&sequence).copied()
-    }
-
-    pub fn lastval(&self) -> Option<i64> {
-        let inner = self.inner.lock();
-        inner.drawn.get(&inner.last_drawn?).copied()
+    pub fn sequences<T>(&self, action: impl FnOnce(&mut SessionSequences) -> T) -> T {
+        action(&mut self.inner.lock().sequences)
     }
 
     /// DISCARD SEQUENCES.
     pub fn forget_sequences(&self) {
-        let mut inner = self.inner.lock();
-        inner.drawn.clear();
-        inner.last_drawn = None;
+        self.inner.lock().sequences = SessionSequences::default();
     }
 }

@@ -10,6 +10,7 @@ use super::editor::{no_relation, shown};
 use crate::catalog::sequence::{SequenceState, value_key};
 use crate::catalog::{ColumnId, DescriptorKind, RelationKind, SequenceDescriptor, Table, TableDescriptor, rows};
 use crate::parse::ast::{CreateSequence, Name, ObjectName, Persistence, SequenceOption};
+use crate::session::cluster_version::V3;
 use crate::{SqlError, SqlResult};
 
 pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResult<()> {
@@ -127,18 +128,16 @@ async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, next: i64) -> Sq
 /// Without RESTART a sequence goes on where it is, which its new bounds must allow. If nothing was drawn yet that is
 /// its old start, which is written down before the descriptor says another one.
 async fn go_on(editor: &Editor<'_>, old: &SequenceDescriptor, new: &SequenceDescriptor) -> SqlResult<()> {
-    let (client, key) = (editor.cx.used.cache().client(), value_key(old.storage));
-    let stamp = client.stamp().await?;
-    let found = client.read_one(stamp.at, &key).await?;
-    let state = found.as_deref().and_then(SequenceState::decode).unwrap_or_else(|| SequenceState::initial(old));
+    let leaders_count = editor.cx.host.works_at(V3).await;
+    let state = old.current_state(editor.cx.used.cache().client(), leaders_count).await?;
     check_in_range(new, state.last_value, "RESTART")?;
-    if found.is_some() || new.start == old.start {
+    if new.start == old.start || state != SequenceState::initial(old) {
         return Ok(());
     }
     let txn = begin(editor).await?;
-    txn.put_new(key, state.encode())?;
+    txn.put_new(value_key(old.storage), state.encode())?;
     match txn.commit().await {
-        // Somebody has drawn meanwhile.
+        // A state was stored already.
         Ok(_) | Err(TxnError::KeyExists { .. }) => Ok(()),
         Err(error) => Err(error.into()),
     }

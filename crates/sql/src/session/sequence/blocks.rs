@@ -1,0 +1,73 @@
+//! What a session remembers of sequences: values that it has allocated and not used yet, `currval` and `lastval`.
+
+use std::collections::BTreeMap;
+
+use expr::Oid;
+use txn::{Allocation, SequenceState};
+
+use crate::catalog::SequenceDescriptor;
+
+#[derive(Default)]
+pub(crate) struct SessionSequences {
+    /// Of sequences with a CACHE above 1.
+    pub(super) blocks: Blocks,
+    current: BTreeMap<Oid, i64>,
+    /// The sequence of the last `nextval`.
+    last: Option<Oid>,
+}
+
+impl SessionSequences {
+    pub fn currval(&self, sequence: Oid) -> Option<i64> {
+        self.current.get(&sequence).copied()
+    }
+
+    /// The sequence of the last `nextval`, and its `currval`.
+    pub fn lastval(&self) -> Option<(Oid, i64)> {
+        let sequence = self.last?;
+        Some((sequence, self.currval(sequence)?))
+    }
+
+    pub(super) fn note_nextval(&mut self, sequence: Oid, value: i64) {
+        self.current.insert(sequence, value);
+        self.last = Some(sequence);
+    }
+
+    pub(super) fn note_setval(&mut self, sequence: Oid, state: SequenceState) {
+        self.blocks.discard(sequence);
+        if state.is_called {
+            self.current.insert(sequence, state.last_value);
+        }
+    }
+}
+
+/// Unused values, by sequence.
+#[derive(Default)]
+pub(super) struct Blocks(BTreeMap<Oid, Block>);
+
+struct Block {
+    /// The values are discarded when the sequence is altered or restarted.
+    descriptor: SequenceDescriptor,
+    values: Allocation,
+    increment: i64,
+}
+
+impl Blocks {
+    pub fn pop(&mut self, sequence: Oid, descriptor: &SequenceDescriptor) -> Option<i64> {
+        let block = self.0.get_mut(&sequence)?;
+        let value = (block.descriptor == *descriptor).then(|| block.values.pop_first(block.increment)).flatten();
+        if value.is_none() {
+            self.discard(sequence);
+        }
+        value
+    }
+
+    pub fn put(&mut self, sequence: Oid, descriptor: &SequenceDescriptor, values: Allocation, increment: i64) {
+        if values.count > 0 {
+            self.0.insert(sequence, Block { descriptor: descriptor.clone(), values, increment });
+        }
+    }
+
+    pub fn discard(&mut self, sequence: Oid) {
+        self.0.remove(&sequence);
+    }
+}
