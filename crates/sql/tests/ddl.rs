@@ -13,13 +13,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::BoxFuture;
-use expr::{Datum, Expr, Oid, Row, SqlType};
+use expr::{Datum, EvalContext, Expr, Oid, Row, SqlType};
 use futures::FutureExt;
 use keyspace::{IndexId, Key};
 use parking_lot::Mutex;
 use sql::catalog::ddl::{self, DdlContext, DdlHost, IdPool};
 use sql::catalog::{
-    Catalog, CatalogCache, RelationKind, SearchPath, Table, TableDescriptor, UsedTables, bootstrap, rows,
+    Catalog, CatalogCache, ForeignKeyDescriptor, RelationKind, SearchPath, Table, TableDescriptor, UsedTables,
+    bootstrap, rows,
 };
 use sql::parse::ast::{Statement, TransactionMode, Utility};
 use sql::plan::Plan;
@@ -495,11 +496,16 @@ struct Host {
 
 impl DdlHost for Host {
     fn evaluate(&self, expr: &Expr) -> SqlResult<Datum> {
-        match expr {
-            Expr::Const { value, .. } => Ok(value.clone()),
-            Expr::Cast { arg, .. } => self.evaluate(arg),
-            other => Err(SqlError::new("XX000", format!("not evaluated here: {other:?}"))),
-        }
+        Ok(expr.eval(&[], &EvalContext::detached())?)
+    }
+
+    fn validate_foreign_key<'a>(
+        &'a self,
+        _catalog: &'a Arc<Catalog>,
+        _table: &'a Table,
+        _key: &'a ForeignKeyDescriptor,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        async { Ok(()) }.boxed()
     }
 
     fn run<'a>(

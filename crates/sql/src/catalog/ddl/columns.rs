@@ -4,7 +4,7 @@ use expr::{Oid, SqlType, TypeCategory, types};
 
 use super::Editor;
 use super::sequence::{self, SequenceSpec};
-use super::{names, text};
+use super::{names, text, time_literals};
 use crate::catalog::{
     Catalog, ColumnDescriptor, ColumnId, DescriptorKind, Identity, RelationKind, SystemColumn, TableDescriptor,
 };
@@ -247,12 +247,12 @@ pub(super) fn set_default(
         None => None,
     };
     let written = ColumnDescriptor { default: Some(default.text.clone()), ..column.clone() };
-    editor.bind_default(&written)?;
+    let source = time_literals::freeze_expression(editor, &default.text, &editor.bind_default(&written)?)?;
     let is_null = matches!(default.expr.kind, ExprKind::Null);
     let (stored, uses) = match sequence {
         Some(sequence) => (Some(nextval(sequence)), vec![sequence]),
         None if is_null => (None, Vec::new()),
-        None => with_sequence_oids(editor, &default.text).map(|(text, uses)| (Some(text), uses))?,
+        None => with_sequence_oids(editor, &source).map(|(text, uses)| (Some(text), uses))?,
     };
     uses.iter().for_each(|sequence| editor.rely_on((DescriptorKind::Relation, *sequence)));
     let column = column_mut(table, id);

@@ -8,7 +8,7 @@ use keyspace::IndexId;
 
 use super::dependencies::unique_index_on;
 use super::editor::no_relation;
-use super::{Editor, columns, index_options, names, parameters, text, walk};
+use super::{Editor, columns, index_options, names, parameters, text, time_literals, walk};
 use crate::catalog::{
     CheckDescriptor, ColumnId, DescriptorKind, ForeignKeyDescriptor, IndexColumn, IndexDescriptor, IndexState,
     RelationKind, SystemColumn, Table, TableDescriptor,
@@ -210,7 +210,8 @@ pub(super) async fn add_check(
     condition: &SourceExpr,
     validated: bool,
 ) -> SqlResult<Oid> {
-    editor.bind_check(table, &condition.text)?;
+    let source =
+        time_literals::freeze_expression(editor, &condition.text, &editor.bind_check(table, &condition.text)?)?;
     let columns = columns_in(table, &condition.expr);
     let name = match name {
         Some(name) => {
@@ -229,7 +230,7 @@ pub(super) async fn add_check(
         }
     };
     let oid = editor.oid().await?;
-    let condition = text::unqualify_columns(&condition.text)?;
+    let condition = text::unqualify_columns(&source)?;
     table.checks.push(CheckDescriptor { oid, name, condition, columns, validated });
     Ok(oid)
 }

@@ -3,6 +3,7 @@
 use expr::SqlType;
 
 use super::{Editor, columns, create_table};
+use crate::optimise::{Planning, optimise};
 use crate::parse::ast::{CreateTableAs, Name};
 use crate::plan::{Insert, Node, Plan};
 use crate::{SqlError, SqlResult};
@@ -44,6 +45,7 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> S
         only_index: None,
     };
     let plan = Plan { node: Node::Insert(Box::new(insert)), fields: Vec::new(), rows: 0.0, cost: 0.0 };
+    let plan = optimise(plan, &mut Planning { slots: bound.slots, cancellation: &|| Ok(()) })?;
     let count = editor.cx.host.run(&editor.snapshot(), &plan, &mut |_| Ok(())).await?;
     Ok(format!("SELECT {count}"))
 }

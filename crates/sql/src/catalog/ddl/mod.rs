@@ -43,6 +43,7 @@ mod schema;
 mod sequence;
 mod split;
 mod text;
+mod time_literals;
 mod truncate;
 mod view;
 mod walk;

@@ -55,6 +55,41 @@ pub(super) fn change_relation_literals(
     Ok(apply(text, edits))
 }
 
+/// A quoted literal and its position.
+pub(super) struct Literal {
+    pub text: String,
+    at: At,
+}
+
+impl Literal {
+    fn of(expr: &Expr) -> Option<Literal> {
+        let ExprKind::Text(text) = &expr.kind else { return None };
+        Some(Literal { text: text.clone(), at: expr.at })
+    }
+}
+
+pub(super) fn expression_literals(text: &str) -> SqlResult<Vec<Literal>> {
+    let mut literals = Vec::new();
+    walk::expressions(&parse_expression(text)?, &mut |expr| literals.extend(Literal::of(expr)));
+    Ok(literals)
+}
+
+pub(super) fn query_literals(query: &Query) -> Vec<Literal> {
+    let mut literals = Vec::new();
+    walk::query_parts(query, &mut |part| {
+        if let Part::Expr(expr) = part {
+            literals.extend(Literal::of(expr));
+        }
+    });
+    literals
+}
+
+/// Replaces quoted literals. `change` gets and returns the text between the quotes.
+pub(super) fn change_literals(text: &str, literals: &[Literal], change: impl Fn(&str) -> Option<String>) -> String {
+    let edit = |literal: &Literal| literal_edit(text, &literal.text, literal.at, &change(&literal.text)?);
+    apply(text, literals.iter().filter_map(edit).collect())
+}
+
 /// Replaces names of relations in the text of a query with what `change` returns.
 pub(super) fn change_relations(
     text: &str,

@@ -10,7 +10,7 @@ use expr::Oid;
 use super::dependencies::Object;
 use super::mentions::Mentions;
 use super::text::{self, RelationName};
-use super::{Editor, drop, parameters};
+use super::{Editor, drop, parameters, time_literals};
 use crate::catalog::quote::{quote_ident, split_name};
 use crate::catalog::{ColumnDescriptor, ColumnId, Dependency, DescriptorKind, RelationKind, Table, TableDescriptor};
 use crate::parse::ast::{CreateView, DropBehavior, Name, ObjectName, Persistence, Query, Statement};
@@ -39,7 +39,7 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlR
     let query = &create.query.query;
     let plan = editor.bind_query(query)?.plan;
     let fields = columns_of(&plan, &create.columns)?;
-    let definition = qualify(editor, &create.query.text)?;
+    let definition = qualify(editor, &freeze_time_literals(editor, &create.query.text, &plan)?)?;
     let kind = RelationKind::View { depends_on: dependencies(editor, &parse_query(&definition)?), definition };
     rely_on_all(editor, &kind);
     let mut view = match old {
@@ -124,6 +124,12 @@ fn parse_query(definition: &str) -> SqlResult<Query> {
         Some(Statement::Query(query)) => Ok(*query),
         _ => Err(SqlError::new("XX000", "a view's definition is no query")),
     }
+}
+
+fn freeze_time_literals(editor: &Editor<'_>, definition: &str, plan: &Plan) -> SqlResult<String> {
+    let mut bound = Vec::new();
+    plan.all_exprs(&mut |expr| bound.push(expr));
+    time_literals::freeze(editor, definition, &text::query_literals(&parse_query(definition)?), &bound)
 }
 
 /// The text with each relation's schema in front of its name, and the columns there are now in the place of a star.
