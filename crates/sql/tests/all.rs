@@ -5,6 +5,7 @@ mod check_table;
 mod ddl;
 mod explain;
 mod loads;
+mod newer_catalog;
 mod pair;
 mod plans;
 mod psql;

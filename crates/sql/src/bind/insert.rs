@@ -61,6 +61,7 @@ impl Binder<'_> {
     /// A table that rows can be written to.
     pub(super) fn target_table(&mut self, name: &ast::ObjectName, doing: &str) -> SqlResult<Table> {
         let table = self.resolve_table(name)?;
+        table.check_supported()?;
         match &table.kind {
             RelationKind::Table { .. } => {
                 self.uses(&table, TableUse::Write);

@@ -112,6 +112,8 @@ fn bound<'a>(statement: &ast::Statement, environment: Environment<'a>) -> SqlRes
         }
         let plan = binder.statement(statement);
         if binder.missed.is_empty() && (adds_witnesses || !binder.missed_witness) {
+            // First: any other error may come from a definition that this build does not understand.
+            binder.tables.iter().try_for_each(|(table, _)| table.check_supported())?;
             return Ok((binder, plan?));
         }
         adds_witnesses |= binder.missed_witness;

@@ -68,6 +68,8 @@ pub struct ExtensionDescriptor {
 /// A table, view or sequence: what has a row in pg_class (indexes are part of their table).
 #[derive(Clone, Debug, PartialEq)]
 pub struct TableDescriptor {
+    /// The cluster version that a build must know to use the relation; `None` if every build can.
+    pub min_version: Option<u32>,
     pub oid: Oid,
     pub database: Oid,
     pub schema: Oid,
@@ -245,6 +247,7 @@ impl TableDescriptor {
     /// A relation without columns; the owner is the first role.
     pub fn empty(oid: Oid, database: Oid, schema: Oid, name: &str, kind: RelationKind) -> TableDescriptor {
         TableDescriptor {
+            min_version: None,
             oid,
             database,
             schema,

@@ -95,7 +95,9 @@ impl Descriptor {
         Some(match DescriptorKind::from_code(u64::from(*kind))? {
             DescriptorKind::Database => Descriptor::Database(Arc::new(Record::read(body)?)),
             DescriptorKind::Schema => Descriptor::Schema(Arc::new(Record::read(body)?)),
-            DescriptorKind::Relation => Descriptor::Relation(Arc::new(Record::read(body)?)),
+            DescriptorKind::Relation => {
+                Descriptor::Relation(Arc::new(Record::read(body).or_else(|| min_version::placeholder(body))?))
+            }
             DescriptorKind::Role => Descriptor::Role(Arc::new(Record::read(body)?)),
             DescriptorKind::Comment => Descriptor::Comment(Arc::new(Record::read(body)?)),
             DescriptorKind::Extension => Descriptor::Extension(Arc::new(Record::read(body)?)),
@@ -116,7 +118,7 @@ record!(Membership { 1 role, 2 admin, 3 grantor });
 record!(CommentDescriptor { 1 object, 2 texts });
 record!(ExtensionDescriptor { 1 oid, 2 database, 3 name, 4 schema, 5 version });
 record!(TableDescriptor {
-    1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind, 7 columns, 8 next_column, 9 indexes, 10 next_index,
+    0 min_version, 1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind, 7 columns, 8 next_column, 9 indexes, 10 next_index,
     11 checks, 12 foreign_keys, 13 referenced_by, 14 options, 15 replica_identity, 16 replica_index,
 });
 codes!(ReplicaIdentity { 1 Nothing, 2 Full, 3 Index });
@@ -332,6 +334,7 @@ mod tests {
                     options,
                 )| {
                     TableDescriptor {
+                        min_version: (!checks.is_empty()).then_some(2),
                         oid,
                         database,
                         schema,

@@ -20,6 +20,7 @@ mod descriptor;
 mod format;
 mod guard;
 pub(crate) mod locale;
+mod min_version;
 pub mod pg;
 pub mod providers;
 pub mod quote;

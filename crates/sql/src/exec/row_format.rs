@@ -59,6 +59,7 @@ pub(crate) fn row_columns(table: &TableDescriptor) -> impl Iterator<Item = &Colu
 
 impl TableFormat {
     pub fn of(table: &Table) -> SqlResult<TableFormat> {
+        table.check_supported()?;
         let columns: Vec<ColumnId> = row_columns(table).map(|column| column.id).collect();
         let indexes = table.indexes.iter().map(|index| IndexFormat::of(table, index, &columns));
         Ok(TableFormat { table: table.clone(), indexes: indexes.collect::<SqlResult<_>>()?, columns })

@@ -123,7 +123,8 @@ impl<'a> Editor<'a> {
         self.catalog.put_own(descriptor);
     }
 
-    pub fn save_table(&mut self, table: TableDescriptor) -> Table {
+    pub fn save_table(&mut self, mut table: TableDescriptor) -> Table {
+        table.record_min_version();
         let table = Arc::new(table);
         let before = self.catalog.table(table.oid).cloned();
         super::split::spread(self, &table, before.as_ref());
@@ -306,7 +307,9 @@ impl<'a> Editor<'a> {
     /// Any table, view or sequence; 42P01 if there is none.
     pub fn relation(&self, name: &ObjectName) -> SqlResult<Table> {
         self.check_database(name)?;
-        self.find_relation(name).ok_or_else(|| no_relation(name))
+        let table = self.find_relation(name).ok_or_else(|| no_relation(name))?;
+        table.check_supported()?;
+        Ok(table)
     }
 
     pub fn find_relation(&self, name: &ObjectName) -> Option<Table> {
@@ -390,6 +393,8 @@ impl<'a> Editor<'a> {
     }
 
     pub async fn finish(mut self, tag: String) -> SqlResult<DdlOutcome> {
+        // Also those that the statement reached without naming them.
+        self.cx.used.uses().iter().try_for_each(|(table, _)| table.check_supported())?;
         self.flush().await?;
         let Editor { after_commit, unfinished, .. } = self;
         Ok(DdlOutcome { tag, catalog: Arc::new(self.catalog), after_commit, unfinished })

@@ -3,16 +3,13 @@
 use super::Editor;
 use super::parameters::{self, Values, invalid};
 use crate::catalog::IndexDescriptor;
+use crate::catalog::min_version::SHARDED_SINCE;
 use crate::parse::ast::{Name, Setting, SettingValue};
 use crate::{SqlError, SqlResult};
 
 const HASH_SHARDS: &str = "hash_shards";
 const SHARDS_MIN: u32 = 2;
 const SHARDS_MAX: u32 = 256;
-
-/// A node that only knows earlier versions of the cluster (`placement::version`) would take a sharded index for a plain
-/// one, and its rows would be in the wrong places.
-const SHARDED_SINCE: u32 = 2;
 
 /// In how many shards the index is to lie, if in several. Parameters that PostgreSQL has are accepted, without effect.
 pub(super) async fn shards(editor: &Editor<'_>, settings: &[Setting]) -> SqlResult<Option<u32>> {

@@ -1,0 +1,59 @@
+//! Catalog rows that a newer build has written.
+
+use keyspace::encoding::put_uint;
+use keyspace::{Key, catalog_version_key};
+use sql::catalog::rows::{descriptor_key, descriptor_span};
+use sql::catalog::{Descriptor, DescriptorKind, TableDescriptor};
+use sql::session::Server;
+use txn::TxnOptions;
+
+use crate::support::{block_on, connect, run, server};
+
+async fn write_catalog_row(server: &Server, key: Key, value: Vec<u8>) {
+    let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
+    txn.put(key, Some(value.into()), false).unwrap();
+    txn.mark_catalog_change(catalog_version_key());
+    txn.commit().await.unwrap();
+}
+
+#[test]
+fn a_descriptor_of_an_unknown_kind_is_skipped() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let mut key = descriptor_span().start.to_vec();
+        put_uint(&mut key, 99);
+        put_uint(&mut key, 20_000);
+        write_catalog_row(&server, key.into(), vec![1, 99]).await;
+        run(&mut connect(&server).await, "CREATE TABLE t (a int); SELECT * FROM t").await.unwrap();
+    });
+}
+
+#[test]
+fn a_relation_that_needs_a_newer_build_is_refused_and_others_work() {
+    // The second has a kind of relation (field 6) that this build cannot decode.
+    for extra_field in [None, Some(6)] {
+        block_on(async {
+            let server = server(Vec::new()).await;
+            let mut session = connect(&server).await;
+            run(&mut session, "CREATE TABLE newer (a int); CREATE TABLE other (a int)").await.unwrap();
+            run(&mut session, "SELECT * FROM newer").await.unwrap();
+            let catalog = server.catalogs().newest().unwrap();
+            let path = catalog.search_path(catalog.database("cairn").unwrap().oid, "root", &["public"]);
+            let table = catalog.resolve_relation(&path, None, "newer").unwrap();
+            let newer = TableDescriptor { min_version: Some(99), ..TableDescriptor::clone(table) };
+            let mut value = Descriptor::Relation(newer.into()).encode();
+            if let Some(tag) = extra_field {
+                put_uint(&mut value, tag);
+                put_uint(&mut value, 1);
+                value.push(99);
+            }
+            write_catalog_row(&server, descriptor_key(DescriptorKind::Relation, table.oid), value).await;
+
+            for statement in ["SELECT * FROM newer", "INSERT INTO newer VALUES (1)", "ALTER TABLE newer RENAME TO x"] {
+                let error = run(&mut session, statement).await.err().expect(statement);
+                assert_eq!(error.0.message, "relation \"newer\" requires cluster version 99", "{statement}");
+            }
+            run(&mut session, "INSERT INTO other VALUES (1)").await.unwrap();
+        });
+    }
+}
