@@ -212,3 +212,24 @@ fn there_are_no_shards_before_all_nodes_know_them() {
         run(&mut session, "CREATE TABLE t (a int PRIMARY KEY WITH (fillfactor = 70))").await.unwrap();
     });
 }
+
+#[test]
+fn constraints_that_no_node_satisfies_give_one_warning() {
+    block_on(async {
+        let (server, _) = cluster(Vec::new()).await;
+        // These nodes have no locality.
+        server.register_cluster(Arc::new(View { nodes: 3, version: 2 }));
+        let mut session = connect(&server).await;
+        for (statement, expected) in [
+            ("CREATE TABLE t (a int) WITH (constraints = 'regoin=eu')", Some("constraints \"regoin=eu\"")),
+            ("ALTER TABLE t ADD COLUMN b int", None),
+            ("ALTER TABLE t SET (constraints = '-zone=b')", None),
+            ("ALTER TABLE t SET (leader_preference = 'zone=a')", Some("leader_preference \"zone=a\"")),
+        ] {
+            let notices = run(&mut session, statement).await.unwrap().notices;
+            let warnings: Vec<String> = notices.iter().map(|notice| notice.error.0.message.clone()).collect();
+            let expected = expected.map(|rule| format!("no node satisfies {rule} of table \"t\""));
+            assert_eq!(warnings, Vec::from_iter(expected), "{statement}");
+        }
+    });
+}

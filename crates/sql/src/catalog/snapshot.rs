@@ -112,6 +112,14 @@ impl Catalog {
         self.remove(kind, oid);
     }
 
+    /// The relations that the transaction has created or changed.
+    pub(crate) fn changed_relations(&self) -> impl Iterator<Item = &Table> {
+        self.own.values().flatten().filter_map(|own| match own {
+            Descriptor::Relation(table) => Some(table),
+            _ => None,
+        })
+    }
+
     /// The transaction's changes on another committed catalog. Nobody else has changed what it changed: it has the locks.
     pub(crate) fn rebase(&self, base: &Catalog) -> Catalog {
         assert!(base.own.is_empty(), "a base is a committed catalog");
@@ -200,10 +208,7 @@ impl Catalog {
     /// A table that the transaction has changed since `before`, and whose rows others had written anew after `then`:
     /// who reads there would find it empty.
     pub(crate) fn rewritten_since(&self, then: &Catalog, before: &Catalog) -> Option<&Table> {
-        let mut own = self.own.values().flatten().filter_map(|own| match own {
-            Descriptor::Relation(table) if matches!(table.kind, RelationKind::Table { .. }) => Some(table),
-            _ => None,
-        });
+        let mut own = self.changed_relations().filter(|table| matches!(table.kind, RelationKind::Table { .. }));
         let is_elsewhere = |table: &&Table| {
             let theirs = before.relations.get(&table.oid).filter(|relation| relation.row != Timestamp::ZERO);
             let is_as_they_left_it = theirs.is_some_and(|relation| relation.table.storage() == table.storage());

@@ -197,6 +197,7 @@ impl Session {
                 }
                 Err(error) => return Err(error),
                 Ok(outcome) => {
+                    self.warn_of_unmet_constraints(&catalog, &outcome.catalog).await;
                     let goes_back = reads_now.is_some() && has_read;
                     drop(reads_now);
                     self.catalog = Some(if goes_back {

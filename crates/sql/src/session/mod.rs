@@ -44,6 +44,7 @@ mod notify;
 mod online_index;
 mod output;
 mod parameters;
+mod placement_warning;
 mod planner;
 mod point;
 mod portal;
