@@ -5,7 +5,9 @@ use std::sync::Arc;
 use expr::casts::{self, CastContext};
 use expr::{CastMethod, Datum, Expr, Oid, SqlType, resolve, types};
 
+use super::pending::Pending;
 use super::row::holds_records;
+use super::sets::needs_sets;
 use super::{Binder, literal, type_of};
 use crate::parse::ast::{self, ExprKind};
 use crate::{SqlError, SqlResult};
@@ -93,6 +95,10 @@ impl Binder<'_> {
 
     /// A condition: boolean, or an error that names the clause.
     pub(super) fn condition(&mut self, expr: Expr, clause: &str, at: ast::At) -> SqlResult<Expr> {
+        let Pending { sets, subqueries, .. } = &self.level().pending;
+        if !sets.is_empty() && needs_sets(&expr, sets, subqueries) {
+            return Err(self.error_at(at, "42804", format!("argument of {clause} must not return a set")));
+        }
         match self.try_coerce(expr, SqlType::BOOL, CastContext::Implicit, at)? {
             Ok(expr) => Ok(expr),
             Err(expr) => {

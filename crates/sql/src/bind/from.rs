@@ -2,6 +2,7 @@
 
 use expr::{Expr, SqlType};
 
+use super::row::field_of;
 use super::scope::{Clause, Column, Level, Relation, Scope};
 use super::stage::{Applied, apply_subqueries};
 use super::subquery::PendingSubquery;
@@ -255,10 +256,12 @@ impl Binder<'_> {
             self.outer_arguments(expr, left.width, &mut bindings);
         }
         let plan = self.function_scan(calls, functions.ordinality, fields, &subqueries);
+        let has_records = plan.fields.iter().any(|field| field.ty.record_columns().is_some());
+        let plan = if has_records { with_records_expanded(plan) } else { plan };
         let name = functions.calls.first().and_then(|function| function.call.name.last().cloned());
         let alias = functions.alias.clone().or_else(|| name.map(|name| ast::Alias { name, columns: Vec::new() }));
         let mut scope = self.named_scope(&plan, alias.as_ref(), functions.at)?;
-        scope.relations[0].is_scalar = plan.width() == 1;
+        scope.relations[0].is_scalar = plan.width() == 1 && !has_records;
         Ok(Item { plan, scope, bindings })
     }
 
@@ -375,6 +378,23 @@ impl Binder<'_> {
         let level = self.levels.pop().expect("it was pushed above");
         Ok((result?, level))
     }
+}
+
+/// A function in FROM that returns rows, such as `unnest` of an array of them, has a column for each of their fields.
+fn with_records_expanded(plan: Plan) -> Plan {
+    let (mut exprs, mut fields) = (Vec::new(), Vec::new());
+    for (column, field) in plan.columns().into_iter().zip(&plan.fields) {
+        let Some(parts) = field.ty.record_columns() else {
+            exprs.push(column);
+            fields.push(field.clone());
+            continue;
+        };
+        for (index, (name, ty)) in parts.iter().enumerate() {
+            exprs.push(field_of(&column, index, *ty));
+            fields.push(Field { name: name.to_string(), ty: *ty, origin: None });
+        }
+    }
+    Plan::new(Node::Project { input: Box::new(plan), exprs }, fields)
 }
 
 /// A table's row as plans have it: its live columns in their order, the hidden row id last.

@@ -71,7 +71,7 @@ impl Binder<'_> {
             relation.witness.get_or_insert(item.scope.width);
         }
         item.scope.width += 1;
-        let mut exprs = item.plan.column_exprs();
+        let mut exprs = item.plan.columns();
         exprs.push(literal::boolean(true));
         Item { plan: item.plan.project(exprs), ..item }
     }

@@ -23,6 +23,15 @@ impl Binder<'_> {
     }
 
     pub(super) fn binary(&mut self, symbol: &str, mut left: Expr, mut right: Expr, at: ast::At) -> SqlResult<Expr> {
+        // An operand that is used twice may be a parameter that its first use has given a type.
+        for operand in [&mut left, &mut right] {
+            if let Expr::Param { index, ty } = operand
+                && *ty == SqlType::UNKNOWN
+                && let Some(Some(known)) = self.params.get(*index)
+            {
+                *ty = *known;
+            }
+        }
         let found =
             resolve::operator(symbol, Some(type_of(&left).oid), type_of(&right).oid).map_err(self.placed(at))?;
         self.align_records(&mut left, &mut right, at)?;

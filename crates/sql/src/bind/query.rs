@@ -151,7 +151,7 @@ impl Binder<'_> {
         if plan.fields.iter().zip(types).all(|(field, ty)| field.ty.oid == ty.oid) {
             return Ok(plan);
         }
-        let columns = plan.column_exprs().into_iter();
+        let columns = plan.columns().into_iter();
         let exprs =
             columns.zip(types).map(|(column, ty)| self.implicit(column, ty.base(), at)).collect::<SqlResult<_>>()?;
         Ok(plan.project(exprs))

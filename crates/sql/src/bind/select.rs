@@ -154,6 +154,9 @@ impl Binder<'_> {
         let mut distinct_on = Vec::new();
         match &select.distinct {
             Distinctness::All => {}
+            Distinctness::Distinct if targets.is_empty() => {
+                return Err(SqlError::new("42601", "SELECT DISTINCT must have at least one column"));
+            }
             Distinctness::Distinct => {
                 for target in &mut targets {
                     target.expr = self.settle(target.expr.clone(), target.at)?;
@@ -212,7 +215,7 @@ impl Binder<'_> {
             return Ok(plan);
         }
         let plan = apply_subqueries(plan, keys.iter_mut().map(|(key, _)| &mut **key), &pending.subqueries, applied);
-        let mut exprs = plan.column_exprs();
+        let mut exprs = plan.columns();
         for (key, position) in keys {
             *key = Expr::Column { index: place(&mut exprs, key.clone(), None), ty: type_of(key) };
             if let Some(position) = position {

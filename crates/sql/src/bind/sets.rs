@@ -36,7 +36,7 @@ pub(super) fn project_sets(
             plan = apply_subqueries(plan, &mut call.args, subqueries, applied);
         }
         let mut fields = plan.fields.clone();
-        let mut entries: Vec<SetExpr> = plan.column_exprs().into_iter().map(SetExpr::Scalar).collect();
+        let mut entries: Vec<SetExpr> = plan.columns().into_iter().map(SetExpr::Scalar).collect();
         for (number, call) in layer {
             outputs.insert(number, (fields.len(), call.columns.clone()));
             fields.extend(call.columns.iter().map(|ty| Field { name: "?column?".to_owned(), ty: *ty, origin: None }));

@@ -50,11 +50,6 @@ impl Plan {
         Plan::new(Node::Sort { input: Box::new(self), keys, limit: None }, fields)
     }
 
-    /// An expression for each of its columns.
-    pub(super) fn column_exprs(&self) -> Vec<Expr> {
-        self.fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect()
-    }
-
     /// The first `width` columns.
     pub(crate) fn keep(self, width: usize) -> Plan {
         if self.width() == width {

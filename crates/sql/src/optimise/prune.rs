@@ -7,7 +7,7 @@ use expr::Expr;
 
 use super::{deeper, take};
 use crate::plan::expression::{columns, is_volatile, map_columns};
-use crate::plan::{ApplyKind, JoinKind, Node, Plan, Scan, SetExpr, SetKind, WindowFunction};
+use crate::plan::{ApplyKind, JoinKind, Node, Plan, Scan, SetExpr, SetKind};
 
 pub fn prune(plan: &mut Plan) {
     exact(plan);
@@ -398,17 +398,11 @@ fn keep_of_aggregate(plan: &mut Plan, needed: &[bool]) -> Places {
 }
 
 fn keep_of_window(plan: &mut Plan, needed: &[bool]) -> Places {
+    let mut wanted = needed.to_vec();
+    plan.node.exprs(&mut |expr| read(&mut wanted, expr));
     let Node::Window { input, calls } = &mut plan.node else { unreachable!("the caller has looked") };
     let width = input.fields.len();
-    let mut wanted = needed[..width].to_vec();
-    for call in calls.iter() {
-        call.args.iter().chain(&call.filter).chain(&call.partition_by).for_each(|expr| read(&mut wanted, expr));
-        call.order_by.iter().for_each(|key| read(&mut wanted, &key.expr));
-        if let WindowFunction::Aggregate(aggregate) = &call.function {
-            aggregate.args.iter().chain(&aggregate.filter).for_each(|expr| read(&mut wanted, expr));
-            aggregate.order_by.iter().for_each(|key| read(&mut wanted, &key.expr));
-        }
-    }
+    wanted.truncate(width);
     let count = calls.len();
     let input_places = deeper(|| keep(input, &wanted));
     let offset = input.fields.len();

@@ -691,7 +691,11 @@ impl Parser<'_> {
             call.variadic |= self.take_kw(Kw::Variadic);
             let named = matches!(self.peek_at(1), TokenKind::ColonEquals | TokenKind::Arrow);
             if named {
-                call.arg_names.push(self.label()?);
+                let name = self.label()?;
+                if call.arg_names.contains(&name) {
+                    return Err(self.error_at(format!("argument name \"{name}\" used more than once"), name.at));
+                }
+                call.arg_names.push(name);
                 self.advance();
             } else if !call.arg_names.is_empty() {
                 return Err(self.error_at("positional argument cannot follow named argument", self.at()));

@@ -240,7 +240,10 @@ pub fn same(a: &Expr, b: &Expr) -> bool {
         (
             Expr::Cast { arg: a, method: m, ty: x, explicit: e },
             Expr::Cast { arg: b, method: n, ty: y, explicit: f },
-        ) => m == n && x == y && e == f && same(a, b),
+        ) => {
+            // An explicit cast differs from an implicit one only in how it applies a modifier.
+            m == n && x == y && (e == f || x.typmod < 0) && same(a, b)
+        }
         (Expr::And(a), Expr::And(b)) | (Expr::Or(a), Expr::Or(b)) => all(a, b),
         (Expr::Not(a), Expr::Not(b)) => same(a, b),
         (Expr::IsNull { arg: a, negated: x }, Expr::IsNull { arg: b, negated: y }) => x == y && same(a, b),
