@@ -20,6 +20,7 @@ mod datum;
 pub mod encoding;
 mod error;
 mod eval;
+mod folding;
 pub mod functions;
 mod identifier;
 mod io;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{ArrayValue, Datum, EvalContext, EvalError, EvalResult, SqlType};
+use crate::{ArrayValue, Datum, Environment, EvalContext, EvalError, EvalResult, SqlType};
 
 pub(crate) const DIMENSIONS_MAX: usize = 6;
 /// A sixteenth of PostgreSQL's: an element takes dozens of bytes here, and more while a statement computes with it.
@@ -24,8 +24,7 @@ struct Reader<'a> {
     text: &'a str,
     rest: &'a str,
     delimiter: char,
-    /// The setting `array_nulls`.
-    has_nulls: bool,
+    session: &'a dyn Environment,
 }
 
 fn is_blank(c: char) -> bool {
@@ -127,7 +126,7 @@ impl Reader<'_> {
             }
         }
         out.truncate(kept);
-        Ok(if self.has_nulls && !escaped && out.eq_ignore_ascii_case("null") { None } else { Some(out) })
+        Ok(if !escaped && out.eq_ignore_ascii_case("null") && self.session.array_nulls() { None } else { Some(out) })
     }
 
     fn escaped(&mut self) -> EvalResult<char> {
@@ -193,7 +192,7 @@ pub(crate) fn too_large() -> EvalError {
 pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
     let element = ty.element().unwrap_or(SqlType::TEXT);
     let delimiter = element.entry().map_or(',', |entry| entry.delimiter);
-    let mut reader = Reader { text, rest: text, delimiter, has_nulls: ctx.environment.array_nulls() };
+    let mut reader = Reader { text, rest: text, delimiter, session: ctx.environment };
     let given = reader.dimensions()?;
     match reader.peek() {
         Some('{') => reader.advance('{'),

@@ -2,7 +2,7 @@
 
 use expr::functions::{self, Volatility};
 use expr::operators;
-use expr::{Datum, EvalContext, Expr, SqlType};
+use expr::{Datum, Expr, SqlType};
 
 use super::deeper;
 use super::nulls::is_strict;
@@ -206,7 +206,7 @@ fn fold(expr: &mut Expr) {
     if !all_constant(expr) || !is_foldable(expr) {
         return;
     }
-    if let Ok(value) = expr.eval(&[], &EvalContext::detached()) {
+    if let Some(value) = expr.fold() {
         *expr = constant(value, type_of(expr));
     }
 }

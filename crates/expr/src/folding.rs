@@ -1,0 +1,43 @@
+//! Evaluation of constant expressions while a statement is planned.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use crate::{Datum, Environment, EvalContext, EvalError, EvalResult, Expr};
+
+/// Folding cannot be cancelled, so a call may pass only this many checks for cancellation: tens of milliseconds of work.
+const CHECKS_MAX: usize = 64;
+
+impl Expr {
+    /// The value of an immutable expression of constants. `None` if it must be left to execution: it fails, takes long,
+    /// or depends on a setting although PostgreSQL declares it immutable, as `quote_ident` does.
+    pub fn fold(&self) -> Option<Datum> {
+        let folding = Folding::default();
+        let value = self.eval(&[], &EvalContext { environment: &folding, ..EvalContext::detached() }).ok();
+        value.filter(|_| !folding.read_setting.load(Ordering::Relaxed))
+    }
+}
+
+#[derive(Default)]
+struct Folding {
+    checks: AtomicUsize,
+    read_setting: AtomicBool,
+}
+
+impl Environment for Folding {
+    fn array_nulls(&self) -> bool {
+        self.read_setting.store(true, Ordering::Relaxed);
+        true
+    }
+
+    fn quotes_all_identifiers(&self) -> bool {
+        self.read_setting.store(true, Ordering::Relaxed);
+        false
+    }
+
+    fn check_cancelled(&self) -> EvalResult<()> {
+        match self.checks.fetch_add(1, Ordering::Relaxed) {
+            ..CHECKS_MAX => Ok(()),
+            _ => Err(EvalError::new("57014", "the expression takes too long to fold")),
+        }
+    }
+}
