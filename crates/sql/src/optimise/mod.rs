@@ -48,7 +48,7 @@ mod simplify;
 mod tests;
 
 use crate::SqlResult;
-use crate::plan::{Node, Plan};
+use crate::plan::{Node, Plan, deeper};
 
 /// What the passes share while they work on one statement.
 pub struct Planning<'a> {
@@ -108,6 +108,7 @@ fn optimise_traced(
     planning: &mut Planning<'_>,
     mut trace: impl FnMut(&'static str, &Plan),
 ) -> SqlResult<Plan> {
+    plan.check_depth()?;
     for (name, pass) in PASSES {
         planning.check_cancelled()?;
         match pass {
@@ -128,9 +129,4 @@ fn take(plan: &mut Plan) -> Plan {
 /// A plan without rows in the place of one that cannot have any.
 fn make_empty(plan: &mut Plan) {
     plan.node = Node::Values { rows: Vec::new() };
-}
-
-/// Runs `visit` on a plan's inputs, however deep they nest.
-fn deeper<T>(visit: impl FnOnce() -> T) -> T {
-    stacker::maybe_grow(64 << 10, 1 << 20, visit)
 }

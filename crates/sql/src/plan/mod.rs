@@ -6,6 +6,7 @@
 //! runs the inner plan again; the optimiser turns most of them into joins.
 
 mod deparse;
+mod depth;
 pub mod explain;
 pub(crate) mod expression;
 pub(crate) mod failure;
@@ -15,6 +16,7 @@ mod key_range;
 
 use std::sync::Arc;
 
+pub(crate) use depth::deeper;
 pub use explain::{ExplainStyle, explain};
 pub use key_range::{Conversion, KeyBound, KeyMatch, KeyRange, KeyRanges, like_prefix};
 
