@@ -894,9 +894,10 @@ impl Parser<'_> {
         let if_not_exists = self.if_not_exists();
         let name = self.name()?;
         self.take_kw(Kw::With);
+        let mut schema = None;
         loop {
             if self.take_kw(Kw::Schema) {
-                self.name()?;
+                schema = Some(self.name()?);
             } else if self.take_kw(Kw::Version) {
                 if self.token().is_string() {
                     self.string()?;
@@ -904,7 +905,7 @@ impl Parser<'_> {
                     self.non_reserved()?;
                 }
             } else if !self.take_kw(Kw::Cascade) {
-                return Ok(Ddl::CreateExtension { name, if_not_exists });
+                return Ok(Ddl::CreateExtension { name, if_not_exists, schema });
             }
         }
     }

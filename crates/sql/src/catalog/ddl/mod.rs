@@ -169,8 +169,8 @@ async fn run(editor: &mut Editor<'_>, statement: &ast::Ddl) -> SqlResult<String>
         Ddl::CreateSchema(create) => done(schema::create_schema(editor, create).await, "CREATE SCHEMA"),
         Ddl::CreateDatabase(create) => done(database::create(editor, create).await, "CREATE DATABASE"),
         Ddl::CreateRole(create) => done(role::create(editor, create).await, "CREATE ROLE"),
-        Ddl::CreateExtension { name, if_not_exists } => {
-            done(schema::create_extension(editor, name, *if_not_exists).await, "CREATE EXTENSION")
+        Ddl::CreateExtension { name, if_not_exists, schema: in_schema } => {
+            done(schema::create_extension(editor, name, *if_not_exists, in_schema.as_ref()).await, "CREATE EXTENSION")
         }
         Ddl::CreateEnum { .. } | Ddl::AlterEnum(_) => Err(SqlError::not_supported("an enum type")),
         Ddl::CreateDomain(_) => Err(SqlError::not_supported("a domain")),

@@ -57,7 +57,12 @@ pub(super) fn database_named(editor: &Editor<'_>, name: &str) -> SqlResult<Arc<D
 /// What these extensions offer is built in, as far as it is there at all.
 pub(crate) const EXTENSIONS: [(&str, &str); 3] = [("plpgsql", "1.0"), ("uuid-ossp", "1.1"), ("pgcrypto", "1.3")];
 
-pub(super) async fn create_extension(editor: &mut Editor<'_>, name: &Name, if_not_exists: bool) -> SqlResult<()> {
+pub(super) async fn create_extension(
+    editor: &mut Editor<'_>,
+    name: &Name,
+    if_not_exists: bool,
+    schema: Option<&Name>,
+) -> SqlResult<()> {
     let Some((_, version)) = EXTENSIONS.iter().find(|(known, _)| *known == name.text) else {
         return Err(SqlError::new("0A000", format!("extension \"{name}\" is not available"))
             .with_detail("Extensions of PostgreSQL cannot be loaded; a few are built in.")
@@ -74,7 +79,11 @@ pub(super) async fn create_extension(editor: &mut Editor<'_>, name: &Name, if_no
         return Err(SqlError::new("42710", message));
     }
     let no_schema = || SqlError::new("3F000", "no schema has been selected to create in");
-    let schema = editor.cx.path.creation().ok_or_else(no_schema)?;
+    let schema = match schema {
+        Some(schema) => editor.schema_named(&schema.text)?,
+        None => editor.cx.path.creation().ok_or_else(no_schema)?,
+    };
+    editor.rely_on((DescriptorKind::Schema, schema));
     let (oid, version) = (editor.oid().await?, (*version).to_owned());
     let extension = ExtensionDescriptor { oid, database, name: name.text.clone(), schema, version };
     editor.save(Descriptor::Extension(Arc::new(extension)));

@@ -27,9 +27,6 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 }
 
 fn of_table(pg_attribute: &VirtualRelation, table: &Table, rows: &mut Vec<Row>) {
-    if matches!(table.kind, RelationKind::Sequence(_)) {
-        return of_table(pg_attribute, &super::sequence_relation(table), rows);
-    }
     let columns = table.columns.iter().filter(|column| !column.hidden);
     rows.extend(columns.map(|column| attribute(pg_attribute, table.oid, column.attnum, column, true)));
 }

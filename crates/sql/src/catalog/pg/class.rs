@@ -76,7 +76,7 @@ fn relation(pg_class: &VirtualRelation, table: &TableDescriptor) -> Row {
         relisshared: builtin.is_some_and(|relation| relation.is_shared),
         relpersistence: 'p',
         relkind: kind,
-        relnatts: if kind == 'S' { 3 } else { natts },
+        relnatts: natts,
         relchecks: table.checks.len() as i16,
         relhasrules: kind == 'v',
         relhastriggers: !table.foreign_keys.is_empty() || !table.referenced_by.is_empty(),

@@ -38,7 +38,6 @@ pub(crate) use describe::{constraint_definition, default_text, expression_text, 
 pub(crate) use description::{description, shared_description};
 pub(crate) use fixed::{language_oids, tablespace_oids};
 pub(crate) use role::acl_name;
-pub(crate) use sequence::sequence_relation;
 
 /// What a statement's virtual relations are made from.
 #[derive(Clone, Copy)]

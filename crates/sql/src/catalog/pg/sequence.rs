@@ -1,18 +1,11 @@
 //! A sequence read as a table of one row.
 
-use std::sync::Arc;
-
 use expr::{Datum, Row};
 
 use super::VirtualContext;
 use crate::SqlResult;
+use crate::catalog::SequenceDescriptor;
 use crate::catalog::sequence::SequenceState;
-use crate::catalog::{RelationKind, SequenceDescriptor, Table, TableDescriptor};
-
-/// A virtual relation with the sequence's OID and name, and the columns that every sequence has.
-pub(crate) fn sequence_relation(sequence: &TableDescriptor) -> Table {
-    Arc::new(TableDescriptor { kind: RelationKind::Virtual, ..sequence.clone() })
-}
 
 pub(super) async fn state(cx: &VirtualContext<'_>, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {
     match cx.sequences {

@@ -13,7 +13,7 @@ pub enum Ddl {
     CreateSchema(CreateSchema),
     CreateDatabase(CreateDatabase),
     CreateRole(CreateRole),
-    CreateExtension { name: Name, if_not_exists: bool },
+    CreateExtension { name: Name, if_not_exists: bool, schema: Option<Name> },
     CreateEnum { name: ObjectName, labels: Vec<String> },
     CreateDomain(CreateDomain),
     AlterTable(AlterTable),
