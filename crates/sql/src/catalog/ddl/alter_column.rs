@@ -82,7 +82,7 @@ pub(super) async fn apply(
                 return Err(SqlError::new("42601", "this sequence option is not supported here"));
             }
             if !options.is_empty()
-                && let Some(sequence) = sequence::owned_by(editor, table.oid, id)
+                && let Some(sequence) = sequence::of_identity(editor, table.oid, id)
             {
                 sequence::change(editor, &sequence, options).await?;
             }
@@ -98,7 +98,7 @@ pub(super) async fn apply(
             }
             clear_default(&mut table, id);
             columns::column_mut(&mut table, id).identity = None;
-            if let Some(sequence) = sequence::owned_by(editor, table.oid, id) {
+            if let Some(sequence) = sequence::of_identity(editor, table.oid, id) {
                 let object = super::dependencies::Object::Relation(sequence.oid);
                 editor.save_table(table.clone());
                 super::drop::drop_all(editor, &[object], ast::DropBehavior::Restrict)?;
@@ -152,7 +152,7 @@ async fn retype_identity(
     to: SqlType,
 ) -> SqlResult<()> {
     columns::check_identity_type(to)?;
-    let Some(sequence) = sequence::owned_by(editor, table.oid, id) else { return Ok(()) };
+    let Some(sequence) = sequence::of_identity(editor, table.oid, id) else { return Ok(()) };
     sequence::change(editor, &sequence, &[SequenceOption::As(written.clone())]).await
 }
 

@@ -62,7 +62,7 @@ pub(super) async fn copy(
 
 /// The options that define the sequence of an identity column.
 fn sequence_options(editor: &Editor<'_>, table: Oid, column: ColumnId) -> Vec<SequenceOption> {
-    let relation = sequence::owned_by(editor, table, column);
+    let relation = sequence::of_identity(editor, table, column);
     let Some(RelationKind::Sequence(sequence)) = relation.as_ref().map(|relation| &relation.kind) else {
         return Vec::new();
     };

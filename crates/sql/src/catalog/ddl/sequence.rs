@@ -5,8 +5,8 @@ use expr::{Oid, SqlType};
 use keyspace::TableId;
 use txn::{Isolation, Transaction, TxnError, TxnOptions};
 
-use super::Editor;
 use super::editor::{no_relation, shown};
+use super::{Editor, columns};
 use crate::catalog::sequence::{SequenceState, value_key};
 use crate::catalog::{ColumnId, DescriptorKind, RelationKind, SequenceDescriptor, Table, TableDescriptor, rows};
 use crate::parse::ast::{CreateSequence, Name, ObjectName, Persistence, SequenceOption};
@@ -26,7 +26,12 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> 
     editor.rely_on((DescriptorKind::Schema, schema));
     let mut sequence = spec(editor, SequenceSpec::new(SqlType::INT8), &create.options)?;
     let owner = sequence.take_owner();
+    let restart = sequence.restart.flatten();
     let mut descriptor = sequence.into_descriptor(editor.storage().await?);
+    if let Some(at) = restart {
+        check_in_range(&descriptor, at, "RESTART")?;
+        write_ahead(editor, descriptor.storage, at).await?;
+    }
     if let Some(owner) = owner {
         descriptor.owned_by = find_owner(editor, &owner, schema)?;
     }
@@ -81,6 +86,9 @@ pub(super) async fn change(editor: &mut Editor<'_>, table: &Table, options: &[Se
     let RelationKind::Sequence(old) = &table.kind else { unreachable!("the caller looked") };
     let mut sequence = spec(editor, SequenceSpec::of(old), options)?;
     let owner = sequence.take_owner();
+    if owner.is_some() && columns::identity_owner(&editor.catalog, table).is_some() {
+        return Err(SqlError::new("0A000", "cannot change ownership of identity sequence"));
+    }
     let restart = sequence.restart;
     let mut descriptor = sequence.into_descriptor(old.storage);
     descriptor.owned_by = match owner {
@@ -260,8 +268,8 @@ impl SequenceSpec {
             return Err(SqlError::new("22023", "sequence type must be smallint, integer, or bigint"));
         }
         let (low, high) = bounds(self.ty);
-        self.min = self.min.filter(|min| *min != low);
-        self.max = self.max.filter(|max| *max != high);
+        self.min = self.min.map(|min| if min == low { bounds(ty).0 } else { min });
+        self.max = self.max.map(|max| if max == high { bounds(ty).1 } else { max });
         self.ty = ty;
         Ok(())
     }
@@ -340,11 +348,8 @@ fn bounds(ty: SqlType) -> (i64, i64) {
     }
 }
 
-/// The sequence that a serial or identity column owns.
-pub(super) fn owned_by(editor: &Editor<'_>, table: Oid, column: ColumnId) -> Option<Table> {
-    let relations = editor.catalog.relations(editor.database());
-    let owned = relations
-        .into_iter()
-        .find(|relation| matches!(&relation.kind, RelationKind::Sequence(s) if s.owned_by == Some((table, column))));
-    owned.cloned()
+/// The sequence of an identity column. The column may own others, such as the one that it had as a serial column.
+pub(super) fn of_identity(editor: &Editor<'_>, table: Oid, column: ColumnId) -> Option<Table> {
+    let mut relations = editor.catalog.relations(editor.database()).into_iter();
+    relations.find(|relation| columns::identity_owner(&editor.catalog, relation) == Some((table, column))).cloned()
 }
