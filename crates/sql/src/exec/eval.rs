@@ -84,7 +84,9 @@ pub(crate) fn array_of(element: expr::SqlType, elements: Vec<Datum>) -> SqlResul
         return Ok(expr::functions::nest_arrays(inner.base(), elements)?);
     }
     let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
-    Ok(Datum::Array(std::sync::Arc::new(expr::ArrayValue { element: element.base(), dimensions, elements })))
+    // The modifier of a record names its columns.
+    let element = if element.base() == expr::SqlType::RECORD { element } else { element.base() };
+    Ok(Datum::Array(std::sync::Arc::new(expr::ArrayValue { element, dimensions, elements })))
 }
 
 /// `<>` of some type: in rows, one column decides.
