@@ -2,6 +2,8 @@
 //! string valid UTF-8.
 
 use bytes::{Buf, Bytes, BytesMut};
+use expr::EvalError;
+use expr::encoding::utf8_text;
 use sql::SqlError;
 
 /// PostgreSQL's limits: the startup packet, and messages that have no reason to be long.
@@ -177,10 +179,8 @@ impl Body {
         };
         let text = self.0.split_to(end);
         self.0.advance(1);
-        match std::str::from_utf8(&text) {
-            Ok(text) => Ok(text.to_owned()),
-            Err(error) => Err(invalid_utf8(&text[error.valid_up_to()..])),
-        }
+        let invalid = |error: EvalError| ProtocolViolation { state: "22021", message: error.0.message };
+        utf8_text(&text).map(str::to_owned).map_err(invalid)
     }
 
     fn u16(&mut self) -> Result<u16, ProtocolViolation> {
@@ -247,14 +247,6 @@ impl Body {
             b'S' => Ok(false),
             other => Err(ProtocolViolation::new(format!("invalid message subtype {other}"))),
         }
-    }
-}
-
-fn invalid_utf8(rest: &[u8]) -> ProtocolViolation {
-    let bytes: Vec<String> = rest.iter().take(4).map(|byte| format!("0x{byte:02x}")).collect();
-    ProtocolViolation {
-        state: "22021",
-        message: format!("invalid byte sequence for encoding \"UTF8\": {}", bytes.join(" ")),
     }
 }
 
