@@ -143,6 +143,7 @@ impl SimCluster {
             if ready.until_ready().await {
                 cluster.inner.world.milestone(format!("{} is ready", life.name()));
                 let txn = ready.txn().clone();
+                cluster.inner.gateways.set_sql(node, ready.sql());
                 cluster.inner.gateways.set(node, Some(Gateway { host: life, txn }));
             }
         };

@@ -1,10 +1,12 @@
 //! The nodes as clients see them: one of them is asked, and it may be gone before it answers.
 
+use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use keyspace::Timestamp;
 use parking_lot::Mutex;
+use sql::session::Server;
 use tokio::sync::oneshot;
 use txn::{Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
@@ -110,6 +112,8 @@ impl<T> Outcome<T> {
 #[derive(Clone, Default)]
 pub struct Gateways {
     slots: Arc<Mutex<Vec<Option<Gateway>>>>,
+    /// Weak, so that a crashed process is freed.
+    servers: Arc<Mutex<BTreeMap<usize, Weak<Server>>>>,
 }
 
 impl Gateways {
@@ -124,6 +128,16 @@ impl Gateways {
     /// The process of this node, if it takes clients.
     pub fn get(&self, node: usize) -> Option<Gateway> {
         self.slots.lock().get(node).cloned().flatten().filter(|gateway| gateway.host.is_running())
+    }
+
+    /// Call before [`Gateways::set`] for a process that serves SQL.
+    pub(crate) fn set_sql(&self, node: usize, server: &Arc<Server>) {
+        self.servers.lock().insert(node, Arc::downgrade(server));
+    }
+
+    /// [`Gateways::get`], with the process's SQL server.
+    pub(crate) fn get_sql(&self, node: usize) -> Option<(Gateway, Arc<Server>)> {
+        Some((self.get(node)?, self.servers.lock().get(&node)?.upgrade()?))
     }
 
     pub fn len(&self) -> usize {

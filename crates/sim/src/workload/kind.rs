@@ -9,6 +9,7 @@ use super::append::Append;
 use super::causal::Causal;
 use super::families::Families;
 use super::g2::G2;
+use super::listen::Listen;
 use super::long_fork::LongFork;
 use super::monotonic::Monotonic;
 use super::notices::Notices;
@@ -36,11 +37,12 @@ pub enum Kind {
     Notices,
     Queue,
     Sequence,
+    Listen,
 }
 
 impl Kind {
     /// What is watched while it goes on: nothing is written down.
-    pub const WATCHED: [Kind; 4] = [Kind::Families, Kind::Notices, Kind::Queue, Kind::Sequence];
+    pub const WATCHED: [Kind; 5] = [Kind::Families, Kind::Notices, Kind::Queue, Kind::Sequence, Kind::Listen];
 
     /// Those with a history.
     pub const ALL: [Kind; 9] = [
@@ -70,10 +72,12 @@ impl Kind {
             Kind::Notices => "notices",
             Kind::Queue => "queue",
             Kind::Sequence => "sequence",
+            Kind::Listen => "listen",
         }
     }
 
-    /// Append in every second seed, as it sees most; of the others one, or one more. And one of each pair that is watched.
+    /// Append in every second seed, as it sees most; of the others one, or one more. And one of each pair that is watched,
+    /// and `listen`.
     pub(crate) fn draw(random: &mut Random) -> Vec<Kind> {
         let mut drawn = Kind::draw_recorded(random);
         drawn.extend(Kind::WATCHED.chunks(2).filter_map(|pair| random.pick(pair)));
@@ -113,6 +117,7 @@ impl Kind {
             Kind::Notices => Notices::boxed(world),
             Kind::Queue => Queue::boxed(world),
             Kind::Sequence => Sequence::boxed(world),
+            Kind::Listen => Listen::boxed(world),
         }
     }
 }

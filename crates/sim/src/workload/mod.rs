@@ -2,7 +2,7 @@
 //!
 //! `bank`, `on_call`, `catalog`, `dropped` and `oracle` run in every seed and look all the time whether what they see can be. The others write down a
 //! history, and `checker` judges it at the end ([`Recorder`]); a seed has one or two of them ([`Kind`]), and besides `families` or
-//! `notices` and `queue` or `sequence`, which look all the time, too.
+//! `notices` and `queue` or `sequence`, and `listen`, which look all the time, too.
 
 mod bank;
 mod catalog;
@@ -14,11 +14,13 @@ mod kind;
 mod recorder;
 mod rows;
 mod shift;
+mod sql_client;
 
 mod append;
 mod causal;
 mod families;
 mod g2;
+mod listen;
 mod long_fork;
 mod monotonic;
 mod notices;
