@@ -85,6 +85,23 @@ fn an_advisory_lock_stays_when_the_next_statement_runs_again() {
 }
 
 #[test]
+fn a_statement_that_has_released_an_advisory_lock_does_not_run_again() {
+    for begin in ["SELECT", "BEGIN ISOLATION LEVEL READ COMMITTED", "BEGIN ISOLATION LEVEL REPEATABLE READ"] {
+        block_on(async {
+            let (mut one, mut two) = pair().await;
+            ask(&mut one, "SELECT pg_advisory_lock(7), pg_advisory_lock(7)").await;
+            ask(&mut one, begin).await;
+            ask(&mut two, "BEGIN; UPDATE item SET n = 1").await;
+            let text = "WITH released AS MATERIALIZED (SELECT pg_advisory_unlock(7)::int AS id)
+                        UPDATE item SET n = n + 1 WHERE id = (SELECT id FROM released)";
+            let (result, ()) = tokio::join!(run(&mut one, text), commit_later(&mut two));
+            assert_eq!(result.err().as_ref().map(|error| error.state()), Some("40001"), "{begin}");
+            assert_eq!(ask(&mut two, "SELECT pg_try_advisory_lock(7)").await, ["f"], "{begin}: it was locked twice");
+        });
+    }
+}
+
+#[test]
 fn a_notification_leaves_with_the_commit_of_its_transaction_and_no_other() {
     let failed = ways_that_fail(async |way| {
         let (mut one, mut two) = pair().await;

@@ -17,7 +17,7 @@ use super::catalog_functions::size::{self, Extent};
 use super::run::read_only_error;
 use super::sequence::StatementSequences;
 use super::signal::{self, Signal};
-use super::state::SessionState;
+use super::state::{Effect, SessionState};
 use super::{neighbours, shared_snapshot};
 use crate::catalog::sequence::SequenceState;
 use crate::catalog::{Catalog, SearchPath};
@@ -70,12 +70,15 @@ enum Ask {
 }
 
 impl Ask {
-    /// Does it stay done when the transaction is given up? Numbers of sequences do, and nobody minds.
-    fn outlives_rollback(&self) -> bool {
-        !matches!(
-            self,
-            Ask::NextValue(_) | Ask::Sleep(_) | Ask::Blockers(_) | Ask::ExportSnapshot | Ask::StoredBytes(_)
-        )
+    /// What it leaves behind after a rollback. `nextval` is not counted, because repeating it only leaves a gap.
+    fn effect(&self) -> Option<Effect> {
+        match self {
+            Ask::AdvisoryLock(_) => Some(Effect::AdvisoryLock),
+            Ask::SetValue { .. } | Ask::AdvisoryUnlock { .. } | Ask::AdvisoryUnlockAll | Ask::Signal { .. } => {
+                Some(Effect::Irreversible)
+            }
+            _ => None,
+        }
     }
 
     /// What a read-only transaction may not do.
@@ -120,8 +123,8 @@ impl Functions {
         if let Some(what) = ask.writes().filter(|_| ctx.shared.sharing.is_read_only()) {
             return Err(read_only_error(what));
         }
-        if ask.outlives_rollback() {
-            self.state.acts();
+        if let Some(effect) = ask.effect() {
+            self.state.note_effect(effect);
         }
         let answer = match ask {
             Ask::Sleep(duration) => {

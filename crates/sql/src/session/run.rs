@@ -16,6 +16,7 @@ use super::table_locks::Announcer;
 use super::{Active, Functions, Session, Sharing, TransactionStatus, Watch, block, cancel};
 use crate::catalog::providers::{CursorRow, PreparedRow};
 use crate::catalog::{Catalog, Recorded, UsedTables};
+use crate::error::TRY_AGAIN;
 use crate::exec::{self, Context, OnNewer, Profile};
 use crate::parse::ast::Statement;
 use crate::plan::{Field, Node, Plan};
@@ -309,7 +310,8 @@ impl Session {
     /// May a statement of which nothing has left run again in another transaction, after so many tries?
     pub(super) fn may_start_over(&self, error: &SqlError, before: BeforeTry, tries: u32) -> bool {
         let has_lost_its_block = before.in_block && self.block.is_none();
-        error.0.retry == Retry::Transaction && tries < TRIES_MAX && before.is_all && !has_lost_its_block
+        let is_repeatable = before.is_all && !has_lost_its_block && self.state.may_retry_statement();
+        error.0.retry == Retry::Transaction && tries < TRIES_MAX && is_repeatable
     }
 
     /// Gives up the transaction and keeps the block, if there is one, for another try after a pause.
@@ -539,6 +541,13 @@ impl Session {
     /// Undoes what the running statement has done, for another try at a fresh number. Gives the catalog of that number: schema
     /// changes do not wait for those who only read their tables.
     pub(super) async fn restart_statement(&mut self, open: &Open, limit: &Limit) -> SqlResult<Arc<Catalog>> {
+        if !self.state.may_retry_statement() {
+            return Err(SqlError::new("40001", "could not serialize access due to concurrent update")
+                .with_detail(
+                    "The statement is not retried, because it has had an effect that a rollback does not undo.",
+                )
+                .with_hint(TRY_AGAIN));
+        }
         self.state.take_notifies();
         self.state.advisory.end_statement(&self.server, true).await?;
         self.state.advisory.begin_statement(&self.server, open.txn.id());

@@ -74,7 +74,7 @@ impl Session {
         let mut at = 0;
         while let Some(prepared) = statements.get(at) {
             if self.block.is_none() && beginning.as_ref().is_none_or(|from| from.at != at) {
-                self.state.take_acts();
+                self.state.take_effects();
                 let (reported, since) = (self.reported.clone(), self.server.config.env.now());
                 beginning = Some(Beginning { at, mark: out.mark(), reported, since, tries: 0 });
             }
@@ -88,7 +88,7 @@ impl Session {
             let may_repeat = error.0.retry == Retry::Transaction
                 && from.tries < TRIES_MAX
                 && self.server.config.env.now().since(from.since) < patience
-                && !self.state.take_acts()
+                && !self.state.take_effects()
                 && statements[from.at..=at].iter().all(|prepared| prepared.repeats());
             if !may_repeat || !out.rewind(from.mark) {
                 return Err(error);

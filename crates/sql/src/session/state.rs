@@ -61,8 +61,17 @@ struct Inner {
     activity: Activity,
     lists: Lists,
     sequences: SessionSequences,
-    /// Something was done that no rollback takes back.
-    has_acted: bool,
+    has_effects: bool,
+    /// Of the running statement.
+    is_irreversible: bool,
+}
+
+/// An effect of a function that survives a rollback.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// It is undone when its own statement is retried, but not when an earlier part of the transaction is.
+    AdvisoryLock,
+    Irreversible,
 }
 
 /// What the session is doing. Times are microseconds since 2000.
@@ -106,7 +115,8 @@ impl SessionState {
             activity,
             lists: Lists::default(),
             sequences: SessionSequences::default(),
-            has_acted: false,
+            has_effects: false,
+            is_irreversible: false,
         };
         SessionState {
             id,
@@ -150,14 +160,20 @@ impl SessionState {
         std::mem::take(&mut self.inner.lock().notices)
     }
 
-    /// What is asked for now stays done when the transaction is given up.
-    pub fn acts(&self) {
-        self.inner.lock().has_acted = true;
+    pub fn note_effect(&self, effect: Effect) {
+        let mut inner = self.inner.lock();
+        inner.has_effects = true;
+        inner.is_irreversible |= effect == Effect::Irreversible;
     }
 
-    /// Since it was last asked for.
-    pub fn take_acts(&self) -> bool {
-        std::mem::take(&mut self.inner.lock().has_acted)
+    /// True if there has been an [`Effect`] since the last call.
+    pub fn take_effects(&self) -> bool {
+        std::mem::take(&mut self.inner.lock().has_effects)
+    }
+
+    /// False once the running statement has had an irreversible effect, which a retry would repeat.
+    pub fn may_retry_statement(&self) -> bool {
+        !self.inner.lock().is_irreversible
     }
 
     pub fn set_modes(&self, modes: Modes) {
@@ -208,7 +224,9 @@ impl SessionState {
     }
 
     pub fn begin_query(&self, query: &Arc<str>, now: i64) {
-        let activity = &mut self.inner.lock().activity;
+        let mut inner = self.inner.lock();
+        inner.is_irreversible = false;
+        let activity = &mut inner.activity;
         activity.state = "active";
         activity.query = query.clone();
         activity.query_start = Some(now);
