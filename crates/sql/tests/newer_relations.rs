@@ -1,0 +1,98 @@
+//! A transaction finds relations that were created or altered after its snapshot, and reads their rows at the snapshot.
+
+use sql::session::Session;
+
+use crate::support::{block_on, connect, run, server};
+
+const LEVELS: [&str; 2] = ["SERIALIZABLE", "REPEATABLE READ"];
+
+/// The first value of the result, or the SQLSTATE of the error.
+async fn value(session: &mut Session, text: &str) -> String {
+    match run(session, text).await {
+        Ok(answer) => answer.rows.first().and_then(|row| row[0].clone()).unwrap_or_default(),
+        Err(error) => error.state().to_owned(),
+    }
+}
+
+/// A session whose snapshot has the table `old` with one row, and a second session that has run `changes` since.
+async fn after(level: &str, changes: &str) -> (Session, Session) {
+    let server = server(Vec::new()).await;
+    let (mut one, mut two) = (connect(&server).await, connect(&server).await);
+    run(&mut two, "CREATE TABLE old (a int PRIMARY KEY); INSERT INTO old VALUES (1)").await.unwrap();
+    run(&mut one, &format!("BEGIN ISOLATION LEVEL {level}; SELECT 1")).await.unwrap();
+    run(&mut two, changes).await.unwrap();
+    (one, two)
+}
+
+#[test]
+fn a_new_relation_is_found_and_has_the_rows_of_the_snapshot() {
+    let changes = "CREATE SCHEMA s; CREATE TABLE s.late (a serial PRIMARY KEY); INSERT INTO s.late DEFAULT VALUES;
+                   CREATE VIEW late_view AS SELECT * FROM old; INSERT INTO old VALUES (2)";
+    for level in LEVELS {
+        block_on(async {
+            let (mut one, _two) = after(level, changes).await;
+            assert_eq!(value(&mut one, "SELECT count(*) FROM s.late").await, "0", "{level}");
+            assert_eq!(value(&mut one, "SELECT count(*) FROM late_view").await, "1", "{level}");
+            assert_eq!(value(&mut one, "SELECT * FROM missing").await, "42P01", "{level}");
+
+            let (mut one, mut two) = after(level, changes).await;
+            assert_eq!(value(&mut one, "INSERT INTO s.late DEFAULT VALUES RETURNING a; COMMIT").await, "2", "{level}");
+            assert_eq!(value(&mut two, "SELECT count(*) FROM s.late").await, "2", "{level}");
+        });
+    }
+}
+
+#[test]
+fn commands_that_are_not_planned_find_a_new_table() {
+    for level in LEVELS {
+        for text in ["LOCK late", "COPY late TO STDOUT", "ALTER TABLE late ADD b int", "DROP TABLE late"] {
+            block_on(async {
+                let (mut one, _two) = after(level, "CREATE TABLE late (a int)").await;
+                assert_eq!(value(&mut one, &format!("{text}; COMMIT")).await, "", "{level}: {text}");
+            });
+        }
+    }
+}
+
+#[test]
+fn parse_finds_a_new_table_at_every_level() {
+    for level in LEVELS.into_iter().chain(["READ COMMITTED"]) {
+        block_on(async {
+            let (mut one, _two) = after(level, "CREATE TABLE late (a int)").await;
+            assert_eq!(one.parse("", "SELECT * FROM late", &[]).await, Ok(()), "{level}");
+        });
+    }
+}
+
+#[test]
+fn a_new_column_is_found_and_a_new_index_is_not_read() {
+    let changes = "ALTER TABLE old ADD b int DEFAULT 7; CREATE INDEX ON old (b); ALTER TABLE old RENAME TO renamed";
+    for level in LEVELS {
+        block_on(async {
+            let (mut one, _two) = after(level, changes).await;
+            assert_eq!(value(&mut one, "SELECT a FROM renamed WHERE b = 7").await, "1", "{level}");
+        });
+    }
+}
+
+#[test]
+fn a_rewritten_table_is_never_read_as_empty() {
+    let changes = "ALTER TABLE old ADD b int; ALTER TABLE old ALTER a TYPE text; CREATE TABLE late (a int)";
+    for level in LEVELS {
+        block_on(async {
+            let (mut one, _two) = after(level, changes).await;
+            assert_eq!(value(&mut one, "SELECT count(*) FROM old LEFT JOIN late USING (a)").await, "1", "{level}");
+            assert_eq!(value(&mut one, "SELECT b FROM old").await, "40001", "{level}");
+        });
+    }
+}
+
+#[test]
+fn write_skew_over_a_new_table_is_refused() {
+    block_on(async {
+        let (mut one, mut two) = after("SERIALIZABLE", "CREATE TABLE late (a int PRIMARY KEY)").await;
+        run(&mut two, "INSERT INTO late SELECT count(*) FROM old").await.unwrap();
+        let text = "INSERT INTO old SELECT 10 + count(*) FROM late; COMMIT";
+        assert_eq!(value(&mut one, text).await, "40001");
+    });
+}
