@@ -90,7 +90,8 @@ FROM pg_catalog.pg_namespace n
 WHERE n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
 ORDER BY 1;
 -- => cairn|root|NULL|NULL
--- => public|root|NULL|NULL
+-- => public|root|root=UC/root
+-- => =U/root|standard public schema
 
 -- \du
 SELECT r.rolname, r.rolsuper, r.rolinherit,
@@ -217,14 +218,14 @@ SELECT d.datname as "Name",
 FROM pg_catalog.pg_database d
   JOIN pg_catalog.pg_tablespace t on d.dattablespace = t.oid
 ORDER BY 1;
--- => cairn|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|NULL|0 bytes|pg_default|NULL
--- => postgres|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|NULL|0 bytes|pg_default|NULL
+-- => cairn|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|NULL|*|pg_default|NULL
+-- => postgres|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|NULL|*|pg_default|NULL
 
 -- \dx
 SELECT e.extname AS "Name", e.extversion AS "Version", n.nspname AS "Schema", c.description AS "Description"
 FROM pg_catalog.pg_extension e LEFT JOIN pg_catalog.pg_namespace n ON n.oid = e.extnamespace LEFT JOIN pg_catalog.pg_description c ON c.objoid = e.oid AND c.classoid = 'pg_catalog.pg_extension'::pg_catalog.regclass
 ORDER BY 1;
--- => plpgsql|1.0|pg_catalog|NULL
+-- => plpgsql|1.0|pg_catalog|PL/pgSQL procedural language
 
 -- \dL
 SELECT l.lanname AS "Name",
