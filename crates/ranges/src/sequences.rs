@@ -7,9 +7,13 @@ use keyspace::{Key, Timestamp};
 use parking_lot::Mutex;
 use rpc::range::{Allocation, SequenceOptions, SequenceState};
 
-/// Requests in one period from which on values are reserved ahead. Below it every value is stored before it is
-/// returned, so a crash leaves no gap.
-const BUSY_REQUESTS: u64 = 16;
+/// Requests that a counter serves before it reserves values ahead. Until then every value is stored before it is returned,
+/// so a sequence that is used now and then has no gap after a crash. This is a count and not a rate: without a reservation
+/// the rate cannot exceed one request per commit, however high the demand is.
+const UNRESERVED_REQUESTS: u64 = 8;
+
+/// Values reserved ahead at least, as in PostgreSQL.
+const RESERVED_MIN: u64 = 32;
 
 /// Values reserved ahead at most: the largest gap that a crash leaves.
 const RESERVED_MAX: u64 = 256;
@@ -25,6 +29,8 @@ pub type SharedCounter = Arc<tokio::sync::Mutex<Counter>>;
 #[derive(Debug, Default)]
 pub struct Counter {
     pub reservation: Option<Reservation>,
+    /// Requests since the counter was last written back, in the current period, and in the period before.
+    requests_total: u64,
     requests: u64,
     requests_before: u64,
 }
@@ -66,6 +72,7 @@ impl Sequences {
 
 impl Counter {
     pub fn note_request(&mut self) {
+        self.requests_total += 1;
         self.requests += 1;
     }
 
@@ -78,7 +85,7 @@ impl Counter {
     /// Values to reserve beyond those that are needed now: about one period's worth.
     pub fn lookahead(&self) -> u64 {
         let demand = self.requests.max(self.requests_before);
-        if demand < BUSY_REQUESTS { 0 } else { demand.min(RESERVED_MAX) }
+        if self.requests_total <= UNRESERVED_REQUESTS { 0 } else { demand.clamp(RESERVED_MIN, RESERVED_MAX) }
     }
 }
 
@@ -91,5 +98,24 @@ impl Reservation {
         let allocation = self.state.allocate(options, count);
         (self.state, self.left) = (allocation.state, self.left - count);
         Some(allocation)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_counter_that_is_held_back_by_slow_commits_starts_to_reserve() {
+        let mut counter = Counter::default();
+        for _ in 0..UNRESERVED_REQUESTS {
+            counter.note_request();
+            assert_eq!(counter.lookahead(), 0);
+            assert!(!counter.end_period());
+        }
+        counter.note_request();
+        assert_eq!(counter.lookahead(), RESERVED_MIN);
+        (0..1_000).for_each(|_| counter.note_request());
+        assert_eq!(counter.lookahead(), RESERVED_MAX);
     }
 }
