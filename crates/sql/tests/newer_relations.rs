@@ -81,7 +81,7 @@ fn a_rewritten_table_is_never_read_as_empty() {
     for level in LEVELS {
         block_on(async {
             let (mut one, _two) = after(level, changes).await;
-            assert_eq!(value(&mut one, "SELECT count(*) FROM old LEFT JOIN late USING (a)").await, "1", "{level}");
+            assert_eq!(value(&mut one, "SELECT count(*) FROM old LEFT JOIN late ON true").await, "1", "{level}");
             assert_eq!(value(&mut one, "SELECT b FROM old").await, "40001", "{level}");
         });
     }
