@@ -175,6 +175,8 @@ fn all_functions(count: usize, only: Option<&str>, ctx: &EvalContext<'_>) -> Vec
             && entry.volatility != functions::Volatility::Volatile
             && !NOT_COMPARED.contains(&entry.source)
             && !entry.args.is_empty()
+            // PostgreSQL does not have Cairn's own functions.
+            && entry.id.0 < 9900
             && only.is_none_or(|only| entry.name == only || entry.source == only);
         // An SQL function's plan may fold what its text would not.
         if compared && !entry.args.contains(&SqlType::INTERNAL.oid) {
