@@ -10,7 +10,8 @@ use super::*;
 const TERM: (u64, u64) = (1, 1);
 
 fn key(number: u16) -> Key {
-    Key::from(&[&[1], &number.to_be_bytes()[..]].concat()[..])
+    let [high, low] = number.to_be_bytes();
+    Key::from(vec![1, high, low])
 }
 
 struct Table {
