@@ -15,6 +15,7 @@ use rpc::cluster::Versions;
 /// | 2 | ranges can be merged: new log entries, and a new form of a replica's identity |
 /// | 2 | hash-sharded indexes: a shard in front of the columns of a key (`sql/src/catalog/ddl/index_options.rs`) |
 /// | 3 | range requests for sequences and `SKIP LOCKED`; whatever else `sql` gates on `cluster_version::V3` |
+/// | 3 | the notification log, and broadcasts between SQL layers (`proto/sessions.proto`) |
 pub const VERSIONS: Versions = Versions { min: 1, max: 3 };
 
 /// The register, from the first leader of a cluster on.
