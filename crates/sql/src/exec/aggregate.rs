@@ -3,13 +3,12 @@
 //! Output: the keys, then the aggregates. Without keys there is exactly one group, also over no rows. Grouping sets are
 //! computed side by side in one pass: a row goes into a group of each set, with NULL for the keys the set leaves out.
 
-use async_trait::async_trait;
 use env::Reservation;
 use expr::{Accumulator, Aggregate as Call, Datum, Expr, Row, SqlType};
 
 use super::hash_key::{KeyMap, KeySet};
 use super::sort::{SortedKey, by_key, sort_key};
-use super::{BATCH_ROWS, BoxOperator, Context, Operator, row_bytes};
+use super::{BATCH_ROWS, BoxOperator, Context, NextBatch, Operator, row_bytes};
 use crate::SqlResult;
 
 pub(crate) struct Aggregate<'p> {
@@ -158,14 +157,15 @@ impl CallState {
     }
 }
 
-#[async_trait]
 impl Operator for Aggregate<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.done.is_none() {
-            self.done = Some(self.run(ctx).await?.into_iter());
-        }
-        let Some(done) = &mut self.done else { unreachable!("it was just made") };
-        let batch: Vec<Row> = done.take(BATCH_ROWS).collect();
-        Ok(Some(batch).filter(|batch| !batch.is_empty()))
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.done.is_none() {
+                self.done = Some(self.run(ctx).await?.into_iter());
+            }
+            let Some(done) = &mut self.done else { unreachable!("it was just made") };
+            let batch: Vec<Row> = done.take(BATCH_ROWS).collect();
+            Ok(Some(batch).filter(|batch| !batch.is_empty()))
+        })
     }
 }

@@ -7,13 +7,12 @@ mod membership;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use expr::{Datum, Expr, FunctionId, Row, SqlType};
 
 use self::membership::Membership;
 use super::deferred_error::DeferredError;
 use super::eval::is_inequality;
-use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, Operator, Scope, collect, open, open_for};
+use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator, Scope, collect, open, open_for};
 use crate::plan::{self, ApplyKind};
 use crate::{SqlError, SqlResult};
 
@@ -300,17 +299,18 @@ async fn compare_rows(
     Ok(if unknown { None } else { Some(!decides) })
 }
 
-#[async_trait]
 impl Operator for Apply<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        self.error.raise()?;
-        let mut out = Vec::new();
-        let outcome = match &self.node.kind {
-            ApplyKind::Lateral { left_join, condition } => {
-                self.join_lateral(ctx, *left_join, condition.as_ref(), &mut out).await
-            }
-            _ => self.add_values(ctx, &mut out).await,
-        };
-        self.error.batch(out, outcome)
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            self.error.raise()?;
+            let mut out = Vec::new();
+            let outcome = match &self.node.kind {
+                ApplyKind::Lateral { left_join, condition } => {
+                    self.join_lateral(ctx, *left_join, condition.as_ref(), &mut out).await
+                }
+                _ => self.add_values(ctx, &mut out).await,
+            };
+            self.error.batch(out, outcome)
+        })
     }
 }

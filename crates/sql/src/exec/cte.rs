@@ -6,13 +6,12 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use expr::{Row, SqlType};
 use parking_lot::Mutex;
 
 use super::hash_key::KeySet;
 use super::write::StatementWrites;
-use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, OnNewer, Operator, Profile, open_for};
+use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, NextBatch, OnNewer, Operator, Profile, open_for};
 use crate::SqlResult;
 use crate::plan::{Cte, Node, Plan};
 
@@ -164,24 +163,25 @@ fn changes_rows(plan: &Plan) -> bool {
     }
 }
 
-#[async_trait]
 impl Operator for With<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        // A consumer that may stop early must not leave writes undone.
-        if !self.changing.is_empty() && self.demand.rows() < usize::MAX {
-            self.ahead = Some((super::collect(&mut *self.body, ctx).await?, 0));
-            self.finish_writes(ctx).await?;
-        }
-        if let Some((held, returned)) = &mut self.ahead {
-            let rows: Vec<Row> = held.rows()[*returned..].iter().take(BATCH_ROWS).cloned().collect();
-            *returned += rows.len();
-            return Ok((!rows.is_empty()).then_some(rows));
-        }
-        let rows = self.body.next(ctx).await?;
-        if rows.is_none() {
-            self.finish_writes(ctx).await?;
-        }
-        Ok(rows)
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            // A consumer that may stop early must not leave writes undone.
+            if !self.changing.is_empty() && self.demand.rows() < usize::MAX {
+                self.ahead = Some((super::collect(&mut *self.body, ctx).await?, 0));
+                self.finish_writes(ctx).await?;
+            }
+            if let Some((held, returned)) = &mut self.ahead {
+                let rows: Vec<Row> = held.rows()[*returned..].iter().take(BATCH_ROWS).cloned().collect();
+                *returned += rows.len();
+                return Ok((!rows.is_empty()).then_some(rows));
+            }
+            let rows = self.body.next(ctx).await?;
+            if rows.is_none() {
+                self.finish_writes(ctx).await?;
+            }
+            Ok(rows)
+        })
     }
 
     fn changed(&self) -> Option<u64> {
@@ -202,12 +202,13 @@ impl<'p> CteScan<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for CteScan<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        let rows = self.stream.lock().await.read(self.at, self.demand.rows(), ctx).await?;
-        self.at += rows.as_ref().map_or(0, Vec::len);
-        Ok(rows)
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            let rows = self.stream.lock().await.read(self.at, self.demand.rows(), ctx).await?;
+            self.at += rows.as_ref().map_or(0, Vec::len);
+            Ok(rows)
+        })
     }
 }
 
@@ -244,34 +245,35 @@ impl<'p> Recursive<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for Recursive<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        while let Some(operator) = &mut self.operator {
-            ctx.breathe().await?;
-            let Some(mut rows) = operator.next(ctx).await? else {
-                let made = std::mem::take(&mut self.made);
-                self.operator =
-                    if made.is_empty() { None } else { Some(open_for(self.step, &self.inner, &self.demand)?) };
-                *self.working.lock() = Arc::new(made);
-                continue;
-            };
-            if self.distinct {
-                let seen = self.seen.get_or_insert_with(|| KeySet::new(ctx, self.types.iter().copied()));
-                let mut kept = Vec::with_capacity(rows.len());
-                for row in rows {
-                    if seen.insert(&row)? {
-                        kept.push(row);
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            while let Some(operator) = &mut self.operator {
+                ctx.breathe().await?;
+                let Some(mut rows) = operator.next(ctx).await? else {
+                    let made = std::mem::take(&mut self.made);
+                    self.operator =
+                        if made.is_empty() { None } else { Some(open_for(self.step, &self.inner, &self.demand)?) };
+                    *self.working.lock() = Arc::new(made);
+                    continue;
+                };
+                if self.distinct {
+                    let seen = self.seen.get_or_insert_with(|| KeySet::new(ctx, self.types.iter().copied()));
+                    let mut kept = Vec::with_capacity(rows.len());
+                    for row in rows {
+                        if seen.insert(&row)? {
+                            kept.push(row);
+                        }
                     }
+                    rows = kept;
                 }
-                rows = kept;
+                if !rows.is_empty() {
+                    self.made.extend(rows.iter().cloned());
+                    return Ok(Some(rows));
+                }
             }
-            if !rows.is_empty() {
-                self.made.extend(rows.iter().cloned());
-                return Ok(Some(rows));
-            }
-        }
-        Ok(None)
+            Ok(None)
+        })
     }
 }
 
@@ -289,13 +291,14 @@ impl WorkingTable {
     }
 }
 
-#[async_trait]
 impl Operator for WorkingTable {
-    async fn next(&mut self, _ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        let rows = self.rows.get_or_insert_with(|| self.source.lock().clone());
-        let end = rows.len().min(self.at + BATCH_ROWS);
-        let batch = rows[self.at..end].to_vec();
-        self.at = end;
-        Ok(Some(batch).filter(|batch| !batch.is_empty()))
+    fn next<'a>(&'a mut self, _ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            let rows = self.rows.get_or_insert_with(|| self.source.lock().clone());
+            let end = rows.len().min(self.at + BATCH_ROWS);
+            let batch = rows[self.at..end].to_vec();
+            self.at = end;
+            Ok(Some(batch).filter(|batch| !batch.is_empty()))
+        })
     }
 }

@@ -1,11 +1,9 @@
 //! DISTINCT and DISTINCT ON: the first row of each key, in the input's order.
 
-use async_trait::async_trait;
-use expr::{Expr, Row, SqlType};
+use expr::{Expr, SqlType};
 
 use super::hash_key::KeySet;
-use super::{BoxOperator, Context, Operator};
-use crate::SqlResult;
+use super::{BoxOperator, Context, NextBatch, Operator};
 
 pub(crate) struct Distinct<'p> {
     input: BoxOperator<'p>,
@@ -25,26 +23,27 @@ impl<'p> Distinct<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for Distinct<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        let seen = self.seen.get_or_insert_with(|| KeySet::new(ctx, self.types.iter().copied()));
-        while let Some(rows) = self.input.next(ctx).await? {
-            ctx.breathe().await?;
-            let mut kept = Vec::new();
-            for row in rows {
-                let is_new = match self.on {
-                    None => seen.insert(&row)?,
-                    Some(on) => seen.insert(&ctx.compute(on, &row).await?)?,
-                };
-                if is_new {
-                    kept.push(row);
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            let seen = self.seen.get_or_insert_with(|| KeySet::new(ctx, self.types.iter().copied()));
+            while let Some(rows) = self.input.next(ctx).await? {
+                ctx.breathe().await?;
+                let mut kept = Vec::new();
+                for row in rows {
+                    let is_new = match self.on {
+                        None => seen.insert(&row)?,
+                        Some(on) => seen.insert(&ctx.compute(on, &row).await?)?,
+                    };
+                    if is_new {
+                        kept.push(row);
+                    }
+                }
+                if !kept.is_empty() {
+                    return Ok(Some(kept));
                 }
             }
-            if !kept.is_empty() {
-                return Ok(Some(kept));
-            }
-        }
-        Ok(None)
+            Ok(None)
+        })
     }
 }

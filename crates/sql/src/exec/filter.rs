@@ -1,11 +1,10 @@
 //! Rows for which a condition is true.
 
-use async_trait::async_trait;
 use expr::{Expr, Row};
 
 use super::deferred_error::DeferredError;
 use super::sorted_lists::Specialised;
-use super::{BoxOperator, Context, Demand, Operator};
+use super::{BoxOperator, Context, Demand, NextBatch, Operator};
 use crate::SqlResult;
 
 pub(crate) struct Filter<'p> {
@@ -46,12 +45,13 @@ impl<'p> Filter<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for Filter<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        self.error.raise()?;
-        let mut kept = Vec::new();
-        let outcome = self.fill(ctx, &mut kept).await;
-        self.error.batch(kept, outcome)
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            self.error.raise()?;
+            let mut kept = Vec::new();
+            let outcome = self.fill(ctx, &mut kept).await;
+            self.error.batch(kept, outcome)
+        })
     }
 }

@@ -1,12 +1,11 @@
 //! Joins on equalities: the right side goes into a hash table, the left side looks its rows up.
 
-use async_trait::async_trait;
 use expr::{Datum, Row};
 
 use super::deferred_error::DeferredError;
 use super::hash_key::{KeyMap, has_null};
 use super::sorted_lists::Specialised;
-use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, Operator, Scope, open, open_for};
+use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator, Scope, open, open_for};
 use crate::SqlResult;
 use crate::plan::{Join, JoinKind};
 
@@ -179,16 +178,17 @@ async fn side_key(join: &Join, ctx: &Context, row: &Row, left: bool) -> SqlResul
     Ok(key)
 }
 
-#[async_trait]
 impl Operator for HashJoin<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.table.is_none() {
-            self.table = Some(self.build(ctx).await?);
-        }
-        self.error.raise()?;
-        ctx.breathe().await?;
-        let mut out = Vec::new();
-        let outcome = self.fill(ctx, &mut out).await;
-        Ok(self.error.batch(out, outcome)?.or_else(|| self.unmatched()))
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.table.is_none() {
+                self.table = Some(self.build(ctx).await?);
+            }
+            self.error.raise()?;
+            ctx.breathe().await?;
+            let mut out = Vec::new();
+            let outcome = self.fill(ctx, &mut out).await;
+            Ok(self.error.batch(out, outcome)?.or_else(|| self.unmatched()))
+        })
     }
 }

@@ -1,10 +1,6 @@
 //! Computes a value once, and runs a plan that has it as a parameter.
 
-use async_trait::async_trait;
-use expr::Row;
-
-use super::{BoxOperator, Context, Operator};
-use crate::SqlResult;
+use super::{BoxOperator, Context, NextBatch, Operator};
 
 pub(crate) struct InitPlan<'p> {
     slot: usize,
@@ -20,18 +16,19 @@ impl<'p> InitPlan<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for InitPlan<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        let ctx = match &mut self.body_ctx {
-            Some(ctx) => ctx,
-            none => {
-                let value = self.value.next(ctx).await?.and_then(|mut rows| rows.pop()?.pop());
-                let ctx = none.insert(ctx.clone());
-                ctx.bind(self.slot, value.expect("the plan returns one value"));
-                ctx
-            }
-        };
-        self.body.next(ctx).await
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            let ctx = match &mut self.body_ctx {
+                Some(ctx) => ctx,
+                none => {
+                    let value = self.value.next(ctx).await?.and_then(|mut rows| rows.pop()?.pop());
+                    let ctx = none.insert(ctx.clone());
+                    ctx.bind(self.slot, value.expect("the plan returns one value"));
+                    ctx
+                }
+            };
+            self.body.next(ctx).await
+        })
     }
 }

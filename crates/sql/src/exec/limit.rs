@@ -1,10 +1,9 @@
 //! LIMIT, OFFSET and FETCH FIRST … WITH TIES.
 
-use async_trait::async_trait;
-use expr::{Datum, Expr, Row, SortKey};
+use expr::{Datum, Expr, SortKey};
 
 use super::sort::{SortedKey, compare_keys, sort_key};
-use super::{BoxOperator, Context, Demand, Operator};
+use super::{BoxOperator, Context, Demand, NextBatch, Operator};
 use crate::{SqlError, SqlResult};
 
 pub(crate) struct Limit<'p> {
@@ -69,58 +68,59 @@ pub(crate) async fn row_count(
     }
 }
 
-#[async_trait]
 impl Operator for Limit<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if matches!(self.state, State::NotStarted) {
-            self.start(ctx).await?;
-        }
-        loop {
-            let State::Running { skip, left, last } = &mut self.state else { return Ok(None) };
-            let most = left.unwrap_or(u64::MAX).min(self.demand.rows() as u64).saturating_add(*skip);
-            self.wanted.state(usize::try_from(most).unwrap_or(usize::MAX));
-            let Some(mut rows) = self.input.next(ctx).await? else {
-                self.state = State::Done;
-                return Ok(None);
-            };
-            let skipped = (*skip).min(rows.len() as u64);
-            *skip -= skipped;
-            rows.drain(..skipped as usize);
-            if rows.is_empty() {
-                continue;
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if matches!(self.state, State::NotStarted) {
+                self.start(ctx).await?;
             }
-            let Some(left) = left else { return Ok(Some(rows)) };
-            let within = (*left).min(rows.len() as u64) as usize;
-            *left -= within as u64;
-            if *left > 0 {
-                return Ok(Some(rows));
-            }
-            let Some(keys) = self.ties else {
-                rows.truncate(within);
-                self.state = State::Done;
-                return Ok(Some(rows));
-            };
-            // The limit was reached in this batch or before it: rows follow as long as they tie with the last one.
-            if within > 0 {
-                *last = Some(sort_key(ctx, keys, &rows[within - 1]).await?);
-            }
-            let last = last.as_ref().unwrap_or_else(|| unreachable!("a limit above zero was reached at some row"));
-            let mut keep = within;
-            while keep < rows.len() {
-                let key = sort_key(ctx, keys, &rows[keep]).await?;
-                if compare_keys(keys, &key, last).is_ne() {
-                    break;
+            loop {
+                let State::Running { skip, left, last } = &mut self.state else { return Ok(None) };
+                let most = left.unwrap_or(u64::MAX).min(self.demand.rows() as u64).saturating_add(*skip);
+                self.wanted.state(usize::try_from(most).unwrap_or(usize::MAX));
+                let Some(mut rows) = self.input.next(ctx).await? else {
+                    self.state = State::Done;
+                    return Ok(None);
+                };
+                let skipped = (*skip).min(rows.len() as u64);
+                *skip -= skipped;
+                rows.drain(..skipped as usize);
+                if rows.is_empty() {
+                    continue;
                 }
-                keep += 1;
+                let Some(left) = left else { return Ok(Some(rows)) };
+                let within = (*left).min(rows.len() as u64) as usize;
+                *left -= within as u64;
+                if *left > 0 {
+                    return Ok(Some(rows));
+                }
+                let Some(keys) = self.ties else {
+                    rows.truncate(within);
+                    self.state = State::Done;
+                    return Ok(Some(rows));
+                };
+                // The limit was reached in this batch or before it: rows follow as long as they tie with the last one.
+                if within > 0 {
+                    *last = Some(sort_key(ctx, keys, &rows[within - 1]).await?);
+                }
+                let last = last.as_ref().unwrap_or_else(|| unreachable!("a limit above zero was reached at some row"));
+                let mut keep = within;
+                while keep < rows.len() {
+                    let key = sort_key(ctx, keys, &rows[keep]).await?;
+                    if compare_keys(keys, &key, last).is_ne() {
+                        break;
+                    }
+                    keep += 1;
+                }
+                let more = keep == rows.len();
+                rows.truncate(keep);
+                if !more {
+                    self.state = State::Done;
+                }
+                if !rows.is_empty() {
+                    return Ok(Some(rows));
+                }
             }
-            let more = keep == rows.len();
-            rows.truncate(keep);
-            if !more {
-                self.state = State::Done;
-            }
-            if !rows.is_empty() {
-                return Ok(Some(rows));
-            }
-        }
+        })
     }
 }

@@ -3,7 +3,6 @@
 mod candidates;
 mod skip_locked;
 
-use async_trait::async_trait;
 use expr::{Datum, Expr, Row};
 use keyspace::Key;
 use txn::{LockMode, LockSpec};
@@ -12,7 +11,7 @@ use self::candidates::Candidates;
 use self::skip_locked::{FirstAvailable, open_locking_scan, sole_target};
 use super::limit::row_count;
 use super::row_locks::{Locked, RowLocks};
-use super::{BoxOperator, Context, Demand, Operator, Scope, open_for};
+use super::{BoxOperator, Context, Demand, NextBatch, Operator, Scope, open_for};
 use crate::plan::{ApplyKind, JoinKind, LockTarget, Node, Plan};
 use crate::{SqlError, SqlResult};
 
@@ -65,21 +64,22 @@ impl<'p> LockRows<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for LockRows<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.locking.is_none() {
-            self.left = row_count(ctx, self.limit, "2201W", "LIMIT must not be negative").await?;
-            self.locking = Some(self.open_locking(ctx).await?);
-        }
-        let left = self.left.map_or(usize::MAX, |left| usize::try_from(left).unwrap_or(usize::MAX));
-        let Some(locking) = self.locking.as_mut().filter(|_| left > 0) else { return Ok(None) };
-        self.wanted.state(left.min(self.demand.rows()));
-        let rows = locking.next(ctx).await?;
-        if let (Some(left), Some(rows)) = (&mut self.left, &rows) {
-            *left -= rows.len() as u64;
-        }
-        Ok(rows)
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.locking.is_none() {
+                self.left = row_count(ctx, self.limit, "2201W", "LIMIT must not be negative").await?;
+                self.locking = Some(self.open_locking(ctx).await?);
+            }
+            let left = self.left.map_or(usize::MAX, |left| usize::try_from(left).unwrap_or(usize::MAX));
+            let Some(locking) = self.locking.as_mut().filter(|_| left > 0) else { return Ok(None) };
+            self.wanted.state(left.min(self.demand.rows()));
+            let rows = locking.next(ctx).await?;
+            if let (Some(left), Some(rows)) = (&mut self.left, &rows) {
+                *left -= rows.len() as u64;
+            }
+            Ok(rows)
+        })
     }
 }
 
@@ -91,21 +91,22 @@ struct LockEach<'p> {
     demand: Demand,
 }
 
-#[async_trait]
 impl Operator for LockEach<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        let wanted = self.demand.rows();
-        while let Some(mut rows) = self.candidates.next(ctx, wanted).await? {
-            ctx.breathe().await?;
-            self.candidates.check_snapshot(ctx)?;
-            for target in self.targets {
-                rows = lock_target(ctx, &mut self.locks, target, rows, wanted == usize::MAX).await?;
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            let wanted = self.demand.rows();
+            while let Some(mut rows) = self.candidates.next(ctx, wanted).await? {
+                ctx.breathe().await?;
+                self.candidates.check_snapshot(ctx)?;
+                for target in self.targets {
+                    rows = lock_target(ctx, &mut self.locks, target, rows, wanted == usize::MAX).await?;
+                }
+                if !self.locks.is_in_vain() && !rows.is_empty() {
+                    return Ok(Some(rows));
+                }
             }
-            if !self.locks.is_in_vain() && !rows.is_empty() {
-                return Ok(Some(rows));
-            }
-        }
-        self.locks.finish().map(|()| None)
+            self.locks.finish().map(|()| None)
+        })
     }
 }
 

@@ -3,7 +3,6 @@
 //! Where the values name one row each, the look-ups of a whole batch are one request; else each input row has a scan of
 //! its own.
 
-use async_trait::async_trait;
 use expr::Row;
 use keyspace::{Key, Span};
 use txn::{ScanSpec, Visible};
@@ -14,7 +13,7 @@ use super::hash_join::pad_right;
 use super::scan::{Located, Reader, keep_passing, lock};
 use super::sorted_lists::Specialised;
 use super::spans::{Targets, targets};
-use super::{BoxOperator, Context, Demand, Operator};
+use super::{BoxOperator, Context, Demand, NextBatch, Operator};
 use crate::plan::{JoinKind, Scan};
 use crate::{SqlError, SqlResult};
 
@@ -185,12 +184,13 @@ async fn read_span(ctx: &Context, span: Span, reverse: bool) -> SqlResult<Vec<(K
     }
 }
 
-#[async_trait]
 impl Operator for LookupJoin<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        self.error.raise()?;
-        let mut out = Vec::new();
-        let outcome = self.fill(ctx, &mut out).await;
-        self.error.batch(out, outcome)
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            self.error.raise()?;
+            let mut out = Vec::new();
+            let outcome = self.fill(ctx, &mut out).await;
+            self.error.batch(out, outcome)
+        })
     }
 }

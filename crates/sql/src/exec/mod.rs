@@ -28,6 +28,7 @@ mod limit;
 mod lock_rows;
 mod lookup_join;
 mod nested_loop;
+mod operator;
 mod pace;
 mod point;
 mod profile;
@@ -49,11 +50,11 @@ mod virtual_scan;
 mod window;
 pub(crate) mod write;
 
-use async_trait::async_trait;
 pub(crate) use context::{Context, HeldRows, Shared, datum_bytes, row_bytes};
 pub(crate) use cte::Scope;
 pub(crate) use demand::Demand;
-use expr::{Row, SqlType};
+use expr::SqlType;
+pub(crate) use operator::{BoxOperator, NextBatch, Operator};
 pub(crate) use point::PointRead;
 pub(crate) use profile::Profile;
 pub(crate) use row_format::{Formats, TableFormat};
@@ -62,24 +63,11 @@ pub(crate) use row_places::RowPlaces;
 use txn::LockMode;
 
 use crate::SqlResult;
-use crate::plan::{Node, Plan, Scan, SetKind};
+use crate::plan::{Node, Plan, Scan, SetKind, deeper};
 use crate::session::Answer;
 
 /// Rows in a batch, roughly.
 pub(crate) const BATCH_ROWS: usize = 1024;
-
-#[async_trait]
-pub(crate) trait Operator: Send {
-    /// The next rows, at least one; `None` at the end, and again if asked again.
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>>;
-
-    /// How many rows it has changed, of an operator that changes rows.
-    fn changed(&self) -> Option<u64> {
-        None
-    }
-}
-
-pub(crate) type BoxOperator<'p> = Box<dyn Operator + 'p>;
 
 /// Operators for `plan` and all below it, for somebody who takes all of its rows. Nothing runs yet.
 pub(crate) fn open<'p>(plan: &'p Plan, scope: &Scope<'p>) -> SqlResult<BoxOperator<'p>> {
@@ -88,7 +76,7 @@ pub(crate) fn open<'p>(plan: &'p Plan, scope: &Scope<'p>) -> SqlResult<BoxOperat
 
 /// The same for somebody who may not take all of them.
 pub(crate) fn open_for<'p>(plan: &'p Plan, scope: &Scope<'p>, demand: &Demand) -> SqlResult<BoxOperator<'p>> {
-    let operator = stacker::maybe_grow(64 << 10, 1 << 20, || open_node(plan, scope, demand))?;
+    let operator = deeper(|| open_node(plan, scope, demand))?;
     Ok(scope.measured(plan, operator))
 }
 

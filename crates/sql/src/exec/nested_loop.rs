@@ -1,12 +1,11 @@
 //! Joins without an equality: each left row meets each right row.
 
-use async_trait::async_trait;
 use expr::Row;
 
 use super::deferred_error::DeferredError;
 use super::hash_join::{keeps_right, pad_left, pad_right};
 use super::sorted_lists::Specialised;
-use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, Operator, Scope, collect, open, open_for};
+use super::{BATCH_ROWS, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator, Scope, collect, open, open_for};
 use crate::SqlResult;
 use crate::plan::{Join, JoinKind};
 
@@ -132,18 +131,19 @@ impl<'p> NestedLoop<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for NestedLoop<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.held.is_none() {
-            let held = collect(&mut *self.right, ctx).await?;
-            self.matched = vec![false; if keeps_right(self.join.kind) { held.len() } else { 0 }];
-            self.held = Some(held);
-        }
-        self.error.raise()?;
-        ctx.breathe().await?;
-        let mut out = Vec::new();
-        let outcome = self.fill(ctx, &mut out).await;
-        Ok(self.error.batch(out, outcome)?.or_else(|| self.unmatched()))
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.held.is_none() {
+                let held = collect(&mut *self.right, ctx).await?;
+                self.matched = vec![false; if keeps_right(self.join.kind) { held.len() } else { 0 }];
+                self.held = Some(held);
+            }
+            self.error.raise()?;
+            ctx.breathe().await?;
+            let mut out = Vec::new();
+            let outcome = self.fill(ctx, &mut out).await;
+            Ok(self.error.batch(out, outcome)?.or_else(|| self.unmatched()))
+        })
     }
 }

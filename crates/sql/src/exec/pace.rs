@@ -51,11 +51,6 @@ impl Context {
         if completes(&self.shared.breaths.steps, STEPS_PER_CHECK) { self.breathe().await } else { Ok(()) }
     }
 
-    /// [`Context::step`], for a loop that counts its rows.
-    pub async fn breathe_at(&self, _position: usize) -> SqlResult<()> {
-        self.step().await
-    }
-
     /// Is the slice over? The next one begins at the next check.
     fn check_slice(&self) -> SqlResult<bool> {
         self.shared.watch.check()?;

@@ -3,12 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use expr::Row;
 use parking_lot::Mutex;
 
-use super::{BoxOperator, Context, Operator};
-use crate::SqlResult;
+use super::{BoxOperator, Context, NextBatch, Operator};
 use crate::plan::Plan;
 
 /// By the address of a plan node, which stays where it is while it runs.
@@ -50,18 +47,19 @@ struct Watched<'p> {
     operator: BoxOperator<'p>,
 }
 
-#[async_trait]
 impl Operator for Watched<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        let start = ctx.shared.env.now();
-        let result = self.operator.next(ctx).await;
-        let mut figures = self.profile.0.lock();
-        let figures = figures.entry(self.plan).or_default();
-        figures.time += ctx.shared.env.now().since(start);
-        if let Ok(Some(rows)) = &result {
-            figures.rows += rows.len() as u64;
-        }
-        result
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            let start = ctx.shared.env.now();
+            let result = self.operator.next(ctx).await;
+            let mut figures = self.profile.0.lock();
+            let figures = figures.entry(self.plan).or_default();
+            figures.time += ctx.shared.env.now().since(start);
+            if let Ok(Some(rows)) = &result {
+                figures.rows += rows.len() as u64;
+            }
+            result
+        })
     }
 
     fn changed(&self) -> Option<u64> {

@@ -1,12 +1,11 @@
 //! Other columns, computed from the input's.
 
-use async_trait::async_trait;
 use expr::{Expr, Row};
 
 use super::deferred_error::DeferredError;
 use super::demand::Pieces;
 use super::sorted_lists::Specialised;
-use super::{BoxOperator, Context, Demand, Operator};
+use super::{BoxOperator, Context, Demand, NextBatch, Operator};
 use crate::SqlResult;
 
 pub(crate) struct Project<'p> {
@@ -40,14 +39,15 @@ impl<'p> Project<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for Project<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        self.error.raise()?;
-        let Some(rows) = self.input.next(ctx, self.demand.rows()).await? else { return Ok(None) };
-        ctx.breathe().await?;
-        let mut out = Vec::with_capacity(rows.len());
-        let outcome = self.project(ctx, rows, &mut out).await;
-        self.error.batch(out, outcome)
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            self.error.raise()?;
+            let Some(rows) = self.input.next(ctx, self.demand.rows()).await? else { return Ok(None) };
+            ctx.breathe().await?;
+            let mut out = Vec::with_capacity(rows.len());
+            let outcome = self.project(ctx, rows, &mut out).await;
+            self.error.batch(out, outcome)
+        })
     }
 }

@@ -1,12 +1,11 @@
 //! Set-returning functions in a select list: each input row becomes as many rows as the longest of the sets has, and
 //! none when all of them are empty.
 
-use async_trait::async_trait;
 use expr::{Expr, Row};
 
 use super::deferred_error::DeferredError;
 use super::set_rows::SetRows;
-use super::{BATCH_ROWS, BoxOperator, Context, Demand, Operator};
+use super::{BATCH_ROWS, BoxOperator, Context, Demand, NextBatch, Operator};
 use crate::SqlResult;
 use crate::plan::{SetCall, SetExpr};
 
@@ -96,12 +95,13 @@ async fn assembled(ctx: &Context, exprs: &[SetExpr], input: &Row, sets: Row) -> 
     Ok(out)
 }
 
-#[async_trait]
 impl Operator for ProjectSet<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        self.error.raise()?;
-        let mut batch = Vec::new();
-        let outcome = self.fill(ctx, &mut batch).await;
-        self.error.batch(batch, outcome)
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            self.error.raise()?;
+            let mut batch = Vec::new();
+            let outcome = self.fill(ctx, &mut batch).await;
+            self.error.batch(batch, outcome)
+        })
     }
 }

@@ -15,7 +15,6 @@ mod skip_locked;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use expr::rows::{Layout, take_tuple};
 use expr::{Datum, Expr, Row};
@@ -28,7 +27,7 @@ use super::deferred_error::DeferredError;
 use super::row_format::{IndexFormat, TableFormat, malformed};
 use super::sorted_lists::Specialised;
 use super::spans::{Targets, targets};
-use super::{BATCH_ROWS, Context, Demand, Operator};
+use super::{BATCH_ROWS, Context, Demand, NextBatch, Operator};
 use crate::catalog::SystemColumn;
 use crate::plan;
 use crate::plan::failure::can_fail;
@@ -396,41 +395,42 @@ pub(crate) async fn lock(ctx: &Context, rows: &mut Vec<Located>, mode: LockMode,
     Ok(())
 }
 
-#[async_trait]
 impl Operator for Scan<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        self.error.raise()?;
-        if matches!(self.state, State::NotStarted) {
-            self.start(ctx).await?;
-        }
-        let (node, lock_wanted) = (self.node, self.lock);
-        loop {
-            let State::Running { reader, source } = &mut self.state else { return Ok(None) };
-            ctx.breathe().await?;
-            let request = Request { node, reader, lock: lock_wanted };
-            let Some(page) = source.next(ctx, &request).await? else {
-                self.state = State::Done;
-                return Ok(None);
-            };
-            let mut rows = if page.is_pushed {
-                // Only an index that has everything is read this way; where rows are to be located it is the primary one.
-                let mut rows = unpack(page.entries, node.columns.len() - reader.system_columns.len())?;
-                reader.add_system_columns(ctx, &mut rows).await?;
-                rows
-            } else {
-                reader.rows(ctx, page.entries, lock_wanted.is_some()).await?
-            };
-            let mut outcome = Ok(());
-            if let Some(filter) = self.filter.as_mut().filter(|_| !page.is_pushed) {
-                let read = std::mem::take(&mut rows);
-                outcome = keep_passing(ctx, filter.get(ctx), read, &mut rows).await;
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            self.error.raise()?;
+            if matches!(self.state, State::NotStarted) {
+                self.start(ctx).await?;
             }
-            if let Some((mode, wait)) = lock_wanted.filter(|_| !page.is_locked && !rows.is_empty()) {
-                lock(ctx, &mut rows, mode, wait).await?;
+            let (node, lock_wanted) = (self.node, self.lock);
+            loop {
+                let State::Running { reader, source } = &mut self.state else { return Ok(None) };
+                ctx.breathe().await?;
+                let request = Request { node, reader, lock: lock_wanted };
+                let Some(page) = source.next(ctx, &request).await? else {
+                    self.state = State::Done;
+                    return Ok(None);
+                };
+                let mut rows = if page.is_pushed {
+                    // Only an index that has everything is read this way; where rows are to be located it is the primary one.
+                    let mut rows = unpack(page.entries, node.columns.len() - reader.system_columns.len())?;
+                    reader.add_system_columns(ctx, &mut rows).await?;
+                    rows
+                } else {
+                    reader.rows(ctx, page.entries, lock_wanted.is_some()).await?
+                };
+                let mut outcome = Ok(());
+                if let Some(filter) = self.filter.as_mut().filter(|_| !page.is_pushed) {
+                    let read = std::mem::take(&mut rows);
+                    outcome = keep_passing(ctx, filter.get(ctx), read, &mut rows).await;
+                }
+                if let Some((mode, wait)) = lock_wanted.filter(|_| !page.is_locked && !rows.is_empty()) {
+                    lock(ctx, &mut rows, mode, wait).await?;
+                }
+                if let Some(batch) = self.error.batch(rows.into_iter().map(|located| located.row).collect(), outcome)? {
+                    return Ok(Some(batch));
+                }
             }
-            if let Some(batch) = self.error.batch(rows.into_iter().map(|located| located.row).collect(), outcome)? {
-                return Ok(Some(batch));
-            }
-        }
+        })
     }
 }

@@ -1,11 +1,10 @@
 //! UNION, INTERSECT and EXCEPT, with and without ALL.
 
-use async_trait::async_trait;
-use expr::{Row, SqlType};
+use expr::SqlType;
 
 use super::distinct::Distinct;
 use super::hash_key::KeyMap;
-use super::{BoxOperator, Context, Operator};
+use super::{BoxOperator, Context, NextBatch, Operator};
 use crate::SqlResult;
 use crate::plan::SetKind;
 
@@ -31,16 +30,17 @@ struct Append<'p> {
     at: usize,
 }
 
-#[async_trait]
 impl Operator for Append<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        while let Some(input) = self.inputs.get_mut(self.at) {
-            if let Some(rows) = input.next(ctx).await? {
-                return Ok(Some(rows));
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            while let Some(input) = self.inputs.get_mut(self.at) {
+                if let Some(rows) = input.next(ctx).await? {
+                    return Ok(Some(rows));
+                }
+                self.at += 1;
             }
-            self.at += 1;
-        }
-        Ok(None)
+            Ok(None)
+        })
     }
 }
 
@@ -75,37 +75,38 @@ impl Match<'_> {
     }
 }
 
-#[async_trait]
 impl Operator for Match<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.counts.is_none() {
-            self.counts = Some(self.read_right(ctx).await?);
-        }
-        let counts = self.counts.as_mut().unwrap_or_else(|| unreachable!("it was just read"));
-        while let Some(rows) = self.left.next(ctx).await? {
-            ctx.breathe().await?;
-            let mut kept = Vec::new();
-            for row in rows {
-                let keep = match (self.kind, self.all) {
-                    (SetKind::Intersect, true) => counts.get(&row).is_some_and(take_one),
-                    (SetKind::Intersect, false) => {
-                        counts.get(&row).is_some_and(|count| !std::mem::replace(&mut count.is_out, true))
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.counts.is_none() {
+                self.counts = Some(self.read_right(ctx).await?);
+            }
+            let counts = self.counts.as_mut().unwrap_or_else(|| unreachable!("it was just read"));
+            while let Some(rows) = self.left.next(ctx).await? {
+                ctx.breathe().await?;
+                let mut kept = Vec::new();
+                for row in rows {
+                    let keep = match (self.kind, self.all) {
+                        (SetKind::Intersect, true) => counts.get(&row).is_some_and(take_one),
+                        (SetKind::Intersect, false) => {
+                            counts.get(&row).is_some_and(|count| !std::mem::replace(&mut count.is_out, true))
+                        }
+                        (_, true) => !counts.get(&row).is_some_and(take_one),
+                        (_, false) => {
+                            let (count, _) = counts.entry(&row, || Ok(Count::default()))?;
+                            count.right == 0 && !std::mem::replace(&mut count.is_out, true)
+                        }
+                    };
+                    if keep {
+                        kept.push(row);
                     }
-                    (_, true) => !counts.get(&row).is_some_and(take_one),
-                    (_, false) => {
-                        let (count, _) = counts.entry(&row, || Ok(Count::default()))?;
-                        count.right == 0 && !std::mem::replace(&mut count.is_out, true)
-                    }
-                };
-                if keep {
-                    kept.push(row);
+                }
+                if !kept.is_empty() {
+                    return Ok(Some(kept));
                 }
             }
-            if !kept.is_empty() {
-                return Ok(Some(kept));
-            }
-        }
-        Ok(None)
+            Ok(None)
+        })
     }
 }
 

@@ -6,13 +6,12 @@ mod merge;
 
 use std::cmp::Ordering;
 
-use async_trait::async_trait;
 use env::Reservation;
 use expr::{Datum, Expr, Row, SortKey, compare};
 
 pub(crate) use self::merge::sorted;
 use super::limit::row_count;
-use super::{BATCH_ROWS, BoxOperator, Context, Operator, datum_bytes, row_bytes};
+use super::{BATCH_ROWS, BoxOperator, Context, NextBatch, Operator, datum_bytes, row_bytes};
 use crate::SqlResult;
 
 /// The values of a row's sort expressions.
@@ -109,17 +108,18 @@ pub(crate) async fn by_key(
     sorted(ctx, rows, |(a, _), (b, _)| compare_keys(keys, a, b)).await
 }
 
-#[async_trait]
 impl Operator for Sort<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.sorted.is_none() {
-            self.sorted = Some(self.run(ctx).await?);
-        }
-        ctx.breathe().await?;
-        let Some(sorted) = &mut self.sorted else { unreachable!("it was just made") };
-        let from = sorted.rows.len().saturating_sub(BATCH_ROWS);
-        let mut batch = sorted.rows.split_off(from);
-        batch.reverse();
-        Ok(Some(batch).filter(|batch| !batch.is_empty()))
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.sorted.is_none() {
+                self.sorted = Some(self.run(ctx).await?);
+            }
+            ctx.breathe().await?;
+            let Some(sorted) = &mut self.sorted else { unreachable!("it was just made") };
+            let from = sorted.rows.len().saturating_sub(BATCH_ROWS);
+            let mut batch = sorted.rows.split_off(from);
+            batch.reverse();
+            Ok(Some(batch).filter(|batch| !batch.is_empty()))
+        })
     }
 }

@@ -1,10 +1,8 @@
 //! Rows of expressions.
 
-use async_trait::async_trait;
-use expr::{Expr, Row};
+use expr::Expr;
 
-use super::{BATCH_ROWS, Context, Operator};
-use crate::SqlResult;
+use super::{BATCH_ROWS, Context, NextBatch, Operator};
 
 pub(crate) struct Values<'p> {
     rest: &'p [Vec<Expr>],
@@ -16,22 +14,23 @@ impl<'p> Values<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for Values<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.rest.is_empty() {
-            return Ok(None);
-        }
-        ctx.breathe().await?;
-        let (now, rest) = self.rest.split_at(self.rest.len().min(BATCH_ROWS));
-        self.rest = rest;
-        if now.len() > 1 {
-            ctx.shared.functions.expect_evaluations(now.iter().flatten(), 1, &ctx.eval());
-        }
-        let mut rows = Vec::with_capacity(now.len());
-        for exprs in now {
-            rows.push(ctx.compute(exprs, &[]).await?);
-        }
-        Ok(Some(rows))
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.rest.is_empty() {
+                return Ok(None);
+            }
+            ctx.breathe().await?;
+            let (now, rest) = self.rest.split_at(self.rest.len().min(BATCH_ROWS));
+            self.rest = rest;
+            if now.len() > 1 {
+                ctx.shared.functions.expect_evaluations(now.iter().flatten(), 1, &ctx.eval());
+            }
+            let mut rows = Vec::with_capacity(now.len());
+            for exprs in now {
+                rows.push(ctx.compute(exprs, &[]).await?);
+            }
+            Ok(Some(rows))
+        })
     }
 }

@@ -3,10 +3,9 @@
 //! They are made at the first call, all at once: the equalities of the plan let the relation make only what is asked
 //! for, the filter is applied to what it made.
 
-use async_trait::async_trait;
 use expr::{Datum, Expr, Row};
 
-use super::{BATCH_ROWS, Context, Operator};
+use super::{BATCH_ROWS, Context, NextBatch, Operator};
 use crate::catalog::pg::{self, VirtualContext};
 use crate::catalog::{ColumnId, SystemColumn, Table};
 use crate::{SqlError, SqlResult};
@@ -79,26 +78,27 @@ impl<'p> VirtualScan<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for VirtualScan<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.rest.is_none() {
-            self.rest = Some(self.make(ctx).await?.into_iter());
-        }
-        let Some(rest) = &mut self.rest else { return Ok(None) };
-        let mut out = Vec::new();
-        while out.is_empty() && rest.len() > 0 {
-            ctx.breathe().await?;
-            for row in rest.by_ref().take(BATCH_ROWS) {
-                let passes = match self.filter {
-                    Some(filter) => ctx.holds(filter, &row).await?,
-                    None => true,
-                };
-                if passes {
-                    out.push(row);
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.rest.is_none() {
+                self.rest = Some(self.make(ctx).await?.into_iter());
+            }
+            let Some(rest) = &mut self.rest else { return Ok(None) };
+            let mut out = Vec::new();
+            while out.is_empty() && rest.len() > 0 {
+                ctx.breathe().await?;
+                for row in rest.by_ref().take(BATCH_ROWS) {
+                    let passes = match self.filter {
+                        Some(filter) => ctx.holds(filter, &row).await?,
+                        None => true,
+                    };
+                    if passes {
+                        out.push(row);
+                    }
                 }
             }
-        }
-        Ok((!out.is_empty()).then_some(out))
+            Ok((!out.is_empty()).then_some(out))
+        })
     }
 }

@@ -6,11 +6,10 @@
 
 use std::cmp::Ordering;
 
-use async_trait::async_trait;
 use expr::{Accumulator, Aggregate, Datum, Expr, Row, compare, functions};
 
 use super::sort::{SortedKey, compare_keys, sort_key, sorted};
-use super::{BATCH_ROWS, BoxOperator, Context, HeldRows, Operator, collect};
+use super::{BATCH_ROWS, BoxOperator, Context, HeldRows, NextBatch, Operator, collect};
 use crate::plan::{FrameBound, FrameExclude, FrameUnit, WindowCall, WindowFunction};
 use crate::{SqlError, SqlResult};
 
@@ -310,14 +309,15 @@ async fn int_arg(ctx: &Context, arg: Option<&Expr>, row: &Row) -> SqlResult<Opti
     })
 }
 
-#[async_trait]
 impl Operator for Window<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.done.is_none() {
-            self.done = Some(self.run(ctx).await?.into_iter());
-        }
-        let Some(done) = &mut self.done else { unreachable!("it was just made") };
-        let batch: Vec<Row> = done.take(BATCH_ROWS).collect();
-        Ok(Some(batch).filter(|batch| !batch.is_empty()))
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.done.is_none() {
+                self.done = Some(self.run(ctx).await?.into_iter());
+            }
+            let Some(done) = &mut self.done else { unreachable!("it was just made") };
+            let batch: Vec<Row> = done.take(BATCH_ROWS).collect();
+            Ok(Some(batch).filter(|batch| !batch.is_empty()))
+        })
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 
-use async_trait::async_trait;
 use expr::Row;
 use keyspace::{Key, table_span};
 use txn::{LockMode, LockWait};
@@ -11,7 +10,7 @@ use super::{Candidates, row_keys};
 use crate::SqlResult;
 use crate::exec::project::Project;
 use crate::exec::scan::SkipLockedScan;
-use crate::exec::{BATCH_ROWS, BoxOperator, Context, Demand, OnNewer, Operator, Scope};
+use crate::exec::{BATCH_ROWS, BoxOperator, Context, Demand, NextBatch, OnNewer, Operator, Scope};
 use crate::plan::{LockTarget, Node, Plan};
 use crate::session::cluster_version::V3;
 
@@ -69,26 +68,27 @@ impl<'p> FirstAvailable<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for FirstAvailable<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        loop {
-            ctx.breathe().await?;
-            if self.waiting.is_empty() {
-                let Some(rows) = self.candidates.next(ctx, BATCH_ROWS).await? else { return Ok(None) };
-                self.waiting = row_keys(ctx, self.target, &rows)?.into_iter().zip(rows).collect();
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            loop {
+                ctx.breathe().await?;
+                if self.waiting.is_empty() {
+                    let Some(rows) = self.candidates.next(ctx, BATCH_ROWS).await? else { return Ok(None) };
+                    self.waiting = row_keys(ctx, self.target, &rows)?.into_iter().zip(rows).collect();
+                }
+                self.candidates.check_snapshot(ctx)?;
+                let keys: Vec<Key> = self.waiting.iter().map_while(|(key, _)| key.clone()).collect();
+                let locked = match keys.is_empty() {
+                    true => vec![true],
+                    false => ctx.txn().lock_available(&keys, self.target.mode, self.demand.rows()).await?,
+                };
+                let tried = self.waiting.drain(..locked.len()).zip(locked);
+                let rows: Vec<Row> = tried.filter_map(|((_, row), is_locked)| is_locked.then_some(row)).collect();
+                if !rows.is_empty() {
+                    return Ok(Some(rows));
+                }
             }
-            self.candidates.check_snapshot(ctx)?;
-            let keys: Vec<Key> = self.waiting.iter().map_while(|(key, _)| key.clone()).collect();
-            let locked = match keys.is_empty() {
-                true => vec![true],
-                false => ctx.txn().lock_available(&keys, self.target.mode, self.demand.rows()).await?,
-            };
-            let tried = self.waiting.drain(..locked.len()).zip(locked);
-            let rows: Vec<Row> = tried.filter_map(|((_, row), is_locked)| is_locked.then_some(row)).collect();
-            if !rows.is_empty() {
-                return Ok(Some(rows));
-            }
-        }
+        })
     }
 }

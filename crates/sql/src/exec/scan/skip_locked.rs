@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use expr::Row;
 use keyspace::{Key, Span};
@@ -10,7 +9,7 @@ use txn::{LockMode, ScanOp};
 
 use super::{Reader, Request, in_order, unpack};
 use crate::exec::spans::{Targets, targets};
-use crate::exec::{BATCH_ROWS, Context, Demand, Operator};
+use crate::exec::{BATCH_ROWS, Context, Demand, NextBatch, Operator};
 use crate::{SqlResult, plan};
 
 pub(crate) struct SkipLockedScan<'p> {
@@ -52,30 +51,31 @@ impl<'p> SkipLockedScan<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for SkipLockedScan<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        while let Some(span) = self.spans.pop_front() {
-            ctx.breathe().await?;
-            let rows_max = self.demand.rows().min(BATCH_ROWS) as u64;
-            let scan = ScanOp { span, reverse: self.node.reverse, rows_max, program: self.program.clone() };
-            let page = ctx.txn().scan_available(&scan, self.mode).await?;
-            if let Some(rest) = page.resume {
-                self.spans.push_front(rest);
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            while let Some(span) = self.spans.pop_front() {
+                ctx.breathe().await?;
+                let rows_max = self.demand.rows().min(BATCH_ROWS) as u64;
+                let scan = ScanOp { span, reverse: self.node.reverse, rows_max, program: self.program.clone() };
+                let page = ctx.txn().scan_available(&scan, self.mode).await?;
+                if let Some(rest) = page.resume {
+                    self.spans.push_front(rest);
+                }
+                if page.rows.is_empty() {
+                    continue;
+                }
+                let entries = page.rows.into_iter().map(|row| (row.key, row.value)).collect();
+                let rows = if self.program.is_some() {
+                    let mut rows = unpack(entries, self.node.columns.len() - self.reader.system_columns.len())?;
+                    self.reader.add_system_columns(ctx, &mut rows).await?;
+                    rows
+                } else {
+                    self.reader.rows(ctx, entries, false).await?
+                };
+                return Ok(Some(rows.into_iter().map(|located| located.row).collect()));
             }
-            if page.rows.is_empty() {
-                continue;
-            }
-            let entries = page.rows.into_iter().map(|row| (row.key, row.value)).collect();
-            let rows = if self.program.is_some() {
-                let mut rows = unpack(entries, self.node.columns.len() - self.reader.system_columns.len())?;
-                self.reader.add_system_columns(ctx, &mut rows).await?;
-                rows
-            } else {
-                self.reader.rows(ctx, entries, false).await?
-            };
-            return Ok(Some(rows.into_iter().map(|located| located.row).collect()));
-        }
-        Ok(None)
+            Ok(None)
+        })
     }
 }

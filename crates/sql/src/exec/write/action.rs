@@ -84,8 +84,8 @@ async fn update_children(
     let mut pairs = Vec::with_capacity(children.len());
     // A default or a rounded key can leave a reference as it was. The update does not check such a row.
     let mut still_referenced = Vec::new();
-    for (position, Child { row, parent }) in children.into_iter().enumerate() {
-        ctx.breathe_at(position).await?;
+    for Child { row, parent } in children {
+        ctx.step().await?;
         let mut reference = Row::with_capacity(defaults.len());
         if let (ReferentialAction::Cascade, Some(new)) = (changes.action, &changes.new) {
             reference = key.assign_to_child(ctx, &new[parent])?;

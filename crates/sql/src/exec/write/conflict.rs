@@ -114,7 +114,7 @@ impl<'p> Conflicts<'p> {
         let mut pending = PendingWrites::default();
         let mut out = Vec::new();
         for (position, (mut row, keys)) in rows.into_iter().zip(keys).enumerate() {
-            ctx.breathe_at(position).await?;
+            ctx.step().await?;
             let Some(holder) = holder_of(&holders, &keys).cloned() else {
                 if pending.moves_keys {
                     pending.flush(ctx, writer, foreign).await?;

@@ -1,12 +1,9 @@
 //! DELETE.
 
-use async_trait::async_trait;
-use expr::Row;
-
 use super::referential::ReferentialQueue;
 use super::{Target, Writer};
 use crate::SqlResult;
-use crate::exec::{Context, Operator};
+use crate::exec::{Context, NextBatch, Operator};
 use crate::plan;
 
 pub(crate) struct Delete<'p> {
@@ -32,35 +29,36 @@ impl<'p> Delete<'p> {
     }
 }
 
-#[async_trait]
 impl Operator for Delete<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.done {
-            return Ok(None);
-        }
-        let mut work = match self.work.take() {
-            Some(work) => work,
-            None => self.start(ctx)?,
-        };
-        while let Some(mut rows) = self.target.next(ctx, &work.writer).await? {
-            self.changed += rows.len() as u64;
-            let mut out = Vec::new();
-            if !self.node.returning.is_empty() {
-                for row in &rows {
-                    out.push(ctx.compute(&self.node.returning, row).await?);
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.done {
+                return Ok(None);
+            }
+            let mut work = match self.work.take() {
+                Some(work) => work,
+                None => self.start(ctx)?,
+            };
+            while let Some(mut rows) = self.target.next(ctx, &work.writer).await? {
+                self.changed += rows.len() as u64;
+                let mut out = Vec::new();
+                if !self.node.returning.is_empty() {
+                    for row in &rows {
+                        out.push(ctx.compute(&self.node.returning, row).await?);
+                    }
+                }
+                let width = work.writer.format.columns.len();
+                rows.iter_mut().for_each(|row| row.truncate(width));
+                work.writer.delete(ctx, &rows, &mut work.foreign).await?;
+                if !out.is_empty() {
+                    self.work = Some(work);
+                    return Ok(Some(out));
                 }
             }
-            let width = work.writer.format.columns.len();
-            rows.iter_mut().for_each(|row| row.truncate(width));
-            work.writer.delete(ctx, &rows, &mut work.foreign).await?;
-            if !out.is_empty() {
-                self.work = Some(work);
-                return Ok(Some(out));
-            }
-        }
-        self.done = true;
-        self.target.statement.end_part(ctx, work.foreign).await?;
-        Ok(None)
+            self.done = true;
+            self.target.statement.end_part(ctx, work.foreign).await?;
+            Ok(None)
+        })
     }
 
     fn changed(&self) -> Option<u64> {

@@ -1,12 +1,11 @@
 //! INSERT.
 
-use async_trait::async_trait;
 use expr::{Datum, Row};
 
 use super::Writer;
 use super::conflict::Conflicts;
 use super::referential::ReferentialQueue;
-use crate::exec::{BoxOperator, Context, Operator, Scope};
+use crate::exec::{BoxOperator, Context, NextBatch, Operator, Scope};
 use crate::plan;
 use crate::{SqlError, SqlResult};
 
@@ -59,8 +58,8 @@ impl Work<'_> {
     /// Table rows from input rows, checked.
     async fn complete(&self, ctx: &Context, node: &plan::Insert, input: Vec<Row>) -> SqlResult<Vec<Row>> {
         let mut rows = Vec::with_capacity(input.len());
-        for (position, values) in input.into_iter().enumerate() {
-            ctx.breathe_at(position).await?;
+        for values in input {
+            ctx.step().await?;
             let mut row = self.place(values);
             self.writer.identify(ctx, &mut row);
             self.writer.check_row(ctx, &row, &node.checks).await?;
@@ -70,53 +69,54 @@ impl Work<'_> {
     }
 }
 
-#[async_trait]
 impl Operator for Insert<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.done {
-            return Ok(None);
-        }
-        let mut work = match self.work.take() {
-            Some(work) => work,
-            None => self.start(ctx)?,
-        };
-        while let Some(input) = self.input.next(ctx).await? {
-            ctx.breathe().await?;
-            if let Some(index) = self.node.only_index {
-                let rows: Vec<Row> = input.into_iter().map(|values| work.place(values)).collect();
-                work.writer.add_to_index(ctx, index, &rows).await?;
-                self.changed += rows.len() as u64;
-                continue;
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.done {
+                return Ok(None);
             }
-            let rows = work.complete(ctx, self.node, input).await?;
-            let rows = match &mut work.conflicts {
-                None => {
-                    work.writer.insert(ctx, &rows, &mut work.foreign).await?;
-                    if let Some(written) = self.scope.writes.written_rows(self.node.table.oid) {
-                        for row in &rows {
-                            written.insert(ctx, &work.writer.row_key(row)?)?;
-                        }
-                    }
-                    rows
-                }
-                Some(conflicts) => {
-                    conflicts.insert(ctx, &work.writer, &self.node.checks, rows, &mut work.foreign).await?
-                }
+            let mut work = match self.work.take() {
+                Some(work) => work,
+                None => self.start(ctx)?,
             };
-            self.changed += rows.len() as u64;
-            if self.node.returning.is_empty() || rows.is_empty() {
-                continue;
+            while let Some(input) = self.input.next(ctx).await? {
+                ctx.breathe().await?;
+                if let Some(index) = self.node.only_index {
+                    let rows: Vec<Row> = input.into_iter().map(|values| work.place(values)).collect();
+                    work.writer.add_to_index(ctx, index, &rows).await?;
+                    self.changed += rows.len() as u64;
+                    continue;
+                }
+                let rows = work.complete(ctx, self.node, input).await?;
+                let rows = match &mut work.conflicts {
+                    None => {
+                        work.writer.insert(ctx, &rows, &mut work.foreign).await?;
+                        if let Some(written) = self.scope.writes.written_rows(self.node.table.oid) {
+                            for row in &rows {
+                                written.insert(ctx, &work.writer.row_key(row)?)?;
+                            }
+                        }
+                        rows
+                    }
+                    Some(conflicts) => {
+                        conflicts.insert(ctx, &work.writer, &self.node.checks, rows, &mut work.foreign).await?
+                    }
+                };
+                self.changed += rows.len() as u64;
+                if self.node.returning.is_empty() || rows.is_empty() {
+                    continue;
+                }
+                let mut out = Vec::with_capacity(rows.len());
+                for row in &rows {
+                    out.push(ctx.compute(&self.node.returning, row).await?);
+                }
+                self.work = Some(work);
+                return Ok(Some(out));
             }
-            let mut out = Vec::with_capacity(rows.len());
-            for row in &rows {
-                out.push(ctx.compute(&self.node.returning, row).await?);
-            }
-            self.work = Some(work);
-            return Ok(Some(out));
-        }
-        self.done = true;
-        self.scope.writes.end_part(ctx, work.foreign).await?;
-        Ok(None)
+            self.done = true;
+            self.scope.writes.end_part(ctx, work.foreign).await?;
+            Ok(None)
+        })
     }
 
     fn changed(&self) -> Option<u64> {

@@ -100,8 +100,8 @@ impl Writer {
     pub async fn insert(&self, ctx: &Context, rows: &[Row], foreign: &mut ReferentialQueue) -> SqlResult<()> {
         let unique: SmallVec<[&IndexFormat; 4]> = self.unique_indexes().collect();
         unique::check_new(ctx, self, &unique, rows).await?;
-        for (position, row) in rows.iter().enumerate() {
-            ctx.breathe_at(position).await?;
+        for row in rows {
+            ctx.step().await?;
             for index in &self.format.indexes {
                 ctx.txn().put(index.key_of(row)?, Some(index.value_of(row)), false)?;
             }
@@ -116,8 +116,8 @@ impl Writer {
         if index.unique {
             unique::check_existing(ctx, self, index, rows).await?;
         }
-        for (position, row) in rows.iter().enumerate() {
-            ctx.breathe_at(position).await?;
+        for row in rows {
+            ctx.step().await?;
             ctx.txn().put(index.key_of(row)?, Some(index.value_of(row)), false)?;
         }
         Ok(())
@@ -127,22 +127,22 @@ impl Writer {
     pub async fn update(&self, ctx: &Context, pairs: &[(Row, Row)], foreign: &mut ReferentialQueue) -> SqlResult<()> {
         let indexes = &self.format.indexes;
         let mut entries = Vec::with_capacity(pairs.len() * indexes.len());
-        for (position, (old, new)) in pairs.iter().enumerate() {
-            ctx.breathe_at(position).await?;
+        for (old, new) in pairs {
+            ctx.step().await?;
             for index in indexes {
                 entries.push(EntryChange { index, old, new, from: index.key_of(old)?, to: index.key_of(new)? });
             }
         }
         unique::check_changed(ctx, self, &entries).await?;
         // All old entries are removed before the first new one is written: a row may take a key that another one frees.
-        for (position, entry) in entries.iter().enumerate() {
-            ctx.breathe_at(position).await?;
+        for entry in &entries {
+            ctx.step().await?;
             if entry.from != entry.to {
                 ctx.txn().put(entry.from.clone(), None, true)?;
             }
         }
-        for (position, of_row) in entries.chunks(indexes.len()).enumerate() {
-            ctx.breathe_at(position).await?;
+        for of_row in entries.chunks(indexes.len()) {
+            ctx.step().await?;
             let changes_key = of_row.iter().any(EntryChange::moves_unique_key);
             for EntryChange { index, old, new, from, to } in of_row {
                 let value = index.value_of(new);
@@ -157,8 +157,8 @@ impl Writer {
     /// Removes rows, which are locked.
     pub async fn delete(&self, ctx: &Context, rows: &[Row], foreign: &mut ReferentialQueue) -> SqlResult<()> {
         unique::lock_given_up(ctx, self, rows).await?;
-        for (position, row) in rows.iter().enumerate() {
-            ctx.breathe_at(position).await?;
+        for row in rows {
+            ctx.step().await?;
             for index in &self.format.indexes {
                 ctx.txn().put(index.key_of(row)?, None, true)?;
             }

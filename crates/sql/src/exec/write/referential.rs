@@ -206,7 +206,7 @@ impl ParentChange {
     async fn of_key(&self, ctx: &Context, key: &ForeignKey) -> SqlResult<KeyChanges> {
         let (mut old, mut new) = (Vec::new(), Vec::new());
         for (position, row) in self.old.iter().enumerate() {
-            ctx.breathe_at(position).await?;
+            ctx.step().await?;
             let from = key.parent.values(row);
             let to = self.new.as_ref().map(|rows| key.parent.values(&rows[position]));
             let is_kept = to.as_ref().is_some_and(|to| from.iter().zip(to).all(|(from, to)| are_identical(from, to)));

@@ -56,8 +56,8 @@ pub(super) async fn check_existing(ctx: &Context, writer: &Writer, index: &Index
 pub(super) async fn check_changed(ctx: &Context, writer: &Writer, entries: &[EntryChange<'_>]) -> SqlResult<()> {
     let mut claims = BTreeMap::new();
     let mut freed = Vec::new();
-    for (position, entry) in entries.iter().enumerate() {
-        ctx.breathe_at(position).await?;
+    for entry in entries {
+        ctx.step().await?;
         if entry.moves_unique_key() {
             claim(ctx, writer, &mut claims, entry.index, entry.new)?;
             if !has_null(entry.index, entry.old) {

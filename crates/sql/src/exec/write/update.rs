@@ -1,12 +1,11 @@
 //! UPDATE.
 
-use async_trait::async_trait;
 use expr::Row;
 use txn::LockMode;
 
 use super::referential::ReferentialQueue;
 use super::{Target, Writer, assign};
-use crate::exec::{Context, Operator};
+use crate::exec::{Context, NextBatch, Operator};
 use crate::plan;
 use crate::{SqlError, SqlResult};
 
@@ -42,8 +41,8 @@ impl Work {
     async fn change(&self, ctx: &Context, node: &plan::Update, input: Vec<Row>) -> SqlResult<Vec<(Row, Row, Row)>> {
         let width = self.writer.format.columns.len();
         let mut changes = Vec::with_capacity(input.len());
-        for (position, mut row) in input.into_iter().enumerate() {
-            ctx.breathe_at(position).await?;
+        for mut row in input {
+            ctx.step().await?;
             let mut values = Vec::with_capacity(node.assignments.len());
             for (_, expr) in &node.assignments {
                 values.push(ctx.value(expr, &row).await?);
@@ -65,42 +64,43 @@ pub(crate) fn update_lock(node: &plan::Update) -> LockMode {
     if may_change_key { LockMode::Update } else { LockMode::NoKeyUpdate }
 }
 
-#[async_trait]
 impl Operator for Update<'_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
-        if self.done {
-            return Ok(None);
-        }
-        let mut work = match self.work.take() {
-            Some(work) => work,
-            None => self.start(ctx)?,
-        };
-        while let Some(input) = self.target.next(ctx, &work.writer).await? {
-            let changes = work.change(ctx, self.node, input).await?;
-            self.changed += changes.len() as u64;
-            let written = self.target.statement.written_rows(self.node.table.oid);
-            let mut pairs = Vec::with_capacity(changes.len());
-            let mut out = Vec::new();
-            for (old, new, rest) in changes {
-                if !self.node.returning.is_empty() {
-                    let mut row = new.clone();
-                    row.extend(rest);
-                    out.push(ctx.compute(&self.node.returning, &row).await?);
-                }
-                if let Some(written) = &written {
-                    written.insert(ctx, &work.writer.row_key(&new)?)?;
-                }
-                pairs.push((old, new));
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.done {
+                return Ok(None);
             }
-            work.writer.update(ctx, &pairs, &mut work.foreign).await?;
-            if !out.is_empty() {
-                self.work = Some(work);
-                return Ok(Some(out));
+            let mut work = match self.work.take() {
+                Some(work) => work,
+                None => self.start(ctx)?,
+            };
+            while let Some(input) = self.target.next(ctx, &work.writer).await? {
+                let changes = work.change(ctx, self.node, input).await?;
+                self.changed += changes.len() as u64;
+                let written = self.target.statement.written_rows(self.node.table.oid);
+                let mut pairs = Vec::with_capacity(changes.len());
+                let mut out = Vec::new();
+                for (old, new, rest) in changes {
+                    if !self.node.returning.is_empty() {
+                        let mut row = new.clone();
+                        row.extend(rest);
+                        out.push(ctx.compute(&self.node.returning, &row).await?);
+                    }
+                    if let Some(written) = &written {
+                        written.insert(ctx, &work.writer.row_key(&new)?)?;
+                    }
+                    pairs.push((old, new));
+                }
+                work.writer.update(ctx, &pairs, &mut work.foreign).await?;
+                if !out.is_empty() {
+                    self.work = Some(work);
+                    return Ok(Some(out));
+                }
             }
-        }
-        self.done = true;
-        self.target.statement.end_part(ctx, work.foreign).await?;
-        Ok(None)
+            self.done = true;
+            self.target.statement.end_part(ctx, work.foreign).await?;
+            Ok(None)
+        })
     }
 
     fn changed(&self) -> Option<u64> {

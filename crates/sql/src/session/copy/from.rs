@@ -6,14 +6,13 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use expr::{Datum, Oid, Row};
 
 use super::columns::{Column, copied_columns};
 use super::csv::Forced;
 use super::options::Options;
 use super::rows::RowReader;
-use crate::exec::{self, BATCH_ROWS, Context, Operator, Scope, write};
+use crate::exec::{self, BATCH_ROWS, Context, NextBatch, Operator, Scope, write};
 use crate::parse::ast::{
     Alias, AssignTarget, CopySource, CopyStatement, Expr, ExprKind, Insert, ObjectName, Query, QueryBody, Select,
     Statement, TableRef, Target,
@@ -150,9 +149,9 @@ impl Input<'_, '_> {
     }
 }
 
-#[async_trait]
 impl Operator for Input<'_, '_> {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<Row>>> {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+ NextBatch::new(async move {
         let mut batch = Vec::new();
         ctx.breathe().await?;
         while batch.len() < BATCH_ROWS {
@@ -169,5 +168,6 @@ impl Operator for Input<'_, '_> {
             }
         }
         Ok(Some(batch).filter(|batch| !batch.is_empty()))
+    })
     }
 }
