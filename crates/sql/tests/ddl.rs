@@ -517,6 +517,10 @@ impl DdlHost for Host {
         async { Ok(0) }.boxed()
     }
 
+    fn check_cancellation(&self) -> SqlResult<()> {
+        Ok(())
+    }
+
     fn to_text(&self, value: &Datum, _ty: SqlType) -> SqlResult<String> {
         Ok(format!("{value:?}"))
     }

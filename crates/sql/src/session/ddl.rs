@@ -361,6 +361,10 @@ impl DdlHost for Host<'_> {
         Box::pin(async move { exec::verify::validate_foreign_key(&ctx, table, key).await })
     }
 
+    fn check_cancellation(&self) -> SqlResult<()> {
+        self.ctx.shared.watch.check()
+    }
+
     fn to_text(&self, value: &Datum, ty: SqlType) -> SqlResult<String> {
         Ok(value.text_form(ty, &EvalContext::detached()))
     }

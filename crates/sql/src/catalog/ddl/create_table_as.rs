@@ -45,7 +45,8 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> S
         only_index: None,
     };
     let plan = Plan { node: Node::Insert(Box::new(insert)), fields: Vec::new(), rows: 0.0, cost: 0.0 };
-    let plan = optimise(plan, &mut Planning { slots: bound.slots, cancellation: &|| Ok(()) })?;
+    let plan =
+        optimise(plan, &mut Planning { slots: bound.slots, cancellation: &|| editor.cx.host.check_cancellation() })?;
     let count = editor.cx.host.run(&editor.snapshot(), &plan, &mut |_| Ok(())).await?;
     Ok(format!("SELECT {count}"))
 }

@@ -102,6 +102,9 @@ pub trait DdlHost: Send + Sync {
         key: &'a ForeignKeyDescriptor,
     ) -> BoxFuture<'a, SqlResult<()>>;
 
+    /// Fails once the statement is cancelled.
+    fn check_cancellation(&self) -> SqlResult<()>;
+
     /// A value's text form, whatever the session's settings are.
     fn to_text(&self, value: &Datum, ty: SqlType) -> SqlResult<String>;
 
