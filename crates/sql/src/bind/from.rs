@@ -8,6 +8,7 @@ use super::stage::{Applied, apply_subqueries};
 use super::subquery::PendingSubquery;
 use super::{Binder, marks};
 use crate::catalog::{RelationKind, SystemColumn, Table, TableUse};
+use crate::parse::DEPTH_MAX;
 use crate::parse::ast::{self, Statement, TableRef};
 use crate::plan::{Apply, ApplyKind, Field, JoinKind, KeyRanges, Node, Plan, Scan, SetCall};
 use crate::{SqlError, SqlResult};
@@ -22,6 +23,10 @@ pub(super) struct Item {
 impl Binder<'_> {
     /// Binds FROM and makes its names the level's scope. `target`: the table of an UPDATE or DELETE, which comes first.
     pub(super) fn from(&mut self, target: Option<Item>, items: &[TableRef]) -> SqlResult<Plan> {
+        // Each item costs time in proportion to those before it.
+        if items.len() > DEPTH_MAX as usize {
+            return Err(SqlError::new("54001", format!("too many entries in FROM (maximum {DEPTH_MAX})")));
+        }
         let target_width = target.as_ref().map_or(0, |target| target.scope.width);
         let mut together = target;
         for item in items {

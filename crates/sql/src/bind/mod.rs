@@ -200,6 +200,7 @@ impl<'a> Binder<'a> {
     }
 
     fn finish(self, plan: Plan) -> SqlResult<Bound> {
+        plan.check_depth()?;
         let mut params = Vec::with_capacity(self.params.len());
         for (number, ty) in self.params.iter().enumerate() {
             match ty {

@@ -42,7 +42,7 @@ pub(crate) struct Shared {
     pub sharing: Sharing,
     pub formats: Arc<Formats>,
     pub places: RowPlaces,
-    pub breaths: Pace,
+    pub pace: Pace,
 }
 
 impl Context {
@@ -69,7 +69,7 @@ impl Context {
             sharing: shared.sharing,
             formats: Arc::default(),
             places: RowPlaces::default(),
-            breaths: Pace::default(),
+            pace: Pace::default(),
         };
         Context { shared: Arc::new(shared), params: self.params.clone() }
     }

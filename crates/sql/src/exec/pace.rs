@@ -48,13 +48,13 @@ impl Context {
     /// The same for a unit of work that may be tiny.
     #[inline]
     pub async fn step(&self) -> SqlResult<()> {
-        if completes(&self.shared.breaths.steps, STEPS_PER_CHECK) { self.breathe().await } else { Ok(()) }
+        if completes(&self.shared.pace.steps, STEPS_PER_CHECK) { self.breathe().await } else { Ok(()) }
     }
 
     /// Is the slice over? The next one begins at the next check.
     fn check_slice(&self) -> SqlResult<bool> {
         self.shared.watch.check()?;
-        let (pace, now) = (&self.shared.breaths, self.shared.env.now());
+        let (pace, now) = (&self.shared.pace, self.shared.env.now());
         let began = Some(pace.slice_began.load(Relaxed)).filter(|began| *began != 0).map_or(now, Mono);
         let is_over = completes(&pace.checks, CHECKS_PER_SLICE) || now.since(began) >= TIME_SLICE;
         pace.slice_began.store(if is_over { 0 } else { began.0 }, Relaxed);

@@ -108,7 +108,6 @@ fn optimise_traced(
     planning: &mut Planning<'_>,
     mut trace: impl FnMut(&'static str, &Plan),
 ) -> SqlResult<Plan> {
-    plan.check_depth()?;
     for (name, pass) in PASSES {
         planning.check_cancelled()?;
         match pass {

@@ -439,7 +439,7 @@ impl Session {
             sharing: self.block.as_ref().map(Sharing::of).unwrap_or_default(),
             formats,
             places: exec::RowPlaces::default(),
-            breaths: Default::default(),
+            pace: Default::default(),
         };
         Context { shared: Arc::new(shared), params }
     }
