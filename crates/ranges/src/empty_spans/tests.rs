@@ -1,3 +1,5 @@
+//! Scans through the cache of empty spans, over an engine in memory.
+
 use std::cell::Cell;
 
 use keyspace::TxnId;
