@@ -17,16 +17,19 @@ fn cairn(arguments: &[&str]) -> Output {
 fn run(name: &str, url: &str, folder: &Path) -> String {
     let history = folder.join(format!("{name}.history"));
     let history = history.to_str().expect("a plain path");
-    let made = cairn(&["workload", "init", name, url]);
-    assert!(made.status.success(), "init {name}: {made:?}");
-    assert!(String::from_utf8_lossy(&made.stdout).contains("split into ranges"), "{made:?}");
-    let done = cairn(&["workload", "run", name, url, "--seconds", "1", "--clients", "4", "--history", history]);
-    assert!(done.status.success(), "run {name}: {done:?}");
-    let text = std::fs::read_to_string(history).expect("the history is there");
-    let acknowledged = text.lines().filter(|line| line.contains(" ok ")).count();
-    // A second is not much on a machine that does other things.
-    assert!(acknowledged > 20, "{name}: {acknowledged} acknowledged; {done:?}");
-    history.to_owned()
+    // A busy machine needs longer for enough operations.
+    for seconds in ["1", "4", "16"] {
+        let made = cairn(&["workload", "init", name, url]);
+        assert!(made.status.success(), "init {name}: {made:?}");
+        assert!(String::from_utf8_lossy(&made.stdout).contains("split into ranges"), "{made:?}");
+        let done = cairn(&["workload", "run", name, url, "--seconds", seconds, "--clients", "4", "--history", history]);
+        assert!(done.status.success(), "run {name}: {done:?}");
+        let text = std::fs::read_to_string(history).expect("the history is there");
+        if text.lines().filter(|line| line.contains(" ok ")).count() > 20 {
+            return history.to_owned();
+        }
+    }
+    panic!("{name}: too few operations were acknowledged");
 }
 
 #[test]

@@ -274,7 +274,7 @@ async fn until(what: &str, mut done: impl FnMut() -> bool) {
 }
 
 async fn ranges_split_by_size(nodes: usize) {
-    let mut options = options(nodes);
+    let options = options(nodes);
     options.knobs.range_bytes_max.set(20_000);
     let cluster = limited("starting", Cluster::start(options)).await.unwrap();
     let value = "v".repeat(1000);
@@ -533,7 +533,7 @@ async fn replicas_and_leaders_are_moved_by_hand() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn busy_ranges_come_to_be_led_from_different_nodes() {
-    let mut options = options(3);
+    let options = options(3);
     options.knobs.range_load_max.set(20);
     let cluster = limited("starting", Cluster::start(options)).await.unwrap();
     let rows = ["a", "b", "c", "d", "e", "f", "g"];

@@ -3,7 +3,7 @@
 #![allow(dead_code, reason = "each test uses a part")]
 
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -62,7 +62,12 @@ pub fn command() -> Command {
     Command::new(env!("CARGO_BIN_EXE_cairn"))
 }
 
+/// An address that stays free for a minute. Closing a connection leaves its port in TIME_WAIT: the kernel then gives it to
+/// no other test, while a server with SO_REUSEADDR may bind it.
 pub fn free_address() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    listener.local_addr().expect("it is bound").to_string()
+    let address = listener.local_addr().expect("it is bound");
+    let _client = TcpStream::connect(address).expect("the listener takes a connection");
+    drop(listener.accept().expect("the connection has arrived"));
+    address.to_string()
 }
