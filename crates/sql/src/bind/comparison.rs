@@ -257,7 +257,12 @@ impl Binder<'_> {
         negated: bool,
         at: ast::At,
     ) -> SqlResult<Expr> {
-        let found = resolve::operator("=", Some(common.oid), common.oid).map_err(self.placed(at))?;
+        // An exact number is compared with reals in double precision; it is not rounded to a real.
+        let is_exact = [SqlType::INT2, SqlType::INT4, SqlType::INT8, SqlType::NUMERIC]
+            .map(|ty| ty.oid)
+            .contains(&type_of(&left).oid);
+        let compared = if is_exact && common == SqlType::FLOAT4 { SqlType::FLOAT8 } else { common };
+        let found = resolve::operator("=", Some(compared.oid), compared.oid).map_err(self.placed(at))?;
         let left = self.implicit(left, found.left.map_or(common, SqlType::from), at)?;
         let mut list = Vec::with_capacity(items.len());
         for (item, at) in items {
