@@ -261,12 +261,8 @@ impl Alteration {
 
     async fn add_column_keys(&mut self, editor: &mut Editor<'_>, definition: &ColumnDefinition) -> SqlResult<()> {
         let mut table = self.table(editor);
-        let mut specs = create_table::column_keys(definition);
-        specs.sort_by_key(|spec| !spec.primary);
-        for spec in specs {
-            if !create_table::repeats_key(&table, &spec) {
-                self.add_key(editor, &mut table, spec).await?;
-            }
+        for spec in create_table::distinct_keys(create_table::column_keys(definition)) {
+            self.add_key(editor, &mut table, spec).await?;
         }
         editor.save_table(table);
         Ok(())

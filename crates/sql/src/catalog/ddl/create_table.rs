@@ -2,7 +2,7 @@
 
 use super::constraints::{self, KeySpec};
 use super::{Editor, columns, like, parameters};
-use crate::catalog::{DescriptorKind, IndexDescriptor, RelationKind, Table, TableDescriptor};
+use crate::catalog::{DescriptorKind, RelationKind, Table, TableDescriptor};
 use crate::parse::ast::{
     ColumnConstraintKind, ColumnDefinition, CreateTable, Name, ObjectName, Persistence, TableConstraint,
     TableConstraintKind, TableElement, TableStorage,
@@ -87,14 +87,8 @@ async fn add_constraints(
     table: &mut TableDescriptor,
     elements: &[TableElement],
 ) -> SqlResult<()> {
-    for primary in [true, false] {
-        for element in elements {
-            for spec in key_specs(element).into_iter().filter(|spec| spec.primary == primary) {
-                if !repeats_key(table, &spec) {
-                    constraints::add_key(editor, table, spec, false).await?;
-                }
-            }
-        }
+    for spec in distinct_keys(elements.iter().flat_map(key_specs).collect()) {
+        constraints::add_key(editor, table, spec, false).await?;
     }
     for element in elements {
         match element {
@@ -163,14 +157,25 @@ pub(super) fn table_key(constraint: &TableConstraint) -> Option<KeySpec<'_>> {
     })
 }
 
-/// An unnamed UNIQUE on the columns of another key (`a int PRIMARY KEY UNIQUE`) adds nothing.
-pub(super) fn repeats_key(table: &TableDescriptor, spec: &KeySpec<'_>) -> bool {
-    let is_same = |index: &IndexDescriptor| {
-        let known = KeySpec::like(table, index, &[]);
-        index.constraint.is_some() && known.columns == spec.columns && known.include == spec.include
-    };
-    let is_plain = !spec.primary && !spec.nulls_not_distinct && !spec.deferral.deferrable;
-    spec.name.is_none() && is_plain && table.indexes.iter().any(is_same)
+/// The keys of one definition, primary key first. As in PostgreSQL, a UNIQUE that repeats an earlier key
+/// (`a int PRIMARY KEY UNIQUE`) is dropped, and gives that key its name if it has none.
+pub(super) fn distinct_keys(mut specs: Vec<KeySpec<'_>>) -> Vec<KeySpec<'_>> {
+    specs.sort_by_key(|spec| !spec.primary);
+    let mut keys: Vec<KeySpec<'_>> = Vec::new();
+    for spec in specs {
+        let repeated = keys.iter_mut().find(|key| {
+            !spec.primary
+                && key.columns == spec.columns
+                && key.include == spec.include
+                && key.nulls_not_distinct == spec.nulls_not_distinct
+                && key.deferral.deferrable == spec.deferral.deferrable
+        });
+        match repeated {
+            Some(key) => key.name = key.name.or(spec.name),
+            None => keys.push(spec),
+        }
+    }
+    keys
 }
 
 pub(super) async fn add_column_checks(
