@@ -217,8 +217,8 @@ fn there_are_no_shards_before_all_nodes_know_them() {
 fn constraints_that_no_node_satisfies_give_one_warning() {
     block_on(async {
         let (server, _) = cluster(Vec::new()).await;
-        // These nodes have no locality.
-        server.register_cluster(Arc::new(View { nodes: 3, version: 2 }));
+        // The node has no locality.
+        server.register_cluster(Arc::new(View { nodes: 1, version: 2 }));
         let mut session = connect(&server).await;
         for (statement, expected) in [
             ("CREATE TABLE t (a int) WITH (constraints = 'regoin=eu')", Some("constraints \"regoin=eu\"")),

@@ -109,6 +109,7 @@ fn run_file(path: &Path, split_keys: Vec<Key>, epilogue: &str) -> Result<(), Str
             async move { Ok(Connection { session: connect(&server).await }) }
         });
         runner.add_label("cairn");
+        runner.add_label("fake-cluster");
         runner.run_file_async(path).await.map_err(|error| error.display(false).to_string())?;
         runner.run_script_async(epilogue).await.map_err(|error| error.display(false).to_string())
     })

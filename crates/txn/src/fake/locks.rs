@@ -28,6 +28,19 @@ impl Entry {
     }
 }
 
+impl Entry {
+    /// Takes a transaction out of the holders and the queue. Returns whether the entry is still in use.
+    fn remove(&mut self, txn: TxnId) -> bool {
+        self.holders.retain(|(holder, _)| *holder != txn);
+        self.queue.retain(|(waiter, _)| *waiter != txn);
+        self.is_used()
+    }
+
+    fn is_used(&self) -> bool {
+        !(self.holders.is_empty() && self.queue.is_empty())
+    }
+}
+
 impl LockTable {
     /// Who keeps `txn` from having the lock now?
     pub fn in_the_way(&self, key: &Key, txn: TxnId, mode: LockMode) -> Option<TxnId> {
@@ -90,7 +103,9 @@ impl LockTable {
     }
 
     pub fn release(&mut self, txn: TxnId, key: &Key) {
-        self.release_where(txn, |held| held == key);
+        if self.keys.get_mut(key).is_some_and(|entry| !entry.remove(txn)) {
+            self.keys.remove(key);
+        }
     }
 
     pub fn weaken(&mut self, txn: TxnId, key: &Key, mode: LockMode) {
@@ -117,13 +132,7 @@ impl LockTable {
     }
 
     fn release_where(&mut self, txn: TxnId, is_meant: impl Fn(&Key) -> bool) {
-        self.keys.retain(|key, entry| {
-            if is_meant(key) {
-                entry.holders.retain(|(holder, _)| *holder != txn);
-                entry.queue.retain(|(waiter, _)| *waiter != txn);
-            }
-            !(entry.holders.is_empty() && entry.queue.is_empty())
-        });
+        self.keys.retain(|key, entry| if is_meant(key) { entry.remove(txn) } else { entry.is_used() });
     }
 
     /// All locks and queues of the keys in `span` are lost, as with a leader that dies.
