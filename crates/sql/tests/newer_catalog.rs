@@ -51,7 +51,8 @@ fn a_relation_that_needs_a_newer_build_is_refused_and_others_work() {
 
             for statement in ["SELECT * FROM newer", "INSERT INTO newer VALUES (1)", "ALTER TABLE newer RENAME TO x"] {
                 let error = run(&mut session, statement).await.err().expect(statement);
-                assert_eq!(error.0.message, "relation \"newer\" requires cluster version 99", "{statement}");
+                assert_eq!(error.state(), "0A000", "{statement}");
+                assert!(error.0.message.ends_with("requires cluster version 99"), "{statement}: {error}");
             }
             run(&mut session, "INSERT INTO other VALUES (1)").await.unwrap();
         });
