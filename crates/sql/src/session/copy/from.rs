@@ -151,23 +151,23 @@ impl Input<'_, '_> {
 
 impl Operator for Input<'_, '_> {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
- NextBatch::new(async move {
-        let mut batch = Vec::new();
-        ctx.breathe().await?;
-        while batch.len() < BATCH_ROWS {
-            match self.reader.next(&ctx.eval())? {
-                Some(values) => self.derive(ctx, values, &mut batch).await?,
-                None if self.is_over => break,
-                None => match self.out.copy_data().await? {
-                    Some(data) => self.reader.feed(&data)?,
-                    None => {
-                        self.reader.finish()?;
-                        self.is_over = true;
-                    }
-                },
+        NextBatch::new(async move {
+            let mut batch = Vec::new();
+            ctx.breathe().await?;
+            while batch.len() < BATCH_ROWS {
+                match self.reader.next(&ctx.eval())? {
+                    Some(values) => self.derive(ctx, values, &mut batch).await?,
+                    None if self.is_over => break,
+                    None => match self.out.copy_data().await? {
+                        Some(data) => self.reader.feed(&data)?,
+                        None => {
+                            self.reader.finish()?;
+                            self.is_over = true;
+                        }
+                    },
+                }
             }
-        }
-        Ok(Some(batch).filter(|batch| !batch.is_empty()))
-    })
+            Ok(Some(batch).filter(|batch| !batch.is_empty()))
+        })
     }
 }
