@@ -4,7 +4,7 @@ use std::fmt;
 
 use tokio_postgres::types::Type;
 
-use crate::statement::Statement;
+use crate::statement::{Kind, Statement};
 
 const INTERNAL_ERROR: &str = "XX000";
 const FEATURE_NOT_SUPPORTED: &str = "0A000";
@@ -91,8 +91,12 @@ pub fn compare(statement: &Statement, subject: &Outcome, reference: &Outcome) ->
     let codes = [subject.code(), reference.code()];
     let both_in = |classes: &[&str]| codes.iter().all(|code| code.is_some_and(|code| classes.contains(&&code[..2])));
     // SQL does not say which of two invalid values or names is reported.
-    let equivalent = codes[0] == codes[1]
-        || (statement.latitude.any_violation && (both_in(&["21", "22", "23"]) || both_in(&["42"])));
+    let both_violations = match statement.kind {
+        // One action of ALTER TABLE may be invalid while another is violated by the rows.
+        Kind::Utility => both_in(&["21", "22", "23", "42"]),
+        _ => both_in(&["21", "22", "23"]) || both_in(&["42"]),
+    };
+    let equivalent = codes[0] == codes[1] || (statement.latitude.any_violation && both_violations);
     if equivalent {
         return Verdict::Failed;
     }
@@ -163,7 +167,6 @@ impl fmt::Display for Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::statement::Kind;
 
     fn numerics(values: &[&str]) -> Outcome {
         let rows = values.iter().map(|value| vec![Some(value.to_string())]).collect();
