@@ -1,4 +1,5 @@
 //! LISTEN and NOTIFY on two nodes whose wake-ups never arrive, so that the other node finds everything by polling.
+#![expect(clippy::disallowed_methods, reason = "the tests advance the paused clock of their own runtime")]
 
 use std::time::Duration;
 

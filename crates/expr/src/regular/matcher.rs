@@ -32,7 +32,7 @@ impl<'a> Matcher<'a> {
         Ok(Matcher { regex, text, searcher, scanner, starts: None, captures: Vec::new() })
     }
 
-    pub(crate) fn is_match(mut self) -> EvalResult<bool> {
+    pub(crate) fn is_match(&mut self) -> EvalResult<bool> {
         Ok(match self.searcher {
             Some(searcher) => searcher.is_match(self.text),
             None if self.regex.root.properties.has_back_references => self.find(0)?.is_some(),
