@@ -60,7 +60,7 @@ pub fn scan<E: From<Error>>(
     Ok(rest)
 }
 
-/// [`scan`] for a caller that knows that all rows of `span` lie in `parts`, which are in key order. Also returns the runs of
+/// [`scan`] for a caller that knows that all rows of `span` are in `parts`, which are in key order. Also returns the runs of
 /// deleted keys that the scan stepped over.
 pub fn scan_parts<E: From<Error>>(
     snapshot: &dyn Snapshot,

@@ -17,7 +17,7 @@ use crate::Failure;
 /// of --config.
 #[derive(Clone, clap::Args)]
 pub struct Arguments {
-    /// Folder of this node's data; made if it is not there
+    /// Directory of this node's data; created if it does not exist
     #[arg(long, env = "CAIRN_DATA", value_name = "DIR")]
     data: Option<PathBuf>,
     /// RPC addresses of one or more nodes of the cluster to join
@@ -69,7 +69,7 @@ pub struct Arguments {
     #[arg(long, env = "CAIRN_CACHE", value_name = "SIZE", value_parser = parse_size)]
     cache: Option<u64>,
     /// With less room than this on the disk (and than a sixteenth of it) others are to lead, and new rows go only where
-    /// most replicas have room; 0: never mind [default: 256MiB]
+    /// most replicas have free space; 0 disables the check [default: 256MiB]
     #[arg(long, env = "CAIRN_DISK_RESERVE", value_name = "SIZE", value_parser = parse_reserve)]
     disk_reserve: Option<u64>,
     /// Split ranges that are larger, as in 64MiB [default: 512MiB]

@@ -5,7 +5,7 @@
 //!                      └────────failed or refused──────────────────────▲
 //! ```
 //!
-//! While it rests every call fails at once with what went wrong last, so a dead peer costs nobody a wait. The rest
+//! While it rests every call fails at once with what went wrong last, so no caller waits for a dead peer. The rest
 //! ends early when the peer connects to this node.
 //!
 //! Raft messages are queued while the link connects. They are dropped while it rests and when the peer does not keep up;

@@ -85,7 +85,7 @@ impl SearchPath {
 }
 
 impl Catalog {
-    /// Commit number of the last change in it; `None` when it is one transaction's own view, so that no plan made under it
+    /// Commit timestamp of the last change in it; `None` when it is one transaction's own view, so that no plan made under it
     /// may be kept for others.
     pub fn version(&self) -> Option<Timestamp> {
         (self.own.is_empty() && self.newer.is_empty()).then_some(self.version)

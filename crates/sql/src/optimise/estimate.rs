@@ -146,7 +146,7 @@ pub struct RangeSize {
     /// The places where reading starts, in all shards together.
     pub seeks: f64,
     pub rows: f64,
-    /// The most shards that one range lies in.
+    /// The most shards that one key range covers.
     pub shards: f64,
 }
 
@@ -191,7 +191,7 @@ fn key_count(values: &KeyMatch) -> f64 {
     }
 }
 
-/// The part of a table that lies in a range, for one combination of its values.
+/// The fraction of a table within a key range, for one combination of its values.
 fn part_per_key(range: &KeyRange) -> f64 {
     let equal = range.equal.iter().map(|part| if matches!(part, KeyMatch::Null) { NULLS } else { EQUALITY });
     let has_lower = range.bounds.iter().any(|bound| matches!(bound, KeyBound::Lower { .. } | KeyBound::Like(_)));

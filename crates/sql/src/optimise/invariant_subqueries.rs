@@ -13,7 +13,7 @@ pub fn share_invariant_subqueries(plan: &mut Plan) {
 struct Sharing {
     /// Counts down from the largest id; the binder counts up.
     next_id: usize,
-    /// The slots that are filled anew for each outer row.
+    /// The slots that get a new value for each outer row.
     varying: Vec<usize>,
     ctes: Vec<Cte>,
 }
