@@ -1,5 +1,5 @@
 //! `cairn recover`: what is left to do when a majority of the nodes is gone for good, or a part of a node's log. The
-//! steps are told in docs/operating.md, "When a majority is gone for good" and "Disks".
+//! steps are told in docs/operations/operating.md, "When a majority is gone for good" and "Disks".
 
 use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};

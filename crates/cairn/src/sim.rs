@@ -45,7 +45,7 @@ pub struct Arguments {
     /// With --seed: print what is logged, as `sim=trace,ranges=debug`, to standard error
     #[arg(long, value_name = "FILTER", requires = "seed")]
     log: Option<String>,
-    /// Take a guard of docs/sabotage.md away, and see whether it is missed
+    /// Take a guard of docs/internals/sabotage.md away, and see whether it is missed
     #[cfg(feature = "sabotage")]
     #[arg(long, value_name = "GUARD")]
     sabotage: Option<String>,

@@ -1,4 +1,4 @@
-//! A fixed-seed run of the SQL fuzzer (docs/fuzzing.md) against a real process, with the optimiser on and off.
+//! A fixed-seed run of the SQL fuzzer (docs/internals/fuzzing.md) against a real process, with the optimiser on and off.
 
 use sqlfuzz::{Options, Reference};
 

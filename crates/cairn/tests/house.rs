@@ -1,4 +1,4 @@
-//! House rules as tests; each failure says what to do. The rules themselves are told in docs/architecture.md.
+//! House rules as tests; each failure says what to do. The rules themselves are told in docs/internals/architecture.md.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -46,10 +46,10 @@ fn the_crate_graph_is_the_golden_one() {
         writeln!(graph, "{name} -> {}", if arrows.is_empty() { "nothing".to_owned() } else { arrows.join(", ") })
             .expect("writing to a string works");
     }
-    let golden = std::fs::read_to_string(top().join("docs/crate-graph.txt")).unwrap_or_default();
+    let golden = std::fs::read_to_string(top().join("docs/internals/crate-graph.txt")).unwrap_or_default();
     assert!(
         graph == golden,
-        "The arrows between crates changed. If that is meant, write why into docs/decisions/ and put this into docs/crate-graph.txt:\n\n{graph}"
+        "The arrows between crates changed. If that is meant, write why into docs/internals/decisions/ and put this into docs/internals/crate-graph.txt:\n\n{graph}"
     );
 }
 

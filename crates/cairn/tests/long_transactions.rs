@@ -1,4 +1,4 @@
-//! Transactions that are long or large: their snapshot stays, and their memory is what docs/isolation.md says.
+//! Transactions that are long or large: their snapshot stays, and their memory is what docs/guide/isolation.md says.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -89,7 +89,7 @@ fn peak<T>(node: &Node, work: impl FnOnce() -> T) -> (T, u64, u64) {
     (result, before, highest.load(Ordering::Relaxed))
 }
 
-/// MiB that a node may take beyond what it has, for one transaction of a million rows (docs/isolation.md).
+/// MiB that a node may take beyond what it has, for one transaction of a million rows (docs/guide/isolation.md).
 const BUDGET_MIB: u64 = 1_280;
 
 #[test]

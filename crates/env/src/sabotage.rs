@@ -1,6 +1,6 @@
 //! Deliberate breakages: `if env::sabotage("acknowledge_before_quorum") { … }` marks a place where one guard
 //! of the protocol can be taken away, so that the simulator can show that it finds the loss. See
-//! docs/sabotage.md for the list.
+//! docs/internals/sabotage.md for the list.
 //!
 //! Without the feature `sabotage`, which no release build has, the question is a constant `false` and the
 //! compiler removes the branch.

@@ -55,7 +55,7 @@ pub trait Environment: Send + Sync {
     fn call(&self, function: FunctionId, args: &[&Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
         let _ = (args, ctx);
         let name = functions::by_id(function).map_or("?", |entry| entry.name);
-        Err(EvalError::new("0A000", format!("function {name} is not supported")))
+        Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("function {name} is not supported")))
     }
 
     /// The OID that a name stands for in one of the reg* types; `None` where there is none. Names of
@@ -98,7 +98,7 @@ pub trait Environment: Send + Sync {
 
     /// A uniformly random number, for `random()` and `gen_random_uuid()`.
     fn random_u64(&self) -> EvalResult<u64> {
-        Err(EvalError::new("0A000", "random numbers are not available here"))
+        Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, "random numbers are not available here"))
     }
 
     /// `clock_timestamp()`: the time now, in microseconds of UTC since 2000-01-01.

@@ -12,7 +12,7 @@ impl SqlState {
     }
 
     pub fn as_str(&self) -> &str {
-        std::str::from_utf8(&self.0).unwrap_or("XX000")
+        std::str::from_utf8(&self.0).unwrap_or(sqlstate::INTERNAL_ERROR)
     }
 }
 

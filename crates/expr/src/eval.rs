@@ -191,12 +191,14 @@ fn truth(value: &Datum) -> EvalResult<Option<bool>> {
     match value {
         Datum::Bool(value) => Ok(Some(*value)),
         Datum::Null => Ok(None),
-        other => Err(EvalError::new("XX000", format!("a condition has the value {other:?}"))),
+        other => Err(EvalError::new(sqlstate::INTERNAL_ERROR, format!("a condition has the value {other:?}"))),
     }
 }
 
 fn param<'a>(index: usize, ctx: &'a EvalContext<'_>) -> EvalResult<&'a Datum> {
-    ctx.params.get(index).ok_or_else(|| EvalError::new("08P01", format!("there is no parameter ${}", index + 1)))
+    ctx.params
+        .get(index)
+        .ok_or_else(|| EvalError::new(sqlstate::PROTOCOL_VIOLATION, format!("there is no parameter ${}", index + 1)))
 }
 
 /// A row is NULL if all its fields are, and NOT NULL if none is.

@@ -37,7 +37,7 @@ impl Environment for Folding {
     fn check_cancelled(&self) -> EvalResult<()> {
         match self.checks.fetch_add(1, Ordering::Relaxed) {
             ..CHECKS_MAX => Ok(()),
-            _ => Err(EvalError::new("57014", "the expression takes too long to fold")),
+            _ => Err(EvalError::new(sqlstate::QUERY_CANCELED, "the expression takes too long to fold")),
         }
     }
 }

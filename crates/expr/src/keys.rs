@@ -123,7 +123,12 @@ fn put_marked(out: &mut Vec<u8>, value: &Datum, ty: SqlType) -> EvalResult<()> {
             let ordered = interval.comparison_micros() as u128 ^ 1 << 127;
             out.extend_from_slice(&ordered.to_be_bytes());
         }
-        _ => return Err(EvalError::new("0A000", format!("a value of type {ty} cannot be part of a key"))),
+        _ => {
+            return Err(EvalError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                format!("a value of type {ty} cannot be part of a key"),
+            ));
+        }
     }
     Ok(())
 }

@@ -69,10 +69,14 @@ pub fn is_native(function: FunctionId) -> bool {
 
 /// The rows of a call; 0A000 for functions that are not native here.
 pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
-    let entry = functions::by_id(function)
-        .ok_or_else(|| EvalError::new("42883", format!("function {} does not exist", function.0)))?;
+    let entry = functions::by_id(function).ok_or_else(|| {
+        EvalError::new(sqlstate::UNDEFINED_FUNCTION, format!("function {} does not exist", function.0))
+    })?;
     let Some(run) = BY_SOURCE.get(entry.source) else {
-        return Err(EvalError::new("0A000", format!("function {} is not supported", entry.name)));
+        return Err(EvalError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("function {} is not supported", entry.name),
+        ));
     };
     if entry.strict && args.iter().any(|arg| arg.is_null()) {
         return Ok(Box::new(std::iter::empty()));
@@ -90,7 +94,10 @@ fn table(rows: Vec<Row>) -> Rows {
 }
 
 fn wrong_argument() -> EvalError {
-    EvalError::new("XX000", "a set-returning function was given a value of another type than it was bound for")
+    EvalError::new(
+        sqlstate::INTERNAL_ERROR,
+        "a set-returning function was given a value of another type than it was bound for",
+    )
 }
 
 fn text<'a>(args: &[&'a Datum], at: usize) -> EvalResult<&'a str> {
@@ -110,7 +117,7 @@ fn integer(value: &Datum) -> EvalResult<i64> {
 }
 
 fn zero_step() -> EvalError {
-    EvalError::new("22023", "step size cannot equal zero")
+    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "step size cannot equal zero")
 }
 
 /// From `start` to `stop`; a step that would leave i64 ends the series.
@@ -143,7 +150,7 @@ fn series_numeric(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
         Some(Datum::Numeric(value)) if value.is_finite() => Ok(value.clone()),
         Some(Datum::Numeric(value)) => {
             let what = if value.is_nan() { "NaN" } else { "infinity" };
-            Err(EvalError::new("22023", format!("{name} cannot be {what}")))
+            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("{name} cannot be {what}")))
         }
         Some(_) => Err(wrong_argument()),
     };
@@ -240,12 +247,14 @@ fn json_elements_text(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
 fn not_an_object(name: &str, is_array: bool) -> EvalError {
     let what = if is_array { "an array" } else { "a scalar" };
     match name {
-        "json_object_keys" | "jsonb_object_keys" => EvalError::new("22023", format!("cannot call {name} on {what}")),
+        "json_object_keys" | "jsonb_object_keys" => {
+            EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on {what}"))
+        }
         "json_each" | "json_each_text" => EvalError::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             if is_array { "cannot deconstruct an array as an object" } else { "cannot deconstruct a scalar" },
         ),
-        _ => EvalError::new("22023", format!("cannot call {name} on a non-object")),
+        _ => EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a non-object")),
     }
 }
 
@@ -281,8 +290,10 @@ fn document<'a>(args: &[&'a Datum]) -> EvalResult<&'a Jsonb> {
 fn jsonb_list(args: &[&Datum], value: impl Fn(&Jsonb) -> Datum) -> EvalResult<Rows> {
     match document(args)? {
         Jsonb::Array(elements) => Ok(column(elements.iter().map(value).collect())),
-        Jsonb::Object(_) => Err(EvalError::new("22023", "cannot extract elements from an object")),
-        _ => Err(EvalError::new("22023", "cannot extract elements from a scalar")),
+        Jsonb::Object(_) => {
+            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot extract elements from an object"))
+        }
+        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot extract elements from a scalar")),
     }
 }
 

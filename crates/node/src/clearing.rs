@@ -19,12 +19,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catalog::{Catalog, CatalogCache, rows};
 use env::{Env, probe};
 use keyspace::{IndexId, Key, SYSTEM_RANGE, Span, TableId, Timestamp, index_span, table_span};
 use ranges::Store;
 use rpc::KvError;
 use rpc::range::{AdminReply, AdminRequest, KeyValue, RangeBody, RangeReply};
-use sql::catalog::{Catalog, CatalogCache, rows};
 use tokio::sync::watch;
 use txn::{ScanSpec, TxnClient, TxnError, TxnOptions, TxnResult, Visible};
 

@@ -8,7 +8,7 @@ use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 use rpc::KvError;
 use rpc::cluster::{ClusterReply, ClusterRequest, Duty, RangeSurvey, Wish};
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply};
-use sql::catalog::providers::Operation;
+use sql::services::providers::Operation;
 use sql::{SqlError, SqlResult};
 
 use crate::view::ClusterSight;

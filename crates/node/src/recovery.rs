@@ -1,6 +1,6 @@
 //! # A cluster that lost a majority for good goes on
 //!
-//! The steps of `cairn recover`, on stopped nodes (docs/operating.md, "When a majority is gone for good"):
+//! The steps of `cairn recover`, on stopped nodes (docs/operations/operating.md, "When a majority is gone for good"):
 //!
 //! ```text
 //!   look     on every node that is left       what it has                 ──► Report

@@ -6,11 +6,11 @@
 
 use std::sync::Arc;
 
+use catalog::Catalog;
 use env::Env;
 use keyspace::{PlacementRules, Span, TableId, Timestamp, catalog_version_key, table_span};
 use placement::Placement;
 use ranges::Store;
-use sql::catalog::Catalog;
 use tokio::sync::watch;
 use txn::{TxnClient, TxnResult};
 

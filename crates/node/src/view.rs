@@ -14,7 +14,7 @@ use rpc::cluster::{
 };
 use rpc::range::ReplicaRole;
 use rpc::{Network, Request, Response};
-use sql::catalog::providers::{ClusterView, NodeRow, Operation, PlacementRow, RangeRow, WaitRow};
+use sql::services::providers::{ClusterView, NodeRow, Operation, PlacementRow, RangeRow, WaitRow};
 use sql::{SqlError, SqlResult};
 use txn::TxnClient;
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use catalog::rows;
 use env::{Env, Knobs, Os};
 use keyspace::{Key, Span, TableId, table_span};
 use node::{Cluster, ClusterOptions, Disk, Listeners, ListenersConfig, NodeConfig};
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply};
-use sql::catalog::rows;
 use txn::{ScanSpec, TxnClient, TxnOptions, Visible};
 
 fn quick() -> Knobs {

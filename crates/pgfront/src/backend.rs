@@ -2,7 +2,7 @@
 
 use bytes::BufMut;
 use expr::SqlType;
-use sql::plan::Field;
+use planner::plan::Field;
 use sql::session::{CopyFormat, Notification, TransactionStatus};
 use sql::{SqlError, SqlFailure};
 

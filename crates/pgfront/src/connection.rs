@@ -60,7 +60,7 @@ where
     let ended = AssertUnwindSafe(connection.serve()).catch_unwind().await;
     if ended.is_err() {
         tracing::error!("a session ended by a panic");
-        let error = SqlError::new("XX000", "internal error: the session ends here")
+        let error = SqlError::new(sqlstate::INTERNAL_ERROR, "internal error: the session ends here")
             .with_hint("Please report it; the server log has the place.");
         connection.die(error).await;
     }
@@ -153,7 +153,9 @@ where
             Message::Flush => Next::Write,
             // What is left of a COPY that failed before its end.
             Message::CopyData(_) | Message::CopyDone | Message::CopyFail { .. } => Next::Go,
-            Message::Password(_) => self.end(SqlError::new("08P01", "unexpected password message")),
+            Message::Password(_) => {
+                self.end(SqlError::new(sqlstate::PROTOCOL_VIOLATION, "unexpected password message"))
+            }
             Message::FunctionCall => {
                 self.fail_and_sync(SqlError::not_supported("the fast-path function call protocol")).await
             }
@@ -206,7 +208,7 @@ where
                 self.session.close_portal(&portal);
                 let message =
                     format!("bind message has {} result formats but query has {columns} columns", result_formats.len());
-                return Err(SqlError::new("08P01", message));
+                return Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
             }
         }
         self.formats.insert(portal, Formats(result_formats));
@@ -330,6 +332,6 @@ where
     tokio::select! {
         biased;
         result = statement => result,
-        () = abandoned => Err(fatal(SqlError::new("08006", "connection to client lost"))),
+        () = abandoned => Err(fatal(SqlError::new(sqlstate::CONNECTION_FAILURE, "connection to client lost"))),
     }
 }

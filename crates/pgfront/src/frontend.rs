@@ -19,7 +19,7 @@ pub(crate) struct ProtocolViolation {
 
 impl ProtocolViolation {
     pub fn new(message: impl Into<String>) -> ProtocolViolation {
-        ProtocolViolation { state: "08P01", message: message.into() }
+        ProtocolViolation { state: sqlstate::PROTOCOL_VIOLATION, message: message.into() }
     }
 }
 
@@ -179,7 +179,10 @@ impl Body {
         };
         let text = self.0.split_to(end);
         self.0.advance(1);
-        let invalid = |error: EvalError| ProtocolViolation { state: "22021", message: error.0.message };
+        let invalid = |error: EvalError| ProtocolViolation {
+            state: sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
+            message: error.0.message,
+        };
         utf8_text(&text).map(str::to_owned).map_err(invalid)
     }
 

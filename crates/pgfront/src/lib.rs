@@ -16,7 +16,7 @@
 //!   for bytes that have arrived, never for bytes that a length field promises.
 //!
 //! The decoder of client messages is our own, because pgwire's reads past the end of a message and accepts invalid
-//! UTF-8 (docs/decisions/0002-wire-decoder.md).
+//! UTF-8 (docs/internals/decisions/0002-wire-decoder.md).
 
 // The future of a client's session holds those of everything that it may do.
 #![recursion_limit = "256"]

@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes};
 use env::BoxFuture;
 use expr::{EvalContext, Row};
-use sql::plan::Field;
+use planner::plan::Field;
 use sql::session::{CopyFormat, Mark, Notice, Output};
 use sql::{SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -64,20 +64,25 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
             match self.formats.of(position) {
                 0 => value.to_text_bytes(field.ty, ctx, out),
                 1 => value.to_binary(field.ty, ctx, out)?,
-                other => return Err(SqlError::new("22023", format!("unsupported format code: {other}"))),
+                other => {
+                    return Err(SqlError::new(
+                        sqlstate::INVALID_PARAMETER_VALUE,
+                        format!("unsupported format code: {other}"),
+                    ));
+                }
             }
             let length = (out.len() - at - 4) as i32;
             out[at..at + 4].copy_from_slice(&length.to_be_bytes());
         }
         let length = i32::try_from(out.len() - start)
-            .map_err(|_| SqlError::new("54000", "a row is larger than a message can be"))?;
+            .map_err(|_| SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "a row is larger than a message can be"))?;
         out[start..start + 4].copy_from_slice(&length.to_be_bytes());
         Ok(())
     }
 }
 
 fn client_gone(_: WireError) -> SqlError {
-    SqlError::new("08006", "connection to client lost")
+    SqlError::new(sqlstate::CONNECTION_FAILURE, "connection to client lost")
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
@@ -154,12 +159,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
                     }
                     Message::CopyFail { message } => {
                         self.copy_in = false;
-                        return Err(SqlError::new("57014", format!("COPY from stdin failed: {message}")));
+                        return Err(SqlError::new(
+                            sqlstate::QUERY_CANCELED,
+                            format!("COPY from stdin failed: {message}"),
+                        ));
                     }
                     Message::Flush | Message::Sync => {}
                     _ => {
                         self.copy_in = false;
-                        return Err(SqlError::new("08P01", "unexpected message type during COPY from stdin"));
+                        return Err(SqlError::new(
+                            sqlstate::PROTOCOL_VIOLATION,
+                            "unexpected message type during COPY from stdin",
+                        ));
                     }
                 }
             }

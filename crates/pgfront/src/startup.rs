@@ -126,7 +126,7 @@ async fn open<'f>(
     let request = StartupPacket::decode(packet)?;
     if request.major != 3 {
         return Err(SqlError::new(
-            "0A000",
+            sqlstate::FEATURE_NOT_SUPPORTED,
             format!("unsupported frontend protocol {}.{}: server supports 3.0 to 3.0", request.major, request.minor),
         ));
     }
@@ -134,13 +134,17 @@ async fn open<'f>(
         backend::negotiate_version(out, &request.protocol_options);
     }
     let server = (front.server)().ok_or_else(|| {
-        SqlError::new("57P03", "the database system is starting up")
+        SqlError::new(sqlstate::CANNOT_CONNECT_NOW, "the database system is starting up")
             .with_hint("A node accepts sessions once it has reached a quorum of its cluster.")
     })?;
     let counted = Counted::among_at_most(&front.sessions, front.limits.sessions)
-        .ok_or_else(|| SqlError::new("53300", "sorry, too many clients already"))?;
-    let user =
-        request.user.ok_or_else(|| SqlError::new("28000", "no PostgreSQL user name specified in startup packet"))?;
+        .ok_or_else(|| SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, "sorry, too many clients already"))?;
+    let user = request.user.ok_or_else(|| {
+        SqlError::new(
+            sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
+            "no PostgreSQL user name specified in startup packet",
+        )
+    })?;
     let database = request.database.filter(|name| !name.is_empty()).unwrap_or_else(|| user.clone());
     let max_connections = Some(front.limits.sessions);
     let startup = Startup { user, database, settings: request.settings, client_address, max_connections };
@@ -165,7 +169,12 @@ struct StartupPacket {
 
 impl StartupPacket {
     fn decode(packet: BytesMut) -> SqlResult<StartupPacket> {
-        let invalid = || SqlError::new("08P01", "invalid startup packet layout: expected terminator as last byte");
+        let invalid = || {
+            SqlError::new(
+                sqlstate::PROTOCOL_VIOLATION,
+                "invalid startup packet layout: expected terminator as last byte",
+            )
+        };
         let (code, mut rest) = packet.split_first_chunk::<4>().ok_or_else(invalid)?;
         let code = u32::from_be_bytes(*code);
         let mut out = StartupPacket { major: (code >> 16) as u16, minor: code as u16, ..StartupPacket::default() };
@@ -196,8 +205,12 @@ impl StartupPacket {
 /// The text up to the next NUL; `None` if there is no NUL.
 fn text(rest: &mut &[u8]) -> SqlResult<Option<String>> {
     let Some(end) = rest.iter().position(|byte| *byte == 0) else { return Ok(None) };
-    let text = std::str::from_utf8(&rest[..end])
-        .map_err(|_| SqlError::new("22021", "invalid byte sequence for encoding \"UTF8\" in startup packet"))?;
+    let text = std::str::from_utf8(&rest[..end]).map_err(|_| {
+        SqlError::new(
+            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
+            "invalid byte sequence for encoding \"UTF8\" in startup packet",
+        )
+    })?;
     *rest = &rest[end + 1..];
     Ok(Some(text.to_owned()))
 }

@@ -3,7 +3,7 @@
 //! One number, kept in the system range, says what the nodes of a cluster may write and send: a format or a message that is
 //! newer than it must not be used yet. Each build knows a few versions ([`VERSIONS`]). The cluster works at the highest one
 //! that all its members know, and the leader of the system range raises it when the last of them was upgraded. It never
-//! falls, so a build that does not know it is refused from then on (docs/decisions/0009).
+//! falls, so a build that does not know it is refused from then on (docs/internals/decisions/0009).
 
 use rpc::cluster::Versions;
 

@@ -32,7 +32,7 @@ pub struct SimOptions {
     pub wild: bool,
     /// What is recorded and judged at the end, beside what always runs; `None`: what the seed draws.
     pub workloads: Option<Vec<Kind>>,
-    /// A guard to take away (docs/sabotage.md). Only in builds with the feature `sabotage`.
+    /// A guard to take away (docs/internals/sabotage.md). Only in builds with the feature `sabotage`.
     pub sabotage: Option<&'static str>,
 }
 

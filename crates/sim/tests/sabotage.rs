@@ -1,4 +1,4 @@
-//! Applies each mutation of docs/sabotage.md in turn and tries seeds until the simulator detects it.
+//! Applies each mutation of docs/internals/sabotage.md in turn and tries seeds until the simulator detects it.
 //! Runs with `cargo test --release -p sim --features sabotage --test sabotage`; without the feature there is
 //! nothing to take away. `CAIRN_GUARDS=skip_sync,forget_votes` takes only these away.
 #![cfg(feature = "sabotage")]
@@ -13,7 +13,7 @@ use sim::{SimOptions, simulate};
 /// The most seeds tried for one mutation. Most are detected within ten; the rarest needs over a hundred.
 const TRIES: u64 = 500;
 
-/// A row of docs/sabotage.md.
+/// A row of docs/internals/sabotage.md.
 #[derive(Debug)]
 struct Row {
     guard: &'static str,
@@ -24,7 +24,7 @@ struct Row {
 }
 
 fn listed() -> Vec<Row> {
-    let text = fs::read_to_string("../../docs/sabotage.md").unwrap();
+    let text = fs::read_to_string("../../docs/internals/sabotage.md").unwrap();
     let row = |line: &str| {
         let mut cells = line.strip_prefix("| `")?.split('|').map(str::trim);
         let guard: &'static str = cells.next()?.trim_end_matches('`').to_owned().leak();

@@ -1,27 +1,14 @@
-//! # SQL
+//! Sessions and the statements that they run.
 //!
-//! ```text
-//! text ─parse→ Statement ─bind→ Plan ─optimise→ Plan ─exec→ rows
-//!                           └ catalog (a snapshot at the transaction's number)
-//! ```
-//!
-//! * [`parse`]: PostgreSQL's grammar, by recursive descent.
-//! * [`catalog`]: descriptors, the snapshot of them, DDL, pg_catalog and information_schema.
-//! * [`bind`]: names, types, conversions; makes a [`plan`] tree.
-//! * [`optimise`]: a named, ordered list of passes over plans.
-//! * [`exec`]: operators that pull batches of rows.
-//! * [`session`]: one connection: transactions, settings, prepared statements, portals.
-//!
-//! This crate knows no replicas, no RocksDB, no Raft, no sockets. Errors leave it as [`SqlError`]; below it
-//! they are typed kinds, and `error.rs` alone maps kinds to SQLSTATEs.
+//! * [`session`]: one connection: its transaction block, settings, prepared statements and portals.
+//! * [`ddl`]: statements that change the catalog.
+//! * [`system_views`]: the rows of `pg_catalog`, `information_schema` and `cairn`.
+//! * [`services`]: what the sessions of a node share.
 
-pub mod bind;
-pub mod catalog;
-mod error;
-pub mod exec;
-pub mod optimise;
-pub mod parse;
-pub mod plan;
+pub mod ddl;
+mod functions;
+pub mod services;
 pub mod session;
+pub mod system_views;
 
-pub use error::{NO_QUORUM, Retry, Severity, SqlError, SqlFailure, SqlResult};
+pub use catalog::{NO_QUORUM, Retry, Severity, SqlError, SqlFailure, SqlResult};

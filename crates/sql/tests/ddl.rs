@@ -12,20 +12,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catalog::{
+    Catalog, CatalogCache, ForeignKeyDescriptor, RelationKind, SearchPath, Table, TableDescriptor, UsedTables,
+    bootstrap, rows,
+};
 use env::BoxFuture;
 use expr::{Datum, EvalContext, Expr, Oid, Row, SqlType};
 use futures::FutureExt;
 use keyspace::{IndexId, Key};
 use parking_lot::Mutex;
-use sql::catalog::ddl::{self, DdlContext, DdlHost, IdPool};
-use sql::catalog::{
-    Catalog, CatalogCache, ForeignKeyDescriptor, RelationKind, SearchPath, Table, TableDescriptor, UsedTables,
-    bootstrap, rows,
-};
-use sql::parse::ast::{Statement, TransactionMode, Utility};
-use sql::plan::Plan;
+use planner::plan::Plan;
+use sql::ddl::{self, DdlContext, DdlHost, IdPool};
 use sql::session::Notice;
 use sql::{Retry, SqlError, SqlResult};
+use syntax::ast::{Statement, TransactionMode, Utility};
 use tokio::sync::mpsc;
 use txn::{Isolation, Savepoint, ScanSpec, Transaction, TxnClient, TxnOptions, Visible, fake};
 
@@ -182,7 +182,7 @@ impl Session {
             }
             _ => {}
         }
-        for parsed in sql::parse::parse(line)? {
+        for parsed in syntax::parse(line)? {
             match &parsed.statement {
                 Statement::Ddl(statement) => self.ddl(line, statement, out).await?,
                 Statement::Utility(utility) => self.utility(utility, out).await?,
@@ -199,7 +199,7 @@ impl Session {
         Ok(Block { txn, used, savepoints: Vec::new(), failed: false })
     }
 
-    async fn ddl(&mut self, source: &str, statement: &sql::parse::ast::Ddl, out: &mut String) -> SqlResult<()> {
+    async fn ddl(&mut self, source: &str, statement: &syntax::ast::Ddl, out: &mut String) -> SqlResult<()> {
         let in_block = self.block.is_some();
         for _ in 0..10 {
             if self.block.is_none() {
@@ -232,7 +232,7 @@ impl Session {
         Err(SqlError::new("XX000", "a statement is tried too often"))
     }
 
-    async fn statement(&mut self, source: &str, statement: &sql::parse::ast::Ddl, out: &mut String) -> SqlResult<()> {
+    async fn statement(&mut self, source: &str, statement: &syntax::ast::Ddl, out: &mut String) -> SqlResult<()> {
         let block = self.block.as_ref().expect("a statement runs in a transaction");
         loop {
             let catalog = self.node.cache.at(block.txn.stamp(), self.catalog.as_ref()).await?;
@@ -278,9 +278,9 @@ impl Session {
     async fn utility(&mut self, utility: &Utility, out: &mut String) -> SqlResult<()> {
         match utility {
             Utility::Begin { modes, .. } => {
-                let is_weak = modes.iter().any(|mode| {
-                    matches!(mode, TransactionMode::Isolation(sql::parse::ast::IsolationLevel::ReadCommitted))
-                });
+                let is_weak = modes
+                    .iter()
+                    .any(|mode| matches!(mode, TransactionMode::Isolation(syntax::ast::IsolationLevel::ReadCommitted)));
                 let isolation = if is_weak { Isolation::ReadCommitted } else { Isolation::Serializable };
                 self.block = Some(self.begin(isolation).await?);
             }
@@ -391,7 +391,7 @@ fn write_error(out: &mut String, severity: &str, error: &SqlError) {
 /// One descriptor, every part on a line of its own.
 fn describe(out: &mut String, catalog: &Catalog, table: &TableDescriptor) -> SqlResult<()> {
     let name = |id| table.column(id).map_or("?", |column| &column.name).to_owned();
-    let names = |ids: &[sql::catalog::ColumnId]| ids.iter().map(|id| name(*id)).collect::<Vec<_>>().join(", ");
+    let names = |ids: &[catalog::ColumnId]| ids.iter().map(|id| name(*id)).collect::<Vec<_>>().join(", ");
     match &table.kind {
         RelationKind::Sequence(s) => {
             let owner = s.owned_by.map(|(table, column)| {

@@ -1,9 +1,9 @@
 //! Catalog rows that a newer build has written.
 
+use catalog::rows::{descriptor_key, descriptor_span};
+use catalog::{Descriptor, DescriptorKind, TableDescriptor};
 use keyspace::encoding::put_uint;
 use keyspace::{Key, catalog_version_key};
-use sql::catalog::rows::{descriptor_key, descriptor_span};
-use sql::catalog::{Descriptor, DescriptorKind, TableDescriptor};
 use sql::session::Server;
 use txn::TxnOptions;
 

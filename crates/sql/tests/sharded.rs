@@ -8,7 +8,7 @@ use env::BoxFuture;
 use keyspace::Key;
 use proptest::prelude::*;
 use sql::SqlResult;
-use sql::catalog::providers::{ClusterView, NodeRow, RangeRow};
+use sql::services::providers::{ClusterView, NodeRow, RangeRow};
 use sql::session::Session;
 use txn::fake::Fake;
 

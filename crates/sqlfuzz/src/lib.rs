@@ -1,4 +1,4 @@
-//! A differential SQL fuzzer (docs/fuzzing.md).
+//! A differential SQL fuzzer (docs/internals/fuzzing.md).
 //!
 //! Random statements run on a Cairn server, the *subject*, and on a *reference*: PostgreSQL, or Cairn with its
 //! optimiser off. A difference is shrunk to a short script. The fuzzer is an ordinary client and shares no code with

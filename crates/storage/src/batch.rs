@@ -17,7 +17,7 @@ pub enum Operation {
         family: Family,
         key: Bytes,
     },
-    /// Every key in `start..end`. Not for spans that hold live user data (see docs/architecture.md).
+    /// Every key in `start..end`. Not for spans that hold live user data (see docs/internals/architecture.md).
     DeleteRange {
         family: Family,
         start: Bytes,

@@ -119,7 +119,7 @@ fn damage_to_what_was_synced_is_not_passed_over() {
         let Err(error) = open(folder.path()) else { panic!("{what}: it is opened as if nothing were missing") };
         assert!(matches!(&error, Error::Corrupt(_)), "{what}: {error}");
         let (text, name) = (error.to_string(), log.file_name().unwrap().to_str().unwrap());
-        assert!(text.contains(name) && text.contains("docs/operating.md"), "{what}: {text}");
+        assert!(text.contains(name) && text.contains("docs/operations/operating.md"), "{what}: {text}");
     };
     // All bytes of the first records, also those that say of what kind they are: this very bit has RocksDB read them
     // for ever.

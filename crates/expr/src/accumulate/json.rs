@@ -93,7 +93,7 @@ impl Document {
 
 fn key(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<String> {
     if value.is_null() {
-        return Err(EvalError::new("22023", "field name must not be null"));
+        return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "field name must not be null"));
     }
     key_of(value, ty, ctx)
 }

@@ -107,7 +107,7 @@ impl Accumulator {
 
     fn of(kind: AggregateKind, arguments: [SqlType; 2], result: SqlType) -> EvalResult<Accumulator> {
         let entry = functions::by_id(FunctionId(kind.0))
-            .ok_or_else(|| EvalError::new("42883", "an aggregate that does not exist"))?;
+            .ok_or_else(|| EvalError::new(sqlstate::UNDEFINED_FUNCTION, "an aggregate that does not exist"))?;
         let state = initial(entry, arguments)?;
         Ok(Accumulator { state, argument: arguments[0], result })
     }
@@ -265,7 +265,12 @@ impl Accumulator {
                 | State::Boolean { value: None, .. }
                 | State::Bits { value: None, .. },
             ) => {}
-            _ => return Err(EvalError::new("0A000", "this aggregate cannot be computed in parts")),
+            _ => {
+                return Err(EvalError::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    "this aggregate cannot be computed in parts",
+                ));
+            }
         }
         Ok(())
     }
@@ -276,9 +281,10 @@ impl Accumulator {
         Ok(match self.state {
             State::Count { rows, .. } => Datum::Int8(rows),
             State::SumInt { seen: false, .. } | State::SumFloat { sum: None } => Datum::Null,
-            State::SumInt { sum, .. } if result.oid == SqlType::INT8.oid => {
-                Datum::Int8(i64::try_from(sum).map_err(|_| EvalError::new("22003", "bigint out of range"))?)
-            }
+            State::SumInt { sum, .. } if result.oid == SqlType::INT8.oid => Datum::Int8(
+                i64::try_from(sum)
+                    .map_err(|_| EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "bigint out of range"))?,
+            ),
             State::SumInt { sum, .. } => Datum::Numeric(Numeric::from(sum)),
             State::SumFloat { sum: Some(sum) } if result.oid == SqlType::FLOAT4.oid => Datum::Float4(sum as f32),
             State::SumFloat { sum: Some(sum) } => Datum::Float8(sum),
@@ -372,7 +378,12 @@ fn initial(entry: &FunctionEntry, arguments: [SqlType; 2]) -> EvalResult<State> 
         "regr_r2" => pairs(Relation::R2),
         "regr_slope" => pairs(Relation::Slope),
         "regr_intercept" => pairs(Relation::Intercept),
-        name => return Err(EvalError::new("0A000", format!("aggregate {name}({argument}) is not supported"))),
+        name => {
+            return Err(EvalError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                format!("aggregate {name}({argument}) is not supported"),
+            ));
+        }
     })
 }
 
@@ -435,8 +446,8 @@ fn interval(value: &Datum) -> EvalResult<Interval> {
 
 /// One dimension of values; of arrays, one dimension more than they have.
 fn array(elements: Vec<Datum>, element: SqlType) -> EvalResult<Datum> {
-    let length =
-        i32::try_from(elements.len()).map_err(|_| EvalError::new("54000", "array size exceeds the maximum allowed"))?;
+    let length = i32::try_from(elements.len())
+        .map_err(|_| EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "array size exceeds the maximum allowed"))?;
     let Some(inner) = element.element() else {
         // The modifier of a record are its columns.
         let element = if element.oid == SqlType::RECORD.oid { element } else { element.base() };
@@ -446,15 +457,20 @@ fn array(elements: Vec<Datum>, element: SqlType) -> EvalResult<Datum> {
     let mut dimensions = vec![(length, 1)];
     let mut all = Vec::new();
     for (position, value) in elements.into_iter().enumerate() {
-        let Datum::Array(value) = value else { return Err(EvalError::new("22004", "cannot accumulate null arrays")) };
+        let Datum::Array(value) = value else {
+            return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "cannot accumulate null arrays"));
+        };
         if value.elements.is_empty() {
-            return Err(EvalError::new("2202E", "cannot accumulate empty arrays"));
+            return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "cannot accumulate empty arrays"));
         }
         if position == 0 {
             dimensions.extend_from_slice(&value.dimensions);
             crate::io::check_dimensions(&dimensions)?;
         } else if dimensions[1..] != value.dimensions[..] {
-            return Err(EvalError::new("2202E", "cannot accumulate arrays of different dimensionality"));
+            return Err(EvalError::new(
+                sqlstate::ARRAY_SUBSCRIPT_ERROR,
+                "cannot accumulate arrays of different dimensionality",
+            ));
         }
         all.extend(value.elements.iter().cloned());
     }
@@ -462,7 +478,7 @@ fn array(elements: Vec<Datum>, element: SqlType) -> EvalResult<Datum> {
 }
 
 fn wrong_type() -> EvalError {
-    EvalError::new("XX000", "an aggregate was given a value of another type than it was bound for")
+    EvalError::new(sqlstate::INTERNAL_ERROR, "an aggregate was given a value of another type than it was bound for")
 }
 
 #[cfg(test)]

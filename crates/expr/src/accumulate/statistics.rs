@@ -28,7 +28,7 @@ pub(super) enum Relation {
 /// 22003 if `result` is infinite although none of its `inputs` is.
 pub(super) fn check_overflow(result: f64, inputs: &[f64]) -> EvalResult<f64> {
     if result.is_infinite() && !inputs.iter().any(|input| input.is_infinite()) {
-        return Err(EvalError::new("22003", "value out of range: overflow"));
+        return Err(EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
     }
     Ok(result)
 }

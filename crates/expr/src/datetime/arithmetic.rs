@@ -108,7 +108,7 @@ pub fn timestamptz_plus_interval(utc: i64, interval: &Interval, zone: &TimeZone)
 /// Days and time, each day 24 hours.
 pub(crate) fn timestamp_minus(a: i64, b: i64) -> EvalResult<Interval> {
     if !is_finite_timestamp(a) || !is_finite_timestamp(b) {
-        return Err(EvalError::new("22008", "cannot subtract infinite timestamps"));
+        return Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "cannot subtract infinite timestamps"));
     }
     let micros = a.checked_sub(b).ok_or_else(interval_out_of_range)?;
     justify_hours(&Interval { micros, ..Interval::ZERO })
@@ -265,7 +265,7 @@ pub(crate) fn date_to_timestamp(date: i32) -> EvalResult<i64> {
         DATE_NEG_INFINITY => Ok(TIMESTAMP_NEG_INFINITY),
         _ => check_timestamp(i64::from(date).saturating_mul(DAY))
             .filter(|t| is_finite_timestamp(*t))
-            .ok_or_else(|| EvalError::new("22008", "date out of range for timestamp")),
+            .ok_or_else(|| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range for timestamp")),
     }
 }
 

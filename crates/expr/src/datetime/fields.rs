@@ -30,12 +30,18 @@ impl Source {
 
     fn unsupported(self, unit: &str) -> EvalError {
         let unit = unit.to_ascii_lowercase();
-        EvalError::new("0A000", format!("unit \"{unit}\" not supported for type {}", self.name()))
+        EvalError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("unit \"{unit}\" not supported for type {}", self.name()),
+        )
     }
 
     fn unknown(self, unit: &str) -> EvalError {
         let unit = unit.to_ascii_lowercase();
-        EvalError::new("22023", format!("unit \"{unit}\" not recognized for type {}", self.name()))
+        EvalError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("unit \"{unit}\" not recognized for type {}", self.name()),
+        )
     }
 
     fn unit(self, written: &str) -> EvalResult<Unit> {
@@ -351,15 +357,18 @@ pub(crate) fn date_bin(stride: &Interval, timestamp: i64, origin: i64) -> EvalRe
         return Ok(timestamp);
     }
     if !is_finite_timestamp(origin) {
-        return Err(EvalError::new("22008", "origin out of range"));
+        return Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "origin out of range"));
     }
     if stride.months != 0 {
-        return Err(EvalError::new("0A000", "timestamps cannot be binned into intervals containing months or years"));
+        return Err(EvalError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "timestamps cannot be binned into intervals containing months or years",
+        ));
     }
     let stride = i64::from(stride.days).checked_mul(DAY).and_then(|days| days.checked_add(stride.micros));
     let stride = stride.ok_or_else(interval_out_of_range)?;
     if stride <= 0 {
-        return Err(EvalError::new("22008", "stride must be greater than zero"));
+        return Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "stride must be greater than zero"));
     }
     let away = timestamp.checked_sub(origin).ok_or_else(interval_out_of_range)?;
     let bin = away.div_euclid(stride).checked_mul(stride).and_then(|bin| origin.checked_add(bin));

@@ -63,15 +63,15 @@ pub(crate) fn is_finite_timestamp(timestamp: i64) -> bool {
 }
 
 pub(crate) fn timestamp_out_of_range() -> EvalError {
-    EvalError::new("22008", "timestamp out of range")
+    EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "timestamp out of range")
 }
 
 pub(crate) fn date_out_of_range() -> EvalError {
-    EvalError::new("22008", "date out of range")
+    EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range")
 }
 
 pub(crate) fn interval_out_of_range() -> EvalError {
-    EvalError::new("22008", "interval out of range")
+    EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "interval out of range")
 }
 
 /// The timestamp, if it is infinite or within what PostgreSQL can hold.

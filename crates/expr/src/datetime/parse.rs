@@ -43,13 +43,24 @@ pub(super) enum Fault {
 
 impl Fault {
     pub(super) fn error(self, text: &str, type_name: &str) -> EvalError {
-        let range = || EvalError::new("22008", format!("date/time field value out of range: \"{text}\""));
+        let range = || {
+            EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date/time field value out of range: \"{text}\""))
+        };
         match self {
-            Fault::Format => EvalError::new("22007", format!("invalid input syntax for type {type_name}: \"{text}\"")),
+            Fault::Format => EvalError::new(
+                sqlstate::INVALID_DATETIME_FORMAT,
+                format!("invalid input syntax for type {type_name}: \"{text}\""),
+            ),
             Fault::Range => range(),
             Fault::MonthOrDay => range().with_hint("Perhaps you need a different \"datestyle\" setting."),
-            Fault::Zone => EvalError::new("22009", format!("time zone displacement out of range: \"{text}\"")),
-            Fault::Interval => EvalError::new("22015", format!("interval field value out of range: \"{text}\"")),
+            Fault::Zone => EvalError::new(
+                sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
+                format!("time zone displacement out of range: \"{text}\""),
+            ),
+            Fault::Interval => EvalError::new(
+                sqlstate::INTERVAL_FIELD_OVERFLOW,
+                format!("interval field value out of range: \"{text}\""),
+            ),
         }
     }
 }
@@ -320,10 +331,12 @@ impl<'a> Reader<'a> {
             self.seen = seen | self.seen & part::TIME;
             return Ok(result?);
         }
-        self.zone =
-            Some(TimeZone::find(text).ok_or_else(|| {
-                Trouble::Error(EvalError::new("22023", format!("time zone \"{text}\" not recognized")))
-            })?);
+        self.zone = Some(TimeZone::find(text).ok_or_else(|| {
+            Trouble::Error(EvalError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("time zone \"{text}\" not recognized"),
+            ))
+        })?);
         Ok(self.mark(part::ZONE)?)
     }
 
@@ -794,7 +807,7 @@ pub(crate) fn parse_date(text: &str, ctx: &EvalContext<'_>) -> EvalResult<i32> {
         return Ok(days);
     }
     let moment = read(text, ctx, false).and_then(|(_, moment)| Ok(moment?)).map_err(|t| t.error(text, "date"))?;
-    let out_of_range = || EvalError::new("22008", format!("date out of range: \"{text}\""));
+    let out_of_range = || EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date out of range: \"{text}\""));
     match moment {
         Moment::Infinity => Ok(DATE_INFINITY),
         Moment::NegInfinity => Ok(DATE_NEG_INFINITY),
@@ -847,7 +860,7 @@ pub(crate) fn parse_timestamptz(text: &str, typmod: i32, ctx: &EvalContext<'_>) 
 }
 
 fn out_of_range(text: &str) -> EvalError {
-    EvalError::new("22008", format!("timestamp out of range: \"{text}\""))
+    EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("timestamp out of range: \"{text}\""))
 }
 
 fn whole_timestamp(moment: &Moment) -> Option<i64> {

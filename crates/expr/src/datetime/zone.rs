@@ -60,7 +60,9 @@ impl TimeZone {
 
     /// A name of the database (in letters of any size), an offset in hours, or a POSIX rule. 22023 else.
     pub fn named(name: &str) -> EvalResult<TimeZone> {
-        TimeZone::find(name).ok_or_else(|| EvalError::new("22023", format!("time zone \"{name}\" not recognized")))
+        TimeZone::find(name).ok_or_else(|| {
+            EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("time zone \"{name}\" not recognized"))
+        })
     }
 
     pub(crate) fn find(name: &str) -> Option<TimeZone> {
@@ -102,7 +104,12 @@ impl TimeZone {
 
     /// What `SET TIME ZONE` takes: a name, or a number of hours east of UTC.
     pub fn from_setting(value: &str) -> EvalResult<TimeZone> {
-        let invalid = || EvalError::new("22023", format!("invalid value for parameter \"TimeZone\": \"{value}\""));
+        let invalid = || {
+            EvalError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("invalid value for parameter \"TimeZone\": \"{value}\""),
+            )
+        };
         match value.trim().parse::<f64>() {
             Ok(hours) if hours.abs() <= 168.0 => Ok(TimeZone::fixed((hours * 3600.0) as i32)),
             _ => TimeZone::find(value).ok_or_else(invalid),

@@ -139,14 +139,17 @@ fn invalid_utf8(rest: &[u8]) -> EvalError {
 }
 
 fn invalid_bytes(encoding: Encoding, bytes: &[u8]) -> EvalError {
-    EvalError::new("22021", format!("invalid byte sequence for encoding \"{}\": {}", encoding.name(), hex(bytes)))
+    EvalError::new(
+        sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
+        format!("invalid byte sequence for encoding \"{}\": {}", encoding.name(), hex(bytes)),
+    )
 }
 
 fn untranslatable(bytes: &[u8], from: Encoding, to: Encoding) -> EvalError {
     let (bytes, from, to) = (hex(bytes), from.name(), to.name());
     let message =
         format!("character with byte sequence {bytes} in encoding \"{from}\" has no equivalent in encoding \"{to}\"");
-    EvalError::new("22P05", message)
+    EvalError::new(sqlstate::UNTRANSLATABLE_CHARACTER, message)
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -108,7 +108,9 @@ impl Encoding {
     pub fn converter(self) -> EvalResult<Converter> {
         if matches!(self.conversion(), Unsupported) {
             let message = format!("conversion to and from encoding \"{}\" is not supported", self.name());
-            return Err(EvalError::new("0A000", message).with_hint("Convert the data to UTF8 first."));
+            return Err(
+                EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Convert the data to UTF8 first.")
+            );
         }
         Ok(Converter(self))
     }

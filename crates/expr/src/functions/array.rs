@@ -37,7 +37,7 @@ fn same(a: &Datum, b: &Datum, element: SqlType) -> bool {
 fn one_dimension(array: &ArrayValue, doing: &str) -> EvalResult<()> {
     if array.dimensions.len() > 1 {
         return Err(EvalError::new(
-            "0A000",
+            sqlstate::FEATURE_NOT_SUPPORTED,
             format!(
                 "{doing} elements {} multidimensional arrays is not supported",
                 if doing == "searching for" { "in" } else { "from" }
@@ -67,7 +67,8 @@ const ELEMENTS: Table = &[
         if wanted.is_null() && !array.elements.iter().any(Datum::is_null) {
             return Ok(Datum::Null);
         }
-        let start = start.ok_or_else(|| EvalError::new("22004", "initial position must not be null"))?;
+        let start = start
+            .ok_or_else(|| EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "initial position must not be null"))?;
         positions(array, wanted, Some(start)).next()
     }),
     scalar!("array_positions", |array: Option<&ArrayValue>, wanted: &Datum| {
@@ -89,7 +90,10 @@ const ELEMENTS: Table = &[
     scalar!("trim_array", |array: &ArrayValue, count: i32| {
         let length = array.dimensions.first().map_or(0, |(length, _)| *length);
         if !(0..=length).contains(&count) {
-            return Err(EvalError::new("2202E", format!("number of elements to trim must be between 0 and {length}")));
+            return Err(EvalError::new(
+                sqlstate::ARRAY_SUBSCRIPT_ERROR,
+                format!("number of elements to trim must be between 0 and {length}"),
+            ));
         }
         let kept = length - count;
         let width = array.elements.len() / (length.max(1) as usize);
@@ -102,10 +106,10 @@ const ELEMENTS: Table = &[
     }),
     scalar!("width_bucket_array", |operand: &Datum, thresholds: &ArrayValue| {
         if thresholds.dimensions.len() > 1 {
-            return Err(EvalError::new("2202E", "thresholds must be one-dimensional array"));
+            return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "thresholds must be one-dimensional array"));
         }
         if thresholds.elements.iter().any(Datum::is_null) {
-            return Err(EvalError::new("22004", "thresholds array must not contain NULLs"));
+            return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "thresholds array must not contain NULLs"));
         }
         thresholds.elements.partition_point(|t| compare(t, operand, thresholds.element).is_le()) as i32
     }),
@@ -126,7 +130,7 @@ const BUILD: Table = &[
     scalar!("array_cat", |a: &Datum, b: &Datum| concatenate(a, b)),
     scalar!("array_fill", |call; value: &Datum, lengths: Option<&ArrayValue>| fill(call, value, lengths, None)),
     scalar!("array_fill_with_lower_bounds", |call; value: &Datum, lengths: Option<&ArrayValue>, lowers: Option<&ArrayValue>| {
-        let lowers = lowers.ok_or_else(|| EvalError::new("22004", "dimension array or low bound array cannot be null"))?;
+        let lowers = lowers.ok_or_else(|| EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "dimension array or low bound array cannot be null"))?;
         fill(call, value, lengths, Some(lowers))
     }),
 ];
@@ -143,7 +147,7 @@ fn extend(call: &Call<'_>, array: Option<&ArrayValue>, value: &Datum, in_front: 
             check_dimensions(&[(length + 1, *lower)])?;
             *lower
         }
-        _ => return Err(EvalError::new("22000", "argument must be empty or one-dimensional array")),
+        _ => return Err(EvalError::new(sqlstate::DATA_EXCEPTION, "argument must be empty or one-dimensional array")),
     };
     let mut all = Vec::with_capacity(elements.len() + 1);
     if in_front {
@@ -168,8 +172,9 @@ fn concatenate(a: &Datum, b: &Datum) -> EvalResult<Datum> {
     if b.elements.is_empty() {
         return Ok(Datum::Array(a.clone()));
     }
-    let incompatible =
-        |detail: String| EvalError::new("2202E", "cannot concatenate incompatible arrays").with_detail(detail);
+    let incompatible = |detail: String| {
+        EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "cannot concatenate incompatible arrays").with_detail(detail)
+    };
     let differing =
         || incompatible("Arrays with differing dimensions are not compatible for concatenation.".to_owned());
     let (da, db) = (&a.dimensions[..], &b.dimensions[..]);
@@ -198,16 +203,17 @@ fn fill(
     lengths: Option<&ArrayValue>,
     lowers: Option<&ArrayValue>,
 ) -> EvalResult<Datum> {
-    let lengths =
-        lengths.ok_or_else(|| EvalError::new("22004", "dimension array or low bound array cannot be null"))?;
+    let lengths = lengths.ok_or_else(|| {
+        EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "dimension array or low bound array cannot be null")
+    })?;
     let numbers = |array: &ArrayValue| -> EvalResult<Vec<i32>> {
         if array.dimensions.len() > 1 {
-            return Err(EvalError::new("2202E", "wrong number of array subscripts")
+            return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts")
                 .with_detail("Dimension array must be one dimensional."));
         }
         let number = |element: &Datum| match element {
             Datum::Int4(number) => Ok(*number),
-            _ => Err(EvalError::new("22004", "dimension values cannot be null")),
+            _ => Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "dimension values cannot be null")),
         };
         array.elements.iter().map(number).collect()
     };
@@ -221,7 +227,7 @@ fn fill(
         None => vec![1; lengths.len()],
     };
     if lowers.len() != lengths.len() {
-        return Err(EvalError::new("2202E", "wrong number of array subscripts")
+        return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts")
             .with_detail("Low bound array has different size than dimensions array."));
     }
     let total = lengths.iter().try_fold(1_usize, |total, length| total.checked_mul(usize::try_from(*length).ok()?));
@@ -316,8 +322,12 @@ pub(crate) fn split(text: &str, separator: Option<&str>, null: Option<&str>) -> 
 
 /// Puts arrays of one shape together into one with a dimension more.
 pub fn nest_arrays(element: SqlType, values: Vec<Datum>) -> EvalResult<Datum> {
-    let mismatch =
-        || EvalError::new("2202E", "multidimensional arrays must have array expressions with matching dimensions");
+    let mismatch = || {
+        EvalError::new(
+            sqlstate::ARRAY_SUBSCRIPT_ERROR,
+            "multidimensional arrays must have array expressions with matching dimensions",
+        )
+    };
     let mut inner: Option<Vec<(i32, i32)>> = None;
     let (mut elements, mut count, given) = (Vec::new(), 0, values.len());
     for value in values {

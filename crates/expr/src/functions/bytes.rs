@@ -33,7 +33,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("byteaSetBit", |bytes: &[u8], at: i64, value: i32| {
         let (byte, bit) = bit_at(bytes, at)?;
         if !(0..=1).contains(&value) {
-            return Err(EvalError::new("22023", "new bit must be 0 or 1"));
+            return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "new bit must be 0 or 1"));
         }
         let mut out = bytes.to_vec();
         out[byte] = out[byte] & !(1 << bit) | (value as u8) << bit;
@@ -52,7 +52,8 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 
 fn convert(bytes: &[u8], from: &str, to: &str) -> EvalResult<Vec<u8>> {
     let converter = |name: &str, side: &str| {
-        let invalid = || EvalError::new("22023", format!("invalid {side} encoding name \"{name}\""));
+        let invalid =
+            || EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid {side} encoding name \"{name}\""));
         Encoding::named(name).ok_or_else(invalid)?.converter()
     };
     let (from, to) = (converter(from, "source")?, converter(to, "destination")?);
@@ -65,7 +66,9 @@ fn convert(bytes: &[u8], from: &str, to: &str) -> EvalResult<Vec<u8>> {
 fn substring(bytes: &[u8], start: i32, len: Option<i32>) -> EvalResult<&[u8]> {
     let start = i64::from(start);
     let end = match len {
-        Some(len) if len < 0 => return Err(EvalError::new("22011", "negative substring length not allowed")),
+        Some(len) if len < 0 => {
+            return Err(EvalError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
+        }
         Some(len) => start + i64::from(len),
         None => i64::MAX,
     };
@@ -76,7 +79,7 @@ fn substring(bytes: &[u8], start: i32, len: Option<i32>) -> EvalResult<&[u8]> {
 
 fn overlay(bytes: &[u8], new: &[u8], start: i32, len: i32) -> EvalResult<Vec<u8>> {
     if start <= 0 {
-        return Err(EvalError::new("22011", "negative substring length not allowed"));
+        return Err(EvalError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
     }
     let behind = start.checked_add(len).ok_or_else(|| crate::numeric::out_of_range("integer"))?;
     Ok([substring(bytes, 1, Some(start - 1))?, new, substring(bytes, behind, None)?].concat())
@@ -105,7 +108,7 @@ fn trim(bytes: &[u8], set: &[u8], left: bool, right: bool) -> Vec<u8> {
 }
 
 fn out_of_bounds(at: i64, last: i64) -> EvalError {
-    EvalError::new("2202E", format!("index {at} out of valid range, 0..{last}"))
+    EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, format!("index {at} out of valid range, 0..{last}"))
 }
 
 fn byte_at(bytes: &[u8], at: i64) -> EvalResult<usize> {
@@ -119,7 +122,7 @@ fn bit_at(bytes: &[u8], at: i64) -> EvalResult<(usize, u32)> {
 }
 
 fn unknown_encoding(format: &str) -> EvalError {
-    EvalError::new("22023", format!("unrecognized encoding: \"{format}\""))
+    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized encoding: \"{format}\""))
 }
 
 fn encode(bytes: &[u8], format: &str) -> EvalResult<String> {
@@ -149,7 +152,7 @@ fn decode(text: &str, format: &str) -> EvalResult<Vec<u8>> {
 fn decode_escape(text: &str) -> EvalResult<Vec<u8>> {
     // The input form of bytea, in which a leading `\x` has no other meaning.
     match text.strip_prefix("\\x") {
-        Some(_) => Err(EvalError::new("22P02", "invalid input syntax for type bytea")),
+        Some(_) => Err(EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type bytea")),
         None => parse_bytea(text),
     }
 }
@@ -172,7 +175,7 @@ fn encode_base64(out: &mut String, bytes: &[u8]) {
 
 fn decode_base64(text: &str) -> EvalResult<Vec<u8>> {
     let invalid_end = || {
-        EvalError::new("22023", "invalid base64 end sequence")
+        EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid base64 end sequence")
             .with_hint("Input data is missing padding, is truncated, or is otherwise corrupted.")
     };
     let mut out = Vec::with_capacity(text.len() / 4 * 3);
@@ -183,14 +186,22 @@ fn decode_base64(text: &str) -> EvalResult<Vec<u8>> {
                 padding += 1;
                 0
             }
-            '=' => return Err(EvalError::new("22023", "unexpected \"=\" while decoding base64 sequence")),
+            '=' => {
+                return Err(EvalError::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    "unexpected \"=\" while decoding base64 sequence",
+                ));
+            }
             _ if padding > 0 => return Err(invalid_end()),
             _ => u8::try_from(c)
                 .ok()
                 .and_then(|c| BASE64.iter().position(|have| *have == c))
                 .map(|at| at as u32)
                 .ok_or_else(|| {
-                    EvalError::new("22023", format!("invalid symbol \"{c}\" found while decoding base64 sequence"))
+                    EvalError::new(
+                        sqlstate::INVALID_PARAMETER_VALUE,
+                        format!("invalid symbol \"{c}\" found while decoding base64 sequence"),
+                    )
                 })?,
         };
         bits = bits << 6 | value;

@@ -102,7 +102,7 @@ fn elements(value: &Datum, from: SqlType, to: SqlType, explicit: bool, ctx: &Eva
 }
 
 fn no_such_cast(from: SqlType, to: SqlType) -> EvalError {
-    EvalError::new("42846", format!("cannot cast type {} to {}", from.base(), to.base()))
+    EvalError::new(sqlstate::CANNOT_COERCE, format!("cannot cast type {} to {}", from.base(), to.base()))
 }
 
 fn int_of(value: &Datum) -> Option<i64> {
@@ -246,10 +246,10 @@ fn to_int(value: &Datum, name: &str, low: f64, high: f64) -> EvalResult<i64> {
 fn narrow(value: f64) -> EvalResult<f32> {
     let single = value as f32;
     if single.is_infinite() && value.is_finite() {
-        return Err(EvalError::new("22003", "value out of range: overflow"));
+        return Err(EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
     }
     if single == 0.0 && value != 0.0 {
-        return Err(EvalError::new("22003", "value out of range: underflow"));
+        return Err(EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: underflow"));
     }
     Ok(single)
 }
@@ -313,7 +313,7 @@ fn from_jsonb(document: &Jsonb, to: SqlType) -> EvalResult<Datum> {
             Jsonb::Number(_) => "numeric",
             other => other.type_name(),
         };
-        EvalError::new("22023", format!("cannot cast jsonb {found} to type {to}"))
+        EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot cast jsonb {found} to type {to}"))
     };
     Ok(match (document, to) {
         (Jsonb::Bool(value), SqlType::BOOL) => Datum::Bool(*value),

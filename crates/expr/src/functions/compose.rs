@@ -90,7 +90,7 @@ enum Width {
 }
 
 fn too_few() -> EvalError {
-    EvalError::new("22023", "too few arguments for format()")
+    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "too few arguments for format()")
 }
 
 fn format(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
@@ -137,7 +137,10 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
         let text = match directive.kind {
             's' => value.text_form(ty, call.ctx),
             'I' if value.is_null() => {
-                return Err(EvalError::new("22004", "null values cannot be formatted as an SQL identifier"));
+                return Err(EvalError::new(
+                    sqlstate::NULL_VALUE_NOT_ALLOWED,
+                    "null values cannot be formatted as an SQL identifier",
+                ));
             }
             'I' => call.ctx.environment.quote_identifier(&value.text_form(ty, call.ctx)),
             _ if value.is_null() => "NULL".to_owned(),
@@ -156,20 +159,28 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
 
 /// Behind the `%`.
 fn directive(text: &str) -> EvalResult<(Directive, &str)> {
-    let unterminated =
-        || EvalError::new("22023", "unterminated format() type specifier").with_hint("For a single \"%\" use \"%%\".");
+    let unterminated = || {
+        EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "unterminated format() type specifier")
+            .with_hint("For a single \"%\" use \"%%\".")
+    };
     let number = |text: &str| -> EvalResult<Option<(usize, usize)>> {
         let len = text.bytes().take_while(u8::is_ascii_digit).count();
         if len == 0 {
             return Ok(None);
         }
         let value = text[..len].parse().ok().filter(|n| *n <= i32::MAX as usize);
-        Ok(Some((value.ok_or_else(|| EvalError::new("22003", "number is out of range"))?, len)))
+        Ok(Some((
+            value.ok_or_else(|| EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "number is out of range"))?,
+            len,
+        )))
     };
     let mut rest = text;
     let mut found = Directive { position: None, left: false, width: None, kind: ' ' };
     let numbered = |position: usize| match position {
-        0 => Err(EvalError::new("22023", "format specifies argument 0, but arguments are numbered from 1")),
+        0 => Err(EvalError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "format specifies argument 0, but arguments are numbered from 1",
+        )),
         n => Ok(n),
     };
     if let Some((value, len)) = number(rest)? {
@@ -193,7 +204,12 @@ fn directive(text: &str) -> EvalResult<(Directive, &str)> {
                     rest = &rest[len + 1..];
                     Width::Arg(Some(numbered(value)?))
                 }
-                Some(_) => return Err(EvalError::new("22023", "width argument position must be ended by \"$\"")),
+                Some(_) => {
+                    return Err(EvalError::new(
+                        sqlstate::INVALID_PARAMETER_VALUE,
+                        "width argument position must be ended by \"$\"",
+                    ));
+                }
                 None => Width::Arg(None),
             });
         } else if let Some((value, len)) = number(rest)? {
@@ -204,7 +220,9 @@ fn directive(text: &str) -> EvalResult<(Directive, &str)> {
     found.kind = rest.chars().next().ok_or_else(unterminated)?;
     if !matches!(found.kind, 's' | 'I' | 'L') {
         let message = format!("unrecognized format() type specifier \"{}\"", found.kind);
-        return Err(EvalError::new("22023", message).with_hint("For a single \"%\" use \"%%\"."));
+        return Err(
+            EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint("For a single \"%\" use \"%%\".")
+        );
     }
     Ok((found, &rest[1..]))
 }
@@ -215,7 +233,8 @@ fn parse_ident(args: &[&Datum]) -> EvalResult<Datum> {
         return Ok(Datum::Null);
     };
     let invalid = |detail: Option<String>| {
-        let error = EvalError::new("22023", format!("string is not a valid identifier: \"{name}\""));
+        let error =
+            EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("string is not a valid identifier: \"{name}\""));
         detail.map_or_else(|| error.clone(), |detail| error.clone().with_detail(detail))
     };
     let (mut parts, mut rest) = (Vec::new(), name.trim_start());

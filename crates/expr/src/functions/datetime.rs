@@ -24,7 +24,7 @@ const DATES: Table = &[
     }),
     scalar!("date_mi", |a: Date, b: Date| {
         if !is_finite_date(a.0) || !is_finite_date(b.0) {
-            return Err(EvalError::new("22008", "cannot subtract infinite dates"));
+            return Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "cannot subtract infinite dates"));
         }
         a.0 - b.0
     }),
@@ -126,7 +126,7 @@ fn today(ctx: &EvalContext<'_>) -> EvalResult<i64> {
 
 fn from_unix(seconds: f64) -> EvalResult<i64> {
     if seconds.is_nan() {
-        return Err(EvalError::new("22008", "timestamp cannot be NaN"));
+        return Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "timestamp cannot be NaN"));
     }
     if seconds.is_infinite() {
         return Ok(if seconds > 0.0 { TIMESTAMP_INFINITY } else { TIMESTAMP_NEG_INFINITY });
@@ -134,7 +134,7 @@ fn from_unix(seconds: f64) -> EvalResult<i64> {
     let out_of_range = || {
         let mut shown = String::new();
         crate::io::write_general(&mut shown, seconds, 6);
-        EvalError::new("22008", format!("timestamp out of range: \"{shown}\""))
+        EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("timestamp out of range: \"{shown}\""))
     };
     let micros = ((seconds - UNIX_EPOCH_SECONDS as f64) * SECOND as f64).round_ties_even();
     if !(TIMESTAMP_MIN as f64..TIMESTAMP_END as f64).contains(&micros) {
@@ -156,7 +156,10 @@ fn interval_zone(i: &Interval, ctx: &EvalContext<'_>) -> EvalResult<TimeZone> {
     if i.months != 0 || i.days != 0 {
         let mut shown = String::new();
         write_interval(&mut shown, i, ctx.settings.interval_style);
-        return Err(EvalError::new("22023", format!("interval time zone \"{shown}\" must not include months or days")));
+        return Err(EvalError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("interval time zone \"{shown}\" must not include months or days"),
+        ));
     }
     Ok(TimeZone::fixed((i.micros / SECOND) as i32))
 }
@@ -244,7 +247,7 @@ fn shown_date(year: i32, month: i32, day: i32) -> String {
 
 /// The days of a date that there is, within what Julian days can count; `shown` is what messages call it.
 fn date_days(year: i32, month: i32, day: i32, shown: impl Fn() -> String) -> EvalResult<i64> {
-    let wrong = |what: &str| EvalError::new("22008", format!("{what}: {}", shown()));
+    let wrong = |what: &str| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("{what}: {}", shown()));
     let civil = if year == 0 || year == i32::MIN { None } else { civil_date(year, month, day) };
     let days = civil.ok_or_else(|| wrong("date field value out of range"))?.days();
     let valid = days >= i64::from(DATE_MIN) && days < i64::from(DATE_END);
@@ -265,7 +268,10 @@ fn make_time(hour: i32, minute: i32, second: f64) -> EvalResult<i64> {
     if !valid || time > DAY {
         let mut shown = String::new();
         crate::io::write_general(&mut shown, second, 6);
-        return Err(EvalError::new("22008", format!("time field value out of range: {hour}:{minute:02}:{shown:0>2}")));
+        return Err(EvalError::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            format!("time field value out of range: {hour}:{minute:02}:{shown:0>2}"),
+        ));
     }
     Ok(time)
 }
@@ -276,7 +282,10 @@ fn make_timestamp(year: i32, month: i32, day: i32, hour: i32, minute: i32, secon
     let moment = days.checked_mul(DAY).and_then(|days| days.checked_add(time)).and_then(check_timestamp);
     moment.ok_or_else(|| {
         let shown = shown_date(year, month, day);
-        EvalError::new("22008", format!("timestamp out of range: {shown} {hour}:{minute:02}:{second}"))
+        EvalError::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            format!("timestamp out of range: {shown} {hour}:{minute:02}:{second}"),
+        )
     })
 }
 
@@ -318,7 +327,7 @@ fn zone_or_offset(name: &str) -> EvalResult<TimeZone> {
         Some(offset) => Ok(TimeZone::fixed(offset)),
         None if name.starts_with(|c: char| c.is_ascii_digit()) => {
             let message = format!("invalid input syntax for type numeric time zone: \"{name}\"");
-            Err(EvalError::new("22023", message)
+            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
                 .with_hint("Numeric time zones must have \"-\" or \"+\" as first character."))
         }
         None => zone(name),

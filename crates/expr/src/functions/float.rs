@@ -5,15 +5,15 @@ use crate::numeric::division_by_zero;
 use crate::{EvalError, EvalResult};
 
 fn overflow() -> EvalError {
-    EvalError::new("22003", "value out of range: overflow")
+    EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow")
 }
 
 fn underflow() -> EvalError {
-    EvalError::new("22003", "value out of range: underflow")
+    EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: underflow")
 }
 
 fn out_of_range() -> EvalError {
-    EvalError::new("22003", "input is out of range")
+    EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "input is out of range")
 }
 
 /// An infinite result of finite operands is an overflow.
@@ -100,10 +100,16 @@ fn power(a: f64, b: f64) -> EvalResult<f64> {
         return Ok(if a == 1.0 { 1.0 } else { f64::NAN });
     }
     if a == 0.0 && b < 0.0 {
-        return Err(EvalError::new("2201F", "zero raised to a negative power is undefined"));
+        return Err(EvalError::new(
+            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
+            "zero raised to a negative power is undefined",
+        ));
     }
     if a < 0.0 && b.floor() != b {
-        return Err(EvalError::new("2201F", "a negative number raised to a non-integer power yields a complex result"));
+        return Err(EvalError::new(
+            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
+            "a negative number raised to a non-integer power yields a complex result",
+        ));
     }
     let result = a.powf(b);
     if result == 0.0 && a != 0.0 && a.is_finite() && b.is_finite() {
@@ -122,16 +128,26 @@ fn exp(a: f64) -> EvalResult<f64> {
 
 fn logarithm(a: f64, log: impl Fn(f64) -> f64) -> EvalResult<f64> {
     if a == 0.0 {
-        return Err(EvalError::new("2201E", "cannot take logarithm of zero"));
+        return Err(EvalError::new(sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM, "cannot take logarithm of zero"));
     }
     if a < 0.0 {
-        return Err(EvalError::new("2201E", "cannot take logarithm of a negative number"));
+        return Err(EvalError::new(
+            sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM,
+            "cannot take logarithm of a negative number",
+        ));
     }
     Ok(log(a))
 }
 
 fn sqrt(a: f64) -> EvalResult<f64> {
-    if a < 0.0 { Err(EvalError::new("2201F", "cannot take square root of a negative number")) } else { Ok(a.sqrt()) }
+    if a < 0.0 {
+        Err(EvalError::new(
+            sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
+            "cannot take square root of a negative number",
+        ))
+    } else {
+        Ok(a.sqrt())
+    }
 }
 
 /// A function of an angle, which has no value at infinity.
@@ -317,7 +333,7 @@ fn atan_degrees(a: f64) -> f64 {
 }
 
 fn width_bucket(a: f64, low: f64, high: f64, count: i32) -> EvalResult<i32> {
-    let argument = |message: &str| EvalError::new("2201G", message);
+    let argument = |message: &str| EvalError::new(sqlstate::INVALID_ARGUMENT_FOR_WIDTH_BUCKET_FUNCTION, message);
     if count <= 0 {
         return Err(argument("count must be greater than zero"));
     }

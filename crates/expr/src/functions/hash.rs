@@ -43,8 +43,15 @@ fn algorithm(name: &str) -> EvalResult<Algorithm> {
         "sha256" => Algorithm::Sha256,
         "sha384" => Algorithm::Sha384,
         "sha512" => Algorithm::Sha512,
-        "sha1" => return Err(EvalError::new("0A000", "hash algorithm \"sha1\" is not supported")),
-        _ => return Err(EvalError::new("22023", format!("Cannot use \"{name}\": No such hash algorithm"))),
+        "sha1" => {
+            return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, "hash algorithm \"sha1\" is not supported"));
+        }
+        _ => {
+            return Err(EvalError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("Cannot use \"{name}\": No such hash algorithm"),
+            ));
+        }
     })
 }
 
@@ -75,7 +82,7 @@ impl Algorithm {
 
 fn random_bytes(count: i32, ctx: &EvalContext<'_>) -> EvalResult<Vec<u8>> {
     if !(1..=1024).contains(&count) {
-        return Err(EvalError::new("39000", "Length not in range"));
+        return Err(EvalError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, "Length not in range"));
     }
     let mut out = Vec::with_capacity(count as usize + 8);
     while out.len() < count as usize {

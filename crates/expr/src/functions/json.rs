@@ -51,8 +51,9 @@ const TEXT_STEPS: Table = &[
     scalar!("json_typeof", |json: &str| parse(json)?.type_name()),
     scalar!("json_array_length", |json: &str| match parse(json)?.kind {
         NodeKind::Array(elements) => Ok(elements.len() as i32),
-        NodeKind::Object(_) => Err(EvalError::new("22023", "cannot get array length of a non-array")),
-        _ => Err(EvalError::new("22023", "cannot get array length of a scalar")),
+        NodeKind::Object(_) =>
+            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a non-array")),
+        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a scalar")),
     }),
 ];
 
@@ -72,8 +73,9 @@ const STEPS: Table = &[
     scalar!("jsonb_typeof", |json: &Jsonb| json.type_name()),
     scalar!("jsonb_array_length", |json: &Jsonb| match json {
         Jsonb::Array(elements) => Ok(elements.len() as i32),
-        Jsonb::Object(_) => Err(EvalError::new("22023", "cannot get array length of a non-array")),
-        _ => Err(EvalError::new("22023", "cannot get array length of a scalar")),
+        Jsonb::Object(_) =>
+            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a non-array")),
+        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a scalar")),
     }),
 ];
 
@@ -146,7 +148,9 @@ const QUESTIONS: Table = &[
 pub(crate) fn elements_of<'n, 'a>(node: &'n Node<'a>, name: &str) -> EvalResult<&'n [Node<'a>]> {
     match &node.kind {
         NodeKind::Array(elements) => Ok(elements),
-        NodeKind::Object(_) => Err(EvalError::new("22023", format!("cannot call {name} on a non-array"))),
-        _ => Err(EvalError::new("22023", format!("cannot call {name} on a scalar"))),
+        NodeKind::Object(_) => {
+            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a non-array")))
+        }
+        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a scalar"))),
     }
 }

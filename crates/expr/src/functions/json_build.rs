@@ -194,14 +194,14 @@ pub(crate) fn key_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalR
 }
 
 fn not_a_key() -> EvalError {
-    EvalError::new("22023", "key value must be scalar, not array, composite, or json")
+    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "key value must be scalar, not array, composite, or json")
 }
 
 fn even(args: &[&Datum], name: &str) -> EvalResult<()> {
     if args.len().is_multiple_of(2) {
         return Ok(());
     }
-    Err(EvalError::new("22023", "argument list must have even number of elements")
+    Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "argument list must have even number of elements")
         .with_hint(format!("The arguments of {name}() must consist of alternating keys and values.")))
 }
 
@@ -212,8 +212,11 @@ fn build_object_text(call: &Call<'_>, args: &[&Datum]) -> EvalResult<String> {
         let at = number * 2;
         out.push_str(if number > 0 { ", " } else { "" });
         if pair[0].is_null() {
-            return Err(EvalError::new("22023", format!("argument {} cannot be null", at + 1))
-                .with_hint("Object keys should be text."));
+            return Err(EvalError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("argument {} cannot be null", at + 1),
+            )
+            .with_hint("Object keys should be text."));
         }
         // Writing to a string cannot fail.
         let _ = escape_into(&mut out, &key_of(pair[0], call.arg_type(at), call.ctx)?);
@@ -229,7 +232,10 @@ fn build_object(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Jsonb> {
     let pair = |(number, pair): (usize, &[&Datum])| {
         let at = number * 2;
         if pair[0].is_null() {
-            return Err(EvalError::new("22023", format!("argument {}: key must not be null", at + 1)));
+            return Err(EvalError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("argument {}: key must not be null", at + 1),
+            ));
         }
         let key = key_of(pair[0], call.arg_type(at), call.ctx)?;
         Ok((Arc::from(key), jsonb_of(pair[1], call.arg_type(at + 1), call.ctx)?))
@@ -240,7 +246,9 @@ fn build_object(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Jsonb> {
 type Pairs = Vec<(Arc<str>, Option<Arc<str>>)>;
 
 fn pair(key: &Datum, value: &Datum) -> EvalResult<(Arc<str>, Option<Arc<str>>)> {
-    let Datum::Text(key) = key else { return Err(EvalError::new("22004", "null value not allowed for object key")) };
+    let Datum::Text(key) = key else {
+        return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null value not allowed for object key"));
+    };
     let value = if let Datum::Text(value) = value { Some(value.clone()) } else { None };
     Ok((key.clone(), value))
 }
@@ -250,21 +258,21 @@ fn pairs_of_list(list: &ArrayValue) -> EvalResult<Pairs> {
     match list.dimensions[..] {
         [] => return Ok(Vec::new()),
         [(length, _)] if length % 2 != 0 => {
-            return Err(EvalError::new("2202E", "array must have even number of elements"));
+            return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "array must have even number of elements"));
         }
         [_] | [_, (2, _)] => {}
-        [_, _] => return Err(EvalError::new("2202E", "array must have two columns")),
-        _ => return Err(EvalError::new("2202E", "wrong number of array subscripts")),
+        [_, _] => return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "array must have two columns")),
+        _ => return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts")),
     }
     list.elements.chunks_exact(2).map(|two| pair(&two[0], &two[1])).collect()
 }
 
 fn pairs_of_two(keys: &ArrayValue, values: &ArrayValue) -> EvalResult<Pairs> {
     if keys.dimensions.len() > 1 || keys.dimensions.len() != values.dimensions.len() {
-        return Err(EvalError::new("2202E", "wrong number of array subscripts"));
+        return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts"));
     }
     if keys.elements.len() != values.elements.len() {
-        return Err(EvalError::new("2202E", "mismatched array dimensions"));
+        return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "mismatched array dimensions"));
     }
     keys.elements.iter().zip(&values.elements).map(|(key, value)| pair(key, value)).collect()
 }

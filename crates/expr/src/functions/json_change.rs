@@ -25,8 +25,9 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
             }
             Ok(Jsonb::Array(elements))
         }
-        Jsonb::Object(_) => Err(EvalError::new("22023", "cannot delete from object using integer index")),
-        _ => Err(EvalError::new("22023", "cannot delete from scalar")),
+        Jsonb::Object(_) =>
+            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from object using integer index")),
+        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from scalar")),
     }),
     scalar!("jsonb_delete_path", |json: &Jsonb, path: &ArrayValue| { delete_path(json, path) }),
     scalar!("jsonb_set", |json: &Jsonb, path: &ArrayValue, new: &Jsonb, create: bool| set(json, path, new, create)),
@@ -43,15 +44,20 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
         let (Some(json), Some(path), Some(create)) = (json, path, create) else { return Ok(Datum::Null) };
         let invalid = || {
             EvalError::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 "null_value_treatment must be \"delete_key\", \"return_target\", \"use_json_null\", or \"raise_exception\"",
             )
         };
         match (new, treatment.ok_or_else(invalid)?) {
             (Some(new), _) => set(json, path, new, create),
-            (None, "raise_exception") => Err(EvalError::new("22004", "JSON value must not be null")
-                .with_detail("Exception was raised because null_value_treatment is \"raise_exception\".")
-                .with_hint("To avoid, either change the null_value_treatment argument or ensure that an SQL NULL is not passed.")),
+            (None, "raise_exception") => Err(EvalError::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "JSON value must not be null",
+            )
+            .with_detail("Exception was raised because null_value_treatment is \"raise_exception\".")
+            .with_hint(
+                "To avoid, either change the null_value_treatment argument or ensure that an SQL NULL is not passed.",
+            )),
             (None, "use_json_null") => set(json, path, &Jsonb::Null, create),
             (None, "delete_key") => delete_path(json, path),
             (None, "return_target") => Ok(json.clone()),
@@ -73,11 +79,19 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 ]];
 
 fn no_scalar(json: &Jsonb, message: &str) -> EvalResult<()> {
-    if matches!(json, Jsonb::Object(_) | Jsonb::Array(_)) { Ok(()) } else { Err(EvalError::new("22023", message)) }
+    if matches!(json, Jsonb::Object(_) | Jsonb::Array(_)) {
+        Ok(())
+    } else {
+        Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message))
+    }
 }
 
 fn one_dimension(array: &ArrayValue) -> EvalResult<()> {
-    if array.dimensions.len() > 1 { Err(EvalError::new("2202E", "wrong number of array subscripts")) } else { Ok(()) }
+    if array.dimensions.len() > 1 {
+        Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "wrong number of array subscripts"))
+    } else {
+        Ok(())
+    }
 }
 
 fn is_empty(json: &Jsonb) -> bool {
@@ -109,7 +123,7 @@ fn delete_keys(json: &Jsonb, keys: &[&str]) -> EvalResult<Jsonb> {
             let kept = |e: &&Jsonb| !matches!(e, Jsonb::String(text) if keys.binary_search(&&**text).is_ok());
             Jsonb::Array(elements.iter().filter(kept).cloned().collect())
         }
-        _ => return Err(EvalError::new("22023", "cannot delete from scalar")),
+        _ => return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from scalar")),
     })
 }
 
@@ -144,7 +158,10 @@ fn change_at(json: &Jsonb, path: &ArrayValue, change: &Change<'_>) -> EvalResult
 fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'_>) -> EvalResult<Jsonb> {
     let Some((step, rest)) = path.split_first() else { return Ok(json.clone()) };
     let Datum::Text(step) = step else {
-        return Err(EvalError::new("22004", format!("path element at position {position} is null")));
+        return Err(EvalError::new(
+            sqlstate::NULL_VALUE_NOT_ALLOWED,
+            format!("path element at position {position} is null"),
+        ));
     };
     match json {
         Jsonb::Object(pairs) => {
@@ -155,7 +172,7 @@ fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'
                 (Some(at), true, Change::Set { new, .. }) => pairs[at].1 = (*new).clone(),
                 (Some(at), true, Change::Delete) => drop(pairs.remove(at)),
                 (Some(_), true, Change::Insert { .. }) => {
-                    return Err(EvalError::new("22023", "cannot replace existing key")
+                    return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot replace existing key")
                         .with_hint("Try using the function jsonb_set to replace key value."));
                 }
                 (None, true, Change::Set { new, create: true } | Change::Insert { new, .. }) => {
@@ -168,7 +185,10 @@ fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'
         }
         Jsonb::Array(elements) => {
             let index: i64 = step.trim_ascii_start().parse::<i32>().map(i64::from).map_err(|_| {
-                EvalError::new("22P02", format!("path element at position {position} is not an integer: \"{step}\""))
+                EvalError::new(
+                    sqlstate::INVALID_TEXT_REPRESENTATION,
+                    format!("path element at position {position} is not an integer: \"{step}\""),
+                )
             })?;
             change_element(elements, index, rest, position, change)
         }

@@ -106,7 +106,7 @@ pub(super) trait Give {
 
 #[cold]
 pub(super) fn mismatch(wanted: &str, found: &Datum) -> EvalError {
-    EvalError::new("XX000", format!("a function that takes {wanted} was given {found:?}"))
+    EvalError::new(sqlstate::INTERNAL_ERROR, format!("a function that takes {wanted} was given {found:?}"))
 }
 
 /// Newtypes that tell apart what has one representation.
@@ -227,7 +227,7 @@ impl<T: Give> Give for Option<T> {
 
 #[cold]
 pub(super) fn wrong_count(name: &str, count: usize) -> EvalError {
-    EvalError::new("XX000", format!("function {name} was given {count} arguments"))
+    EvalError::new(sqlstate::INTERNAL_ERROR, format!("function {name} was given {count} arguments"))
 }
 
 /// An entry of a table: a name and a typed closure; the form with `call;` first also sees the [`Call`].

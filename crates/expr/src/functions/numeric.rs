@@ -45,7 +45,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 ]];
 
 fn width_bucket(a: &Numeric, low: &Numeric, high: &Numeric, count: i32) -> EvalResult<i32> {
-    let argument = |message: &str| EvalError::new("2201G", message);
+    let argument = |message: &str| EvalError::new(sqlstate::INVALID_ARGUMENT_FOR_WIDTH_BUCKET_FUNCTION, message);
     if count <= 0 {
         return Err(argument("count must be greater than zero"));
     }
@@ -101,7 +101,7 @@ fn large_size_pretty(bytes: &Numeric) -> EvalResult<String> {
 
 /// `10 MB` as a number of bytes.
 fn size_bytes(text: &str) -> EvalResult<i64> {
-    let invalid = || EvalError::new("22023", format!("invalid size: \"{text}\""));
+    let invalid = || EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid size: \"{text}\""));
     let trimmed = text.trim();
     let end = trimmed
         .find(|c: char| !(c.is_ascii_digit() || matches!(c, '.' | '-' | '+' | 'e' | 'E')))

@@ -74,7 +74,12 @@ fn like(ctx: &EvalContext<'_>, text: &[u8], pattern: &[u8], utf8: bool) -> EvalR
                 let (literal, taken) = match literal {
                     b'\\' => match pattern.get(place + 1) {
                         Some(next) => (next, 2),
-                        None => return Err(EvalError::new("22025", "LIKE pattern must not end with escape character")),
+                        None => {
+                            return Err(EvalError::new(
+                                sqlstate::INVALID_ESCAPE_SEQUENCE,
+                                "LIKE pattern must not end with escape character",
+                            ));
+                        }
                     },
                     _ => (literal, 1),
                 };
@@ -108,10 +113,8 @@ fn escape_char(escape: &str) -> EvalResult<Option<char>> {
     let mut chars = escape.chars();
     match (chars.next(), chars.next()) {
         (first, None) => Ok(first),
-        _ => {
-            Err(EvalError::new("22025", "invalid escape string")
-                .with_hint("Escape string must be empty or one character."))
-        }
+        _ => Err(EvalError::new(sqlstate::INVALID_ESCAPE_SEQUENCE, "invalid escape string")
+            .with_hint("Escape string must be empty or one character.")),
     }
 }
 
@@ -155,7 +158,7 @@ pub(super) fn similar(pattern: &str, escape: &str) -> EvalResult<String> {
                     1 => out.push_str("){1,1}(?:"),
                     _ => {
                         return Err(EvalError::new(
-                            "2200C",
+                            sqlstate::INVALID_USE_OF_ESCAPE_CHARACTER,
                             "SQL regular expression may not contain more than two escape-double-quote separators",
                         ));
                     }

@@ -65,7 +65,7 @@ fn parameter(args: &[&Datum], at: usize, name: &str, least: i32) -> EvalResult<u
 }
 
 fn invalid_parameter(name: &str, value: impl std::fmt::Display) -> EvalError {
-    EvalError::new("22023", format!("invalid value for parameter \"{name}\": {value}"))
+    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid value for parameter \"{name}\": {value}"))
 }
 
 /// The text, the pattern and the flags of a call.
@@ -84,7 +84,10 @@ impl<'a> Search<'a> {
             if letter == 'g' {
                 global = true;
             } else if !options.apply_flag(letter) {
-                return Err(EvalError::new("22023", format!("invalid regular expression option: \"{letter}\"")));
+                return Err(EvalError::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    format!("invalid regular expression option: \"{letter}\""),
+                ));
             }
         }
         Ok(Search { text: argument(args, 0, "")?, pattern: argument(args, 1, "")?, options, global })
@@ -92,7 +95,10 @@ impl<'a> Search<'a> {
 
     fn not_global(self, function: &str) -> EvalResult<Search<'a>> {
         if self.global {
-            return Err(EvalError::new("22023", format!("{function}() does not support the \"global\" option")));
+            return Err(EvalError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("{function}() does not support the \"global\" option"),
+            ));
         }
         Ok(self)
     }

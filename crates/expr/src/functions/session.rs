@@ -52,7 +52,16 @@ fn to_reg(call: &super::Call<'_>, args: &[&Datum], ty: SqlType) -> EvalResult<Da
     if name.bytes().all(|b| b.is_ascii_digit()) {
         return Ok(Datum::Null);
     }
-    let missing = |error: &EvalError| matches!(error.0.state.as_str(), "42704" | "42P01" | "42883" | "3F000" | "42725");
+    let missing = |error: &EvalError| {
+        matches!(
+            error.0.state.as_str(),
+            sqlstate::UNDEFINED_OBJECT
+                | sqlstate::UNDEFINED_TABLE
+                | sqlstate::UNDEFINED_FUNCTION
+                | sqlstate::INVALID_SCHEMA_NAME
+                | sqlstate::AMBIGUOUS_FUNCTION
+        )
+    };
     match Datum::parse(name, ty, call.ctx) {
         Err(error) if missing(&error) => Ok(Datum::Null),
         result => result,

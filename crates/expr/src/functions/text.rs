@@ -88,14 +88,20 @@ const SEARCH: Table = &[
 ];
 
 pub(super) fn check_length(bytes: usize) -> EvalResult<()> {
-    if bytes > BYTES_MAX { Err(EvalError::new("54000", "requested length too large")) } else { Ok(()) }
+    if bytes > BYTES_MAX {
+        Err(EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "requested length too large"))
+    } else {
+        Ok(())
+    }
 }
 
 /// Positions before the first character count towards the length.
 fn substring(text: &str, start: i32, len: Option<i32>) -> EvalResult<&str> {
     let start = i64::from(start);
     let end = match len {
-        Some(len) if len < 0 => return Err(EvalError::new("22011", "negative substring length not allowed")),
+        Some(len) if len < 0 => {
+            return Err(EvalError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
+        }
         Some(len) => start + i64::from(len),
         None => i64::MAX,
     };
@@ -110,7 +116,7 @@ fn substring(text: &str, start: i32, len: Option<i32>) -> EvalResult<&str> {
 
 fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> EvalResult<&'a str> {
     if field == 0 {
-        return Err(EvalError::new("22023", "field position must not be zero"));
+        return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "field position must not be zero"));
     }
     let at = field.unsigned_abs() as usize - 1;
     if delimiter.is_empty() {
@@ -123,7 +129,7 @@ fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> EvalResult<&'a 
 
 fn overlay(text: &str, new: &str, start: i32, len: i32) -> EvalResult<String> {
     if start <= 0 {
-        return Err(EvalError::new("22011", "negative substring length not allowed"));
+        return Err(EvalError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed"));
     }
     let behind = start.checked_add(len).ok_or_else(|| crate::numeric::out_of_range("integer"))?;
     let head = substring(text, 1, Some(start - 1))?;
@@ -167,12 +173,18 @@ fn translate(text: &str, from: &str, to: &str) -> String {
 
 fn chr(code: i32) -> EvalResult<String> {
     match code {
-        0 => Err(EvalError::new("54000", "null character not permitted")),
-        ..0 => Err(EvalError::new("22023", "character number must be positive")),
-        0x11_0000.. => Err(EvalError::new("54000", format!("requested character too large for encoding: {code}"))),
+        0 => Err(EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "null character not permitted")),
+        ..0 => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "character number must be positive")),
+        0x11_0000.. => Err(EvalError::new(
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
+            format!("requested character too large for encoding: {code}"),
+        )),
         _ => match char::from_u32(code as u32) {
             Some(c) => Ok(c.to_string()),
-            None => Err(EvalError::new("54000", format!("requested character not valid for encoding: {code}"))),
+            None => Err(EvalError::new(
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                format!("requested character not valid for encoding: {code}"),
+            )),
         },
     }
 }
@@ -180,7 +192,7 @@ fn chr(code: i32) -> EvalResult<String> {
 /// `\XXXX`, `\+XXXXXX`, `\uXXXX` and `\UXXXXXXXX`.
 fn unistr(text: &str) -> EvalResult<String> {
     let invalid = || {
-        EvalError::new("42601", "invalid Unicode escape")
+        EvalError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode escape")
             .with_hint("Unicode escapes must be \\XXXX, \\+XXXXXX, \\uXXXX, or \\UXXXXXXXX.")
     };
     let (mut out, mut rest) = (String::with_capacity(text.len()), text);
@@ -189,7 +201,7 @@ fn unistr(text: &str) -> EvalResult<String> {
         rest = &rest[c.len_utf8()..];
         if c != '\\' {
             if high.is_some() {
-                return Err(EvalError::new("42601", "invalid Unicode surrogate pair"));
+                return Err(EvalError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair"));
             }
             out.push(c);
             continue;
@@ -217,14 +229,12 @@ fn unistr(text: &str) -> EvalResult<String> {
                 out.extend(char::from_u32(0x10000 + ((high - 0xd800) << 10) + code - 0xdc00))
             }
             (Some(_), _) | (None, 0xdc00..=0xdfff) => {
-                return Err(EvalError::new("42601", "invalid Unicode surrogate pair"));
+                return Err(EvalError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair"));
             }
-            (None, _) => out.push(
-                char::from_u32(code)
-                    .filter(|c| *c != '\0')
-                    .ok_or_else(|| EvalError::new("22023", format!("invalid Unicode code point: {code:04X}")))?,
-            ),
+            (None, _) => out.push(char::from_u32(code).filter(|c| *c != '\0').ok_or_else(|| {
+                EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid Unicode code point: {code:04X}"))
+            })?),
         }
     }
-    if high.is_some() { Err(EvalError::new("42601", "invalid Unicode surrogate pair")) } else { Ok(out) }
+    if high.is_some() { Err(EvalError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair")) } else { Ok(out) }
 }

@@ -19,7 +19,10 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 fn spread(name: &str, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     let function = super::by_name(name).iter().find(|entry| entry.variadic.is_some());
     let (Some(function), Some((last, fixed))) = (function, args.split_last()) else {
-        return Err(EvalError::new("XX000", format!("function {name} cannot be called with VARIADIC")));
+        return Err(EvalError::new(
+            sqlstate::INTERNAL_ERROR,
+            format!("function {name} cannot be called with VARIADIC"),
+        ));
     };
     let mut values = fixed.to_vec();
     let mut types: Vec<_> = (0..fixed.len()).map(|at| call.arg_type(at)).collect();

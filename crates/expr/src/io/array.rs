@@ -33,7 +33,8 @@ fn is_blank(c: char) -> bool {
 
 impl Reader<'_> {
     fn malformed(&self, detail: &str) -> EvalError {
-        EvalError::new("22P02", format!("malformed array literal: \"{}\"", self.text)).with_detail(detail)
+        EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("malformed array literal: \"{}\"", self.text))
+            .with_detail(detail)
     }
 
     fn peek(&mut self) -> Option<char> {
@@ -150,7 +151,10 @@ impl Reader<'_> {
             };
             let (lower, upper) = (number(lower)?, number(upper)?);
             if upper < lower {
-                return Err(EvalError::new("2202E", "upper bound cannot be less than lower bound"));
+                return Err(EvalError::new(
+                    sqlstate::ARRAY_SUBSCRIPT_ERROR,
+                    "upper bound cannot be less than lower bound",
+                ));
             }
             dimensions.push((upper.checked_sub(lower).and_then(|n| n.checked_add(1)).ok_or_else(too_large)?, lower));
             if dimensions.len() > DIMENSIONS_MAX {
@@ -169,7 +173,7 @@ impl Reader<'_> {
 
 pub(crate) fn too_many_dimensions(count: usize) -> EvalError {
     EvalError::new(
-        "54000",
+        sqlstate::PROGRAM_LIMIT_EXCEEDED,
         format!("number of array dimensions ({count}) exceeds the maximum allowed ({DIMENSIONS_MAX})"),
     )
 }
@@ -180,13 +184,15 @@ pub(crate) fn check_dimensions(dimensions: &[(i32, i32)]) -> EvalResult<()> {
         return Err(too_many_dimensions(dimensions.len()));
     }
     match dimensions.iter().find(|(length, lower)| lower.checked_add(*length).is_none()) {
-        Some((_, lower)) => Err(EvalError::new("54000", format!("array lower bound is too large: {lower}"))),
+        Some((_, lower)) => {
+            Err(EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, format!("array lower bound is too large: {lower}")))
+        }
         None => Ok(()),
     }
 }
 
 pub(crate) fn too_large() -> EvalError {
-    EvalError::new("54000", format!("array size exceeds the maximum allowed ({ELEMENTS_MAX})"))
+    EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, format!("array size exceeds the maximum allowed ({ELEMENTS_MAX})"))
 }
 
 pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {

@@ -76,8 +76,8 @@ fn write_sized(out: &mut Vec<u8>, value: &Datum, ty: SqlType, ctx: &EvalContext<
     let at = out.len();
     out.extend_from_slice(&[0; 4]);
     value.to_binary(ty, ctx, out)?;
-    let len =
-        i32::try_from(out.len() - at - 4).map_err(|_| EvalError::new("54000", "value is too long for the wire"))?;
+    let len = i32::try_from(out.len() - at - 4)
+        .map_err(|_| EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "value is too long for the wire"))?;
     out[at..at + 4].copy_from_slice(&len.to_be_bytes());
     Ok(())
 }
@@ -121,15 +121,15 @@ fn write_numeric(out: &mut Vec<u8>, value: &Numeric) {
 struct Input<'a>(&'a [u8]);
 
 fn insufficient() -> EvalError {
-    EvalError::new("08P01", "insufficient data left in message")
+    EvalError::new(sqlstate::PROTOCOL_VIOLATION, "insufficient data left in message")
 }
 
 fn incorrect_format() -> EvalError {
-    EvalError::new("22P03", "incorrect binary data format")
+    EvalError::new(sqlstate::INVALID_BINARY_REPRESENTATION, "incorrect binary data format")
 }
 
 fn invalid(what: &str) -> EvalError {
-    EvalError::new("22P03", what)
+    EvalError::new(sqlstate::INVALID_BINARY_REPRESENTATION, what)
 }
 
 impl<'a> Input<'a> {
@@ -187,14 +187,18 @@ fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult
         SqlType::FLOAT8 => Datum::Float8(f64::from_be_bytes(input.take()?)),
         SqlType::NUMERIC => Datum::Numeric(read_numeric(input)?.apply_typmod(ty.typmod)?),
         SqlType::BYTEA => Datum::Bytea(input.rest().to_vec().into()),
-        SqlType::DATE => {
-            Datum::Date(check_date(input.i32()?).ok_or_else(|| EvalError::new("22008", "date out of range"))?)
-        }
+        SqlType::DATE => Datum::Date(
+            check_date(input.i32()?)
+                .ok_or_else(|| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range"))?,
+        ),
         SqlType::TIME => Datum::Time(read_time(input)?),
         SqlType::TIMETZ => {
             let (time, zone) = (read_time(input)?, input.i32()?);
             if zone.abs() >= 16 * 3600 {
-                return Err(EvalError::new("22009", "time zone displacement out of range"));
+                return Err(EvalError::new(
+                    sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
+                    "time zone displacement out of range",
+                ));
             }
             Datum::TimeTz(time, zone)
         }
@@ -229,7 +233,11 @@ fn is_text(ty: SqlType) -> bool {
 
 fn read_time(input: &mut Input<'_>) -> EvalResult<i64> {
     let time = input.i64()?;
-    if (0..=DAY).contains(&time) { Ok(time) } else { Err(EvalError::new("22008", "time out of range")) }
+    if (0..=DAY).contains(&time) {
+        Ok(time)
+    } else {
+        Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "time out of range"))
+    }
 }
 
 fn read_timestamp(input: &mut Input<'_>, ty: SqlType) -> EvalResult<i64> {
@@ -276,7 +284,7 @@ fn read_array(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> Eval
             wanted.oid,
             wanted.base()
         );
-        return Err(EvalError::new("42804", message));
+        return Err(EvalError::new(sqlstate::DATATYPE_MISMATCH, message));
     }
     let dimensions = (0..count).map(|_| Ok((input.i32()?, input.i32()?))).collect::<EvalResult<Vec<_>>>()?;
     let total = dimensions.iter().try_fold(1_usize, |total, (length, lower)| {

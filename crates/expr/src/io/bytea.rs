@@ -19,8 +19,9 @@ pub(crate) fn parse_hex(text: &str) -> EvalResult<Vec<u8>> {
         if high.is_none() && c.is_ascii_whitespace() {
             continue;
         }
-        let digit =
-            c.to_digit(16).ok_or_else(|| EvalError::new("22023", format!("invalid hexadecimal digit: \"{c}\"")))? as u8;
+        let digit = c.to_digit(16).ok_or_else(|| {
+            EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid hexadecimal digit: \"{c}\""))
+        })? as u8;
         match high.take() {
             None => high = Some(digit),
             Some(high) => out.push(high << 4 | digit),
@@ -28,7 +29,9 @@ pub(crate) fn parse_hex(text: &str) -> EvalResult<Vec<u8>> {
     }
     match high {
         None => Ok(out),
-        Some(_) => Err(EvalError::new("22023", "invalid hexadecimal data: odd number of digits")),
+        Some(_) => {
+            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid hexadecimal data: odd number of digits"))
+        }
     }
 }
 
@@ -51,7 +54,12 @@ fn parse_escaped(text: &str) -> EvalResult<Vec<u8>> {
                 out.push((a - b'0') << 6 | (b - b'0') << 3 | (c - b'0'));
                 at += 4;
             }
-            _ => return Err(EvalError::new("22P02", "invalid input syntax for type bytea")),
+            _ => {
+                return Err(EvalError::new(
+                    sqlstate::INVALID_TEXT_REPRESENTATION,
+                    "invalid input syntax for type bytea",
+                ));
+            }
         }
     }
     Ok(out)

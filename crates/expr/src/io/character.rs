@@ -57,7 +57,10 @@ pub(crate) fn apply_length(text: &str, ty: SqlType, explicit: bool) -> EvalResul
     let end = char_end(text, length);
     if end < text.len() {
         if !explicit && !text[end..].bytes().all(|b| b == b' ') {
-            return Err(EvalError::new("22001", format!("value too long for type {ty}")));
+            return Err(EvalError::new(
+                sqlstate::STRING_DATA_RIGHT_TRUNCATION,
+                format!("value too long for type {ty}"),
+            ));
         }
         return Ok(Cow::Borrowed(&text[..end]));
     }

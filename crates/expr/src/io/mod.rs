@@ -26,11 +26,14 @@ use crate::datetime::*;
 use crate::{Datum, EvalContext, EvalError, EvalResult, Jsonb, SqlType};
 
 pub(crate) fn invalid_syntax(type_name: &str, text: &str) -> EvalError {
-    EvalError::new("22P02", format!("invalid input syntax for type {type_name}: \"{text}\""))
+    EvalError::new(
+        sqlstate::INVALID_TEXT_REPRESENTATION,
+        format!("invalid input syntax for type {type_name}: \"{text}\""),
+    )
 }
 
 pub(crate) fn unsupported_type(ty: SqlType) -> EvalError {
-    EvalError::new("0A000", format!("type {} is not supported yet", ty.base()))
+    EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("type {} is not supported yet", ty.base()))
 }
 
 impl Datum {
@@ -70,7 +73,10 @@ impl Datum {
             SqlType::TID => Datum::Int8(tid::parse(text)?),
             SqlType::ACLITEM | SqlType::XML => Datum::text(text),
             SqlType::RECORD => {
-                return Err(EvalError::new("0A000", "input of anonymous composite types is not implemented"));
+                return Err(EvalError::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    "input of anonymous composite types is not implemented",
+                ));
             }
             base if reg::is_reg_type(base) => Datum::Oid(reg::parse(text, base, ctx)?),
             base if is_text_like(base) => Datum::text(text),

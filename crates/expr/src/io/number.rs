@@ -15,7 +15,12 @@ fn parse_int<T: TryFrom<i64>>(text: &str, type_name: &str) -> EvalResult<T> {
         return Err(invalid_syntax(type_name, text));
     }
     let value = digits.parse::<i64>().ok().and_then(|value| T::try_from(value).ok());
-    value.ok_or_else(|| EvalError::new("22003", format!("value \"{text}\" is out of range for type {type_name}")))
+    value.ok_or_else(|| {
+        EvalError::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            format!("value \"{text}\" is out of range for type {type_name}"),
+        )
+    })
 }
 
 pub(crate) fn parse_i16(text: &str) -> EvalResult<i16> {
@@ -39,9 +44,12 @@ pub(super) fn parse_oid(text: &str, ty: SqlType) -> EvalResult<u32> {
         return Err(invalid_syntax(&name, text));
     }
     let value = digits.parse::<i64>().ok().filter(|value| (i64::from(i32::MIN)..=i64::from(u32::MAX)).contains(value));
-    value
-        .map(|value| value as u32)
-        .ok_or_else(|| EvalError::new("22003", format!("value \"{text}\" is out of range for type {name}")))
+    value.map(|value| value as u32).ok_or_else(|| {
+        EvalError::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            format!("value \"{text}\" is out of range for type {name}"),
+        )
+    })
 }
 
 /// Any beginning of true, false, yes, no, on, off that is clear; 1 and 0.
@@ -86,7 +94,7 @@ pub(crate) fn parse_f64(text: &str) -> EvalResult<f64> {
     let value: f64 = trimmed(text).parse().map_err(|_| invalid_syntax("double precision", text))?;
     if value.is_infinite() || value == 0.0 && !is_written_zero(text) {
         return Err(EvalError::new(
-            "22003",
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
             format!("\"{}\" is out of range for type double precision", trimmed(text)),
         ));
     }
@@ -99,7 +107,10 @@ pub(crate) fn parse_f32(text: &str) -> EvalResult<f32> {
     }
     let value: f32 = trimmed(text).parse().map_err(|_| invalid_syntax("real", text))?;
     if value.is_infinite() || value == 0.0 && !is_written_zero(text) {
-        return Err(EvalError::new("22003", format!("\"{}\" is out of range for type real", trimmed(text))));
+        return Err(EvalError::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            format!("\"{}\" is out of range for type real", trimmed(text)),
+        ));
     }
     Ok(value)
 }

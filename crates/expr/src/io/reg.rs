@@ -37,16 +37,16 @@ pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResul
 
 fn missing(text: &str, ty: SqlType) -> EvalError {
     let (state, what) = match ty {
-        SqlType::REGCLASS => ("42P01", "relation"),
-        SqlType::REGNAMESPACE => ("3F000", "schema"),
-        SqlType::REGROLE => ("42704", "role"),
-        SqlType::REGPROC | SqlType::REGPROCEDURE => ("42883", "function"),
-        SqlType::REGTYPE => ("42704", "type"),
-        SqlType::REGCOLLATION => ("42704", "collation"),
+        SqlType::REGCLASS => (sqlstate::UNDEFINED_TABLE, "relation"),
+        SqlType::REGNAMESPACE => (sqlstate::INVALID_SCHEMA_NAME, "schema"),
+        SqlType::REGROLE => (sqlstate::UNDEFINED_OBJECT, "role"),
+        SqlType::REGPROC | SqlType::REGPROCEDURE => (sqlstate::UNDEFINED_FUNCTION, "function"),
+        SqlType::REGTYPE => (sqlstate::UNDEFINED_OBJECT, "type"),
+        SqlType::REGCOLLATION => (sqlstate::UNDEFINED_OBJECT, "collation"),
         SqlType::REGOPER | SqlType::REGOPERATOR => {
-            return EvalError::new("42883", format!("operator does not exist: {text}"));
+            return EvalError::new(sqlstate::UNDEFINED_FUNCTION, format!("operator does not exist: {text}"));
         }
-        _ => ("42704", "object"),
+        _ => (sqlstate::UNDEFINED_OBJECT, "object"),
     };
     EvalError::new(state, format!("{what} \"{text}\" does not exist"))
 }
@@ -58,13 +58,13 @@ fn built_in(text: &str, ty: SqlType) -> EvalResult<Option<u32>> {
         SqlType::REGTYPE => match parse_name(text) {
             Ok(ty) => Ok(Some(ty.oid.0)),
             // The session may know it.
-            Err(error) if error.0.state.as_str() == "42704" => Ok(None),
+            Err(error) if error.0.state.as_str() == sqlstate::UNDEFINED_OBJECT => Ok(None),
             Err(error) => Err(error),
         },
         SqlType::REGPROC => match functions::by_name(&identifier(name)) {
             [] => Ok(None),
             [only] => Ok(Some(only.id.0)),
-            _ => Err(EvalError::new("42725", format!("more than one function named \"{text}\""))),
+            _ => Err(EvalError::new(sqlstate::AMBIGUOUS_FUNCTION, format!("more than one function named \"{text}\""))),
         },
         SqlType::REGPROCEDURE => {
             let (name, args) = signature(name)?;
@@ -73,7 +73,7 @@ fn built_in(text: &str, ty: SqlType) -> EvalResult<Option<u32>> {
         SqlType::REGOPER => match operators::by_name(name) {
             [] => Ok(None),
             [only] => Ok(Some(only.oid.0)),
-            _ => Err(EvalError::new("42725", format!("more than one operator named {text}"))),
+            _ => Err(EvalError::new(sqlstate::AMBIGUOUS_FUNCTION, format!("more than one operator named {text}"))),
         },
         SqlType::REGOPERATOR => {
             let (name, args) = signature(name)?;
@@ -99,7 +99,8 @@ fn identifier(text: &str) -> String {
 
 /// The parts of `name(type, type)`. `NONE`, for the left operand of a prefix operator, is OID 0.
 fn signature(text: &str) -> EvalResult<(&str, Vec<Oid>)> {
-    let expected = |side: &str| EvalError::new("22P02", format!("expected a {side} parenthesis"));
+    let expected =
+        |side: &str| EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("expected a {side} parenthesis"));
     let (name, args) = text.split_once('(').ok_or_else(|| expected("left"))?;
     let args = args.trim_end().strip_suffix(')').ok_or_else(|| expected("right"))?.trim();
     // The comma in `numeric(10,2)` does not end an argument.

@@ -63,7 +63,7 @@ struct Parser<'a> {
 }
 
 fn syntax(detail: impl Into<String>) -> EvalError {
-    EvalError::new("22P02", "invalid input syntax for type json").with_detail(detail)
+    EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type json").with_detail(detail)
 }
 
 impl<'a> Parser<'a> {
@@ -112,7 +112,7 @@ impl<'a> Parser<'a> {
 
     fn value(&mut self, depth: usize) -> EvalResult<Node<'a>> {
         if depth > DEPTH_MAX {
-            return Err(EvalError::new("54001", "stack depth limit exceeded")
+            return Err(EvalError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
                 .with_detail(format!("A JSON document may be nested {DEPTH_MAX} levels deep.")));
         }
         let start = match self.peek() {
@@ -243,7 +243,7 @@ impl<'a> Parser<'a> {
         let high = self.four_hex_digits()?;
         match high {
             _ if self.keep_escapes => Ok(char::REPLACEMENT_CHARACTER),
-            0 => Err(EvalError::new("22P05", "unsupported Unicode escape sequence")
+            0 => Err(EvalError::new(sqlstate::UNTRANSLATABLE_CHARACTER, "unsupported Unicode escape sequence")
                 .with_detail("\\u0000 cannot be converted to text.")),
             0xd800..=0xdbff => {
                 if !self.text[self.at..].starts_with("\\u") {

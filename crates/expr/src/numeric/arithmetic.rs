@@ -30,7 +30,7 @@ pub(super) fn align(a: i128, a_scale: u16, b: i128, b_scale: u16) -> Option<(i12
 }
 
 pub(crate) fn division_by_zero() -> EvalError {
-    EvalError::new("22012", "division by zero")
+    EvalError::new(sqlstate::DIVISION_BY_ZERO, "division by zero")
 }
 
 impl Numeric {
@@ -204,7 +204,10 @@ impl Numeric {
     /// `n!`. 22003 where the result is beyond what numeric can hold.
     pub fn factorial(n: i64, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         if n < 0 {
-            return Err(EvalError::new("22003", "factorial of a negative number is undefined"));
+            return Err(EvalError::new(
+                sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+                "factorial of a negative number is undefined",
+            ));
         }
         if n > 32_177 {
             return Err(super::overflow());

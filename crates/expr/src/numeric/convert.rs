@@ -29,7 +29,8 @@ impl From<i128> for Numeric {
 impl Numeric {
     /// Rounded to the nearest integer. 22003 where `name` ("bigint") cannot hold it.
     fn to_integer(&self, name: &str) -> EvalResult<i128> {
-        let special = |what: &str| EvalError::new("0A000", format!("cannot convert {what} to {name}"));
+        let special =
+            |what: &str| EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("cannot convert {what} to {name}"));
         match self.0 {
             Repr::NaN => Err(special("NaN")),
             Repr::Infinity | Repr::NegInfinity => Err(special("infinity")),
@@ -68,7 +69,10 @@ impl Numeric {
     pub fn to_f64(&self) -> EvalResult<f64> {
         let value = self.to_f64_lossy();
         if self.is_finite() && value.is_infinite() || value == 0.0 && !self.is_zero() {
-            return Err(EvalError::new("22003", format!("\"{self}\" is out of range for type double precision")));
+            return Err(EvalError::new(
+                sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+                format!("\"{self}\" is out of range for type double precision"),
+            ));
         }
         Ok(value)
     }
@@ -79,7 +83,10 @@ impl Numeric {
             false => self.to_f64_lossy() as f32,
         };
         if self.is_finite() && value.is_infinite() || value == 0.0 && !self.is_zero() {
-            return Err(EvalError::new("22003", format!("\"{self}\" is out of range for type real")));
+            return Err(EvalError::new(
+                sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+                format!("\"{self}\" is out of range for type real"),
+            ));
         }
         Ok(value)
     }
@@ -110,7 +117,7 @@ impl Numeric {
 }
 
 pub(crate) fn out_of_range(name: &str) -> EvalError {
-    EvalError::new("22003", format!("{name} out of range"))
+    EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("{name} out of range"))
 }
 
 #[cfg(test)]

@@ -193,7 +193,7 @@ impl Numeric {
 
 /// What PostgreSQL says of a value with too many digits.
 pub(crate) fn overflow() -> EvalError {
-    EvalError::new("22003", "value overflows numeric format")
+    EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value overflows numeric format")
 }
 
 impl Default for Numeric {

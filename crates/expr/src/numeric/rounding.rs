@@ -90,7 +90,9 @@ impl Numeric {
         let Some((precision, scale)) = crate::types::numeric_precision_and_scale(typmod) else {
             return Ok(self.clone());
         };
-        let field_overflow = |detail: String| EvalError::new("22003", "numeric field overflow").with_detail(detail);
+        let field_overflow = |detail: String| {
+            EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "numeric field overflow").with_detail(detail)
+        };
         if !self.is_finite() {
             let detail = format!("A field with precision {precision}, scale {scale} cannot hold an infinite value.");
             return if self.is_nan() { Ok(Numeric::NAN) } else { Err(field_overflow(detail)) };

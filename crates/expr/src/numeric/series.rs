@@ -42,7 +42,10 @@ impl Numeric {
             return Ok(Numeric::NAN);
         }
         if self.signum() < 0 {
-            return Err(EvalError::new("2201F", "cannot take square root of a negative number"));
+            return Err(EvalError::new(
+                sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
+                "cannot take square root of a negative number",
+            ));
         }
         let Some(value) = self.to_digits() else { return Ok(Numeric::INFINITY) };
         let weight = (value.weight + 1) * 4 / 2 - 1;
@@ -73,8 +76,11 @@ impl Numeric {
     fn logarithm_operand(&self) -> EvalResult<Option<Digits>> {
         match self.signum() {
             _ if self.is_nan() => Ok(None),
-            0 => Err(EvalError::new("2201E", "cannot take logarithm of zero")),
-            -1 => Err(EvalError::new("2201E", "cannot take logarithm of a negative number")),
+            0 => Err(EvalError::new(sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM, "cannot take logarithm of zero")),
+            -1 => Err(EvalError::new(
+                sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM,
+                "cannot take logarithm of a negative number",
+            )),
             _ => Ok(self.to_digits()),
         }
     }
@@ -86,7 +92,10 @@ impl Numeric {
         }
         let special = !self.is_finite() || !value.is_finite();
         if special && (self.signum() < 0 || value.signum() < 0) {
-            return Err(EvalError::new("2201E", "cannot take logarithm of a negative number"));
+            return Err(EvalError::new(
+                sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM,
+                "cannot take logarithm of a negative number",
+            ));
         }
         let (base, number) = (self.logarithm_operand()?, value.logarithm_operand()?);
         let (Some(base), Some(number)) = (base, number) else {
@@ -111,7 +120,10 @@ impl Numeric {
         match (self.to_digits(), exponent.to_digits()) {
             (Some(base), Some(exponent)) => {
                 if base.is_zero() && exponent.negative {
-                    return Err(EvalError::new("2201F", "zero raised to a negative power is undefined"));
+                    return Err(EvalError::new(
+                        sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
+                        "zero raised to a negative power is undefined",
+                    ));
                 }
                 Numeric::from_digits(power(&base, &exponent)?)
             }
@@ -141,9 +153,10 @@ impl Numeric {
         // The exponent is infinite.
         match self.abs().cmp(&Numeric::ONE) {
             Ordering::Equal => Ok(Numeric::ONE),
-            _ if self.is_zero() && exponent.signum() < 0 => {
-                Err(EvalError::new("2201F", "zero raised to a negative power is undefined"))
-            }
+            _ if self.is_zero() && exponent.signum() < 0 => Err(EvalError::new(
+                sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
+                "zero raised to a negative power is undefined",
+            )),
             order if (order == Ordering::Greater) == (exponent.signum() > 0) => Ok(Numeric::INFINITY),
             _ => Ok(Numeric::ZERO),
         }
@@ -151,7 +164,10 @@ impl Numeric {
 }
 
 fn complex_result() -> EvalError {
-    EvalError::new("2201F", "a negative number raised to a non-integer power yields a complex result")
+    EvalError::new(
+        sqlstate::INVALID_ARGUMENT_FOR_POWER_FUNCTION,
+        "a negative number raised to a non-integer power yields a complex result",
+    )
 }
 
 /// Newton's iteration from a double's approximation; the number of right digits doubles each time.

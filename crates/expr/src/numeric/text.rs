@@ -27,8 +27,12 @@ impl FromStr for Numeric {
         if unsigned.eq_ignore_ascii_case("infinity") || unsigned.eq_ignore_ascii_case("inf") {
             return Ok(if negative { Numeric::NEG_INFINITY } else { Numeric::INFINITY });
         }
-        long(unsigned, negative)?
-            .ok_or_else(|| EvalError::new("22P02", format!("invalid input syntax for type numeric: \"{text}\"")))
+        long(unsigned, negative)?.ok_or_else(|| {
+            EvalError::new(
+                sqlstate::INVALID_TEXT_REPRESENTATION,
+                format!("invalid input syntax for type numeric: \"{text}\""),
+            )
+        })
     }
 }
 

@@ -45,7 +45,10 @@ impl Runner {
     /// Appends the tuple of a row that passes the filter; false where it does not.
     pub fn run(&mut self, key: &[u8], value: &[u8], out: &mut Vec<u8>) -> EvalResult<bool> {
         let program = &self.program;
-        program.layout.decode(key, value, &mut self.row).map_err(|error| EvalError::new("XX001", error.to_string()))?;
+        program
+            .layout
+            .decode(key, value, &mut self.row)
+            .map_err(|error| EvalError::new(sqlstate::DATA_CORRUPTED, error.to_string()))?;
         if let Some(filter) = &program.filter {
             let context = EvalContext::new(&program.settings, &NoEnvironment)
                 .with_params(&program.params)

@@ -75,7 +75,9 @@ impl Regex {
                 cache[..=at].rotate_right(1);
                 return Ok(cache[0].regex.clone());
             }
-            let invalid = |reason| EvalError::new("2201B", format!("invalid regular expression: {reason}"));
+            let invalid = |reason| {
+                EvalError::new(sqlstate::INVALID_REGULAR_EXPRESSION, format!("invalid regular expression: {reason}"))
+            };
             let regex = Arc::new(Regex::compile(pattern, options).map_err(invalid)?);
             cache.truncate(CACHE_ENTRIES - 1);
             cache.insert(0, Cached { pattern: pattern.to_owned(), options, regex: regex.clone() });

@@ -191,6 +191,6 @@ impl<'a> Scanner<'a> {
 }
 
 fn too_complex() -> EvalError {
-    EvalError::new("54001", "regular expression is too complex")
+    EvalError::new(sqlstate::STATEMENT_TOO_COMPLEX, "regular expression is too complex")
         .with_detail("The search needs too much time or memory for a text of this length.")
 }

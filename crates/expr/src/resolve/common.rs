@@ -10,7 +10,7 @@ use crate::{EvalError, EvalResult, Oid, SqlType};
 pub fn common_type(types: &[Oid], context: &str) -> EvalResult<Oid> {
     select(types).map_err(|(a, b)| {
         let message = format!("{context} types {} and {} cannot be matched", format_type_be(a), format_type_be(b));
-        EvalError::new("42804", message)
+        EvalError::new(sqlstate::DATATYPE_MISMATCH, message)
     })
 }
 

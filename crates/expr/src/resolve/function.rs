@@ -71,8 +71,11 @@ pub fn function<'a>(
     }
     match select::best(fitting, call.types) {
         Some(way) => finish(way, call),
-        None => Err(EvalError::new("42725", format!("function {} is not unique", signature(name, call)))
-            .with_hint("Could not choose a best candidate function. You might need to add explicit type casts.")),
+        None => Err(EvalError::new(
+            sqlstate::AMBIGUOUS_FUNCTION,
+            format!("function {} is not unique", signature(name, call)),
+        )
+        .with_hint("Could not choose a best candidate function. You might need to add explicit type casts.")),
     }
 }
 
@@ -185,7 +188,7 @@ fn signature(name: &str, call: CallShape<'_>) -> String {
 }
 
 fn missing(name: &str, call: CallShape<'_>) -> EvalError {
-    EvalError::new("42883", format!("function {} does not exist", signature(name, call)))
+    EvalError::new(sqlstate::UNDEFINED_FUNCTION, format!("function {} does not exist", signature(name, call)))
         .with_hint("No function matches the given name and argument types. You might need to add explicit type casts.")
 }
 

@@ -56,13 +56,19 @@ fn select_candidate(name: &str, left: Option<Oid>, right: Oid) -> EvalResult<&'s
         return fitting.pop().map(|found| found.0).ok_or_else(|| missing(name, left, right));
     }
     select::best(fitting, &given).map(|found| found.0).ok_or_else(|| {
-        EvalError::new("42725", format!("operator is not unique: {}", signature(name, left, right)))
-            .with_hint("Could not choose a best candidate operator. You might need to add explicit type casts.")
+        EvalError::new(
+            sqlstate::AMBIGUOUS_FUNCTION,
+            format!("operator is not unique: {}", signature(name, left, right)),
+        )
+        .with_hint("Could not choose a best candidate operator. You might need to add explicit type casts.")
     })
 }
 
 fn missing(name: &str, left: Option<Oid>, right: Oid) -> EvalError {
-    let error = EvalError::new("42883", format!("operator does not exist: {}", signature(name, left, right)));
+    let error = EvalError::new(
+        sqlstate::UNDEFINED_FUNCTION,
+        format!("operator does not exist: {}", signature(name, left, right)),
+    );
     if left.is_some() {
         error.with_hint(
             "No operator matches the given name and argument types. You might need to add explicit type casts.",

@@ -120,11 +120,18 @@ pub(super) fn replace(actual: &[Oid], declared: &[Oid], result: Oid) -> EvalResu
             return Ok(SqlType::ANYARRAY.oid);
         }
         SqlType::from(element).array().map(|array| array.oid).ok_or_else(|| {
-            EvalError::new("42704", format!("could not find array type for data type {}", format_type_be(element)))
+            EvalError::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("could not find array type for data type {}", format_type_be(element)),
+            )
         })
     };
-    let undetermined =
-        || EvalError::new("42804", "could not determine polymorphic type because input has type unknown");
+    let undetermined = || {
+        EvalError::new(
+            sqlstate::DATATYPE_MISMATCH,
+            "could not determine polymorphic type because input has type unknown",
+        )
+    };
     let resolve = |oid: Oid| match kind(oid) {
         None => Ok(oid),
         Some(Poly::Element | Poly::NonArray | Poly::Enum) => bound.element.ok_or_else(undetermined),

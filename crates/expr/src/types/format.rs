@@ -68,7 +68,7 @@ struct Words<'a> {
 
 impl<'a> Words<'a> {
     fn unknown(&self) -> EvalError {
-        EvalError::new("42704", format!("type \"{}\" does not exist", self.text.trim()))
+        EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("type \"{}\" does not exist", self.text.trim()))
     }
 
     /// The next word if it is `word`.
@@ -129,7 +129,8 @@ impl<'a> Words<'a> {
     fn number(&mut self) -> EvalResult<i32> {
         let end = self.rest.char_indices().find(|(at, c)| !(c.is_ascii_digit() || *at == 0 && *c == '-'));
         let (number, rest) = self.rest.split_at(end.map_or(self.rest.len(), |(at, _)| at));
-        let number = number.parse().map_err(|_| EvalError::new("22023", "invalid type modifier"))?;
+        let number =
+            number.parse().map_err(|_| EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier"))?;
         self.rest = rest.trim_start();
         Ok(number)
     }
@@ -210,10 +211,16 @@ impl<'a> Words<'a> {
     fn float(&mut self) -> EvalResult<SqlType> {
         match self.numbers()?.as_deref() {
             None => Ok(SqlType::FLOAT8),
-            Some([..=0]) => Err(EvalError::new("22023", "precision for type float must be at least 1 bit")),
+            Some([..=0]) => Err(EvalError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                "precision for type float must be at least 1 bit",
+            )),
             Some([1..=24]) => Ok(SqlType::FLOAT4),
             Some([25..=53]) => Ok(SqlType::FLOAT8),
-            Some(_) => Err(EvalError::new("22023", "precision for type float must be less than 54 bits")),
+            Some(_) => Err(EvalError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                "precision for type float must be less than 54 bits",
+            )),
         }
     }
 
@@ -250,7 +257,9 @@ impl<'a> Words<'a> {
 
     fn interval(&mut self) -> EvalResult<SqlType> {
         if let Some(numbers) = self.numbers()? {
-            let [n] = numbers[..] else { return Err(EvalError::new("22023", "invalid INTERVAL type modifier")) };
+            let [n] = numbers[..] else {
+                return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid INTERVAL type modifier"));
+            };
             return Ok(SqlType::INTERVAL.with_typmod(interval_precision_only(n)?));
         }
         let Some(from) = self.interval_field() else { return Ok(SqlType::INTERVAL) };

@@ -35,7 +35,10 @@ pub fn typmod_in(oid: Oid, args: &[i32]) -> EvalResult<i32> {
         _ if oid == Oid(1562) => length(args, "varbit"),
         ty => match ty.entry() {
             Some(entry) if entry.is_array() => typmod_in(entry.element, args),
-            _ => Err(EvalError::new("42601", format!("type modifier is not allowed for type \"{}\"", type_name(oid)))),
+            _ => Err(EvalError::new(
+                sqlstate::SYNTAX_ERROR,
+                format!("type modifier is not allowed for type \"{}\"", type_name(oid)),
+            )),
         },
     }
 }
@@ -46,12 +49,15 @@ fn type_name(oid: Oid) -> &'static str {
 
 fn length(args: &[i32], name: &str) -> EvalResult<i32> {
     match args {
-        [n] if *n < 1 => Err(EvalError::new("22023", format!("length for type {name} must be at least 1"))),
-        [n] if *n > LENGTH_MAX => {
-            Err(EvalError::new("22023", format!("length for type {name} cannot exceed {LENGTH_MAX}")))
+        [n] if *n < 1 => {
+            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("length for type {name} must be at least 1")))
         }
+        [n] if *n > LENGTH_MAX => Err(EvalError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("length for type {name} cannot exceed {LENGTH_MAX}"),
+        )),
         [n] => Ok(*n),
-        _ => Err(EvalError::new("22023", "invalid type modifier")),
+        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier")),
     }
 }
 
@@ -59,25 +65,28 @@ fn numeric(args: &[i32]) -> EvalResult<i32> {
     let (precision, scale) = match args {
         [precision] => (*precision, 0),
         [precision, scale] => (*precision, *scale),
-        _ => return Err(EvalError::new("22023", "invalid NUMERIC type modifier")),
+        _ => return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid NUMERIC type modifier")),
     };
     if !(1..=PRECISION_MAX).contains(&precision) {
         let message = format!("NUMERIC precision {precision} must be between 1 and {PRECISION_MAX}");
-        return Err(EvalError::new("22023", message));
+        return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
     if !(-PRECISION_MAX..=PRECISION_MAX).contains(&scale) {
         let message = format!("NUMERIC scale {scale} must be between -{PRECISION_MAX} and {PRECISION_MAX}");
-        return Err(EvalError::new("22023", message));
+        return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
     Ok(((precision << 16) | (scale & 0x7ff)) + HEADER)
 }
 
 fn precision(args: &[i32], name: &str, zone: &str) -> EvalResult<i32> {
     match args {
-        [n] if *n < 0 => Err(EvalError::new("22023", format!("{name}({n}){zone} precision must not be negative"))),
+        [n] if *n < 0 => Err(EvalError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("{name}({n}){zone} precision must not be negative"),
+        )),
         // PostgreSQL warns and takes the most it has.
         [n] => Ok((*n).min(TIME_PRECISION_MAX)),
-        _ => Err(EvalError::new("22023", "invalid type modifier")),
+        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier")),
     }
 }
 
@@ -85,9 +94,12 @@ fn precision(args: &[i32], name: &str, zone: &str) -> EvalResult<i32> {
 fn interval(args: &[i32]) -> EvalResult<i32> {
     match args {
         [range] => Ok((*range << 16) | INTERVAL_FULL_PRECISION),
-        [_, n] if *n < 0 => Err(EvalError::new("22023", format!("INTERVAL({n}) precision must not be negative"))),
+        [_, n] if *n < 0 => Err(EvalError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("INTERVAL({n}) precision must not be negative"),
+        )),
         [range, n] => Ok((*range << 16) | (*n).min(TIME_PRECISION_MAX)),
-        _ => Err(EvalError::new("22023", "invalid INTERVAL type modifier")),
+        _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid INTERVAL type modifier")),
     }
 }
 

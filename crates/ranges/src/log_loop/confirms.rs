@@ -1,5 +1,5 @@
 //! What a leader asks its voters: "do I still lead?" One question per turn for all who want to know, and each answer
-//! makes a lease (protocol.md, rules 24 to 27; docs/decisions/0008-leases.md).
+//! makes a lease (protocol.md, rules 24 to 27; docs/internals/decisions/0008-leases.md).
 //!
 //! ```text
 //!            asked, at this moment ──────┬──────── lease ────────┬──►  this node's clock

@@ -151,7 +151,7 @@ impl LogLoop {
         let why = error.to_string();
         self.fatal = Some(match error {
             storage::Error::Corrupt(what) => storage::Error::Corrupt(format!(
-                "no replica of {range} can be made in these files (see docs/operating.md, \"Disks\"): {what}"
+                "no replica of {range} can be made in these files (see docs/operations/operating.md, \"Disks\"): {what}"
             )),
             other => other,
         });

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use catalog::rows::{dropped_key, dropped_span, dropped_value, parse_dropped_key};
 use keyspace::{TableId, table_span};
 use parking_lot::Mutex;
-use sql::catalog::rows::{dropped_key, dropped_span, dropped_value, parse_dropped_key};
 use txn::{TxnClient, TxnError, TxnOptions, TxnResult};
 
 use super::rows::{check_failure, row_key, scan};

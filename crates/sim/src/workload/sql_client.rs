@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::BoxFuture;
 use expr::{EvalContext, Row};
+use planner::plan::Field;
 use sql::SqlResult;
-use sql::plan::Field;
 use sql::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
 
 pub(super) struct SqlClient {

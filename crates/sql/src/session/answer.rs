@@ -11,8 +11,8 @@ use txn::Scratch;
 use super::Output;
 use super::held::Held;
 use super::prepared::Planned;
-use crate::SqlResult;
-use crate::plan::Field;
+use catalog::SqlResult;
+use planner::plan::Field;
 
 pub(crate) struct Answer<'a> {
     out: &'a mut dyn Output,
@@ -50,7 +50,7 @@ impl<'a> Answer<'a> {
     }
 
     /// All rows of the statement, if they are to be stored instead of sent.
-    pub(super) fn take_stored(&mut self) -> Option<Held> {
+    pub(crate) fn take_stored(&mut self) -> Option<Held> {
         self.stores.then(|| std::mem::take(&mut self.held))
     }
 

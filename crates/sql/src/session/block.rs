@@ -14,11 +14,12 @@ use super::advisory::AtSavepoint;
 use super::notify::{Pending, PendingMark};
 use super::settings::{Active, Layers};
 use super::table_locks::Announcer;
-use crate::catalog::ddl::AfterCommit;
-use crate::catalog::{Catalog, TableModes, UsedTables};
-use crate::exec::write::{DeferredAtSavepoint, DeferredChecks};
-use crate::parse::ast::{IsolationLevel, TransactionMode};
-use crate::{SqlError, SqlResult};
+use crate::ddl::AfterCommit;
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{Catalog, TableModes, UsedTables};
+use executor::write::{DeferredAtSavepoint, DeferredChecks};
+use syntax::ast::{IsolationLevel, TransactionMode};
 
 pub(crate) struct Block {
     /// BEGIN opened it; else it ends with its statement, its message, or Sync.
@@ -213,7 +214,7 @@ impl Block {
                 "transaction read-write mode must be set before any query"
             }
             TransactionMode::ReadOnly(false) if self.modes.system_time.is_some() => {
-                return Err(SqlError::new("42601", "AS OF SYSTEM TIME specified with READ WRITE mode"));
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "AS OF SYSTEM TIME specified with READ WRITE mode"));
             }
             TransactionMode::Deferrable(_) if is_nested => {
                 "SET TRANSACTION [NOT] DEFERRABLE cannot be called within a subtransaction"
@@ -223,7 +224,7 @@ impl Block {
             }
             _ => return Ok(()),
         };
-        Err(SqlError::new("25001", refusal))
+        Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, refusal))
     }
 
     /// From here on the block reads what was at `at`, and writes nothing.
@@ -233,7 +234,7 @@ impl Block {
                 Some(set) => format!("inconsistent AS OF SYSTEM TIME timestamp; expected: {set}, got: {at}"),
                 None => "AS OF SYSTEM TIME must be given before any query of the transaction".to_owned(),
             };
-            return Err(SqlError::new("25001", message));
+            return Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
         self.modes.system_time = Some(at);
         self.modes.read_only = true;
@@ -291,7 +292,9 @@ impl Block {
 
     fn find(&self, name: &str) -> SqlResult<usize> {
         let at = self.savepoints.iter().rposition(|mark| mark.name == name);
-        at.ok_or_else(|| SqlError::new("3B001", format!("savepoint \"{name}\" does not exist")))
+        at.ok_or_else(|| {
+            SqlError::new(sqlstate::INVALID_SAVEPOINT_SPECIFICATION, format!("savepoint \"{name}\" does not exist"))
+        })
     }
 
     /// How many savepoints are open: portals made under more than are left go with them.

@@ -5,12 +5,12 @@ use keyspace::Timestamp;
 use prost::Message;
 
 use super::Server;
-use super::cluster_version::V3;
 use super::proto::broadcast::Event;
 use super::proto::{Broadcast, CancelQuery, NotificationsCommitted};
+use catalog::cluster_version::V3;
 
 /// The first byte of a broadcast. The requests of [`neighbours`](super::neighbours) use the same RPC and begin with 1.
-pub(super) const FORMAT: u8 = 2;
+pub(crate) const FORMAT: u8 = 2;
 
 impl Server {
     /// Carries out a CancelRequest, on whichever node has the session. The client is not told whether the key was right.
@@ -21,7 +21,7 @@ impl Server {
     }
 
     /// Best effort: a node that does not respond promptly misses the event. The cluster version must be at least 3.
-    pub(super) async fn broadcast(&self, event: Event) {
+    pub(crate) async fn broadcast(&self, event: Event) {
         if let Some(cluster) = &self.views().cluster {
             let message = [vec![FORMAT], Broadcast { event: Some(event) }.encode_to_vec()].concat();
             cluster.ask_all_sessions(Bytes::from(message)).await;
@@ -29,7 +29,7 @@ impl Server {
     }
 
     /// `message` is what follows [`FORMAT`].
-    pub(super) fn receive_broadcast(&self, message: &[u8]) {
+    pub(crate) fn receive_broadcast(&self, message: &[u8]) {
         match Broadcast::decode(message).ok().and_then(|broadcast| broadcast.event) {
             Some(Event::CancelQuery(CancelQuery { session, key })) => {
                 self.sessions.cancel(session, key);

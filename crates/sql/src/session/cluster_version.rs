@@ -2,9 +2,6 @@
 
 use super::Server;
 
-/// The first cluster version that nodes of release 904027d do not support.
-pub(crate) const V3: u32 = 3;
-
 impl Server {
     /// True if every node supports `version`. A node that has just started waits for its first heartbeat to tell it.
     pub(crate) async fn is_version_active(&self, version: u32) -> bool {

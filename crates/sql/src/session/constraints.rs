@@ -7,14 +7,16 @@ use expr::Oid;
 use super::Session;
 use super::block::warning;
 use super::run::{Limit, Place, TRIES_MAX};
-use crate::catalog::{Catalog, TableDescriptor};
-use crate::exec::write::Due;
-use crate::parse::ast::{Ddl, ObjectKind, ObjectName};
-use crate::{Retry, SqlError, SqlResult};
+use catalog::Retry;
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{Catalog, TableDescriptor};
+use executor::write::Due;
+use syntax::ast::{Ddl, ObjectKind, ObjectName};
 
 impl Session {
     /// SET CONSTRAINTS; no names are ALL. What is to wait no longer is checked now.
-    pub(super) async fn set_constraints(
+    pub(crate) async fn set_constraints(
         &mut self,
         names: &[ObjectName],
         deferred: bool,
@@ -22,7 +24,10 @@ impl Session {
         limit: &Limit,
     ) -> SqlResult<()> {
         if !self.is_in_block(place) {
-            self.state.notice(warning("25P01", "SET CONSTRAINTS can only be used in transaction blocks"));
+            self.state.notice(warning(
+                sqlstate::NO_ACTIVE_SQL_TRANSACTION,
+                "SET CONSTRAINTS can only be used in transaction blocks",
+            ));
         }
         self.ensure_block();
         let mut constraints = None;
@@ -45,13 +50,18 @@ impl Session {
         let path = self.search_path(catalog);
         if name.database.as_ref().is_some_and(|database| *database.text != *self.state.database.name) {
             let message = format!("cross-database references are not implemented: \"{name}\"");
-            return Err(SqlError::new("0A000", message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         let schemas = match &name.schema {
             None => path.schemas,
             Some(schema) => match catalog.schema(path.database, schema.as_str()) {
                 Some(schema) => vec![schema.oid],
-                None => return Err(SqlError::new("3F000", format!("schema \"{schema}\" does not exist"))),
+                None => {
+                    return Err(SqlError::new(
+                        sqlstate::INVALID_SCHEMA_NAME,
+                        format!("schema \"{schema}\" does not exist"),
+                    ));
+                }
             },
         };
         let name = name.name.as_str();
@@ -60,19 +70,22 @@ impl Session {
             let all = tables.into_iter().flat_map(|table| constraints_of(table));
             let named: Vec<_> = all.filter(|(_, known, _)| *known == name).collect();
             if deferred && named.iter().any(|(_, _, deferrable)| !deferrable) {
-                return Err(SqlError::new("42809", format!("constraint \"{name}\" is not deferrable")));
+                return Err(SqlError::new(
+                    sqlstate::WRONG_OBJECT_TYPE,
+                    format!("constraint \"{name}\" is not deferrable"),
+                ));
             }
             if !named.is_empty() {
                 return Ok(named.into_iter().filter(|(_, _, deferrable)| *deferrable).map(|(oid, _, _)| oid).collect());
             }
         }
-        Err(SqlError::new("42704", format!("constraint \"{name}\" does not exist")))
+        Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("constraint \"{name}\" does not exist")))
     }
 
     /// Makes the checks that wait no longer; at the end of the transaction, all.
     ///
     /// They are a statement of their own, with a number of its own: under READ COMMITTED it sees what has been committed by now.
-    pub(super) async fn check_deferred(&mut self, at_end: bool, limit: &Limit) -> SqlResult<()> {
+    pub(crate) async fn check_deferred(&mut self, at_end: bool, limit: &Limit) -> SqlResult<()> {
         let Some(block) = &self.block else { return Ok(()) };
         let due = block.deferred.take_due(at_end);
         // Boxed: every statement's future has room for a commit.
@@ -96,7 +109,7 @@ impl Session {
     }
 
     /// 55006 for a table that a schema change must leave alone until its rows have been checked.
-    pub(super) fn require_checked(&self, statement: &Ddl, catalog: &Arc<Catalog>) -> SqlResult<()> {
+    pub(crate) fn require_checked(&self, statement: &Ddl, catalog: &Arc<Catalog>) -> SqlResult<()> {
         let Some(block) = &self.block else { return Ok(()) };
         let Some((what, names)) = changed_tables(statement) else { return Ok(()) };
         let tables = names.into_iter().filter_map(|name| self.find_table(catalog, name).ok());
@@ -104,7 +117,7 @@ impl Session {
             None => Ok(()),
             Some(table) => {
                 let message = format!("cannot {what} \"{}\" because it has pending trigger events", table.name);
-                Err(SqlError::new("55006", message))
+                Err(SqlError::new(sqlstate::OBJECT_IN_USE, message))
             }
         }
     }

@@ -10,17 +10,19 @@ use super::Session;
 use super::block::{self, Block, Kept, Modes, warning};
 use super::run::Place;
 use super::settings::{SettingId, Value};
-use crate::catalog::rows::parse_table_lock_key;
-use crate::catalog::{Catalog, RelationKind, Table};
-use crate::exec::write::NamedKey;
-use crate::parse::ast::TransactionMode;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::rows::parse_table_lock_key;
+use catalog::{Catalog, RelationKind, Table};
+use executor::write::NamedKey;
+use syntax::ast::TransactionMode;
 
 impl Session {
-    pub(super) fn begin(&mut self, modes: &[TransactionMode]) -> SqlResult<()> {
+    pub(crate) fn begin(&mut self, modes: &[TransactionMode]) -> SqlResult<()> {
         match &mut self.block {
             Some(block) if block.explicit => {
-                self.state.notice(warning("25001", "there is already a transaction in progress"));
+                self.state
+                    .notice(warning(sqlstate::ACTIVE_SQL_TRANSACTION, "there is already a transaction in progress"));
                 block.set_modes(modes)
             }
             // Statements before BEGIN in the same message become part of the block.
@@ -38,10 +40,10 @@ impl Session {
     }
 
     /// Gives the tag: a failed block that is committed is rolled back, and says so.
-    pub(super) async fn commit(&mut self, chain: bool) -> SqlResult<&'static str> {
+    pub(crate) async fn commit(&mut self, chain: bool) -> SqlResult<&'static str> {
         let Some(block) = self.explicit_block("COMMIT AND CHAIN", chain)? else {
             // Outside a block, COMMIT ends the implicit transaction of the message with a warning.
-            self.state.notice(warning("25P01", "there is no transaction in progress"));
+            self.state.notice(warning(sqlstate::NO_ACTIVE_SQL_TRANSACTION, "there is no transaction in progress"));
             self.commit_block().await?;
             return Ok("COMMIT");
         };
@@ -57,11 +59,11 @@ impl Session {
         Ok(if failed { "ROLLBACK" } else { "COMMIT" })
     }
 
-    pub(super) async fn rollback(&mut self, chain: bool) -> SqlResult<()> {
+    pub(crate) async fn rollback(&mut self, chain: bool) -> SqlResult<()> {
         let modes = match self.explicit_block("ROLLBACK AND CHAIN", chain)? {
             Some(block) => block.modes,
             None => {
-                self.state.notice(warning("25P01", "there is no transaction in progress"));
+                self.state.notice(warning(sqlstate::NO_ACTIVE_SQL_TRANSACTION, "there is no transaction in progress"));
                 Modes::of(&self.state.active())
             }
         };
@@ -75,13 +77,16 @@ impl Session {
     fn explicit_block(&self, what: &str, chain: bool) -> SqlResult<Option<&Block>> {
         let block = self.block.as_ref().filter(|block| block.explicit);
         if block.is_none() && chain {
-            return Err(SqlError::new("25P01", format!("{what} can only be used in transaction blocks")));
+            return Err(SqlError::new(
+                sqlstate::NO_ACTIVE_SQL_TRANSACTION,
+                format!("{what} can only be used in transaction blocks"),
+            ));
         }
         Ok(block)
     }
 
     /// Commits whatever is open. On an error the transaction is over as well.
-    pub(super) async fn commit_block(&mut self) -> SqlResult<()> {
+    pub(crate) async fn commit_block(&mut self) -> SqlResult<()> {
         if self.block.is_none() {
             return Ok(());
         }
@@ -137,7 +142,7 @@ impl Session {
     }
 
     /// Says in terms of tables and rows where two transactions met, or what does not answer.
-    pub(super) fn name_place(&self, mut error: SqlError) -> SqlError {
+    pub(crate) fn name_place(&self, mut error: SqlError) -> SqlError {
         if let Some(range) = error.0.range.take() {
             return self.name_range(error, range);
         }
@@ -155,7 +160,7 @@ impl Session {
         let Some((schema, table, row)) = named else { return error };
         let detail = error.0.detail.take().into_iter().chain(row.map(|row| format!("{row} of table \"{table}\".")));
         error.0.detail = Some(detail.collect::<Vec<_>>().join(" "));
-        if error.state() == "55P03" {
+        if error.state() == sqlstate::LOCK_NOT_AVAILABLE {
             error.0.message = format!("could not obtain lock on row in relation \"{table}\"");
         }
         error.on_table(&schema, &table)
@@ -182,7 +187,7 @@ impl Session {
         Some(tell(catalog, named))
     }
 
-    pub(super) async fn savepoint(&mut self, name: &str) -> SqlResult<()> {
+    pub(crate) async fn savepoint(&mut self, name: &str) -> SqlResult<()> {
         let settings = self.state.settings(|settings| settings.mark());
         let advisory = self.state.advisory.at_savepoint().await;
         let catalog = self.catalog.clone();
@@ -190,7 +195,7 @@ impl Session {
         Ok(())
     }
 
-    pub(super) fn release(&mut self, name: &str) -> SqlResult<()> {
+    pub(crate) fn release(&mut self, name: &str) -> SqlResult<()> {
         let block = self.block_for("RELEASE SAVEPOINT")?;
         block.release(name)?;
         let depth = block.depth();
@@ -198,7 +203,7 @@ impl Session {
         Ok(())
     }
 
-    pub(super) async fn rollback_to(&mut self, name: &str) -> SqlResult<()> {
+    pub(crate) async fn rollback_to(&mut self, name: &str) -> SqlResult<()> {
         self.block_for("ROLLBACK TO SAVEPOINT")?.forget_after(name)?;
         self.undo_since_savepoint().await?;
         if let Some(block) = &mut self.block {
@@ -221,12 +226,17 @@ impl Session {
 
     fn block_for(&mut self, what: &str) -> SqlResult<&mut Block> {
         let block = self.block.as_mut().filter(|block| block.explicit);
-        block.ok_or_else(|| SqlError::new("25P01", format!("{what} can only be used in transaction blocks")))
+        block.ok_or_else(|| {
+            SqlError::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, format!("{what} can only be used in transaction blocks"))
+        })
     }
 
-    pub(super) fn set_transaction(&mut self, modes: &[TransactionMode], place: Place) -> SqlResult<()> {
+    pub(crate) fn set_transaction(&mut self, modes: &[TransactionMode], place: Place) -> SqlResult<()> {
         if !self.is_in_block(place) {
-            self.state.notice(warning("25P01", "SET TRANSACTION can only be used in transaction blocks"));
+            self.state.notice(warning(
+                sqlstate::NO_ACTIVE_SQL_TRANSACTION,
+                "SET TRANSACTION can only be used in transaction blocks",
+            ));
             return Ok(());
         }
         self.ensure_block();
@@ -234,7 +244,7 @@ impl Session {
     }
 
     /// `SET SESSION CHARACTERISTICS`: the defaults of the transactions to come.
-    pub(super) fn set_characteristics(&mut self, modes: &[TransactionMode]) {
+    pub(crate) fn set_characteristics(&mut self, modes: &[TransactionMode]) {
         self.state.settings(|settings| {
             for mode in modes {
                 let (name, value) = match mode {
@@ -252,7 +262,7 @@ impl Session {
     }
 
     /// `transaction_isolation` and its relatives are the block's; outside one, what the next would have.
-    pub(super) fn transaction_setting(&self, name: &str) -> Option<String> {
+    pub(crate) fn transaction_setting(&self, name: &str) -> Option<String> {
         let modes = match &self.block {
             Some(block) => block.modes,
             None => Modes::of(&self.state.active()),
@@ -261,7 +271,7 @@ impl Session {
     }
 
     /// `SET transaction_isolation = …` is `SET TRANSACTION`. `None`: another setting.
-    pub(super) fn as_transaction_mode(name: &str, text: &str) -> SqlResult<Option<TransactionMode>> {
+    pub(crate) fn as_transaction_mode(name: &str, text: &str) -> SqlResult<Option<TransactionMode>> {
         let Some(id) = super::settings::find(name) else { return Ok(None) };
         let value = |id: SettingId| Value::parse(id.definition(), text);
         Ok(Some(match id.definition().name {
@@ -273,33 +283,37 @@ impl Session {
     }
 
     /// VACUUM and others that cannot be part of anything larger.
-    pub(super) fn forbid_block(&self, what: &str) -> SqlResult<()> {
+    pub(crate) fn forbid_block(&self, what: &str) -> SqlResult<()> {
         match &self.block {
-            Some(block) if block.explicit || block.has_read => {
-                Err(SqlError::new("25001", format!("{what} cannot run inside a transaction block")))
-            }
+            Some(block) if block.explicit || block.has_read => Err(SqlError::new(
+                sqlstate::ACTIVE_SQL_TRANSACTION,
+                format!("{what} cannot run inside a transaction block"),
+            )),
             _ => Ok(()),
         }
     }
 
     /// Is the statement part of a transaction block, if only of the one that its message is? That one has no savepoints.
-    pub(super) fn is_in_block(&self, place: Place) -> bool {
+    pub(crate) fn is_in_block(&self, place: Place) -> bool {
         place.in_message || self.block.as_ref().is_some_and(|block| block.explicit)
     }
 
     /// 25P01 for statements that make sense only inside a block.
-    pub(super) fn require_block(&self, what: &str, place: Place) -> SqlResult<()> {
+    pub(crate) fn require_block(&self, what: &str, place: Place) -> SqlResult<()> {
         if self.is_in_block(place) {
             return Ok(());
         }
-        Err(SqlError::new("25P01", format!("{what} can only be used in transaction blocks")))
+        Err(SqlError::new(
+            sqlstate::NO_ACTIVE_SQL_TRANSACTION,
+            format!("{what} can only be used in transaction blocks"),
+        ))
     }
 
     /// A statement failed.
     ///
     /// An implicit transaction ends. A block has failed: what was done since its last savepoint, or in all of it if there is
     /// none to go back to, is of no use any more, and its locks go at once.
-    pub(super) async fn statement_failed(&mut self) {
+    pub(crate) async fn statement_failed(&mut self) {
         let (state, began_at) = match &mut self.block {
             Some(block) if block.explicit => {
                 block.failed = true;
@@ -338,7 +352,7 @@ impl Session {
     }
 
     /// What the session has may be the view of a transaction that changed the catalog and is undone.
-    pub(super) fn forget_own_catalog(&mut self) {
+    pub(crate) fn forget_own_catalog(&mut self) {
         self.catalog = None;
     }
 }

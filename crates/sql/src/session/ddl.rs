@@ -12,13 +12,15 @@ use super::block::Open;
 use super::prepared::Prepared;
 use super::run::{Limit, Outcome, Place, read_only_error};
 use super::{Notice, Server, Session};
-use crate::catalog::ddl::{self, AfterCommit, DdlContext, DdlHost};
-use crate::catalog::{Catalog, ForeignKeyDescriptor, Table};
-use crate::error::{SCHEMA_CHANGED, TRY_AGAIN};
-use crate::exec::{self, Context, Profile, Scope};
-use crate::parse::ast::{Ddl, GrantObjects, ObjectKind, ReindexKind, TypeName};
-use crate::plan::Plan;
-use crate::{Retry, SqlError, SqlResult};
+use crate::ddl::{self, AfterCommit, DdlContext, DdlHost};
+use catalog::Retry;
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{Catalog, ForeignKeyDescriptor, Table};
+use catalog::{SCHEMA_CHANGED, TRY_AGAIN};
+use executor::{Context, Profile, Scope};
+use planner::plan::Plan;
+use syntax::ast::{Ddl, GrantObjects, ObjectKind, ReindexKind, TypeName};
 
 /// Times that a DDL statement starts again because what it locked has changed.
 const TRIES_MAX: u32 = 20;
@@ -27,7 +29,7 @@ const TRIES_MAX: u32 = 20;
 const SHARD_RANGES_PER_NODE: usize = 4;
 
 /// What is to be done to the catalog.
-pub(super) enum Change<'a> {
+pub(crate) enum Change<'a> {
     Statement(&'a Ddl),
     /// [`ddl::end_index_build`]
     EndIndexBuild {
@@ -119,14 +121,14 @@ fn with_kind(verb: &str, kind: ObjectKind) -> String {
 }
 
 /// What it came to.
-pub(super) struct Changed {
+pub(crate) struct Changed {
     pub tag: String,
     /// [`ddl::DdlOutcome::unfinished`]
     pub unfinished: Option<Oid>,
 }
 
 impl Session {
-    pub(super) async fn run_ddl(
+    pub(crate) async fn run_ddl(
         &mut self,
         statement: &Ddl,
         prepared: &Prepared,
@@ -144,7 +146,7 @@ impl Session {
     }
 
     /// In the block's transaction. `analysis` gets the last plan that it runs.
-    pub(super) async fn change_catalog(
+    pub(crate) async fn change_catalog(
         &mut self,
         change: &Change<'_>,
         source: &str,
@@ -173,7 +175,7 @@ impl Session {
             self.settle_portals(limit).await?;
             let path = self.search_path(&catalog);
             let ctx = self.context(&open, catalog.clone());
-            let host = Host { ctx: &ctx, analysis };
+            let host = Host { state: &self.state, ctx: &ctx, analysis };
             let context = DdlContext {
                 txn: &open.txn,
                 source,
@@ -226,13 +228,15 @@ impl Session {
         let then = limit.run(self.server.catalogs.at(open.txn.stamp(), None)).await?;
         if let Some(table) = changed.rewritten_since(&then, before) {
             let detail = format!("Table \"{}\" was rewritten by a concurrent transaction.", table.name);
-            return Err(SqlError::new("40001", SCHEMA_CHANGED).with_detail(detail).with_hint(TRY_AGAIN));
+            return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED)
+                .with_detail(detail)
+                .with_hint(TRY_AGAIN));
         }
         Ok(Arc::new(changed.shown_at(&then)))
     }
 
     /// What follows from DDL that has committed. It is not the client's to fail.
-    pub(super) async fn follow_up(&mut self, steps: Vec<AfterCommit>) {
+    pub(crate) async fn follow_up(&mut self, steps: Vec<AfterCommit>) {
         for step in steps {
             match step {
                 AfterCommit::SplitAt(keys) => split_at(&self.server, keys).await,
@@ -249,8 +253,8 @@ impl Session {
                     let starts =
                         (1..ranges).map(|number| TxnId(Timestamp::new(now_ms + 15 + 5 * u64::from(number), 0).0));
                     let keys = starts.map(|start| {
-                        let format = exec::TableFormat::of(&table)?;
-                        format.primary().borders_at(&[exec::write::row_id(start, 0)])
+                        let format = executor::TableFormat::of(&table)?;
+                        format.primary().borders_at(&[executor::write::row_id(start, 0)])
                     });
                     match keys.collect::<SqlResult<Vec<_>>>() {
                         Ok(keys) => split_at(&self.server, keys.concat()).await,
@@ -261,8 +265,8 @@ impl Session {
         }
     }
 
-    pub(super) fn bind_type(&self, ty: &TypeName, source: &str) -> SqlResult<SqlType> {
-        crate::bind::resolve_type(ty, source)
+    pub(crate) fn bind_type(&self, ty: &TypeName, source: &str) -> SqlResult<SqlType> {
+        planner::bind::resolve_type(ty, source)
     }
 }
 
@@ -283,7 +287,7 @@ async fn ranges_for_shards(server: &Server) -> usize {
 
 /// Cuts an index off from what lies beside it and into so many ranges of about as many shards each, or of one.
 fn shard_borders(table: &Table, index: IndexId, ranges: usize) -> SqlResult<Vec<Key>> {
-    let format = exec::TableFormat::of(table)?;
+    let format = executor::TableFormat::of(table)?;
     let Some(index) = format.indexes.iter().find(|format| format.id == index) else { return Ok(Vec::new()) };
     if ranges < 2 {
         return Ok(Vec::new());
@@ -303,7 +307,7 @@ async fn split_at(server: &Server, keys: Vec<Key>) {
 }
 
 /// A plan that a schema change has run, and what its operators did.
-pub(super) struct Analysed {
+pub(crate) struct Analysed {
     /// Boxed: the profile knows its nodes by their addresses.
     pub plan: Box<Plan>,
     pub profile: Profile,
@@ -315,7 +319,7 @@ async fn drain<'p>(
     ctx: &Context,
     each: &mut (dyn FnMut(Vec<Row>) -> SqlResult<()> + Send),
 ) -> SqlResult<u64> {
-    let mut root = exec::open(plan, scope)?;
+    let mut root = executor::open(plan, scope)?;
     let mut rows = 0;
     while let Some(batch) = root.next(ctx).await? {
         rows += batch.len() as u64;
@@ -326,6 +330,7 @@ async fn drain<'p>(
 
 /// What the session lends to DDL.
 struct Host<'a> {
+    state: &'a super::state::SessionState,
     ctx: &'a Context,
     analysis: Option<&'a Mutex<Option<Analysed>>>,
 }
@@ -358,11 +363,11 @@ impl DdlHost for Host<'_> {
         key: &'a ForeignKeyDescriptor,
     ) -> BoxFuture<'a, SqlResult<()>> {
         let ctx = self.ctx.with_catalog(catalog.clone());
-        Box::pin(async move { exec::verify::validate_foreign_key(&ctx, table, key).await })
+        Box::pin(async move { executor::verify::validate_foreign_key(&ctx, table, key).await })
     }
 
     fn check_cancellation(&self) -> SqlResult<()> {
-        self.ctx.shared.watch.check()
+        self.ctx.shared.cancel.check()
     }
 
     fn to_text(&self, value: &Datum, ty: SqlType) -> SqlResult<String> {
@@ -372,7 +377,7 @@ impl DdlHost for Host<'_> {
     fn borders_at(&self, table: &Table, index: IndexId, values: &[Datum]) -> SqlResult<Vec<Key>> {
         let format = self.ctx.shared.formats.of(table)?;
         let index = format.indexes.iter().find(|format| format.id == index);
-        index.ok_or_else(|| SqlError::new("XX000", "there is no such index"))?.borders_at(values)
+        index.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "there is no such index"))?.borders_at(values)
     }
 
     fn password_verifier(&self, password: &str) -> SqlResult<String> {
@@ -381,7 +386,7 @@ impl DdlHost for Host<'_> {
     }
 
     fn notice(&self, notice: Notice) {
-        self.ctx.shared.functions.state.notice(notice);
+        self.state.notice(notice);
     }
 
     fn split_new_tables(&self) -> u32 {
@@ -389,6 +394,6 @@ impl DdlHost for Host<'_> {
     }
 
     fn works_at(&self, version: u32) -> BoxFuture<'_, bool> {
-        Box::pin(self.ctx.shared.functions.server.is_version_active(version))
+        self.ctx.shared.host.is_version_active(version)
     }
 }

@@ -15,12 +15,13 @@ use super::extended::NamedStatement;
 use super::prepared::{Planned, Prepared, planned_part};
 use super::run::{Columns, Limit, Outcome};
 use super::utility::text_field;
-use crate::exec::Profile;
-use crate::parse::ast::{Explain, ExplainFormat, Expr, Statement, Utility};
-use crate::plan::explain::json::{Object, Value, document};
-use crate::plan::explain::{Actual, explain_json};
-use crate::plan::{ExplainStyle, Field, Node, Plan, explain};
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use executor::Profile;
+use planner::plan::explain::json::{Object, Value, document};
+use planner::plan::explain::{Actual, explain_json};
+use planner::plan::{ExplainStyle, Field, Node, Plan, explain};
+use syntax::ast::{Explain, ExplainFormat, Expr, Statement, Utility};
 
 /// The part of a statement that has a plan.
 struct Explained<'s> {
@@ -31,7 +32,7 @@ struct Explained<'s> {
 }
 
 impl Session {
-    pub(super) async fn explain(
+    pub(crate) async fn explain(
         &mut self,
         statement: &Explain,
         within: &Prepared,
@@ -180,17 +181,17 @@ impl Summary {
 }
 
 /// The answer's only column.
-pub(super) fn plan_field(statement: &Explain) -> Field {
+pub(crate) fn plan_field(statement: &Explain) -> Field {
     let ty = if statement.format == ExplainFormat::Json { SqlType::JSON } else { SqlType::TEXT };
     Field { ty, ..text_field("QUERY PLAN") }
 }
 
 fn check_options(statement: &Explain) -> SqlResult<()> {
     if let Some(option) = &statement.unknown {
-        return Err(SqlError::new("42601", format!("unrecognized EXPLAIN option \"{}\"", option.name)));
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("unrecognized EXPLAIN option \"{}\"", option.name)));
     }
     if statement.wal && !statement.analyze {
-        return Err(SqlError::new("22023", "EXPLAIN option WAL requires ANALYZE"));
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "EXPLAIN option WAL requires ANALYZE"));
     }
     if !matches!(statement.format, ExplainFormat::Text | ExplainFormat::Json) {
         return Err(SqlError::not_supported("EXPLAIN in another format than TEXT and JSON"));

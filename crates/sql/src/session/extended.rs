@@ -13,15 +13,14 @@ use super::prepared::{Planned, Prepared, planned_part};
 use super::run::{Limit, Place, tag};
 use super::stored_result::StoredResult;
 use super::{Output, Session};
-use crate::exec;
-use crate::parse;
-use crate::parse::ast::{Ddl, Statement};
-use crate::plan::Field;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use planner::plan::Field;
+use syntax::ast::{Ddl, Statement};
 
 /// A statement by the name the client gave it.
 #[derive(Clone)]
-pub(super) struct NamedStatement {
+pub(crate) struct NamedStatement {
     pub prepared: Arc<Prepared>,
     /// What the client may have been told of its columns and parameters.
     pub promised: Option<Arc<Planned>>,
@@ -31,7 +30,7 @@ pub(super) struct NamedStatement {
 
 /// The timestamp that Parse has fetched, for the Execute that [follows it](Session::execute_follows).
 #[derive(Clone, Copy)]
-pub(super) struct Prefetched {
+pub(crate) struct Prefetched {
     pub stamp: Stamp,
     /// [`TableLocks::ends`](super::table_locks::TableLocks::ends) before it was fetched.
     pub table_lock_ends: u64,
@@ -50,7 +49,10 @@ impl Session {
         let prepared = self.parse_one(text, param_types)?;
         self.check_block(&prepared)?;
         if !name.is_empty() && self.statements.contains_key(name) {
-            return Err(SqlError::new("42P05", format!("prepared statement \"{name}\" already exists")));
+            return Err(SqlError::new(
+                sqlstate::DUPLICATE_PREPARED_STATEMENT,
+                format!("prepared statement \"{name}\" already exists"),
+            ));
         }
         let promised = self.promise(&prepared).await?;
         let inner = match inner_statement(&prepared)? {
@@ -66,9 +68,12 @@ impl Session {
         if let Some(known) = self.server.texts.find(text, declared) {
             return Ok(known);
         }
-        let mut statements = parse::parse(text)?;
+        let mut statements = syntax::parse(text)?;
         if statements.len() > 1 {
-            return Err(SqlError::new("42601", "cannot insert multiple commands into a prepared statement"));
+            return Err(SqlError::new(
+                sqlstate::SYNTAX_ERROR,
+                "cannot insert multiple commands into a prepared statement",
+            ));
         }
         let (statement, parameter) = statements.pop().map(|parsed| (parsed.statement, parsed.parameter)).unzip();
         let mut prepared = Prepared::new(text.into(), statement, declared.to_vec(), self.server.now_micros());
@@ -79,7 +84,7 @@ impl Session {
     }
 
     /// Plans the statement as of now: its errors, its parameters' types, its columns. `None` for statements without a plan.
-    pub(super) async fn promise(&mut self, prepared: &Arc<Prepared>) -> SqlResult<Option<Arc<Planned>>> {
+    pub(crate) async fn promise(&mut self, prepared: &Arc<Prepared>) -> SqlResult<Option<Arc<Planned>>> {
         if !prepared.is_planned() || self.block.as_ref().is_some_and(|block| block.failed) {
             return Ok(None);
         }
@@ -128,15 +133,15 @@ impl Session {
                 params.len(),
                 types.len()
             );
-            return Err(SqlError::new("08P01", message));
+            return Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
         }
         if !matches!(param_formats.len(), 0 | 1) && param_formats.len() != params.len() {
             let (formats, params) = (param_formats.len(), params.len());
             let message = format!("bind message has {formats} parameter formats but {params} parameters");
-            return Err(SqlError::new("08P01", message));
+            return Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
         }
         if !portal.is_empty() && self.portals.contains_key(portal) {
-            return Err(SqlError::new("42P03", format!("cursor \"{portal}\" already exists")));
+            return Err(SqlError::new(sqlstate::DUPLICATE_CURSOR, format!("cursor \"{portal}\" already exists")));
         }
         let format = |at: usize| match param_formats {
             [] => 0,
@@ -227,7 +232,10 @@ impl Session {
             Progress::Done if promised.as_ref().is_some_and(|planned| planned.fields().is_some()) => {
                 out.complete(&tag(&prepared, 0))
             }
-            Progress::Done => Err(SqlError::new("55000", format!("portal \"{portal}\" cannot be run"))),
+            Progress::Done => Err(SqlError::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                format!("portal \"{portal}\" cannot be run"),
+            )),
         }
     }
 
@@ -245,7 +253,7 @@ impl Session {
     }
 
     /// The portal is gone already if its statement has ended the transaction.
-    pub(super) fn set_progress(&mut self, portal: &str, progress: Progress) {
+    pub(crate) fn set_progress(&mut self, portal: &str, progress: Progress) {
         if let Some(portal) = self.portals.get_mut(portal) {
             portal.progress = progress;
         }
@@ -298,7 +306,7 @@ impl Session {
         let planned = planned.clone();
         let mut sent = 0;
         while sent < most {
-            let rows = limit.run(query.fetch((most - sent).min(exec::BATCH_ROWS))).await?;
+            let rows = limit.run(query.fetch((most - sent).min(executor::BATCH_ROWS))).await?;
             if rows.is_empty() {
                 break;
             }
@@ -354,13 +362,13 @@ impl Session {
                 "" => "unnamed prepared statement does not exist".to_owned(),
                 name => format!("prepared statement \"{name}\" does not exist"),
             };
-            SqlError::new("26000", message)
+            SqlError::new(sqlstate::INVALID_SQL_STATEMENT_NAME, message)
         })
     }
 
-    pub(super) fn portal(&mut self, name: &str) -> SqlResult<&mut Portal> {
+    pub(crate) fn portal(&mut self, name: &str) -> SqlResult<&mut Portal> {
         let portal = self.portals.get_mut(name);
-        portal.ok_or_else(|| SqlError::new("34000", format!("portal \"{name}\" does not exist")))
+        portal.ok_or_else(|| SqlError::new(sqlstate::INVALID_CURSOR_NAME, format!("portal \"{name}\" does not exist")))
     }
 }
 
@@ -387,12 +395,16 @@ fn inner_statement(prepared: &Prepared) -> SqlResult<Option<Statement>> {
 }
 
 /// The client was told of columns that the statement no longer has.
-pub(super) fn check_result_type(promised: Option<&Planned>, planned: &Planned) -> SqlResult<()> {
+pub(crate) fn check_result_type(promised: Option<&Planned>, planned: &Planned) -> SqlResult<()> {
     let Some(promised) = promised else { return Ok(()) };
     let same = match (promised.fields(), planned.fields()) {
         (Some(then), Some(now)) => then.len() == now.len() && then.iter().zip(now).all(|(then, now)| then.ty == now.ty),
         (None, None) => true,
         _ => false,
     };
-    if same { Ok(()) } else { Err(SqlError::new("0A000", "cached plan must not change result type")) }
+    if same {
+        Ok(())
+    } else {
+        Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"))
+    }
 }

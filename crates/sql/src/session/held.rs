@@ -8,15 +8,16 @@ use expr::Row;
 use expr::rows::{put_tuple, take_tuple};
 use txn::{Scratch, ScratchFile};
 
-use crate::exec::row_bytes;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use executor::row_bytes;
 
 /// Bytes of rows that are in memory at a time.
 const BYTES_MAX: usize = 4 << 20;
 
 /// A queue of rows of one width.
 #[derive(Default)]
-pub(super) struct Held {
+pub(crate) struct Held {
     file: Option<Box<dyn ScratchFile>>,
     /// They come before `rows`.
     blocks: VecDeque<Block>,
@@ -48,7 +49,12 @@ impl Held {
         let file = match (&mut self.file, scratch) {
             (Some(file), _) => file,
             (None, Some(scratch)) => self.file.insert(scratch.create().map_err(file_error)?),
-            (None, None) => return Err(SqlError::new("53200", "out of memory for the rows of a statement that locks")),
+            (None, None) => {
+                return Err(SqlError::new(
+                    sqlstate::OUT_OF_MEMORY,
+                    "out of memory for the rows of a statement that locks",
+                ));
+            }
         };
         let mut encoded = Vec::new();
         self.rows.iter().for_each(|row| put_tuple(&mut encoded, row));
@@ -67,13 +73,14 @@ impl Held {
         };
         let encoded = file.read(block.offset, block.bytes).map_err(file_error)?;
         let values = take_tuple(&encoded, block.rows * block.width);
-        let mut values = values.map_err(|_| SqlError::new("XX001", "a temporary file is damaged"))?.into_iter();
+        let mut values =
+            values.map_err(|_| SqlError::new(sqlstate::DATA_CORRUPTED, "a temporary file is damaged"))?.into_iter();
         Ok((0..block.rows).map(|_| values.by_ref().take(block.width).collect()).collect())
     }
 }
 
 fn file_error(error: io::Error) -> SqlError {
-    let state = if error.kind() == io::ErrorKind::StorageFull { "53100" } else { "58030" };
+    let state = if error.kind() == io::ErrorKind::StorageFull { sqlstate::DISK_FULL } else { sqlstate::IO_ERROR };
     SqlError::new(state, format!("could not use a temporary file: {error}"))
 }
 

@@ -24,13 +24,15 @@ use super::extended::Prefetched;
 use super::prepared::Prepared;
 use super::run::Limit;
 use super::server::EPOCH_MS;
-use crate::catalog::Catalog;
-use crate::parse::ast::{SourceExpr, TransactionMode};
-use crate::{SqlError, SqlResult, bind};
+use catalog::Catalog;
+use catalog::SqlError;
+use catalog::SqlResult;
+use planner::bind;
+use syntax::ast::{SourceExpr, TransactionMode};
 
 impl Session {
     /// [`Session::start_statement`] for a statement that may say when.
-    pub(super) async fn start_prepared(
+    pub(crate) async fn start_prepared(
         &mut self,
         prepared: &Prepared,
         limit: &Limit,
@@ -39,7 +41,7 @@ impl Session {
         self.start_statement_at(system_time, limit).await
     }
 
-    pub(super) async fn start_statement_at(
+    pub(crate) async fn start_statement_at(
         &mut self,
         system_time: Option<&SourceExpr>,
         limit: &Limit,
@@ -53,7 +55,7 @@ impl Session {
     }
 
     /// The number at which a statement that runs outside of a transaction would be planned now.
-    pub(super) async fn stamp_of(&mut self, prepared: &Prepared, limit: &Limit) -> SqlResult<Stamp> {
+    pub(crate) async fn stamp_of(&mut self, prepared: &Prepared, limit: &Limit) -> SqlResult<Stamp> {
         let of_statement = match prepared.statement.as_ref().and_then(|statement| statement.system_time()) {
             Some(written) => Some(Box::pin(self.number_of(written, limit)).await?),
             None => None,
@@ -71,7 +73,7 @@ impl Session {
     }
 
     /// What BEGIN and SET TRANSACTION say.
-    pub(super) async fn system_time_of(
+    pub(crate) async fn system_time_of(
         &mut self,
         modes: &[TransactionMode],
         written: Option<&SourceExpr>,
@@ -79,13 +81,13 @@ impl Session {
     ) -> SqlResult<Option<Timestamp>> {
         let Some(written) = written else { return Ok(None) };
         if modes.contains(&TransactionMode::ReadOnly(false)) {
-            return Err(SqlError::new("42601", "AS OF SYSTEM TIME specified with READ WRITE mode"));
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "AS OF SYSTEM TIME specified with READ WRITE mode"));
         }
         Box::pin(self.number_of(written, limit)).await.map(Some)
     }
 
     /// `None` changes nothing; nor does anything outside a block, which has been warned of.
-    pub(super) fn go_back_to(&mut self, at: Option<Timestamp>) -> SqlResult<()> {
+    pub(crate) fn go_back_to(&mut self, at: Option<Timestamp>) -> SqlResult<()> {
         match (at, &mut self.block) {
             (Some(at), Some(block)) => block.go_back_to(at),
             _ => Ok(()),
@@ -111,7 +113,7 @@ fn micros(unix_ms: u64) -> i64 {
 }
 
 fn number(value: Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<'_>) -> SqlResult<Timestamp> {
-    let invalid = |what: String| SqlError::new("22023", format!("AS OF SYSTEM TIME: {what}"));
+    let invalid = |what: String| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("AS OF SYSTEM TIME: {what}"));
     let at = match &value {
         Datum::Int4(number) => u64::try_from(*number).ok().map(Timestamp),
         Datum::Int8(number) => u64::try_from(*number).ok().map(Timestamp),

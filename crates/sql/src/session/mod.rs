@@ -22,55 +22,51 @@
 //! ([`answer`]), and while it has had no effect that a rollback leaves in place, such as `setval` or an advisory unlock.
 
 pub(crate) mod advisory;
-mod answer;
-mod block;
-mod broadcast;
-mod cancel;
-mod catalog_functions;
+pub(crate) mod answer;
+pub(crate) mod block;
+pub(crate) mod broadcast;
 pub(crate) mod cluster_version;
-mod constraints;
-mod control;
-mod copy;
-mod ddl;
-mod explain;
-mod extended;
-mod functions;
-mod held;
-mod history;
-mod login;
+pub(crate) mod constraints;
+pub(crate) mod control;
+pub(crate) mod copy;
+pub(crate) mod ddl;
+pub(crate) mod explain;
+pub(crate) mod extended;
+pub(crate) mod held;
+pub(crate) mod history;
+pub(crate) mod login;
 pub(crate) mod neighbours;
-mod newer_relations;
-mod notify;
-mod online_index;
-mod output;
-mod parameters;
-mod placement_warning;
-mod planner;
-mod point;
-mod portal;
-mod prepared;
-mod proto;
-mod registry;
-mod run;
-mod sequence;
-mod server;
-mod settings;
-mod shared_snapshot;
-mod signal;
-mod simple;
-mod state;
-mod stored_result;
-mod table_locks;
-mod texts;
-mod utility;
+pub(crate) mod newer_relations;
+pub(crate) mod notify;
+pub(crate) mod online_index;
+pub(crate) mod output;
+pub(crate) mod parameters;
+pub(crate) mod placement_warning;
+pub(crate) mod planning;
+pub(crate) mod point;
+pub(crate) mod portal;
+pub(crate) mod prepared;
+pub(crate) mod proto;
+pub(crate) mod registry;
+pub(crate) mod run;
+pub(crate) mod sequence;
+pub(crate) mod server;
+pub(crate) mod settings;
+pub(crate) mod shared_snapshot;
+pub(crate) mod signal;
+pub(crate) mod simple;
+pub(crate) mod state;
+pub(crate) mod stored_result;
+pub(crate) mod table_locks;
+pub(crate) mod texts;
+pub(crate) mod utility;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use answer::Answer;
-pub(crate) use cancel::Watch;
-pub(crate) use functions::Functions;
+pub(crate) use crate::functions::Functions;
+pub(crate) use executor::CancelToken;
 pub use notify::Notification;
 pub use output::{CopyFormat, Mark, Notice, Output, TransactionStatus};
 pub use server::{MAX_CONNECTIONS_LIMIT, Server, ServerConfig, Startup};
@@ -84,13 +80,14 @@ use self::portal::Portal;
 use self::prepared::PlanSettings;
 use self::run::Spent;
 use self::state::SessionState;
-use crate::catalog::Catalog;
-use crate::{SqlError, SqlResult};
+use catalog::Catalog;
+use catalog::SqlError;
+use catalog::SqlResult;
 
 /// One connection. One task at a time uses it; others can only cancel its statement or terminate it.
 pub struct Session {
     server: Arc<Server>,
-    watch: Arc<Watch>,
+    watch: Arc<CancelToken>,
     state: Arc<SessionState>,
     block: Option<Block>,
     statements: BTreeMap<String, NamedStatement>,
@@ -139,12 +136,16 @@ impl Session {
     pub fn idle_limit(&self) -> Option<(Duration, SqlError)> {
         let active = self.state.active();
         let (limit, state, message) = match self.status() {
-            TransactionStatus::Idle => {
-                (active.idle_session, "57P05", "terminating connection due to idle-session timeout")
-            }
-            TransactionStatus::InTransaction | TransactionStatus::Failed => {
-                (active.idle_in_transaction, "25P03", "terminating connection due to idle-in-transaction timeout")
-            }
+            TransactionStatus::Idle => (
+                active.idle_session,
+                sqlstate::IDLE_SESSION_TIMEOUT,
+                "terminating connection due to idle-session timeout",
+            ),
+            TransactionStatus::InTransaction | TransactionStatus::Failed => (
+                active.idle_in_transaction,
+                sqlstate::IDLE_IN_TRANSACTION_SESSION_TIMEOUT,
+                "terminating connection due to idle-in-transaction timeout",
+            ),
         };
         Some((limit?, server::fatal(SqlError::new(state, message))))
     }
@@ -246,7 +247,7 @@ impl Drop for Session {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     /// The tasks that drive sessions move between threads.

@@ -16,8 +16,9 @@ use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::signal::Signal;
 use super::table_locks::Announcement;
 use super::{Server, broadcast};
-use crate::catalog::providers::{AdvisoryLockRow, OwnerRow, SessionView, TransactionRow, Views};
-use crate::{SqlError, SqlResult};
+use crate::services::providers::{AdvisoryLockRow, OwnerRow, SessionView, TransactionRow, Views};
+use catalog::SqlError;
+use catalog::SqlResult;
 
 const VERSION: u8 = 1;
 
@@ -68,7 +69,7 @@ pub(crate) enum Answer {
 }
 
 impl Server {
-    /// Answers a node that asked with [`ClusterView::ask_sessions`](crate::catalog::providers::ClusterView::ask_sessions).
+    /// Answers a node that asked with [`ClusterView::ask_sessions`](crate::services::providers::ClusterView::ask_sessions).
     pub async fn answer(self: &Arc<Self>, question: Bytes) -> Bytes {
         if let [broadcast::FORMAT, message @ ..] = &question[..] {
             self.receive_broadcast(message);
@@ -107,11 +108,13 @@ impl Server {
     /// Asks the sessions of another node.
     pub(crate) async fn ask(&self, node: NodeId, question: &Question) -> SqlResult<Answer> {
         let Some(cluster) = self.views().cluster.clone() else {
-            return Err(SqlError::new("XX000", "there is no other node"));
+            return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "there is no other node"));
         };
         let answer = cluster.ask_sessions(node, question.encode()).await?;
         match Answer::decode(&answer) {
-            None | Some(Answer::Failed) => Err(SqlError::new("57P03", format!("{node} has no answer"))),
+            None | Some(Answer::Failed) => {
+                Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, format!("{node} has no answer")))
+            }
             Some(answer) => Ok(answer),
         }
     }
@@ -302,7 +305,7 @@ pub(crate) async fn all_advisory_locks(views: &Views) -> Vec<AdvisoryLockRow> {
 }
 
 /// The sessions of a role and of a database on all nodes that respond.
-pub(super) async fn count_sessions(server: &Server, role: Oid, database: Oid) -> SessionCounts {
+pub(crate) async fn count_sessions(server: &Server, role: Oid, database: Oid) -> SessionCounts {
     let mut all = server.sessions.count(role, database);
     for answer in ask_others(server.views(), &Question::CountSessions { role, database }).await {
         if let Answer::SessionCounts(counts) = answer {

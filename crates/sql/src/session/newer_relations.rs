@@ -15,17 +15,19 @@ use super::block::{Block, Open};
 use super::prepared::{Planned, Prepared};
 use super::run::Limit;
 use super::{Server, Session};
-use crate::catalog::{Catalog, DescriptorKind, RelationKind, Table, TableUse};
-use crate::error::{SCHEMA_CHANGED, TRY_AGAIN};
-use crate::parse::ast::{Statement, Utility};
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{Catalog, DescriptorKind, RelationKind, Table, TableUse};
+use catalog::{SCHEMA_CHANGED, TRY_AGAIN};
+use syntax::ast::{Statement, Utility};
 
 /// Undefined table, schema, column and object.
-const UNDEFINED: [&str; 4] = ["42P01", "3F000", "42703", "42704"];
+const UNDEFINED: [&str; 4] =
+    [sqlstate::UNDEFINED_TABLE, sqlstate::INVALID_SCHEMA_NAME, sqlstate::UNDEFINED_COLUMN, sqlstate::UNDEFINED_OBJECT];
 
 impl Session {
     /// Plans a statement of an open transaction. `catalog` is replaced if the statement needs a newer one.
-    pub(super) async fn plan_in_transaction(
+    pub(crate) async fn plan_in_transaction(
         &mut self,
         prepared: &Prepared,
         open: &Open,
@@ -59,7 +61,7 @@ impl Session {
         let extended = limit.run(extend(&self.server, open, catalog, &current)).await?;
         let planned = self.plan(prepared, &extended).map_err(|error| {
             let detail = format!("In the transaction's snapshot, {}.", error.0.message);
-            SqlError::new("40001", SCHEMA_CHANGED).with_detail(detail).with_hint(TRY_AGAIN)
+            SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED).with_detail(detail).with_hint(TRY_AGAIN)
         })?;
         self.catalog = Some(extended.clone());
         *catalog = extended;
@@ -67,7 +69,7 @@ impl Session {
     }
 
     /// Extends the catalog before a command that resolves table names outside the planner.
-    pub(super) async fn include_newer_relations(&mut self, prepared: &Prepared, limit: &Limit) -> SqlResult<()> {
+    pub(crate) async fn include_newer_relations(&mut self, prepared: &Prepared, limit: &Limit) -> SqlResult<()> {
         let block = self.block.as_ref().filter(|block| !block.begins_anew() && names_tables(prepared));
         let Some(open) = block.and_then(Block::open).filter(|open| !open.txn.is_historic()).cloned() else {
             return Ok(());
@@ -81,7 +83,7 @@ impl Session {
     }
 
     /// Before a commit: rows written under a definition that is newer than the snapshot must commit after that definition.
-    pub(super) fn commit_after_newer_relations(&self, open: &Open) {
+    pub(crate) fn commit_after_newer_relations(&self, open: &Open) {
         let Some(catalog) = self.catalog.as_ref().filter(|catalog| catalog.version().is_none()) else { return };
         if open.used.uses().iter().any(|(table, how)| *how > TableUse::Read && catalog.is_newer(table.oid)) {
             open.txn.require_later_commit();

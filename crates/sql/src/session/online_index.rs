@@ -22,11 +22,13 @@ use super::block::Modes;
 use super::ddl::Change;
 use super::prepared::Prepared;
 use super::run::{Limit, Outcome, Place, TRIES_MAX};
-use crate::catalog::ddl::as_build_error;
-use crate::catalog::{RelationKind, TableUse};
-use crate::exec::write::{Batch, backfill};
-use crate::parse::ast::{Ddl, IsolationLevel, ObjectName};
-use crate::{Retry, SqlError, SqlResult};
+use crate::ddl::as_build_error;
+use catalog::Retry;
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{RelationKind, TableUse};
+use executor::write::{Batch, backfill};
+use syntax::ast::{Ddl, IsolationLevel, ObjectName};
 
 const ROWS_MAX: u64 = 4096;
 
@@ -70,7 +72,7 @@ struct Done {
 }
 
 impl Session {
-    pub(super) async fn create_index_online(
+    pub(crate) async fn create_index_online(
         &mut self,
         statement: &Ddl,
         prepared: &Prepared,
@@ -199,7 +201,10 @@ impl Session {
             Step::Fill { index, storage, batch } => {
                 let (open, catalog) = self.start_statement(limit).await?;
                 let Some((table, descriptor)) = catalog.index(*index) else {
-                    return Err(SqlError::new("42704", "the index was dropped while it was being built"));
+                    return Err(SqlError::new(
+                        sqlstate::UNDEFINED_OBJECT,
+                        "the index was dropped while it was being built",
+                    ));
                 };
                 open.used.record(table, TableUse::Write);
                 // Rows that have moved were given their entries on the way, but for those that were not yet.
@@ -209,7 +214,7 @@ impl Session {
                 return match limit.run(backfill(&ctx, table, descriptor.id, batch)).await {
                     Ok(next) => Ok(Done { next: table.storage().zip(next), ..Done::default() }),
                     // Who has the key now may have it from a row that has changed since the batch was read.
-                    Err(error) if error.state() == "23505" => {
+                    Err(error) if error.state() == sqlstate::UNIQUE_VIOLATION => {
                         open.txn.check_reads().await?;
                         Err(as_build_error(error, table))
                     }

@@ -3,8 +3,8 @@
 use env::BoxFuture;
 use expr::{EvalContext, Row};
 
-use crate::plan::Field;
-use crate::{SqlError, SqlResult};
+use catalog::SqlResult;
+use planner::plan::Field;
 
 /// The letter in ReadyForQuery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,18 +14,9 @@ pub enum TransactionStatus {
     Failed,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Notice {
-    pub severity: &'static str,
-    pub error: SqlError,
-}
+pub use catalog::Notice;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CopyFormat {
-    Text,
-    Csv,
-    Binary,
-}
+pub use syntax::ast::CopyFormat;
 
 /// A place in what was answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

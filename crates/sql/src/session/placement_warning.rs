@@ -3,12 +3,12 @@
 use keyspace::{Constraints, Locality};
 
 use super::{Notice, Session};
-use crate::SqlError;
-use crate::catalog::Catalog;
+use catalog::Catalog;
+use catalog::SqlError;
 
 impl Session {
     /// Checks the constraints that a statement has set, given the catalog before and after it.
-    pub(super) async fn warn_of_unmet_constraints(&mut self, before: &Catalog, after: &Catalog) {
+    pub(crate) async fn warn_of_unmet_constraints(&mut self, before: &Catalog, after: &Catalog) {
         let set = newly_set(before, after);
         if set.is_empty() {
             return;
@@ -21,7 +21,7 @@ impl Session {
         for (table, option, constraints) in set {
             if !localities.iter().any(|locality| constraints.are_met(locality)) {
                 let message = format!("no node satisfies {option} \"{constraints}\" of table \"{table}\"");
-                let error = SqlError::new("01000", message)
+                let error = SqlError::new(sqlstate::WARNING, message)
                     .with_hint("Compare it with the column \"locality\" of cairn.nodes.");
                 self.state.notice(Notice { severity: "WARNING", error });
             }

@@ -14,11 +14,12 @@ use super::portal::Progress;
 use super::prepared::{Planned, Prepared};
 use super::run::{Limit, Started};
 use super::{Output, Session};
-use crate::{Retry, SqlResult};
+use catalog::Retry;
+use catalog::SqlResult;
 
 impl Session {
     /// Executes a portal outside any transaction, with Sync following. False if the general path has to run it.
-    pub(super) async fn run_point(&mut self, name: &str, max_rows: u32, out: &mut dyn Output) -> SqlResult<bool> {
+    pub(crate) async fn run_point(&mut self, name: &str, max_rows: u32, out: &mut dyn Output) -> SqlResult<bool> {
         // A transaction that locks a table treats a point read in progress as one that came before it.
         if self.server.table_locks.are_announced() {
             return Ok(false);
@@ -77,7 +78,7 @@ impl Session {
     }
 
     /// Runs a statement of an open transaction and returns its row count. `None`: the general path has to run it.
-    pub(super) async fn run_point_in_transaction(
+    pub(crate) async fn run_point_in_transaction(
         &mut self,
         started: &Started<'_>,
         params: &[Datum],

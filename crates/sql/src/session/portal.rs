@@ -25,11 +25,13 @@ use super::block::Block;
 use super::prepared::{Planned, Prepared};
 use super::run::{Limit, Started, TRIES_MAX};
 use super::stored_result::StoredResult;
-use crate::exec::{self, Context, Demand, HeldRows, OnNewer};
-use crate::plan::Field;
-use crate::{Retry, SqlError, SqlResult};
+use catalog::Retry;
+use catalog::SqlError;
+use catalog::SqlResult;
+use executor::{Context, Demand, HeldRows, OnNewer};
+use planner::plan::Field;
 
-pub(super) struct Portal {
+pub(crate) struct Portal {
     pub prepared: Arc<Prepared>,
     /// What the client was told at Parse.
     pub promised: Option<Arc<Planned>>,
@@ -42,7 +44,7 @@ pub(super) struct Portal {
     depth: Option<usize>,
 }
 
-pub(super) enum Progress {
+pub(crate) enum Progress {
     NotStarted,
     Running {
         query: RunningQuery,
@@ -54,7 +56,7 @@ pub(super) enum Progress {
     Done,
 }
 
-pub(super) struct Cursor {
+pub(crate) struct Cursor {
     pub hold: bool,
     /// Rows behind the position are kept, to go back to.
     pub scroll: bool,
@@ -95,7 +97,7 @@ impl Portal {
 }
 
 /// A query that gives its rows when they are asked for.
-pub(super) struct RunningQuery {
+pub(crate) struct RunningQuery {
     /// `None`: it has come to its end.
     work: Option<Pin<Box<dyn Future<Output = SqlResult<()>> + Send>>>,
     /// A call ended with an error, or was given up: rows that it had taken are lost.
@@ -117,7 +119,8 @@ impl RunningQuery {
         let (demand, go_on) = (Demand::stated(), Arc::new(Notify::new()));
         let (wanted, asked) = (demand.clone(), go_on.clone());
         let work = Box::pin(async move {
-            let mut root = exec::open_for(&planned.plan, &exec::Scope::default().with_on_newer(on_newer), &wanted)?;
+            let mut root =
+                executor::open_for(&planned.plan, &executor::Scope::default().with_on_newer(on_newer), &wanted)?;
             asked.notified().await;
             while let Some(rows) = root.next(&ctx).await? {
                 // Nobody listens any more when the portal is closed; the future is dropped then.
@@ -155,7 +158,8 @@ impl RunningQuery {
     /// After ROLLBACK TO a portal may be asked again that has failed. It must not look as if it had come to its end.
     fn begin_call(&mut self) -> SqlResult<()> {
         match std::mem::replace(&mut self.is_broken, true) {
-            true => Err(SqlError::new("55000", "portal cannot be run").with_detail("It has failed before.")),
+            true => Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "portal cannot be run")
+                .with_detail("It has failed before.")),
             false => Ok(()),
         }
     }
@@ -205,7 +209,7 @@ impl RunningQuery {
 impl Session {
     /// Starts the query of a portal, or of COPY, of which `first` rows are about to be fetched. If it locks they are made here, where it can
     /// still run again.
-    pub(super) async fn start_query(
+    pub(crate) async fn start_query(
         &mut self,
         started: &mut Started<'_>,
         params: &[Datum],
@@ -218,7 +222,7 @@ impl Session {
             let isolation = open.txn.isolation();
             let must_not_fail = planned.locks && isolation == Isolation::ReadCommitted;
             let wants_all = first == usize::MAX;
-            let rechecks = must_not_fail && !wants_all && exec::rechecks_all(&planned.plan);
+            let rechecks = must_not_fail && !wants_all && executor::rechecks_all(&planned.plan);
             let on_newer = if rechecks { OnNewer::Recheck } else { OnNewer::after(tries, isolation) };
             let ctx = self.context_of(planned, open, catalog.clone(), params);
             let mut query = RunningQuery::start(planned.clone(), ctx, on_newer);
@@ -238,18 +242,18 @@ impl Session {
         }
     }
 
-    pub(super) fn depth(&self) -> usize {
+    pub(crate) fn depth(&self) -> usize {
         self.block.as_ref().map_or(0, |block| block.depth())
     }
 
     /// The transaction has come to nothing: only cursors of earlier ones stay.
-    pub(super) fn close_portals_of_block(&mut self) {
+    pub(crate) fn close_portals_of_block(&mut self) {
         self.portals.retain(|_, portal| portal.depth.is_none());
     }
 
     /// The transaction is about to commit: only cursors that were declared WITH HOLD, and that have been read to their end,
     /// stay.
-    pub(super) fn close_portals_but_held(&mut self) {
+    pub(crate) fn close_portals_but_held(&mut self) {
         self.portals.retain(|_, portal| match &portal.progress {
             Progress::Running { query, .. } => portal.is_held() && query.work.is_none(),
             Progress::NotStarted | Progress::Stored(_) | Progress::Done => portal.is_held(),
@@ -257,17 +261,17 @@ impl Session {
     }
 
     /// The transaction has committed, and what is left belongs to the session.
-    pub(super) fn keep_portals(&mut self) {
+    pub(crate) fn keep_portals(&mut self) {
         self.portals.values_mut().for_each(|portal| portal.depth = None);
     }
 
     /// Before COMMIT: cursors WITH HOLD read what they have not read yet.
-    pub(super) async fn keep_held_cursors(&mut self) -> SqlResult<()> {
+    pub(crate) async fn keep_held_cursors(&mut self) -> SqlResult<()> {
         self.settle(Portal::is_held, &self.limit()).await
     }
 
     /// Before the transaction changes under them: open portals read what they have not read yet.
-    pub(super) async fn settle_portals(&mut self, limit: &Limit) -> SqlResult<()> {
+    pub(crate) async fn settle_portals(&mut self, limit: &Limit) -> SqlResult<()> {
         self.settle(|_| true, limit).await
     }
 
@@ -289,13 +293,13 @@ impl Session {
     }
 
     /// A statement that began earlier goes on, and may wait: whoever waits for the session's advisory locks waits for it, too.
-    pub(super) fn resume_statement(&self) {
+    pub(crate) fn resume_statement(&self) {
         if let Some(open) = self.block.as_ref().and_then(Block::open) {
             self.state.advisory.begin_statement(&self.server, open.txn.id());
         }
     }
 }
 
-pub(super) fn no_such_cursor(name: &str) -> SqlError {
-    SqlError::new("34000", format!("cursor \"{name}\" does not exist"))
+pub(crate) fn no_such_cursor(name: &str) -> SqlError {
+    SqlError::new(sqlstate::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
 }

@@ -6,11 +6,10 @@ use expr::{Oid, SqlType};
 use keyspace::Timestamp;
 use parking_lot::Mutex;
 
-use crate::bind::Bound;
-use crate::catalog::{Table, TableUse};
-use crate::exec;
-use crate::parse::ast::{At, Ddl, Statement, Utility};
-use crate::plan::{Field, Node, Plan};
+use catalog::{Table, TableUse};
+use planner::bind::Bound;
+use planner::plan::{Field, Node, Plan};
+use syntax::ast::{At, Ddl, Statement, Utility};
 
 /// A statement of the client's, by the extended protocol, by PREPARE, or one of a simple message.
 pub(crate) struct Prepared {
@@ -46,9 +45,9 @@ pub(crate) struct Planned {
     /// It reads what the session knows of itself.
     pub shows_session: bool,
     /// Made by its first execution.
-    pub formats: Arc<exec::Formats>,
+    pub formats: Arc<executor::Formats>,
     /// Looked for by its first execution.
-    point: OnceLock<Option<exec::PointRead>>,
+    point: OnceLock<Option<executor::PointRead>>,
 }
 
 /// The plan is right for a catalog and for the settings that names and constants were resolved under.
@@ -173,11 +172,11 @@ impl Planned {
     }
 
     /// If it reads one row by its primary key, now, and does nothing else. `prepared` is what it was made for.
-    pub fn point(&self, prepared: &Prepared) -> Option<&exec::PointRead> {
+    pub fn point(&self, prepared: &Prepared) -> Option<&executor::PointRead> {
         let look = || {
             let is_of_now = prepared.statement.as_ref().is_some_and(|statement| statement.system_time().is_none());
             let is_plain = is_of_now && self.slots <= self.params.len() && !self.shows_session;
-            if is_plain { exec::PointRead::of(&self.plan, &self.formats) } else { None }
+            if is_plain { executor::PointRead::of(&self.plan, &self.formats) } else { None }
         };
         self.point.get_or_init(look).as_ref()
     }
@@ -189,7 +188,7 @@ impl Planned {
 }
 
 /// What the planner gets of a statement: all of it, or the query of DECLARE or of CREATE TABLE AS.
-pub(super) fn planned_part(statement: &Statement) -> Option<Statement> {
+pub(crate) fn planned_part(statement: &Statement) -> Option<Statement> {
     let query = match statement {
         Statement::Query(_) | Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) => {
             return Some(statement.clone());

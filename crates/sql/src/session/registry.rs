@@ -17,7 +17,7 @@ use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::signal::Signal;
 use super::state::{OpenTransaction, SessionState};
 use super::table_locks::{Announcement, modes_of};
-use crate::catalog::providers::{
+use crate::services::providers::{
     ActivityRow, AdvisoryLockRow, CursorRow, OwnerRow, PreparedRow, SessionView, SettingRow, TransactionRow,
 };
 

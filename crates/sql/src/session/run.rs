@@ -13,18 +13,20 @@ use super::block::{Block, Open};
 use super::prepared::{Planned, Prepared};
 use super::stored_result::StoredResult;
 use super::table_locks::Announcer;
-use super::{Active, Functions, Session, Sharing, TransactionStatus, Watch, block, cancel};
-use crate::catalog::providers::{CursorRow, PreparedRow};
-use crate::catalog::{Catalog, Recorded, UsedTables};
-use crate::error::TRY_AGAIN;
-use crate::exec::{self, Context, OnNewer, Profile};
-use crate::parse::ast::Statement;
-use crate::plan::{Field, Node, Plan};
-use crate::{Retry, SqlError, SqlResult};
+use super::{Active, CancelToken, Functions, Session, Sharing, TransactionStatus, block};
+use crate::services::providers::{CursorRow, PreparedRow};
+use catalog::Retry;
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::TRY_AGAIN;
+use catalog::{Catalog, Recorded, UsedTables};
+use executor::{Context, OnNewer, Profile};
+use planner::plan::{Field, Node, Plan};
+use syntax::ast::Statement;
 
 /// Where a statement stands in its message.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(crate) struct Place {
     /// Nothing else runs in its implicit transaction: it may run again in a new one.
     pub alone: bool,
     /// Outside a block, the transaction commits before the statement's answer is complete.
@@ -36,7 +38,7 @@ pub(super) struct Place {
 /// Where a statement stands in its transaction. Looked at before each try: a COMMIT that fails has closed its block, and must not be
 /// taken for a statement outside one, which would be run again and succeed at nothing.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct BeforeTry {
+pub(crate) struct BeforeTry {
     in_block: bool,
     /// It is all that the transaction has done, which can therefore start over.
     is_all: bool,
@@ -44,19 +46,19 @@ pub(super) struct BeforeTry {
 
 /// What the tries of a statement have cost that were given up together with their transaction.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Spent {
+pub(crate) struct Spent {
     pub waits: Waits,
     pub restarts: u64,
 }
 
 /// How a statement went.
-pub(super) struct Outcome {
+pub(crate) struct Outcome {
     pub tag: String,
     pub columns: Columns,
 }
 
 /// The columns of the rows that were sent.
-pub(super) enum Columns {
+pub(crate) enum Columns {
     None,
     Planned(Arc<Planned>),
     Own(Vec<Field>),
@@ -80,8 +82,8 @@ impl Outcome {
 
 /// Until when a statement may run, and who may end it before.
 #[derive(Clone)]
-pub(super) struct Limit {
-    watch: Arc<Watch>,
+pub(crate) struct Limit {
+    watch: Arc<CancelToken>,
     env: Env,
     advisory: Arc<AdvisoryLocks>,
     deadline: Option<Mono>,
@@ -101,13 +103,13 @@ impl Limit {
             done = work => done.map_err(Into::into),
             error = self.watch.cancelled() => Err(error),
             error = self.advisory.deadlock() => Err(error),
-            () = over => Err(cancel::timed_out()),
+            () = over => Err(executor::timed_out()),
         }
     }
 }
 
 /// A statement whose tables are open to it ([`Session::enter`]).
-pub(super) struct Started<'s> {
+pub(crate) struct Started<'s> {
     pub prepared: &'s Prepared,
     /// What the client was told of its columns.
     pub promised: Option<&'s Planned>,
@@ -117,12 +119,12 @@ pub(super) struct Started<'s> {
 }
 
 /// Tries of one statement, or of one transaction, before its error is the client's.
-pub(super) const TRIES_MAX: u32 = 100;
+pub(crate) const TRIES_MAX: u32 = 100;
 
 impl Session {
     /// Runs a statement and sends its answer up to CommandComplete. The caller looks after the block when it fails.
     /// If the statement returns rows and `answer` is [storing](Answer::storing), they are returned instead of sent.
-    pub(super) async fn run(
+    pub(crate) async fn run(
         &mut self,
         prepared: &Arc<Prepared>,
         promised: Option<&Arc<Planned>>,
@@ -141,7 +143,7 @@ impl Session {
 
     /// What follows every statement, and every piece that is fetched of a portal. From here on its calls stand: a later statement
     /// that runs again takes back only its own.
-    pub(super) async fn end_statement<T>(&mut self, result: SqlResult<T>) -> SqlResult<T> {
+    pub(crate) async fn end_statement<T>(&mut self, result: SqlResult<T>) -> SqlResult<T> {
         self.watch.clear_deadline();
         let result = result.map_err(|error| self.name_place(error));
         if result.is_err() {
@@ -185,7 +187,7 @@ impl Session {
             let result = self.attempt(prepared, promised, params, answer, place, &limit).await;
             let result = match result {
                 // The same one again was there before this try began, and is no conflict, whatever else has changed.
-                Err(error) if error.state() == "23505" && duplicate.as_ref() != Some(&error) => {
+                Err(error) if error.state() == sqlstate::UNIQUE_VIOLATION && duplicate.as_ref() != Some(&error) => {
                     duplicate = Some(error.clone());
                     Err(self.or_serialization_failure(error).await)
                 }
@@ -249,7 +251,7 @@ impl Session {
                 self.run_planned(prepared, promised, params, answer, limit).await
             }
             Some(_) => self.run_other(prepared, params, answer, place, limit).await,
-            None => Err(SqlError::new("XX000", "an empty statement was run")),
+            None => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "an empty statement was run")),
         }
     }
 
@@ -277,10 +279,10 @@ impl Session {
     }
 
     /// Nothing but the end of a failed block runs in it.
-    pub(super) fn check_block(&self, prepared: &Prepared) -> SqlResult<()> {
+    pub(crate) fn check_block(&self, prepared: &Prepared) -> SqlResult<()> {
         if self.block.as_ref().is_some_and(|block| block.failed) && !prepared.ends_transaction() {
             return Err(SqlError::new(
-                "25P02",
+                sqlstate::IN_FAILED_SQL_TRANSACTION,
                 "current transaction is aborted, commands ignored until end of transaction block",
             ));
         }
@@ -288,7 +290,7 @@ impl Session {
     }
 
     /// The time limit of a statement that starts now.
-    pub(super) fn limit(&self) -> Limit {
+    pub(crate) fn limit(&self) -> Limit {
         let env = self.server.config.env.clone();
         let timeout = self.state.active().statement_timeout;
         let deadline = timeout.map(|timeout| env.now() + timeout);
@@ -300,7 +302,7 @@ impl Session {
     }
 
     /// `alone`: [`Place::alone`].
-    pub(super) fn before_try(&self, alone: bool) -> BeforeTry {
+    pub(crate) fn before_try(&self, alone: bool) -> BeforeTry {
         match self.block.as_ref().filter(|block| block.explicit) {
             Some(block) => BeforeTry { in_block: true, is_all: !block.has_read && !block.has_savepoints() },
             None => BeforeTry { in_block: false, is_all: alone },
@@ -308,14 +310,14 @@ impl Session {
     }
 
     /// May a statement of which nothing has left run again in another transaction, after so many tries?
-    pub(super) fn may_start_over(&self, error: &SqlError, before: BeforeTry, tries: u32) -> bool {
+    pub(crate) fn may_start_over(&self, error: &SqlError, before: BeforeTry, tries: u32) -> bool {
         let has_lost_its_block = before.in_block && self.block.is_none();
         let is_repeatable = before.is_all && !has_lost_its_block && self.state.may_retry_statement();
         error.0.retry == Retry::Transaction && tries < TRIES_MAX && is_repeatable
     }
 
     /// Gives up the transaction and keeps the block, if there is one, for another try after a pause.
-    pub(super) async fn start_over(&mut self, before: BeforeTry, tries: u32, limit: &Limit) -> SqlResult<()> {
+    pub(crate) async fn start_over(&mut self, before: BeforeTry, tries: u32, limit: &Limit) -> SqlResult<()> {
         env::probe!("transaction_started_over");
         self.state.take_notices();
         self.state.take_notifies();
@@ -338,7 +340,7 @@ impl Session {
     }
 
     /// A short random pause, longer with each try, so that those who met do not meet again.
-    pub(super) fn back_off(&self, tries: u32) -> impl Future<Output = SqlResult<()>> + use<> {
+    pub(crate) fn back_off(&self, tries: u32) -> impl Future<Output = SqlResult<()>> + use<> {
         let env = &self.server.config.env;
         let most_us = 100_u64 << tries.min(8);
         let pause = env.sleep(Duration::from_micros(env.random_below(most_us)));
@@ -349,7 +351,7 @@ impl Session {
     }
 
     /// The block's transaction at a new statement, and the catalog as it sees it.
-    pub(super) async fn start_statement(&mut self, limit: &Limit) -> SqlResult<(Open, Arc<Catalog>)> {
+    pub(crate) async fn start_statement(&mut self, limit: &Limit) -> SqlResult<(Open, Arc<Catalog>)> {
         self.ensure_block();
         if let Some(block) = &mut self.block
             && block.begins_anew()
@@ -371,7 +373,7 @@ impl Session {
     }
 
     /// That of the block, which begins now if it has not yet.
-    pub(super) async fn open_transaction(&mut self, limit: &Limit) -> SqlResult<Open> {
+    pub(crate) async fn open_transaction(&mut self, limit: &Limit) -> SqlResult<Open> {
         let lock_timeout = self.state.active().lock_timeout;
         let Some(block) = &mut self.block else { unreachable!("a transaction is part of a block") };
         if let Some(open) = block.open() {
@@ -399,7 +401,7 @@ impl Session {
     }
 
     /// To run a plan in.
-    pub(super) fn context_of(
+    pub(crate) fn context_of(
         &self,
         planned: &Planned,
         open: &Open,
@@ -411,7 +413,7 @@ impl Session {
         self.context_with(open, catalog, slots, planned.formats.clone())
     }
 
-    pub(super) fn context(&self, open: &Open, catalog: Arc<Catalog>) -> Context {
+    pub(crate) fn context(&self, open: &Open, catalog: Arc<Catalog>) -> Context {
         self.context_with(open, catalog, Vec::new(), Arc::default())
     }
 
@@ -420,32 +422,33 @@ impl Session {
         open: &Open,
         catalog: Arc<Catalog>,
         params: Vec<Datum>,
-        formats: Arc<exec::Formats>,
+        formats: Arc<executor::Formats>,
     ) -> Context {
         let config = &self.server.config;
         let active = self.state.active();
-        let shared = exec::Shared {
+        let sharing = self.block.as_ref().map(Sharing::of).unwrap_or_default();
+        let shared = executor::Shared {
             env: config.env.clone(),
             txn: open.txn.clone(),
-            functions: Functions::new(self.server.clone(), self.state.clone(), catalog.clone()),
+            host: Arc::new(
+                Functions::new(self.server.clone(), self.state.clone(), catalog.clone()).with_sharing(sharing),
+            ),
             catalog,
             memory: config.memory.child(active.statement_memory),
-            watch: self.watch.clone(),
-            active,
+            cancel: self.watch.clone(),
             statement_time: self.server.now_micros(),
             transaction_time: self.block.as_ref().map_or(0, |block| block.began_at),
             row_ids: open.row_ids.clone(),
             deferred: self.block.as_ref().map(|block| block.deferred.clone()),
-            sharing: self.block.as_ref().map(Sharing::of).unwrap_or_default(),
             formats,
-            places: exec::RowPlaces::default(),
+            places: executor::RowPlaces::default(),
             pace: Default::default(),
         };
         Context { shared: Arc::new(shared), params }
     }
 
     /// For `pg_prepared_statements` and `pg_cursors`, which show the session that asks.
-    pub(super) fn publish_lists(&self) {
+    pub(crate) fn publish_lists(&self) {
         let prepared = self.statements.iter().map(|(name, statement)| PreparedRow {
             name: name.clone(),
             statement: statement.prepared.source.to_string(),
@@ -469,7 +472,7 @@ impl Session {
     }
 
     /// What values are read and written under between statements.
-    pub(super) fn surroundings(&self) -> Surroundings {
+    pub(crate) fn surroundings(&self) -> Surroundings {
         let catalog = self.catalog.clone().unwrap_or_default();
         let functions = Functions::new(self.server.clone(), self.state.clone(), catalog);
         Surroundings { functions, active: self.state.active(), now: self.server.now_micros() }
@@ -493,7 +496,7 @@ impl Session {
 
     /// Runs a plan to its end in the block's transaction, again as often as locks say so. Gives the number of rows.
     /// With a `profile` they are not answered, and it has the figures of the last try.
-    pub(super) async fn run_plan(
+    pub(crate) async fn run_plan(
         &mut self,
         started: &mut Started<'_>,
         params: &[Datum],
@@ -515,7 +518,7 @@ impl Session {
             if !planned.writes && profile.is_none() {
                 answer.begin_query(planned);
             }
-            match limit.run(exec::run(&planned.plan, &ctx, on_newer, profile, answer)).await {
+            match limit.run(execute(&planned.plan, &ctx, on_newer, profile, answer)).await {
                 Err(error) if error.0.retry == Retry::Statement && answer.may_start_over() && tries < TRIES_MAX => {
                     tries += 1;
                     answer.start_over();
@@ -528,7 +531,7 @@ impl Session {
     }
 
     /// [`Session::restart_statement`], and another plan if the catalog is another.
-    pub(super) async fn restart_planned(&mut self, started: &mut Started<'_>, limit: &Limit) -> SqlResult<()> {
+    pub(crate) async fn restart_planned(&mut self, started: &mut Started<'_>, limit: &Limit) -> SqlResult<()> {
         env::probe!("statement_ran_again");
         let open = started.open.clone();
         let catalog = self.restart_statement(&open, limit).await?;
@@ -540,13 +543,14 @@ impl Session {
 
     /// Undoes what the running statement has done, for another try at a fresh number. Gives the catalog of that number: schema
     /// changes do not wait for those who only read their tables.
-    pub(super) async fn restart_statement(&mut self, open: &Open, limit: &Limit) -> SqlResult<Arc<Catalog>> {
+    pub(crate) async fn restart_statement(&mut self, open: &Open, limit: &Limit) -> SqlResult<Arc<Catalog>> {
         if !self.state.may_retry_statement() {
-            return Err(SqlError::new("40001", "could not serialize access due to concurrent update")
-                .with_detail(
-                    "The statement is not retried, because it has had an effect that a rollback does not undo.",
-                )
-                .with_hint(TRY_AGAIN));
+            return Err(SqlError::new(
+                sqlstate::SERIALIZATION_FAILURE,
+                "could not serialize access due to concurrent update",
+            )
+            .with_detail("The statement is not retried, because it has had an effect that a rollback does not undo.")
+            .with_hint(TRY_AGAIN));
         }
         self.state.take_notifies();
         self.state.advisory.end_statement(&self.server, true).await?;
@@ -559,14 +563,14 @@ impl Session {
     }
 
     /// The catalog as the transaction sees it now, which the session keeps.
-    pub(super) async fn catalog_of(&mut self, open: &Open, limit: &Limit) -> SqlResult<Arc<Catalog>> {
+    pub(crate) async fn catalog_of(&mut self, open: &Open, limit: &Limit) -> SqlResult<Arc<Catalog>> {
         let catalog = limit.run(self.server.catalogs.at(open.txn.stamp(), self.catalog.as_ref())).await?;
         self.catalog = Some(catalog.clone());
         Ok(catalog)
     }
 
     /// The one row of a plan that only computes.
-    pub(super) async fn compute_row(
+    pub(crate) async fn compute_row(
         &mut self,
         planned: &Planned,
         open: &Open,
@@ -575,15 +579,15 @@ impl Session {
     ) -> SqlResult<Row> {
         let ctx = self.context_of(planned, open, catalog.clone(), &[]);
         let work = async {
-            let mut root = exec::open(&planned.plan, &exec::Scope::default())?;
-            exec::collect(&mut *root, &ctx).await
+            let mut root = executor::open(&planned.plan, &executor::Scope::default())?;
+            executor::collect(&mut *root, &ctx).await
         };
         let rows = limit.run(work).await?;
         Ok(rows.rows().first().cloned().unwrap_or_default())
     }
 
     /// What must hold before a plan runs: the transaction may write, the schema is remembered.
-    pub(super) fn admit(&self, planned: &Planned, open: &Open) -> SqlResult<Recorded> {
+    pub(crate) fn admit(&self, planned: &Planned, open: &Open) -> SqlResult<Recorded> {
         let read_only = self.block.as_ref().is_some_and(|block| block.modes.read_only);
         if planned.locks && read_only {
             return Err(read_only_error(verb(&planned.plan)));
@@ -593,7 +597,7 @@ impl Session {
 }
 
 /// The session as expressions see it, without a statement.
-pub(super) struct Surroundings {
+pub(crate) struct Surroundings {
     functions: Functions,
     active: Arc<Active>,
     now: i64,
@@ -605,8 +609,8 @@ impl Surroundings {
     }
 }
 
-pub(super) fn read_only_error(what: &str) -> SqlError {
-    SqlError::new("25006", format!("cannot execute {what} in a read-only transaction"))
+pub(crate) fn read_only_error(what: &str) -> SqlError {
+    SqlError::new(sqlstate::READ_ONLY_SQL_TRANSACTION, format!("cannot execute {what} in a read-only transaction"))
 }
 
 fn verb(plan: &Plan) -> &'static str {
@@ -623,11 +627,32 @@ fn verb(plan: &Plan) -> &'static str {
 }
 
 /// CommandComplete's tag of a statement that was planned.
-pub(super) fn tag(prepared: &Prepared, rows: u64) -> String {
+pub(crate) fn tag(prepared: &Prepared, rows: u64) -> String {
     match &prepared.statement {
         Some(Statement::Insert(_)) => format!("INSERT 0 {rows}"),
         Some(Statement::Update(_)) => format!("UPDATE {rows}"),
         Some(Statement::Delete(_)) => format!("DELETE {rows}"),
         _ => format!("SELECT {rows}"),
     }
+}
+
+/// Runs a plan to its end. Gives the number of rows: those that were changed for a statement that changes rows, else
+/// those that it gave. With a `profile` they are only counted.
+async fn execute(
+    plan: &Plan,
+    ctx: &Context,
+    on_newer: OnNewer,
+    profile: Option<&Profile>,
+    answer: &mut Answer<'_>,
+) -> SqlResult<u64> {
+    let mut root =
+        executor::open(plan, &profile.map(executor::Scope::profiled).unwrap_or_default().with_on_newer(on_newer))?;
+    let mut answered = 0;
+    while let Some(rows) = root.next(ctx).await? {
+        answered += rows.len() as u64;
+        if profile.is_none() {
+            answer.rows(&plan.fields, rows, &ctx.eval()).await?;
+        }
+    }
+    Ok(root.changed().unwrap_or(answered))
 }

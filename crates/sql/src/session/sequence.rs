@@ -11,18 +11,20 @@ use txn::{Allocation, Isolation, LockMode, LockSpec, LockWait, Transaction, TxnO
 use self::blocks::Blocks;
 pub(crate) use self::blocks::SessionSequences;
 use self::expected::ExpectedCalls;
-use super::cluster_version::V3;
 use super::{Functions, Server};
-use crate::catalog::sequence::{SequenceState, value_key};
-use crate::catalog::{Catalog, RelationKind, SequenceDescriptor};
-use crate::{Retry, SqlError, SqlResult};
+use catalog::Retry;
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::cluster_version::V3;
+use catalog::sequence::{SequenceState, value_key};
+use catalog::{Catalog, RelationKind, SequenceDescriptor};
 
 /// Attempts of one change of a sequence's state that conflicts with others.
 const TRIES_MAX: u32 = 100;
 
 /// What one statement keeps of sequences.
 #[derive(Default)]
-pub(super) struct StatementSequences {
+pub(crate) struct StatementSequences {
     /// Values of CACHE 1 sequences that were allocated together for a batch of rows. They must not outlive the statement:
     /// later values have to be above those that other sessions have got meanwhile.
     blocks: Blocks,
@@ -61,7 +63,7 @@ impl Server {
 }
 
 impl Functions {
-    pub(super) async fn nextval(&self, txn: &Transaction, oid: Oid) -> SqlResult<i64> {
+    pub(crate) async fn nextval(&self, txn: &Transaction, oid: Oid) -> SqlResult<i64> {
         let (_, known) = find(&self.catalog, oid)?;
         let wanted = self.sequences.lock().expected.take(oid);
         let value = match self.with_blocks(known, |blocks| blocks.pop(oid, known)) {
@@ -80,13 +82,13 @@ impl Functions {
         Ok(value)
     }
 
-    pub(super) async fn setval(&self, txn: &Transaction, oid: Oid, state: SequenceState) -> SqlResult<()> {
+    pub(crate) async fn setval(&self, txn: &Transaction, oid: Oid, state: SequenceState) -> SqlResult<()> {
         let catalog = self.current_catalog(txn, oid).await?;
         let (name, sequence) = find(&catalog, oid)?;
         let (value, min, max) = (state.last_value, sequence.min, sequence.max);
         if !(min..=max).contains(&value) {
             let message = format!("setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})");
-            return Err(SqlError::new("22003", message));
+            return Err(SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message));
         }
         with_retries(|| async { store(self.server.lock_sequence(sequence).await?.0, sequence, state).await }).await?;
         self.sequences.lock().blocks.discard(oid);
@@ -135,13 +137,16 @@ fn find(catalog: &Catalog, oid: Oid) -> SqlResult<(&str, &SequenceDescriptor)> {
     match catalog.table(oid) {
         Some(table) => match &table.kind {
             RelationKind::Sequence(sequence) => Ok((&table.name, sequence)),
-            _ => Err(SqlError::new("42809", format!("\"{}\" is not a sequence", table.name))),
+            _ => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", table.name))),
         },
-        None => Err(SqlError::new("42P01", format!("relation with OID {oid} does not exist"))),
+        None => Err(SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation with OID {oid} does not exist"))),
     }
 }
 
 fn exhausted(name: &str, sequence: &SequenceDescriptor) -> SqlError {
     let (which, bound) = if sequence.increment > 0 { ("maximum", sequence.max) } else { ("minimum", sequence.min) };
-    SqlError::new("2200H", format!("nextval: reached {which} value of sequence \"{name}\" ({bound})"))
+    SqlError::new(
+        sqlstate::SEQUENCE_GENERATOR_LIMIT_EXCEEDED,
+        format!("nextval: reached {which} value of sequence \"{name}\" ({bound})"),
+    )
 }

@@ -17,10 +17,12 @@ use super::state::{Identity, SessionState};
 use super::table_locks::TableLocks;
 use super::texts::Texts;
 use super::{Notice, Session, login};
-use crate::catalog::ddl::IdPool;
-use crate::catalog::providers::{ClusterView, SessionView, Views};
-use crate::catalog::{Catalog, CatalogCache, DatabaseDescriptor, RoleDescriptor};
-use crate::{Severity, SqlError, SqlResult};
+use crate::ddl::IdPool;
+use crate::services::providers::{ClusterView, SessionView, Views};
+use catalog::Severity;
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{Catalog, CatalogCache, DatabaseDescriptor, RoleDescriptor};
 
 /// What `node` gives.
 pub struct ServerConfig {
@@ -66,7 +68,7 @@ pub struct Startup {
 pub const MAX_CONNECTIONS_LIMIT: usize = 262_143;
 
 /// Milliseconds from 1970 to 2000, PostgreSQL's epoch.
-pub(super) const EPOCH_MS: u64 = 946_684_800_000;
+pub(crate) const EPOCH_MS: u64 = 946_684_800_000;
 
 impl Server {
     pub fn new(config: ServerConfig) -> Arc<Server> {
@@ -90,7 +92,7 @@ impl Server {
     /// 28000: there is no such role; 3D000: no such database; 22023 and others: a setting that cannot be.
     pub async fn connect(self: &Arc<Server>, startup: Startup) -> SqlResult<Session> {
         if self.is_refusing() {
-            return Err(fatal(SqlError::new("57P03", "the node is being drained"))
+            return Err(fatal(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, "the node is being drained"))
                 .with_hint("Connect to another node of the cluster."));
         }
         let stamp = self.config.txn.oracle().fresh().await?;
@@ -217,7 +219,7 @@ impl Server {
     }
 }
 
-pub(super) fn fatal(mut error: SqlError) -> SqlError {
+pub(crate) fn fatal(mut error: SqlError) -> SqlError {
     error.0.severity = Severity::Fatal;
     error
 }
@@ -247,14 +249,14 @@ fn parse_options(text: &str) -> SqlResult<Vec<(String, String)>> {
             (None, Some(short)) => (short.to_owned(), false),
             (None, None) => {
                 return Err(SqlError::new(
-                    "42601",
+                    sqlstate::SYNTAX_ERROR,
                     format!("invalid command-line argument for server process: {word}"),
                 ));
             }
         };
         let Some((name, value)) = assignment.split_once('=') else {
             let form = if is_long { "--" } else { "-c " };
-            return Err(SqlError::new("42601", format!("{form}{assignment} requires a value")));
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("{form}{assignment} requires a value")));
         };
         settings.push((name.replace('-', "_"), value.to_owned()));
     }

@@ -15,13 +15,14 @@ use keyspace::{NodeId, TxnId};
 use txn::{Isolation, Stamp};
 
 use super::block::{Block, Modes, warning};
-use super::functions::Functions;
 use super::neighbours::{Answer, Question};
 use super::run::{Limit, Place};
 use super::{Server, Session, registry};
-use crate::exec::Context;
-use crate::parse::ast::IsolationLevel;
-use crate::{SqlError, SqlResult};
+use crate::functions::Functions;
+use catalog::SqlError;
+use catalog::SqlResult;
+use executor::Context;
+use syntax::ast::IsolationLevel;
 
 /// The name of a snapshot, as clients hand it around.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,29 +85,35 @@ impl SnapshotId {
 }
 
 /// `pg_export_snapshot()`: what the running statement sees.
-pub(super) fn export(functions: &Functions, ctx: &Context) -> SqlResult<Datum> {
-    let Sharing { is_serializable, read_only, has_savepoints } = ctx.shared.sharing;
+pub(crate) fn export(functions: &Functions, ctx: &Context) -> SqlResult<Datum> {
+    let Sharing { is_serializable, read_only, has_savepoints } = functions.sharing;
     if has_savepoints {
-        return Err(SqlError::new("25001", "cannot export a snapshot from a subtransaction"));
+        return Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, "cannot export a snapshot from a subtransaction"));
     }
     let (state, stamp) = (&functions.state, ctx.txn().share_snapshot());
     let snapshot = SharedSnapshot { stamp, database: state.database.oid, is_serializable, read_only };
     match state.share(snapshot) {
         Some(number) => Ok(Datum::text(SnapshotId { session: state.id, txn: ctx.txn().id(), number }.to_string())),
-        None => Err(SqlError::new("XX000", "a snapshot was exported outside of a transaction")),
+        None => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a snapshot was exported outside of a transaction")),
     }
 }
 
 impl Session {
     /// `SET TRANSACTION SNAPSHOT`.
-    pub(super) async fn import_snapshot(&mut self, id: &str, place: Place, limit: &Limit) -> SqlResult<()> {
+    pub(crate) async fn import_snapshot(&mut self, id: &str, place: Place, limit: &Limit) -> SqlResult<()> {
         if !self.is_in_block(place) {
-            self.state.notice(warning("25P01", "SET TRANSACTION can only be used in transaction blocks"));
+            self.state.notice(warning(
+                sqlstate::NO_ACTIVE_SQL_TRANSACTION,
+                "SET TRANSACTION can only be used in transaction blocks",
+            ));
         }
         self.ensure_block();
         let Some(block) = &self.block else { unreachable!("it was just made") };
         if block.has_read || block.has_savepoints() {
-            return Err(SqlError::new("25001", "SET TRANSACTION SNAPSHOT must be called before any query"));
+            return Err(SqlError::new(
+                sqlstate::ACTIVE_SQL_TRANSACTION,
+                "SET TRANSACTION SNAPSHOT must be called before any query",
+            ));
         }
         let modes = block.modes;
         if modes.level() == Isolation::ReadCommitted {
@@ -117,7 +124,8 @@ impl Session {
         if modes.system_time.is_some() {
             return Err(refused("a transaction that reads AS OF SYSTEM TIME cannot import a snapshot"));
         }
-        let invalid = || SqlError::new("22023", format!("invalid snapshot identifier: \"{id}\""));
+        let invalid =
+            || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid snapshot identifier: \"{id}\""));
         let known = SnapshotId::parse(id).ok_or_else(invalid)?;
         let found = limit.run(self.server.find_snapshot(known)).await?;
         let snapshot = found.ok_or_else(invalid)?;
@@ -133,7 +141,7 @@ impl Session {
 }
 
 fn refused(why: &str) -> SqlError {
-    SqlError::new("0A000", why)
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, why)
 }
 
 /// PostgreSQL's rules, in its order.
@@ -175,7 +183,7 @@ impl Server {
 
     /// Of a session of this node, for somebody who is going to read there. Until his own node has told the cluster of
     /// that, this one keeps garbage collection away, also when the transaction ends at once.
-    pub(super) fn lend_snapshot(&self, id: SnapshotId) -> Option<SharedSnapshot> {
+    pub(crate) fn lend_snapshot(&self, id: SnapshotId) -> Option<SharedSnapshot> {
         let snapshot = self.sessions.snapshot(id)?;
         let env = &self.config.env;
         self.sessions.keep(snapshot.stamp.at, env.now(), env.knobs().node_expiry);

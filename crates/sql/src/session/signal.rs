@@ -6,11 +6,12 @@ use expr::Oid;
 use keyspace::NodeId;
 
 use super::block::warning;
-use super::functions::Functions;
 use super::neighbours::{Answer, Question};
 use super::{Server, registry};
-use crate::catalog::Catalog;
-use crate::{SqlError, SqlResult};
+use crate::functions::Functions;
+use catalog::Catalog;
+use catalog::SqlError;
+use catalog::SqlResult;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Signal {
@@ -30,7 +31,7 @@ struct Found {
 }
 
 /// Sends the signal. False, with a warning, if there is no such session, or if it is still there after `patience`.
-pub(super) async fn send(
+pub(crate) async fn send(
     functions: &Functions,
     process: i32,
     signal: Signal,
@@ -39,7 +40,7 @@ pub(super) async fn send(
     let (server, state) = (&functions.server, &functions.state);
     let session = u32::try_from(process).unwrap_or(0);
     let Some(found) = find(server, session).await? else {
-        state.notice(warning("01000", format!("PID {process} is not a PostgreSQL backend process")));
+        state.notice(warning(sqlstate::WARNING, format!("PID {process} is not a PostgreSQL backend process")));
         return Ok(false);
     };
     check_privilege(&functions.catalog, state.role().oid, found.user, signal)?;
@@ -55,7 +56,7 @@ pub(super) async fn send(
         if env.now() >= until {
             let message =
                 format!("backend with PID {process} did not terminate within {} milliseconds", patience.as_millis());
-            state.notice(warning("01000", message));
+            state.notice(warning(sqlstate::WARNING, message));
             return Ok(false);
         }
         env.sleep(LOOK_AGAIN.min(until.since(env.now()))).await;
@@ -95,5 +96,5 @@ fn check_privilege(catalog: &Catalog, asker: Oid, user: Oid, signal: Signal) -> 
     } else {
         format!("must be a member of the role whose {what} is being {is_ended}")
     };
-    Err(SqlError::new("42501", refused))
+    Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, refused))
 }

@@ -9,9 +9,11 @@ use super::answer::Answer;
 use super::prepared::Prepared;
 use super::run::{Place, TRIES_MAX};
 use super::{Mark, Output, Session};
-use crate::parse::ast::{Statement, Utility};
-use crate::parse::{self, ParsedStatement};
-use crate::{Retry, SqlError, SqlResult};
+use catalog::Retry;
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ParsedStatement;
+use syntax::ast::{Statement, Utility};
 
 /// Where in a message the transaction began that is open, and what the client knew then.
 struct Beginning {
@@ -48,7 +50,7 @@ impl Session {
         if let Some(known) = self.server.texts.find(text, &[]) {
             return self.simple_statement(&known, out, ALONE).await;
         }
-        let statements = parse::parse(text)?;
+        let statements = syntax::parse(text)?;
         if statements.is_empty() {
             return out.empty_query();
         }
@@ -125,8 +127,9 @@ fn check_parameters(prepared: &Prepared) -> SqlResult<()> {
     let is_prepare = |statement: &Statement| matches!(statement, Statement::Utility(utility) if matches!(**utility, Utility::Prepare { .. }));
     match prepared.parameter {
         Some((number, at)) if !prepared.statement.as_ref().is_some_and(is_prepare) => {
-            let position = parse::position(&prepared.source, at);
-            Err(SqlError::new("42P02", format!("there is no parameter ${number}")).at(Some(position)))
+            let position = syntax::position(&prepared.source, at);
+            Err(SqlError::new(sqlstate::UNDEFINED_PARAMETER, format!("there is no parameter ${number}"))
+                .at(Some(position)))
         }
         _ => Ok(()),
     }
@@ -139,7 +142,7 @@ mod tests {
     #[test]
     fn only_parameters_are_missed() {
         let missed = |source: &str| {
-            let parsed = parse::parse(source).unwrap().pop().unwrap();
+            let parsed = syntax::parse(source).unwrap().pop().unwrap();
             let mut prepared = Prepared::new(source.into(), Some(parsed.statement), Vec::new(), 0);
             prepared.parameter = parsed.parameter;
             check_parameters(&prepared).err().map(|error| (error.0.message, error.0.position))

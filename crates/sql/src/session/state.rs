@@ -17,9 +17,9 @@ use super::block::Modes;
 use super::sequence::SessionSequences;
 use super::settings::{Active, Settings};
 use super::shared_snapshot::SharedSnapshot;
-use super::{Notice, Watch};
-use crate::catalog::UsedTables;
-use crate::catalog::providers::{CursorRow, PreparedRow};
+use super::{CancelToken, Notice};
+use crate::services::providers::{CursorRow, PreparedRow};
+use catalog::UsedTables;
 
 pub(crate) struct SessionState {
     pub id: u32,
@@ -30,7 +30,7 @@ pub(crate) struct SessionState {
     pub started_at: i64,
     txn: AtomicU64,
     pub advisory: Arc<AdvisoryLocks>,
-    pub watch: Arc<Watch>,
+    pub watch: Arc<CancelToken>,
     inner: Mutex<Inner>,
     open: Mutex<Option<OpenTransaction>>,
 }
@@ -126,7 +126,7 @@ impl SessionState {
             started_at,
             txn: AtomicU64::new(0),
             advisory: Arc::default(),
-            watch: Watch::new(),
+            watch: CancelToken::new(),
             inner: Mutex::new(inner),
             open: Mutex::new(None),
         }

@@ -8,9 +8,9 @@ use expr::{EvalContext, Row};
 use super::Output;
 use super::held::Held;
 use super::run::Outcome;
-use crate::SqlResult;
+use catalog::SqlResult;
 
-pub(super) struct StoredResult {
+pub(crate) struct StoredResult {
     outcome: Outcome,
     held: Held,
     /// Taken from `held` and not yet sent.

@@ -14,7 +14,7 @@ use hashbrown::HashMap;
 use parking_lot::Mutex;
 
 use super::prepared::Prepared;
-use crate::parse::ast::Statement;
+use syntax::ast::Statement;
 
 /// Locks are per shard: sessions that run different texts seldom meet.
 const SHARDS: usize = 16;
@@ -118,7 +118,7 @@ mod tests {
     }
 
     fn typed(text: &str, declared: &[Oid]) -> Arc<Prepared> {
-        let parsed = crate::parse::parse(text).unwrap().pop().unwrap();
+        let parsed = syntax::parse(text).unwrap().pop().unwrap();
         Arc::new(Prepared::new(text.into(), Some(parsed.statement), declared.to_vec(), 0))
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use env::{BoxFuture, Budget};
 use keyspace::NodeId;
 use sql::SqlResult;
-use sql::catalog::providers::{ClusterView, NodeRow, RangeRow};
+use sql::services::providers::{ClusterView, NodeRow, RangeRow};
 use sql::session::{Server, ServerConfig};
 use txn::fake;
 

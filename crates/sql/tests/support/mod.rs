@@ -7,7 +7,7 @@ use env::{BoxFuture, Budget, Env};
 use expr::program::{Program, Runner};
 use expr::{EvalContext, Row};
 use keyspace::{Key, NodeId};
-use sql::plan::Field;
+use planner::plan::Field;
 use sql::session::{CopyFormat, Mark, Notice, Output, Server, ServerConfig, Session, Startup};
 use sql::{SqlError, SqlResult};
 use txn::{KeyValue, TxnClient, fake};
@@ -46,7 +46,7 @@ impl fake::Evaluator for Programs {
 }
 
 pub async fn server_of(env: Env, txn: TxnClient) -> Arc<Server> {
-    sql::catalog::bootstrap(&txn).await.expect("the first rows are written");
+    catalog::bootstrap(&txn).await.expect("the first rows are written");
     let memory = Budget::new(1 << 30);
     Server::new(ServerConfig { env, node: NodeId(1), txn, version: "0.1.0".into(), memory })
 }

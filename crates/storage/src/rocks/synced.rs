@@ -65,7 +65,7 @@ pub(super) fn check(directory: &StoreDirectory, options: &RocksOptions, is_accep
     }
 }
 
-pub(super) const WHAT_TO_DO: &str = "What to do is said in docs/operating.md, under \"Disks\"";
+pub(super) const WHAT_TO_DO: &str = "What to do is said in docs/operations/operating.md, under \"Disks\"";
 pub(super) const TOO_SHORT: &str = "its log ends too early";
 
 pub(super) fn incomplete(directory: &StoreDirectory, why: &str) -> Error {

@@ -53,7 +53,7 @@ pub(super) struct Found {
 }
 
 fn invalid(message: String) -> EvalError {
-    EvalError::new("22007", message)
+    EvalError::new(sqlstate::INVALID_DATETIME_FORMAT, message)
 }
 
 pub(super) fn read(text: &str, template: &str) -> EvalResult<Found> {
@@ -187,8 +187,11 @@ impl<'a> Reader<'a> {
             );
         }
         let value = value.ok_or_else(|| {
-            EvalError::new("22008", format!("value for \"{name}\" in source string is out of range"))
-                .with_detail(format!("Value must be in the range {} to {}.", i32::MIN, i32::MAX))
+            EvalError::new(
+                sqlstate::DATETIME_FIELD_OVERFLOW,
+                format!("value for \"{name}\" in source string is out of range"),
+            )
+            .with_detail(format!("Value must be in the range {} to {}.", i32::MIN, i32::MAX))
         })?;
         Ok((value, self.at - start))
     }
@@ -217,10 +220,9 @@ impl<'a> Reader<'a> {
         }
         self.at += used + 1 + more;
         let (thousands, years) = (thousands.unwrap_or(i32::MAX), years.unwrap_or(i32::MAX));
-        thousands
-            .checked_mul(1000)
-            .and_then(|thousands| thousands.checked_add(years))
-            .ok_or_else(|| EvalError::new("22008", "value for \"Y,YYY\" in source string is out of range"))
+        thousands.checked_mul(1000).and_then(|thousands| thousands.checked_add(years)).ok_or_else(|| {
+            EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "value for \"Y,YYY\" in source string is out of range")
+        })
     }
 }
 
@@ -279,7 +281,7 @@ impl Found {
             Pattern::Fixed => reader.is_fixed = true,
             Pattern::ZoneName | Pattern::Offset => {
                 let message = format!("formatting field \"{}\" is only supported in to_char", field.written);
-                return Err(EvalError::new("0A000", message));
+                return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
             Pattern::OffsetHours => {
                 self.offset_sign = offset_sign(reader);

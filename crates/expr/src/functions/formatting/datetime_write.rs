@@ -114,8 +114,11 @@ impl Parts {
                 Node::Field(field) => field,
             };
             if self.is_interval && !has_meaning_for_intervals(field.pattern) {
-                return Err(EvalError::new("22007", "invalid format specification for an interval value")
-                    .with_hint("Intervals are not tied to specific calendar dates."));
+                return Err(EvalError::new(
+                    sqlstate::INVALID_DATETIME_FORMAT,
+                    "invalid format specification for an interval value",
+                )
+                .with_hint("Intervals are not tied to specific calendar dates."));
             }
             if let Some(number) = self.number(&field) {
                 out.push_str(&number);

@@ -18,7 +18,7 @@ pub(super) fn date(text: &str, template: &str) -> EvalResult<i32> {
     let days = Some(civil.days()).filter(|_| civil.year.unsigned_abs() < YEAR_LIMIT);
     days.filter(|days| (i64::from(DATE_MIN)..i64::from(DATE_END)).contains(days))
         .map(|days| days as i32)
-        .ok_or_else(|| EvalError::new("22008", format!("date out of range: \"{text}\"")))
+        .ok_or_else(|| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date out of range: \"{text}\"")))
 }
 
 pub(super) fn timestamptz(text: &str, template: &str, zone: &TimeZone) -> EvalResult<i64> {
@@ -65,7 +65,10 @@ impl Moment {
             && (0..60).contains(&civil.second)
             && (0..SECOND).contains(&micros);
         if !is_time || !is_date(&civil, &given) {
-            return Err(EvalError::new("22008", format!("date/time field value out of range: \"{text}\"")));
+            return Err(EvalError::new(
+                sqlstate::DATETIME_FIELD_OVERFLOW,
+                format!("date/time field value out of range: \"{text}\""),
+            ));
         }
         civil.micros = micros as i32;
         Ok(Moment { civil, offset: offset(&found, text)? })
@@ -82,9 +85,8 @@ fn set_time(civil: &mut Civil, found: &Found) -> EvalResult<()> {
     }
     if !(1..=12).contains(&civil.hour) {
         let message = format!("hour \"{}\" is invalid for the 12-hour clock", civil.hour);
-        return Err(
-            EvalError::new("22007", message).with_hint("Use the 24-hour clock, or give an hour between 1 and 12.")
-        );
+        return Err(EvalError::new(sqlstate::INVALID_DATETIME_FORMAT, message)
+            .with_hint("Use the 24-hour clock, or give an hour between 1 and 12."));
     }
     // 12 is the first hour of either half.
     civil.hour = civil.hour % 12 + if found.pm != 0 { 12 } else { 0 };
@@ -153,7 +155,10 @@ fn set_date(civil: &mut Civil, found: &Found) -> EvalResult<Given> {
         return Ok(given);
     }
     if civil.year == 0 && found.bc == 0 {
-        return Err(EvalError::new("22007", "cannot calculate day of year without year information"));
+        return Err(EvalError::new(
+            sqlstate::INVALID_DATETIME_FORMAT,
+            "cannot calculate day of year without year information",
+        ));
     }
     if is_iso {
         civil.set_days(iso_year_start(civil.year) + i64::from(day_of_year) - 1);
@@ -195,7 +200,10 @@ fn offset(found: &Found, text: &str) -> EvalResult<Option<i32>> {
         return Ok(None);
     }
     if !(0..=15).contains(&found.offset_hours) || !(0..60).contains(&found.offset_minutes) {
-        return Err(EvalError::new("22009", format!("time zone displacement out of range: \"{text}\"")));
+        return Err(EvalError::new(
+            sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
+            format!("time zone displacement out of range: \"{text}\""),
+        ));
     }
     Ok(Some(found.offset_sign * (found.offset_hours * 3600 + found.offset_minutes * 60)))
 }

@@ -14,7 +14,7 @@ pub(super) fn read(text: &str, template: &str) -> EvalResult<Option<Numeric>> {
     let template = parse(template)?;
     for (is_there, name) in [(template.has_exponent, "EEEE"), (template.is_roman, "RN")] {
         if is_there {
-            return Err(EvalError::new("0A000", format!("\"{name}\" not supported for input")));
+            return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("\"{name}\" not supported for input")));
         }
     }
     let mut reader =

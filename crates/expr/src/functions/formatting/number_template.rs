@@ -100,7 +100,7 @@ pub(super) struct Template<'a> {
 }
 
 fn wrong(message: &str) -> EvalError {
-    EvalError::new("42601", message)
+    EvalError::new(sqlstate::SYNTAX_ERROR, message)
 }
 
 pub(super) fn parse(template: &str) -> EvalResult<Template<'_>> {

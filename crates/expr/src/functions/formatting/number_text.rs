@@ -69,7 +69,8 @@ pub(super) fn int4(value: i32, template: &mut Template<'_>) -> EvalResult<Number
 }
 
 pub(super) fn int8(value: i64, template: &mut Template<'_>) -> EvalResult<NumberText> {
-    let out_of_range = |name: &str| EvalError::new("22003", format!("{name} out of range"));
+    let out_of_range =
+        |name: &str| EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("{name} out of range"));
     if template.is_roman {
         let value = i32::try_from(value).map_err(|_| out_of_range("integer"))?;
         return Ok(NumberText::whole(roman::numeral(value)));

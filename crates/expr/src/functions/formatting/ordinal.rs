@@ -7,7 +7,7 @@ pub(super) fn ending(number: &str, is_upper: bool) -> EvalResult<&'static str> {
     let digits = number.as_bytes();
     let last = digits.last().copied().unwrap_or(0);
     if !last.is_ascii_digit() {
-        return Err(EvalError::new("22P02", format!("\"{number}\" is not a number")));
+        return Err(EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("\"{number}\" is not a number")));
     }
     // 11th, 12th, 13th, 111th.
     let is_teen = digits.len() > 1 && digits[digits.len() - 2] == b'1';

@@ -34,7 +34,8 @@ use txn::{Isolation, LockMode, LockSpec, LockWait, Savepoint, Transaction, TxnEr
 
 pub(crate) use self::record::LockName;
 use super::Server;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
 
 /// Who has been at the head of the queue and found a holder of whom the queue knows nothing looks again this often.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
@@ -76,7 +77,7 @@ impl Default for AdvisoryLocks {
 
 type LockTable = Arc<parking_lot::Mutex<BTreeMap<LockName, Counts>>>;
 
-/// See [`ClusterView::link`](crate::catalog::providers::ClusterView::link).
+/// See [`ClusterView::link`](crate::services::providers::ClusterView::link).
 type Link = BoxFuture<'static, Vec<TxnId>>;
 
 #[derive(Default)]
@@ -336,7 +337,9 @@ impl Held {
     }
 
     async fn acquire(&mut self, server: &Arc<Server>, wanted: Wanted, timeout: Option<Duration>) -> SqlResult<bool> {
-        let Some(owner) = &self.owner else { return Err(SqlError::new("XX000", "an advisory lock has no owner")) };
+        let Some(owner) = &self.owner else {
+            return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "an advisory lock has no owner"));
+        };
         let env = &server.config.env;
         let deadline = timeout.map(|timeout| env.now() + timeout);
         owner.begin_statement().await?;
@@ -355,7 +358,7 @@ impl Held {
                 return Ok(false);
             }
             if deadline.is_some_and(|deadline| env.now() >= deadline) {
-                return Err(SqlError::new("55P03", "canceling statement due to lock timeout"));
+                return Err(SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout"));
             }
             env.sleep(LOOK_AGAIN).await;
         }

@@ -13,7 +13,9 @@ use keyspace::{IndexId, Key, NodeId, TableId, Timestamp};
 use txn::{Isolation, LockMode, LockSpec, LockWait, TxnOptions, Visible};
 
 use crate::session::Server;
-use crate::{Retry, SqlError, SqlResult};
+use catalog::Retry;
+use catalog::SqlError;
+use catalog::SqlResult;
 
 /// See the list in `catalog/rows.rs`.
 const ADVISORY: TableId = TableId(6);
@@ -74,7 +76,7 @@ impl std::fmt::Display for LockName {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Holder {
+pub(crate) struct Holder {
     pub node: NodeId,
     /// The start number of the transaction that owns the session's locks.
     pub began: Timestamp,
@@ -82,7 +84,7 @@ pub(super) struct Holder {
 }
 
 /// Puts `me` among the holders, or makes it stronger; `false` if somebody else is in the way.
-pub(super) async fn join(server: &Arc<Server>, name: LockName, me: Holder) -> SqlResult<bool> {
+pub(crate) async fn join(server: &Arc<Server>, name: LockName, me: Holder) -> SqlResult<bool> {
     change(server, name, |holders| {
         let others = holders.iter().filter(|holder| holder.began != me.began);
         let mut in_the_way = others.filter(|holder| !(holder.is_shared && me.is_shared));
@@ -96,7 +98,7 @@ pub(super) async fn join(server: &Arc<Server>, name: LockName, me: Holder) -> Sq
     .await
 }
 
-pub(super) async fn leave(server: &Arc<Server>, name: LockName, began: Timestamp) -> SqlResult<()> {
+pub(crate) async fn leave(server: &Arc<Server>, name: LockName, began: Timestamp) -> SqlResult<()> {
     change(server, name, |holders| holders.retain(|holder| holder.began != began)).await
 }
 
@@ -118,9 +120,8 @@ async fn try_change<T>(server: &Arc<Server>, key: &Key, change: impl Fn(&mut Vec
     let lock = LockSpec { mode: LockMode::Update, wait, absent_too: true };
     let found = txn.get_many(std::slice::from_ref(key), Some(lock), Visible::Everything, true).await?;
     let before = match found.into_iter().next().flatten() {
-        Some(value) => {
-            decode(&value).ok_or_else(|| SqlError::new("XX001", "an advisory lock's record cannot be read"))?
-        }
+        Some(value) => decode(&value)
+            .ok_or_else(|| SqlError::new(sqlstate::DATA_CORRUPTED, "an advisory lock's record cannot be read"))?,
         None => Vec::new(),
     };
     let cluster = server.views().cluster.as_ref();

@@ -1,23 +1,24 @@
 //! COPY's binary format: a signature, then for each row its fields with their lengths.
 
 use super::{Fields, bad_format};
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
 
 const SIGNATURE: &[u8; 11] = b"PGCOPY\n\xff\r\n\0";
 
 /// Signature, flags, and the length of an extension there is none of.
-pub(super) fn put_header(out: &mut Vec<u8>) {
+pub(crate) fn put_header(out: &mut Vec<u8>) {
     out.extend_from_slice(SIGNATURE);
     out.extend_from_slice(&[0; 8]);
 }
 
-pub(super) fn put_trailer(out: &mut Vec<u8>) {
+pub(crate) fn put_trailer(out: &mut Vec<u8>) {
     out.extend_from_slice(&(-1_i16).to_be_bytes());
 }
 
 /// Rows out of what comes from the client, however it is cut.
 #[derive(Default)]
-pub(super) struct Reader {
+pub(crate) struct Reader {
     buffer: Vec<u8>,
     start: usize,
     has_header: bool,
@@ -120,8 +121,8 @@ fn take_i32(input: &mut &[u8]) -> Option<i32> {
 }
 
 /// A row for the client. 22023 where it has more columns than the format can say.
-pub(super) fn column_count(columns: usize) -> SqlResult<i16> {
-    i16::try_from(columns).map_err(|_| SqlError::new("22023", "too many columns for COPY"))
+pub(crate) fn column_count(columns: usize) -> SqlResult<i16> {
+    i16::try_from(columns).map_err(|_| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "too many columns for COPY"))
 }
 
 #[cfg(test)]

@@ -2,17 +2,18 @@
 
 use expr::SqlType;
 
-use crate::catalog::{ColumnDescriptor, Table};
-use crate::parse::ast::Name;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{ColumnDescriptor, Table};
+use syntax::ast::Name;
 
-pub(super) struct Column {
+pub(crate) struct Column {
     pub name: Name,
     pub ty: SqlType,
 }
 
 /// The named columns; without names, all that are not generated.
-pub(super) fn copied_columns(table: &Table, names: &[Name]) -> SqlResult<Vec<Column>> {
+pub(crate) fn copied_columns(table: &Table, names: &[Name]) -> SqlResult<Vec<Column>> {
     if names.is_empty() {
         let is_given = |column: &&ColumnDescriptor| column.generated.is_none();
         let columns = table.visible_columns().filter(is_given);
@@ -22,14 +23,20 @@ pub(super) fn copied_columns(table: &Table, names: &[Name]) -> SqlResult<Vec<Col
     for name in names {
         let Some(column) = table.column_named(name.as_str()) else {
             let message = format!("column \"{name}\" of relation \"{}\" does not exist", table.name);
-            return Err(SqlError::new("42703", message));
+            return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
         };
         if column.generated.is_some() {
-            return Err(SqlError::new("42P10", format!("column \"{name}\" is a generated column"))
-                .with_detail("Generated columns cannot be used in COPY."));
+            return Err(SqlError::new(
+                sqlstate::INVALID_COLUMN_REFERENCE,
+                format!("column \"{name}\" is a generated column"),
+            )
+            .with_detail("Generated columns cannot be used in COPY."));
         }
         if columns.iter().any(|known| known.name == *name) {
-            return Err(SqlError::new("42701", format!("column \"{name}\" specified more than once")));
+            return Err(SqlError::new(
+                sqlstate::DUPLICATE_COLUMN,
+                format!("column \"{name}\" specified more than once"),
+            ));
         }
         columns.push(Column { name: name.clone(), ty: column.ty });
     }

@@ -2,16 +2,16 @@
 
 use super::options::Options;
 use super::{Fields, bad_format};
-use crate::SqlResult;
+use catalog::SqlResult;
 
 /// Flags for each column that is copied.
-pub(super) struct Forced {
+pub(crate) struct Forced {
     pub not_null: Vec<bool>,
     pub null: Vec<bool>,
 }
 
 /// Cuts a line, which may hold line ends between quotes, into fields.
-pub(super) fn split(line: &[u8], options: &Options, forced: &Forced, out: &mut Fields) -> SqlResult<()> {
+pub(crate) fn split(line: &[u8], options: &Options, forced: &Forced, out: &mut Fields) -> SqlResult<()> {
     out.clear();
     let mut at = 0;
     loop {
@@ -58,7 +58,7 @@ pub(super) fn split(line: &[u8], options: &Options, forced: &Forced, out: &mut F
 }
 
 /// Appends a value in quotes where it needs them.
-pub(super) fn put(out: &mut Vec<u8>, value: &[u8], options: &Options, force: bool, is_only_column: bool) {
+pub(crate) fn put(out: &mut Vec<u8>, value: &[u8], options: &Options, force: bool, is_only_column: bool) {
     let is_special = |byte: &u8| *byte == options.delimiter || *byte == options.quote || matches!(byte, b'\n' | b'\r');
     let needs_quotes =
         force || value == options.null || (is_only_column && value == b"\\.") || value.iter().any(is_special);

@@ -12,20 +12,21 @@ use super::columns::{Column, copied_columns};
 use super::csv::Forced;
 use super::options::Options;
 use super::rows::RowReader;
-use crate::exec::{self, BATCH_ROWS, Context, NextBatch, Operator, Scope, write};
-use crate::parse::ast::{
-    Alias, AssignTarget, CopySource, CopyStatement, Expr, ExprKind, Insert, ObjectName, Query, QueryBody, Select,
-    Statement, TableRef, Target,
-};
-use crate::plan::{Node, Plan};
 use crate::session::answer::Answer;
 use crate::session::prepared::Prepared;
 use crate::session::run::{Limit, Outcome, read_only_error};
 use crate::session::{Output, Session};
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use executor::{BATCH_ROWS, Context, NextBatch, Operator, Scope, write};
+use planner::plan::{Node, Plan};
+use syntax::ast::{
+    Alias, AssignTarget, CopySource, CopyStatement, Expr, ExprKind, Insert, ObjectName, Query, QueryBody, Select,
+    Statement, TableRef, Target,
+};
 
 impl Session {
-    pub(super) async fn copy_from(
+    pub(crate) async fn copy_from(
         &mut self,
         copy: &CopyStatement,
         options: &Options,
@@ -34,7 +35,7 @@ impl Session {
         limit: &Limit,
     ) -> SqlResult<Outcome> {
         let CopySource::Table { name, columns } = &copy.source else {
-            return Err(SqlError::new("42601", "COPY FROM needs a table"));
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "COPY FROM needs a table"));
         };
         let (open, mut catalog) = self.start_statement(limit).await?;
         let (table, columns, planned) = loop {
@@ -55,7 +56,7 @@ impl Session {
         };
         self.settle_portals(limit).await?;
         let Node::Insert(node) = &planned.plan.node else {
-            return Err(SqlError::new("XX000", "COPY was planned as something else than an INSERT"));
+            return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "COPY was planned as something else than an INSERT"));
         };
         let names: Vec<String> = columns.iter().map(|column| column.name.text.clone()).collect();
         let forced = Forced {
@@ -111,7 +112,7 @@ fn insert(name: &ObjectName, columns: &[Column], filter: Option<&Expr>) -> State
         alias: None,
         columns: columns.iter().map(target).collect(),
         // As PostgreSQL has it, COPY gives identity columns their values whatever they are GENERATED as.
-        overriding: Some(crate::parse::ast::Overriding::SystemValue),
+        overriding: Some(syntax::ast::Overriding::SystemValue),
         source: Some(source),
         on_conflict: None,
         returning: Vec::new(),
@@ -138,7 +139,7 @@ impl Input<'_, '_> {
         match &self.plan.node {
             Node::Values { rows } if rows.len() == 1 => out.push(ctx.compute(&rows[0], &[]).await?),
             _ => {
-                let mut root = exec::open(self.plan, &Scope::default())?;
+                let mut root = executor::open(self.plan, &Scope::default())?;
                 while let Some(rows) = root.next(&ctx).await? {
                     out.extend(rows);
                 }

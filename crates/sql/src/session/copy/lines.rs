@@ -3,7 +3,8 @@
 use expr::encoding::Converter;
 
 use super::bad_format;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
 
 const LINE_BYTES_MAX: usize = 1 << 30;
 
@@ -15,7 +16,7 @@ enum Ending {
     CrLf,
 }
 
-pub(super) struct Lines<'a> {
+pub(crate) struct Lines<'a> {
     converter: &'a Converter,
     /// The bytes of an incomplete character at the end of the last message.
     undecoded: Vec<u8>,
@@ -76,7 +77,7 @@ impl<'a> Lines<'a> {
         self.buffer.drain(..self.start);
         self.seen -= std::mem::take(&mut self.start);
         if self.buffer.len() + data.len() > LINE_BYTES_MAX {
-            return Err(SqlError::new("54000", "a line of COPY data is too long"));
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "a line of COPY data is too long"));
         }
         self.undecoded.extend_from_slice(data);
         match self.converter.decode(&self.undecoded, self.is_complete, &mut self.buffer) {

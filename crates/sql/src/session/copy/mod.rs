@@ -16,16 +16,17 @@ mod rows;
 mod text;
 mod to;
 
-pub(super) use self::to::select;
+pub(crate) use self::to::select;
 use super::Session;
 use super::answer::Answer;
 use super::prepared::Prepared;
 use super::run::{Limit, Outcome};
-use crate::parse::ast::{CopyStatement, CopyTarget};
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{CopyStatement, CopyTarget};
 
 impl Session {
-    pub(super) async fn copy(
+    pub(crate) async fn copy(
         &mut self,
         copy: &CopyStatement,
         within: &Prepared,
@@ -50,7 +51,7 @@ impl Session {
 
 /// The columns of one row as bytes, in one buffer that is used again.
 #[derive(Default)]
-pub(super) struct Fields {
+pub(crate) struct Fields {
     bytes: Vec<u8>,
     /// Where each field lies in `bytes`; `None` is NULL.
     bounds: Vec<Option<(usize, usize)>>,
@@ -93,6 +94,6 @@ impl Fields {
 }
 
 /// 22P04: the data are not in the format that was named.
-pub(super) fn bad_format(message: impl Into<String>) -> SqlError {
-    SqlError::new("22P04", message)
+pub(crate) fn bad_format(message: impl Into<String>) -> SqlError {
+    SqlError::new(sqlstate::BAD_COPY_FILE_FORMAT, message)
 }

@@ -2,11 +2,12 @@
 
 use expr::encoding::{Converter, Encoding};
 
-use crate::parse::ast::{CopyHeader, CopyStatement, Name};
 use crate::session::CopyFormat;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{CopyHeader, CopyStatement, Name};
 
-pub(super) struct Options {
+pub(crate) struct Options {
     pub format: CopyFormat,
     pub delimiter: u8,
     /// What stands for NULL.
@@ -22,7 +23,7 @@ pub(super) struct Options {
 }
 
 /// Which columns an option is for.
-pub(super) enum Columns {
+pub(crate) enum Columns {
     None,
     All,
     These(Vec<String>),
@@ -46,7 +47,10 @@ impl Columns {
         if let Columns::These(names) = self
             && let Some(name) = names.iter().find(|name| !columns.contains(name))
         {
-            return Err(SqlError::new("42P10", format!("{option} column \"{name}\" not referenced by COPY")));
+            return Err(SqlError::new(
+                sqlstate::INVALID_COLUMN_REFERENCE,
+                format!("{option} column \"{name}\" not referenced by COPY"),
+            ));
         }
         let is_in = |column: &String| match self {
             Columns::None => false,
@@ -61,7 +65,9 @@ impl Options {
     pub fn check(copy: &CopyStatement) -> SqlResult<Options> {
         let given = &copy.options;
         let is_csv = given.format == CopyFormat::Csv;
-        let only_csv = |what: &str| SqlError::new("0A000", format!("COPY {what} available only in CSV mode"));
+        let only_csv = |what: &str| {
+            SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("COPY {what} available only in CSV mode"))
+        };
         if given.format == CopyFormat::Binary {
             let refused = [
                 ("DELIMITER", given.delimiter.is_some()),
@@ -69,10 +75,10 @@ impl Options {
                 ("DEFAULT", given.default.is_some()),
             ];
             if let Some((what, _)) = refused.iter().find(|(_, given)| *given) {
-                return Err(SqlError::new("42601", format!("cannot specify {what} in BINARY mode")));
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("cannot specify {what} in BINARY mode")));
             }
             if given.header != CopyHeader::No {
-                return Err(SqlError::new("0A000", "cannot specify HEADER in BINARY mode"));
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot specify HEADER in BINARY mode"));
             }
         }
         let delimiter = single_byte(&given.delimiter, if is_csv { b',' } else { b'\t' }, "delimiter")?;
@@ -110,18 +116,27 @@ impl Options {
             }
             if columns.is_given() && copy.from != in_from {
                 let direction = if in_from { "COPY FROM" } else { "COPY TO" };
-                return Err(SqlError::new("0A000", format!("COPY {what} only available using {direction}")));
+                return Err(SqlError::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    format!("COPY {what} only available using {direction}"),
+                ));
             }
         }
         let null = null.into_bytes();
         if null.contains(&delimiter) {
-            return Err(SqlError::new("0A000", "COPY delimiter must not appear in the NULL specification"));
+            return Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "COPY delimiter must not appear in the NULL specification",
+            ));
         }
         if is_csv && null.contains(&quote) {
-            return Err(SqlError::new("0A000", "CSV quote character must not appear in the NULL specification"));
+            return Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "CSV quote character must not appear in the NULL specification",
+            ));
         }
         if given.freeze && !copy.from {
-            return Err(SqlError::new("0A000", "COPY freeze only available using COPY FROM"));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "COPY freeze only available using COPY FROM"));
         }
         let encoding = given.encoding.as_deref().map_or(Some(Encoding::UTF8), Encoding::named);
         let encoding =
@@ -150,10 +165,13 @@ fn single_byte(given: &Option<String>, default: u8, what: &str) -> SqlResult<u8>
     match given.as_deref().map(str::as_bytes) {
         None => Ok(default),
         Some([byte]) => Ok(*byte),
-        Some(_) => Err(SqlError::new("0A000", format!("COPY {what} must be a single one-byte character"))),
+        Some(_) => Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("COPY {what} must be a single one-byte character"),
+        )),
     }
 }
 
 fn invalid(message: &str) -> SqlError {
-    SqlError::new("22023", message)
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }

@@ -8,11 +8,12 @@ use super::csv::Forced;
 use super::lines::Lines;
 use super::options::Options;
 use super::{Fields, bad_format, binary, csv, text};
-use crate::parse::ast::CopyHeader;
 use crate::session::CopyFormat;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::CopyHeader;
 
-pub(super) struct RowReader<'o> {
+pub(crate) struct RowReader<'o> {
     source: Source<'o>,
     parser: RowParser<'o>,
     /// The next line names the columns.

@@ -3,10 +3,10 @@
 use expr::encoding::utf8_text;
 
 use super::Fields;
-use crate::SqlResult;
+use catalog::SqlResult;
 
 /// Cuts a line into fields.
-pub(super) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) -> SqlResult<()> {
+pub(crate) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) -> SqlResult<()> {
     out.clear();
     let mut at = 0;
     loop {
@@ -83,7 +83,7 @@ fn hex_value(digit: u8) -> u8 {
 }
 
 /// Appends a value, with what would be taken for something else escaped.
-pub(super) fn put(out: &mut Vec<u8>, value: &[u8], delimiter: u8) {
+pub(crate) fn put(out: &mut Vec<u8>, value: &[u8], delimiter: u8) {
     for byte in value {
         let letter = match byte {
             8 => b'b',

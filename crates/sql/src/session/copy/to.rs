@@ -7,24 +7,24 @@ use expr::{EvalContext, Row};
 use super::columns::copied_columns;
 use super::options::Options;
 use super::{binary, csv, text};
-use crate::catalog::Catalog;
-use crate::exec;
-use crate::parse::ast::{
-    CopyHeader, CopySource, CopyStatement, Distinctness, Expr, ExprKind, Name, ObjectName, Query, QueryBody, Select,
-    Statement, TableRef, Target,
-};
-use crate::plan::Field;
 use crate::session::answer::Answer;
 use crate::session::prepared::Prepared;
 use crate::session::run::{Limit, Outcome, Started};
 use crate::session::{CopyFormat, Session};
-use crate::{SqlError, SqlResult};
+use catalog::Catalog;
+use catalog::SqlError;
+use catalog::SqlResult;
+use planner::plan::Field;
+use syntax::ast::{
+    CopyHeader, CopySource, CopyStatement, Distinctness, Expr, ExprKind, Name, ObjectName, Query, QueryBody, Select,
+    Statement, TableRef, Target,
+};
 
 /// What is gathered before it goes to the client.
 const PIECE_BYTES: usize = 64 << 10;
 
 impl Session {
-    pub(super) async fn copy_to(
+    pub(crate) async fn copy_to(
         &mut self,
         copy: &CopyStatement,
         options: &Options,
@@ -47,7 +47,7 @@ impl Session {
             }
         };
         let Some(fields) = planned.fields().map(<[Field]>::to_vec) else {
-            return Err(SqlError::new("0A000", "COPY query must have a RETURNING clause"));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "COPY query must have a RETURNING clause"));
         };
         let names: Vec<String> = fields.iter().map(|field| field.name.clone()).collect();
         let force = options.force_quote.flags("FORCE_QUOTE", &names)?;
@@ -64,7 +64,7 @@ impl Session {
             writer.begin(&mut piece)?;
             let mut count = 0_u64;
             loop {
-                let rows = query.fetch(exec::BATCH_ROWS).await?;
+                let rows = query.fetch(executor::BATCH_ROWS).await?;
                 if rows.is_empty() {
                     break;
                 }
@@ -105,7 +105,7 @@ impl Session {
 }
 
 /// `SELECT columns FROM name`
-pub(in crate::session) fn select(name: &ObjectName, columns: &[Name]) -> Query {
+pub(crate) fn select(name: &ObjectName, columns: &[Name]) -> Query {
     let target =
         |column: &Name| Target { expr: Expr::new(ExprKind::Column(vec![column.clone()]), column.at), alias: None };
     let select = Select {

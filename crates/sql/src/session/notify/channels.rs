@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::Notification;
 use super::mailbox::Mailbox;
-use crate::SqlError;
+use catalog::SqlError;
 
 #[derive(Default)]
 pub(crate) struct Channels {
@@ -29,7 +29,7 @@ struct State {
 }
 
 #[derive(Clone)]
-pub(super) struct Subscription {
+pub(crate) struct Subscription {
     /// Each database has its own channels.
     pub database: Oid,
     /// Only later commits are delivered.
@@ -58,7 +58,7 @@ impl Channels {
     }
 
     /// Returns true if the caller has to start the reader, at `subscription.since`.
-    pub(super) fn subscribe(&self, session: u32, channels: &[Arc<str>], subscription: &Subscription) -> bool {
+    pub(crate) fn subscribe(&self, session: u32, channels: &[Arc<str>], subscription: &Subscription) -> bool {
         let mut state = self.state.lock();
         for channel in channels {
             state.subscriptions.entry(channel.clone()).or_default().insert(session, subscription.clone());
@@ -70,7 +70,7 @@ impl Channels {
         is_first
     }
 
-    pub(super) fn unsubscribe(&self, session: u32, channels: &[Arc<str>]) {
+    pub(crate) fn unsubscribe(&self, session: u32, channels: &[Arc<str>]) {
         let subscriptions = &mut self.state.lock().subscriptions;
         for channel in channels {
             let Some(sessions) = subscriptions.get_mut(channel) else { continue };
@@ -82,7 +82,7 @@ impl Channels {
     }
 
     /// Puts notifications that were committed at `timestamp` into the mailboxes of their listeners.
-    pub(super) fn deliver(&self, database: Oid, timestamp: Timestamp, notifications: &[Notification]) {
+    pub(crate) fn deliver(&self, database: Oid, timestamp: Timestamp, notifications: &[Notification]) {
         let state = self.state.lock();
         for notification in notifications {
             let subscriptions = state.subscriptions.get(&notification.channel).into_iter().flat_map(BTreeMap::values);
@@ -93,7 +93,7 @@ impl Channels {
     }
 
     /// Completes when every commit that the node has heard of by now is delivered.
-    pub(super) async fn caught_up(&self) {
+    pub(crate) async fn caught_up(&self) {
         let committed = *self.committed.borrow();
         at_least(&self.delivered, committed).await;
     }
@@ -101,23 +101,23 @@ impl Channels {
     // ---- for the reader ----
 
     /// Waits until the node hears of a commit above `timestamp`, and returns the newest.
-    pub(super) async fn commit_after(&self, timestamp: Timestamp) -> Timestamp {
+    pub(crate) async fn commit_after(&self, timestamp: Timestamp) -> Timestamp {
         at_least(&self.committed, Timestamp(timestamp.0 + 1)).await
     }
 
-    pub(super) fn set_delivered(&self, timestamp: Timestamp) {
+    pub(crate) fn set_delivered(&self, timestamp: Timestamp) {
         self.delivered.send_replace(timestamp);
     }
 
     /// If this returns false the reader must end; the next subscription starts another.
-    pub(super) fn needs_reader(&self) -> bool {
+    pub(crate) fn needs_reader(&self) -> bool {
         let mut state = self.state.lock();
         state.has_reader = !state.subscriptions.is_empty();
         state.has_reader
     }
 
     /// Ends all subscriptions with an error. The reader must end.
-    pub(super) fn fail_all(&self, error: &SqlError) {
+    pub(crate) fn fail_all(&self, error: &SqlError) {
         let state = std::mem::take(&mut *self.state.lock());
         state.mailboxes().for_each(|mailbox| mailbox.fail(error.clone()));
     }

@@ -21,21 +21,21 @@ const TABLE: TableId = TableId(9);
 const TRIMMED: IndexId = IndexId(2);
 
 /// A row is deleted no sooner than this after its commit, by the oracle's clock.
-pub(super) const RETENTION: Duration = Duration::from_secs(10);
+pub(crate) const RETENTION: Duration = Duration::from_secs(10);
 
 /// Rows that one transaction deletes, so that it commits with a single request.
 const TRIM_BATCH_ROWS: usize = 2_000;
 
 /// Where a row is among those of its gateway.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Position {
+pub(crate) struct Position {
     /// A timestamp of the gateway's process: it grows with each restart.
     pub epoch: u64,
     pub sequence: u64,
 }
 
 /// A committed row.
-pub(super) struct Entry {
+pub(crate) struct Entry {
     node: NodeId,
     position: Position,
     pub committed_at: Timestamp,
@@ -44,7 +44,7 @@ pub(super) struct Entry {
 
 /// For each known gateway, the position below which all committed rows have been seen.
 #[derive(Default)]
-pub(super) struct Cursor(BTreeMap<NodeId, Position>);
+pub(crate) struct Cursor(BTreeMap<NodeId, Position>);
 
 impl Cursor {
     /// The cursor behind the deleted rows, so that scans do not walk over their tombstones.
@@ -98,22 +98,22 @@ impl Cursor {
     }
 }
 
-pub(super) fn append(txn: &Transaction, node: NodeId, position: Position, batch: &NotificationBatch) -> TxnResult<()> {
+pub(crate) fn append(txn: &Transaction, node: NodeId, position: Position, batch: &NotificationBatch) -> TxnResult<()> {
     txn.put(key(node, position), Some(batch.encode_to_vec().into()), false)
 }
 
 /// Begins a transaction that only writes the log. It has no reads to refresh, so it does not fail for a conflict.
-pub(super) async fn begin_write(client: &TxnClient) -> TxnResult<Transaction> {
+pub(crate) async fn begin_write(client: &TxnClient) -> TxnResult<Transaction> {
     client.begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() }).await
 }
 
 /// The newest timestamp at which no row committed above `timestamp` has been deleted.
-pub(super) fn complete_until(timestamp: Timestamp) -> Timestamp {
+pub(crate) fn complete_until(timestamp: Timestamp) -> Timestamp {
     Timestamp::new(timestamp.unix_ms() + RETENTION.as_millis() as u64, 0)
 }
 
 /// Deletes the rows of all gateways that are older than [`RETENTION`]. Nodes that do so at once only repeat work.
-pub(super) async fn trim(client: &TxnClient) -> TxnResult<()> {
+pub(crate) async fn trim(client: &TxnClient) -> TxnResult<()> {
     let txn = begin_write(client).await?;
     let now = txn.stamp().at;
     let mut cursor = Cursor::after_trimmed(&txn).await?;

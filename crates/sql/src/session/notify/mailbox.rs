@@ -4,13 +4,14 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::Notification;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
 
 /// A session that falls further behind is terminated. Sessions share the texts, so this is not a cost per session.
 const BYTES_MAX: usize = 256 << 20;
 
 #[derive(Default)]
-pub(super) struct Mailbox {
+pub(crate) struct Mailbox {
     contents: Mutex<Contents>,
     changed: Notify,
 }
@@ -34,7 +35,7 @@ impl Mailbox {
         let is_full = contents.bytes > BYTES_MAX;
         drop(contents);
         if is_full {
-            let error = SqlError::new("54000", "too many notifications in the NOTIFY queue")
+            let error = SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "too many notifications in the NOTIFY queue")
                 .with_hint("A listening session must read from its connection and keep its transactions short.");
             return self.fail(error);
         }

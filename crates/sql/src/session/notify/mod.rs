@@ -1,4 +1,4 @@
-//! LISTEN, NOTIFY and UNLISTEN across the cluster (docs/decisions/0027-notifications.md).
+//! LISTEN, NOTIFY and UNLISTEN across the cluster (docs/internals/decisions/0027-notifications.md).
 //!
 //! ```text
 //! NOTIFY ─ pending ─ commit ─ publisher ─► log (rows of the system range, written by the transaction itself)
@@ -26,7 +26,8 @@ use self::mailbox::Mailbox;
 pub(crate) use self::pending::{Pending, PendingMark};
 pub(crate) use self::publisher::Publisher;
 use super::Session;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
 
 /// What NotificationResponse carries.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +40,7 @@ pub struct Notification {
 
 /// The receiving side of a session.
 #[derive(Default)]
-pub(super) struct Listener {
+pub(crate) struct Listener {
     channels: BTreeSet<Arc<str>>,
     mailbox: Arc<Mailbox>,
 }
@@ -80,21 +81,21 @@ impl Session {
     }
 
     /// LISTEN if `on`, else UNLISTEN; `None` is UNLISTEN *.
-    pub(super) fn listen(&mut self, channel: Option<&str>, on: bool) {
+    pub(crate) fn listen(&mut self, channel: Option<&str>, on: bool) {
         if let Some(block) = &mut self.block {
             block.notifications.listen(channel, on);
         }
     }
 
-    pub(super) fn notify(&mut self, channel: &str, payload: &str) -> SqlResult<()> {
+    pub(crate) fn notify(&mut self, channel: &str, payload: &str) -> SqlResult<()> {
         if channel.is_empty() {
-            return Err(SqlError::new("22023", "channel name cannot be empty"));
+            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "channel name cannot be empty"));
         }
         if channel.len() >= 64 {
-            return Err(SqlError::new("22023", "channel name too long"));
+            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "channel name too long"));
         }
         if payload.len() >= 8000 {
-            return Err(SqlError::new("22023", "payload string too long"));
+            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "payload string too long"));
         }
         if let Some(block) = &mut self.block {
             let notification = Notification { sender: self.state.id, channel: channel.into(), payload: payload.into() };
@@ -104,12 +105,12 @@ impl Session {
     }
 
     /// Moves the statement's `pg_notify` calls to the transaction.
-    pub(super) fn queue_notifies(&mut self) -> SqlResult<()> {
+    pub(crate) fn queue_notifies(&mut self) -> SqlResult<()> {
         self.state.take_notifies().iter().try_for_each(|(channel, payload)| self.notify(channel, payload))
     }
 
     /// Commits a block's transaction, if it has begun one, together with its LISTEN, UNLISTEN and NOTIFY commands.
-    pub(super) async fn commit_with(&mut self, txn: Option<Transaction>, pending: &Pending) -> TxnResult<()> {
+    pub(crate) async fn commit_with(&mut self, txn: Option<Transaction>, pending: &Pending) -> TxnResult<()> {
         if pending.is_empty() {
             return commit(txn).await;
         }
@@ -126,7 +127,7 @@ impl Session {
     }
 
     /// UNLISTEN *, at once.
-    pub(super) fn stop_listening(&mut self) {
+    pub(crate) fn stop_listening(&mut self) {
         let channels: Vec<_> = self.listener.channels.iter().cloned().collect();
         self.unsubscribe(&channels);
     }

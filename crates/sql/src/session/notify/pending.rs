@@ -33,26 +33,26 @@ impl Pending {
         self.listens.truncate(mark.listens);
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.sent.is_empty() && self.listens.is_empty()
     }
 
-    pub(super) fn sent(&self) -> &[Notification] {
+    pub(crate) fn sent(&self) -> &[Notification] {
         &self.sent
     }
 
-    pub(super) fn notify(&mut self, notification: Notification) {
+    pub(crate) fn notify(&mut self, notification: Notification) {
         if self.distinct.insert(notification.clone()) {
             self.sent.push(notification);
         }
     }
 
-    pub(super) fn listen(&mut self, channel: Option<&str>, on: bool) {
+    pub(crate) fn listen(&mut self, channel: Option<&str>, on: bool) {
         self.listens.push((channel.map(Arc::from), on));
     }
 
     /// The channels that the commit adds to `current`, and those that it removes.
-    pub(super) fn channel_changes(&self, current: &BTreeSet<Arc<str>>) -> (Vec<Arc<str>>, Vec<Arc<str>>) {
+    pub(crate) fn channel_changes(&self, current: &BTreeSet<Arc<str>>) -> (Vec<Arc<str>>, Vec<Arc<str>>) {
         let mut last: BTreeMap<&Arc<str>, bool> = BTreeMap::new();
         for (channel, on) in &self.listens {
             match channel {

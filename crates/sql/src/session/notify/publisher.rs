@@ -12,10 +12,10 @@ use txn::{Transaction, TxnResult};
 
 use super::Notification;
 use super::log::{self, Position};
-use crate::session::cluster_version::V3;
 use crate::session::proto::broadcast::Event;
 use crate::session::proto::{NotificationBatch, NotificationsCommitted};
 use crate::session::{Server, proto};
+use catalog::cluster_version::V3;
 
 /// Notifications in one row of the log, which is then at most 256 KiB long.
 const BATCH_NOTIFICATIONS: usize = 32;
@@ -50,7 +50,7 @@ struct Reservation<'a> {
 }
 
 /// Commits `txn` and `notifications` atomically.
-pub(super) async fn commit(
+pub(crate) async fn commit(
     server: &Arc<Server>,
     txn: Option<Transaction>,
     database: Oid,

@@ -9,8 +9,8 @@ use txn::{TxnError, TxnOptions, TxnResult};
 
 use super::Notification;
 use super::log::{self, Cursor, Entry};
-use crate::SqlError;
 use crate::session::Server;
+use catalog::SqlError;
 
 /// The longest delay of a notification whose wake-up was lost.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,16 +25,17 @@ struct Reader {
 }
 
 /// Delivers what is committed above `since`, until the last listener has gone.
-pub(super) async fn run(server: Arc<Server>, since: Timestamp) {
+pub(crate) async fn run(server: Arc<Server>, since: Timestamp) {
     let mut reader = Reader { server: server.clone(), delivered: since, cursor: None };
     while server.channels.needs_reader() {
         match reader.deliver_next().await {
             Ok(()) => {}
             Err(error @ (TxnError::SnapshotTooOld { .. } | TxnError::Corrupt { .. })) => {
                 tracing::warn!(%error, "notifications were lost: terminating the listening sessions");
-                let lost = SqlError::new("57P01", "terminating connection because notifications were lost")
-                    .with_detail(format!("The node could not read the notification log: {error}."))
-                    .with_hint("Connect again and repeat LISTEN.");
+                let lost =
+                    SqlError::new(sqlstate::ADMIN_SHUTDOWN, "terminating connection because notifications were lost")
+                        .with_detail(format!("The node could not read the notification log: {error}."))
+                        .with_hint("Connect again and repeat LISTEN.");
                 return server.channels.fail_all(&lost);
             }
             Err(error) => {

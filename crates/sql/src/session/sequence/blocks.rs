@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use expr::Oid;
 use txn::{Allocation, SequenceState};
 
-use crate::catalog::SequenceDescriptor;
+use catalog::SequenceDescriptor;
 
 #[derive(Default)]
 pub(crate) struct SessionSequences {
     /// Of sequences with a CACHE above 1.
-    pub(super) blocks: Blocks,
+    pub(crate) blocks: Blocks,
     current: BTreeMap<Oid, i64>,
     /// The sequence of the last `nextval`.
     last: Option<Oid>,
@@ -27,12 +27,12 @@ impl SessionSequences {
         Some((sequence, self.currval(sequence)?))
     }
 
-    pub(super) fn note_nextval(&mut self, sequence: Oid, value: i64) {
+    pub(crate) fn note_nextval(&mut self, sequence: Oid, value: i64) {
         self.current.insert(sequence, value);
         self.last = Some(sequence);
     }
 
-    pub(super) fn note_setval(&mut self, sequence: Oid, state: SequenceState) {
+    pub(crate) fn note_setval(&mut self, sequence: Oid, state: SequenceState) {
         self.blocks.discard(sequence);
         if state.is_called {
             self.current.insert(sequence, state.last_value);
@@ -42,7 +42,7 @@ impl SessionSequences {
 
 /// Unused values, by sequence.
 #[derive(Default)]
-pub(super) struct Blocks(BTreeMap<Oid, Block>);
+pub(crate) struct Blocks(BTreeMap<Oid, Block>);
 
 struct Block {
     /// The values are discarded when the sequence is altered or restarted.

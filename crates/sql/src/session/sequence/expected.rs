@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use expr::{Datum, EvalContext, Expr, Oid, functions};
 
-use crate::plan::expression::{is_row_free, is_volatile};
 use crate::session::Functions;
+use planner::plan::expression::{is_row_free, is_volatile};
 
 /// Calls that are still to come, by sequence.
 #[derive(Default)]
-pub(super) struct ExpectedCalls(BTreeMap<Oid, u64>);
+pub(crate) struct ExpectedCalls(BTreeMap<Oid, u64>);
 
 impl ExpectedCalls {
     /// Notes one call. Returns the calls that were expected, this one included.

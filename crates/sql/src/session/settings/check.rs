@@ -4,7 +4,8 @@ use expr::TimeZone;
 
 use super::definition::{Context, Definition};
 use super::value::Value;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
 
 /// May SET change it in a running session?
 pub(crate) fn may_set(definition: &Definition, at_start: bool) -> SqlResult<()> {
@@ -19,7 +20,7 @@ pub(crate) fn may_set(definition: &Definition, at_start: bool) -> SqlResult<()> 
             format!("parameter \"{name}\" cannot be set after connection start")
         }
     };
-    Err(SqlError::new("55P02", refused))
+    Err(SqlError::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, refused))
 }
 
 /// The canonical value; `current` is the one it replaces (`SET datestyle = dmy` keeps the style).
@@ -41,8 +42,11 @@ pub(crate) fn canonical(definition: &Definition, value: Value, current: &Value) 
     Ok(Value::Text(text.into()))
 }
 
-pub(super) fn invalid(definition: &Definition, text: &str) -> SqlError {
-    SqlError::new("22023", format!("invalid value for parameter \"{}\": \"{text}\"", definition.name))
+pub(crate) fn invalid(definition: &Definition, text: &str) -> SqlError {
+    SqlError::new(
+        sqlstate::INVALID_PARAMETER_VALUE,
+        format!("invalid value for parameter \"{}\": \"{text}\"", definition.name),
+    )
 }
 
 /// PostgreSQL compares names of encodings by their letters and digits. All text here is UTF-8.
@@ -55,7 +59,10 @@ fn client_encoding(text: &str) -> SqlResult<String> {
             Err(SqlError::not_supported(format!("conversion between {} and UTF8", text.to_uppercase()))
                 .with_hint("Use client_encoding = 'UTF8'."))
         }
-        _ => Err(SqlError::new("22023", format!("invalid value for parameter \"client_encoding\": \"{text}\""))),
+        _ => Err(SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("invalid value for parameter \"client_encoding\": \"{text}\""),
+        )),
     }
 }
 
@@ -71,7 +78,12 @@ const ENCODINGS: [&str; 46] = [
 
 /// `style, order` from any of its words in any order; the part that is not named stays.
 fn date_style(text: &str, current: &Value) -> SqlResult<String> {
-    let invalid = || SqlError::new("22023", format!("invalid value for parameter \"DateStyle\": \"{text}\""));
+    let invalid = || {
+        SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("invalid value for parameter \"DateStyle\": \"{text}\""),
+        )
+    };
     let now = current.setting();
     let (mut style, mut order) = now.split_once(", ").unwrap_or(("ISO", "MDY"));
     let (mut style_named, mut order_named) = (false, false);
@@ -113,7 +125,12 @@ fn time_zone(text: &str) -> SqlResult<String> {
         Some(word) => clock_offset(trimmed[word.len()..].trim().trim_matches('\'')).map(TimeZone::fixed),
         None => TimeZone::from_setting(trimmed).ok(),
     };
-    let invalid = || SqlError::new("22023", format!("invalid value for parameter \"TimeZone\": \"{text}\""));
+    let invalid = || {
+        SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("invalid value for parameter \"TimeZone\": \"{text}\""),
+        )
+    };
     Ok(zone.ok_or_else(invalid)?.name().to_owned())
 }
 

@@ -1,9 +1,10 @@
 //! The settings that a session starts with: those of its database, of its role and of its start-up message.
 
 use super::{IDS, Settings, Source, Value, definition, set_text};
-use crate::catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
-use crate::parse::ast::SettingValue;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
+use syntax::ast::SettingValue;
 
 impl Settings {
     /// `fixed` are the server's own values, `client` those of the start-up message. An invalid value of the client is an

@@ -21,9 +21,10 @@ pub(crate) use login::stored_text;
 pub(crate) use value::{Value, parse_bool};
 
 use super::state::Identity;
-use crate::catalog::Catalog;
-use crate::parse::ast::{IsolationLevel, SettingValue};
-use crate::{SqlError, SqlResult};
+use catalog::Catalog;
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{IsolationLevel, SettingValue};
 
 /// The value of `role` while statements run as the session user.
 const NO_ROLE: &str = "none";
@@ -145,7 +146,9 @@ impl Settings {
         let definition = id.definition();
         if id == IDS.session_authorization || id == IDS.role && text != NO_ROLE {
             let role = catalog.role(text);
-            let role = role.ok_or_else(|| SqlError::new("22023", format!("role \"{text}\" does not exist")))?;
+            let role = role.ok_or_else(|| {
+                SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("role \"{text}\" does not exist"))
+            })?;
             return Ok(Value::role(role));
         }
         let value = check::canonical(definition, Value::parse(definition, text)?, self.get(id))?;
@@ -316,7 +319,7 @@ impl Settings {
 pub(crate) fn set_text(name: &str, values: &[SettingValue]) -> SqlResult<String> {
     let is_list = definition::find(name).is_some_and(|id| id.definition().list);
     if values.len() > 1 && !is_list {
-        return Err(SqlError::new("22023", format!("SET {name} takes only one argument")));
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("SET {name} takes only one argument")));
     }
     let quotes = is_list && !name.eq_ignore_ascii_case("datestyle");
     let text = |value: &SettingValue| match value {
@@ -327,7 +330,7 @@ pub(crate) fn set_text(name: &str, values: &[SettingValue]) -> SqlResult<String>
 }
 
 pub(crate) fn unrecognized(name: &str) -> SqlError {
-    SqlError::new("42704", format!("unrecognized configuration parameter \"{name}\""))
+    SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("unrecognized configuration parameter \"{name}\""))
 }
 
 /// A name of the client's own has two parts at least, each an identifier.
@@ -343,7 +346,7 @@ fn check_custom(name: &str) -> SqlResult<()> {
     if name.split('.').all(is_part) {
         return Ok(());
     }
-    Err(SqlError::new("42602", format!("invalid configuration parameter name \"{name}\""))
+    Err(SqlError::new(sqlstate::INVALID_NAME, format!("invalid configuration parameter name \"{name}\""))
         .with_detail("Custom parameter names must be two or more simple identifiers separated by dots."))
 }
 

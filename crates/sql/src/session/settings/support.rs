@@ -6,10 +6,11 @@
 use super::check::invalid;
 use super::definition::Definition;
 use super::value::Value;
-use crate::catalog::locale::Locale;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::locale::Locale;
 
-pub(super) fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
+pub(crate) fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
     let text = value.setting();
     let is_supported = match definition.name {
         "allow_in_place_tablespaces"

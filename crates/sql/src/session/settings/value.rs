@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use super::definition::{Definition, Kind, Unit};
-use crate::catalog::RoleDescriptor;
 use crate::session::state::Identity;
-use crate::{SqlError, SqlResult};
+use catalog::RoleDescriptor;
+use catalog::SqlError;
+use catalog::SqlResult;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {
@@ -38,9 +39,10 @@ impl Value {
         match &definition.kind {
             Kind::Bool => match parse_bool(text) {
                 Some(value) => Ok(Value::Bool(value)),
-                None => {
-                    Err(SqlError::new("22023", format!("parameter \"{}\" requires a Boolean value", definition.name)))
-                }
+                None => Err(SqlError::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    format!("parameter \"{}\" requires a Boolean value", definition.name),
+                )),
             },
             Kind::Integer { min, max, unit } => parse_integer(definition, text, *min, *max, *unit),
             Kind::Real { min, max, unit } => parse_real(definition, text, *min, *max, *unit),
@@ -105,7 +107,12 @@ fn scaled(value: i64, units: &[(&str, i64)]) -> String {
 
 /// A number with a unit behind it, in the setting's own unit.
 fn parse_scaled(definition: &Definition, text: &str, unit: Unit) -> SqlResult<f64> {
-    let invalid = || SqlError::new("22023", format!("invalid value for parameter \"{}\": \"{text}\"", definition.name));
+    let invalid = || {
+        SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("invalid value for parameter \"{}\": \"{text}\"", definition.name),
+        )
+    };
     let trimmed = text.trim();
     let digits_end = number_length(trimmed);
     let (number, suffix) = (&trimmed[..digits_end], trimmed[digits_end..].trim());
@@ -178,7 +185,7 @@ fn outside(definition: &Definition, value: &str, unit: Unit, min: &str, max: &st
     let unit = unit.name().map_or(String::new(), |name| format!(" {name}"));
     let name = definition.name;
     SqlError::new(
-        "22023",
+        sqlstate::INVALID_PARAMETER_VALUE,
         format!("{value}{unit} is outside the valid range for parameter \"{name}\" ({min}{unit} .. {max}{unit})"),
     )
 }
@@ -192,8 +199,11 @@ fn parse_enum(definition: &Definition, words: &[&'static str], text: &str) -> Sq
     if let Some(word) = words.iter().find(|word| Some(**word) == as_bool) {
         return Ok(Value::Text((*word).into()));
     }
-    Err(SqlError::new("22023", format!("invalid value for parameter \"{}\": \"{text}\"", definition.name))
-        .with_hint(format!("Available values: {}.", words.join(", "))))
+    Err(SqlError::new(
+        sqlstate::INVALID_PARAMETER_VALUE,
+        format!("invalid value for parameter \"{}\": \"{text}\"", definition.name),
+    )
+    .with_hint(format!("Available values: {}.", words.join(", "))))
 }
 
 #[cfg(test)]

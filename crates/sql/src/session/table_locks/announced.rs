@@ -13,12 +13,12 @@ use keyspace::{NodeId, TxnId};
 use parking_lot::Mutex;
 use txn::LockMode;
 
-use crate::SqlResult;
 use crate::session::Server;
 use crate::session::neighbours::{Answer, Question};
+use catalog::SqlResult;
 
 /// Between two tries to reach a node.
-pub(super) const ASK_AGAIN: Duration = Duration::from_millis(50);
+pub(crate) const ASK_AGAIN: Duration = Duration::from_millis(50);
 
 /// A withdrawal that does not arrive is repeated so many times; the node forgets by itself when the owner's session is over.
 const WITHDRAWALS_MAX: u32 = 100;
@@ -95,7 +95,7 @@ impl TableLocks {
 }
 
 /// Here at once, on other nodes as they can be reached.
-pub(super) fn withdraw(server: &Arc<Server>, owner: TxnId, tables: BTreeSet<Oid>) {
+pub(crate) fn withdraw(server: &Arc<Server>, owner: TxnId, tables: BTreeSet<Oid>) {
     server.table_locks.withdraw(owner, &tables);
     if server.views().cluster.is_none() {
         return;

@@ -2,7 +2,7 @@
 //!
 //! Statements take the three weak modes (ACCESS SHARE, ROW SHARE, ROW EXCLUSIVE) by writing down which tables they use, which
 //! they do anyway ([`UsedTables`]). Only the strong modes are locks: in the queue of the table's key in the system range, where
-//! waits, deadlocks and the end of a transaction are what they are for rows. docs/decisions/0006-table-locks.md:
+//! waits, deadlocks and the end of a transaction are what they are for rows. docs/internals/decisions/0006-table-locks.md:
 //!
 //! ```text
 //!   strong:  announce on every node ─► each node enters its transactions that use the table ─► queue up for the lock
@@ -33,23 +33,23 @@ use super::block::Open;
 use super::neighbours::Question;
 use super::run::Limit;
 use super::{Server, Session};
-use crate::catalog::rows::table_lock_key;
-use crate::catalog::{Catalog, RelationKind, Table};
-use crate::parse::ast::{Name, ObjectName, Statement, TableLockMode};
-use crate::{SqlError, SqlResult, bind};
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::rows::table_lock_key;
+use catalog::{Catalog, RelationKind, Table};
+use planner::bind;
+use syntax::ast::{Name, ObjectName, Statement, TableLockMode};
 
-impl TableLockMode {
-    pub fn lock(self) -> LockMode {
-        match self {
-            TableLockMode::AccessShare => LockMode::AccessShare,
-            TableLockMode::RowShare => LockMode::RowShare,
-            TableLockMode::RowExclusive => LockMode::RowExclusive,
-            TableLockMode::ShareUpdateExclusive => LockMode::ShareUpdateExclusive,
-            TableLockMode::Share => LockMode::TableShare,
-            TableLockMode::ShareRowExclusive => LockMode::ShareRowExclusive,
-            TableLockMode::Exclusive => LockMode::Exclusive,
-            TableLockMode::AccessExclusive => LockMode::AccessExclusive,
-        }
+fn lock_mode(mode: TableLockMode) -> LockMode {
+    match mode {
+        TableLockMode::AccessShare => LockMode::AccessShare,
+        TableLockMode::RowShare => LockMode::RowShare,
+        TableLockMode::RowExclusive => LockMode::RowExclusive,
+        TableLockMode::ShareUpdateExclusive => LockMode::ShareUpdateExclusive,
+        TableLockMode::Share => LockMode::TableShare,
+        TableLockMode::ShareRowExclusive => LockMode::ShareRowExclusive,
+        TableLockMode::Exclusive => LockMode::Exclusive,
+        TableLockMode::AccessExclusive => LockMode::AccessExclusive,
     }
 }
 
@@ -114,14 +114,14 @@ impl Drop for Announcer {
 
 impl Session {
     /// LOCK TABLE. One after the other, in the order written, as PostgreSQL does.
-    pub(super) async fn lock_tables(
+    pub(crate) async fn lock_tables(
         &mut self,
         names: &[ObjectName],
         mode: TableLockMode,
         nowait: bool,
         limit: &Limit,
     ) -> SqlResult<()> {
-        let mode = mode.lock();
+        let mode = lock_mode(mode);
         // READ ONLY alone forbids none of them, as in PostgreSQL. But who reads the past has nobody to keep out.
         if !is_weak(mode) && self.block.as_ref().is_some_and(|block| block.modes.system_time.is_some()) {
             return Err(super::run::read_only_error("LOCK TABLE"));
@@ -161,13 +161,13 @@ impl Session {
             // Made from memory: there is nothing to keep others from.
             RelationKind::Virtual => Ok(Vec::new()),
             RelationKind::Sequence(_) => {
-                Err(SqlError::new("42809", format!("\"{}\" is not a table or view", relation.name)))
+                Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table or view", relation.name)))
             }
         }
     }
 
     /// Locks one table. True: it had to wait, and others may have changed what the statement has seen.
-    pub(super) async fn lock_table(
+    pub(crate) async fn lock_table(
         &mut self,
         open: &Open,
         table: &Table,
@@ -208,7 +208,7 @@ impl Session {
     }
 
     /// After a wait: the statement goes on behind those it waited for, as far as the level lets it. Gives the catalog.
-    pub(super) async fn see_what_was_done(&mut self, open: &Open, limit: &Limit) -> SqlResult<Arc<Catalog>> {
+    pub(crate) async fn see_what_was_done(&mut self, open: &Open, limit: &Limit) -> SqlResult<Arc<Catalog>> {
         if let Some(block) = &mut self.block {
             block.ends_seen = self.server.table_locks.ends();
         }
@@ -228,7 +228,7 @@ async fn within<T>(env: &Env, timeout: Option<Duration>, work: impl Future<Outpu
         None => work.await,
         Some(limit) => match env.timeout(limit, work).await {
             Some(result) => result,
-            None => Err(SqlError::new("55P03", "canceling statement due to lock timeout")),
+            None => Err(SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout")),
         },
     }
 }
@@ -236,7 +236,7 @@ async fn within<T>(env: &Env, timeout: Option<Duration>, work: impl Future<Outpu
 /// Says in PostgreSQL's words which table was not to be had.
 fn on(table: &Table, nowait: bool) -> impl Fn(SqlError) -> SqlError {
     move |mut error| {
-        if nowait && error.state() == "55P03" {
+        if nowait && error.state() == sqlstate::LOCK_NOT_AVAILABLE {
             error.0.message = format!("could not obtain lock on relation \"{}\"", table.name);
             error.0.key = None;
         }
@@ -247,7 +247,7 @@ fn on(table: &Table, nowait: bool) -> impl Fn(SqlError) -> SqlError {
 impl Server {
     /// The part of an announcement that concerns this node: from here on its statements find it, and those transactions
     /// that use the table already hold their weak lock when this returns.
-    pub(super) fn enter_users(
+    pub(crate) fn enter_users(
         self: &Arc<Self>,
         announcement: Announcement,
     ) -> impl Future<Output = SqlResult<()>> + Send + use<> {

@@ -6,23 +6,23 @@ use std::sync::Arc;
 
 use txn::LockMode;
 
-use crate::SqlResult;
-use crate::catalog::ddl::foreign_keys_on;
-use crate::catalog::{Catalog, RelationKind, Table};
-use crate::parse::ast::{
-    AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DropBehavior, ObjectKind, ObjectName,
-    ReindexKind, TableConstraint, TableConstraintKind, TableElement,
-};
+use crate::ddl::foreign_keys_on;
 use crate::session::Session;
 use crate::session::block::Open;
 use crate::session::run::Limit;
+use catalog::SqlResult;
+use catalog::{Catalog, RelationKind, Table};
+use syntax::ast::{
+    AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DropBehavior, ObjectKind, ObjectName,
+    ReindexKind, TableConstraint, TableConstraintKind, TableElement,
+};
 
 /// What PostgreSQL has ACCESS EXCLUSIVE for.
 const CHANGE: LockMode = LockMode::Exclusive;
 
 impl Session {
     /// Before a schema change decides anything: nobody writes to its tables any more. Gives the catalog to decide by.
-    pub(in crate::session) async fn lock_for_ddl(
+    pub(crate) async fn lock_for_ddl(
         &mut self,
         statement: &Ddl,
         open: &Open,

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use expr::Oid;
 use txn::{Keep, LockMode};
 
-use crate::SqlResult;
-use crate::catalog::{Catalog, Table, TableUse};
 use crate::session::Session;
 use crate::session::block::{Block, Open};
 use crate::session::extended::check_result_type;
 use crate::session::prepared::{Planned, Prepared};
 use crate::session::run::{Limit, Started};
+use catalog::SqlResult;
+use catalog::{Catalog, Table, TableUse};
 
 /// The tables that a use of `table` touches, and how: checks of foreign keys look for rows of the other table.
 pub(crate) fn modes_of(table: &Table, how: TableUse) -> impl Iterator<Item = (Oid, LockMode)> {
@@ -26,7 +26,7 @@ pub(crate) fn modes_of(table: &Table, how: TableUse) -> impl Iterator<Item = (Oi
 
 impl Session {
     /// A statement's transaction, catalog and plan, once its tables are open to it.
-    pub(in crate::session) async fn start_planned<'s>(
+    pub(crate) async fn start_planned<'s>(
         &mut self,
         prepared: &'s Prepared,
         promised: Option<&'s Planned>,
@@ -36,7 +36,7 @@ impl Session {
         self.plan_and_enter(prepared, promised, open, catalog, limit).await
     }
 
-    pub(in crate::session) async fn plan_and_enter<'s>(
+    pub(crate) async fn plan_and_enter<'s>(
         &mut self,
         prepared: &'s Prepared,
         promised: Option<&'s Planned>,
@@ -58,7 +58,7 @@ impl Session {
 
     /// What must be done before a plan runs: it may, and nobody locks its tables against it. A catalog: it had to wait, and is to be
     /// planned anew.
-    pub(in crate::session) async fn enter(
+    pub(crate) async fn enter(
         &mut self,
         planned: &Planned,
         open: &Open,
@@ -89,7 +89,7 @@ impl Session {
 
     /// Those of the weak locks that somebody may be in the way of. True: it had to wait, or may have come right behind somebody
     /// whose changes it does not see yet.
-    pub(super) async fn take_weak(
+    pub(crate) async fn take_weak(
         &mut self,
         open: &Open,
         wanted: &[(Oid, LockMode)],

@@ -8,13 +8,14 @@ use std::sync::Arc;
 use expr::Datum;
 
 use super::prepare::values_query;
-use crate::catalog::providers::Operation;
-use crate::parse::ast::{Expr, Name, Statement};
+use crate::services::providers::Operation;
 use crate::session::Session;
 use crate::session::output::Notice;
 use crate::session::prepared::Prepared;
 use crate::session::run::{Limit, Outcome, Place};
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{Expr, Name, Statement};
 
 /// Name, arguments, what it is.
 type Procedure = (&'static str, usize, fn(&[u64]) -> Operation);
@@ -32,7 +33,7 @@ const PROCEDURES: [Procedure; 9] = [
 ];
 
 impl Session {
-    pub(super) async fn call(
+    pub(crate) async fn call(
         &mut self,
         name: &[Name],
         args: &[Expr],
@@ -48,7 +49,7 @@ impl Session {
         let Some((_, _, operation)) = found else {
             let message =
                 format!("procedure cairn.{} with {} arguments does not exist", procedure.as_str(), args.len());
-            return Err(SqlError::new("42883", message)
+            return Err(SqlError::new(sqlstate::UNDEFINED_FUNCTION, message)
                 .with_hint("There are split_range(range), merge_range(range), check_range(range), move_leader(range, node), move_replica(range, from, to), drain_node(node), undrain_node(node), decommission_node(node) and recommission_node(node)."));
         };
         let what = format!("CALL cairn.{}", procedure.as_str());
@@ -57,7 +58,7 @@ impl Session {
         let role = self.state.role();
         if !catalog.role(&role.name).is_some_and(|role| role.superuser) {
             let message = format!("permission denied for procedure {}", procedure.as_str());
-            return Err(SqlError::new("42501", message));
+            return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
         }
         let types = vec![expr::SqlType::INT8.oid; args.len()];
         let list = Statement::Query(Box::new(values_query(args, &types)));
@@ -68,7 +69,7 @@ impl Session {
         let cluster = self.server.views().cluster.clone();
         let cluster = cluster.ok_or_else(|| SqlError::not_supported("the operation of a cluster"))?;
         let done = limit.run(cluster.operate(operation(&ids))).await?;
-        self.state.notice(Notice { severity: "NOTICE", error: SqlError::new("00000", done) });
+        self.state.notice(Notice { severity: "NOTICE", error: SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, done) });
         Ok(Outcome::done("CALL"))
     }
 }
@@ -76,6 +77,6 @@ impl Session {
 fn id(value: &Datum) -> SqlResult<u64> {
     match value {
         Datum::Int8(id) if *id > 0 => Ok(id.cast_unsigned()),
-        _ => Err(SqlError::new("22023", "nodes and ranges have numbers from 1 on")),
+        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "nodes and ranges have numbers from 1 on")),
     }
 }

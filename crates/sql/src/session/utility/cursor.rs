@@ -4,19 +4,20 @@ use std::sync::Arc;
 
 use expr::{Datum, Row};
 
-use crate::parse::ast::{DeclareCursor, Fetch, FetchDirection, Name, Statement};
 use crate::session::Session;
 use crate::session::answer::Answer;
 use crate::session::portal::{Cursor, Portal, Progress, RunningQuery, no_such_cursor};
 use crate::session::prepared::Prepared;
 use crate::session::run::{Columns, Limit, Outcome, Place};
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{DeclareCursor, Fetch, FetchDirection, Name, Statement};
 
 /// Rows read at a time when a cursor is moved.
 const STEP: usize = 1024;
 
 impl Session {
-    pub(super) async fn declare_cursor(
+    pub(crate) async fn declare_cursor(
         &mut self,
         declare: &DeclareCursor,
         within: &Prepared,
@@ -29,14 +30,17 @@ impl Session {
         }
         let name = declare.name.as_str();
         if self.portals.contains_key(name) {
-            return Err(SqlError::new("42P03", format!("cursor \"{name}\" already exists")));
+            return Err(SqlError::new(sqlstate::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
         }
         let query = Statement::Query(declare.query.clone());
         let now = self.server.now_micros();
         let prepared = Arc::new(Prepared::new(within.source.clone(), Some(query), within.declared.clone(), now));
         let mut started = self.start_planned(&prepared, None, limit).await?;
         if started.planned.writes {
-            return Err(SqlError::new("0A000", "DECLARE CURSOR must not contain data-modifying statements in WITH"));
+            return Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "DECLARE CURSOR must not contain data-modifying statements in WITH",
+            ));
         }
         check_locking(declare)?;
         let query = self.start_query(&mut started, params, 0, limit).await?;
@@ -57,7 +61,7 @@ impl Session {
         Ok(())
     }
 
-    pub(super) async fn fetch_cursor(
+    pub(crate) async fn fetch_cursor(
         &mut self,
         fetch: &Fetch,
         answer: &mut Answer<'_>,
@@ -68,7 +72,10 @@ impl Session {
         self.resume_statement();
         let portal = self.portals.get_mut(name).ok_or_else(|| no_such_cursor(name))?;
         let (Some(cursor), Progress::Running { query, .. }) = (&mut portal.cursor, &mut portal.progress) else {
-            return Err(SqlError::new("24000", format!("portal \"{name}\" cannot be fetched from by SQL")));
+            return Err(SqlError::new(
+                sqlstate::INVALID_CURSOR_STATE,
+                format!("portal \"{name}\" cannot be fetched from by SQL"),
+            ));
         };
         let rows = Position { cursor, query, limit }.fetch(fetch.direction).await?;
         let fields = cursor.fields.clone();
@@ -80,7 +87,7 @@ impl Session {
         Ok(Outcome { tag: format!("FETCH {count}"), columns: Columns::Own(fields) })
     }
 
-    pub(super) fn close_cursor(&mut self, name: Option<&Name>) -> SqlResult<Outcome> {
+    pub(crate) fn close_cursor(&mut self, name: Option<&Name>) -> SqlResult<Outcome> {
         match name {
             None => {
                 self.portals.retain(|_, portal| portal.cursor.is_none());
@@ -103,7 +110,8 @@ fn check_locking(declare: &DeclareCursor) -> SqlResult<()> {
         _ => return Ok(()),
     };
     let message = format!("DECLARE {cursor} ... {} is not supported", locking.strength.sql());
-    Err(SqlError::new("0A000", message).with_detail(format!("{which} cursors must be READ ONLY.")))
+    Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+        .with_detail(format!("{which} cursors must be READ ONLY.")))
 }
 
 /// A cursor's place among its rows: before the first (0), on a row, or after the last.
@@ -213,7 +221,7 @@ impl Position<'_> {
         if self.cursor.scroll {
             return Ok(());
         }
-        Err(SqlError::new("55000", "cursor can only scan forward")
+        Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "cursor can only scan forward")
             .with_hint("Declare it with SCROLL option to enable backward scan."))
     }
 }

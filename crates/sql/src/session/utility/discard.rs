@@ -1,12 +1,12 @@
 //! DISCARD: what a connection pool says before it gives a connection to somebody else.
 
-use crate::SqlResult;
-use crate::parse::ast::Discard;
 use crate::session::Session;
 use crate::session::run::Outcome;
+use catalog::SqlResult;
+use syntax::ast::Discard;
 
 impl Session {
-    pub(super) async fn discard(&mut self, what: Discard) -> SqlResult<Outcome> {
+    pub(crate) async fn discard(&mut self, what: Discard) -> SqlResult<Outcome> {
         let tag = match what {
             Discard::All => {
                 self.forbid_block("DISCARD ALL")?;

@@ -4,15 +4,16 @@
 use std::sync::Arc;
 
 use super::range::move_leader;
-use crate::catalog::{Catalog, RelationKind, Table, TableUse};
-use crate::exec::verify;
-use crate::parse::ast::{MaintenanceTarget, Name, ObjectName, Utility};
 use crate::session::Session;
 use crate::session::run::{Limit, Outcome, Place};
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{Catalog, RelationKind, Table, TableUse};
+use executor::verify;
+use syntax::ast::{MaintenanceTarget, Name, ObjectName, Utility};
 
 impl Session {
-    pub(super) async fn run_maintenance(
+    pub(crate) async fn run_maintenance(
         &mut self,
         utility: &Utility,
         place: Place,
@@ -24,7 +25,7 @@ impl Session {
             Utility::Vacuum { analyze, targets, .. } => {
                 if !analyze && targets.iter().any(|target| !target.columns.is_empty()) {
                     let message = "ANALYZE option must be specified when a column list is provided";
-                    return Err(SqlError::new("0A000", message));
+                    return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
                 }
                 self.forbid_block_here("VACUUM", place)?;
                 self.find_targets(targets, limit).await?;
@@ -80,15 +81,18 @@ impl Session {
             }
             Utility::Do { .. } => Err(SqlError::not_supported("DO")),
             Utility::SecurityLabel { .. } => {
-                Err(SqlError::new("22023", "no security label providers have been loaded"))
+                Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "no security label providers have been loaded"))
             }
             other => unreachable!("not a maintenance statement: {other:?}"),
         }
     }
 
-    pub(in crate::session) fn forbid_block_here(&self, what: &str, place: Place) -> SqlResult<()> {
+    pub(crate) fn forbid_block_here(&self, what: &str, place: Place) -> SqlResult<()> {
         if place.in_message || self.block.is_some() {
-            return Err(SqlError::new("25001", format!("{what} cannot run inside a transaction block")));
+            return Err(SqlError::new(
+                sqlstate::ACTIVE_SQL_TRANSACTION,
+                format!("{what} cannot run inside a transaction block"),
+            ));
         }
         Ok(())
     }
@@ -129,19 +133,19 @@ impl Session {
         names.iter().map(|name| self.find_table(&catalog, name)).collect()
     }
 
-    pub(in crate::session) fn find_table(&self, catalog: &Arc<Catalog>, name: &ObjectName) -> SqlResult<Table> {
+    pub(crate) fn find_table(&self, catalog: &Arc<Catalog>, name: &ObjectName) -> SqlResult<Table> {
         if name.database.as_ref().is_some_and(|database| *database.text != *self.state.database.name) {
             let message = format!("cross-database references are not implemented: \"{name}\"");
-            return Err(SqlError::new("0A000", message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         let path = self.search_path(catalog);
         let schema = name.schema.as_ref().map(|schema| schema.as_str());
         if let Some(schema) = schema.filter(|schema| catalog.schema(path.database, schema).is_none()) {
-            return Err(SqlError::new("3F000", format!("schema \"{schema}\" does not exist")));
+            return Err(SqlError::new(sqlstate::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")));
         }
         match catalog.resolve_relation(&path, schema, name.name.as_str()) {
             Some(table) => Ok(table.clone()),
-            None => Err(SqlError::new("42P01", format!("relation \"{name}\" does not exist"))),
+            None => Err(SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))),
         }
     }
 }
@@ -154,17 +158,17 @@ fn check_columns(table: &Table, names: &[Name]) -> SqlResult<()> {
     for (at, name) in names.iter().enumerate() {
         let column = format!("column \"{name}\" of relation \"{}\"", table.name);
         if table.column_named(name.as_str()).is_none() {
-            return Err(SqlError::new("42703", format!("{column} does not exist")));
+            return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, format!("{column} does not exist")));
         }
         if names[..at].contains(name) {
-            return Err(SqlError::new("42701", format!("{column} appears more than once")));
+            return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, format!("{column} appears more than once")));
         }
     }
     Ok(())
 }
 
 /// A relation that COPY TO reads by its name.
-pub(in crate::session) fn require_copyable(table: &Table) -> SqlResult<()> {
+pub(crate) fn require_copyable(table: &Table) -> SqlResult<()> {
     match require_table(table, "copy from") {
         Err(error) if matches!(table.kind, RelationKind::View { .. }) => {
             Err(error.with_hint("Try the COPY (SELECT ...) TO variant."))
@@ -175,12 +179,12 @@ pub(in crate::session) fn require_copyable(table: &Table) -> SqlResult<()> {
 }
 
 /// A relation that holds rows of its own.
-pub(in crate::session) fn require_table(table: &Table, what: &str) -> SqlResult<()> {
+pub(crate) fn require_table(table: &Table, what: &str) -> SqlResult<()> {
     let kind = match &table.kind {
         RelationKind::Table { .. } => return Ok(()),
         RelationKind::View { .. } => "view",
         RelationKind::Sequence(_) => "sequence",
         RelationKind::Virtual => "system table",
     };
-    Err(SqlError::new("42809", format!("cannot {what} {kind} \"{}\"", table.name)))
+    Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("cannot {what} {kind} \"{}\"", table.name)))
 }

@@ -10,7 +10,7 @@ mod variable;
 
 use std::sync::Arc;
 
-pub(super) use maintenance::{require_copyable, require_table};
+pub(crate) use maintenance::{require_copyable, require_table};
 
 use expr::{Datum, EvalContext, SqlType};
 
@@ -19,12 +19,13 @@ use super::answer::Answer;
 use super::explain::plan_field;
 use super::prepared::Prepared;
 use super::run::{Columns, Limit, Outcome, Place};
-use crate::parse::ast::{Statement, Utility};
-use crate::plan::Field;
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use planner::plan::Field;
+use syntax::ast::{Statement, Utility};
 
 impl Session {
-    pub(super) async fn run_utility(
+    pub(crate) async fn run_utility(
         &mut self,
         utility: &Utility,
         prepared: &Arc<Prepared>,
@@ -110,7 +111,7 @@ impl Session {
     }
 
     /// The columns of a statement that the planner does not see, for Describe.
-    pub(super) fn fields_of_unplanned(&mut self, prepared: &Prepared) -> SqlResult<Option<Vec<Field>>> {
+    pub(crate) fn fields_of_unplanned(&mut self, prepared: &Prepared) -> SqlResult<Option<Vec<Field>>> {
         let utility = match &prepared.statement {
             Some(Statement::Explain(explain)) => return Ok(Some(vec![plan_field(explain)])),
             Some(Statement::Utility(utility)) => utility,
@@ -132,7 +133,7 @@ impl Session {
     }
 }
 
-pub(super) fn text_field(name: &str) -> Field {
+pub(crate) fn text_field(name: &str) -> Field {
     Field { name: name.to_owned(), ty: SqlType::TEXT, origin: None }
 }
 
@@ -149,5 +150,5 @@ async fn send_texts(
 }
 
 fn no_such_statement(name: &str) -> SqlError {
-    SqlError::new("26000", format!("prepared statement \"{name}\" does not exist"))
+    SqlError::new(sqlstate::INVALID_SQL_STATEMENT_NAME, format!("prepared statement \"{name}\" does not exist"))
 }

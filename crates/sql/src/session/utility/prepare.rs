@@ -5,16 +5,17 @@ use std::sync::Arc;
 use expr::{Oid, Row};
 
 use super::no_such_statement;
-use crate::parse::ast::{Expr, ExprKind, Name, Query, QueryBody, Statement, TypeName};
 use crate::session::Session;
 use crate::session::answer::Answer;
 use crate::session::extended::NamedStatement;
 use crate::session::prepared::Prepared;
 use crate::session::run::{Columns, Limit, Outcome, Started, tag};
-use crate::{SqlError, SqlResult};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{Expr, ExprKind, Name, Query, QueryBody, Statement, TypeName};
 
 impl Session {
-    pub(super) async fn prepare(
+    pub(crate) async fn prepare(
         &mut self,
         name: &str,
         types: &[TypeName],
@@ -22,7 +23,10 @@ impl Session {
         within: &Prepared,
     ) -> SqlResult<()> {
         if self.statements.contains_key(name) {
-            return Err(SqlError::new("42P05", format!("prepared statement \"{name}\" already exists")));
+            return Err(SqlError::new(
+                sqlstate::DUPLICATE_PREPARED_STATEMENT,
+                format!("prepared statement \"{name}\" already exists"),
+            ));
         }
         let mut declared = Vec::with_capacity(types.len());
         for ty in types {
@@ -37,7 +41,7 @@ impl Session {
         Ok(())
     }
 
-    pub(super) async fn execute_prepared(
+    pub(crate) async fn execute_prepared(
         &mut self,
         name: &str,
         args: &[Expr],
@@ -53,19 +57,19 @@ impl Session {
     }
 
     /// What EXECUTE names. 26000 if there is none, 42601 if it has another number of parameters.
-    pub(in crate::session) fn named(&self, name: &str, args: &[Expr]) -> SqlResult<NamedStatement> {
+    pub(crate) fn named(&self, name: &str, args: &[Expr]) -> SqlResult<NamedStatement> {
         let statement = self.statements.get(name).ok_or_else(|| no_such_statement(name))?;
         let expected = statement.param_types().len();
         if args.len() != expected {
             let message = format!("wrong number of parameters for prepared statement \"{name}\"");
             let detail = format!("Expected {expected} parameters but got {}.", args.len());
-            return Err(SqlError::new("42601", message).with_detail(detail));
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message).with_detail(detail));
         }
         Ok(statement.clone())
     }
 
     /// The values of EXECUTE's arguments, as the types of the statement's parameters.
-    pub(in crate::session) async fn arguments(
+    pub(crate) async fn arguments(
         &mut self,
         args: &[Expr],
         within: &Prepared,
@@ -82,7 +86,7 @@ impl Session {
         self.compute_row(&values, &started.open, &started.catalog, limit).await
     }
 
-    pub(super) fn deallocate(&mut self, name: Option<&Name>) -> SqlResult<Outcome> {
+    pub(crate) fn deallocate(&mut self, name: Option<&Name>) -> SqlResult<Outcome> {
         match name {
             None => {
                 self.statements.clear();
@@ -97,7 +101,7 @@ impl Session {
 }
 
 /// `VALUES (CAST(arg AS type), …)`.
-pub(super) fn values_query(args: &[Expr], types: &[Oid]) -> Query {
+pub(crate) fn values_query(args: &[Expr], types: &[Oid]) -> Query {
     let cast = |(arg, ty): (&Expr, &Oid)| {
         let name = expr::types::by_oid(*ty).map_or("unknown", |entry| entry.name);
         let ty = TypeName {

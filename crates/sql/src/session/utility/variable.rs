@@ -3,21 +3,25 @@
 use std::sync::Arc;
 
 use super::{send_texts, text_field};
-use crate::catalog::Catalog;
-use crate::parse::ast::SetVariable;
-use crate::plan::Field;
 use crate::session::Session;
 use crate::session::answer::Answer;
 use crate::session::block::warning;
 use crate::session::run::{Limit, Outcome, Place};
 use crate::session::settings;
-use crate::{SqlError, SqlResult};
+use catalog::Catalog;
+use catalog::SqlError;
+use catalog::SqlResult;
+use planner::plan::Field;
+use syntax::ast::SetVariable;
 
 impl Session {
-    pub(super) async fn set_variable(&mut self, variable: &SetVariable, place: Place, limit: &Limit) -> SqlResult<()> {
+    pub(crate) async fn set_variable(&mut self, variable: &SetVariable, place: Place, limit: &Limit) -> SqlResult<()> {
         let SetVariable { local, name, value } = variable;
         if *local && !self.is_in_block(place) {
-            self.state.notice(warning("25P01", "SET LOCAL can only be used in transaction blocks"));
+            self.state.notice(warning(
+                sqlstate::NO_ACTIVE_SQL_TRANSACTION,
+                "SET LOCAL can only be used in transaction blocks",
+            ));
         }
         let Some(values) = value else { return self.reset_one(name, *local) };
         let text = settings::set_text(name, values)?;
@@ -36,12 +40,12 @@ impl Session {
 
     fn reset_one(&mut self, name: &str, local: bool) -> SqlResult<()> {
         if matches!(name, "transaction_isolation" | "transaction_read_only" | "transaction_deferrable") {
-            return Err(SqlError::new("42704", format!("parameter \"{name}\" cannot be reset")));
+            return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("parameter \"{name}\" cannot be reset")));
         }
         self.state.settings(|settings| settings.reset(name, local))
     }
 
-    pub(super) fn reset_variable(&mut self, name: Option<&str>) -> SqlResult<()> {
+    pub(crate) fn reset_variable(&mut self, name: Option<&str>) -> SqlResult<()> {
         match name {
             Some(name) => self.reset_one(name, false),
             None => {
@@ -51,7 +55,7 @@ impl Session {
         }
     }
 
-    pub(super) async fn show_variable(&mut self, name: Option<&str>, answer: &mut Answer<'_>) -> SqlResult<Outcome> {
+    pub(crate) async fn show_variable(&mut self, name: Option<&str>, answer: &mut Answer<'_>) -> SqlResult<Outcome> {
         let fields = self.fields_of_show(name)?;
         let rows = match name {
             Some(name) => vec![vec![self.setting(name)?]],
@@ -61,14 +65,14 @@ impl Session {
     }
 
     /// The value of a setting as SHOW has it.
-    pub(in crate::session) fn setting(&self, name: &str) -> SqlResult<String> {
+    pub(crate) fn setting(&self, name: &str) -> SqlResult<String> {
         match self.transaction_setting(name) {
             Some(value) => Ok(value),
             None => self.state.settings(|settings| settings.show(name)),
         }
     }
 
-    pub(super) fn fields_of_show(&self, name: Option<&str>) -> SqlResult<Vec<Field>> {
+    pub(crate) fn fields_of_show(&self, name: Option<&str>) -> SqlResult<Vec<Field>> {
         let Some(name) = name else {
             return Ok(["name", "setting", "description"].map(text_field).to_vec());
         };

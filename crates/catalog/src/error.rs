@@ -1,0 +1,249 @@
+//! Where kinds of failure from below become SQLSTATEs.
+
+use expr::{EvalError, SqlState};
+use keyspace::{Key, RangeId};
+use txn::Conflict;
+
+pub type SqlResult<T> = Result<T, SqlError>;
+
+/// What PostgreSQL's ErrorResponse carries. Boxed: it is rare and travels through every result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SqlError(pub Box<SqlFailure>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SqlFailure {
+    pub severity: Severity,
+    pub state: SqlState,
+    pub message: String,
+    pub detail: Option<String>,
+    pub hint: Option<String>,
+    /// 1-based, in characters of the statement.
+    pub position: Option<u32>,
+    pub schema: Option<String>,
+    pub table: Option<String>,
+    pub column: Option<String>,
+    pub data_type: Option<String>,
+    pub constraint: Option<String>,
+    /// "while doing what" lines.
+    pub context: Option<String>,
+    /// Where transactions met; the session names its table and row before the client sees the error.
+    pub key: Option<Key>,
+    /// Which range does not answer; the session names its table.
+    pub range: Option<RangeId>,
+    /// The server may run the statement (or the transaction) again by itself as long as nothing has left it.
+    pub retry: Retry,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum Severity {
+    #[default]
+    Error,
+    /// Ends the session.
+    Fatal,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum Retry {
+    #[default]
+    No,
+    /// The statement, at a fresh number, with its locks kept (`Transaction::restart_statement`).
+    Statement,
+    /// The transaction, under a new id.
+    Transaction,
+}
+
+/// A message for the client that does not end the statement.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Notice {
+    pub severity: &'static str,
+    pub error: SqlError,
+}
+
+impl SqlError {
+    pub fn new(state: &'static str, message: impl Into<String>) -> SqlError {
+        SqlError(Box::new(SqlFailure {
+            severity: Severity::Error,
+            state: SqlState::new(state),
+            message: message.into(),
+            detail: None,
+            hint: None,
+            position: None,
+            schema: None,
+            table: None,
+            column: None,
+            data_type: None,
+            constraint: None,
+            context: None,
+            key: None,
+            range: None,
+            retry: Retry::No,
+        }))
+    }
+
+    /// 0A000: what is not there says so and, where there is one, the way round.
+    pub fn not_supported(what: impl std::fmt::Display) -> SqlError {
+        SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
+    }
+
+    pub fn with_detail(mut self, detail: impl Into<String>) -> SqlError {
+        self.0.detail = Some(detail.into());
+        self
+    }
+
+    pub fn with_hint(mut self, hint: impl Into<String>) -> SqlError {
+        self.0.hint = Some(hint.into());
+        self
+    }
+
+    /// Keeps a position that is already there: the innermost knows best.
+    pub fn at(mut self, position: Option<u32>) -> SqlError {
+        self.0.position = self.0.position.or(position);
+        self
+    }
+
+    pub fn on_table(mut self, schema: &str, table: &str) -> SqlError {
+        self.0.schema = Some(schema.to_owned());
+        self.0.table = Some(table.to_owned());
+        self
+    }
+
+    pub fn on_column(mut self, column: &str) -> SqlError {
+        self.0.column = Some(column.to_owned());
+        self
+    }
+
+    pub fn on_constraint(mut self, constraint: &str) -> SqlError {
+        self.0.constraint = Some(constraint.to_owned());
+        self
+    }
+
+    /// Two transactions met at `key`.
+    fn met_at(mut self, key: Option<Key>) -> SqlError {
+        self.0.key = key;
+        self
+    }
+
+    pub fn retryable(mut self, retry: Retry) -> SqlError {
+        self.0.retry = retry;
+        self
+    }
+
+    pub fn state(&self) -> &str {
+        self.0.state.as_str()
+    }
+}
+
+impl std::fmt::Display for SqlError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} (SQLSTATE {})", self.0.message, self.0.state.as_str())
+    }
+}
+
+impl std::error::Error for SqlError {}
+
+impl From<syntax::SyntaxError> for SqlError {
+    fn from(error: syntax::SyntaxError) -> SqlError {
+        let failure = *error.0;
+        let mut out = SqlError::new(failure.state, failure.message).at(failure.position);
+        (out.0.detail, out.0.hint) = (failure.detail, failure.hint);
+        out
+    }
+}
+
+impl From<EvalError> for SqlError {
+    fn from(error: EvalError) -> SqlError {
+        let failure = *error.0;
+        let mut out = SqlError::new(sqlstate::INTERNAL_ERROR, failure.message);
+        out.0.state = failure.state;
+        out.0.detail = failure.detail;
+        out.0.hint = failure.hint;
+        out
+    }
+}
+
+impl From<env::BudgetExceeded> for SqlError {
+    fn from(error: env::BudgetExceeded) -> SqlError {
+        let hint = match error.is_shared {
+            true => "Other statements hold memory too: run it when they are done, or make it smaller.",
+            false => "Make the statement smaller, or raise statement_memory.",
+        };
+        SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(error.to_string()).with_hint(hint)
+    }
+}
+
+/// The hint beside 57P03 where something does not answer.
+pub const NO_QUORUM: &str = "A quorum of replicas must be up: cairn status says which nodes are missing. \
+    If they are gone for good, read \"When a majority is gone for good\" in docs/operations/operating.md.";
+
+/// PostgreSQL's hint beside 40001.
+pub const TRY_AGAIN: &str = "The transaction might succeed if retried.";
+pub const SCHEMA_CHANGED: &str = "could not serialize access due to a concurrent schema change";
+
+impl From<txn::TxnError> for SqlError {
+    fn from(error: txn::TxnError) -> SqlError {
+        use txn::TxnError as E;
+        let serialization = "could not serialize access due to concurrent update";
+        match error {
+            E::StatementRestart { newer } => SqlError::new(sqlstate::SERIALIZATION_FAILURE, serialization)
+                .met_at(Some(newer.key))
+                .with_detail(format!("{} Other transaction: {}.", Conflict::Overwritten, newer.by.0))
+                .with_hint(TRY_AGAIN)
+                .retryable(Retry::Statement),
+            E::Serialization { why, key, other } => {
+                let message = match why {
+                    Conflict::ReadChanged | Conflict::WasRead => {
+                        "could not serialize access due to read/write dependencies among transactions"
+                    }
+                    _ => serialization,
+                };
+                let mut detail = why.to_string();
+                if let Some(other) = other {
+                    detail.push_str(&format!(" Other transaction: {}.", other.0));
+                }
+                SqlError::new(sqlstate::SERIALIZATION_FAILURE, message)
+                    .met_at(key)
+                    .with_detail(detail)
+                    .with_hint(TRY_AGAIN)
+                    .retryable(Retry::Transaction)
+            }
+            E::SchemaChanged { what } => SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED)
+                .with_detail(what)
+                .with_hint(TRY_AGAIN)
+                .retryable(Retry::Transaction),
+            E::Deadlock { cycle } => SqlError::new(sqlstate::DEADLOCK_DETECTED, "deadlock detected")
+                .with_detail(cycle.iter().map(ToString::to_string).collect::<Vec<_>>().join(" waits for "))
+                .with_hint("See server log for query details."),
+            E::LockNotAvailable { timed_out: true, .. } => {
+                SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout")
+            }
+            E::LockNotAvailable { timed_out: false, key, holder } => {
+                SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "could not obtain lock on row")
+                    .met_at(Some(key))
+                    .with_detail(format!("Transaction {holder} holds it."))
+            }
+            E::OutcomeUnknown { why } => SqlError::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, "the outcome of the transaction is unknown")
+                .with_detail(why)
+                .with_hint("It may have been committed: look before you repeat it."),
+            E::Unavailable { why, range } => {
+                let mut error = SqlError::new(sqlstate::CANNOT_CONNECT_NOW, why).with_hint(NO_QUORUM);
+                error.0.range = range;
+                error
+            }
+            E::Evaluation { error } => match expr::EvalError::decode(&error) {
+                Some(error) => error.into(),
+                None => SqlError::new(sqlstate::INTERNAL_ERROR, "a pushed-down expression failed with an unreadable error"),
+            },
+            E::KeyExists { .. } => SqlError::new(sqlstate::UNIQUE_VIOLATION, "duplicate key value violates unique constraint"),
+            E::SnapshotTooOld { at, floor } => SqlError::new(sqlstate::SNAPSHOT_TOO_OLD, "snapshot too old")
+                .with_detail(format!("Reading at {at}; versions are kept from {floor} on."))
+                .with_hint("Versions that have been replaced are kept for ten minutes."),
+            E::ReadOnly => SqlError::new(sqlstate::READ_ONLY_SQL_TRANSACTION, "cannot execute a writing statement in a read-only transaction"),
+            E::DiskFull { why } => SqlError::new(sqlstate::DISK_FULL, "a disk is nearly full")
+                .with_detail(why)
+                .with_hint("DELETE, DROP and TRUNCATE are still possible; their space is free after ten minutes. Or make room, or add a node."),
+            E::OutOfMemory { why } => SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(why),
+            E::Corrupt { what } => SqlError::new(sqlstate::DATA_CORRUPTED, what),
+            E::NotSupported { what } => SqlError::not_supported(what),
+        }
+    }
+}

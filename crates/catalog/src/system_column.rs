@@ -1,0 +1,108 @@
+//! Columns that every table has without having been given them.
+
+use expr::SqlType;
+
+use super::virtual_relations;
+use super::{ColumnId, RelationKind, TableDescriptor};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SystemColumn {
+    /// Which row it is, as long as a statement runs.
+    Ctid,
+    /// Who wrote the row.
+    Xmin,
+    Cmin,
+    Xmax,
+    Cmax,
+    TableOid,
+}
+
+impl SystemColumn {
+    pub fn named(name: &str) -> Option<SystemColumn> {
+        Some(match name {
+            "ctid" => SystemColumn::Ctid,
+            "xmin" => SystemColumn::Xmin,
+            "cmin" => SystemColumn::Cmin,
+            "xmax" => SystemColumn::Xmax,
+            "cmax" => SystemColumn::Cmax,
+            "tableoid" => SystemColumn::TableOid,
+            _ => return None,
+        })
+    }
+
+    /// A scan lists them among the table's own columns, whose ids count up from 1.
+    pub fn of(id: ColumnId) -> Option<SystemColumn> {
+        const ALL: [SystemColumn; 6] = [
+            SystemColumn::Ctid,
+            SystemColumn::Xmin,
+            SystemColumn::Cmin,
+            SystemColumn::Xmax,
+            SystemColumn::Cmax,
+            SystemColumn::TableOid,
+        ];
+        ALL.into_iter().find(|column| column.id() == id)
+    }
+
+    pub fn id(self) -> ColumnId {
+        ColumnId(i32::from(self.attnum()) as u32)
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            SystemColumn::Ctid => "ctid",
+            SystemColumn::Xmin => "xmin",
+            SystemColumn::Cmin => "cmin",
+            SystemColumn::Xmax => "xmax",
+            SystemColumn::Cmax => "cmax",
+            SystemColumn::TableOid => "tableoid",
+        }
+    }
+
+    pub fn ty(self) -> SqlType {
+        match self {
+            SystemColumn::Ctid => SqlType::TID,
+            SystemColumn::Xmin | SystemColumn::Xmax => SqlType::XID,
+            SystemColumn::Cmin | SystemColumn::Cmax => SqlType::CID,
+            SystemColumn::TableOid => SqlType::OID,
+        }
+    }
+
+    /// As PostgreSQL numbers them.
+    pub fn attnum(self) -> i16 {
+        match self {
+            SystemColumn::Ctid => -1,
+            SystemColumn::Xmin => -2,
+            SystemColumn::Cmin => -3,
+            SystemColumn::Xmax => -4,
+            SystemColumn::Cmax => -5,
+            SystemColumn::TableOid => -6,
+        }
+    }
+}
+
+impl TableDescriptor {
+    /// Views have none, those of the system catalog included.
+    pub fn has_system_columns(&self) -> bool {
+        match self.kind {
+            RelationKind::Table { .. } => true,
+            RelationKind::Virtual => {
+                virtual_relations::by_oid(self.oid).is_some_and(|relation| relation.relkind == 'r')
+            }
+            RelationKind::View { .. } | RelationKind::Sequence(_) => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_ids_lead_back() {
+        for name in ["ctid", "xmin", "cmin", "xmax", "cmax", "tableoid"] {
+            let column = SystemColumn::named(name).unwrap();
+            assert_eq!((column.name(), SystemColumn::of(column.id())), (name, Some(column)));
+        }
+        assert_eq!((SystemColumn::named("oid"), SystemColumn::of(ColumnId(1))), (None, None));
+    }
+}

@@ -1,0 +1,126 @@
+//! Ending a running statement from outside: a CancelRequest, another session, a time-out, a node that drains.
+//!
+//! A statement is watched from its start to its end, and only then: a request that comes between two statements is
+//! forgotten, as PostgreSQL forgets it. COMMIT is not watched (protocol.md, rule 3).
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+
+use env::{Env, Mono};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use catalog::SqlError;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
+enum Request {
+    None,
+    Cancel,
+    Terminate,
+}
+
+/// A session's cancellation token.
+pub struct CancelToken {
+    request: AtomicU8,
+    changed: Notify,
+    /// When `statement_timeout` ends the running statement, and the clock to read.
+    deadline: Mutex<Option<(Mono, Env)>>,
+    /// Spares [`CancelToken::check`] the lock while there is no deadline.
+    has_deadline: AtomicBool,
+}
+
+impl CancelToken {
+    pub fn new() -> Arc<CancelToken> {
+        Arc::new(CancelToken {
+            request: AtomicU8::new(Request::None as u8),
+            changed: Notify::new(),
+            deadline: Mutex::new(None),
+            has_deadline: AtomicBool::new(false),
+        })
+    }
+
+    /// The running statement ends with 57014 at its next await or check; no effect between statements.
+    pub fn cancel(&self) {
+        self.request(Request::Cancel);
+    }
+
+    /// The running statement ends and so does the session (57P01), also when no statement is running.
+    pub fn terminate(&self) {
+        self.request(Request::Terminate);
+    }
+
+    pub fn set_deadline(&self, deadline: Mono, env: &Env) {
+        *self.deadline.lock() = Some((deadline, env.clone()));
+        self.has_deadline.store(true, Ordering::Relaxed);
+    }
+
+    pub fn clear_deadline(&self) {
+        self.has_deadline.store(false, Ordering::Relaxed);
+    }
+
+    fn is_past_deadline(&self) -> bool {
+        self.has_deadline.load(Ordering::Relaxed)
+            && self.deadline.lock().as_ref().is_some_and(|(deadline, env)| env.now() >= *deadline)
+    }
+
+    /// A statement starts: what was asked before does not concern it.
+    pub fn start_statement(&self) {
+        self.clear_deadline();
+        // A terminated session stays terminated.
+        let _already = self.request.compare_exchange(
+            Request::Cancel as u8,
+            Request::None as u8,
+            Ordering::Relaxed,
+            Ordering::Relaxed,
+        );
+    }
+
+    fn request(&self, request: Request) {
+        self.request.fetch_max(request as u8, Ordering::Release);
+        self.changed.notify_waiters();
+    }
+
+    /// Fails if the statement is cancelled or has timed out. For work that never awaits.
+    pub fn check(&self) -> Result<(), SqlError> {
+        match self.request.load(Ordering::Acquire) {
+            0 if self.is_past_deadline() => Err(timed_out()),
+            0 => Ok(()),
+            1 => Err(SqlError::new(sqlstate::QUERY_CANCELED, "canceling statement due to user request")),
+            _ => Err(terminated()),
+        }
+    }
+
+    /// Completes with the error once the statement is to end.
+    pub async fn cancelled(&self) -> SqlError {
+        self.until(|| self.check().err()).await
+    }
+
+    /// Completes with the error once the session is to end.
+    pub async fn terminated(&self) -> SqlError {
+        let is_terminated = || self.request.load(Ordering::Acquire) == Request::Terminate as u8;
+        self.until(|| is_terminated().then(terminated)).await
+    }
+
+    async fn until(&self, error: impl Fn() -> Option<SqlError>) -> SqlError {
+        loop {
+            // Listening before looking: a request in between is not lost.
+            let mut changed = std::pin::pin!(self.changed.notified());
+            changed.as_mut().enable();
+            if let Some(error) = error() {
+                return error;
+            }
+            changed.await;
+        }
+    }
+}
+
+pub fn timed_out() -> SqlError {
+    SqlError::new(sqlstate::QUERY_CANCELED, "canceling statement due to statement timeout")
+}
+
+fn terminated() -> SqlError {
+    let mut error = SqlError::new(sqlstate::ADMIN_SHUTDOWN, "terminating connection due to administrator command");
+    error.0.severity = catalog::Severity::Fatal;
+    error
+}

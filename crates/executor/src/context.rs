@@ -1,0 +1,133 @@
+//! What a running statement has at hand, and what it may hold.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use env::{Budget, Env, Reservation};
+use expr::{Datum, Row};
+use txn::Transaction;
+
+use super::pace::Pace;
+use super::row_format::Formats;
+use super::row_places::RowPlaces;
+use super::write::DeferredChecks;
+use crate::{CancelToken, Host};
+use catalog::SqlResult;
+use catalog::{Catalog, TableDescriptor};
+
+/// Given to every call of an operator. A correlated subquery runs under a clone of its own, whose parameter slots it fills.
+#[derive(Clone)]
+pub struct Context {
+    pub shared: Arc<Shared>,
+    /// The statement's parameters, then the slots of its subqueries.
+    pub params: Vec<Datum>,
+}
+
+/// What does not change while a statement runs.
+pub struct Shared {
+    pub env: Env,
+    pub txn: Arc<Transaction>,
+    pub catalog: Arc<Catalog>,
+    pub memory: Budget,
+    pub cancel: Arc<CancelToken>,
+    pub host: Arc<dyn Host>,
+    /// Microseconds since 2000.
+    pub statement_time: i64,
+    pub transaction_time: i64,
+    /// The transaction's counter of hidden row ids.
+    pub row_ids: Arc<AtomicU64>,
+    /// Where checks of the transaction wait; `None`: every check is made at the end of the statement.
+    pub deferred: Option<Arc<DeferredChecks>>,
+    pub formats: Arc<Formats>,
+    pub places: RowPlaces,
+    pub pace: Pace,
+}
+
+impl Context {
+    pub fn txn(&self) -> &Transaction {
+        &self.shared.txn
+    }
+
+    /// The same statement over another catalog: its own changes.
+    pub fn with_catalog(&self, catalog: Arc<Catalog>) -> Context {
+        let shared = &*self.shared;
+        let shared = Shared {
+            env: shared.env.clone(),
+            txn: shared.txn.clone(),
+            host: shared.host.with_catalog(catalog.clone()),
+            catalog,
+            memory: shared.memory.clone(),
+            cancel: shared.cancel.clone(),
+            statement_time: shared.statement_time,
+            transaction_time: shared.transaction_time,
+            row_ids: shared.row_ids.clone(),
+            deferred: None,
+            formats: Arc::default(),
+            places: RowPlaces::default(),
+            pace: Pace::default(),
+        };
+        Context { shared: Arc::new(shared), params: self.params.clone() }
+    }
+
+    /// The name of a table's schema, for errors.
+    pub fn schema_of(&self, table: &TableDescriptor) -> &str {
+        self.shared.catalog.schema_by_oid(table.schema).map_or("", |schema| &schema.name)
+    }
+
+    pub fn reservation(&self) -> Reservation {
+        self.shared.memory.reservation()
+    }
+
+    /// Fills a parameter slot.
+    pub fn bind(&mut self, slot: usize, value: Datum) {
+        if self.params.len() <= slot {
+            self.params.resize(slot + 1, Datum::Null);
+        }
+        self.params[slot] = value;
+    }
+}
+
+/// Rows held in memory and charged to the statement.
+pub struct HeldRows {
+    rows: Vec<Row>,
+    held: Reservation,
+}
+
+impl HeldRows {
+    pub fn new(ctx: &Context) -> HeldRows {
+        HeldRows::charged_to(ctx.reservation())
+    }
+
+    pub fn charged_to(held: Reservation) -> HeldRows {
+        HeldRows { rows: Vec::new(), held }
+    }
+
+    pub fn push(&mut self, row: Row) -> SqlResult<()> {
+        self.held.grow(row_bytes(&row))?;
+        self.rows.push(row);
+        Ok(())
+    }
+
+    pub fn extend(&mut self, rows: Vec<Row>) -> SqlResult<()> {
+        self.held.grow(rows.iter().map(row_bytes).sum())?;
+        self.rows.extend(rows);
+        Ok(())
+    }
+
+    pub fn rows(&self) -> &[Row] {
+        &self.rows
+    }
+
+    pub fn len(&self) -> usize {
+        self.rows.len()
+    }
+}
+
+/// What a row takes, roughly.
+pub fn row_bytes(row: &Row) -> usize {
+    size_of::<Row>() + row.iter().map(datum_bytes).sum::<usize>()
+}
+
+pub fn datum_bytes(datum: &Datum) -> usize {
+    size_of::<Datum>() + datum.heap_bytes()
+}

@@ -1,0 +1,111 @@
+//! A query for one row by its primary key, in its shortest form: from parameters to a key, from a value to an answer.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use expr::keys::KeyColumn;
+use expr::rows::Layout;
+use expr::{Datum, Expr, Row, SqlType};
+use keyspace::Key;
+
+use super::row_format::{Formats, TableFormat, malformed};
+use catalog::SqlResult;
+use planner::plan::{Conversion, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
+
+pub struct PointRead {
+    format: Arc<TableFormat>,
+    key: Vec<Part>,
+    layout: Layout,
+    /// Which columns of what is read make up the answer; `None`: all, in their order.
+    output: Option<Vec<usize>>,
+}
+
+enum Part {
+    Param(usize),
+    Const(Datum),
+}
+
+/// Types whose text form depends on settings at most, not on the catalog.
+const PLAIN: [SqlType; 16] = [
+    SqlType::BOOL,
+    SqlType::INT2,
+    SqlType::INT4,
+    SqlType::INT8,
+    SqlType::FLOAT4,
+    SqlType::FLOAT8,
+    SqlType::NUMERIC,
+    SqlType::TEXT,
+    SqlType::VARCHAR,
+    SqlType::BPCHAR,
+    SqlType::BYTEA,
+    SqlType::UUID,
+    SqlType::DATE,
+    SqlType::TIME,
+    SqlType::TIMESTAMP,
+    SqlType::TIMESTAMPTZ,
+];
+
+impl PointRead {
+    /// `None`: the plan is more than that.
+    pub fn of(plan: &Plan, formats: &Formats) -> Option<PointRead> {
+        if !plan.fields.iter().all(|field| PLAIN.iter().any(|plain| plain.oid == field.ty.oid)) {
+            return None;
+        }
+        let (scan, output) = match &plan.node {
+            Node::Scan(scan) => (scan, None),
+            Node::Project { input, exprs } => match &input.node {
+                Node::Scan(scan) => (scan, Some(exprs.iter().map(column).collect::<Option<Vec<_>>>()?)),
+                _ => return None,
+            },
+            _ => return None,
+        };
+        let format = formats.of(&scan.table).ok()?;
+        let key = key_parts(scan, &format)?;
+        let places = scan.columns.iter().map(|id| format.place(*id)).collect::<Option<Vec<_>>>()?;
+        let layout = format.primary().layout(&scan.table, &scan.columns, &places).ok()?;
+        Some(PointRead { format, key, layout, output })
+    }
+
+    /// `None`: a part of it is NULL, and equal to nothing.
+    pub fn key(&self, params: &[Datum]) -> SqlResult<Option<Key>> {
+        let value = |part: &Part| match part {
+            Part::Param(index) => params[*index].clone(),
+            Part::Const(value) => value.clone(),
+        };
+        let values: Vec<Datum> = self.key.iter().map(value).collect();
+        self.format.primary().point(&values)
+    }
+
+    pub fn row(&self, key: &Key, value: &Bytes) -> SqlResult<Row> {
+        let mut row = Row::new();
+        self.layout.decode(key, value, &mut row).map_err(|_| malformed(key))?;
+        Ok(match &self.output {
+            None => row,
+            Some(places) => places.iter().map(|place| row[*place].clone()).collect(),
+        })
+    }
+}
+
+fn column(expr: &Expr) -> Option<usize> {
+    match expr {
+        Expr::Column { index, .. } => Some(*index),
+        _ => None,
+    }
+}
+
+fn key_parts(scan: &Scan, format: &TableFormat) -> Option<Vec<Part>> {
+    let KeyRanges::Some(ranges) = &scan.ranges else { return None };
+    let [KeyRange { equal, .. }] = &ranges[..] else { return None };
+    let primary = format.primary();
+    let is_plain = scan.index == primary.id && scan.filter.is_none() && scan.lock.is_none();
+    if !is_plain || equal.len() != primary.key.len() {
+        return None;
+    }
+    let part = |(value, (column, _)): (&KeyMatch, &(KeyColumn, usize))| match value {
+        KeyMatch::Value(value) if Conversion::between(column.ty, value.ty()) != Some(Conversion::None) => None,
+        KeyMatch::Value(Expr::Param { index, .. }) => Some(Part::Param(*index)),
+        KeyMatch::Value(Expr::Const { value, .. }) => Some(Part::Const(value.clone())),
+        _ => None,
+    };
+    equal.iter().zip(&primary.key).map(part).collect()
+}

@@ -1,0 +1,201 @@
+//! Locking rows that were read at the statement's number, and what becomes of one that has a newer version by then.
+//!
+//! The statement runs again at a fresh number, with the locks that it has (protocol.md, rule 21). That alone does not bring a long
+//! statement to its end on a busy table: each try would get one batch further. So later tries do more ([`OnNewer`]).
+
+use bytes::Bytes;
+use expr::Row;
+use keyspace::Key;
+use txn::{Isolation, LockSpec, Visible};
+
+use super::Context;
+use super::row_format::malformed;
+use super::spans::{Targets, targets};
+use catalog::Retry;
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::SystemColumn;
+use planner::plan::{Node, Plan, Scan};
+
+/// What a statement does when a row that it has locked has a newer version than it read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OnNewer {
+    /// It ends at once, to run again.
+    #[default]
+    RunAgain,
+    /// It locks the rest of its rows first, and does nothing with them. The next try finds them all standing still; only rows that
+    /// have come to qualify since can make it run once more.
+    LockTheRest,
+    /// It looks at that row alone again, and goes on with the newer version if that still qualifies, as PostgreSQL does
+    /// (EvalPlanQual). A row whose primary key was changed counts as deleted. For READ COMMITTED, and for rows of one table
+    /// ([`can_recheck`]); of others the rest is locked.
+    Recheck,
+}
+
+impl OnNewer {
+    /// After so many tries that came to nothing.
+    pub fn after(tries: u32, isolation: Isolation) -> OnNewer {
+        match tries {
+            0 | 1 => OnNewer::RunAgain,
+            4.. if isolation == Isolation::ReadCommitted => OnNewer::Recheck,
+            _ => OnNewer::LockTheRest,
+        }
+    }
+}
+
+/// What has become of a row.
+pub(super) enum Locked {
+    AsRead,
+    /// The input's row as it is made of the newer version.
+    Changed(Row),
+    /// It was skipped because somebody else has it, is deleted, or does not qualify any more.
+    Gone,
+}
+
+impl Locked {
+    pub fn row(self, as_read: Row) -> Option<Row> {
+        match self {
+            Locked::AsRead => Some(as_read),
+            Locked::Changed(row) => Some(row),
+            Locked::Gone => None,
+        }
+    }
+}
+
+/// Locks the rows that an operator gets from its input.
+pub(super) struct RowLocks<'p> {
+    input: &'p Plan,
+    on_newer: OnNewer,
+    /// The statement has to run again, and will be told when the rest is locked.
+    restart: Option<SqlError>,
+}
+
+impl<'p> RowLocks<'p> {
+    pub fn new(input: &'p Plan, on_newer: OnNewer) -> RowLocks<'p> {
+        let on_newer = match on_newer {
+            OnNewer::Recheck if !can_recheck(input) => OnNewer::LockTheRest,
+            other => other,
+        };
+        RowLocks { input, on_newer, restart: None }
+    }
+
+    /// Locks rows by their keys in the primary index. `wants_all`: the statement is going to lock all the rows of the input.
+    pub async fn lock(
+        &mut self,
+        ctx: &Context,
+        keys: &[Key],
+        lock: LockSpec,
+        wants_all: bool,
+    ) -> SqlResult<Vec<Locked>> {
+        let found = ctx.txn().get_many(keys, Some(lock), Visible::EarlierStatements, false).await;
+        let error = match found.map_err(SqlError::from) {
+            Ok(found) => {
+                return Ok(found.iter().map(|row| row.as_ref().map_or(Locked::Gone, |_| Locked::AsRead)).collect());
+            }
+            Err(error) if error.0.retry == Retry::Statement => error,
+            Err(error) => return Err(error),
+        };
+        match self.on_newer {
+            // Boxed: the futures of all writes would grow by it.
+            OnNewer::Recheck => Box::pin(self.recheck(ctx, keys, lock)).await,
+            OnNewer::LockTheRest if wants_all => {
+                self.restart.get_or_insert(error);
+                Ok(keys.iter().map(|_| Locked::AsRead).collect())
+            }
+            OnNewer::LockTheRest | OnNewer::RunAgain => Err(error),
+        }
+    }
+
+    /// Are rows only locked from here on? Nothing else may be done with them.
+    pub fn is_in_vain(&self) -> bool {
+        self.restart.is_some()
+    }
+
+    /// At the end of the input.
+    pub fn finish(&mut self) -> SqlResult<()> {
+        self.restart.take().map_or(Ok(()), Err)
+    }
+
+    async fn recheck(&self, ctx: &Context, keys: &[Key], lock: LockSpec) -> SqlResult<Vec<Locked>> {
+        env::probe!("rows_were_rechecked");
+        let read = ctx.txn().get_many(keys, None, Visible::EarlierStatements, false).await?;
+        // As a constraint check: it sees what holds now, and the transaction commits above that.
+        let newest = ctx.txn().get_many(keys, Some(lock), Visible::EarlierStatements, true).await?;
+        let mut locked = Vec::with_capacity(keys.len());
+        for ((key, read), newest) in keys.iter().zip(read).zip(newest) {
+            locked.push(match newest {
+                None => Locked::Gone,
+                // Conditions may be volatile: a row that has passed them is not asked twice.
+                Some(newest) if read.as_ref() == Some(&newest) => Locked::AsRead,
+                Some(newest) => row_of(ctx, self.input, key, &newest).await?.map_or(Locked::Gone, Locked::Changed),
+            });
+        }
+        Ok(locked)
+    }
+}
+
+/// Can all that the plan locks be rechecked row by row?
+pub fn rechecks_all(plan: &Plan) -> bool {
+    match &plan.node {
+        Node::LockRows { input, .. } => can_recheck(input),
+        node => node.inputs().into_iter().all(rechecks_all),
+    }
+}
+
+/// Is each row of the plan made of one row of one table, and of nothing else?
+fn can_recheck(plan: &Plan) -> bool {
+    match &plan.node {
+        Node::Scan(scan) => scan.columns.iter().all(|column| SystemColumn::of(*column).is_none()),
+        Node::Filter { input, .. } | Node::Project { input, .. } | Node::Sort { input, limit: None, .. } => {
+            can_recheck(input)
+        }
+        _ => false,
+    }
+}
+
+/// The row that such a plan makes of this entry of the primary index, if any.
+async fn row_of(ctx: &Context, plan: &Plan, key: &Key, value: &Bytes) -> SqlResult<Option<Row>> {
+    let mut above = Vec::new();
+    let mut node = &plan.node;
+    let scan = loop {
+        match node {
+            Node::Scan(scan) => break scan,
+            Node::Filter { input, .. } | Node::Project { input, .. } | Node::Sort { input, .. } => {
+                above.push(std::mem::replace(&mut node, &input.node));
+            }
+            _ => unreachable!("only rows of one table are rechecked"),
+        }
+    };
+    let Some(mut row) = scanned(ctx, scan, key, value).await? else { return Ok(None) };
+    for node in above.into_iter().rev() {
+        match node {
+            Node::Filter { condition, .. } if !ctx.holds(condition, &row).await? => return Ok(None),
+            Node::Project { exprs, .. } => row = ctx.compute(exprs, &row).await?,
+            _ => {}
+        }
+    }
+    Ok(Some(row))
+}
+
+async fn scanned(ctx: &Context, scan: &Scan, key: &Key, value: &Bytes) -> SqlResult<Option<Row>> {
+    let format = ctx.shared.formats.of(&scan.table)?;
+    let mut whole = Row::new();
+    format.row_layout()?.decode(key, value, &mut whole).map_err(|_| malformed(key))?;
+    let missing = || SqlError::new(sqlstate::INTERNAL_ERROR, "a scan uses an index or a column that is not there");
+    // Conditions that have become bounds of the index are not in the filter any more.
+    let index = format.indexes.iter().find(|index| index.id == scan.index).ok_or_else(missing)?;
+    let entry = index.key_of(&whole)?;
+    let is_within = match targets(ctx, index, &scan.ranges, &Row::new()).await? {
+        Targets::Points(keys) => keys.contains(&entry),
+        Targets::Spans(spans) => spans.iter().any(|span| span.contains(&entry)),
+    };
+    if !is_within {
+        return Ok(None);
+    }
+    let column = |id| format.place(id).map(|place| whole[place].clone()).ok_or_else(missing);
+    let row = scan.columns.iter().copied().map(column).collect::<SqlResult<Row>>()?;
+    match &scan.filter {
+        Some(filter) if !ctx.holds(filter, &row).await? => Ok(None),
+        _ => Ok(Some(row)),
+    }
+}

@@ -1,0 +1,154 @@
+//! A hash-sharded index in its order: shards are in order each, and read side by side.
+//!
+//! An entry may be handed out when nothing that is still to be read of another shard can come before it. So each shard
+//! has some entries at hand, unless it is at its end, and what comes next is all up to the first of their last ones.
+//! Shards that run low are asked together.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use env::Reservation;
+use futures::future::try_join_all;
+use keyspace::{Key, Span};
+use txn::{ScanSpec, Visible};
+
+use super::{Page, Request};
+use crate::Context;
+use crate::row_format::IndexFormat;
+use catalog::SqlResult;
+
+/// Rows that are asked for before their turn has come, of all shards together.
+const ROWS_AHEAD: u64 = 16_384;
+
+/// A shard with fewer entries at hand is asked when another one has to be.
+const ROWS_LOW: usize = 128;
+
+pub(super) struct Merge {
+    shards: Vec<Shard>,
+    /// How each of them is read, apart from where.
+    pages: ScanSpec,
+    /// The reader wants no more rows than that.
+    rows_wanted: Option<usize>,
+    held: Reservation,
+}
+
+struct Shard {
+    /// To be read, in the direction of the scan.
+    left: VecDeque<Span>,
+    /// In the first of these; with the rows that it may still give.
+    scan: Option<(txn::Scan, u64)>,
+    /// At hand.
+    entries: VecDeque<(Key, Bytes)>,
+}
+
+impl Merge {
+    pub fn new(ctx: &Context, request: &Request<'_>, spans: &[Span]) -> Merge {
+        let index = request.reader.index();
+        // All entries have one form: the ranges evaluate the filter for every shard or for none.
+        let program = request.program(ctx, &Span::prefix(Key::from(index.prefix())));
+        let wanted = request.rows_max(program.is_some());
+        let reverse = request.node.reverse;
+        let shard = |spans| Shard { left: super::in_order(spans, reverse), scan: None, entries: VecDeque::new() };
+        let shards: Vec<Shard> = index.by_shard(spans).into_iter().map(shard).collect();
+        let rows_each = ROWS_AHEAD / (shards.len() as u64).max(1);
+        let pages = ScanSpec {
+            span: Span::default(),
+            reverse,
+            rows_max: if wanted > 0 { wanted.min(rows_each) } else { rows_each },
+            program,
+            // Not all that is read is wanted: rows are locked when their turn has come.
+            lock: None,
+            visible: Visible::EarlierStatements,
+            untracked: false,
+        };
+        let rows_wanted = usize::try_from(wanted).ok().filter(|wanted| *wanted > 0);
+        Merge { shards, pages, rows_wanted, held: ctx.reservation() }
+    }
+
+    /// Entries, at least one; `None` at the end.
+    pub async fn next(&mut self, ctx: &Context, index: &IndexFormat) -> SqlResult<Option<Page>> {
+        if self.shards.iter().any(Shard::is_dry) {
+            let mut asked = Vec::new();
+            for shard in self.shards.iter_mut().filter(|shard| shard.is_low()) {
+                asked.push(shard.read_on(ctx, &self.pages));
+            }
+            try_join_all(asked).await?;
+        }
+        self.held.clear();
+        self.held.grow(self.shards.iter().map(Shard::bytes).sum())?;
+        let mut entries = self.take(index);
+        if let Some(wanted) = self.rows_wanted
+            && entries.len() >= wanted
+        {
+            entries.truncate(wanted);
+            self.shards.clear();
+        }
+        let is_pushed = self.pages.program.is_some();
+        Ok((!entries.is_empty()).then_some(Page { entries, is_pushed, is_locked: false }))
+    }
+
+    fn take(&mut self, index: &IndexFormat) -> Vec<(Key, Bytes)> {
+        let reverse = self.pages.reverse;
+        let order = |a: &Key, b: &Key| {
+            let order = index.order_of(a).cmp(index.order_of(b));
+            if reverse { order.reverse() } else { order }
+        };
+        let unfinished = self.shards.iter().filter(|shard| !shard.left.is_empty());
+        let last_ones = unfinished.filter_map(|shard| shard.entries.back()).map(|(key, _)| key);
+        let up_to = last_ones.min_by(|a, b| order(a, b)).cloned();
+        let mut out = Vec::new();
+        for shard in &mut self.shards {
+            let count = match &up_to {
+                Some(up_to) => shard.entries.partition_point(|(key, _)| order(key, up_to).is_le()),
+                None => shard.entries.len(),
+            };
+            out.extend(shard.entries.drain(..count));
+        }
+        // What is sorted already, piece by piece, is merged.
+        out.sort_by(|(a, _), (b, _)| order(a, b));
+        out
+    }
+}
+
+impl Shard {
+    /// Nothing can be handed out before it has been asked.
+    fn is_dry(&self) -> bool {
+        self.entries.is_empty() && !self.left.is_empty()
+    }
+
+    fn is_low(&self) -> bool {
+        self.entries.len() < ROWS_LOW && !self.left.is_empty()
+    }
+
+    fn bytes(&self) -> usize {
+        self.entries.iter().map(|(key, value)| size_of::<(Key, Bytes)>() + key.len() + value.len()).sum()
+    }
+
+    /// Has one page more at hand, if there is one.
+    async fn read_on(&mut self, ctx: &Context, pages: &ScanSpec) -> SqlResult<()> {
+        while let Some(span) = self.left.front_mut() {
+            let (scan, rows_left) = self.scan.get_or_insert_with(|| {
+                let spec = ScanSpec { span: span.clone(), ..pages.clone() };
+                (ctx.txn().scan(spec), pages.rows_max)
+            });
+            let page = scan.next_page().await?;
+            let Some(last) = page.last() else {
+                self.left.pop_front();
+                self.scan = None;
+                continue;
+            };
+            if pages.reverse {
+                span.end = last.key.clone();
+            } else {
+                span.start = last.key.successor();
+            }
+            *rows_left -= page.len() as u64;
+            if *rows_left == 0 {
+                self.scan = None;
+            }
+            self.entries.extend(page.into_iter().map(|entry| (entry.key, entry.value)));
+            return Ok(());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! A scan of a primary index for `SKIP LOCKED`, in which the leaders filter, skip and lock.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use expr::Row;
+use keyspace::{Key, Span};
+use txn::{LockMode, ScanOp};
+
+use super::{Reader, Request, in_order, unpack};
+use crate::spans::{Targets, targets};
+use crate::{BATCH_ROWS, Context, Demand, NextBatch, Operator};
+use catalog::SqlResult;
+use planner::plan;
+
+pub struct SkipLockedScan<'p> {
+    node: &'p plan::Scan,
+    reader: Reader,
+    /// Not scanned yet, in scan order.
+    spans: VecDeque<Span>,
+    program: Option<Bytes>,
+    mode: LockMode,
+    demand: Demand,
+}
+
+impl<'p> SkipLockedScan<'p> {
+    /// `None` if the leaders cannot tell which rows of `node` qualify, or in which order.
+    pub async fn open(
+        ctx: &Context,
+        node: &'p plan::Scan,
+        mode: LockMode,
+        demand: &Demand,
+    ) -> SqlResult<Option<SkipLockedScan<'p>>> {
+        let reader = Reader::new(node, ctx)?;
+        if !reader.is_primary() || node.shards_read().is_some() {
+            return Ok(None);
+        }
+        let whole = Span::prefix(Key::from(reader.index().prefix()));
+        let program = Request { node, reader: &reader, lock: None }.program(ctx, &whole);
+        if program.is_none() && node.filter.is_some() {
+            return Ok(None);
+        }
+        let spans = match targets(ctx, reader.index(), &node.ranges, &Row::new()).await? {
+            Targets::Spans(spans) => spans,
+            Targets::Points(keys) if keys.len() == 1 => keys.into_iter().map(Span::point).collect(),
+            // Each span costs a request.
+            Targets::Points(_) => return Ok(None),
+        };
+        let mut spans = in_order(spans, node.reverse);
+        spans.retain(|span| !span.is_empty());
+        Ok(Some(SkipLockedScan { node, reader, spans, program, mode, demand: demand.clone() }))
+    }
+}
+
+impl Operator for SkipLockedScan<'_> {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            while let Some(span) = self.spans.pop_front() {
+                ctx.breathe().await?;
+                let rows_max = self.demand.rows().min(BATCH_ROWS) as u64;
+                let scan = ScanOp { span, reverse: self.node.reverse, rows_max, program: self.program.clone() };
+                let page = ctx.txn().scan_available(&scan, self.mode).await?;
+                if let Some(rest) = page.resume {
+                    self.spans.push_front(rest);
+                }
+                if page.rows.is_empty() {
+                    continue;
+                }
+                let entries = page.rows.into_iter().map(|row| (row.key, row.value)).collect();
+                let rows = if self.program.is_some() {
+                    let mut rows = unpack(entries, self.node.columns.len() - self.reader.system_columns.len())?;
+                    self.reader.add_system_columns(ctx, &mut rows).await?;
+                    rows
+                } else {
+                    self.reader.rows(ctx, entries, false).await?
+                };
+                return Ok(Some(rows.into_iter().map(|located| located.row).collect()));
+            }
+            Ok(None)
+        })
+    }
+}

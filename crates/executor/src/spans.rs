@@ -1,0 +1,192 @@
+//! Evaluates the key ranges of a scan to spans of keys.
+
+mod convert;
+mod interval;
+
+use expr::{Datum, Expr, Row, SqlType};
+use keyspace::{Key, Span};
+use smallvec::{SmallVec, smallvec};
+
+use self::convert::Position;
+use self::interval::Interval;
+use super::row_format::IndexFormat;
+use super::{Context, Operator};
+use catalog::SqlResult;
+use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan, like_prefix};
+
+/// What a scan has to read: disjoint.
+#[derive(Debug, PartialEq)]
+pub enum Targets {
+    /// Keys that name at most one entry each, in the order of the index.
+    Points(Vec<Key>),
+    /// In the order of keys: shard after shard.
+    Spans(Vec<Span>),
+}
+
+impl Targets {
+    pub fn of_index(index: &IndexFormat) -> Targets {
+        Targets::Spans(vec![Span::prefix(Key::from(index.prefix()))])
+    }
+
+    fn of(index: &IndexFormat, mut points: Vec<Key>, mut spans: Vec<Span>) -> Targets {
+        if spans.is_empty() {
+            points.sort_unstable_by(|a, b| index.order_of(a).cmp(index.order_of(b)));
+            points.dedup();
+            return Targets::Points(points);
+        }
+        spans.extend(points.into_iter().map(Span::point));
+        Targets::Spans(disjoint(spans))
+    }
+}
+
+/// The part of an index that `ranges` describe; `outer` is the row that the expressions are over.
+pub async fn targets(ctx: &Context, index: &IndexFormat, ranges: &KeyRanges, outer: &Row) -> SqlResult<Targets> {
+    let list = match ranges {
+        KeyRanges::All => return Ok(Targets::of_index(index)),
+        KeyRanges::Nothing => return Ok(Targets::Points(Vec::new())),
+        KeyRanges::Union(scans) => return Box::pin(union(ctx, index, scans)).await,
+        KeyRanges::Some(list) => list,
+    };
+    let (mut points, mut spans) = (Vec::new(), Vec::new());
+    for range in list {
+        let next_column = index.key.get(range.equal.len()).map(|(column, _)| column);
+        let bounds = match next_column.filter(|_| !range.bounds.is_empty()) {
+            Some(column) => Some((interval(ctx, &range.bounds, column.ty, outer).await?, column)),
+            None => None,
+        };
+        if bounds.as_ref().is_some_and(|(interval, _)| interval.is_empty) {
+            continue;
+        }
+        for values in combinations(ctx, index, range, outer).await? {
+            if let Some(key) = index.point(&values)? {
+                points.push(key);
+                continue;
+            }
+            for prefix in index.prefixes_of(&values)? {
+                let span = match &bounds {
+                    Some((interval, column)) => interval.span(prefix, column)?,
+                    None => Span::prefix(prefix.into()),
+                };
+                spans.extend(Some(span).filter(|span| !span.is_empty()));
+            }
+        }
+    }
+    Ok(Targets::of(index, points, spans))
+}
+
+/// The values that the range's leading columns may have, in the key encodings of those columns.
+async fn combinations(
+    ctx: &Context,
+    index: &IndexFormat,
+    range: &KeyRange,
+    outer: &Row,
+) -> SqlResult<SmallVec<[Row; 1]>> {
+    let mut all: SmallVec<[Row; 1]> = smallvec![Row::with_capacity(range.equal.len())];
+    for (part, (column, _)) in range.equal.iter().zip(&index.key) {
+        let (values, ty): (SmallVec<[Datum; 1]>, SqlType) = match part {
+            KeyMatch::Null => {
+                all.iter_mut().for_each(|values| values.push(Datum::Null));
+                continue;
+            }
+            KeyMatch::Value(value) => (smallvec![ctx.value(value, outer).await?], value.ty()),
+            KeyMatch::OneOf(list) => (ctx.compute(list, outer).await?.into(), list.first().map_or(column.ty, Expr::ty)),
+            KeyMatch::AnyOf(array) => match ctx.value(array, outer).await? {
+                Datum::Array(array) => (array.elements.iter().cloned().collect(), array.element),
+                _ => return Ok(SmallVec::new()),
+            },
+        };
+        let key = |value: Datum| match Position::of(value, ty, column.ty, &ctx.eval()) {
+            Position::At(key) => Some(key),
+            Position::Between { .. } => None,
+        };
+        let keys: SmallVec<[Datum; 1]> = values.into_iter().filter(|value| !value.is_null()).filter_map(key).collect();
+        if let [key] = &keys[..] {
+            all.iter_mut().for_each(|values| values.push(key.clone()));
+        } else {
+            let extended = |values: &Row, key: &Datum| values.iter().chain([key]).cloned().collect();
+            all = all.iter().flat_map(|values| keys.iter().map(move |key| extended(values, key))).collect();
+        }
+    }
+    Ok(all)
+}
+
+async fn interval(ctx: &Context, bounds: &[KeyBound], column: SqlType, outer: &Row) -> SqlResult<Interval> {
+    let mut interval = Interval::default();
+    for bound in bounds {
+        let (KeyBound::Lower { value: expr, .. } | KeyBound::Upper { value: expr, .. } | KeyBound::Like(expr)) = bound
+        else {
+            continue;
+        };
+        let position = |value| Position::of(value, expr.ty(), column, &ctx.eval());
+        match (bound, ctx.value(expr, outer).await?) {
+            (_, Datum::Null) => interval.is_empty = true,
+            (KeyBound::Lower { inclusive, .. }, value) => interval.above(position(value), *inclusive),
+            (KeyBound::Upper { inclusive, .. }, value) => interval.below(position(value), *inclusive),
+            (_, Datum::Text(pattern)) => interval.like(&pattern),
+            (_, other) => unreachable!("a LIKE pattern is text, not {other:?}"),
+        }
+    }
+    Ok(interval)
+}
+
+/// The keys in `primary` of the rows that the scans find.
+async fn union(ctx: &Context, primary: &IndexFormat, scans: &[Scan]) -> SqlResult<Targets> {
+    for scan in scans {
+        if reads_whole_index(ctx, &scan.ranges).await? {
+            return Ok(Targets::of_index(primary));
+        }
+    }
+    let mut keys = Vec::new();
+    let mut held = ctx.reservation();
+    for scan in scans {
+        let mut entries = super::scan::Scan::new(scan);
+        while let Some(rows) = entries.next(ctx).await? {
+            // The table is larger than the keys of these rows, but reading it needs no memory.
+            if held.grow(rows.iter().map(super::row_bytes).sum()).is_err() {
+                return Ok(Targets::of_index(primary));
+            }
+            for row in rows {
+                keys.extend(primary.point(&row)?);
+            }
+        }
+    }
+    Ok(Targets::of(primary, keys, Vec::new()))
+}
+
+/// Is a range bounded by nothing but a LIKE pattern that begins with a wildcard?
+async fn reads_whole_index(ctx: &Context, ranges: &KeyRanges) -> SqlResult<bool> {
+    let KeyRanges::Some(ranges) = ranges else { return Ok(false) };
+    for range in ranges {
+        if let ([], [KeyBound::Like(pattern)]) = (&range.equal[..], &range.bounds[..])
+            && matches!(ctx.value(pattern, &[]).await?, Datum::Text(pattern) if like_prefix(&pattern).is_empty())
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Sorted, with what overlaps or touches made one.
+fn disjoint(mut spans: Vec<Span>) -> Vec<Span> {
+    spans.sort_unstable();
+    let mut out: Vec<Span> = Vec::with_capacity(spans.len());
+    for span in spans {
+        match out.last_mut() {
+            Some(last) if span.start <= last.end => last.end = last.end.clone().max(span.end),
+            _ => out.push(span),
+        }
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overlapping_spans_become_one() {
+        let span = |start: &str, end: &str| Span::new(Key::from(start), Key::from(end));
+        let spans = vec![span("c", "f"), span("a", "b"), span("e", "g"), span("g", "h")];
+        assert_eq!(disjoint(spans), [span("a", "b"), span("c", "h")]);
+    }
+}

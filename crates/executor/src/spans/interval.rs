@@ -1,0 +1,134 @@
+//! The values of one index column that a scan's bounds allow.
+
+use expr::Datum;
+use expr::keys::{self, KeyColumn};
+use keyspace::{Key, Span};
+
+use super::convert::Position;
+use catalog::SqlResult;
+use planner::plan::like_prefix;
+
+/// It never contains NULL.
+#[derive(Default)]
+pub(super) struct Interval {
+    /// Each with whether it is inclusive. All of them hold.
+    lower: Vec<(Datum, bool)>,
+    upper: Vec<(Datum, bool)>,
+    pub is_empty: bool,
+}
+
+impl Interval {
+    pub fn above(&mut self, position: Position, inclusive: bool) {
+        match position {
+            Position::At(value) => self.lower.push((value, inclusive)),
+            Position::Between { low, .. } => match i64::try_from(low) {
+                Ok(low) => self.lower.push((Datum::Int8(low), true)),
+                Err(_) => self.is_empty |= low > 0,
+            },
+        }
+    }
+
+    pub fn below(&mut self, position: Position, inclusive: bool) {
+        match position {
+            Position::At(value) => self.upper.push((value, inclusive)),
+            Position::Between { high, .. } => match i64::try_from(high) {
+                Ok(high) => self.upper.push((Datum::Int8(high), true)),
+                Err(_) => self.is_empty |= high < 0,
+            },
+        }
+    }
+
+    /// `LIKE 'abc%'`: from `abc` up to, but not including, `abd`.
+    pub fn like(&mut self, pattern: &str) {
+        let prefix = like_prefix(pattern);
+        self.upper.extend(text_after(&prefix).map(|after| (Datum::text(after), false)));
+        self.lower.push((Datum::text(prefix), true));
+    }
+
+    /// The keys that begin with `prefix` and go on with a value in the interval.
+    pub fn span(&self, prefix: Vec<u8>, column: &KeyColumn) -> SqlResult<Span> {
+        let key = |value: &Datum| -> SqlResult<Key> {
+            let mut key = prefix.clone();
+            keys::put(&mut key, value, column)?;
+            Ok(Key::from(key))
+        };
+        let (all, nulls) = (Key::from(prefix.clone()), key(&Datum::Null)?);
+        let (mut start, mut end) =
+            if column.nulls_first { (nulls.prefix_end(), all.prefix_end()) } else { (all, nulls) };
+        // In a descending column the larger values come first.
+        let (first, last) = if column.descending { (&self.upper, &self.lower) } else { (&self.lower, &self.upper) };
+        for (value, inclusive) in first {
+            start = start.max(if *inclusive { key(value)? } else { key(value)?.prefix_end() });
+        }
+        for (value, inclusive) in last {
+            end = end.min(if *inclusive { key(value)?.prefix_end() } else { key(value)? });
+        }
+        Ok(Span::new(start, end))
+    }
+}
+
+/// The first text, in byte order, after all that begin with `prefix`.
+fn text_after(prefix: &str) -> Option<String> {
+    let mut text = prefix.to_owned();
+    while let Some(last) = text.pop() {
+        if let Some(next) = (last..=char::MAX).nth(1) {
+            text.push(next);
+            return Some(text);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use expr::SqlType;
+
+    use super::*;
+
+    /// Which of NULL, 1 … 5 lie between the bounds.
+    fn found(descending: bool, nulls_first: bool, lower: Option<(i32, bool)>, upper: Option<(i32, bool)>) -> String {
+        let column = KeyColumn { ty: SqlType::INT4, descending, nulls_first };
+        let mut interval = Interval::default();
+        lower.inspect(|(value, inclusive)| interval.above(Position::At(Datum::Int4(*value)), *inclusive));
+        upper.inspect(|(value, inclusive)| interval.below(Position::At(Datum::Int4(*value)), *inclusive));
+        let span = interval.span(b"p".to_vec(), &column).unwrap();
+        let mut out = String::new();
+        for value in [Datum::Null].into_iter().chain((1..=5).map(Datum::Int4)) {
+            let mut key = b"p".to_vec();
+            keys::put(&mut key, &value, &column).unwrap();
+            key.push(b'x');
+            if span.contains(&key) {
+                out.push_str(&match value {
+                    Datum::Int4(value) => value.to_string(),
+                    _ => "N".to_owned(),
+                });
+            }
+        }
+        out
+    }
+
+    #[test]
+    fn bounds_leave_out_nulls_and_know_directions() {
+        for descending in [false, true] {
+            for nulls_first in [false, true] {
+                let found = |lower, upper| found(descending, nulls_first, lower, upper);
+                assert_eq!(found(Some((2, true)), Some((4, true))), "234");
+                assert_eq!(found(Some((2, false)), Some((4, false))), "3");
+                assert_eq!(found(Some((4, true)), None), "45");
+                assert_eq!(found(Some((4, false)), None), "5");
+                assert_eq!(found(None, Some((2, true))), "12");
+                assert_eq!(found(None, Some((2, false))), "1");
+                assert_eq!(found(None, None), "12345");
+                assert_eq!(found(Some((4, true)), Some((2, true))), "");
+            }
+        }
+    }
+
+    #[test]
+    fn the_text_after_a_prefix_skips_surrogates_and_carries() {
+        assert_eq!(text_after("ab").as_deref(), Some("ac"));
+        assert_eq!(text_after("a\u{d7ff}").as_deref(), Some("a\u{e000}"));
+        assert_eq!(text_after("a\u{10ffff}").as_deref(), Some("b"));
+        assert_eq!(text_after(""), None);
+    }
+}

@@ -1,0 +1,252 @@
+//! A foreign key resolved against its two tables: how keys compare, whether parents exist, and the errors.
+//!
+//! The two sides may have different types. As in PostgreSQL, keys are compared in the referenced column's type.
+
+use std::sync::Arc;
+
+use expr::casts::{self, CastContext};
+use expr::{Datum, EvalResult, Expr, Row, SqlType};
+use keyspace::Key;
+use txn::{LockMode, LockSpec, LockWait, Visible};
+
+use crate::hash_key::put_key;
+use crate::row_format::{IndexFormat, TableFormat};
+use crate::{BATCH_ROWS, Context};
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{ColumnId, ForeignKeyDescriptor, IndexState, Table};
+
+pub struct ForeignKey {
+    pub descriptor: ForeignKeyDescriptor,
+    pub child: KeySide,
+    pub parent: KeySide,
+}
+
+/// The columns of a foreign key in one of its tables.
+pub struct KeySide {
+    pub format: Arc<TableFormat>,
+    /// Positions in a table row.
+    pub columns: Vec<usize>,
+    pub types: Vec<SqlType>,
+}
+
+/// How parent rows are looked up.
+#[derive(Clone, Copy)]
+pub(super) enum ParentRead {
+    /// The latest committed state and own writes, locked KEY SHARE: for enforcing the constraint.
+    Locked,
+    /// The statement's snapshot, without locks: for validating existing rows.
+    Snapshot,
+}
+
+impl KeySide {
+    fn new(ctx: &Context, table: &Table, ids: &[ColumnId]) -> SqlResult<KeySide> {
+        let format = ctx.shared.formats.of(table)?;
+        let column = |id: &ColumnId| Some((format.place(*id)?, table.column(*id)?.ty));
+        let found: Option<(Vec<usize>, Vec<SqlType>)> = ids.iter().map(column).collect();
+        let (columns, types) =
+            found.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a foreign key names a missing column"))?;
+        Ok(KeySide { format, columns, types })
+    }
+
+    pub fn table(&self) -> &Table {
+        &self.format.table
+    }
+
+    /// The key's values in a table row.
+    pub fn values(&self, row: &Row) -> Row {
+        self.columns.iter().map(|column| row[*column].clone()).collect()
+    }
+
+    /// `(a, b)=(1, 2)`
+    fn describe(&self, ctx: &Context, values: &[Datum]) -> String {
+        let columns = self.columns.iter().filter_map(|column| self.table().column(self.format.columns[*column]));
+        let names: Vec<&str> = columns.map(|column| column.name.as_str()).collect();
+        let texts: Vec<String> =
+            values.iter().zip(&self.types).map(|(value, ty)| value.text_form(*ty, &ctx.eval())).collect();
+        format!("({})=({})", names.join(", "), texts.join(", "))
+    }
+}
+
+impl ForeignKey {
+    pub fn new(ctx: &Context, child: &Table, descriptor: &ForeignKeyDescriptor) -> SqlResult<ForeignKey> {
+        let parent = ctx.shared.catalog.table(descriptor.target);
+        let parent = parent
+            .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a foreign key references a missing table"))?;
+        Ok(ForeignKey {
+            child: KeySide::new(ctx, child, &descriptor.columns)?,
+            parent: KeySide::new(ctx, parent, &descriptor.target_columns)?,
+            descriptor: descriptor.clone(),
+        })
+    }
+
+    /// The reference that a child row makes; `None` if it has a NULL and needs no parent. 23503 for a MATCH FULL key
+    /// that is partly NULL.
+    pub(super) fn reference_of(&self, ctx: &Context, row: &Row) -> SqlResult<Option<Row>> {
+        let values = self.child.values(row);
+        let nulls = values.iter().filter(|value| value.is_null()).count();
+        if self.descriptor.match_full && nulls > 0 && nulls < values.len() {
+            let detail = "MATCH FULL does not allow mixing of null and nonnull key values.";
+            return Err(self.child_violation(ctx).with_detail(detail));
+        }
+        Ok((nulls == 0).then_some(values))
+    }
+
+    /// The parent key that equals a reference; `None` if the parent's types have no such value.
+    pub(super) fn parent_key(&self, ctx: &Context, reference: &[Datum]) -> Option<Row> {
+        let types = self.child.types.iter().zip(&self.parent.types);
+        reference.iter().zip(types).map(|(value, (from, to))| equal_value(ctx, value, *from, *to)).collect()
+    }
+
+    /// A parent key as the referencing columns store it. Fails like an assignment if they cannot hold it.
+    pub(super) fn assign_to_child(&self, ctx: &Context, parent_key: &[Datum]) -> SqlResult<Row> {
+        let types = self.parent.types.iter().zip(&self.child.types);
+        Ok(parent_key
+            .iter()
+            .zip(types)
+            .map(|(value, (from, to))| cast(ctx, value, *from, *to))
+            .collect::<EvalResult<Row>>()?)
+    }
+
+    /// 23503 unless each of these child rows has its parent at the statement's snapshot.
+    pub async fn validate_rows(&self, ctx: &Context, rows: &[Row]) -> SqlResult<()> {
+        let mut references = Vec::with_capacity(rows.len());
+        for row in rows {
+            references.extend(self.reference_of(ctx, row)?);
+        }
+        match self.dangling(ctx, &references, ParentRead::Snapshot).await?.first() {
+            Some(reference) => Err(self.missing_parent(ctx, reference)),
+            None => Ok(()),
+        }
+    }
+
+    /// The references that have no parent row, in their order.
+    pub(super) async fn dangling(&self, ctx: &Context, references: &[Row], read: ParentRead) -> SqlResult<Vec<Row>> {
+        self.without_parent(ctx, references, read, |reference| self.parent_key(ctx, reference)).await
+    }
+
+    /// 23503 unless each of these parent keys, which child rows reference, exists.
+    pub(super) async fn require_parents(&self, ctx: &Context, keys: &[Row]) -> SqlResult<()> {
+        match self.without_parent(ctx, keys, ParentRead::Locked, |key| Some(key.clone())).await?.first() {
+            Some(key) => Err(self.still_referenced(ctx, key)),
+            None => Ok(()),
+        }
+    }
+
+    async fn without_parent(
+        &self,
+        ctx: &Context,
+        all: &[Row],
+        read: ParentRead,
+        parent_key: impl Fn(&Row) -> Option<Row>,
+    ) -> SqlResult<Vec<Row>> {
+        let index = self.parent_index()?;
+        let mut sparse = vec![Datum::Null; self.parent.format.columns.len()];
+        let mut missing = Vec::new();
+        for batch in all.chunks(BATCH_ROWS) {
+            ctx.breathe().await?;
+            let mut entries: Vec<Key> = Vec::with_capacity(batch.len());
+            let mut is_looked_up = Vec::with_capacity(batch.len());
+            for values in batch {
+                let key = parent_key(values);
+                is_looked_up.push(key.is_some());
+                let Some(key) = key else { continue };
+                for (column, value) in self.parent.columns.iter().zip(key) {
+                    sparse[*column] = value;
+                }
+                entries.push(index.key_of(&sparse)?);
+            }
+            let found = match read {
+                ParentRead::Locked => ctx.txn().get_many(&entries, Some(KEY_SHARE), Visible::Everything, true).await?,
+                ParentRead::Snapshot => ctx.txn().get_many(&entries, None, Visible::Everything, false).await?,
+            };
+            let mut found = found.into_iter();
+            for (values, is_looked_up) in batch.iter().zip(is_looked_up) {
+                if !is_looked_up || found.next().flatten().is_none() {
+                    missing.push(values.clone());
+                }
+            }
+        }
+        Ok(missing)
+    }
+
+    /// The unique index on the referenced columns.
+    fn parent_index(&self) -> SqlResult<&IndexFormat> {
+        let KeySide { format, columns, .. } = &self.parent;
+        let fits = |index: &&IndexFormat| {
+            index.unique
+                && index.key.len() == columns.len()
+                && columns.iter().all(|column| index.key.iter().any(|(_, own)| own == column))
+                && format.table.index(index.id).is_some_and(|index| index.state != IndexState::WriteOnly)
+        };
+        let index = format.indexes.iter().find(fits);
+        index.ok_or_else(|| {
+            SqlError::new(sqlstate::INTERNAL_ERROR, "the columns that a foreign key references have no unique index")
+        })
+    }
+
+    pub(super) fn missing_parent(&self, ctx: &Context, reference: &[Datum]) -> SqlError {
+        let (key, parent) = (self.child.describe(ctx, reference), &self.parent.table().name);
+        self.child_violation(ctx).with_detail(format!("Key {key} is not present in table \"{parent}\"."))
+    }
+
+    pub(super) fn still_referenced(&self, ctx: &Context, parent_key: &[Datum]) -> SqlError {
+        let (parent, child, name) = (&self.parent.table().name, &self.child.table().name, &self.descriptor.name);
+        let message = format!(
+            "update or delete on table \"{parent}\" violates foreign key constraint \"{name}\" on table \"{child}\""
+        );
+        let key = self.parent.describe(ctx, parent_key);
+        self.violation(ctx, message).with_detail(format!("Key {key} is still referenced from table \"{child}\"."))
+    }
+
+    fn child_violation(&self, ctx: &Context) -> SqlError {
+        let (child, name) = (&self.child.table().name, &self.descriptor.name);
+        self.violation(ctx, format!("insert or update on table \"{child}\" violates foreign key constraint \"{name}\""))
+    }
+
+    fn violation(&self, ctx: &Context, message: String) -> SqlError {
+        let child = self.child.table();
+        SqlError::new(sqlstate::FOREIGN_KEY_VIOLATION, message)
+            .on_table(ctx.schema_of(child), &child.name)
+            .on_constraint(&self.descriptor.name)
+    }
+}
+
+const KEY_SHARE: LockSpec =
+    LockSpec { mode: LockMode::KeyShare, wait: LockWait::Block { timeout: None }, absent_too: false };
+
+/// The value of type `to` that equals `value`, if there is one. A narrowing cast counts only if it loses nothing.
+pub(super) fn equal_value(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> Option<Datum> {
+    if from.oid == to.oid {
+        return Some(value.clone());
+    }
+    let converted = cast(ctx, value, from, to.base()).ok()?;
+    if casts::pathway(from.oid, to.oid, CastContext::Implicit).is_some() {
+        return Some(converted);
+    }
+    let back = cast(ctx, &converted, to.base(), from.base()).ok()?;
+    are_equal(&[from], std::slice::from_ref(value), &[back]).then_some(converted)
+}
+
+/// Converts a value and applies the type modifier of `to`, with the length checks of an assignment.
+pub fn cast(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> EvalResult<Datum> {
+    let method = casts::pathway(from.oid, to.oid, CastContext::Explicit).unwrap_or(expr::CastMethod::InOut);
+    let arg = Box::new(Expr::Const { value: value.clone(), ty: from.base() });
+    Expr::Cast { arg, method, ty: to, explicit: false }.eval(&[], &ctx.eval())
+}
+
+/// SQL equality of two keys, with NULL equal to NULL.
+pub(super) fn are_equal(types: &[SqlType], left: &[Datum], right: &[Datum]) -> bool {
+    let (mut left_bytes, mut right_bytes) = (Vec::new(), Vec::new());
+    put_key(&mut left_bytes, types, left);
+    put_key(&mut right_bytes, types, right);
+    left_bytes == right_bytes
+}
+
+/// True if two values are stored as the same bytes. `7.0` and `7.00` are equal but not identical.
+pub fn are_identical(left: &Datum, right: &Datum) -> bool {
+    let (mut left_bytes, mut right_bytes) = (Vec::new(), Vec::new());
+    expr::stored::put(&mut left_bytes, left);
+    expr::stored::put(&mut right_bytes, right);
+    left_bytes == right_bytes
+}

@@ -1,0 +1,287 @@
+//! Comparisons whose operands may be row constructors: operators, IS NULL, IS DISTINCT FROM, BETWEEN and IN.
+//!
+//! Two row constructors are compared field by field, so a NULL field can make the result NULL. Any other row is one
+//! value of type record, in which NULL fields are equal.
+
+use expr::casts::CastContext;
+use expr::{Expr, SqlType, resolve, types};
+
+use super::row::{anonymous_row, field_of, is_record};
+use super::{Binder, type_of};
+use crate::plan::expression::{is_row_free, is_volatile};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{self, ExprKind};
+
+#[derive(Clone)]
+pub(super) enum Operand {
+    /// The fields of a row constructor.
+    Row(Vec<Expr>),
+    Value(Expr),
+}
+
+impl Operand {
+    fn into_value(self) -> Expr {
+        match self {
+            Operand::Row(fields) => anonymous_row(fields),
+            Operand::Value(value) => value,
+        }
+    }
+}
+
+/// Whether values of the type, or the elements of its arrays, have this operator.
+fn has_operator(symbol: &str, ty: SqlType) -> bool {
+    let oid = ty.element().unwrap_or(ty).oid;
+    resolve::operator(symbol, Some(oid), oid).is_ok()
+}
+
+impl Binder<'_> {
+    /// Refuses a type whose values cannot be grouped or made distinct.
+    pub(super) fn require_equality(&self, ty: SqlType, at: ast::At) -> SqlResult<()> {
+        if has_operator("=", ty) { Ok(()) } else { Err(self.missing_operator("an equality", ty, at)) }
+    }
+
+    /// Refuses a type whose values cannot be sorted.
+    pub(super) fn require_ordering(&self, ty: SqlType, at: ast::At) -> SqlResult<()> {
+        if has_operator("<", ty) {
+            return Ok(());
+        }
+        let hint = "Use an explicit ordering operator or modify the query.";
+        Err(self.missing_operator("an ordering", ty, at).with_hint(hint))
+    }
+
+    fn missing_operator(&self, kind: &str, ty: SqlType, at: ast::At) -> SqlError {
+        let message = format!("could not identify {kind} operator for type {}", types::format_type_be(ty.oid));
+        self.error_at(at, sqlstate::UNDEFINED_FUNCTION, message)
+    }
+
+    pub(super) fn operand(&mut self, written: &ast::Expr) -> SqlResult<Operand> {
+        match &written.kind {
+            ExprKind::Row(fields) => self.row_fields(fields).map(Operand::Row),
+            _ => self.expr(written).map(Operand::Value),
+        }
+    }
+
+    /// `left op right` as it is written.
+    pub(super) fn operation(&mut self, binary: &ast::Binary, at: ast::At) -> SqlResult<Expr> {
+        let symbol = self.operator_symbol(&binary.operator, at)?;
+        let left = self.operand(&binary.left)?;
+        let right = match (&left, &binary.right.kind) {
+            (Operand::Row(fields), ExprKind::Subquery(query)) => {
+                let columns = self.row_query(query)?;
+                self.check_subquery_width(fields.len(), columns.len(), at)?;
+                Operand::Row(columns)
+            }
+            _ => self.operand(&binary.right)?,
+        };
+        self.compare(symbol, left, right, at)
+    }
+
+    fn compare(&mut self, symbol: &str, left: Operand, right: Operand, at: ast::At) -> SqlResult<Expr> {
+        match (left, right) {
+            (Operand::Row(left), Operand::Row(right)) => self.compare_rows(symbol, left, right, at),
+            (left, right) => self.binary(symbol, left.into_value(), right.into_value(), at),
+        }
+    }
+
+    fn field_pairs(&self, left: Vec<Expr>, right: Vec<Expr>, at: ast::At) -> SqlResult<Vec<(Expr, Expr)>> {
+        if left.len() != right.len() {
+            return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "unequal number of entries in row expressions"));
+        }
+        Ok(left.into_iter().zip(right).collect())
+    }
+
+    /// `(a, b) op (c, d)`: pairwise for = and <>, lexicographic for the others.
+    pub(super) fn compare_rows(
+        &mut self,
+        symbol: &str,
+        left: Vec<Expr>,
+        right: Vec<Expr>,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let mut pairs = self.field_pairs(left, right, at)?;
+        let Some((a, b)) = pairs.pop() else {
+            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "cannot compare rows of zero length"));
+        };
+        let last = self.binary(symbol, a, b, at)?;
+        if type_of(&last) != SqlType::BOOL {
+            let ty = types::format_type_be(type_of(&last).oid);
+            let message = format!("row comparison operator must yield type boolean, not type {ty}");
+            return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
+        }
+        match symbol {
+            _ if pairs.is_empty() => Ok(last),
+            "=" | "<>" => {
+                let tests = pairs.into_iter().map(|(a, b)| self.binary(symbol, a, b, at));
+                let tests = tests.chain([Ok(last)]).collect::<SqlResult<_>>()?;
+                Ok(if symbol == "=" { Expr::And(tests) } else { Expr::Or(tests) })
+            }
+            "<" | "<=" | ">" | ">=" | "~<~" | "~<=~" | "~>~" | "~>=~" => {
+                let strict = symbol.replace('=', "");
+                pairs.into_iter().rev().try_fold(last, |rest, (a, b)| self.ordered_by_field(&strict, a, b, rest, at))
+            }
+            _ => {
+                let message = format!("could not determine interpretation of row comparison operator {symbol}");
+                Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message))
+            }
+        }
+    }
+
+    /// `a < b OR a = b AND rest`, with the operator `strict`.
+    fn ordered_by_field(&mut self, strict: &str, a: Expr, b: Expr, rest: Expr, at: ast::At) -> SqlResult<Expr> {
+        let (left, right, equals) = self.equality(a, b, at)?;
+        let build = |binder: &mut Self, a: Expr, b: Expr| -> SqlResult<Expr> {
+            let decides = binder.binary(strict, a.clone(), b.clone(), at)?;
+            let equal = Expr::Call { function: equals, args: vec![a, b], ty: SqlType::BOOL };
+            Ok(Expr::Or(vec![decides, Expr::And(vec![equal, rest])]))
+        };
+        if !is_volatile(&left) && !is_volatile(&right) {
+            return build(self, left, right);
+        }
+        let types = [type_of(&left), type_of(&right)];
+        self.evaluated_once(anonymous_row(vec![left, right]), |binder, pair| {
+            build(binder, field_of(&pair, 0, types[0]), field_of(&pair, 1, types[1]))
+        })
+    }
+
+    /// A row IS NULL if all its fields are NULL, and IS NOT NULL if none is. A field that is a row counts as one value.
+    pub(super) fn is_null(&mut self, written: &ast::Expr, negated: bool) -> SqlResult<Expr> {
+        let mut tests = Vec::new();
+        match self.expr(written)? {
+            Expr::Row { fields, .. } => {
+                for field in fields {
+                    tests.push(self.is_null_value(field, negated, written.at)?);
+                }
+                Ok(Expr::And(tests))
+            }
+            arg => Ok(Expr::IsNull { arg: Box::new(self.settle(arg, written.at)?), negated }),
+        }
+    }
+
+    /// Tests the value itself for NULL, without looking into a row.
+    fn is_null_value(&mut self, value: Expr, negated: bool, at: ast::At) -> SqlResult<Expr> {
+        if is_record(type_of(&value)) {
+            return self.distinct_pair(value, super::literal::null(), !negated, at);
+        }
+        Ok(Expr::IsNull { arg: Box::new(self.settle(value, at)?), negated })
+    }
+
+    pub(super) fn is_distinct(
+        &mut self,
+        left: &ast::Expr,
+        right: &ast::Expr,
+        negated: bool,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        // A comparison with the literal NULL needs no equality operator.
+        let other = match (&left.kind, &right.kind) {
+            (_, ExprKind::Null) => Some(left),
+            (ExprKind::Null, _) => Some(right),
+            _ => None,
+        };
+        if let Some(other) = other {
+            let value = self.expr(other)?;
+            return self.is_null_value(value, !negated, at);
+        }
+        match (self.operand(left)?, self.operand(right)?) {
+            (Operand::Row(left), Operand::Row(right)) => {
+                let pairs = self.field_pairs(left, right, at)?.into_iter();
+                let tests = pairs.map(|(a, b)| self.distinct_pair(a, b, negated, at)).collect::<SqlResult<_>>()?;
+                Ok(if negated { Expr::And(tests) } else { Expr::Or(tests) })
+            }
+            (left, right) => self.distinct_pair(left.into_value(), right.into_value(), negated, at),
+        }
+    }
+
+    fn distinct_pair(&mut self, left: Expr, right: Expr, negated: bool, at: ast::At) -> SqlResult<Expr> {
+        let (left, right, equals) = self.equality(left, right, at)?;
+        Ok(Expr::IsDistinct { left: Box::new(left), right: Box::new(right), equals, negated })
+    }
+
+    /// As in PostgreSQL, the operand is evaluated for each of the two comparisons.
+    pub(super) fn between(&mut self, between: &ast::Between, at: ast::At) -> SqlResult<Expr> {
+        let arg = self.operand(&between.arg)?;
+        let (low, high) = (self.operand(&between.low)?, self.operand(&between.high)?);
+        let within = |binder: &mut Self, low: &Operand, high: &Operand| {
+            let above = binder.compare(if between.negated { "<" } else { ">=" }, arg.clone(), low.clone(), at)?;
+            let below = binder.compare(if between.negated { ">" } else { "<=" }, arg.clone(), high.clone(), at)?;
+            let both = vec![above, below];
+            Ok::<Expr, SqlError>(if between.negated { Expr::Or(both) } else { Expr::And(both) })
+        };
+        let straight = within(self, &low, &high)?;
+        if !between.symmetric {
+            return Ok(straight);
+        }
+        let turned = within(self, &high, &low)?;
+        Ok(if between.negated { Expr::And(vec![straight, turned]) } else { Expr::Or(vec![straight, turned]) })
+    }
+
+    /// Two or more items without columns are compared in their common type. Each other item has its own operator.
+    pub(super) fn in_list(
+        &mut self,
+        left: &ast::Expr,
+        list: &[ast::Expr],
+        negated: bool,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let left = self.operand(left)?;
+        let mut constants = Vec::with_capacity(list.len());
+        let mut others = Vec::new();
+        for written in list {
+            match self.operand(written)? {
+                Operand::Value(item) if is_row_free(&item) => constants.push((item, written.at)),
+                item => others.push(item),
+            }
+        }
+        let mut terms = Vec::new();
+        match (list_type(&left, &constants), &left) {
+            (Some(common), Operand::Value(value)) => {
+                terms.push(self.in_constants(value.clone(), constants, common, negated, at)?);
+            }
+            _ => others = constants.into_iter().map(|(item, _)| Operand::Value(item)).chain(others).collect(),
+        }
+        for item in others {
+            terms.push(self.compare(if negated { "<>" } else { "=" }, left.clone(), item, at)?);
+        }
+        Ok(match terms.len() {
+            1 => terms.remove(0),
+            _ if negated => Expr::And(terms),
+            _ => Expr::Or(terms),
+        })
+    }
+
+    fn in_constants(
+        &mut self,
+        left: Expr,
+        items: Vec<(Expr, ast::At)>,
+        common: SqlType,
+        negated: bool,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        // An exact number is compared with reals in double precision; it is not rounded to a real.
+        let is_exact = [SqlType::INT2, SqlType::INT4, SqlType::INT8, SqlType::NUMERIC]
+            .map(|ty| ty.oid)
+            .contains(&type_of(&left).oid);
+        let compared = if is_exact && common == SqlType::FLOAT4 { SqlType::FLOAT8 } else { common };
+        let found = resolve::operator("=", Some(compared.oid), compared.oid).map_err(self.placed(at))?;
+        let left = self.implicit(left, found.left.map_or(common, SqlType::from), at)?;
+        let mut list = Vec::with_capacity(items.len());
+        for (item, at) in items {
+            // A literal such as 'pg_class' must be read as the common type, not as the type of the operator.
+            let item = if common.is_string() { item } else { self.implicit(item, common, at)? };
+            list.push(self.implicit(item, SqlType::from(found.right), at)?);
+        }
+        Ok(Expr::InList { left: Box::new(left), list, equals: found.operator.function, negated })
+    }
+}
+
+/// The type in which the operand of IN can be compared with all the items at once.
+fn list_type(left: &Operand, items: &[(Expr, ast::At)]) -> Option<SqlType> {
+    let Operand::Value(left) = left else { return None };
+    let values = std::iter::once(left).chain(items.iter().map(|(item, _)| item));
+    let mut oids: Vec<_> = values.map(|value| type_of(value).oid).collect();
+    oids.dedup();
+    let common = SqlType::from(resolve::common_type(&oids, "IN").ok()?);
+    let all_coerce = oids.iter().all(|oid| resolve::can_coerce(*oid, common.oid, CastContext::Implicit));
+    (items.len() > 1 && all_coerce && !is_record(common)).then_some(common)
+}

@@ -1,0 +1,359 @@
+//! WITH: common table expressions, and the rules for recursive ones.
+//!
+//! Under WITH RECURSIVE every CTE sees all the others. One that is named before its turn is bound at that moment, so the
+//! plan lists each CTE after those that it reads.
+
+use std::rc::Rc;
+
+use expr::{SqlType, resolve};
+
+use super::Binder;
+use super::coerce::with_common_modifier;
+use super::query::column_place;
+use super::row::holds_records;
+use crate::plan::{Apply, ApplyKind, Cte, Field, JoinKind, Node, Plan, SetKind};
+use catalog::SqlResult;
+use syntax::ast::{self, QueryBody, Statement};
+
+/// A name that WITH brought in.
+pub(super) struct CteInScope {
+    name: String,
+    id: usize,
+    state: State,
+}
+
+enum State {
+    /// A CTE of WITH RECURSIVE before its turn.
+    Unbound(Rc<RecursiveWith>),
+    /// A part of it is being bound in which it cannot refer to itself.
+    Binding(Part),
+    /// Its recursive term is being bound. There its name means the rows of the previous iteration.
+    RecursiveTerm { fields: Vec<Field>, references: Vec<ast::At> },
+    /// It waits for another CTE of its clause, to which it refers.
+    Waiting,
+    /// `order`: how many CTEs of the statement were bound before it.
+    Bound { plan: Box<Plan>, order: usize, returns_rows: bool },
+}
+
+#[derive(Clone, Copy)]
+enum Part {
+    Modification,
+    NoUnion,
+    NonRecursiveTerm,
+    Subquery,
+}
+
+/// A WITH RECURSIVE clause, and what is in scope where it stands.
+struct RecursiveWith {
+    ctes: Vec<ast::Cte>,
+    /// The position of its first CTE in `Binder::ctes`.
+    first: usize,
+    /// The number of enclosing levels.
+    levels: usize,
+}
+
+impl Binder<'_> {
+    /// Binds a query or a data-modifying statement with the CTEs of its WITH clause in scope.
+    pub(super) fn in_with(
+        &mut self,
+        with: Option<&ast::With>,
+        bind: impl FnOnce(&mut Self) -> SqlResult<Plan>,
+    ) -> SqlResult<Plan> {
+        let outside = self.ctes.len();
+        self.nesting += 1;
+        if let Some(with) = with {
+            self.check_with(with)?;
+            if with.recursive { self.recursive_with(with)? } else { self.plain_with(with)? }
+        }
+        let body = bind(self)?;
+        self.nesting -= 1;
+        let mut ctes = Vec::new();
+        for CteInScope { name, id, state } in self.ctes.drain(outside..) {
+            if let State::Bound { plan, order, .. } = state {
+                let mut written = with.iter().flat_map(|with| &with.ctes);
+                let materialized = written.any(|cte| cte.name.text == name && cte.materialized == Some(true));
+                ctes.push((order, Cte { id, name, plan: *plan, materialized }));
+            }
+        }
+        ctes.sort_by_key(|(order, _)| *order);
+        Ok(with_ctes(ctes.into_iter().map(|(_, cte)| cte).collect(), body))
+    }
+
+    fn check_with(&self, with: &ast::With) -> SqlResult<()> {
+        for (number, cte) in with.ctes.iter().enumerate() {
+            if with.ctes[..number].iter().any(|other| other.name == cte.name) {
+                let message = format!("WITH query name \"{}\" specified more than once", cte.name);
+                return Err(self.error_at(cte.name.at, sqlstate::DUPLICATE_ALIAS, message));
+            }
+            if let Some(at) = cte.search_or_cycle {
+                return Err(self.error_at(
+                    at,
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    "SEARCH and CYCLE clauses are not supported",
+                ));
+            }
+            if self.nesting > 1 && !matches!(cte.statement, Statement::Query(_)) {
+                let message = "WITH clause containing a data-modifying statement must be at the top level";
+                return Err(self.error_at(cte.name.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+        }
+        Ok(())
+    }
+
+    fn plain_with(&mut self, with: &ast::With) -> SqlResult<()> {
+        for cte in &with.ctes {
+            let id = self.new_cte();
+            let plan = self.statement(&cte.statement)?;
+            let state = self.bound_state(cte, plan)?;
+            self.ctes.push(CteInScope { name: cte.name.text.clone(), id, state });
+        }
+        Ok(())
+    }
+
+    fn bound_state(&mut self, cte: &ast::Cte, mut plan: Plan) -> SqlResult<State> {
+        self.rename(&mut plan.fields, cte)?;
+        let returns_rows = matches!(cte.statement, Statement::Query(_)) || plan.width() > 0;
+        self.bound_ctes += 1;
+        Ok(State::Bound { plan: Box::new(plan), order: self.bound_ctes - 1, returns_rows })
+    }
+
+    /// Gives a CTE's columns the names in its parentheses.
+    fn rename(&self, fields: &mut [Field], cte: &ast::Cte) -> SqlResult<()> {
+        let (available, specified) = (fields.len(), cte.columns.len());
+        if specified > available {
+            let message = format!(
+                "WITH query \"{}\" has {available} columns available but {specified} columns specified",
+                cte.name
+            );
+            return Err(self.error_at(cte.name.at, sqlstate::INVALID_COLUMN_REFERENCE, message));
+        }
+        for (field, name) in fields.iter_mut().zip(&cte.columns) {
+            field.name.clone_from(&name.text);
+        }
+        Ok(())
+    }
+
+    /// The rows of the CTE with this name, if there is one in scope.
+    pub(super) fn cte(&mut self, name: &ast::Name) -> SqlResult<Option<Plan>> {
+        let Some(position) = self.ctes.iter().rposition(|cte| cte.name == name.text) else { return Ok(None) };
+        self.bind_if_unbound(position)?;
+        let CteInScope { id, state, .. } = &mut self.ctes[position];
+        let (code, message) = match state {
+            State::Bound { plan, returns_rows: true, .. } => {
+                return Ok(Some(Plan::new(Node::CteScan { id: *id }, plan.fields.clone())));
+            }
+            State::RecursiveTerm { fields, references } => {
+                references.push(name.at);
+                return Ok(Some(Plan::new(Node::WorkingTable { id: *id }, fields.clone())));
+            }
+            State::Bound { .. } => {
+                (sqlstate::FEATURE_NOT_SUPPORTED, format!("WITH query \"{name}\" does not have a RETURNING clause"))
+            }
+            State::Unbound(_) | State::Waiting => {
+                (sqlstate::FEATURE_NOT_SUPPORTED, "mutual recursion between WITH items is not implemented".to_owned())
+            }
+            State::Binding(Part::Modification) => (
+                sqlstate::INVALID_RECURSION,
+                format!("recursive query \"{name}\" must not contain data-modifying statements"),
+            ),
+            State::Binding(Part::NoUnion) => {
+                let form = "non-recursive-term UNION [ALL] recursive-term";
+                (sqlstate::INVALID_RECURSION, format!("recursive query \"{name}\" does not have the form {form}"))
+            }
+            State::Binding(Part::NonRecursiveTerm) => {
+                (sqlstate::INVALID_RECURSION, misplaced(name, "within its non-recursive term"))
+            }
+            State::Binding(Part::Subquery) => (sqlstate::INVALID_RECURSION, misplaced(name, "within a subquery")),
+        };
+        Err(self.error_at(name.at, code, message))
+    }
+
+    fn recursive_with(&mut self, with: &ast::With) -> SqlResult<()> {
+        let first = self.ctes.len();
+        let clause = Rc::new(RecursiveWith { ctes: with.ctes.clone(), first, levels: self.levels.len() });
+        for cte in &with.ctes {
+            let id = self.new_cte();
+            self.ctes.push(CteInScope { name: cte.name.text.clone(), id, state: State::Unbound(clause.clone()) });
+        }
+        (first..self.ctes.len()).try_for_each(|position| self.bind_if_unbound(position))
+    }
+
+    /// Binds a CTE of WITH RECURSIVE in the scope of its clause, whatever is being bound at the moment.
+    fn bind_if_unbound(&mut self, position: usize) -> SqlResult<()> {
+        let State::Unbound(clause) = &self.ctes[position].state else { return Ok(()) };
+        let clause = clause.clone();
+        let inner_ctes = self.ctes.split_off(clause.first + clause.ctes.len());
+        let inner_levels = self.levels.split_off(clause.levels);
+        let is_active =
+            |other: &usize| matches!(self.ctes[*other].state, State::Binding(_) | State::RecursiveTerm { .. });
+        let active = (clause.first..self.ctes.len()).find(is_active);
+        let waiting = active.map(|other| (other, self.set_state(other, State::Waiting)));
+        let cte = &clause.ctes[position - clause.first];
+        let state = stacker::maybe_grow(128 << 10, 2 << 20, || self.recursive_cte(position, cte))
+            .and_then(|plan| self.bound_state(cte, plan));
+        // Callers that unwind from an error still expect their levels.
+        self.levels.truncate(clause.levels);
+        self.levels.extend(inner_levels);
+        self.ctes[position].state = state?;
+        if let Some((other, state)) = waiting {
+            self.ctes[other].state = state;
+        }
+        self.ctes.extend(inner_ctes);
+        Ok(())
+    }
+
+    /// Returns the previous state.
+    fn set_state(&mut self, position: usize, state: State) -> State {
+        std::mem::replace(&mut self.ctes[position].state, state)
+    }
+
+    fn recursive_cte(&mut self, position: usize, cte: &ast::Cte) -> SqlResult<Plan> {
+        let Statement::Query(query) = &cte.statement else {
+            self.set_state(position, State::Binding(Part::Modification));
+            return self.statement(&cte.statement);
+        };
+        let QueryBody::SetOperation { kind: SetKind::Union, all, left, right, at } = &query.body else {
+            self.set_state(position, State::Binding(Part::NoUnion));
+            return self.query(query);
+        };
+        self.set_state(position, State::Binding(Part::Subquery));
+        self.in_with(query.with.as_ref(), |binder| {
+            binder.set_state(position, State::Binding(Part::NonRecursiveTerm));
+            let base = binder.open_query(left)?;
+            let mut fields = base.fields.clone();
+            binder.rename(&mut fields, cte)?;
+            fields.iter_mut().filter(|field| field.ty == SqlType::UNKNOWN).for_each(|field| field.ty = SqlType::TEXT);
+            binder.set_state(position, State::RecursiveTerm { fields, references: Vec::new() });
+            let step = binder.open_query(right)?;
+            let (mut fields, references) = match binder.set_state(position, State::Binding(Part::Subquery)) {
+                State::RecursiveTerm { fields, references } if !references.is_empty() => (fields, references),
+                _ => {
+                    let union = binder.set_operation(SetKind::Union, *all, (base, step), right, *at)?;
+                    return binder.sorted_and_limited(union, query);
+                }
+            };
+            let id = binder.ctes[position].id;
+            binder.check_recursive_term(&cte.name, id, &step, &references)?;
+            if !query.order_by.is_empty()
+                || query.limit.is_some()
+                || query.offset.is_some()
+                || !query.locking.is_empty()
+            {
+                let message = "ORDER BY, OFFSET, LIMIT and FOR UPDATE in a recursive query are not implemented";
+                return Err(binder.error_at(*at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+            if step.width() != base.width() {
+                let message = "each UNION query must have the same number of columns";
+                return Err(binder.error_at(column_place(right, 0), sqlstate::SYNTAX_ERROR, message));
+            }
+            for (column, (field, given)) in fields.iter_mut().zip(&step.fields).enumerate() {
+                binder.check_recursive_type(&cte.name, column, field.ty, given.ty, column_place(left, column))?;
+                field.origin = None;
+                if !all {
+                    binder.require_equality(field.ty, *at)?;
+                }
+            }
+            let types: Vec<SqlType> = fields.iter().map(|field| field.ty).collect();
+            let (base, step) = (binder.convert(base, &types, *at)?, binder.convert(step, &types, *at)?);
+            Ok(Plan::new(Node::Recursive { id, base: Box::new(base), step: Box::new(step), distinct: !all }, fields))
+        })
+    }
+
+    fn check_recursive_term(&self, name: &ast::Name, id: usize, step: &Plan, references: &[ast::At]) -> SqlResult<()> {
+        if let Some(place) = forbidden_place(step, id) {
+            return Err(self.error_at(references[0], sqlstate::INVALID_RECURSION, misplaced(name, place)));
+        }
+        if let [_, second, ..] = references {
+            return Err(self.error_at(*second, sqlstate::INVALID_RECURSION, misplaced(name, "more than once")));
+        }
+        if aggregates_working_table(step, id) {
+            let message = "aggregate functions are not allowed in a recursive query's recursive term";
+            return Err(self.error_at(references[0], sqlstate::INVALID_RECURSION, message));
+        }
+        Ok(())
+    }
+
+    /// The recursive term was bound for the types of the non-recursive one, so the union must have exactly those.
+    fn check_recursive_type(
+        &self,
+        name: &ast::Name,
+        column: usize,
+        base: SqlType,
+        step: SqlType,
+        at: ast::At,
+    ) -> SqlResult<()> {
+        let common = resolve::common_type(&[base.oid, step.oid], "UNION").map_err(self.placed(at))?;
+        let overall = with_common_modifier(common, &[base, step]);
+        if overall == base || overall.oid == base.oid && holds_records(base) {
+            return Ok(());
+        }
+        let column = column + 1;
+        let message = format!(
+            "recursive query \"{name}\" column {column} has type {base} in non-recursive term but type {overall} overall"
+        );
+        Err(self
+            .error_at(at, sqlstate::DATATYPE_MISMATCH, message)
+            .with_hint("Cast the output of the non-recursive term to the correct type."))
+    }
+}
+
+fn misplaced(name: &ast::Name, place: &str) -> String {
+    format!("recursive reference to query \"{name}\" must not appear {place}")
+}
+
+fn reads_working_table(plan: &Plan, id: usize) -> bool {
+    let below = || plan.node.inputs().into_iter().any(|input| reads_working_table(input, id));
+    matches!(plan.node, Node::WorkingTable { id: read } if read == id) || stacker::maybe_grow(32 << 10, 1 << 20, below)
+}
+
+/// Finds a read of the working table whose result would depend on how the rows are divided among iterations.
+fn forbidden_place(step: &Plan, id: usize) -> Option<&'static str> {
+    let mut plans = vec![step];
+    while let Some(plan) = plans.pop() {
+        let (place, inputs): (_, Vec<&Plan>) = match &plan.node {
+            Node::Join(join) => match join.kind {
+                JoinKind::Left => ("within an outer join", vec![&join.right]),
+                JoinKind::Right => ("within an outer join", vec![&join.left]),
+                JoinKind::Full => ("within an outer join", plan.node.inputs()),
+                _ => ("", Vec::new()),
+            },
+            Node::Apply(Apply { kind, inner, .. }) => match kind {
+                ApplyKind::Lateral { left_join: false, .. } => ("", Vec::new()),
+                ApplyKind::Lateral { .. } => ("within an outer join", vec![inner]),
+                _ => ("within a subquery", vec![inner]),
+            },
+            Node::SetOperation { kind: SetKind::Intersect, all: true, .. } => ("within INTERSECT", plan.node.inputs()),
+            Node::SetOperation { kind: SetKind::Except, all: true, .. } => ("within EXCEPT", plan.node.inputs()),
+            Node::SetOperation { kind: SetKind::Except, right, .. } => ("within EXCEPT", vec![right]),
+            _ => ("", Vec::new()),
+        };
+        if inputs.into_iter().any(|input| reads_working_table(input, id)) {
+            return Some(place);
+        }
+        plans.extend(plan.node.inputs());
+    }
+    None
+}
+
+/// Whether a SELECT with aggregates has the working table in its own FROM. A projection ends each subquery in FROM.
+fn aggregates_working_table(step: &Plan, id: usize) -> bool {
+    let mut plans = vec![(step, false)];
+    while let Some((plan, aggregated)) = plans.pop() {
+        let aggregated = match &plan.node {
+            Node::WorkingTable { id: read } if aggregated && *read == id => return true,
+            Node::Aggregate { aggregates, .. } => !aggregates.is_empty(),
+            Node::Project { .. } => false,
+            _ => aggregated,
+        };
+        plans.extend(plan.node.inputs().into_iter().map(|input| (input, aggregated)));
+    }
+    false
+}
+
+pub(super) fn with_ctes(ctes: Vec<Cte>, body: Plan) -> Plan {
+    if ctes.is_empty() {
+        return body;
+    }
+    let fields = body.fields.clone();
+    Plan::new(Node::With { ctes, body: Box::new(body) }, fields)
+}

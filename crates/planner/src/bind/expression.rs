@@ -1,0 +1,273 @@
+//! Scalar expressions.
+
+use expr::casts::CastContext;
+use expr::{Expr, SqlType, types};
+
+use super::row::anonymous_row;
+use super::{Binder, literal, type_of};
+use crate::plan::expression::is_volatile;
+use catalog::SqlResult;
+use syntax::ast::{self, ExprKind, SpecialValue};
+
+impl Binder<'_> {
+    pub(super) fn expr(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
+        // A tree is at most `syntax::DEPTH_MAX` high, and each level takes a few frames.
+        stacker::maybe_grow(64 << 10, 2 << 20, || self.with_collation(written, |binder| binder.expr_here(written)))
+    }
+
+    pub(super) fn exprs(&mut self, written: &[ast::Expr]) -> SqlResult<Vec<Expr>> {
+        written.iter().map(|expr| self.expr(expr)).collect()
+    }
+
+    fn expr_here(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
+        let at = written.at;
+        match &written.kind {
+            ExprKind::Null => Ok(literal::null()),
+            ExprKind::Bool(value) => Ok(literal::boolean(*value)),
+            ExprKind::Number(digits) => Ok(literal::number(digits)),
+            ExprKind::Text(text) => Ok(self.text(text, at)),
+            ExprKind::Bits(_) => {
+                Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "bit strings are not supported"))
+            }
+            ExprKind::Param(number) => self.param(*number, at),
+            ExprKind::Column(names) => self.column(names, at),
+            // A table's row as a value: `t.* = u.*`.
+            ExprKind::Star(table) if !table.is_empty() => self.whole_row_of(table, at),
+            ExprKind::Star(_) | ExprKind::FieldStar(_) => {
+                Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "row expansion via \"*\" is not supported here"))
+            }
+            ExprKind::Field(arg, name) => self.field(arg, name, at),
+            ExprKind::Subscript(arg, subscripts) => self.subscript(arg, subscripts, at),
+            ExprKind::Prefix(operator, arg) => {
+                let symbol = self.operator_symbol(operator, at)?;
+                // The grammar folds the sign into a number, so that -2147483648 is an int4.
+                if let ("-", ExprKind::Number(digits)) = (symbol, &arg.kind)
+                    && !digits.starts_with('-')
+                {
+                    return Ok(literal::number(&format!("-{digits}")));
+                }
+                let arg = self.expr(arg)?;
+                self.prefix(symbol, arg, at)
+            }
+            ExprKind::Binary(binary) => self.operation(binary, at),
+            ExprKind::And(list) => Ok(Expr::And(self.conditions(list, "AND")?)),
+            ExprKind::Or(list) => Ok(Expr::Or(self.conditions(list, "OR")?)),
+            ExprKind::Not(arg) => {
+                let bound = self.expr(arg)?;
+                Ok(Expr::Not(Box::new(self.condition(bound, "NOT", arg.at)?)))
+            }
+            ExprKind::IsNull { arg, negated } => self.is_null(arg, *negated),
+            ExprKind::IsBool { arg, value, negated } => {
+                let bound = self.expr(arg)?;
+                let arg = Box::new(self.condition(bound, "IS TRUE", arg.at)?);
+                Ok(Expr::IsBool { arg, value: *value, negated: *negated })
+            }
+            ExprKind::IsDistinct { left, right, negated } => self.is_distinct(left, right, *negated, at),
+            ExprKind::Between(between) => self.between(between, at),
+            ExprKind::Like(like) => {
+                let (arg, pattern) = (self.expr(&like.arg)?, self.expr(&like.pattern)?);
+                let escape = like.escape.as_ref().map(|escape| self.expr(escape)).transpose()?;
+                self.like(like.kind, like.negated, arg, pattern, escape, at)
+            }
+            ExprKind::InList { arg, list, negated } => self.in_list(arg, list, *negated, at),
+            ExprKind::InQuery { arg, query, negated } => self.in_query(arg, query, *negated, at),
+            ExprKind::AnyArray { left, operator, array, all } => {
+                let symbol = self.operator_symbol(operator, at)?;
+                let (left, array) = (self.expr(left)?, self.expr(array)?);
+                self.any_array(symbol, left, array, *all, at)
+            }
+            ExprKind::AnyQuery { left, operator, query, all } => self.any_query(left, operator, query, *all, at),
+            ExprKind::Exists(query) => self.exists(query),
+            ExprKind::Subquery(query) => self.scalar_query(query, at),
+            ExprKind::ArrayQuery(query) => self.array_query(query, at),
+            ExprKind::Case(case) => self.without_sets("CASE", |binder| binder.case(case)),
+            ExprKind::Cast(arg, ty) => {
+                let to = self.type_name(ty)?;
+                // ARRAY[] has no type of its own: the cast gives it one.
+                let bound = match &arg.kind {
+                    ExprKind::Array(elements) if to.element().is_some() => {
+                        self.array(elements, to.element(), arg.at)?
+                    }
+                    _ => self.expr(arg)?,
+                };
+                self.coerce(bound, to, CastContext::Explicit, at)
+            }
+            ExprKind::Collate(arg, _) => self.collated(arg, at),
+            ExprKind::Call(call) => self.call(call, at),
+            ExprKind::Special(value, precision) => self.special(*value, *precision, at),
+            ExprKind::Coalesce(args) => {
+                let (args, ty) = self.without_sets("COALESCE", |binder| binder.unified(args, "COALESCE"))?;
+                Ok(Expr::Coalesce { args, ty })
+            }
+            ExprKind::NullIf(pair) => {
+                let (left, right) = (self.expr(&pair.0)?, self.expr(&pair.1)?);
+                let (left, right, equals) = self.equality(left, right, at)?;
+                let ty = type_of(&left);
+                Ok(Expr::NullIf { left: Box::new(left), right: Box::new(right), equals, ty })
+            }
+            ExprKind::Greatest(args) => self.extreme(args, true, at),
+            ExprKind::Least(args) => self.extreme(args, false, at),
+            ExprKind::Row(fields) => self.row_fields(fields).map(anonymous_row),
+            ExprKind::Array(elements) => self.array(elements, None, at),
+            ExprKind::Grouping(args) => self.grouping(args, at),
+            ExprKind::Default => {
+                Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "DEFAULT is not allowed in this context"))
+            }
+            ExprKind::CurrentOf(_) => {
+                Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "WHERE CURRENT OF is not supported"))
+            }
+        }
+    }
+
+    fn param(&mut self, number: u32, at: ast::At) -> SqlResult<Expr> {
+        if number == 0 || number > 65_535 {
+            return Err(self.error_at(at, sqlstate::UNDEFINED_PARAMETER, format!("there is no parameter ${number}")));
+        }
+        let index = number as usize - 1;
+        if self.params.len() <= index {
+            self.params.resize(index + 1, None);
+        }
+        Ok(Expr::Param { index, ty: self.params[index].unwrap_or(SqlType::UNKNOWN) })
+    }
+
+    /// Binds what may be evaluated only for some rows: a set there would have no meaning.
+    fn without_sets<T>(&mut self, what: &str, bind: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
+        let before = self.level().pending.last_set;
+        let bound = bind(self)?;
+        match self.level().pending.last_set.filter(|at| Some(*at) != before) {
+            Some(at) => Err(self.misplaced_set(at, format!("set-returning functions are not allowed in {what}"))),
+            None => Ok(bound),
+        }
+    }
+
+    pub(super) fn misplaced_set(&self, at: ast::At, message: String) -> catalog::SqlError {
+        let hint = "You might be able to move the set-returning function into a LATERAL FROM item.";
+        self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(hint)
+    }
+
+    fn conditions(&mut self, list: &[ast::Expr], word: &str) -> SqlResult<Vec<Expr>> {
+        let bind = |written: &ast::Expr| {
+            let bound = self.expr(written)?;
+            self.condition(bound, word, written.at)
+        };
+        list.iter().map(bind).collect()
+    }
+
+    pub(super) fn unified(&mut self, list: &[ast::Expr], context: &str) -> SqlResult<(Vec<Expr>, SqlType)> {
+        let bound = list.iter().map(|item| Ok((self.expr(item)?, item.at))).collect::<SqlResult<_>>()?;
+        self.unify(bound, context)
+    }
+
+    fn extreme(&mut self, args: &[ast::Expr], greatest: bool, at: ast::At) -> SqlResult<Expr> {
+        let (args, ty) = self.unified(args, if greatest { "GREATEST" } else { "LEAST" })?;
+        self.require_ordering(ty, at)?;
+        Ok(Expr::Extreme { args, greatest, ty })
+    }
+
+    fn case(&mut self, case: &ast::Case) -> SqlResult<Expr> {
+        let Some(written) = &case.operand else { return self.case_branches(case, None) };
+        let operand = self.expr(written)?;
+        let operand = self.settle(operand, written.at)?;
+        self.evaluated_once(operand, |binder, operand| binder.case_branches(case, Some(operand)))
+    }
+
+    /// Builds an expression that uses `value` several times. A volatile value is still evaluated only once.
+    pub(super) fn evaluated_once(
+        &mut self,
+        value: Expr,
+        build: impl FnOnce(&mut Self, Expr) -> SqlResult<Expr>,
+    ) -> SqlResult<Expr> {
+        if !is_volatile(&value) {
+            return build(self, value);
+        }
+        let slot = self.let_slot.unwrap_or_else(|| self.new_slot());
+        self.let_slot = Some(slot);
+        let body = build(self, Expr::Param { index: slot, ty: type_of(&value) })?;
+        Ok(Expr::Let { slot, value: Box::new(value), body: Box::new(body) })
+    }
+
+    fn case_branches(&mut self, case: &ast::Case, operand: Option<Expr>) -> SqlResult<Expr> {
+        let mut conditions = Vec::with_capacity(case.whens.len());
+        let mut results = Vec::with_capacity(case.whens.len() + 1);
+        // PostgreSQL looks at ELSE first when it chooses the type.
+        if let Some(otherwise) = &case.otherwise {
+            results.push((self.expr(otherwise)?, otherwise.at));
+        }
+        for (when, then) in &case.whens {
+            let condition = self.expr(when)?;
+            conditions.push(match &operand {
+                Some(operand) => self.binary("=", operand.clone(), condition, when.at)?,
+                None => self.condition(condition, "CASE/WHEN", when.at)?,
+            });
+            results.push((self.expr(then)?, then.at));
+        }
+        let (mut results, ty) = self.unify(results, "CASE")?;
+        let otherwise = case.otherwise.is_some().then(|| Box::new(results.remove(0)));
+        Ok(Expr::Case { whens: conditions.into_iter().zip(results).collect(), otherwise, ty })
+    }
+
+    /// `ARRAY[…]`; `element` where the surroundings say what it holds.
+    fn array(&mut self, elements: &[ast::Expr], element: Option<SqlType>, at: ast::At) -> SqlResult<Expr> {
+        let mut bound = Vec::with_capacity(elements.len());
+        for written in elements {
+            let expr = match &written.kind {
+                ExprKind::Array(inner) => self.array(inner, element, written.at)?,
+                _ => self.expr(written)?,
+            };
+            bound.push((expr, written.at));
+        }
+        let inner_arrays = bound.iter().any(|(expr, _)| type_of(expr).element().is_some());
+        let (elements, ty) = match element {
+            Some(element) => {
+                let wanted = if inner_arrays { element.array().unwrap_or(element) } else { element };
+                let coerced = bound.into_iter().map(|(expr, at)| self.coerce(expr, wanted, CastContext::Explicit, at));
+                (coerced.collect::<SqlResult<Vec<_>>>()?, wanted)
+            }
+            None if bound.is_empty() => {
+                return Err(self
+                    .error_at(at, sqlstate::INDETERMINATE_DATATYPE, "cannot determine type of empty array")
+                    .with_hint("Explicitly cast to the desired type, for example ARRAY[]::integer[]."));
+            }
+            None => self.unify(bound, "ARRAY")?,
+        };
+        let ty = if ty.element().is_some() && (inner_arrays || element.is_none()) {
+            ty
+        } else {
+            ty.array().ok_or_else(|| {
+                self.error_at(
+                    at,
+                    sqlstate::UNDEFINED_OBJECT,
+                    format!("could not find array type for data type {}", types::format_type_be(ty.oid)),
+                )
+            })?
+        };
+        Ok(Expr::Array { elements, ty })
+    }
+
+    /// `CURRENT_DATE` and its relatives: the transaction's start in various types, and the session's names.
+    fn special(&mut self, value: SpecialValue, precision: Option<i32>, at: ast::At) -> SqlResult<Expr> {
+        let (ty, is_time) = match value {
+            SpecialValue::CurrentDate => (SqlType::DATE, true),
+            SpecialValue::CurrentTime => (SqlType::TIMETZ, true),
+            SpecialValue::CurrentTimestamp => (SqlType::TIMESTAMPTZ, true),
+            SpecialValue::LocalTime => (SqlType::TIME, true),
+            SpecialValue::LocalTimestamp => (SqlType::TIMESTAMP, true),
+            _ => (SqlType::NAME, false),
+        };
+        if is_time {
+            let now = self.catalog_function("now", Vec::new(), at)?;
+            let ty = match precision {
+                Some(precision) => ty.with_typmod(types::typmod_in(ty.oid, &[precision]).map_err(self.placed(at))?),
+                None => ty,
+            };
+            return self.coerce(now, ty, CastContext::Explicit, at);
+        }
+        let name = match value {
+            SpecialValue::SessionUser => "session_user",
+            SpecialValue::CurrentCatalog => "current_database",
+            SpecialValue::CurrentSchema => "current_schema",
+            _ => "current_user",
+        };
+        self.catalog_function(name, Vec::new(), at)
+    }
+}

@@ -1,0 +1,322 @@
+//! GROUP BY: what is grouped, and what may be said about a group.
+
+use std::collections::BTreeSet;
+
+use expr::{Expr, SqlType};
+
+use super::marks::Mark;
+use super::pending::{Pending, same_value};
+use super::scope::{Clause, Level};
+use super::stage::{any_column, children};
+use super::target::BoundTarget;
+use super::{Binder, literal, type_of};
+use catalog::IndexState;
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{self, ExprKind, GroupItem};
+
+/// PostgreSQL's limit.
+const SETS_MAX: usize = 4096;
+
+/// The grouping of one SELECT.
+#[derive(Default)]
+pub(super) struct Grouping {
+    /// Over the row below the aggregation.
+    pub keys: Vec<Expr>,
+    /// Positions in `keys`, one list per set; `None` is all keys at once.
+    pub sets: Option<Vec<Vec<usize>>>,
+    /// For each key, the select list entry that it is. Equal entries that are named separately are separate keys.
+    targets: Vec<Option<usize>>,
+    /// Marks of the subqueries and set-returning calls whose arguments are already over groups.
+    regrouped: BTreeSet<usize>,
+}
+
+impl Grouping {
+    /// The column of the aggregation that a select list entry is, if GROUP BY names it.
+    pub fn column_of_target(&self, target: usize) -> Option<Expr> {
+        self.targets.iter().position(|known| *known == Some(target)).map(|key| self.column(key))
+    }
+
+    fn column(&self, key: usize) -> Expr {
+        Expr::Column { index: key, ty: type_of(&self.keys[key]) }
+    }
+
+    fn find(&self, expr: &Expr, pending: &Pending) -> Option<usize> {
+        self.keys.iter().position(|key| same_value(key, expr, &pending.subqueries))
+    }
+
+    fn push(&mut self, expr: Expr, target: Option<usize>) -> usize {
+        self.keys.push(expr);
+        self.targets.push(target);
+        self.keys.len() - 1
+    }
+
+    /// Adds a key that splits no group to the sets that have the key `beside`, or to all sets. Returns its column.
+    fn add_dependent(&mut self, expr: Expr, beside: Option<usize>) -> Expr {
+        let key = self.push(expr, None);
+        for set in self.sets.iter_mut().flatten().filter(|set| beside.is_none_or(|beside| set.contains(&beside))) {
+            set.push(key);
+        }
+        self.column(key)
+    }
+
+    /// The keys that all sets have.
+    fn common_keys(&self) -> Vec<&Expr> {
+        let is_common = |key: &usize| self.sets.iter().flatten().all(|set| set.contains(key));
+        (0..self.keys.len()).filter(is_common).map(|key| &self.keys[key]).collect()
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn group_by(&mut self, select: &ast::Select, targets: &mut [BoundTarget]) -> SqlResult<Grouping> {
+        let mut grouping = Grouping::default();
+        let mut products: Vec<Vec<Vec<usize>>> = Vec::new();
+        for item in &select.group_by {
+            products.push(self.group_item(item, targets, &mut grouping)?);
+        }
+        if select.group_by.iter().all(|item| matches!(item, GroupItem::Expr(_))) {
+            return Ok(grouping);
+        }
+        if products.iter().map(Vec::len).fold(1, usize::saturating_mul) > SETS_MAX {
+            return Err(SqlError::new(
+                sqlstate::STATEMENT_TOO_COMPLEX,
+                format!("too many grouping sets present (maximum {SETS_MAX})"),
+            ));
+        }
+        let mut sets = cross(&products);
+        if select.group_distinct {
+            let mut seen = BTreeSet::new();
+            sets.retain(|set| seen.insert(set.iter().copied().collect::<BTreeSet<usize>>()));
+        }
+        grouping.sets = Some(sets);
+        Ok(grouping)
+    }
+
+    fn group_item(
+        &mut self,
+        item: &GroupItem,
+        targets: &mut [BoundTarget],
+        grouping: &mut Grouping,
+    ) -> SqlResult<Vec<Vec<usize>>> {
+        let mut keys = |binder: &mut Self, list: &[ast::Expr], grouping: &mut Grouping| -> SqlResult<Vec<Vec<usize>>> {
+            list.iter().map(|written| binder.group_keys(written, targets, grouping)).collect()
+        };
+        Ok(match item {
+            GroupItem::Expr(written) => vec![self.group_keys(written, targets, grouping)?],
+            GroupItem::Empty => vec![Vec::new()],
+            GroupItem::Rollup(list, _) => {
+                let parts = keys(self, list, grouping)?;
+                (0..=parts.len()).rev().map(|len| parts[..len].concat()).collect()
+            }
+            GroupItem::Cube(list, at) => {
+                let parts = keys(self, list, grouping)?;
+                if parts.len() > 12 {
+                    return Err(self.error_at(*at, sqlstate::TOO_MANY_COLUMNS, "CUBE is limited to 12 elements"));
+                }
+                let chosen = |bits: usize| {
+                    parts
+                        .iter()
+                        .enumerate()
+                        .filter(move |(at, _)| bits >> at & 1 == 1)
+                        .flat_map(|(_, part)| part.clone())
+                        .collect()
+                };
+                (0..1_usize << parts.len()).rev().map(chosen).collect()
+            }
+            GroupItem::Sets(list, _) => {
+                let mut sets = Vec::new();
+                for inner in list {
+                    sets.extend(self.group_item(inner, targets, grouping)?);
+                }
+                sets
+            }
+        })
+    }
+
+    /// A key as written; a row in parentheses is several.
+    fn group_keys(
+        &mut self,
+        written: &ast::Expr,
+        targets: &mut [BoundTarget],
+        grouping: &mut Grouping,
+    ) -> SqlResult<Vec<usize>> {
+        if let ExprKind::Row(fields) = &written.kind
+            && !fields.iter().any(super::row::is_star)
+        {
+            let keys = fields.iter().map(|field| self.group_keys(field, targets, grouping));
+            return Ok(keys.collect::<SqlResult<Vec<_>>>()?.concat());
+        }
+        let (bound, target) = self.clause_item(written, targets, Clause::GroupBy)?;
+        self.require_equality(type_of(&bound), written.at)?;
+        if self.holds_aggregate(&bound) {
+            return Err(self.error_at(
+                written.at,
+                sqlstate::GROUPING_ERROR,
+                "aggregate functions are not allowed in GROUP BY",
+            ));
+        }
+        if holds_window(&bound, &self.level().pending) {
+            return Err(self.error_at(
+                written.at,
+                sqlstate::WINDOWING_ERROR,
+                "window functions are not allowed in GROUP BY",
+            ));
+        }
+        let known = match target {
+            Some(_) => grouping.targets.iter().position(|known| *known == target),
+            None => grouping.find(&bound, &self.level().pending),
+        };
+        Ok(vec![known.unwrap_or_else(|| grouping.push(bound, target))])
+    }
+
+    /// `GROUPING(…)`, as a mark.
+    pub(super) fn grouping(&mut self, args: &[ast::Expr], at: ast::At) -> SqlResult<Expr> {
+        if args.len() > 31 {
+            return Err(self.error_at(at, sqlstate::TOO_MANY_ARGUMENTS, "GROUPING must have fewer than 32 arguments"));
+        }
+        let known_slots = self.known_slots();
+        let place = args.first().map_or(at, ast::Expr::start);
+        let mut args = self.exprs(args)?;
+        let depth = self.move_to_own_level(args.iter_mut().collect(), &known_slots, at)?;
+        let Level { clause, pending, .. } = &mut self.levels[depth];
+        if !clause.is_over_groups() {
+            let message = format!("grouping operations are not allowed in {}", clause.name());
+            return Err(self.error_at(at, sqlstate::GROUPING_ERROR, message));
+        }
+        pending.groupings.push((args, place));
+        let mark = Mark::Grouping(pending.groupings.len() - 1);
+        Ok(self.reach(depth, self.marked(mark, SqlType::INT4), at))
+    }
+
+    /// The value of `GROUPING(args)`: a bit for each argument, set in the groups of the sets that leave it out. A
+    /// constant key beside the argument's key is NULL in exactly those groups.
+    fn grouping_bits(&mut self, number: usize, grouping: &mut Grouping, pending: &Pending) -> SqlResult<Expr> {
+        let (args, at) = &pending.groupings[number];
+        let mut bits = literal::integer(0);
+        for (shift, arg) in args.iter().rev().enumerate() {
+            let Some(key) = grouping.find(arg, pending) else {
+                let message = "arguments to GROUPING must be grouping expressions of the associated query level";
+                return Err(self.error_at(*at, sqlstate::GROUPING_ERROR, message));
+            };
+            if grouping.sets.is_some() {
+                let present = grouping.add_dependent(literal::boolean(true), Some(key));
+                let whens =
+                    vec![(Expr::IsNull { arg: Box::new(present), negated: false }, literal::integer(1 << shift))];
+                let bit = Expr::Case { whens, otherwise: Some(Box::new(literal::integer(0))), ty: SqlType::INT4 };
+                bits = self.binary("|", bits, bit, *at)?;
+            }
+        }
+        Ok(bits)
+    }
+
+    /// Turns an expression over the row below into one over groups, and with it the arguments of the subqueries and
+    /// set-returning calls that it needs. `start`: where its text begins, if that is known.
+    pub(super) fn regroup(
+        &mut self,
+        expr: &mut Expr,
+        grouping: &mut Grouping,
+        pending: &mut Pending,
+        start: ast::At,
+    ) -> SqlResult<()> {
+        // A constant keeps its value in sets that leave out an equal key.
+        if matches!(expr, Expr::Const { .. } | Expr::Param { .. }) {
+            return Ok(());
+        }
+        if let Some(key) = grouping.find(expr, pending) {
+            *expr = Expr::Column { index: key, ty: type_of(expr) };
+            return Ok(());
+        }
+        let Expr::Column { index, .. } = *expr else {
+            return children(expr).into_iter().try_for_each(|child| self.regroup(child, grouping, pending, start));
+        };
+        match Mark::of(index) {
+            // Aggregates are numbered once it is known how many keys there are.
+            Some(Mark::Aggregate(_) | Mark::Window(_)) => {}
+            Some(Mark::Subquery(_) | Mark::Set(_)) if !grouping.regrouped.insert(index) => {}
+            Some(Mark::Subquery(number)) => {
+                let mut args: Vec<Expr> = pending.subqueries[number].outer_exprs().map(|arg| arg.clone()).collect();
+                args.iter_mut().try_for_each(|arg| self.regroup(arg, grouping, pending, start))?;
+                pending.subqueries[number].outer_exprs().zip(args).for_each(|(old, new)| *old = new);
+            }
+            Some(Mark::Set(number)) => {
+                let mut args = std::mem::take(&mut pending.sets[number].args);
+                args.iter_mut().try_for_each(|arg| self.regroup(arg, grouping, pending, start))?;
+                pending.sets[number].args = args;
+            }
+            Some(Mark::Grouping(number)) => *expr = self.grouping_bits(number, grouping, pending)?,
+            None if self.depends_on_keys(index, &grouping.common_keys()) => {
+                *expr = grouping.add_dependent(expr.clone(), None);
+            }
+            None => return Err(self.ungrouped(index, start)),
+        }
+        Ok(())
+    }
+
+    /// Does the column follow from the keys, because they hold its table's whole primary key?
+    fn depends_on_keys(&mut self, column: usize, keys: &[&Expr]) -> bool {
+        let catalog = self.catalog();
+        let scope = &self.level().scope;
+        let Some(relation) =
+            scope.relations.iter().find(|relation| relation.columns.iter().any(|other| other.index == column))
+        else {
+            return false;
+        };
+        let Some(table) = relation.table.and_then(|oid| catalog.table(oid)) else { return false };
+        let Some(primary) = table.indexes.iter().find(|index| index.primary && index.state == IndexState::Public)
+        else {
+            return false;
+        };
+        primary.columns.iter().all(|part| {
+            let attnum = table.column(part.column).map(|column| column.attnum);
+            let position = relation
+                .columns
+                .iter()
+                .find(|other| other.origin.map(|(_, attnum)| attnum) == attnum)
+                .map(|other| other.index);
+            keys.iter().any(|key| matches!(key, Expr::Column { index, .. } if Some(*index) == position))
+        })
+    }
+
+    /// Points at the first mention of the column in the expression that begins at `start`.
+    fn ungrouped(&mut self, column: usize, start: ast::At) -> SqlError {
+        let Level { scope, mentions, .. } = self.level();
+        let places: Vec<ast::At> = mentions.iter().filter(|(index, _)| *index == column).map(|(_, at)| *at).collect();
+        let first = places.iter().filter(|at| **at >= start).min();
+        let at = first.or(places.iter().max()).copied().unwrap_or(start);
+        let named = scope.relations.iter().find_map(|relation| {
+            let column = relation.columns.iter().find(|other| other.index == column)?;
+            Some(if relation.anonymous { column.name.clone() } else { format!("{}.{}", relation.name, column.name) })
+        });
+        let name = named.unwrap_or_else(|| "?column?".to_owned());
+        self.error_at(
+            at,
+            sqlstate::GROUPING_ERROR,
+            format!("column \"{name}\" must appear in the GROUP BY clause or be used in an aggregate function"),
+        )
+    }
+}
+
+fn holds_window(expr: &Expr, pending: &Pending) -> bool {
+    any_column(expr, &mut |index| match Mark::of(index) {
+        Some(Mark::Window(_)) => true,
+        Some(Mark::Subquery(number)) => {
+            pending.subqueries[number].operands().iter().any(|arg| holds_window(arg, pending))
+        }
+        Some(Mark::Set(number)) => pending.sets[number].args.iter().any(|arg| holds_window(arg, pending)),
+        _ => false,
+    })
+}
+
+/// Every combination of one set from each item.
+fn cross(items: &[Vec<Vec<usize>>]) -> Vec<Vec<usize>> {
+    items.iter().fold(vec![Vec::new()], |sets, item| {
+        let pairs = sets.iter().flat_map(|set| item.iter().map(move |part| (set, part)));
+        pairs
+            .map(|(set, part)| {
+                let mut both = set.clone();
+                both.extend(part.iter().filter(|key| !set.contains(key)));
+                both
+            })
+            .collect()
+    })
+}

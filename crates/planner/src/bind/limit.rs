@@ -1,0 +1,96 @@
+//! LIMIT and OFFSET: numbers that are known before the first row comes.
+//!
+//! Subqueries among them run first, in a row of their own, which the query's rows are joined to:
+//!
+//! ```text
+//! Apply LATERAL ┬ Project limit, offset ─ Apply (SELECT …) ─ one row
+//!               └ Limit by the slots that it fills ─ the query
+//! ```
+
+use expr::casts::CastContext;
+use expr::{Expr, SortKey, SqlType, types};
+
+use super::scope::{Clause, Scope};
+use super::select::Around;
+use super::stage::{Applied, apply_subqueries};
+use super::subquery::PendingSubquery;
+use super::{Binder, type_of};
+use crate::plan::{Apply, ApplyKind, Node, Plan};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast;
+
+impl Binder<'_> {
+    /// `of_select`: the innermost level is that of the SELECT whose rows are counted, and its columns mean nothing here.
+    pub(super) fn limited(
+        &mut self,
+        plan: Plan,
+        around: &Around<'_>,
+        keys: &[SortKey],
+        of_select: bool,
+    ) -> SqlResult<Plan> {
+        let own = of_select.then(|| self.levels.len() - 1);
+        let (mut limit, of_limit) = self.row_count(around.limit, Clause::Limit, own)?;
+        let (mut offset, of_offset) = self.row_count(around.offset, Clause::Offset, own)?;
+        if limit.is_none() && offset.is_none() {
+            return Ok(plan);
+        }
+        if around.with_ties && keys.is_empty() {
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "WITH TIES cannot be specified without ORDER BY clause"));
+        }
+        let with_ties = around.with_ties.then(|| keys.to_vec());
+        let fields = plan.fields.clone();
+        let input = Box::new(plan);
+        if of_limit.is_empty() && of_offset.is_empty() {
+            return Ok(Plan::new(Node::Limit { input, limit, offset, with_ties }, fields));
+        }
+        let mut counts = Plan::one_row();
+        counts = apply_subqueries(counts, &mut limit, &of_limit, &mut Applied::default());
+        counts = apply_subqueries(counts, &mut offset, &of_offset, &mut Applied::default());
+        let counts = counts.project(limit.iter().chain(&offset).cloned().collect());
+        let mut bindings = Vec::with_capacity(2);
+        for count in limit.iter_mut().chain(&mut offset) {
+            let (slot, ty) = (self.new_slot(), SqlType::INT8);
+            bindings.push((slot, Expr::Column { index: bindings.len(), ty }));
+            *count = Expr::Param { index: slot, ty };
+        }
+        let rows = Plan::new(Node::Limit { input, limit, offset, with_ties }, fields);
+        let before = counts.width();
+        let columns = rows.fields.iter().enumerate();
+        let columns = columns.map(|(at, field)| Expr::Column { index: before + at, ty: field.ty }).collect();
+        let fields = counts.fields.iter().chain(&rows.fields).cloned().collect();
+        let kind = ApplyKind::Lateral { left_join: false, condition: None };
+        let apply = Apply { outer: Box::new(counts), inner: Box::new(rows), bindings, kind, guard: None };
+        Ok(Plan::new(Node::Apply(apply), fields).project(columns))
+    }
+
+    /// The count as it was written, and the subqueries in it.
+    fn row_count(
+        &mut self,
+        written: Option<&ast::Expr>,
+        clause: Clause,
+        own: Option<usize>,
+    ) -> SqlResult<(Option<Expr>, Vec<PendingSubquery>)> {
+        let Some(written) = written else { return Ok((None, Vec::new())) };
+        let outside = own.map(|own| {
+            self.levels[own].clause = clause;
+            std::mem::take(&mut self.levels[own].bindings)
+        });
+        let (bound, level) = self.in_level(Scope::default(), clause, |binder| binder.expr(written))?;
+        if let (Some(own), Some(outside)) = (own, outside) {
+            let asked_for = std::mem::replace(&mut self.levels[own].bindings, outside);
+            if !asked_for.is_empty() {
+                let message = format!("argument of {} must not contain variables", clause.name());
+                return Err(self.error_at(written.at, sqlstate::INVALID_COLUMN_REFERENCE, message));
+            }
+        }
+        match self.try_coerce(bound, SqlType::INT8, CastContext::Assignment, written.at)? {
+            Ok(count) => Ok((Some(count), level.pending.subqueries)),
+            Err(other) => {
+                let ty = types::format_type_be(type_of(&other).oid);
+                let message = format!("argument of {} must be type bigint, not type {ty}", clause.name());
+                Err(self.error_at(written.at, sqlstate::DATATYPE_MISMATCH, message))
+            }
+        }
+    }
+}

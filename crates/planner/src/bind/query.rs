@@ -1,0 +1,267 @@
+//! Queries around their SELECTs: set operations, VALUES, ORDER BY and LIMIT.
+
+use expr::{Expr, SortKey, SqlType, resolve};
+
+use super::Binder;
+use super::coerce::with_common_modifier;
+use super::from::columns_of;
+use super::row::is_star;
+use super::scope::{Clause, Level, Relation, Scope};
+use super::select::Around;
+use crate::plan::{Field, Node, Plan, SetKind};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{self, QueryBody};
+
+impl Binder<'_> {
+    /// A query whose columns all have a type.
+    pub(super) fn query(&mut self, query: &ast::Query) -> SqlResult<Plan> {
+        let plan = self.open_query(query)?;
+        let types: Vec<SqlType> = plan
+            .fields
+            .iter()
+            .map(|field| if field.ty == SqlType::UNKNOWN { SqlType::TEXT } else { field.ty })
+            .collect();
+        self.convert(plan, &types, query.at)
+    }
+
+    /// A query whose literals may still be of unknown type: what surrounds it decides.
+    pub(super) fn open_query(&mut self, query: &ast::Query) -> SqlResult<Plan> {
+        stacker::maybe_grow(128 << 10, 2 << 20, || self.in_with(query.with.as_ref(), |binder| binder.body(query)))
+    }
+
+    fn body(&mut self, query: &ast::Query) -> SqlResult<Plan> {
+        let plan = match &query.body {
+            QueryBody::Select(select) => return self.select(select, &Around::of(query)),
+            QueryBody::Values(rows) => self.values(rows, query.at)?,
+            QueryBody::SetOperation { kind, all, left, right, at } => {
+                let operands = (self.open_query(left)?, self.open_query(right)?);
+                self.set_operation(*kind, *all, operands, right, *at)?
+            }
+            QueryBody::Nested(inner) => self.open_query(inner)?,
+        };
+        self.sorted_and_limited(plan, query)
+    }
+
+    /// Applies the clauses that follow the body of a query which is no SELECT.
+    pub(super) fn sorted_and_limited(&mut self, plan: Plan, query: &ast::Query) -> SqlResult<Plan> {
+        if let Some(locking) = query.locking.first() {
+            let what = match &query.body {
+                QueryBody::Values(_) => "cannot be applied to VALUES",
+                _ => "is not allowed with UNION/INTERSECT/EXCEPT",
+            };
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{} {what}", locking.strength.sql())));
+        }
+        let is_union = matches!(query.body, QueryBody::SetOperation { .. });
+        let (plan, keys, width) = self.sort_output(plan, &query.order_by, is_union)?;
+        Ok(self.limited(plan, &Around::of(query), &keys, false)?.keep(width))
+    }
+
+    fn values(&mut self, rows: &[Vec<ast::Expr>], at: ast::At) -> SqlResult<Plan> {
+        self.levels.push(Level { clause: Clause::Values, ..Level::default() });
+        let mut columns: Vec<Vec<(Expr, ast::At)>> = Vec::new();
+        for (number, row) in rows.iter().enumerate() {
+            let entries = self.row_entries(row)?;
+            if number == 0 {
+                columns.resize_with(entries.len(), || Vec::with_capacity(rows.len()));
+            }
+            if entries.len() != columns.len() {
+                let at = row.first().map_or(at, |expr| expr.at);
+                return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "VALUES lists must all be the same length"));
+            }
+            columns.iter_mut().zip(entries).for_each(|(column, entry)| column.push(entry));
+        }
+        let width = columns.len();
+        let mut types = Vec::with_capacity(width);
+        let mut cells: Vec<std::vec::IntoIter<Expr>> = Vec::with_capacity(width);
+        for column in columns {
+            let (exprs, ty) = self.unify(column, "VALUES")?;
+            types.push(ty);
+            cells.push(exprs.into_iter());
+        }
+        let mut rows: Vec<Vec<Expr>> =
+            (0..rows.len()).map(|_| cells.iter_mut().filter_map(Iterator::next).collect()).collect();
+        let level = self.levels.pop().expect("it was pushed above");
+        let field =
+            |(number, ty): (usize, &SqlType)| Field { name: format!("column{}", number + 1), ty: *ty, origin: None };
+        let fields: Vec<Field> = types.iter().enumerate().map(field).collect();
+        if level.pending.subqueries.is_empty() {
+            return Ok(Plan::new(Node::Values { rows }, fields));
+        }
+        // With subqueries each row is a query of its own.
+        let mut plans = Vec::with_capacity(rows.len());
+        for mut row in rows.drain(..) {
+            let input = super::stage::apply_subqueries(
+                Plan::one_row(),
+                &mut row,
+                &level.pending.subqueries,
+                &mut super::stage::Applied::default(),
+            );
+            plans.push(Plan::new(Node::Project { input: Box::new(input), exprs: row }, fields.clone()));
+        }
+        let together = plans.into_iter().reduce(|left, right| {
+            let node =
+                Node::SetOperation { kind: SetKind::Union, all: true, left: Box::new(left), right: Box::new(right) };
+            Plan::new(node, fields.clone())
+        });
+        together.ok_or_else(|| SqlError::new(sqlstate::SYNTAX_ERROR, "VALUES without rows"))
+    }
+
+    /// `written`: the right operand, for the positions of errors.
+    pub(super) fn set_operation(
+        &mut self,
+        kind: SetKind,
+        all: bool,
+        (left, right): (Plan, Plan),
+        written: &ast::Query,
+        at: ast::At,
+    ) -> SqlResult<Plan> {
+        let word = match kind {
+            SetKind::Union => "UNION",
+            SetKind::Intersect => "INTERSECT",
+            SetKind::Except => "EXCEPT",
+        };
+        let place = |column| column_place(written, column);
+        if left.width() != right.width() {
+            let message = format!("each {word} query must have the same number of columns");
+            return Err(self.error_at(place(0), sqlstate::SYNTAX_ERROR, message));
+        }
+        let mut types = Vec::with_capacity(left.width());
+        for (column, (a, b)) in left.fields.iter().zip(&right.fields).enumerate() {
+            if a.ty == SqlType::UNKNOWN && b.ty == SqlType::UNKNOWN {
+                types.push(SqlType::TEXT);
+                continue;
+            }
+            let common = resolve::common_type(&[a.ty.oid, b.ty.oid], word).map_err(self.placed(place(column)))?;
+            if kind != SetKind::Union || !all {
+                self.require_equality(common.into(), place(column))?;
+            }
+            types.push(with_common_modifier(common, &[a.ty, b.ty]));
+        }
+        let (left, right) = (self.convert(left, &types, at)?, self.convert(right, &types, at)?);
+        let named = left.fields.iter().zip(&types);
+        let fields = named.map(|(field, ty)| Field { name: field.name.clone(), ty: *ty, origin: None }).collect();
+        Ok(Plan::new(Node::SetOperation { kind, all, left: Box::new(left), right: Box::new(right) }, fields))
+    }
+
+    /// The plan with its columns converted to `types`.
+    pub(super) fn convert(&mut self, mut plan: Plan, types: &[SqlType], at: ast::At) -> SqlResult<Plan> {
+        for (column, ty) in types.iter().enumerate() {
+            self.type_literals(&mut plan, column, ty.base(), at)?;
+        }
+        if plan.fields.iter().zip(types).all(|(field, ty)| field.ty.oid == ty.oid) {
+            return Ok(plan);
+        }
+        let columns = plan.columns().into_iter();
+        let exprs =
+            columns.zip(types).map(|(column, ty)| self.implicit(column, ty.base(), at)).collect::<SqlResult<_>>()?;
+        Ok(plan.project(exprs))
+    }
+
+    /// Gives a column of unknown type the type `ty` where its literals and parameters are, so that a parameter learns it.
+    fn type_literals(&mut self, plan: &mut Plan, column: usize, ty: SqlType, at: ast::At) -> SqlResult<()> {
+        if plan.fields[column].ty != SqlType::UNKNOWN {
+            return Ok(());
+        }
+        match &mut plan.node {
+            Node::Project { input, exprs } => {
+                if let Expr::Column { index, ty: passed } = &mut exprs[column] {
+                    self.type_literals(input, *index, ty, at)?;
+                    *passed = input.fields[*index].ty;
+                }
+                exprs[column] = self.implicit(exprs[column].clone(), ty, at)?;
+            }
+            Node::Limit { input, .. }
+            | Node::Sort { input, .. }
+            | Node::Distinct { input, .. }
+            | Node::LockRows { input, .. }
+            | Node::With { body: input, .. } => {
+                self.type_literals(input, column, ty, at)?;
+                plan.fields[column].ty = input.fields[column].ty;
+                return Ok(());
+            }
+            _ => return Ok(()),
+        }
+        plan.fields[column].ty = ty;
+        Ok(())
+    }
+
+    /// ORDER BY over a query's output columns. The keys may add columns: `width` is what is to be kept.
+    fn sort_output(
+        &mut self,
+        plan: Plan,
+        order_by: &[ast::OrderItem],
+        is_union: bool,
+    ) -> SqlResult<(Plan, Vec<SortKey>, usize)> {
+        let width = plan.width();
+        if order_by.is_empty() {
+            return Ok((plan, Vec::new(), width));
+        }
+        let columns = columns_of(&plan.fields);
+        let targets: Vec<super::target::BoundTarget> = columns
+            .iter()
+            .map(|column| super::target::BoundTarget {
+                name: column.name.clone(),
+                expr: column.expr(),
+                origin: None,
+                at: 0,
+            })
+            .collect();
+        let scope = Scope::of(Relation { anonymous: true, ..Relation::derived("*VALUES*", columns) }, width);
+        self.levels.push(Level { scope, clause: Clause::OrderBy, ..Level::default() });
+        let mut keys = Vec::with_capacity(order_by.len());
+        for item in order_by {
+            let expr = match self.target_reference(&item.expr, &targets, Clause::OrderBy)? {
+                Some(position) => targets[position].expr.clone(),
+                None if is_union => {
+                    if let ast::ExprKind::Column(names) = &item.expr.kind
+                        && let [name] = &names[..]
+                    {
+                        return Err(self.error_at(
+                            item.expr.at,
+                            sqlstate::UNDEFINED_COLUMN,
+                            format!("column \"{name}\" does not exist"),
+                        ));
+                    }
+                    let error = self.error_at(
+                        item.expr.at,
+                        sqlstate::FEATURE_NOT_SUPPORTED,
+                        "invalid UNION/INTERSECT/EXCEPT ORDER BY clause",
+                    );
+                    let error =
+                        error.with_detail("Only result column names can be used, not expressions or functions.");
+                    return Err(error.with_hint(
+                        "Add the expression/function to every SELECT, or move the UNION into a FROM clause.",
+                    ));
+                }
+                None => self.expr(&item.expr)?,
+            };
+            keys.push(self.sort_key(item, expr)?);
+        }
+        let level = self.levels.pop().expect("it was pushed above");
+        if level.pending.is_more_than_subqueries() {
+            let message = "aggregate, window and set-returning functions in ORDER BY are only supported for a SELECT";
+            return Err(self.error_at(order_by[0].expr.start(), sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        let exprs = keys.iter_mut().map(|key| &mut key.expr);
+        let plan = super::stage::apply_subqueries(
+            plan,
+            exprs,
+            &level.pending.subqueries,
+            &mut super::stage::Applied::default(),
+        );
+        Ok((plan.sort(keys.clone()), keys, width))
+    }
+}
+
+/// Where a column of a query is written; what `*` stands for is where the star is.
+pub(super) fn column_place(query: &ast::Query, column: usize) -> ast::At {
+    let exprs: Vec<&ast::Expr> = match &query.body {
+        QueryBody::Select(select) => select.targets.iter().map(|target| &target.expr).collect(),
+        QueryBody::Values(rows) => rows.first().into_iter().flatten().collect(),
+        QueryBody::SetOperation { left, .. } => return column_place(left, column),
+        QueryBody::Nested(inner) => return column_place(inner, column),
+    };
+    let found = exprs.iter().take(column + 1).find(|expr| is_star(expr)).or(exprs.get(column));
+    found.map_or(query.at, |expr| expr.start())
+}

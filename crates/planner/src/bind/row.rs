@@ -1,0 +1,178 @@
+//! Rows as values: row constructors, whole rows of relations, and their fields.
+
+use expr::{Expr, SqlType, types};
+
+use super::{Binder, type_of};
+use catalog::SqlResult;
+use syntax::ast::{self, ExprKind};
+
+/// The value of `ROW(…)`. Its fields are called `f1`, `f2` and so on.
+pub(super) fn anonymous_row(fields: Vec<Expr>) -> Expr {
+    let columns = fields.iter().enumerate().map(|(index, field)| (format!("f{}", index + 1).into(), type_of(field)));
+    Expr::Row { ty: SqlType::record_of(columns), fields }
+}
+
+pub(super) fn is_record(ty: SqlType) -> bool {
+    ty.base() == SqlType::RECORD
+}
+
+/// Whether the type is a record or an array of records. Its modifier then identifies the record's columns.
+pub(super) fn holds_records(ty: SqlType) -> bool {
+    matches!(ty.base(), SqlType::RECORD | SqlType::RECORD_ARRAY)
+}
+
+/// Whether an entry of a list stands for several values.
+pub(super) fn is_star(written: &ast::Expr) -> bool {
+    matches!(written.kind, ExprKind::Star(_) | ExprKind::FieldStar(_))
+}
+
+impl Binder<'_> {
+    /// The entries of a row constructor or of a row of VALUES, with `t.*` and `(row).*` expanded.
+    pub(super) fn row_entries(&mut self, list: &[ast::Expr]) -> SqlResult<Vec<(Expr, ast::At)>> {
+        let mut entries = Vec::with_capacity(list.len());
+        for written in list {
+            let at = written.at;
+            match &written.kind {
+                ExprKind::Star(qualifier) => {
+                    self.note_star(qualifier, at);
+                    entries.extend(self.star(qualifier, at)?.into_iter().map(|(_, expr, _)| (expr, at)));
+                }
+                ExprKind::FieldStar(row) => {
+                    entries.extend(self.all_fields(row, at)?.into_iter().map(|(_, expr)| (expr, at)));
+                }
+                _ => entries.push((self.expr(written)?, at)),
+            }
+        }
+        Ok(entries)
+    }
+
+    pub(super) fn row_fields(&mut self, list: &[ast::Expr]) -> SqlResult<Vec<Expr>> {
+        Ok(self.row_entries(list)?.into_iter().map(|(expr, _)| expr).collect())
+    }
+
+    /// `t` or `t.*` as one value. It is NULL where an outer join found no row of `t`.
+    pub(super) fn whole_row_of(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
+        let (depth, relation) = self.named_relation(names, at)?;
+        if relation.is_scalar {
+            return Ok(self.reach(depth, relation.columns[0].expr(), at));
+        }
+        let columns: Vec<_> = relation.columns.iter().filter(|column| !column.hidden).collect();
+        // Column aliases do not rename the fields of a table's row type.
+        let names: Vec<&str> = match relation.table.and_then(|oid| self.catalog().table(oid)) {
+            Some(table) => table.visible_columns().map(|column| column.name.as_str()).collect(),
+            None => columns.iter().map(|column| column.name.as_str()).collect(),
+        };
+        let ty = SqlType::record_of(names.into_iter().zip(&columns).map(|(name, column)| (name.into(), column.ty)));
+        let mut row = Expr::Row { fields: columns.iter().map(|column| column.expr()).collect(), ty };
+        match relation.witness {
+            _ if !relation.nullable => {}
+            None => self.missed_witness = true,
+            Some(index) => {
+                let column = relation.columns.iter().find(|column| column.index == index);
+                let witness = Expr::Column { index, ty: column.map_or(SqlType::BOOL, |column| column.ty) };
+                let exists = Expr::IsNull { arg: Box::new(witness), negated: true };
+                row = Expr::Case { whens: vec![(exists, row)], otherwise: None, ty };
+            }
+        }
+        Ok(self.reach(depth, row, at))
+    }
+
+    /// The relation whose row the expression names, if it names one.
+    fn row_relation<'e>(&self, written: &'e ast::Expr) -> Option<&'e [ast::Name]> {
+        match &written.kind {
+            ExprKind::Star(names) => Some(names),
+            ExprKind::Column(names) if matches!(&names[..], [name] if self.names_relation(name)) => Some(names),
+            _ => None,
+        }
+    }
+
+    /// `(row).name`
+    pub(super) fn field(&mut self, row: &ast::Expr, name: &ast::Name, at: ast::At) -> SqlResult<Expr> {
+        if let Some(relation) = self.row_relation(row) {
+            let column: Vec<ast::Name> = relation.iter().chain([name]).cloned().collect();
+            return self.column(&column, at);
+        }
+        let row = self.expr(row)?;
+        let ty = type_of(&row);
+        if !is_record(ty) {
+            let ty = types::format_type_be(ty.oid);
+            let message = format!("column notation .{name} applied to type {ty}, which is not a composite type");
+            return Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message));
+        }
+        named_field(&row, name.as_str()).ok_or_else(|| {
+            self.error_at(
+                at,
+                sqlstate::UNDEFINED_COLUMN,
+                format!("could not identify column \"{name}\" in record data type"),
+            )
+        })
+    }
+
+    /// The names and values of `(row).*`.
+    pub(super) fn all_fields(&mut self, row: &ast::Expr, at: ast::At) -> SqlResult<Vec<(String, Expr)>> {
+        if let Some(relation) = self.row_relation(row) {
+            return Ok(self.star(relation, at)?.into_iter().map(|(name, expr, _)| (name, expr)).collect());
+        }
+        let bound = self.expr(row)?;
+        let ty = type_of(&bound);
+        let Some(columns) = ty.record_columns() else {
+            let message = match is_record(ty) {
+                true => "record type has not been registered".to_owned(),
+                false => format!("type {} is not composite", types::format_type_be(ty.oid)),
+            };
+            return Err(self.error_at(row.at, sqlstate::WRONG_OBJECT_TYPE, message));
+        };
+        Ok(columns
+            .iter()
+            .enumerate()
+            .map(|(index, (name, ty))| (name.to_string(), field_of(&bound, index, *ty)))
+            .collect())
+    }
+
+    /// Prepares two records for an operator that compares them as values. The types of their fields must agree; a
+    /// literal in a row constructor takes the type of its counterpart.
+    pub(super) fn align_records(&mut self, left: &mut Expr, right: &mut Expr, at: ast::At) -> SqlResult<()> {
+        let (Some(a), Some(b)) = (type_of(left).record_columns(), type_of(right).record_columns()) else {
+            return Ok(());
+        };
+        if a.len() != b.len() {
+            return Err(self.error_at(
+                at,
+                sqlstate::DATATYPE_MISMATCH,
+                "cannot compare record types with different numbers of columns",
+            ));
+        }
+        for (index, ((_, a), (_, b))) in a.iter().zip(b.iter()).enumerate() {
+            match (&mut *left, &mut *right) {
+                _ if a.oid == b.oid => {}
+                (Expr::Row { fields, .. }, _) if *a == SqlType::UNKNOWN => {
+                    fields[index] = self.implicit(fields[index].clone(), b.base(), at)?;
+                }
+                (_, Expr::Row { fields, .. }) if *b == SqlType::UNKNOWN => {
+                    fields[index] = self.implicit(fields[index].clone(), a.base(), at)?;
+                }
+                _ => {
+                    let (a, b) = (types::format_type_be(a.oid), types::format_type_be(b.oid));
+                    let message =
+                        format!("cannot compare dissimilar column types {a} and {b} at record column {}", index + 1);
+                    return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The field of a record with this name, if its columns are known and it has one.
+pub(super) fn named_field(row: &Expr, name: &str) -> Option<Expr> {
+    let columns = type_of(row).record_columns()?;
+    let index = columns.iter().position(|(column, _)| **column == *name)?;
+    Some(field_of(row, index, columns[index].1))
+}
+
+pub(super) fn field_of(row: &Expr, index: usize, ty: SqlType) -> Expr {
+    match row {
+        Expr::Row { fields, .. } => fields[index].clone(),
+        _ => Expr::Field { arg: Box::new(row.clone()), index, ty },
+    }
+}

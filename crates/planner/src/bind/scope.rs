@@ -1,0 +1,503 @@
+//! Which names mean which columns.
+
+use expr::{Expr, Oid, SqlType};
+
+use super::Binder;
+use super::collation::Collation;
+use super::marks::Mark;
+use super::pending::Pending;
+use super::stage::substitute_typed;
+use crate::plan::Field;
+use crate::plan::expression::map_columns;
+use catalog::SqlResult;
+use catalog::SystemColumn;
+use catalog::quote::quote_ident;
+use syntax::ast;
+
+/// One query being bound: its names, and what of it enclosed queries refer to.
+#[derive(Default)]
+pub(super) struct Level {
+    pub scope: Scope,
+    /// Parameter slot ← column of this level, asked for by subqueries since the last Apply took them.
+    pub bindings: Vec<(usize, Expr)>,
+    /// Aggregates, window calls, subqueries and set-returning calls met so far.
+    pub pending: Pending,
+    /// What the clause being bound may hold.
+    pub clause: Clause,
+    /// Columns that are named where only groups may be spoken of, if there are any, and where: errors point there.
+    pub mentions: Vec<(usize, ast::At)>,
+    /// For each expression being bound, outermost first: the explicit collations of its operands so far.
+    pub collations: Vec<Vec<(Collation, ast::At)>>,
+}
+
+/// The clause an expression stands in: decides whether aggregates, window and set-returning functions are allowed,
+/// and how the error names it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Clause {
+    #[default]
+    SelectList,
+    OrderBy,
+    DistinctOn,
+    GroupBy,
+    Having,
+    Where,
+    JoinCondition,
+    FromQuery,
+    FromFunction,
+    AggregateArguments,
+    AggregateFilter,
+    WindowArguments,
+    WindowDefinition,
+    WindowFrame,
+    Values,
+    /// The only row of an INSERT, which may hold set-returning functions.
+    SingleRow,
+    Limit,
+    Offset,
+    Update,
+    Returning,
+    Check,
+    Default,
+    SystemTime,
+}
+
+impl Clause {
+    /// Is it computed after grouping, and so may hold aggregates?
+    pub fn is_over_groups(self) -> bool {
+        matches!(
+            self,
+            Clause::SelectList
+                | Clause::OrderBy
+                | Clause::DistinctOn
+                | Clause::Having
+                | Clause::WindowArguments
+                | Clause::WindowDefinition
+        )
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Clause::SelectList => "SELECT",
+            Clause::OrderBy => "ORDER BY",
+            Clause::DistinctOn => "DISTINCT ON",
+            Clause::GroupBy => "GROUP BY",
+            Clause::Having => "HAVING",
+            Clause::Where => "WHERE",
+            Clause::JoinCondition => "JOIN conditions",
+            // Of the query that a LATERAL subquery stands in: its aggregates come later.
+            Clause::FromQuery => "FROM clause of their own query level",
+            Clause::FromFunction => "functions in FROM",
+            Clause::AggregateArguments => "aggregate function calls",
+            Clause::AggregateFilter => "FILTER",
+            Clause::WindowArguments => "window function calls",
+            Clause::WindowDefinition => "window definitions",
+            Clause::WindowFrame => "window frame offsets",
+            Clause::Values | Clause::SingleRow => "VALUES",
+            Clause::Limit => "LIMIT",
+            Clause::Offset => "OFFSET",
+            Clause::Update => "UPDATE",
+            Clause::Returning => "RETURNING",
+            Clause::Check => "check constraints",
+            Clause::Default => "DEFAULT expressions",
+            Clause::SystemTime => "AS OF SYSTEM TIME",
+        }
+    }
+}
+
+/// The names that FROM brings in.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Scope {
+    pub relations: Vec<Relation>,
+    /// What unqualified names and `*` see, in order: a column merged by USING stands here once.
+    pub visible: Vec<Column>,
+    /// Columns of the row that names refer to.
+    pub width: usize,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Relation {
+    pub name: String,
+    pub schema: Option<String>,
+    /// Addressable by `name.column`; a relation to the left of LATERAL in a RIGHT or FULL join is not.
+    pub columns: Vec<Column>,
+    /// `tableoid` and the like have a table to speak of.
+    pub table: Option<Oid>,
+    /// An unnamed subquery has columns but no name to qualify them by.
+    pub anonymous: bool,
+    /// A function that returns a scalar: the relation's name stands for that value, not for a row.
+    pub is_scalar: bool,
+    /// It is on the nullable side of an outer join.
+    pub nullable: bool,
+    /// A column that is NULL only where an outer join found no row. It tells a missing row from a row of NULLs.
+    pub witness: Option<usize>,
+}
+
+impl Relation {
+    /// A relation that is no table.
+    pub fn derived(name: &str, columns: Vec<Column>) -> Relation {
+        Relation {
+            name: name.to_owned(),
+            schema: None,
+            columns,
+            table: None,
+            anonymous: false,
+            is_scalar: false,
+            nullable: false,
+            witness: None,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Column {
+    pub name: String,
+    pub ty: SqlType,
+    pub index: usize,
+    pub origin: Option<(Oid, i16)>,
+    /// Not shown by `*` (the hidden row id).
+    pub hidden: bool,
+    /// The value of a column that USING merges, where it is not simply the column at `index`.
+    pub computed: Option<Expr>,
+}
+
+impl Scope {
+    /// The names of one relation, in a row of `width` columns.
+    pub fn of(relation: Relation, width: usize) -> Scope {
+        Scope { visible: relation.columns.clone(), relations: vec![relation], width }
+    }
+
+    /// The names of two joined rows; the right row's columns follow the left row's.
+    pub fn joined(mut self, mut right: Scope) -> Scope {
+        let shift = self.width;
+        let moved = right.relations.iter_mut().flat_map(|relation| &mut relation.columns).chain(&mut right.visible);
+        for column in moved {
+            column.index += shift;
+            if let Some(computed) = &mut column.computed {
+                map_columns(computed, &mut |index| index + shift);
+            }
+        }
+        for witness in right.relations.iter_mut().filter_map(|relation| relation.witness.as_mut()) {
+            *witness += shift;
+        }
+        self.relations.append(&mut right.relations);
+        self.visible.append(&mut right.visible);
+        self.width += right.width;
+        self
+    }
+
+    fn relation(&self, schema: Option<&str>, name: &str) -> Vec<&Relation> {
+        let named = self.relations.iter().filter(|relation| !relation.anonymous && relation.name == name);
+        named.filter(|relation| schema.is_none() || relation.schema.as_deref() == schema).collect()
+    }
+}
+
+impl Column {
+    pub fn of_field(index: usize, field: &Field) -> Column {
+        Column { name: field.name.clone(), ty: field.ty, index, origin: field.origin, hidden: false, computed: None }
+    }
+
+    pub fn expr(&self) -> Expr {
+        self.computed.clone().unwrap_or(Expr::Column { index: self.index, ty: self.ty })
+    }
+
+    fn is(&self, other: &Column) -> bool {
+        self.index == other.index && self.computed.is_some() == other.computed.is_some()
+    }
+}
+
+impl Scope {
+    /// A list of these columns, each by its name alone where that says which one is meant. `None` if names cannot say it.
+    fn written(&self, columns: &[Column]) -> Option<String> {
+        let written = columns.iter().filter(|column| !column.hidden).map(|column| {
+            let name = quote_ident(&column.name);
+            let mut namesakes = self.visible.iter().filter(|other| !other.hidden && other.name == column.name);
+            if namesakes.next().is_some_and(|one| one.is(column)) && namesakes.next().is_none() {
+                return Some(name);
+            }
+            let has_it = |relation: &&Relation| {
+                let mut same = relation.columns.iter().filter(|other| other.name == column.name);
+                !relation.anonymous && same.next().is_some_and(|one| one.is(column)) && same.next().is_none()
+            };
+            self.relations.iter().find(has_it).map(|relation| format!("{}.{name}", quote_ident(&relation.name)))
+        });
+        written.collect::<Option<Vec<String>>>().map(|names| names.join(", "))
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn level(&mut self) -> &mut Level {
+        self.levels.last_mut().expect("an expression is bound within a level")
+    }
+
+    /// `a`, `t.a`, `s.t.a`; a relation's name alone is its whole row.
+    pub(super) fn column(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
+        let system_column = names.last().and_then(|name| SystemColumn::named(name.as_str()));
+        let is_at_hand = |column: &SystemColumn| self.system_columns.contains(column) || self.missed.contains(column);
+        if let Some(column) = system_column.filter(|column| !is_at_hand(column)) {
+            self.missed.push(column);
+        }
+        if let [database, _, _, _] = names {
+            self.check_database(database, names, at)?;
+        }
+        for depth in (0..self.levels.len()).rev() {
+            let found = match names {
+                [name] => self.unqualified(depth, name.as_str(), at)?,
+                [relation, name] => self.qualified(depth, None, relation, name, at)?,
+                [schema, relation, name] | [_, schema, relation, name] => {
+                    self.qualified(depth, Some(schema), relation, name, at)?
+                }
+                _ => {
+                    return Err(self.error_at(
+                        at,
+                        sqlstate::SYNTAX_ERROR,
+                        "improper qualified name (too many dotted names)",
+                    ));
+                }
+            };
+            if let Some(column) = found {
+                return Ok(self.reach(depth, column.expr(), at));
+            }
+        }
+        if names.len() == 1 && self.find_relation(names, at)?.is_some() {
+            return self.whole_row_of(names, at);
+        }
+        Err(self.missing_column(names, at))
+    }
+
+    /// Whether a bare name stands for a relation. A column of any level takes precedence.
+    pub(super) fn names_relation(&self, name: &ast::Name) -> bool {
+        let mut scopes = self.levels.iter().map(|level| &level.scope);
+        let is_column = |column: &Column| !column.hidden && column.name == name.text;
+        !scopes.clone().any(|scope| scope.visible.iter().any(is_column))
+            && scopes.any(|scope| !scope.relation(None, name.as_str()).is_empty())
+    }
+
+    /// The innermost relation called `t` or `s.t`, and its level.
+    fn find_relation(&self, names: &[ast::Name], at: ast::At) -> SqlResult<Option<(usize, &Relation)>> {
+        let Some((name, qualifiers)) = names.split_last() else { return Ok(None) };
+        for depth in (0..self.levels.len()).rev() {
+            if let Some(relation) = self.relation_at(depth, qualifiers.last(), name, at)? {
+                return Ok(Some((depth, relation)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The same, for a relation that must exist.
+    pub(super) fn named_relation(&self, names: &[ast::Name], at: ast::At) -> SqlResult<(usize, Relation)> {
+        match self.find_relation(names, at)? {
+            Some((depth, relation)) => Ok((depth, relation.clone())),
+            None => Err(self.missing_relation(names, at)),
+        }
+    }
+
+    fn relation_at(
+        &self,
+        depth: usize,
+        schema: Option<&ast::Name>,
+        name: &ast::Name,
+        at: ast::At,
+    ) -> SqlResult<Option<&Relation>> {
+        match self.levels[depth].scope.relation(schema.map(ast::Name::as_str), name.as_str())[..] {
+            [] => Ok(None),
+            [relation] => Ok(Some(relation)),
+            _ => Err(self.error_at(at, sqlstate::AMBIGUOUS_ALIAS, format!("table reference \"{name}\" is ambiguous"))),
+        }
+    }
+
+    fn unqualified(&self, depth: usize, name: &str, at: ast::At) -> SqlResult<Option<Column>> {
+        let scope = &self.levels[depth].scope;
+        let mut system_columns: Vec<&Column> = Vec::new();
+        if let Some(column) = SystemColumn::named(name) {
+            for relation in &scope.relations {
+                system_columns.extend(self.system_column(relation, column, at)?);
+            }
+        }
+        let shown = scope.visible.iter().filter(|column| !column.hidden && column.name == name);
+        let mut found = shown.chain(system_columns);
+        let column = found.next();
+        if found.next().is_some() {
+            return Err(self.error_at(
+                at,
+                sqlstate::AMBIGUOUS_COLUMN,
+                format!("column reference \"{name}\" is ambiguous"),
+            ));
+        }
+        Ok(column.cloned())
+    }
+
+    fn qualified(
+        &self,
+        depth: usize,
+        schema: Option<&ast::Name>,
+        relation: &ast::Name,
+        name: &ast::Name,
+        at: ast::At,
+    ) -> SqlResult<Option<Column>> {
+        let Some(relation) = self.relation_at(depth, schema, relation, at)? else { return Ok(None) };
+        let mut columns = relation.columns.iter().filter(|column| !column.hidden && column.name == name.as_str());
+        match (columns.next(), columns.next()) {
+            (Some(column), None) => Ok(Some(column.clone())),
+            (Some(_), Some(_)) => {
+                Err(self.error_at(at, sqlstate::AMBIGUOUS_COLUMN, format!("column reference \"{name}\" is ambiguous")))
+            }
+            (None, _) => {
+                if let Some(column) = SystemColumn::named(name.as_str())
+                    && let Some(column) = self.system_column(relation, column, at)?
+                {
+                    return Ok(Some(column.clone()));
+                }
+                let message = format!("column {}.{} does not exist", relation.name, name.as_str());
+                Err(self.error_at(at, sqlstate::UNDEFINED_COLUMN, message))
+            }
+        }
+    }
+
+    /// The column, if the relation is of a kind that has it.
+    fn system_column<'r>(
+        &self,
+        relation: &'r Relation,
+        column: SystemColumn,
+        at: ast::At,
+    ) -> SqlResult<Option<&'r Column>> {
+        let table = relation.table.and_then(|oid| self.catalog().table(oid));
+        let Some(table) = table.filter(|table| table.has_system_columns()) else { return Ok(None) };
+        let found = relation.columns.iter().find(|other| other.origin == Some((table.oid, column.attnum())));
+        let is_known = column != SystemColumn::Ctid || table.storage().is_some();
+        if found.is_none() || !is_known {
+            let message = format!("system column \"{}\" of \"{}\" is not supported here", column.name(), relation.name);
+            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        Ok(found)
+    }
+
+    /// An expression over the columns of level `depth`, as the innermost level sees it: the columns of an enclosing
+    /// query become parameter slots, which that query fills.
+    pub(super) fn reach(&mut self, depth: usize, mut expr: Expr, at: ast::At) -> Expr {
+        substitute_typed(&mut expr, &mut |index, ty| {
+            self.mention(depth, index, at);
+            (depth + 1 < self.levels.len()).then(|| Expr::Param { index: self.slot_for(depth, index, ty), ty })
+        });
+        expr
+    }
+
+    fn slot_for(&mut self, depth: usize, index: usize, ty: SqlType) -> usize {
+        let mut bindings = self.levels[depth].bindings.iter();
+        let known = bindings.find(|(_, bound)| matches!(bound, Expr::Column { index: other, .. } if *other == index));
+        if let Some((slot, _)) = known {
+            return *slot;
+        }
+        let slot = self.new_slot();
+        self.levels[depth].bindings.push((slot, Expr::Column { index, ty }));
+        slot
+    }
+
+    fn mention(&mut self, depth: usize, column: usize, at: ast::At) {
+        let level = &mut self.levels[depth];
+        if level.clause.is_over_groups() {
+            level.mentions.push((column, at));
+        }
+    }
+
+    fn missing_column(&self, names: &[ast::Name], at: ast::At) -> catalog::SqlError {
+        let [name] = names else { return self.missing_relation(&names[..names.len().saturating_sub(1)], at) };
+        let error = self.error_at(at, sqlstate::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"));
+        match self.similar_column(name.as_str()) {
+            Some(similar) => error.with_hint(format!("Perhaps you meant to reference the column \"{similar}\".")),
+            None => error,
+        }
+    }
+
+    fn missing_relation(&self, names: &[ast::Name], at: ast::At) -> catalog::SqlError {
+        let name = names.last().map_or("", ast::Name::as_str);
+        let aliased = self.levels.iter().flat_map(|level| &level.scope.relations).find(|other| {
+            let table = other.table.and_then(|oid| self.catalog().table(oid));
+            table.is_some_and(|table| table.name == name) && other.name != name
+        });
+        match aliased {
+            Some(other) => self
+                .error_at(
+                    at,
+                    sqlstate::UNDEFINED_TABLE,
+                    format!("invalid reference to FROM-clause entry for table \"{name}\""),
+                )
+                .with_hint(format!("Perhaps you meant to reference the table alias \"{}\".", other.name)),
+            None => {
+                self.error_at(at, sqlstate::UNDEFINED_TABLE, format!("missing FROM-clause entry for table \"{name}\""))
+            }
+        }
+    }
+
+    /// `table.column` whose name differs little from the one that was not found.
+    fn similar_column(&self, name: &str) -> Option<String> {
+        let scope = &self.levels.last()?.scope;
+        let columns = scope.relations.iter().flat_map(|relation| {
+            relation.columns.iter().filter(|column| !column.hidden).map(move |column| (relation, column))
+        });
+        let close = columns.map(|(relation, column)| (distance(name, &column.name), relation, column));
+        let (far, relation, column) = close.min_by_key(|(far, ..)| *far)?;
+        let limit = (name.len().max(column.name.len()) / 2).min(3);
+        (far <= limit).then(|| {
+            if relation.anonymous { column.name.clone() } else { format!("{}.{}", relation.name, column.name) }
+        })
+    }
+
+    /// In a list of its own, not as a value.
+    pub(super) fn note_star(&mut self, qualifier: &[ast::Name], at: ast::At) {
+        if !self.views.is_empty() {
+            return;
+        }
+        let scope = &self.level().scope;
+        let written = match qualifier {
+            [] => scope.written(&scope.visible),
+            [.., name] => match scope.relation(None, name.as_str())[..] {
+                [relation] => scope.written(&relation.columns),
+                _ => None,
+            },
+        };
+        self.stars.extend(written.map(|written| (at, written)));
+    }
+
+    /// The columns that `*` or `t.*` stands for.
+    pub(super) fn star(
+        &mut self,
+        qualifier: &[ast::Name],
+        at: ast::At,
+    ) -> SqlResult<Vec<(String, Expr, Option<(Oid, i16)>)>> {
+        let (depth, columns) = if qualifier.is_empty() {
+            if self.level().scope.relations.is_empty() {
+                return Err(self.error_at(
+                    at,
+                    sqlstate::SYNTAX_ERROR,
+                    "SELECT * with no tables specified is not valid",
+                ));
+            }
+            (self.levels.len() - 1, self.level().scope.visible.clone())
+        } else {
+            let (depth, relation) = self.named_relation(qualifier, at)?;
+            (depth, relation.columns)
+        };
+        let shown = columns.into_iter().filter(|column| !column.hidden);
+        Ok(shown.map(|column| (column.name.clone(), self.reach(depth, column.expr(), at), column.origin)).collect())
+    }
+
+    /// A mark of the innermost level.
+    pub(super) fn marked(&self, mark: Mark, ty: SqlType) -> Expr {
+        Expr::Column { index: mark.column(), ty }
+    }
+}
+
+/// Levenshtein's distance.
+fn distance(a: &str, b: &str) -> usize {
+    let b: Vec<char> = b.chars().collect();
+    let mut row: Vec<usize> = (0..=b.len()).collect();
+    for (i, x) in a.chars().enumerate() {
+        let mut diagonal = std::mem::replace(&mut row[0], i + 1);
+        for (j, y) in b.iter().enumerate() {
+            let substituted = diagonal + usize::from(x != *y);
+            diagonal = row[j + 1];
+            row[j + 1] = substituted.min(diagonal + 1).min(row[j] + 1);
+        }
+    }
+    row[b.len()]
+}

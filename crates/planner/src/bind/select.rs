@@ -1,0 +1,426 @@
+//! One SELECT, stage by stage.
+
+mod locking;
+
+use expr::{Datum, Expr, SortKey};
+
+use super::grouping::Grouping;
+use super::marks::Mark;
+use super::pending::{Pending, aggregate_exprs, same_value, window_exprs};
+use super::scope::{Clause, Level};
+use super::sets::{needs_sets, project_sets};
+use super::stage::{Applied, apply_subqueries, same, substitute};
+use super::subquery::PendingSubquery;
+use super::target::BoundTarget;
+use super::{Binder, type_of};
+use crate::plan::expression::{is_volatile, map_columns};
+use crate::plan::{Field, LockTarget, Node, Plan, SetCall};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{self, Distinctness, OrderItem};
+
+/// What stands around a SELECT in its query.
+pub(super) struct Around<'q> {
+    pub order_by: &'q [OrderItem],
+    pub limit: Option<&'q ast::Expr>,
+    pub offset: Option<&'q ast::Expr>,
+    pub with_ties: bool,
+    pub locking: &'q [ast::Locking],
+}
+
+impl Around<'_> {
+    pub fn of(query: &ast::Query) -> Around<'_> {
+        Around {
+            order_by: &query.order_by,
+            limit: query.limit.as_ref(),
+            offset: query.offset.as_ref(),
+            with_ties: query.with_ties,
+            locking: &query.locking,
+        }
+    }
+}
+
+/// Everything above FROM and WHERE, bound over the columns of FROM.
+struct Upper {
+    targets: Vec<BoundTarget>,
+    having: Option<Expr>,
+    /// Sort expressions; those that are select list entries by their position.
+    order_by: Vec<(SortKey, Option<usize>)>,
+    distinct_on: Vec<(Expr, Option<usize>)>,
+}
+
+impl Upper {
+    /// The expressions that are computed over groups.
+    fn exprs(&mut self) -> impl Iterator<Item = &mut Expr> {
+        let targets = self.targets.iter_mut().map(|target| &mut target.expr);
+        let order_by = self.order_by.iter_mut().map(|(key, _)| &mut key.expr);
+        let distinct = self.distinct_on.iter_mut().map(|(expr, _)| expr);
+        targets.chain(order_by).chain(distinct)
+    }
+
+    /// The same and HAVING, each with where its text begins.
+    fn written(&mut self, select: &ast::Select, around: &Around<'_>) -> Vec<(&mut Expr, ast::At)> {
+        let on: &[ast::Expr] = if let Distinctness::On(list) = &select.distinct { list } else { &[] };
+        let targets = self.targets.iter_mut().map(|target| (&mut target.expr, target.at));
+        let order_by = self.order_by.iter_mut().zip(around.order_by);
+        let order_by = order_by.map(|((key, _), item)| (&mut key.expr, item.expr.start()));
+        let distinct_on = self.distinct_on.iter_mut().zip(on).map(|((expr, _), written)| (expr, written.start()));
+        let having = self.having.iter_mut().zip(&select.having).map(|(expr, written)| (expr, written.start()));
+        targets.chain(order_by).chain(distinct_on).chain(having).collect()
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn select(&mut self, select: &ast::Select, around: &Around<'_>) -> SqlResult<Plan> {
+        if let Some(into) = &select.into {
+            return Err(self.error_at(into.at(), sqlstate::SYNTAX_ERROR, "SELECT ... INTO is not allowed here"));
+        }
+        if let Some(written) = &select.system_time {
+            self.check_system_time(written)?;
+        }
+        self.levels.push(Level::default());
+        let plan = self.select_in_level(select, around);
+        self.levels.pop();
+        plan
+    }
+
+    /// One statement reads at one number.
+    fn check_system_time(&self, written: &ast::SourceExpr) -> SqlResult<()> {
+        let message = match &self.system_time {
+            Some(text) if *text == written.text => return Ok(()),
+            Some(_) => "cannot specify AS OF SYSTEM TIME with different timestamps",
+            None => "AS OF SYSTEM TIME must be provided on a top-level statement",
+        };
+        Err(self.error_at(written.expr.at, sqlstate::SYNTAX_ERROR, message))
+    }
+
+    fn select_in_level(&mut self, select: &ast::Select, around: &Around<'_>) -> SqlResult<Plan> {
+        let mut plan = self.from(None, &select.from)?;
+        let mut locks = Vec::new();
+        for locking in around.locking {
+            locks.append(&mut self.locked_tables(&mut plan, locking)?);
+        }
+        if let Some(filter) = &select.filter {
+            plan = self.filtered(plan, filter, Clause::Where)?;
+        }
+        self.named_windows(&select.windows)?;
+        let mut upper = self.upper(select, around)?;
+        let mut grouping = self.group_by(select, &mut upper.targets)?;
+        let mut pending = std::mem::take(&mut self.level().pending);
+        let has_aggregates = !pending.aggregates.is_empty() || !pending.groupings.is_empty();
+        let grouped = !select.group_by.is_empty() || has_aggregates || upper.having.is_some();
+        locking::check(select, around.locking, grouped, &pending)?;
+        if grouped {
+            // Subqueries and set-returning calls in keys and aggregates run below the aggregation, as they were bound.
+            let (subqueries, sets) = (pending.subqueries.clone(), pending.sets.clone());
+            self.regroup_all(upper.written(select, around), &mut grouping, &mut pending)?;
+            plan = below_groups(plan, &mut grouping, &mut pending, subqueries, &sets);
+            plan = aggregated(plan, grouping, &mut upper, &mut pending);
+        }
+        let mut applied = Applied::default();
+        if let Some(mut having) = upper.having.take() {
+            plan = apply_subqueries(plan, [&mut having], &pending.subqueries, &mut applied);
+            plan = plan.filter(having);
+        }
+        plan = windows(plan, &mut upper, &mut pending, &mut applied);
+        plan = self.distinct_before_sets(plan, &mut upper, &pending, &mut applied)?;
+        plan = project_sets(plan, upper.exprs().collect(), &pending.sets, &mut pending.subqueries, &mut applied);
+        plan = apply_subqueries(plan, upper.exprs(), &pending.subqueries, &mut applied);
+        self.output(plan, select, around, upper, locks)
+    }
+
+    /// WHERE, and the WHERE of UPDATE and DELETE: subqueries are put on the plan below the filter.
+    pub(super) fn filtered(&mut self, plan: Plan, written: &ast::Expr, clause: Clause) -> SqlResult<Plan> {
+        let bound = self.in_clause(clause, |binder| binder.expr(written))?;
+        let mut condition = self.condition(bound, clause.name(), written.at)?;
+        let subqueries = std::mem::take(&mut self.level().pending.subqueries);
+        let plan = apply_subqueries(plan, [&mut condition], &subqueries, &mut Applied::default());
+        Ok(plan.filter(condition))
+    }
+
+    fn upper(&mut self, select: &ast::Select, around: &Around<'_>) -> SqlResult<Upper> {
+        let mut targets = self.in_clause(Clause::SelectList, |binder| binder.targets(&select.targets))?;
+        let having = match &select.having {
+            Some(written) => {
+                let bound = self.in_clause(Clause::Having, |binder| binder.expr(written))?;
+                Some(self.condition(bound, "HAVING", written.at)?)
+            }
+            None => None,
+        };
+        let mut order_by = Vec::with_capacity(around.order_by.len());
+        for item in around.order_by {
+            let (expr, position) = self.clause_item(&item.expr, &mut targets, Clause::OrderBy)?;
+            order_by.push((self.sort_key(item, expr)?, position));
+        }
+        let mut distinct_on = Vec::new();
+        match &select.distinct {
+            Distinctness::All => {}
+            Distinctness::Distinct if targets.is_empty() => {
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "SELECT DISTINCT must have at least one column"));
+            }
+            Distinctness::Distinct => {
+                for target in &mut targets {
+                    target.expr = self.settle(target.expr.clone(), target.at)?;
+                    self.require_equality(type_of(&target.expr), target.at)?;
+                }
+            }
+            Distinctness::On(list) => {
+                for written in list {
+                    let (expr, position) = self.clause_item(written, &mut targets, Clause::DistinctOn)?;
+                    self.require_equality(type_of(&expr), written.at)?;
+                    let subqueries = &self.level().pending.subqueries;
+                    let sorted = order_by.iter().find(|(key, _)| same_value(&key.expr, &expr, subqueries));
+                    distinct_on.push((sorted.map_or(expr, |(key, _)| key.expr.clone()), position));
+                }
+            }
+        }
+        Ok(Upper { targets, having, order_by, distinct_on })
+    }
+
+    /// Turns all that is computed after the aggregation into expressions over groups. `exprs` begin with the select list.
+    fn regroup_all(
+        &mut self,
+        exprs: Vec<(&mut Expr, ast::At)>,
+        grouping: &mut Grouping,
+        pending: &mut Pending,
+    ) -> SqlResult<()> {
+        for (position, (expr, start)) in exprs.into_iter().enumerate() {
+            match grouping.column_of_target(position) {
+                Some(column) => *expr = column,
+                None => self.regroup(expr, grouping, pending, start)?,
+            }
+        }
+        let mut windows = std::mem::take(&mut pending.windows);
+        for expr in windows.iter_mut().flat_map(window_exprs) {
+            self.regroup(expr, grouping, pending, 0)?;
+        }
+        pending.windows = windows;
+        Ok(())
+    }
+
+    /// With ORDER BY, DISTINCT ON chooses its rows before set-returning functions multiply them, unless a key is one.
+    fn distinct_before_sets(
+        &self,
+        plan: Plan,
+        upper: &mut Upper,
+        pending: &Pending,
+        applied: &mut Applied,
+    ) -> SqlResult<Plan> {
+        let Upper { targets, order_by, distinct_on, .. } = upper;
+        if pending.sets.is_empty() || order_by.is_empty() || distinct_on.is_empty() {
+            return Ok(plan);
+        }
+        let sorted = order_by.iter_mut().map(|(key, position)| (&mut key.expr, *position));
+        let mut keys: Vec<_> = sorted.chain(distinct_on.iter_mut().map(|(expr, position)| (expr, *position))).collect();
+        if keys.iter().any(|(key, _)| needs_sets(key, &pending.sets, &pending.subqueries)) {
+            return Ok(plan);
+        }
+        let plan = apply_subqueries(plan, keys.iter_mut().map(|(key, _)| &mut **key), &pending.subqueries, applied);
+        let mut exprs = plan.columns();
+        for (key, position) in keys {
+            *key = Expr::Column { index: place(&mut exprs, key.clone(), None), ty: type_of(key) };
+            if let Some(position) = position {
+                targets[position].expr = key.clone();
+            }
+        }
+        let keys = order_by.iter().map(|(key, _)| key.clone()).collect();
+        self.first_of_each(plan.project(exprs), distinct_on.drain(..).map(|(expr, _)| expr).collect(), keys)
+    }
+
+    /// Select list, DISTINCT, ORDER BY, locks, LIMIT; what was only sorted or locked by is dropped at the end.
+    fn output(
+        &mut self,
+        plan: Plan,
+        select: &ast::Select,
+        around: &Around<'_>,
+        upper: Upper,
+        mut locks: Vec<LockTarget>,
+    ) -> SqlResult<Plan> {
+        let width = upper.targets.len();
+        let mut exprs: Vec<Expr> = upper.targets.iter().map(|target| target.expr.clone()).collect();
+        let distinct = matches!(select.distinct, Distinctness::Distinct);
+        let mut keys = Vec::with_capacity(upper.order_by.len());
+        for ((key, position), item) in upper.order_by.into_iter().zip(around.order_by) {
+            let ty = type_of(&key.expr);
+            let index = place(&mut exprs, key.expr, position);
+            if distinct && index >= width {
+                let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
+                return Err(self.error_at(item.expr.at, sqlstate::INVALID_COLUMN_REFERENCE, message));
+            }
+            keys.push(SortKey { expr: Expr::Column { index, ty }, ..key });
+        }
+        let mut on = Vec::with_capacity(upper.distinct_on.len());
+        for (expr, position) in upper.distinct_on {
+            let ty = type_of(&expr);
+            on.push(Expr::Column { index: place(&mut exprs, expr, position), ty });
+        }
+        for column in locks.iter_mut().flat_map(|target| &mut target.key) {
+            let ty = plan.fields[*column].ty;
+            *column = place(&mut exprs, Expr::Column { index: *column, ty }, None);
+        }
+        let mut fields: Vec<Field> = exprs
+            .iter()
+            .enumerate()
+            .map(|(index, expr)| match upper.targets.get(index) {
+                Some(target) => Field { name: target.name.clone(), ty: type_of(expr), origin: target.origin },
+                None => Field { name: "?column?".to_owned(), ty: type_of(expr), origin: None },
+            })
+            .collect();
+        let sorted_by: Vec<&Expr> = keys.iter().map(|key| &key.expr).chain(&on).collect();
+        let late = if distinct || sorted_by.is_empty() {
+            None
+        } else {
+            postponed(&plan, &mut exprs, &mut fields, width, &sorted_by)
+        };
+        let mut plan = Plan::new(Node::Project { input: Box::new(plan), exprs }, fields);
+        if distinct {
+            plan = distinct_rows(plan, None).sort(keys.clone());
+        } else if on.is_empty() {
+            plan = plan.sort(keys.clone());
+        } else {
+            plan = self.first_of_each(plan, on, keys.clone())?;
+        }
+        if let Some(exprs) = late {
+            let fields = plan.fields[..exprs.len()].to_vec();
+            plan = Plan::new(Node::Project { input: Box::new(plan), exprs }, fields);
+        }
+        if !locks.is_empty() {
+            let fields = plan.fields.clone();
+            plan = Plan::new(Node::LockRows { input: Box::new(plan), targets: locks, limit: None }, fields);
+        }
+        plan = self.limited(plan, around, &keys, true)?;
+        Ok(plan.keep(width))
+    }
+
+    /// DISTINCT ON. Rows must be sorted by all of `on` before they are sorted by anything else.
+    fn first_of_each(&self, plan: Plan, on: Vec<Expr>, mut keys: Vec<SortKey>) -> SqlResult<Plan> {
+        let leading = keys.iter().take_while(|key| on.iter().any(|expr| same(expr, &key.expr))).count();
+        let unsorted: Vec<&Expr> =
+            on.iter().filter(|expr| !keys[..leading].iter().any(|key| same(expr, &key.expr))).collect();
+        if leading < keys.len() && !unsorted.is_empty() {
+            return Err(SqlError::new(
+                sqlstate::INVALID_COLUMN_REFERENCE,
+                "SELECT DISTINCT ON expressions must match initial ORDER BY expressions",
+            ));
+        }
+        keys.extend(unsorted.into_iter().map(|expr| SortKey {
+            expr: expr.clone(),
+            descending: false,
+            nulls_first: false,
+        }));
+        Ok(distinct_rows(plan.sort(keys), Some(on)))
+    }
+}
+
+/// The position of `expr` in a projection, unless that is `known`. It is added if it is missing.
+fn place(exprs: &mut Vec<Expr>, expr: Expr, known: Option<usize>) -> usize {
+    known.or_else(|| exprs.iter().position(|other| same(other, &expr))).unwrap_or_else(|| {
+        exprs.push(expr);
+        exprs.len() - 1
+    })
+}
+
+/// What may do something in the select list (draw a number, take a lock) is computed when the rows are in order, for
+/// those that are taken. It leaves the projection below the sort for one above it, which this gives if there is any.
+fn postponed(
+    input: &Plan,
+    exprs: &mut Vec<Expr>,
+    fields: &mut Vec<Field>,
+    width: usize,
+    sorted_by: &[&Expr],
+) -> Option<Vec<Expr>> {
+    let is_key = |at: usize| sorted_by.iter().any(|key| matches!(key, Expr::Column { index, .. } if *index == at));
+    let late: Vec<usize> = (0..width).filter(|at| is_volatile(&exprs[*at]) && !is_key(*at)).collect();
+    if late.is_empty() {
+        return None;
+    }
+    let columns = exprs.iter().enumerate().map(|(index, expr)| Expr::Column { index, ty: type_of(expr) });
+    let mut above: Vec<Expr> = columns.collect();
+    for at in late {
+        let nothing = Expr::Const { value: Datum::Null, ty: type_of(&exprs[at]) };
+        let mut expr = std::mem::replace(&mut exprs[at], nothing);
+        map_columns(&mut expr, &mut |column| pass_on(column, input, exprs, fields));
+        above[at] = expr;
+    }
+    Some(above)
+}
+
+/// Where a projection gives this column of its input. It does so from now on if it did not.
+fn pass_on(column: usize, input: &Plan, exprs: &mut Vec<Expr>, fields: &mut Vec<Field>) -> usize {
+    let known = exprs.iter().position(|expr| matches!(expr, Expr::Column { index, .. } if *index == column));
+    known.unwrap_or_else(|| {
+        let field = input.fields[column].clone();
+        exprs.push(Expr::Column { index: column, ty: field.ty });
+        fields.push(field);
+        exprs.len() - 1
+    })
+}
+
+fn distinct_rows(input: Plan, on: Option<Vec<Expr>>) -> Plan {
+    let fields = input.fields.clone();
+    Plan::new(Node::Distinct { input: Box::new(input), on }, fields)
+}
+
+fn key_field(plan: &Plan, key: &Expr) -> Field {
+    match key {
+        Expr::Column { index, .. } => plan.fields[*index].clone(),
+        other => Field { name: "?column?".to_owned(), ty: type_of(other), origin: None },
+    }
+}
+
+/// Puts on the plan what the keys and the arguments of aggregates need for each row.
+fn below_groups(
+    mut plan: Plan,
+    grouping: &mut Grouping,
+    pending: &mut Pending,
+    mut subqueries: Vec<PendingSubquery>,
+    sets: &[SetCall],
+) -> Plan {
+    let mut applied = Applied::default();
+    plan = project_sets(plan, grouping.keys.iter_mut().collect(), sets, &mut subqueries, &mut applied);
+    let exprs = pending.aggregates.iter_mut().flat_map(aggregate_exprs).chain(&mut grouping.keys);
+    apply_subqueries(plan, exprs, &subqueries, &mut applied)
+}
+
+/// The aggregation: its keys, then its aggregates.
+fn aggregated(plan: Plan, grouping: Grouping, upper: &mut Upper, pending: &mut Pending) -> Plan {
+    let aggregates = std::mem::take(&mut pending.aggregates);
+    let first = grouping.keys.len();
+    // Without keys and aggregates the groups do not depend on any row, so FROM and WHERE are not evaluated.
+    let plan = if first + aggregates.len() == 0 { Plan::one_row() } else { plan };
+    replace_marks(upper, pending, |mark| match mark {
+        Mark::Aggregate(number) => Some(Expr::Column { index: first + number, ty: aggregates[number].ty }),
+        _ => None,
+    });
+    let mut fields: Vec<Field> = grouping.keys.iter().map(|key| key_field(&plan, key)).collect();
+    fields.extend(aggregates.iter().map(|call| Field { name: "?column?".to_owned(), ty: call.ty, origin: None }));
+    let Grouping { keys, sets: grouping_sets, .. } = grouping;
+    Plan::new(Node::Aggregate { input: Box::new(plan), keys, grouping_sets, aggregates, ordered: false }, fields)
+}
+
+/// Replaces the marks of a stage in all that later stages compute.
+fn replace_marks(upper: &mut Upper, pending: &mut Pending, column: impl Fn(Mark) -> Option<Expr>) {
+    let mut replace = |expr: &mut Expr| substitute(expr, &mut |index| column(Mark::of(index)?));
+    upper.exprs().for_each(&mut replace);
+    upper.having.iter_mut().for_each(&mut replace);
+    pending.windows.iter_mut().flat_map(window_exprs).for_each(&mut replace);
+    pending.sets.iter_mut().flat_map(|call| &mut call.args).for_each(&mut replace);
+    pending.subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs).for_each(&mut replace);
+}
+
+/// Window calls: their results follow the columns they are computed from.
+fn windows(mut plan: Plan, upper: &mut Upper, pending: &mut Pending, applied: &mut Applied) -> Plan {
+    if pending.windows.is_empty() {
+        return plan;
+    }
+    let mut calls = std::mem::take(&mut pending.windows);
+    plan = apply_subqueries(plan, calls.iter_mut().flat_map(window_exprs), &pending.subqueries, applied);
+    let width = plan.width();
+    replace_marks(upper, pending, |mark| match mark {
+        Mark::Window(number) => Some(Expr::Column { index: width + number, ty: calls[number].ty }),
+        _ => None,
+    });
+    let mut fields = plan.fields.clone();
+    fields.extend(calls.iter().map(|call| Field { name: "?column?".to_owned(), ty: call.ty, origin: None }));
+    Plan::new(Node::Window { input: Box::new(plan), calls }, fields)
+}

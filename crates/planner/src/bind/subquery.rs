@@ -1,0 +1,205 @@
+//! Subqueries inside expressions: each becomes a mark, and an `Apply` when its stage comes.
+
+use expr::{Expr, SqlType, resolve};
+
+use super::comparison::Operand;
+use super::marks::Mark;
+use super::pending::same_value;
+use super::row::holds_records;
+use super::{Binder, type_of};
+use crate::plan::{ApplyKind, Plan};
+use catalog::SqlResult;
+use syntax::ast::{self, OperatorName};
+
+/// A subquery that waits for its `Apply`.
+#[derive(Clone, Debug)]
+pub(super) struct PendingSubquery {
+    pub inner: Plan,
+    /// Parameter slot ← column of the level that the subquery stands in.
+    pub bindings: Vec<(usize, Expr)>,
+    pub kind: ApplyKind,
+    pub ty: SqlType,
+    /// The number of the first subquery of the level that is written like this one.
+    pub first_alike: usize,
+    fingerprint: u64,
+}
+
+impl PendingSubquery {
+    /// Its expressions over the row of the level that it stands in.
+    pub fn outer_exprs(&mut self) -> impl Iterator<Item = &mut Expr> {
+        let operands: &mut [Expr] = match &mut self.kind {
+            ApplyKind::Compare { left, .. } => left,
+            _ => &mut [],
+        };
+        self.bindings.iter_mut().map(|(_, expr)| expr).chain(operands)
+    }
+
+    /// The left operands of ANY or ALL.
+    pub fn operands(&self) -> &[Expr] {
+        match &self.kind {
+            ApplyKind::Compare { left, .. } => left,
+            _ => &[],
+        }
+    }
+
+    fn is_like(&self, other: &PendingSubquery, subqueries: &[PendingSubquery]) -> bool {
+        let same_kind = || match (&self.kind, &other.kind) {
+            (ApplyKind::Compare { operators: a, all: x, .. }, ApplyKind::Compare { operators: b, all: y, .. }) => {
+                a == b
+                    && x == y
+                    && self.operands().iter().zip(other.operands()).all(|(a, b)| same_value(a, b, subqueries))
+            }
+            (a, b) => std::mem::discriminant(a) == std::mem::discriminant(b),
+        };
+        self.fingerprint == other.fingerprint && self.ty == other.ty && same_kind()
+    }
+}
+
+impl Binder<'_> {
+    /// Binds a query below the current level; gives its plan and what it needs of this level.
+    fn inner_query(&mut self, query: &ast::Query) -> SqlResult<(Plan, Vec<(usize, Expr)>)> {
+        let outside = std::mem::take(&mut self.level().bindings);
+        let inner = self.query(query)?;
+        let bindings = std::mem::replace(&mut self.level().bindings, outside);
+        Ok((inner, bindings))
+    }
+
+    fn pend(
+        &mut self,
+        written: &ast::Subquery,
+        inner: Plan,
+        bindings: Vec<(usize, Expr)>,
+        kind: ApplyKind,
+        ty: SqlType,
+    ) -> Expr {
+        let subqueries = &mut self.level().pending.subqueries;
+        let number = subqueries.len();
+        let mut new =
+            PendingSubquery { inner, bindings, kind, ty, first_alike: number, fingerprint: written.fingerprint };
+        new.first_alike = subqueries.iter().position(|other| other.is_like(&new, subqueries)).unwrap_or(number);
+        subqueries.push(new);
+        self.marked(Mark::Subquery(number), ty)
+    }
+
+    /// Refuses to compare `wanted` values with a subquery of `width` columns.
+    pub(super) fn check_subquery_width(&self, wanted: usize, width: usize, at: ast::At) -> SqlResult<()> {
+        if wanted == width {
+            return Ok(());
+        }
+        let amount = if wanted < width { "many" } else { "few" };
+        Err(self.error_at(at, sqlstate::SYNTAX_ERROR, format!("subquery has too {amount} columns")))
+    }
+
+    fn single_column(&self, plan: &Plan, at: ast::At) -> SqlResult<SqlType> {
+        match &plan.fields[..] {
+            [field] => Ok(field.ty),
+            _ => Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "subquery must return only one column")),
+        }
+    }
+
+    pub(super) fn scalar_query(&mut self, query: &ast::Subquery, at: ast::At) -> SqlResult<Expr> {
+        let (inner, bindings) = self.inner_query(query)?;
+        let ty = self.single_column(&inner, at)?;
+        Ok(self.pend(query, inner, bindings, ApplyKind::Scalar, ty))
+    }
+
+    /// The columns of a query's only row. They are NULL if it has none.
+    pub(super) fn row_query(&mut self, query: &ast::Subquery) -> SqlResult<Vec<Expr>> {
+        let (inner, bindings) = self.inner_query(query)?;
+        let types: Vec<SqlType> = inner.fields.iter().map(|field| field.ty).collect();
+        let columns = types.iter().enumerate().map(|(index, ty)| Expr::Column { index, ty: *ty }).collect();
+        let inner = inner.project(vec![Expr::Row { fields: columns, ty: SqlType::RECORD }]);
+        let row = self.pend(query, inner, bindings, ApplyKind::Scalar, SqlType::RECORD);
+        let field = |(index, ty)| Expr::Field { arg: Box::new(row.clone()), index, ty };
+        Ok(types.into_iter().enumerate().map(field).collect())
+    }
+
+    pub(super) fn exists(&mut self, query: &ast::Subquery) -> SqlResult<Expr> {
+        let (inner, bindings) = self.inner_query(query)?;
+        Ok(self.pend(query, inner, bindings, ApplyKind::Exists, SqlType::BOOL))
+    }
+
+    pub(super) fn array_query(&mut self, query: &ast::Subquery, at: ast::At) -> SqlResult<Expr> {
+        let (inner, bindings) = self.inner_query(query)?;
+        let element = self.single_column(&inner, at)?;
+        let ty = if element.element().is_some() { Some(element) } else { element.array() };
+        let ty = ty.ok_or_else(|| {
+            self.error_at(at, sqlstate::UNDEFINED_OBJECT, format!("could not find array type for data type {element}"))
+        })?;
+        Ok(self.pend(query, inner, bindings, ApplyKind::Array, if holds_records(ty) { ty } else { ty.base() }))
+    }
+
+    pub(super) fn in_query(
+        &mut self,
+        arg: &ast::Expr,
+        query: &ast::Subquery,
+        negated: bool,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let found = self.compare_query(arg, "=", query, false, at)?;
+        Ok(if negated { Expr::Not(Box::new(found)) } else { found })
+    }
+
+    pub(super) fn any_query(
+        &mut self,
+        left: &ast::Expr,
+        operator: &OperatorName,
+        query: &ast::Subquery,
+        all: bool,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let symbol = self.operator_symbol(operator, at)?;
+        self.compare_query(left, symbol, query, all, at)
+    }
+
+    /// `left op ANY|ALL (query)`. A row on the left is compared field by field; only = and <> mean something then.
+    fn compare_query(
+        &mut self,
+        left: &ast::Expr,
+        symbol: &str,
+        query: &ast::Subquery,
+        all: bool,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let left = match self.operand(left)? {
+            Operand::Row(fields) => fields,
+            Operand::Value(value) => vec![value],
+        };
+        let (mut inner, bindings) = self.inner_query(query)?;
+        self.check_subquery_width(left.len(), inner.width(), at)?;
+        if left.is_empty() {
+            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "cannot compare rows of zero length"));
+        }
+        if left.len() > 1 && !matches!((symbol, all), ("=", false) | ("<>", true)) {
+            return Err(self.error_at(
+                at,
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                format!("row comparison {symbol} with a subquery is not supported"),
+            ));
+        }
+        let mut operands = Vec::with_capacity(left.len());
+        let mut operators = Vec::with_capacity(left.len());
+        let mut columns = Vec::with_capacity(left.len());
+        let mut converted = false;
+        for (position, operand) in left.into_iter().enumerate() {
+            let given = inner.fields[position].ty;
+            let found = resolve::operator(symbol, Some(type_of(&operand).oid), given.oid).map_err(self.placed(at))?;
+            if SqlType::from(found.result) != SqlType::BOOL {
+                let ty = expr::types::format_type_be(found.result);
+                let message = format!("row comparison operator must yield type boolean, not type {ty}");
+                return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
+            }
+            let wanted = found.left.map_or_else(|| type_of(&operand), SqlType::from);
+            operands.push(self.implicit(operand, wanted, at)?);
+            operators.push(found.operator.function);
+            let column = Expr::Column { index: position, ty: given };
+            let wanted = SqlType::from(found.right);
+            converted |= wanted.oid != given.oid;
+            columns.push(self.implicit(column, wanted, at)?);
+        }
+        if converted {
+            inner = inner.project(columns);
+        }
+        Ok(self.pend(query, inner, bindings, ApplyKind::Compare { left: operands, operators, all }, SqlType::BOOL))
+    }
+}

@@ -1,0 +1,94 @@
+//! Subscripts of arrays, of jsonb and of names.
+
+use expr::casts::CastContext;
+use expr::{Expr, SqlType, resolve, types};
+
+use super::{Binder, literal, type_of};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{self, Subscript};
+
+/// PostgreSQL's limit (MAXDIM).
+const DIMENSIONS_MAX: usize = 6;
+
+impl Binder<'_> {
+    pub(super) fn subscript(&mut self, value: &ast::Expr, subscripts: &[Subscript], at: ast::At) -> SqlResult<Expr> {
+        let value = self.expr(value)?;
+        let ty = type_of(&value);
+        let indexes = subscripts.iter().map(|subscript| match subscript {
+            Subscript::Index(index) => Some(index),
+            Subscript::Slice(..) => None,
+        });
+        let indexes: Option<Vec<&ast::Expr>> = indexes.collect();
+        if ty.element().is_some() && subscripts.len() > DIMENSIONS_MAX {
+            let count = subscripts.len();
+            let message =
+                format!("number of array dimensions ({count}) exceeds the maximum allowed ({DIMENSIONS_MAX})");
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        match (ty.base(), ty.element(), indexes.as_deref()) {
+            (SqlType::JSONB, _, Some(indexes)) => {
+                let indexes = indexes.iter().map(|index| self.jsonb_index(index)).collect::<SqlResult<_>>()?;
+                Ok(Expr::Subscript { array: Box::new(value), indexes, ty })
+            }
+            (SqlType::JSONB, _, None) => {
+                Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, "jsonb subscript does not support slices"))
+            }
+            (SqlType::NAME, _, Some([index])) => {
+                let index = self.array_index(index)?;
+                self.catalog_function("name_subscript", vec![value, index], at)
+            }
+            (SqlType::NAME, ..) => Err(self.error_at(
+                at,
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "a name takes exactly one subscript, and no slice",
+            )),
+            (_, Some(element), Some(indexes)) => {
+                let indexes = indexes.iter().map(|index| self.array_index(index)).collect::<SqlResult<_>>()?;
+                Ok(Expr::Subscript { array: Box::new(value), indexes, ty: element })
+            }
+            // A slice of int2vector or oidvector is an ordinary array.
+            (_, Some(element), None) => self.slice(value, subscripts, element.array().unwrap_or(ty)),
+            (_, None, _) => {
+                let ty = types::format_type_be(ty.oid);
+                let message = format!("cannot subscript type {ty} because it does not support subscripting");
+                Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message))
+            }
+        }
+    }
+
+    fn slice(&mut self, array: Expr, subscripts: &[Subscript], ty: SqlType) -> SqlResult<Expr> {
+        let mut index = |written: &ast::Expr| self.array_index(written);
+        let mut bounds = Vec::with_capacity(subscripts.len());
+        for subscript in subscripts {
+            bounds.push(match subscript {
+                // Beside a slice, `[n]` means `[1:n]`.
+                Subscript::Index(upper) => (Some(literal::integer(1)), Some(index(upper)?)),
+                Subscript::Slice(lower, upper) => {
+                    (lower.as_ref().map(&mut index).transpose()?, upper.as_ref().map(&mut index).transpose()?)
+                }
+            });
+        }
+        Ok(Expr::Slice { array: Box::new(array), bounds, ty })
+    }
+
+    fn array_index(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
+        let index = self.expr(written)?;
+        self.try_coerce(index, SqlType::INT4, CastContext::Assignment, written.at)?.map_err(|_| {
+            self.error_at(written.at, sqlstate::DATATYPE_MISMATCH, "array subscript must have type integer")
+        })
+    }
+
+    /// A key or a position: whichever of text and integer the value converts to.
+    fn jsonb_index(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
+        let index = self.expr(written)?;
+        let from = type_of(&index).oid;
+        let fits = |to: &SqlType| resolve::can_coerce(from, to.oid, CastContext::Implicit);
+        let Some(to) = [SqlType::TEXT, SqlType::INT4].into_iter().find(fits) else {
+            let message = format!("subscript type {} is not supported", types::format_type_be(from));
+            let hint = "jsonb subscript must be coercible to either integer or text.";
+            return Err(self.error_at(written.at, sqlstate::DATATYPE_MISMATCH, message).with_hint(hint));
+        };
+        self.implicit(index, to, written.at)
+    }
+}

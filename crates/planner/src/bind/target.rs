@@ -1,0 +1,223 @@
+//! Select lists and RETURNING: expressions and the names their columns get; ORDER BY and its references to them.
+
+use expr::{Expr, Oid, SortKey};
+
+use super::marks::Mark;
+use super::pending::same_value;
+use super::scope::Clause;
+use super::{Binder, type_of};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{self, Direction, ExprKind, OrderItem};
+
+/// PostgreSQL's limit (MaxTupleAttributeNumber).
+const COLUMNS_MAX: usize = 1664;
+
+#[derive(Clone, Debug)]
+pub(super) struct BoundTarget {
+    pub name: String,
+    pub expr: Expr,
+    pub origin: Option<(Oid, i16)>,
+    /// Where its text begins.
+    pub at: ast::At,
+}
+
+impl Binder<'_> {
+    pub(super) fn targets(&mut self, targets: &[ast::Target]) -> SqlResult<Vec<BoundTarget>> {
+        let mut out = Vec::with_capacity(targets.len());
+        for target in targets {
+            let at = target.expr.at;
+            match &target.expr.kind {
+                ExprKind::Star(qualifier) => {
+                    self.note_star(qualifier, at);
+                    let columns = self.star(qualifier, at)?;
+                    out.extend(columns.into_iter().map(|(name, expr, origin)| BoundTarget { name, expr, origin, at }));
+                }
+                ExprKind::FieldStar(arg) => {
+                    for (name, expr) in self.all_fields(arg, at)? {
+                        out.push(BoundTarget { name, expr, origin: None, at });
+                    }
+                }
+                kind => {
+                    let expr = self.expr(&target.expr)?;
+                    let name = match &target.alias {
+                        Some(alias) => alias.text.clone(),
+                        None => self.output_name(kind, &expr),
+                    };
+                    let origin = self.origin_of(&expr);
+                    out.push(BoundTarget { name, expr, origin, at: target.expr.start() });
+                }
+            }
+        }
+        if out.len() > COLUMNS_MAX {
+            let message = format!("target lists can have at most {COLUMNS_MAX} entries");
+            return Err(SqlError::new(sqlstate::TOO_MANY_COLUMNS, message));
+        }
+        Ok(out)
+    }
+
+    /// The name of a column without an alias. That of a subquery may come from a `*`, so it is taken from the plan.
+    fn output_name(&mut self, written: &ExprKind, bound: &Expr) -> String {
+        if let (ExprKind::Subquery(_), Expr::Column { index, .. }) = (written, bound)
+            && let Some(Mark::Subquery(number)) = Mark::of(*index)
+        {
+            return self.level().pending.subqueries[number].inner.fields[0].name.clone();
+        }
+        column_name(written).unwrap_or_else(|| "?column?".to_owned())
+    }
+
+    fn origin_of(&mut self, expr: &Expr) -> Option<(Oid, i16)> {
+        let Expr::Column { index, .. } = expr else { return None };
+        let relations = &self.level().scope.relations;
+        relations.iter().flat_map(|relation| &relation.columns).find(|column| column.index == *index)?.origin
+    }
+
+    /// An item of ORDER BY, DISTINCT ON or GROUP BY, and the entry of the select list that it stands for or repeats.
+    /// Such an entry gets its type here if it had none.
+    pub(super) fn clause_item(
+        &mut self,
+        written: &ast::Expr,
+        targets: &mut [BoundTarget],
+        clause: Clause,
+    ) -> SqlResult<(Expr, Option<usize>)> {
+        let position = match self.target_reference(written, targets, clause)? {
+            Some(position) => position,
+            None => {
+                let bound = self.in_clause(clause, |binder| binder.expr(written))?;
+                let subqueries = &self.level().pending.subqueries;
+                match targets.iter().position(|target| same_value(&bound, &target.expr, subqueries)) {
+                    Some(position) => position,
+                    None => return Ok((self.settle(bound, written.at)?, None)),
+                }
+            }
+        };
+        let target = &mut targets[position];
+        target.expr = self.settle(target.expr.clone(), target.at)?;
+        Ok((target.expr.clone(), Some(position)))
+    }
+
+    /// The select list entry that a number or (for ORDER BY always, for GROUP BY where FROM has no such column) a bare name
+    /// stands for.
+    pub(super) fn target_reference(
+        &mut self,
+        written: &ast::Expr,
+        targets: &[BoundTarget],
+        clause: Clause,
+    ) -> SqlResult<Option<usize>> {
+        let prefers_input = clause == Clause::GroupBy;
+        let clause = clause.name();
+        match &written.kind {
+            ExprKind::Number(digits) if let Ok(number) = digits.parse::<i32>() => match usize::try_from(number) {
+                Ok(number) if (1..=targets.len()).contains(&number) => Ok(Some(number - 1)),
+                _ => Err(self.error_at(
+                    written.at,
+                    sqlstate::INVALID_COLUMN_REFERENCE,
+                    format!("{clause} position {number} is not in select list"),
+                )),
+            },
+            ExprKind::Number(_) | ExprKind::Text(_) | ExprKind::Bool(_) | ExprKind::Null => {
+                Err(self.error_at(written.at, sqlstate::SYNTAX_ERROR, format!("non-integer constant in {clause}")))
+            }
+            ExprKind::Column(names) => {
+                let [name] = &names[..] else { return Ok(None) };
+                if prefers_input
+                    && self.level().scope.visible.iter().any(|column| !column.hidden && column.name == name.text)
+                {
+                    return Ok(None);
+                }
+                let mut named = targets.iter().enumerate().filter(|(_, target)| target.name == name.text);
+                let Some((position, first)) = named.next() else { return Ok(None) };
+                let subqueries = &self.level().pending.subqueries;
+                if named.any(|(_, other)| !same_value(&other.expr, &first.expr, subqueries)) {
+                    return Err(self.error_at(
+                        written.at,
+                        sqlstate::AMBIGUOUS_COLUMN,
+                        format!("{clause} \"{name}\" is ambiguous"),
+                    ));
+                }
+                Ok(Some(position))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// Sort keys that are plain expressions (in aggregates and windows).
+    pub(super) fn sort_keys(&mut self, items: &[OrderItem]) -> SqlResult<Vec<SortKey>> {
+        items
+            .iter()
+            .map(|item| {
+                let bound = self.expr(&item.expr)?;
+                let bound = self.settle(bound, item.expr.at)?;
+                self.sort_key(item, bound)
+            })
+            .collect()
+    }
+
+    pub(super) fn sort_key(&self, item: &OrderItem, expr: Expr) -> SqlResult<SortKey> {
+        let descending = match &item.direction {
+            Direction::Default | Direction::Ascending => false,
+            Direction::Descending => true,
+            Direction::Using(operator) => match operator.symbol.as_str() {
+                "<" => false,
+                ">" => true,
+                symbol => {
+                    let message = format!("operator {symbol} is not a valid ordering operator");
+                    let hint = "Ordering operators must be \"<\" or \">\" members of btree operator families.";
+                    return Err(self.error_at(item.expr.at, sqlstate::WRONG_OBJECT_TYPE, message).with_hint(hint));
+                }
+            },
+        };
+        self.require_ordering(type_of(&expr), item.expr.at)?;
+        Ok(SortKey { expr, descending, nulls_first: item.nulls_first.unwrap_or(descending) })
+    }
+}
+
+/// The name that PostgreSQL gives a column without an alias.
+fn column_name(kind: &ExprKind) -> Option<String> {
+    weighted_name(kind).map(|(name, _)| name)
+}
+
+/// With how strongly the name is meant: a cast's type gives way to a name from inside.
+fn weighted_name(kind: &ExprKind) -> Option<(String, u8)> {
+    let strong = |name: &str| Some((name.to_owned(), 2));
+    match kind {
+        ExprKind::Column(names) | ExprKind::Star(names) => names.last().and_then(|name| strong(&name.text)),
+        ExprKind::Field(_, name) => strong(&name.text),
+        ExprKind::Subscript(arg, _) | ExprKind::Collate(arg, _) => weighted_name(&arg.kind),
+        ExprKind::Call(call) => call.name.last().and_then(|name| strong(&name.text)),
+        ExprKind::NullIf(_) => strong("nullif"),
+        ExprKind::Coalesce(_) => strong("coalesce"),
+        ExprKind::Greatest(_) => strong("greatest"),
+        ExprKind::Least(_) => strong("least"),
+        ExprKind::Grouping(_) => strong("grouping"),
+        ExprKind::Special(value, _) => strong(value.name()),
+        ExprKind::Exists(_) => strong("exists"),
+        ExprKind::ArrayQuery(_) | ExprKind::Array(_) => strong("array"),
+        ExprKind::Row(_) => strong("row"),
+        ExprKind::Subquery(query) => subquery_name(query).and_then(|name| strong(&name)),
+        ExprKind::Cast(arg, ty) => match weighted_name(&arg.kind) {
+            Some((name, 2)) => Some((name, 2)),
+            _ => ty.names.last().map(|name| (name.text.clone(), 1)),
+        },
+        ExprKind::Case(case) => match case.otherwise.as_ref().and_then(|otherwise| weighted_name(&otherwise.kind)) {
+            Some((name, 2)) => Some((name, 2)),
+            _ => Some(("case".to_owned(), 1)),
+        },
+        _ => None,
+    }
+}
+
+fn subquery_name(query: &ast::Query) -> Option<String> {
+    let select = match &query.body {
+        ast::QueryBody::Select(select) => select,
+        ast::QueryBody::Values(_) => return Some("column1".to_owned()),
+        ast::QueryBody::SetOperation { left: first, .. } | ast::QueryBody::Nested(first) => {
+            return subquery_name(first);
+        }
+    };
+    let target = select.targets.first().filter(|target| !super::row::is_star(&target.expr))?;
+    match &target.alias {
+        Some(alias) => Some(alias.text.clone()),
+        None => column_name(&target.expr.kind).or_else(|| Some("?column?".to_owned())),
+    }
+}

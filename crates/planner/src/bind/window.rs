@@ -1,0 +1,231 @@
+//! Window functions and the windows they are computed over.
+
+use expr::casts::CastContext;
+use expr::functions::{self, FunctionKind};
+use expr::resolve::{self, CallShape};
+use expr::{Expr, SortKey, SqlType, types};
+
+use super::call::result_type;
+use super::marks::Mark;
+use super::scope::Clause;
+use super::{Binder, type_of};
+use crate::plan::{FrameBound, FrameExclude, FrameUnit, WindowCall, WindowFrame, WindowFunction};
+use catalog::SqlResult;
+use syntax::ast::{self, Bound};
+
+impl Binder<'_> {
+    pub(super) fn window_call(&mut self, call: &ast::Call, name: &str, at: ast::At) -> SqlResult<Expr> {
+        let clause = self.level().clause;
+        match clause {
+            Clause::SelectList | Clause::OrderBy | Clause::DistinctOn => {}
+            Clause::WindowArguments | Clause::WindowDefinition => {
+                return Err(self.error_at(at, sqlstate::WINDOWING_ERROR, "window function calls cannot be nested"));
+            }
+            Clause::AggregateArguments => {
+                return Err(self.error_at(
+                    at,
+                    sqlstate::GROUPING_ERROR,
+                    "aggregate function calls cannot contain window function calls",
+                ));
+            }
+            other => {
+                return Err(self.error_at(
+                    at,
+                    sqlstate::WINDOWING_ERROR,
+                    format!("window functions are not allowed in {}", other.name()),
+                ));
+            }
+        }
+        if call.distinct {
+            return Err(self.error_at(
+                at,
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "DISTINCT is not implemented for window functions",
+            ));
+        }
+        if call.within_group {
+            return Err(self.error_at(
+                at,
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                format!("OVER is not supported for ordered-set aggregate {name}"),
+            ));
+        }
+        if !call.order_by.is_empty() {
+            return Err(self.error_at(
+                at,
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "aggregate ORDER BY is not implemented for window functions",
+            ));
+        }
+        let is_aggregate = functions::by_name(name).first().is_some_and(|entry| entry.kind == FunctionKind::Aggregate);
+        let (function, args, filter, ty) = if is_aggregate {
+            let aggregate = self.aggregate_call(call, name, Clause::WindowArguments, at)?;
+            let ty = aggregate.ty;
+            (WindowFunction::Aggregate(aggregate), Vec::new(), None, ty)
+        } else {
+            let args = self.in_clause(Clause::WindowArguments, |binder| binder.exprs(&call.args))?;
+            let oids: Vec<_> = args.iter().map(|arg| type_of(arg).oid).collect();
+            let shape = CallShape { types: &oids, names: &[], variadic: call.variadic };
+            let found = resolve::function(name, functions::by_name(name), shape).map_err(self.placed(at))?;
+            if found.function.kind != FunctionKind::Window {
+                return Err(self.error_at(
+                    at,
+                    sqlstate::WRONG_OBJECT_TYPE,
+                    format!("OVER specified, but {name} is not a window function nor an aggregate function"),
+                ));
+            }
+            if call.filter.is_some() {
+                return Err(self.error_at(
+                    at,
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    "FILTER is not implemented for non-aggregate window functions",
+                ));
+            }
+            let args = self.call_args(&found, args, at)?;
+            let ty = result_type(&found, &args);
+            (WindowFunction::Builtin(found.function.id), args, None, ty)
+        };
+        let Some(spec) = &call.over else {
+            return Err(self.error_at(at, sqlstate::WINDOWING_ERROR, "a window function call without OVER"));
+        };
+        let (partition_by, order_by, frame) = self.window(spec, usize::MAX)?;
+        let call = WindowCall { function, args, filter, partition_by, order_by, frame, ty };
+        let mark = Mark::Window(self.level().pending.add_window(call, clause));
+        Ok(self.marked(mark, ty))
+    }
+
+    /// Binds the WINDOW clause. Each definition is checked, even if no call uses it.
+    pub(super) fn named_windows(&mut self, windows: &[(ast::Name, ast::WindowSpec)]) -> SqlResult<()> {
+        self.level().pending.named_windows = windows.to_vec();
+        for (position, (name, spec)) in windows.iter().enumerate() {
+            if windows[..position].iter().any(|(other, _)| other == name) {
+                return Err(self.error_at(
+                    spec.at,
+                    sqlstate::WINDOWING_ERROR,
+                    format!("window \"{name}\" is already defined"),
+                ));
+            }
+            self.window(spec, position)?;
+        }
+        Ok(())
+    }
+
+    /// `visible`: how many named windows it may refer to. A definition sees only those before it.
+    fn window(&mut self, spec: &ast::WindowSpec, visible: usize) -> SqlResult<(Vec<Expr>, Vec<SortKey>, WindowFrame)> {
+        let named = match &spec.base {
+            Some(name) => {
+                let mut windows = self.level().pending.named_windows.iter().take(visible).enumerate();
+                let found = windows.find(|(_, (known, _))| known == name);
+                let found = found.map(|(position, (_, spec))| (position, spec.clone()));
+                Some(found.ok_or_else(|| {
+                    self.error_at(spec.at, sqlstate::UNDEFINED_OBJECT, format!("window \"{name}\" does not exist"))
+                })?)
+            }
+            None => None,
+        };
+        if spec.is_reference
+            && let Some((position, named)) = &named
+        {
+            return self.window(named, *position);
+        }
+        let (mut partition_by, mut order_by) = (Vec::new(), Vec::new());
+        if let (Some((position, named)), Some(name)) = (named, &spec.base) {
+            if !spec.partition_by.is_empty() {
+                return Err(self.error_at(
+                    spec.at,
+                    sqlstate::WINDOWING_ERROR,
+                    format!("cannot override PARTITION BY clause of window \"{name}\""),
+                ));
+            }
+            (partition_by, order_by, _) = stacker::maybe_grow(64 << 10, 1 << 20, || self.window(&named, position))?;
+            if !spec.order_by.is_empty() && !order_by.is_empty() {
+                return Err(self.error_at(
+                    spec.at,
+                    sqlstate::WINDOWING_ERROR,
+                    format!("cannot override ORDER BY clause of window \"{name}\""),
+                ));
+            }
+            if named.frame.is_some() {
+                return Err(self.error_at(
+                    spec.at,
+                    sqlstate::WINDOWING_ERROR,
+                    format!("cannot copy window \"{name}\" because it has a frame clause"),
+                ));
+            }
+        }
+        self.in_clause(Clause::WindowDefinition, |binder| {
+            for written in &spec.partition_by {
+                let bound = binder.expr(written)?;
+                let bound = binder.settle(bound, written.at)?;
+                binder.require_equality(type_of(&bound), written.at)?;
+                partition_by.push(bound);
+            }
+            order_by.extend(binder.sort_keys(&spec.order_by)?);
+            let frame = binder.frame(spec, &order_by)?;
+            Ok((partition_by, order_by, frame))
+        })
+    }
+
+    fn frame(&mut self, spec: &ast::WindowSpec, order_by: &[SortKey]) -> SqlResult<WindowFrame> {
+        let Some(frame) = &spec.frame else {
+            return Ok(WindowFrame {
+                unit: FrameUnit::Range,
+                start: FrameBound::UnboundedPreceding,
+                end: FrameBound::CurrentRow,
+                exclude: FrameExclude::NoOthers,
+            });
+        };
+        let offsets = [Some(&frame.start), frame.end.as_ref()]
+            .into_iter()
+            .flatten()
+            .any(|bound| matches!(bound, Bound::Preceding(_) | Bound::Following(_)));
+        if frame.unit == FrameUnit::Groups && order_by.is_empty() {
+            return Err(self.error_at(frame.at, sqlstate::WINDOWING_ERROR, "GROUPS mode requires an ORDER BY clause"));
+        }
+        if frame.unit == FrameUnit::Range && offsets && order_by.len() != 1 {
+            let message = "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column";
+            return Err(self.error_at(frame.at, sqlstate::WINDOWING_ERROR, message));
+        }
+        let start = self.frame_bound(&frame.start, frame.unit)?;
+        let end = match &frame.end {
+            Some(end) => self.frame_bound(end, frame.unit)?,
+            None => FrameBound::CurrentRow,
+        };
+        Ok(WindowFrame { unit: frame.unit, start, end, exclude: frame.exclude })
+    }
+
+    /// An offset is the same for all rows, so it cannot refer to their columns.
+    fn frame_offset(&mut self, written: &ast::Expr, unit: FrameUnit) -> SqlResult<Expr> {
+        let offset = self.in_clause(Clause::WindowFrame, |binder| binder.expr(written))?;
+        let word = format!("{unit:?}").to_uppercase();
+        if self.depth_of(&offset) == Some(self.levels.len() - 1) {
+            return Err(self.error_at(
+                written.at,
+                sqlstate::INVALID_COLUMN_REFERENCE,
+                format!("argument of {word} must not contain variables"),
+            ));
+        }
+        if unit == FrameUnit::Range {
+            return Ok(offset);
+        }
+        self.try_coerce(offset, SqlType::INT8, CastContext::Assignment, written.at)?.map_err(|other| {
+            let ty = types::format_type_be(type_of(&other).oid);
+            self.error_at(
+                written.at,
+                sqlstate::DATATYPE_MISMATCH,
+                format!("argument of {word} must be type bigint, not type {ty}"),
+            )
+        })
+    }
+
+    fn frame_bound(&mut self, bound: &Bound, unit: FrameUnit) -> SqlResult<FrameBound> {
+        let mut offset = |written: &ast::Expr| self.frame_offset(written, unit);
+        Ok(match bound {
+            Bound::UnboundedPreceding => FrameBound::UnboundedPreceding,
+            Bound::Preceding(written) => FrameBound::Preceding(offset(written)?),
+            Bound::CurrentRow => FrameBound::CurrentRow,
+            Bound::Following(written) => FrameBound::Following(offset(written)?),
+            Bound::UnboundedFollowing => FrameBound::UnboundedFollowing,
+        })
+    }
+}

@@ -1,0 +1,9 @@
+//! From a syntax tree to a plan that the executor can run.
+//!
+//! * [`bind`] resolves names, types and conversions against a catalog snapshot.
+//! * [`optimise`] is a named, ordered list of passes.
+//! * [`plan`] defines plans, and prints them for EXPLAIN.
+
+pub mod bind;
+pub mod optimise;
+pub mod plan;

@@ -1,0 +1,135 @@
+//! The key ranges that conditions give an index.
+
+use expr::Expr;
+
+use crate::optimise::sargs::{Columns, Sarg, SargKind};
+use crate::plan::{KeyMatch, KeyRange};
+use catalog::IndexDescriptor;
+
+/// The most combinations of values that lists on several columns may make.
+const COMBINATIONS_MAX: usize = 10_000;
+
+/// Ranges that contain every row that meets the conditions.
+pub(super) struct Fit {
+    pub ranges: Vec<KeyRange>,
+    /// The conditions that every row in the ranges meets.
+    pub consumed: Vec<usize>,
+}
+
+impl Fit {
+    /// Equalities on the leading columns, then bounds on the next one.
+    pub fn of<'s>(index: &IndexDescriptor, sargs: impl Iterator<Item = &'s Sarg> + Clone) -> Fit {
+        let mut range = KeyRange::default();
+        let mut consumed = Vec::new();
+        let mut combinations = 1_usize;
+        for part in &index.columns {
+            let on_column = sargs.clone().filter(|sarg| sarg.column == part.column);
+            let matches = on_column.clone().filter_map(|sarg| match &sarg.kind {
+                SargKind::Match(values) => Some((sarg, values)),
+                SargKind::Bound(_) => None,
+            });
+            let shortest = matches.min_by_key(|(_, values)| most_values(values)).filter(|(_, values)| {
+                let count = most_values(values);
+                combinations == 1 || count == 1 || combinations.saturating_mul(count) <= COMBINATIONS_MAX
+            });
+            if let Some((sarg, values)) = shortest {
+                combinations = combinations.saturating_mul(most_values(values));
+                range.equal.push(values.clone());
+                consumed.extend(sarg.exact.then_some(sarg.condition));
+                continue;
+            }
+            for sarg in on_column {
+                if let SargKind::Bound(bound) = &sarg.kind {
+                    range.bounds.push(bound.clone());
+                    consumed.extend(sarg.exact.then_some(sarg.condition));
+                }
+            }
+            break;
+        }
+        Fit { ranges: vec![range], consumed }
+    }
+
+    pub fn is_whole(&self) -> bool {
+        self.ranges.iter().any(KeyRange::is_whole)
+    }
+}
+
+fn most_values(values: &KeyMatch) -> usize {
+    match values {
+        KeyMatch::Value(_) | KeyMatch::Null => 1,
+        KeyMatch::OneOf(list) | KeyMatch::AnyOf(Expr::Array { elements: list, .. }) => list.len(),
+        KeyMatch::AnyOf(Expr::Const { value: expr::Datum::Array(array), .. }) => array.elements.len(),
+        KeyMatch::AnyOf(_) => usize::MAX,
+    }
+}
+
+/// A condition of a scan that is an OR. Row comparisons are such: `(a, b) > (1, 2)` is `a > 1 OR (a = 1 AND b > 2)`.
+pub(super) struct Disjunction {
+    condition: usize,
+    /// The number of the first term of each alternative: the scan's own conditions come before.
+    first_term: usize,
+    alternatives: Vec<Alternative>,
+}
+
+/// Terms that must all hold.
+struct Alternative {
+    terms: usize,
+    sargs: Vec<Sarg>,
+}
+
+impl Disjunction {
+    /// `None` unless `conditions[number]` is an OR with a search argument in each alternative.
+    pub fn of(columns: Columns<'_>, conditions: &[Expr], number: usize) -> Option<Disjunction> {
+        if !matches!(conditions[number], Expr::Or(_)) {
+            return None;
+        }
+        let first_term = conditions.len();
+        let alternative = |terms: Vec<&Expr>| {
+            let alternative = Alternative { terms: terms.len(), sargs: columns.sargs(terms, first_term) };
+            (!alternative.sargs.is_empty()).then_some(alternative)
+        };
+        let alternatives = alternatives(&conditions[number]).into_iter().map(alternative).collect::<Option<_>>()?;
+        Some(Disjunction { condition: number, first_term, alternatives })
+    }
+
+    /// The ranges of all alternatives in one index; `None` if it does not serve one of them.
+    pub fn fit(&self, index: &IndexDescriptor, common: &[Sarg]) -> Option<Fit> {
+        let mut ranges = Vec::with_capacity(self.alternatives.len());
+        let mut consumed: Vec<usize> = (0..self.first_term).collect();
+        for number in 0..self.len() {
+            let fit = self.fit_one(number, index, common)?;
+            let mut terms = self.first_term..self.first_term + self.alternatives[number].terms;
+            let is_exact = terms.all(|term| fit.consumed.contains(&term));
+            consumed.retain(|known| if *known == self.condition { is_exact } else { fit.consumed.contains(known) });
+            ranges.extend(fit.ranges);
+        }
+        Some(Fit { ranges, consumed })
+    }
+
+    pub fn len(&self) -> usize {
+        self.alternatives.len()
+    }
+
+    /// The range of one alternative, together with the scan's other conditions; `None` if that is the whole index.
+    pub fn fit_one(&self, number: usize, index: &IndexDescriptor, common: &[Sarg]) -> Option<Fit> {
+        // A list would be copied into each alternative.
+        let common = common.iter().filter(|sarg| !matches!(&sarg.kind, SargKind::Match(list) if most_values(list) > 1));
+        Some(Fit::of(index, self.alternatives[number].sargs.iter().chain(common))).filter(|fit| !fit.is_whole())
+    }
+}
+
+/// A condition as an OR of ANDs. Only the first OR within an AND is multiplied out, which keeps the size polynomial.
+fn alternatives(condition: &Expr) -> Vec<Vec<&Expr>> {
+    match condition {
+        Expr::Or(list) => list.iter().flat_map(alternatives).collect(),
+        Expr::And(list) => {
+            let Some(at) = list.iter().position(|term| matches!(term, Expr::Or(_))) else {
+                return vec![list.iter().collect()];
+            };
+            let mut all = alternatives(&list[at]);
+            all.iter_mut().for_each(|terms| terms.extend(list[..at].iter().chain(&list[at + 1..])));
+            all
+        }
+        other => vec![vec![other]],
+    }
+}

@@ -1,0 +1,455 @@
+//! EXPLAIN: a plan in PostgreSQL's shape and words where it has the same thing, as indented [`text`] or as [`json`].
+//!
+//! Projections and filters are not nodes of their own: a filter is said of the node below it, and what a projection
+//! computes is shown (with VERBOSE) as that node's output.
+
+pub mod json;
+mod key_ranges;
+mod text;
+mod title;
+
+use std::time::Duration;
+
+use self::title::Title;
+use super::deparse::{aggregate, count, expression, list, sort_keys, symbol};
+use super::*;
+use catalog::SystemColumn;
+
+/// What EXPLAIN shows.
+pub struct ExplainStyle<'a> {
+    pub costs: bool,
+    /// The output of each node.
+    pub verbose: bool,
+    /// What each node has done, of a plan that has run; `None`: it was not needed.
+    pub actual: Option<&'a dyn Fn(&Plan) -> Option<Actual>>,
+}
+
+/// What a node has done.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Actual {
+    pub rows: u64,
+    /// How often it was started.
+    pub loops: u64,
+    /// In all its loops; not measured with TIMING OFF.
+    pub time: Option<Duration>,
+}
+
+impl Actual {
+    fn rows_per_loop(&self) -> f64 {
+        self.rows as f64 / self.loops.max(1) as f64
+    }
+
+    fn ms_per_loop(&self) -> Option<f64> {
+        self.time.map(|time| time.as_secs_f64() * 1000.0 / self.loops.max(1) as f64)
+    }
+}
+
+/// One line of text each.
+pub fn explain(plan: &Plan, style: &ExplainStyle<'_>) -> Vec<String> {
+    text::lines(&show(plan, style), style)
+}
+
+/// What EXPLAIN (FORMAT JSON) has under `Plan`.
+pub fn explain_json(plan: &Plan, style: &ExplainStyle<'_>) -> json::Object {
+    json::node(&show(plan, style), style, None)
+}
+
+/// A node and what is said of it.
+struct Shown<'p> {
+    plan: &'p Plan,
+    title: Title,
+    details: Vec<Detail>,
+    /// `CTE w`: it stands beside the node's other inputs.
+    subplan: Option<String>,
+    inputs: Vec<Shown<'p>>,
+}
+
+fn show<'p>(plan: &'p Plan, style: &ExplainStyle<'_>) -> Shown<'p> {
+    let mut relations = Relations::default();
+    relations.gather(plan);
+    let qualified = relations.count > 1 || style.verbose;
+    Viewer { verbose: style.verbose, qualified, relations, ctes: Vec::new() }.node(plan, Vec::new())
+}
+
+/// What scans of tables are called: by their tables' names, numbered where one is read several times.
+#[derive(Default)]
+struct Relations {
+    count: usize,
+    /// By the address of the scan's list of columns, which a plan that is only looked at keeps.
+    names: Vec<(*const ColumnId, String)>,
+}
+
+impl Relations {
+    fn gather(&mut self, plan: &Plan) {
+        match &plan.node {
+            Node::Scan(scan) => self.add(&scan.table.name, &scan.columns),
+            Node::VirtualScan { table, columns, .. } => self.add(&table.name, columns),
+            Node::FunctionScan { .. } | Node::CteScan { .. } => self.count += 1,
+            _ => {}
+        }
+        plan.node.inputs().into_iter().for_each(|input| self.gather(input));
+        if let Node::LookupJoin { scan, .. } = &plan.node {
+            self.add(&scan.table.name, &scan.columns);
+        }
+    }
+
+    fn add(&mut self, table: &str, columns: &[ColumnId]) {
+        self.count += 1;
+        let mut name = table.to_owned();
+        let mut number = 0;
+        while self.names.iter().any(|(_, known)| *known == name) {
+            number += 1;
+            name = format!("{table}_{number}");
+        }
+        self.names.push((columns.as_ptr(), name));
+    }
+
+    fn name<'s>(&'s self, table: &'s str, columns: &[ColumnId]) -> &'s str {
+        // Empty lists have no address of their own.
+        let found = self.names.iter().find(|(at, _)| *at == columns.as_ptr() && !columns.is_empty());
+        found.map_or(table, |(_, name)| name)
+    }
+}
+
+/// A column that is computed by a longer expression is shown by its name.
+const NAME_BYTES_MAX: usize = 4096;
+
+struct Viewer {
+    verbose: bool,
+    /// Columns are shown with their tables' names.
+    qualified: bool,
+    relations: Relations,
+    ctes: Vec<(usize, String)>,
+}
+
+/// Something that is said of a node: `Filter: (a > 1)`.
+type Detail = (&'static str, Vec<String>);
+
+fn one(text: String) -> Vec<String> {
+    vec![text]
+}
+
+impl Viewer {
+    /// `above`: details that nodes which are not shown add to the next one.
+    fn node<'p>(&mut self, plan: &'p Plan, mut above: Vec<Detail>) -> Shown<'p> {
+        stacker::maybe_grow(64 << 10, 1 << 20, || match &plan.node {
+            Node::Project { input, .. } => {
+                if self.verbose && !above.iter().any(|(name, _)| *name == "Output") {
+                    above.insert(0, ("Output", self.names(plan)));
+                }
+                self.node(input, above)
+            }
+            Node::Filter { input, condition } => {
+                above.push(("Filter", one(expression(condition, &self.names(input)))));
+                self.node(input, above)
+            }
+            _ => self.own(plan, above),
+        })
+    }
+
+    fn own<'p>(&mut self, plan: &'p Plan, above: Vec<Detail>) -> Shown<'p> {
+        if let Node::With { ctes, .. } = &plan.node {
+            self.ctes.extend(ctes.iter().map(|cte| (cte.id, cte.name.clone())));
+        }
+        let (title, mut details) = self.describe(plan);
+        let (output, above): (Vec<Detail>, Vec<Detail>) = above.into_iter().partition(|(name, _)| *name == "Output");
+        if !output.is_empty() {
+            details.splice(0..0, output);
+        } else if self.verbose && !plan.fields.is_empty() && !matches!(plan.node, Node::With { .. }) {
+            details.insert(0, ("Output", self.names(plan)));
+        }
+        details.extend(above);
+        Shown { plan, title, details, subplan: None, inputs: self.inputs(plan) }
+    }
+
+    fn inputs<'p>(&mut self, plan: &'p Plan) -> Vec<Shown<'p>> {
+        let Node::With { ctes, body } = &plan.node else {
+            return plan.node.inputs().into_iter().map(|input| self.node(input, Vec::new())).collect();
+        };
+        let mut inputs = Vec::with_capacity(ctes.len() + 1);
+        for cte in ctes {
+            let shown = self.node(&cte.plan, Vec::new());
+            inputs.push(Shown { subplan: Some(format!("CTE {}", cte.name)), ..shown });
+        }
+        inputs.push(self.node(body, Vec::new()));
+        inputs
+    }
+
+    /// A node's title and details.
+    fn describe(&self, plan: &Plan) -> (Title, Vec<Detail>) {
+        let mut details = Vec::new();
+        let title = match &plan.node {
+            Node::Values { rows } if rows.len() == 1 => Title::of("Result"),
+            Node::Values { rows } if rows.is_empty() => {
+                details.push(("One-Time Filter", one("false".to_owned())));
+                Title::of("Result")
+            }
+            Node::Values { .. } => Title::of("Values Scan").on("\"*VALUES*\"", "Alias", "*VALUES*"),
+            Node::Scan(scan) => self.scan(scan, &[], &mut details),
+            Node::VirtualScan { table, equal, filter, columns } => {
+                let names = self.table_columns(table, columns);
+                if !equal.is_empty() {
+                    let key = |(column, value): &(ColumnId, Expr)| {
+                        format!("({} = {})", column_name(table, *column), expression(value, &[]))
+                    };
+                    details.push(("Key", one(equal.iter().map(key).collect::<Vec<_>>().join(" AND "))));
+                }
+                details.extend(filter.iter().map(|filter| ("Filter", one(expression(filter, &names)))));
+                Title::of("Catalog Scan").on_table(&table.name, self.relations.name(&table.name, columns))
+            }
+            Node::FunctionScan { calls, .. } => {
+                let name = |call: &SetCall| expr::functions::by_id(call.function).map_or("?", |entry| entry.name);
+                if self.verbose {
+                    let call = |call: &SetCall| format!("{}({})", name(call), list(&call.args, &[]));
+                    details.push(("Function Call", one(calls.iter().map(call).collect::<Vec<_>>().join(", "))));
+                }
+                let first = calls.first().map_or("?", name);
+                Title::of("Function Scan").on(first, "Function Name", first)
+            }
+            Node::ProjectSet { .. } => Title::of("ProjectSet"),
+            Node::Join(join) => self.join(join, &mut details),
+            Node::LookupJoin { input, kind, scan, condition } => {
+                let outer = self.names(input);
+                let scan_title = self.scan(scan, &outer, &mut details);
+                let mut both = outer;
+                both.extend(self.table_columns(&scan.table, &scan.columns));
+                details.extend(condition.iter().map(|condition| ("Join Filter", one(expression(condition, &both)))));
+                scan_title.of_lookup(*kind)
+            }
+            Node::Apply(apply) => self.apply(apply, &mut details),
+            Node::Aggregate { input, keys, aggregates, ordered, grouping_sets } => {
+                let names = self.names(input);
+                if !keys.is_empty() {
+                    details.push(("Group Key", keys.iter().map(|key| expression(key, &names)).collect()));
+                }
+                if let Some(sets) = grouping_sets {
+                    let set = |set: &Vec<usize>| format!("({})", list(set.iter().map(|key| &keys[*key]), &names));
+                    details.push(("Grouping Sets", sets.iter().map(set).collect()));
+                }
+                if self.verbose && !aggregates.is_empty() {
+                    details.push(("Aggregates", aggregates.iter().map(|one| aggregate(one, &names)).collect()));
+                }
+                let (text, strategy) = match (keys.is_empty(), ordered) {
+                    (true, _) => ("Aggregate", "Plain"),
+                    (false, true) => ("GroupAggregate", "Sorted"),
+                    (false, false) => ("HashAggregate", "Hashed"),
+                };
+                Title::of("Aggregate").written(text).with("Strategy", strategy).with("Partial Mode", "Simple")
+            }
+            Node::Window { .. } => Title::of("WindowAgg"),
+            Node::Sort { input, keys, limit } => {
+                let names = self.names(input);
+                let key = |key| sort_keys(std::slice::from_ref(key), &names);
+                details.push(("Sort Key", keys.iter().map(key).collect()));
+                details.extend(limit.iter().map(|limit| ("Top-N", one(count(limit)))));
+                Title::of("Sort")
+            }
+            Node::Limit { limit, offset, with_ties, .. } => {
+                details.extend(limit.iter().map(|limit| ("Count", one(count(limit)))));
+                details.extend(offset.iter().map(|offset| ("Offset", one(count(offset)))));
+                Title::of("Limit").written(if with_ties.is_some() { "Limit with Ties" } else { "Limit" })
+            }
+            Node::Distinct { input, on } => {
+                let names = self.names(input);
+                let columns = |on: &Vec<Expr>| on.iter().map(|expr| expression(expr, &names)).collect();
+                details.extend(on.iter().map(|on| ("On", columns(on))));
+                Title::of("Distinct")
+            }
+            Node::SetOperation { kind: SetKind::Union, all: true, .. } => Title::of("Append"),
+            Node::SetOperation { kind, all, .. } => {
+                let command = match kind {
+                    SetKind::Union => "Union",
+                    SetKind::Intersect => "Intersect",
+                    SetKind::Except => "Except",
+                };
+                let command = format!("{command}{}", if *all { " All" } else { "" });
+                let title = Title::of("SetOp").written(format!("HashSetOp {command}"));
+                title.with("Strategy", "Hashed").with("Command", command)
+            }
+            Node::Recursive { .. } => Title::of("Recursive Union"),
+            Node::WorkingTable { .. } => Title::of("WorkTable Scan"),
+            Node::With { .. } => Title::of("With"),
+            Node::InitPlan { slot, .. } => Title::of("InitPlan").written(format!("InitPlan (returns ${})", slot + 1)),
+            Node::CteScan { id } => {
+                let name = self.ctes.iter().find(|(known, _)| known == id).map_or("?", |(_, name)| name);
+                Title::of("CTE Scan").on(name, "CTE Name", name).with("Alias", name)
+            }
+            Node::LockRows { targets, .. } => {
+                let tables: Vec<&str> = targets.iter().map(|target| target.table.name.as_str()).collect();
+                Title::of("LockRows").written(format!("LockRows of {}", tables.join(", ")))
+            }
+            Node::Insert(insert) => {
+                if let Some(conflict) = &insert.on_conflict {
+                    let what = if matches!(conflict.action, ConflictAction::DoNothing) { "NOTHING" } else { "UPDATE" };
+                    details.push(("Conflict Resolution", one(what.to_owned())));
+                }
+                Title::of_change("Insert", &insert.table.name)
+            }
+            Node::Update(update) => Title::of_change("Update", &update.table.name),
+            Node::Delete(delete) => Title::of_change("Delete", &delete.table.name),
+            Node::Project { .. } | Node::Filter { .. } => unreachable!("they have no lines of their own"),
+        };
+        (title, details)
+    }
+
+    /// `outer`: the names that key ranges may refer to.
+    fn scan(&self, scan: &Scan, outer: &[String], details: &mut Vec<Detail>) -> Title {
+        let names = self.table_columns(&scan.table, &scan.columns);
+        let index = scan.table.index(scan.index);
+        match (&scan.ranges, index) {
+            (KeyRanges::Some(_) | KeyRanges::Union(_), Some(_)) => {
+                details.push(("Index Cond", one(key_ranges::condition(scan, outer))));
+            }
+            (KeyRanges::Nothing, _) => details.push(("One-Time Filter", one("false".to_owned()))),
+            _ => {}
+        }
+        details.extend(scan.filter.iter().map(|filter| ("Filter", one(expression(filter, &names)))));
+        if let Some(limit) = scan.limit_hint {
+            details.push(("Limit Hint", one(limit.to_string())));
+        }
+        details.extend(scan.shards_read().map(|shards| ("Shards", one(shards.to_string()))));
+        let is_primary = scan.table.primary().is_some_and(|primary| primary.id == scan.index);
+        let is_whole = matches!(scan.ranges, KeyRanges::All | KeyRanges::Nothing);
+        let (node, by) = match index {
+            None => ("Seq Scan", None),
+            Some(_) if matches!(scan.ranges, KeyRanges::Union(_)) => ("Index Union Scan", None),
+            Some(index) if is_primary && is_whole && (!scan.reverse || index.name.is_empty()) => ("Seq Scan", None),
+            Some(index) if index.name.is_empty() => ("Row Id Scan", None),
+            Some(index) if is_primary || !scan.is_covered() => ("Index Scan", Some(&*index.name)),
+            Some(index) => ("Index Only Scan", Some(&*index.name)),
+        };
+        let alias = self.relations.name(&scan.table.name, &scan.columns);
+        Title::of(node).towards(scan.reverse, by.is_some()).using(by).on_table(&scan.table.name, alias)
+    }
+
+    fn join(&self, join: &Join, details: &mut Vec<Detail>) -> Title {
+        let (left, right) = (self.names(&join.left), self.names(&join.right));
+        if !join.equal.is_empty() {
+            let key = |key: &JoinKey| {
+                format!("({} {} {})", expression(&key.left, &left), symbol(key.equals), expression(&key.right, &right))
+            };
+            details.push(("Hash Cond", one(join.equal.iter().map(key).collect::<Vec<_>>().join(" AND "))));
+        }
+        let both: Vec<String> = left.into_iter().chain(right).collect();
+        details.extend(join.condition.iter().map(|condition| ("Join Filter", one(expression(condition, &both)))));
+        Title::of_join(join.equal.is_empty(), join.kind)
+    }
+
+    fn apply(&self, apply: &Apply, details: &mut Vec<Detail>) -> Title {
+        let outer = self.names(&apply.outer);
+        if !apply.bindings.is_empty() {
+            let binding = |(slot, expr): &(usize, Expr)| format!("${} = {}", slot + 1, expression(expr, &outer));
+            details.push(("For Each", apply.bindings.iter().map(binding).collect()));
+        }
+        let what = match &apply.kind {
+            ApplyKind::Scalar => "value",
+            ApplyKind::Exists => "exists",
+            ApplyKind::Array => "array",
+            ApplyKind::Compare { left, operators, all } => {
+                let word = if *all { "ALL" } else { "ANY" };
+                let symbols: Vec<&str> = operators.iter().map(|operator| symbol(*operator)).collect();
+                details.push(("Compare", one(format!("({}) {} {word}", list(left, &outer), symbols.join(", ")))));
+                "compare"
+            }
+            ApplyKind::Lateral { left_join, condition } => {
+                let both: Vec<String> = outer.iter().cloned().chain(self.names(&apply.inner)).collect();
+                details.extend(condition.iter().map(|condition| ("Join Filter", one(expression(condition, &both)))));
+                if *left_join { "lateral left join" } else { "lateral" }
+            }
+        };
+        details.extend(apply.guard.iter().map(|guard| ("Only If", one(expression(guard, &outer)))));
+        Title::of("Subquery").written(format!("Subquery ({what})")).with("Strategy", what)
+    }
+
+    fn table_columns(&self, table: &Table, columns: &[ColumnId]) -> Vec<String> {
+        let relation = self.relations.name(&table.name, columns);
+        let name = |id: &ColumnId| {
+            let column = column_name(table, *id);
+            if self.qualified { format!("{relation}.{column}") } else { column.to_owned() }
+        };
+        columns.iter().map(name).collect()
+    }
+
+    /// What to call the columns of a plan in expressions over it.
+    fn names(&self, plan: &Plan) -> Vec<String> {
+        match &plan.node {
+            Node::Scan(scan) => self.table_columns(&scan.table, &scan.columns),
+            Node::VirtualScan { table, columns, .. } => self.table_columns(table, columns),
+            Node::Filter { input, .. }
+            | Node::Sort { input, .. }
+            | Node::Limit { input, .. }
+            | Node::Distinct { input, .. }
+            | Node::LockRows { input, .. } => self.names(input),
+            Node::Project { input, exprs } => {
+                let names = self.names(input);
+                // Expressions over expressions could double in length at each level.
+                let name = |(expr, field): (&Expr, &Field)| match expression(expr, &names) {
+                    text if text.len() > NAME_BYTES_MAX => field.name.clone(),
+                    text => text,
+                };
+                exprs.iter().zip(&plan.fields).map(name).collect()
+            }
+            Node::Join(join) => match join.kind {
+                JoinKind::Semi | JoinKind::Anti => self.names(&join.left),
+                _ => self.names(&join.left).into_iter().chain(self.names(&join.right)).collect(),
+            },
+            Node::LookupJoin { input, kind, scan, .. } => {
+                let mut names = self.names(input);
+                if !matches!(kind, JoinKind::Semi | JoinKind::Anti) {
+                    names.extend(self.table_columns(&scan.table, &scan.columns));
+                }
+                names
+            }
+            Node::Apply(apply) => {
+                let mut names = self.names(&apply.outer);
+                match apply.kind {
+                    ApplyKind::Lateral { .. } => names.extend(self.names(&apply.inner)),
+                    _ => names.push("(SubPlan)".to_owned()),
+                }
+                names
+            }
+            Node::Aggregate { input, keys, aggregates, .. } => {
+                let names = self.names(input);
+                let mut out: Vec<String> = keys.iter().map(|key| expression(key, &names)).collect();
+                out.extend(aggregates.iter().map(|one| aggregate(one, &names)));
+                out.extend(plan.fields.iter().skip(out.len()).map(|_| "GROUPING SET".to_owned()));
+                out
+            }
+            Node::Window { input, calls } => {
+                let mut names = self.names(input);
+                let calls: Vec<String> = calls.iter().map(|call| window_name(call, &names)).collect();
+                names.extend(calls);
+                names
+            }
+            Node::SetOperation { left, .. } => self.names(left),
+            Node::With { body, .. } | Node::InitPlan { body, .. } => self.names(body),
+            _ => plan.fields.iter().map(|field| field.name.clone()).collect(),
+        }
+    }
+}
+
+fn window_name(call: &WindowCall, names: &[String]) -> String {
+    match &call.function {
+        WindowFunction::Aggregate(one) => format!("{} OVER (?)", aggregate(one, names)),
+        WindowFunction::Builtin(function) => {
+            let name = expr::functions::by_id(*function).map_or("?", |entry| entry.name);
+            format!("{name}({}) OVER (?)", list(&call.args, names))
+        }
+    }
+}
+
+fn column_name(table: &Table, column: ColumnId) -> &str {
+    match SystemColumn::of(column) {
+        Some(column) => column.name(),
+        None => table.column(column).map_or("?", |column| &column.name),
+    }
+}
+
+/// Bytes that a row takes on average, as PostgreSQL guesses without statistics.
+fn width_of(plan: &Plan) -> usize {
+    let width = |field: &Field| match field.ty.entry() {
+        Some(entry) if entry.len > 0 => entry.len as usize,
+        _ => 32,
+    };
+    plan.fields.iter().map(width).sum()
+}

@@ -1,0 +1,161 @@
+//! The part of an index that a scan reads.
+//!
+//! The expressions refer to no column of the scan itself: only to constants, parameters and, in a `LookupJoin`, the outer
+//! row. They are evaluated when the scan starts, and need not have the type of the index column ([`Conversion`]).
+
+use expr::{Expr, SqlType};
+
+use super::Scan;
+
+#[derive(Clone, Debug)]
+pub enum KeyRanges {
+    All,
+    /// They may overlap: the executor sorts and merges them.
+    Some(Vec<KeyRange>),
+    /// Of the primary index: the rows that any of these scans finds. Each returns the primary key's columns. The filter
+    /// must hold all conditions, since the executor may read more rows.
+    Union(Vec<Scan>),
+    /// A condition is known to be false.
+    Nothing,
+}
+
+/// Given values in the leading columns of the index, then optionally bounds on the next column.
+#[derive(Clone, Debug, Default)]
+pub struct KeyRange {
+    pub equal: Vec<KeyMatch>,
+    /// All of them hold. Each excludes NULL.
+    pub bounds: Vec<KeyBound>,
+}
+
+#[derive(Clone, Debug)]
+pub enum KeyMatch {
+    /// `= value`
+    Value(Expr),
+    /// `IN (list)`
+    OneOf(Vec<Expr>),
+    /// `= ANY (array)`
+    AnyOf(Expr),
+    /// `IS NULL`
+    Null,
+}
+
+#[derive(Clone, Debug)]
+pub enum KeyBound {
+    Lower {
+        value: Expr,
+        inclusive: bool,
+    },
+    Upper {
+        value: Expr,
+        inclusive: bool,
+    },
+    /// Texts that begin with the fixed prefix of this LIKE pattern.
+    Like(Expr),
+    NotNull,
+}
+
+/// How a value of one type is located among the keys of a column of another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Conversion {
+    /// Both types have the same key encoding, as all integer types do.
+    None,
+    /// The value equals one value of the column's type or lies between two, as 2.5 does among integers.
+    Rounded,
+    /// The column holds local times and the value is an instant. Around a change of the zone's offset their orders differ,
+    /// so the range is widened there and its rows must be filtered.
+    Widened,
+}
+
+impl Conversion {
+    /// `None` if the order of the keys does not help to compare the column with such a value.
+    pub fn between(column: SqlType, value: SqlType) -> Option<Conversion> {
+        use SqlType as T;
+        Some(match (column.base(), value.base()) {
+            (T::INT2 | T::INT4 | T::INT8, T::INT2 | T::INT4 | T::INT8)
+            | (T::FLOAT4 | T::FLOAT8, T::FLOAT4 | T::FLOAT8)
+            | (T::TEXT | T::VARCHAR | T::NAME, T::TEXT | T::VARCHAR | T::NAME)
+            | (T::OID, T::REGCLASS | T::REGTYPE | T::REGPROC | T::REGPROCEDURE | T::REGNAMESPACE | T::REGROLE) => {
+                Conversion::None
+            }
+            // A bigint is missing among the floats: several of them equal the same double.
+            (T::INT2 | T::INT4 | T::INT8, T::NUMERIC)
+            | (T::INT2 | T::INT4, T::FLOAT4 | T::FLOAT8)
+            | (T::DATE, T::TIMESTAMP)
+            | (T::TIMESTAMP, T::DATE)
+            | (T::TIMESTAMPTZ, T::DATE | T::TIMESTAMP) => Conversion::Rounded,
+            (T::DATE | T::TIMESTAMP, T::TIMESTAMPTZ) => Conversion::Widened,
+            (column, value) if column == value && expr::keys::is_sortable(column) => Conversion::None,
+            _ => return None,
+        })
+    }
+}
+
+/// The text that everything matching a LIKE pattern begins with.
+pub fn like_prefix(pattern: &str) -> String {
+    let mut prefix = String::new();
+    let mut chars = pattern.chars();
+    loop {
+        match chars.next() {
+            Some('%' | '_') | None => return prefix,
+            Some('\\') => prefix.extend(chars.next()),
+            Some(plain) => prefix.push(plain),
+        }
+    }
+}
+
+impl KeyRanges {
+    pub(super) fn exprs<'p>(&'p self, visit: &mut dyn FnMut(&'p Expr)) {
+        match self {
+            KeyRanges::Some(ranges) => ranges.iter().for_each(|range| range.exprs(visit)),
+            KeyRanges::Union(scans) => scans.iter().for_each(|scan| scan.ranges.exprs(visit)),
+            KeyRanges::All | KeyRanges::Nothing => {}
+        }
+    }
+
+    pub fn exprs_mut(&mut self, visit: &mut dyn FnMut(&mut Expr)) {
+        match self {
+            KeyRanges::Some(ranges) => ranges.iter_mut().for_each(|range| range.exprs_mut(visit)),
+            KeyRanges::Union(scans) => scans.iter_mut().for_each(|scan| scan.ranges.exprs_mut(visit)),
+            KeyRanges::All | KeyRanges::Nothing => {}
+        }
+    }
+}
+
+impl KeyRange {
+    /// Does it restrict nothing?
+    pub fn is_whole(&self) -> bool {
+        self.equal.is_empty() && self.bounds.is_empty()
+    }
+
+    fn exprs<'p>(&'p self, visit: &mut dyn FnMut(&'p Expr)) {
+        for part in &self.equal {
+            match part {
+                KeyMatch::Value(expr) | KeyMatch::AnyOf(expr) => visit(expr),
+                KeyMatch::OneOf(list) => list.iter().for_each(&mut *visit),
+                KeyMatch::Null => {}
+            }
+        }
+        for bound in &self.bounds {
+            match bound {
+                KeyBound::Lower { value, .. } | KeyBound::Upper { value, .. } | KeyBound::Like(value) => visit(value),
+                KeyBound::NotNull => {}
+            }
+        }
+    }
+
+    fn exprs_mut(&mut self, visit: &mut dyn FnMut(&mut Expr)) {
+        for part in &mut self.equal {
+            match part {
+                KeyMatch::Value(expr) | KeyMatch::AnyOf(expr) => visit(expr),
+                KeyMatch::OneOf(list) => list.iter_mut().for_each(&mut *visit),
+                KeyMatch::Null => {}
+            }
+        }
+        for bound in &mut self.bounds {
+            match bound {
+                KeyBound::Lower { value, .. } | KeyBound::Upper { value, .. } | KeyBound::Like(value) => visit(value),
+                KeyBound::NotNull => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The order in which the subcommands of one ALTER TABLE run.
+//!
+//! It is PostgreSQL's order and not the written one, so that `ADD PRIMARY KEY (b), DROP CONSTRAINT t_pkey` and
+//! `ADD CHECK (b > 0), ADD COLUMN b int` work.
+
+use syntax::ast::{AlterTableAction, ColumnChange, ColumnDefinition, TableConstraintKind};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Pass {
+    Drop,
+    AlterType,
+    AddColumn,
+    SetNotNull,
+    UseIndex,
+    AddKey,
+    AddOtherConstraint,
+    Other,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Step<'a> {
+    Action(&'a AlterTableAction),
+    /// The PRIMARY KEY and UNIQUE constraints in the definition of an added column.
+    ColumnKeys(&'a ColumnDefinition),
+    /// Its CHECK and REFERENCES constraints.
+    ColumnConstraints(&'a ColumnDefinition),
+}
+
+/// The steps in execution order, each with the position of its subcommand.
+pub(super) fn steps(actions: &[AlterTableAction]) -> Vec<(usize, Step<'_>)> {
+    let mut steps = Vec::with_capacity(actions.len());
+    for (position, action) in actions.iter().enumerate() {
+        steps.push((pass_of(action), position, Step::Action(action)));
+        if let AlterTableAction::AddColumn { column, .. } = action {
+            steps.push((Pass::AddKey, position, Step::ColumnKeys(column)));
+            steps.push((Pass::AddOtherConstraint, position, Step::ColumnConstraints(column)));
+        }
+    }
+    steps.sort_by_key(|(pass, ..)| *pass);
+    steps.into_iter().map(|(_, position, step)| (position, step)).collect()
+}
+
+fn pass_of(action: &AlterTableAction) -> Pass {
+    match action {
+        AlterTableAction::DropColumn { .. } | AlterTableAction::DropConstraint { .. } => Pass::Drop,
+        AlterTableAction::AddColumn { .. } => Pass::AddColumn,
+        AlterTableAction::AlterColumn { change, .. } => match change {
+            ColumnChange::DropDefault
+            | ColumnChange::DropNotNull
+            | ColumnChange::DropIdentity { .. }
+            | ColumnChange::DropExpression { .. } => Pass::Drop,
+            ColumnChange::SetType { .. } => Pass::AlterType,
+            ColumnChange::SetNotNull => Pass::SetNotNull,
+            ColumnChange::SetDefault(_) | ColumnChange::AddIdentity { .. } => Pass::AddOtherConstraint,
+            ColumnChange::SetIdentity { .. } | ColumnChange::Hint(_) => Pass::Other,
+        },
+        AlterTableAction::AddConstraint(constraint) => match constraint.kind {
+            TableConstraintKind::UsingIndex { .. } => Pass::UseIndex,
+            TableConstraintKind::PrimaryKey { .. } | TableConstraintKind::Unique { .. } => Pass::AddKey,
+            _ => Pass::AddOtherConstraint,
+        },
+        _ => Pass::Other,
+    }
+}

@@ -1,0 +1,267 @@
+//! CREATE, ALTER and DROP DATABASE.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use expr::Oid;
+
+use super::schema::{check_database_free, database_named};
+use super::{Editor, drop, role};
+use crate::session::parse_bool;
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::bootstrap::public_schema;
+use catalog::cluster_version::V3;
+use catalog::locale::Locale;
+use catalog::{DatabaseDescriptor, Descriptor, DescriptorKind, builtin};
+use syntax::ast::{CreateDatabase, DatabaseChange, DropObjects, Name, SetVariable, SettingValueOrDefault};
+
+pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
+    let mut database = DatabaseDescriptor::new(editor.oid().await?, &create.name.text, editor.cx.user);
+    let (mut locale, mut collate, mut ctype) = (None, None, None);
+    for (option, value) in options(&create.options)? {
+        if set_access_option(&mut database, option, value.as_deref())? {
+            continue;
+        }
+        let Some(value) = value else { continue };
+        match option {
+            "owner" => database.owner = role::named(editor, &value)?.oid,
+            "template" => check_template(editor, &value)?,
+            "encoding" => check_encoding(&value)?,
+            "tablespace" => check_tablespace(&value)?,
+            "locale" => locale = Some(value),
+            "lc_collate" => collate = Some(value),
+            "lc_ctype" => ctype = Some(value),
+            "locale_provider" => check_one_of(
+                &value,
+                ["libc", "icu"],
+                sqlstate::INVALID_OBJECT_DEFINITION,
+                "unrecognized locale provider",
+            )?,
+            "strategy" => check_one_of(
+                &value,
+                ["wal_log", "file_copy"],
+                sqlstate::INVALID_PARAMETER_VALUE,
+                "invalid create database strategy",
+            )?,
+            "icu_locale" | "icu_rules" => warn_of_locale(editor, &value),
+            // It only serves to detect changes of a collation library, and Cairn uses none.
+            "collation_version" => {}
+            "oid" => return Err(SqlError::not_supported("choosing the OID of a database")),
+            _ => return Err(unrecognized(option)),
+        }
+    }
+    check_database_free(editor, &database.name)?;
+    let (collate, ctype) = (collate.or_else(|| locale.clone()), ctype.or(locale));
+    database.collate = stored_locale(editor, collate.as_deref())?;
+    database.ctype = if ctype == collate { database.collate.clone() } else { stored_locale(editor, ctype.as_deref())? };
+    let public = public_schema(editor.oid().await?, &database);
+    editor.rely_on((DescriptorKind::Role, database.owner));
+    save(editor, database).await?;
+    for descriptor in public {
+        editor.save(descriptor);
+    }
+    Ok(())
+}
+
+pub(super) async fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
+    let given = match change {
+        DatabaseChange::Set(variable) => return set_variable(editor, name, None, variable).await,
+        DatabaseChange::Options(given) => given,
+    };
+    let mut database = DatabaseDescriptor::clone(&*database_named(editor, &name.text)?);
+    for (option, value) in options(given)? {
+        if option == "tablespace" {
+            value.as_deref().map_or(Ok(()), check_tablespace)?;
+        } else if !set_access_option(&mut database, option, value.as_deref())? {
+            return Err(unrecognized(option));
+        }
+    }
+    if database.refuses_connections && database.oid == editor.database() {
+        return Err(SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "cannot disallow connections for current database",
+        ));
+    }
+    save(editor, database).await
+}
+
+/// `ALTER DATABASE … SET`, or with a role `ALTER ROLE … IN DATABASE … SET`.
+pub(super) async fn set_variable(
+    editor: &mut Editor<'_>,
+    name: &Name,
+    of_role: Option<Oid>,
+    variable: &SetVariable,
+) -> SqlResult<()> {
+    let mut database = DatabaseDescriptor::clone(&*database_named(editor, &name.text)?);
+    match of_role {
+        None => role::assign(editor, &mut database.settings, variable)?,
+        Some(oid) => {
+            editor.rely_on((DescriptorKind::Role, oid));
+            let mut settings = database.settings_of(oid).to_vec();
+            role::assign(editor, &mut settings, variable)?;
+            database.set_settings_of(oid, settings);
+        }
+    }
+    save(editor, database).await
+}
+
+/// An older node would skip the fields that govern logins, and so admit sessions that it must refuse or configure.
+async fn save(editor: &mut Editor<'_>, database: DatabaseDescriptor) -> SqlResult<()> {
+    let needs_v3 = database.is_template
+        || database.refuses_connections
+        || database.connection_limit.is_some()
+        || !database.settings.is_empty()
+        || !database.role_settings.is_empty();
+    if needs_v3 && !editor.cx.host.works_at(V3).await {
+        return Err(SqlError::not_supported("configuring a database in a cluster with nodes of an older version")
+            .with_hint("Upgrade all nodes, and decommission those that are gone."));
+    }
+    editor.save(Descriptor::Database(Arc::new(database)));
+    Ok(())
+}
+
+/// The options with their values as text; `None` is DEFAULT.
+fn options(given: &[(String, SettingValueOrDefault)]) -> SqlResult<Vec<(&str, Option<String>)>> {
+    let mut seen = BTreeSet::new();
+    if !given.iter().all(|(name, _)| seen.insert(name)) {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
+    }
+    Ok(given.iter().map(|(name, value)| (name.as_str(), value.as_ref().map(|value| value.to_text()))).collect())
+}
+
+/// Applies an option that both CREATE and ALTER take. Returns false if it is another one.
+fn set_access_option(database: &mut DatabaseDescriptor, option: &str, value: Option<&str>) -> SqlResult<bool> {
+    let requires = |what: &str| {
+        SqlError::new(sqlstate::SYNTAX_ERROR, format!("{} requires {what} value", option.replace(' ', "_")))
+    };
+    let flag = |default: bool| value.map_or(Some(default), parse_bool).ok_or_else(|| requires("a Boolean"));
+    match option {
+        "is_template" => database.is_template = flag(false)?,
+        "allow_connections" => database.refuses_connections = !flag(true)?,
+        "connection limit" | "connection_limit" => {
+            let limit = value.map_or(Ok(-1), str::parse::<i32>).map_err(|_| requires("an integer"))?;
+            if limit < -1 {
+                return Err(SqlError::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    format!("invalid connection limit: {limit}"),
+                ));
+            }
+            database.connection_limit = Some(limit).filter(|limit| *limit >= 0);
+        }
+        _ => return Ok(false),
+    }
+    Ok(true)
+}
+
+fn unrecognized(option: &str) -> SqlError {
+    SqlError::new(sqlstate::SYNTAX_ERROR, format!("option \"{option}\" not recognized"))
+}
+
+/// The locale's name if Cairn sorts as it does; `None` for the default locale.
+///
+/// A regional locale is replaced with a warning and not refused, because the installation scripts of many applications
+/// and dumps made with `--create` name one.
+fn stored_locale(editor: &Editor<'_>, name: Option<&str>) -> SqlResult<Option<String>> {
+    let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(None) };
+    match Locale::parse(name) {
+        Some(Locale::C) => Ok(Some("C".to_owned())),
+        Some(Locale::CUtf8) => Ok(Some(name.to_owned())),
+        Some(Locale::Regional) => {
+            warn_of_locale(editor, name);
+            Ok(None)
+        }
+        None => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("invalid locale name: \"{name}\""))),
+    }
+}
+
+fn warn_of_locale(editor: &Editor<'_>, name: &str) {
+    editor.warning(
+        sqlstate::WARNING,
+        format!("locale \"{name}\" is not supported; the database sorts text by code point"),
+    );
+}
+
+fn check_one_of(value: &str, words: [&str; 2], state: &'static str, message: &str) -> SqlResult<()> {
+    if words.iter().any(|word| word.eq_ignore_ascii_case(value)) {
+        return Ok(());
+    }
+    Err(SqlError::new(state, format!("{message}: {value}")))
+}
+
+fn check_tablespace(name: &str) -> SqlResult<()> {
+    match name {
+        "pg_default" => Ok(()),
+        "pg_global" => {
+            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "pg_global cannot be used as default tablespace"))
+        }
+        _ => Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist"))),
+    }
+}
+
+/// A new database is empty, as `template0` and `template1` are; the content of another one is not copied.
+fn check_template(editor: &Editor<'_>, template: &str) -> SqlResult<()> {
+    let is_empty = match editor.catalog.database(template) {
+        Some(database) => editor.catalog.relations(database.oid).is_empty(),
+        None if matches!(template, "template0" | "template1") => true,
+        None => {
+            let message = format!("template database \"{template}\" does not exist");
+            return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message));
+        }
+    };
+    if is_empty { Ok(()) } else { Err(SqlError::not_supported("copying a database that is not empty")) }
+}
+
+fn check_encoding(encoding: &str) -> SqlResult<()> {
+    let plain: String = encoding.chars().filter(char::is_ascii_alphanumeric).collect();
+    match plain.to_ascii_lowercase().as_str() {
+        "utf8" | "unicode" | "6" => Ok(()),
+        _ => Err(SqlError::not_supported(format!("encoding \"{encoding}\"")).with_hint("Use UTF8.")),
+    }
+}
+
+pub(super) fn drop_databases(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
+    for name in &drop.names {
+        let name = &name.name.text;
+        let Some(database) = editor.catalog.database(name).cloned() else {
+            let message = format!("database \"{name}\" does not exist");
+            if drop.if_exists {
+                editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("{message}, skipping"));
+                continue;
+            }
+            return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message));
+        };
+        if database.oid == editor.database() {
+            return Err(SqlError::new(sqlstate::OBJECT_IN_USE, "cannot drop the currently open database"));
+        }
+        if database.is_template {
+            return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, "cannot drop a template database"));
+        }
+        drop_database(editor, database.oid)?;
+    }
+    Ok(())
+}
+
+/// All that is in a database goes with it; nothing outside depends on any of it.
+fn drop_database(editor: &mut Editor<'_>, database: Oid) -> SqlResult<()> {
+    for table in editor.catalog.relations(database).into_iter().cloned().collect::<Vec<_>>() {
+        if let Some(storage) = table.storage() {
+            editor.drop_storage(storage);
+        }
+        for object in table.constraint_oids().chain(table.named_indexes().map(|index| index.oid)).chain([table.oid]) {
+            drop::remove_comment(editor, object, None);
+        }
+        editor.delete((DescriptorKind::Relation, table.oid));
+    }
+    for extension in editor.catalog.extensions(database).into_iter().map(|e| e.oid).collect::<Vec<_>>() {
+        editor.delete((DescriptorKind::Extension, extension));
+    }
+    let schemas = editor.catalog.schemas(database).into_iter().map(|schema| schema.oid);
+    for schema in schemas.filter(|oid| !builtin::is_builtin_schema(*oid)).collect::<Vec<_>>() {
+        drop::remove_comment(editor, schema, None);
+        editor.delete((DescriptorKind::Schema, schema));
+    }
+    drop::remove_comment(editor, database, None);
+    editor.delete((DescriptorKind::Database, database));
+    Ok(())
+}

@@ -1,0 +1,44 @@
+//! Storage parameters that say where the ranges of a table are: `replicas`, `constraints`, `leader_preference`.
+//!
+//! They are kept as they are given, and read by `TableDescriptor::placement_rules`.
+
+use keyspace::Constraints;
+
+use catalog::SqlError;
+use catalog::SqlResult;
+
+/// False if it is none of them.
+pub(super) fn check(name: &str, value: &str) -> SqlResult<bool> {
+    match name {
+        "replicas" => check_replicas(value)?,
+        "constraints" | "leader_preference" => check_constraints(name, value)?,
+        _ => return Ok(false),
+    }
+    Ok(true)
+}
+
+fn check_replicas(value: &str) -> SqlResult<()> {
+    let Ok(replicas) = value.parse::<i64>() else {
+        return Err(SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("invalid value for integer option \"replicas\": {value}"),
+        ));
+    };
+    if [1, 3, 5, 7].contains(&replicas) {
+        return Ok(());
+    }
+    Err(SqlError::new(
+        sqlstate::INVALID_PARAMETER_VALUE,
+        format!("value {value} out of bounds for option \"replicas\""),
+    )
+    .with_detail("Valid values are 1, 3, 5 and 7."))
+}
+
+fn check_constraints(name: &str, value: &str) -> SqlResult<()> {
+    let refused = |why: String| {
+        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid value for option \"{name}\": {value}"))
+            .with_detail(format!("{why}."))
+            .with_hint("Name what nodes must have and must not have, as in 'region=eu,-zone=b'.")
+    };
+    value.parse::<Constraints>().map(drop).map_err(refused)
+}

@@ -1,0 +1,79 @@
+//! REINDEX: secondary indexes are built again from the rows, under new index ids.
+//!
+//! The primary index holds the rows themselves, so there is nothing to rebuild it from.
+
+use expr::Oid;
+use keyspace::IndexId;
+
+use super::editor::no_relation;
+use super::{Editor, constraints, rewrite};
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{IndexState, RelationKind, Table, TableDescriptor};
+use syntax::ast::{ObjectName, Reindex, ReindexKind};
+
+pub(super) async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()> {
+    let name = &reindex.name;
+    let tables: Vec<Table> = match reindex.kind {
+        ReindexKind::Index => {
+            let Some((table, index)) = editor.find_index(name)? else {
+                return Err(wrong_kind(editor, name, "an index"));
+            };
+            return rebuild(editor, &table, Some(index)).await;
+        }
+        ReindexKind::Table => match editor.find_relation(name) {
+            Some(table) if matches!(table.kind, RelationKind::Table { .. } | RelationKind::Virtual) => vec![table],
+            _ => return Err(wrong_kind(editor, name, "a table or materialized view")),
+        },
+        ReindexKind::Schema => {
+            editor.catalog.relations_in(editor.schema_named(name.name.as_str())?).into_iter().cloned().collect()
+        }
+        ReindexKind::Database | ReindexKind::System => {
+            if editor.catalog.database(name.name.as_str()).is_none_or(|database| database.oid != editor.database()) {
+                return Err(SqlError::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    "can only reindex the currently open database",
+                ));
+            }
+            // System catalogs are computed, and have no indexes.
+            let relations = editor.catalog.relations(editor.database()).into_iter();
+            relations.filter(|_| reindex.kind == ReindexKind::Database).cloned().collect()
+        }
+    };
+    for table in &tables {
+        rebuild(editor, table, None).await?;
+    }
+    Ok(())
+}
+
+/// Rebuilds the index `only`, or all indexes of the table. An invalid index becomes valid.
+async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>) -> SqlResult<()> {
+    let RelationKind::Table { storage } = old.kind else { return Ok(()) };
+    let mut table = TableDescriptor::clone(old);
+    let mut rebuilt: Vec<IndexId> = Vec::new();
+    for (position, index) in old.indexes.iter().enumerate().skip(1) {
+        if only.is_none_or(|only| only == index.oid) {
+            let id = constraints::index_id(editor, &mut table, true).await?;
+            editor.drop_index(storage, index.id);
+            table.indexes[position].id = id;
+            table.indexes[position].state = IndexState::Public;
+            rebuilt.push(id);
+        }
+    }
+    if rebuilt.is_empty() {
+        return Ok(());
+    }
+    rewrite::keep_rows(editor, old);
+    let table = editor.save_table(table);
+    for id in rebuilt {
+        rewrite::build_index(editor, &table, id).await?;
+    }
+    Ok(())
+}
+
+fn wrong_kind(editor: &Editor<'_>, name: &ObjectName, wanted: &str) -> SqlError {
+    if editor.find_relation(name).is_none() && !editor.find_index(name).is_ok_and(|index| index.is_some()) {
+        return no_relation(name);
+    }
+    SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not {wanted}", name.name))
+}

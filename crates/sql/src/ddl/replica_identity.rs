@@ -1,0 +1,41 @@
+//! ALTER TABLE … REPLICA IDENTITY: which columns identify a row in a stream of changes.
+
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::{IndexState, ReplicaIdentity, TableDescriptor};
+use syntax::ast::{Name, ReplicaIdentityClause};
+
+pub(super) fn set(table: &mut TableDescriptor, clause: &ReplicaIdentityClause) -> SqlResult<()> {
+    (table.replica_identity, table.replica_index) = match clause {
+        ReplicaIdentityClause::Default => (None, None),
+        ReplicaIdentityClause::Full => (Some(ReplicaIdentity::Full), None),
+        ReplicaIdentityClause::Nothing => (Some(ReplicaIdentity::Nothing), None),
+        ReplicaIdentityClause::Index(name) => (Some(ReplicaIdentity::Index), Some(usable_index(table, name)?)),
+    };
+    Ok(())
+}
+
+fn usable_index(table: &TableDescriptor, name: &Name) -> SqlResult<expr::Oid> {
+    let index = super::index::of_table(table, name)?;
+    if !index.unique {
+        return Err(SqlError::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("cannot use non-unique index \"{name}\" as replica identity"),
+        ));
+    }
+    if index.state == IndexState::WriteOnly {
+        return Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("cannot use invalid index \"{name}\" as replica identity"),
+        ));
+    }
+    match index.columns.iter().filter_map(|key| table.column(key.column)).find(|column| !column.not_null) {
+        None => Ok(index.oid),
+        Some(column) => {
+            let column = &column.name;
+            let message =
+                format!("index \"{name}\" cannot be used as replica identity because column \"{column}\" is nullable");
+            Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message))
+        }
+    }
+}

@@ -1,0 +1,309 @@
+//! What virtual relations show that the catalog does not know: registered by those who know it.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use env::BoxFuture;
+use expr::Oid;
+use keyspace::{Key, NodeId, Timestamp, TxnId};
+
+use txn::LockMode;
+
+use catalog::SequenceDescriptor;
+use catalog::SqlError;
+use catalog::SqlResult;
+use catalog::sequence::SequenceState;
+
+/// Where the rows come from; parts that nobody registered have none. One per node.
+#[derive(Clone, Default)]
+pub struct Views {
+    /// `cairn.nodes` and `cairn.ranges`: from `node`.
+    pub cluster: Option<Arc<dyn ClusterView>>,
+    /// `pg_stat_activity`, `pg_settings`, …: from `session`.
+    pub sessions: Option<Arc<dyn SessionView>>,
+}
+
+pub trait ClusterView: Send + Sync {
+    fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>>;
+    fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>>;
+
+    /// What the cluster works at (`placement::version`), as far as this node knows.
+    fn version(&self) -> Option<u32> {
+        None
+    }
+
+    /// Who waits for whom, on all nodes that can be reached.
+    fn waits(&self) -> BoxFuture<'_, SqlResult<Vec<WaitRow>>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+
+    /// What the sessions of all other nodes answer, of those that answer at once.
+    fn ask_all_sessions(&self, question: Bytes) -> BoxFuture<'_, Vec<Bytes>> {
+        let _ = question;
+        Box::pin(std::future::ready(Vec::new()))
+    }
+
+    /// `waiter` cannot go on before `holder` does, because one session is behind both: for the detection of deadlocks, as long as
+    /// what is returned is kept. It says the circle if this wait is to be given up.
+    fn link(&self, waiter: TxnId, holder: TxnId) -> BoxFuture<'static, Vec<TxnId>> {
+        let _ = (waiter, holder);
+        Box::pin(std::future::pending())
+    }
+
+    /// Asks the sessions of another node (`session::Server::answer`); 57P03 if it does not answer.
+    fn ask_sessions(&self, node: NodeId, question: Bytes) -> BoxFuture<'_, SqlResult<Bytes>> {
+        let _ = question;
+        Box::pin(std::future::ready(Err(SqlError::new(
+            sqlstate::CANNOT_CONNECT_NOW,
+            format!("{node} does not answer"),
+        ))))
+    }
+
+    /// Has the session ended with its node, which is dead or lives another life? `began`: a number of the session.
+    fn is_session_over(&self, node: NodeId, began: Timestamp) -> bool {
+        let _ = (node, began);
+        false
+    }
+
+    /// What nodes decided about where ranges end, lie and are led; oldest first.
+    fn placement_log(&self) -> BoxFuture<'_, SqlResult<Vec<PlacementRow>>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+
+    /// Does what an operator asks for, or begins it; a sentence that says so.
+    fn operate(&self, operation: Operation) -> BoxFuture<'_, SqlResult<String>> {
+        let _ = operation;
+        Box::pin(std::future::ready(Err(SqlError::not_supported("the operation of a cluster"))))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeRow {
+    pub node: u64,
+    pub rpc_address: String,
+    pub sql_address: String,
+    pub http_address: String,
+    pub live: bool,
+    pub silent_ms: u64,
+    pub replicas: u64,
+    pub leaders: u64,
+    /// `live`, `dead`, `draining`, `drained`, `leaving`, `decommissioned`.
+    pub state: &'static str,
+    /// What a node that is drained or leaves still has to do, or why it cannot.
+    pub remaining: Option<String>,
+    /// `region=eu,zone=a`, if it says so.
+    pub locality: Option<String>,
+    /// What is wrong with its disk, if anything is.
+    pub disk: Option<String>,
+}
+
+/// What an operator asks for (`CALL cairn.…`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operation {
+    SplitRange {
+        range: u64,
+    },
+    /// With its right neighbour.
+    MergeRange {
+        range: u64,
+    },
+    CheckRange {
+        range: u64,
+    },
+    MoveLeader {
+        range: u64,
+        node: u64,
+    },
+    MoveReplica {
+        range: u64,
+        from: u64,
+        to: u64,
+    },
+    DrainNode {
+        node: u64,
+    },
+    UndrainNode {
+        node: u64,
+    },
+    DecommissionNode {
+        node: u64,
+    },
+    RecommissionNode {
+        node: u64,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlacementRow {
+    /// Microseconds of UTC since 2000-01-01.
+    pub decided: i64,
+    pub decided_by: u64,
+    pub range: u64,
+    pub action: String,
+    pub reason: String,
+    pub failure: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WaitRow {
+    pub waiter: TxnId,
+    pub holder: TxnId,
+    /// What is to be locked.
+    pub key: Key,
+    pub mode: LockMode,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RangeRow {
+    pub range: u64,
+    pub start: Key,
+    pub end: Key,
+    pub leader: Option<u64>,
+    /// Nodes, learners among them.
+    pub replicas: Vec<u64>,
+    pub voters: Vec<u64>,
+    /// Nodes of voters that do not answer, if they are so many that the range cannot, either.
+    pub missing: Vec<u64>,
+    /// How many more voters it should have; `None` if that could not be found out.
+    pub lacking_voters: Option<u64>,
+    pub size_bytes: u64,
+    pub keys: u64,
+    /// What its table's storage parameters ask for and is not so, and why.
+    pub violation: Option<String>,
+}
+
+/// The current values of sequences.
+pub trait SequenceView: Send + Sync {
+    fn state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<SequenceState>>;
+}
+
+pub trait SessionView: Send + Sync {
+    /// All sessions of this node.
+    fn activity(&self) -> Vec<ActivityRow>;
+    /// `session` is the one that asks.
+    fn settings(&self, session: u32) -> Vec<SettingRow>;
+
+    /// The open transactions of this node's sessions.
+    fn transactions(&self) -> Vec<TransactionRow> {
+        Vec::new()
+    }
+
+    /// The ids under which this node's sessions hold locks, or wait for them.
+    fn owners(&self) -> Vec<OwnerRow> {
+        Vec::new()
+    }
+
+    /// The advisory locks that this node's sessions hold.
+    fn advisory_locks(&self) -> Vec<AdvisoryLockRow> {
+        Vec::new()
+    }
+
+    fn prepared_statements(&self, session: u32) -> Vec<PreparedRow> {
+        let _ = session;
+        Vec::new()
+    }
+
+    fn cursors(&self, session: u32) -> Vec<CursorRow> {
+        let _ = session;
+        Vec::new()
+    }
+}
+
+/// Times are microseconds of UTC since 2000-01-01.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ActivityRow {
+    pub session: u32,
+    pub database: Oid,
+    pub user: Oid,
+    pub application_name: String,
+    pub client_address: Option<String>,
+    pub client_port: Option<i32>,
+    pub session_start: i64,
+    pub transaction_start: Option<i64>,
+    pub query_start: Option<i64>,
+    pub state_change: Option<i64>,
+    /// `active`, `idle`, `idle in transaction`, `idle in transaction (aborted)`.
+    pub state: &'static str,
+    pub query: String,
+}
+
+/// An open transaction and what it has locked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TransactionRow {
+    pub node: NodeId,
+    pub session: u32,
+    /// Where the session is: its locks are on tables of this database.
+    pub database: Oid,
+    pub id: TxnId,
+    /// Under which the session's advisory locks wait; zero if it never had one.
+    pub advisory: TxnId,
+    pub isolation: String,
+    pub state: String,
+    pub started: Option<i64>,
+    pub query: String,
+    pub buffered_bytes: u64,
+    /// Keys: of rows, and those that stand for tables.
+    pub locks: Vec<(Key, LockMode)>,
+    /// Weak table locks, by use.
+    pub uses: Vec<(Oid, LockMode)>,
+}
+
+/// An advisory lock that a session holds in one mode.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AdvisoryLockRow {
+    pub session: u32,
+    /// The key of the lock's queue.
+    pub key: Key,
+    pub is_shared: bool,
+}
+
+/// Under which ids a session holds locks; zero: none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OwnerRow {
+    pub session: u32,
+    pub txn: TxnId,
+    pub advisory: TxnId,
+}
+
+impl OwnerRow {
+    pub fn owns(&self, txn: TxnId) -> bool {
+        txn != TxnId(0) && (txn == self.txn || txn == self.advisory)
+    }
+}
+
+/// A row of `pg_settings`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SettingRow {
+    pub name: String,
+    pub setting: String,
+    pub unit: Option<String>,
+    pub category: String,
+    pub short_desc: String,
+    pub context: String,
+    pub vartype: String,
+    pub source: String,
+    pub min_val: Option<String>,
+    pub max_val: Option<String>,
+    pub enumvals: Option<Vec<String>>,
+    pub boot_val: Option<String>,
+    pub reset_val: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PreparedRow {
+    pub name: String,
+    pub statement: String,
+    pub prepared_at: i64,
+    pub parameter_types: Vec<Oid>,
+    pub from_sql: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CursorRow {
+    pub name: String,
+    pub statement: String,
+    pub is_holdable: bool,
+    pub is_binary: bool,
+    pub is_scrollable: bool,
+    pub created_at: i64,
+}

@@ -1,0 +1,76 @@
+//! Comments on objects: `pg_description`, `pg_shdescription`, and the functions that read them.
+
+use std::sync::LazyLock;
+
+use expr::{Oid, Row};
+
+use super::depend::class;
+use super::row::{Equal, row};
+use super::{VirtualContext, fixed};
+use catalog::Map;
+use catalog::{Catalog, CommentDescriptor, Table};
+
+/// The system catalog that lists an object of this database.
+fn class_of(catalog: &Catalog, database: Oid, object: Oid) -> Option<Oid> {
+    let here = |table: &Table| table.database == database;
+    if catalog.table(object).is_some_and(here) || catalog.index(object).is_some_and(|(table, _)| here(table)) {
+        return Some(class::RELATION);
+    }
+    if catalog.constraint(object).is_some_and(here) {
+        return Some(class::CONSTRAINT);
+    }
+    if catalog.schema_by_oid(object).is_some_and(|schema| schema.database == database) {
+        return Some(class::SCHEMA);
+    }
+    catalog.extensions(database).iter().any(|extension| extension.oid == object).then_some(class::EXTENSION)
+}
+
+/// The system catalog that lists an object shared by all databases.
+fn shared_class_of(catalog: &Catalog, object: Oid) -> Option<Oid> {
+    let database = catalog.database_by_oid(object).map(|_| class::DATABASE);
+    database.or_else(|| catalog.role_by_oid(object).map(|_| class::ROLE))
+}
+
+/// The comment on an object of this database, or on its column `sub`, with the system catalog that lists the object.
+pub(crate) fn description(catalog: &Catalog, database: Oid, object: Oid, sub: i16) -> Option<(Oid, &str)> {
+    static BUILT_IN: LazyLock<Map<Oid, (Oid, &'static str)>> =
+        LazyLock::new(|| fixed::descriptions().map(|(object, class, text)| (object, (class, text))).collect());
+    match catalog.comment(object, sub) {
+        Some(text) => Some((class_of(catalog, database, object)?, text)),
+        None => BUILT_IN.get(&object).copied().filter(|_| sub == 0),
+    }
+}
+
+/// The comment on a database or role, with the system catalog that lists the object.
+pub(crate) fn shared_description(catalog: &Catalog, object: Oid) -> Option<(Oid, &str)> {
+    shared_class_of(catalog, object).zip(catalog.comment(object, 0))
+}
+
+fn comments<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> Vec<&'a CommentDescriptor> {
+    match equal.oid("objoid") {
+        Some(oid) => cx.catalog.comments_on(oid).map(|comment| &**comment).into_iter().collect(),
+        None => cx.catalog.comments().into_iter().map(|comment| &**comment).collect(),
+    }
+}
+
+pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |object: Oid, class: Oid, sub: i16, text: &str| {
+        row! { equal.relation; objoid: object, classoid: class, objsubid: i32::from(sub), description: text }
+    };
+    let wanted = equal.oid("objoid");
+    let builtin = fixed::descriptions().filter(|(object, ..)| wanted.is_none_or(|wanted| wanted == *object));
+    let mut rows: Vec<Row> = builtin.map(|(object, class, text)| make(object, class, 0, text)).collect();
+    for comment in comments(cx, equal) {
+        let Some(class) = class_of(cx.catalog, cx.database(), comment.object) else { continue };
+        rows.extend(comment.texts.iter().map(|(sub, text)| make(comment.object, class, *sub, text)));
+    }
+    rows
+}
+
+pub(super) fn shared_rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |comment: &CommentDescriptor| {
+        let (class, text) = shared_description(cx.catalog, comment.object)?;
+        Some(row! { equal.relation; objoid: comment.object, classoid: class, description: text })
+    };
+    comments(cx, equal).into_iter().filter_map(make).collect()
+}

@@ -1,0 +1,56 @@
+//! Errors of the lexer and the parsers.
+
+pub type SyntaxResult<T> = Result<T, SyntaxError>;
+
+/// Boxed, because it is rare and travels through every result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SyntaxError(pub Box<SyntaxFailure>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SyntaxFailure {
+    pub state: &'static str,
+    pub message: String,
+    pub detail: Option<String>,
+    pub hint: Option<String>,
+    /// 1-based, in characters of the source.
+    pub position: Option<u32>,
+}
+
+impl SyntaxError {
+    pub fn new(state: &'static str, message: impl Into<String>) -> SyntaxError {
+        let message = message.into();
+        SyntaxError(Box::new(SyntaxFailure { state, message, detail: None, hint: None, position: None }))
+    }
+
+    pub fn not_supported(what: impl std::fmt::Display) -> SyntaxError {
+        SyntaxError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
+    }
+
+    pub fn with_detail(mut self, detail: impl Into<String>) -> SyntaxError {
+        self.0.detail = Some(detail.into());
+        self
+    }
+
+    pub fn with_hint(mut self, hint: impl Into<String>) -> SyntaxError {
+        self.0.hint = Some(hint.into());
+        self
+    }
+
+    /// Sets the position, unless an inner rule has set a more precise one.
+    pub fn at(mut self, position: Option<u32>) -> SyntaxError {
+        self.0.position = self.0.position.or(position);
+        self
+    }
+
+    pub fn state(&self) -> &str {
+        self.0.state
+    }
+}
+
+impl std::fmt::Display for SyntaxError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} (SQLSTATE {})", self.0.message, self.0.state)
+    }
+}
+
+impl std::error::Error for SyntaxError {}
