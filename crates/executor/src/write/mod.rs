@@ -17,6 +17,7 @@ mod insert;
 mod referential;
 mod statement;
 mod target;
+mod trigger;
 mod unique;
 mod update;
 
@@ -34,6 +35,7 @@ use keyspace::{IndexId, Key, TxnId};
 use smallvec::SmallVec;
 pub use statement::StatementWrites;
 pub use target::Target;
+pub use trigger::{TransitionTable, TriggerCall};
 pub use unique::NamedKey;
 pub use update::{Update, update_lock};
 

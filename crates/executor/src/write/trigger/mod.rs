@@ -1,0 +1,5 @@
+//! Firing triggers.
+
+mod call;
+
+pub use call::{TransitionTable, TriggerCall};
