@@ -1,22 +1,22 @@
-//! # The cluster's version
+//! The cluster version, which says what formats and messages the nodes may use.
 //!
-//! One number, kept in the system range, says what the nodes of a cluster may write and send: a format or a message that is
-//! newer than it must not be used yet. Each build knows a few versions ([`VERSIONS`]). The cluster works at the highest one
-//! that all its members know, and the leader of the system range raises it when the last of them was upgraded. It never
-//! falls, so a build that does not know it is refused from then on (docs/internals/decisions/0009).
+//! It is stored in the system range. Each build supports a range of versions ([`VERSIONS`]). The leader of the system range
+//! raises the cluster version to the highest one that all members support. It never decreases, so a build that does not
+//! support it cannot join from then on (docs/internals/decisions/0009).
 
 use rpc::cluster::Versions;
 
-/// What this build can work at. A change of formats adds a version, and goes on writing as before until the cluster has it:
+/// The cluster versions that this build supports. A format change adds a version, and is used only once that is active:
 ///
-/// | version | since it |
+/// | version | adds |
 /// | --- | --- |
 /// | 1 | the first release |
-/// | 2 | ranges can be merged: new log entries, and a new form of a replica's identity |
-/// | 2 | hash-sharded indexes: a shard in front of the columns of a key (`sql/src/catalog/ddl/index_options.rs`) |
-/// | 3 | range requests for sequences and `SKIP LOCKED`; whatever else `sql` gates on `cluster_version::V3` |
+/// | 2 | range merges: new log entries, and a new encoding of a replica's identity |
+/// | 2 | hash-sharded indexes: a shard number before the key columns |
+/// | 3 | range requests for sequences and `SKIP LOCKED` |
 /// | 3 | the notification log, and broadcasts between SQL layers (`proto/sessions.proto`) |
-pub const VERSIONS: Versions = Versions { min: 1, max: 3 };
+/// | 4 | catalog descriptors for routines, user types, triggers and the newer kinds of indexes and relations |
+pub const VERSIONS: Versions = Versions { min: 1, max: 4 };
 
 /// The register, from the first leader of a cluster on.
 pub const VERSION: &str = "version";

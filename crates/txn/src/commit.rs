@@ -56,13 +56,12 @@ pub(crate) async fn commit(core: &Arc<Core>) -> TxnResult<Timestamp> {
         state.phase = Phase::Committing;
         if let Some(version_key) = state.catalog_change.clone() {
             let write = Write { value: Some(Bytes::new()), changes_key: false, must_be_absent: false };
-            let sequence = state.sequence;
-            state.buffer.put(version_key, write, sequence, sequence)?;
+            state.put(version_key, write, None)?;
         }
         Commit {
             core,
             stamp: state.stamp,
-            snapshot: state.stamp.at,
+            snapshot: state.stamp.at.max(state.nested_timestamp),
             is_behind: false,
             attempt: 0,
             refusals: 0,

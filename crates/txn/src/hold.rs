@@ -130,7 +130,7 @@ impl Core {
             self.note_waits(reply.waits);
             if keep == Keep::Validated {
                 let mut state = self.state.lock();
-                let since = state.sequence;
+                let since = state.command;
                 if !state.locks.grant(key, mode, at, since, reply.lock_table) {
                     return Err(TxnError::serialization(Conflict::LockLost, Some(key.clone()), None));
                 }

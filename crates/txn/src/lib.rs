@@ -1,36 +1,39 @@
-//! # A transaction, seen from its client
+//! The transaction coordinator, which runs on the gateway node.
 //!
-//! `sql` sees keys and values in one big ordered map, read at one number and changed all at once. This
-//! crate makes it so: it routes requests to ranges, buffers writes until commit and merges them over
-//! reads, keeps what was read so that it can be refreshed, and runs the commit protocol.
+//! `sql` sees one ordered key-value map that it reads at a snapshot and changes atomically. This crate routes requests
+//! to ranges, buffers writes until commit and merges them into reads, tracks the read set so that it can be refreshed,
+//! and runs the commit protocol.
 //!
-//! It knows no tables. What it has to ask of its user is asked through [`SchemaGuard`]; what it needs of
-//! the cluster through [`Oracle`], [`Directory`] and [`rpc::Network`].
+//! It knows nothing about tables. It calls its user through [`SchemaGuard`], and the cluster through [`Oracle`],
+//! [`Directory`] and [`rpc::Network`].
 //!
 //! ## One statement
 //!
 //! ```text
-//! txn.begin_statement()            READ COMMITTED: a fresh number; all: a new write sequence
-//!   txn.scan / get / put …         reads see the snapshot and the writes of EARLIER statements
-//!   Err(StatementRestart)?         a locked row has a newer version: txn.restart_statement(), run it again
+//! txn.begin_statement()          a new command; under READ COMMITTED also a fresh timestamp
+//!   snapshot = txn.snapshot()    sees committed data and the writes of earlier commands
+//!   txn.scan / get / put …
+//!     txn.nested_snapshot()      a statement in a function or trigger also sees the writes made so far
+//!   Err(StatementRestart)?       a locked row has a newer version: txn.restart_statement(), then retry
 //! txn.commit()
 //! ```
 //!
-//! ## Where things are
+//! ## Files
 //!
-//! | file | what |
+//! | file | contents |
 //! | --- | --- |
-//! | `client.rs`, `transaction.rs` | what `sql` holds in its hands |
-//! | `route.rs` | from keys to the leaders of their ranges |
-//! | `buffer.rs`, `scratch.rs` | writes until commit, in memory and spilled |
-//! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans, own writes merged in |
+//! | `client.rs`, `transaction.rs`, `snapshot.rs` | the public interface |
+//! | `route.rs` | the range cache, and sending requests to leaders |
+//! | `buffer/`, `scratch.rs` | the write buffer, in memory and spilled |
+//! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans |
 //! | `skip_locked.rs`, `sequence.rs` | job queues and sequences |
-//! | `hold.rs` | locks on what is no row |
-//! | `read_set.rs`, `lock_set.rs`, `moving.rs` | what must still hold when the transaction moves to a later number |
-//! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | the end |
-//! | `fake/` | a cluster in one process, for tests (feature `fake`) |
+//! | `hold.rs` | locks on objects other than rows |
+//! | `read_set.rs`, `lock_set.rs`, `moving.rs` | what must stay valid when the timestamp advances |
+//! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | commit, intent resolution and lock release |
+//! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
 mod client;
+mod snapshot;
 mod transaction;
 
 mod oracle;
@@ -77,4 +80,5 @@ pub use route::Directory;
 pub use scan::{Scan, ScanSpec};
 pub use scratch::{MemoryScratch, Scratch, ScratchFile};
 pub use skip_locked::Untracked;
-pub use transaction::{ReadsNow, Savepoint, Sequence, Transaction, Visible};
+pub use snapshot::{CommandId, RegisteredSnapshot, Snapshot, WrittenBy};
+pub use transaction::{ReadsNow, Savepoint, Transaction, Visible};

@@ -13,11 +13,11 @@ use keyspace::{Key, Span, Timestamp};
 use rpc::range::{LockMode, LockTableId, LockedKey};
 use smallvec::SmallVec;
 
-use crate::Sequence;
+use crate::CommandId;
 
 #[derive(Clone, Copy, Debug)]
 struct Grant {
-    since: Sequence,
+    since: CommandId,
     mode: LockMode,
     /// No version above it existed when the lock was granted.
     seen: Timestamp,
@@ -42,6 +42,8 @@ type Grants = SmallVec<[Grant; 1]>;
 #[derive(Debug, Default)]
 pub(crate) struct LockSet {
     keys: BTreeMap<Key, Grants>,
+    /// The command and key of each grant in order, so that a rollback visits only the locks that it affects.
+    journal: Vec<(CommandId, Key)>,
     /// Where locks were asked for; merged into one span per neighbourhood beyond [`ASKED_MAX`].
     asked: Vec<Span>,
     /// Where locks were asked for without an answer, or in vain: what was granted before the failure is not known.
@@ -110,10 +112,11 @@ impl LockSet {
 
     /// `false`: the lock had been lost since it was granted before.
     #[must_use]
-    pub fn grant(&mut self, key: &Key, mode: LockMode, seen: Timestamp, since: Sequence, table: LockTableId) -> bool {
+    pub fn grant(&mut self, key: &Key, mode: LockMode, seen: Timestamp, since: CommandId, table: LockTableId) -> bool {
         let new = Grant { since, mode, seen, table, counts: true, of_now: self.of_now };
         let Some(grants) = self.keys.get_mut(key) else {
             self.keys.insert(key.clone(), SmallVec::from_buf([new]));
+            self.journal.push((since, key.clone()));
             return true;
         };
         let last = grants.last_mut().expect("a key without a grant is not in the set");
@@ -134,6 +137,7 @@ impl LockSet {
             *last = new;
         } else {
             grants.push(new);
+            self.journal.push((since, key.clone()));
         }
         true
     }
@@ -155,8 +159,9 @@ impl LockSet {
     }
 
     /// Locks taken at or after `from` stop counting, and are still held.
-    pub fn restart(&mut self, from: Sequence) {
-        for grants in self.keys.values_mut() {
+    pub fn restart(&mut self, from: CommandId) {
+        for (_, key) in self.journal.iter().rev().take_while(|(since, _)| *since >= from) {
+            let Some(grants) = self.keys.get_mut(key) else { continue };
             for grant in grants.iter_mut().filter(|grant| grant.since >= from) {
                 grant.counts = false;
             }
@@ -164,23 +169,32 @@ impl LockSet {
     }
 
     /// Forgets what was granted at or after `from`.
-    pub fn undo(&mut self, from: Sequence) -> Undone {
+    pub fn undo(&mut self, from: CommandId) -> Undone {
         let mut undone = Undone::default();
-        self.keys.retain(|key, grants| {
+        while let Some((_, key)) = self.journal.pop_if(|(since, _)| *since >= from) {
+            let Some(grants) = self.keys.get_mut(&key) else { continue };
             let before = strongest(grants);
             grants.retain(|grant| grant.since < from);
             match strongest(grants) {
-                None => undone.released.push(key.clone()),
+                None => {
+                    self.keys.remove(&key);
+                    undone.released.push(key);
+                }
                 left if left == before => {}
-                Some(left) => undone.weakened.push((key.clone(), left)),
+                Some(left) => undone.weakened.push((key, left)),
             }
-            !grants.is_empty()
-        });
+        }
+        undone.released.sort_unstable();
+        undone.weakened.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         undone
     }
 
     pub fn forget(&mut self, key: &Key) {
         self.keys.remove(key);
+        if self.journal.len() > 2 * self.keys.len() {
+            let keys = &self.keys;
+            self.journal.retain(|(since, key)| keys.get(key).is_some_and(|grants| grants[0].since <= *since));
+        }
     }
 
     /// Locks that something was read under, in key order.

@@ -52,7 +52,7 @@ impl Core {
     /// Did nobody commit into what was read, up to `to`?
     pub async fn refresh(&self, to: Timestamp) -> TxnResult<()> {
         let (reads, pins) = {
-            let mut state = self.state.lock();
+            let state = self.state.lock();
             let from = state.stamp.at;
             match self.isolation {
                 Isolation::Serializable if state.reads.is_empty() => (None, Vec::new()),

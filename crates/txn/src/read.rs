@@ -13,8 +13,8 @@ use rpc::range::{
 use smallvec::SmallVec;
 
 use crate::route::{Patience, Route, Sent};
-use crate::transaction::{Core, Visible};
-use crate::{Conflict, Isolation, TxnError, TxnResult};
+use crate::transaction::Core;
+use crate::{Conflict, Isolation, Snapshot, TxnError, TxnResult};
 
 /// How often a constraint check looks again because what it locks changes under its hands.
 pub(crate) const CHECK_TRIES_MAX: u32 = 5;
@@ -34,15 +34,15 @@ struct Found {
 impl Core {
     pub async fn get_many(
         &self,
+        snapshot: Snapshot,
         keys: &[Key],
         lock: Option<LockSpec>,
-        visible: Visible,
         untracked: bool,
     ) -> TxnResult<Vec<Option<Bytes>>> {
         let lock = self.fill_in(lock)?;
         let is_check = untracked && !self.read_only;
         let mut values = vec![None; keys.len()];
-        let (mut at, own, ask) = self.look_into_buffer(keys, lock.is_some(), visible)?;
+        let (mut at, own, ask) = self.look_into_buffer(keys, lock.is_some(), snapshot)?;
         // A lock pins what it is granted on: if nothing newer was there, it is as good as a read now.
         let mut is_fresh = is_check && lock.is_none() && !ask.is_empty();
         if is_fresh {
@@ -83,8 +83,8 @@ impl Core {
     }
 
     /// Who wrote each of these rows, as the statement sees them; `None` where it sees none.
-    pub async fn writers(&self, keys: &[Key]) -> TxnResult<Vec<Option<TxnId>>> {
-        let (at, own, ask) = self.look_into_buffer(keys, false, Visible::EarlierStatements)?;
+    pub async fn writers(&self, snapshot: Snapshot, keys: &[Key]) -> TxnResult<Vec<Option<TxnId>>> {
+        let (at, own, ask) = self.look_into_buffer(keys, false, snapshot)?;
         let mut wanted: Vec<Key> = ask.into_iter().map(|position| keys[position].clone()).collect();
         wanted.sort_unstable();
         wanted.dedup();
@@ -114,12 +114,12 @@ impl Core {
         &self,
         keys: &[Key],
         locks: bool,
-        visible: Visible,
+        snapshot: Snapshot,
     ) -> TxnResult<(Timestamp, SmallVec<[(usize, Option<Bytes>); 1]>, Positions)> {
         let state = self.state.lock();
-        let below = state.visible_below(visible);
+        let (at, below) = (self.read_timestamp(&state, snapshot), snapshot.command);
         if !state.buffer.shows_anything(below) && state.owned.is_empty() {
-            return Ok((state.stamp.at, SmallVec::new(), (0..keys.len()).collect()));
+            return Ok((at, SmallVec::new(), (0..keys.len()).collect()));
         }
         let mut own = SmallVec::new();
         let mut ask = Positions::new();
@@ -132,7 +132,7 @@ impl Core {
                 own.push((position, value));
             }
         }
-        Ok((state.stamp.at, own, ask))
+        Ok((at, own, ask))
     }
 
     async fn read_positions(
@@ -230,7 +230,7 @@ impl Core {
                 let row = result.rows.into_iter().next();
                 if let Some(lock) = lock.filter(|lock| row.is_some() || lock.absent_too) {
                     let mut state = self.state.lock();
-                    let since = state.sequence;
+                    let since = state.command;
                     let key = &keys[*position];
                     if !state.locks.grant(key, lock.mode, seen, since, reply.lock_table) {
                         return Err(TxnError::serialization(Conflict::LockLost, Some(key.clone()), None));

@@ -105,12 +105,10 @@ impl ReadSet {
     }
 
     /// Everything read, in key order, without overlaps.
-    pub fn spans(&mut self) -> Vec<Span> {
-        self.reads.sort_by(|a, b| a.start().cmp(b.start()));
-        // Order now crosses statements: nothing may be taken back from here on, and nothing is, because this is
-        // called when the running statement has been forgotten or is done.
-        self.statement = self.reads.len();
-        coalesce(self.reads.iter().cloned().map(Read::into_span))
+    pub fn spans(&self) -> Vec<Span> {
+        let mut reads = self.reads.to_vec();
+        reads.sort_by(|a, b| a.start().cmp(b.start()));
+        coalesce(reads.into_iter().map(Read::into_span))
     }
 
     /// Keeps each part below [`SPANS_MAX`] by merging neighbours.

@@ -17,31 +17,41 @@ use rpc::range::{KeyValue, LockSpec, Newer, RangeReply, ReadOp, ReadReply, ScanO
 use crate::read::{CHECK_TRIES_MAX, unexpected};
 use crate::read_ahead::{Answer, ReadAhead};
 use crate::route::{Patience, Route, Sent};
-use crate::transaction::{Core, Sequence, Visible};
-use crate::{Conflict, Isolation, TxnError, TxnResult};
+use crate::transaction::{Core, Visible};
+use crate::{Conflict, Isolation, RegisteredSnapshot, Snapshot, TxnError, TxnResult};
 
 #[derive(Clone, Debug)]
 pub struct ScanSpec {
     pub span: Span,
     pub reverse: bool,
-    /// Rows after the program that the reader wants at most; 0 is no limit.
+    /// The most rows that the caller wants, counted after the program. 0 means no limit.
     pub rows_max: u64,
-    /// A push-down program; must be `None` where [`Transaction::has_buffered_writes_in`](crate::Transaction::has_buffered_writes_in) the span.
+    /// A push-down program. It must be `None` if the snapshot [has own writes](crate::Transaction::has_own_writes) in the span.
     pub program: Option<Bytes>,
     pub lock: Option<LockSpec>,
     pub visible: Visible,
-    /// Reads that are not refreshed when the transaction moves (foreign key checks, rule 20; sequences).
+    /// True for a constraint check, which reads like [`Transaction::get_latest`](crate::Transaction::get_latest).
     pub untracked: bool,
+}
+
+impl ScanSpec {
+    /// A forward scan of all rows in `span`, without locks.
+    pub fn new(snapshot: Snapshot, span: Span) -> ScanSpec {
+        let visible = Visible::Snapshot(snapshot);
+        ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, visible, untracked: false }
+    }
+
+    fn comes_before(&self, a: &Key, b: &Key) -> bool {
+        if self.reverse { a > b } else { a < b }
+    }
 }
 
 /// A scan in progress.
 pub struct Scan {
     core: Arc<Core>,
     spec: ScanSpec,
-    /// Where a weaker level reads, from the first page to the last.
-    at: Timestamp,
-    below: Sequence,
-    /// Not asked for yet.
+    snapshot: RegisteredSnapshot,
+    /// The part of the span that has not been requested yet.
     left: Option<Span>,
     rows_left: u64,
     page_rows: u64,
@@ -65,13 +75,12 @@ const OWN_ROWS_MAX: usize = 4096;
 
 impl Scan {
     pub(crate) fn new(core: Arc<Core>, spec: ScanSpec) -> Scan {
-        let (at, below, reads_candidates) = {
-            let mut state = core.state.lock();
-            (state.stamp.at, state.open_view(spec.visible), state.reads.is_untracked(&spec.span))
+        let (snapshot, reads_candidates) = {
+            let state = core.state.lock();
+            (state.resolve(spec.visible), state.reads.is_untracked(&spec.span))
         };
         Scan {
-            at,
-            below,
+            snapshot: RegisteredSnapshot::new(core.clone(), snapshot),
             left: (!spec.span.is_empty()).then(|| spec.span.clone()),
             rows_left: if spec.rows_max == 0 { u64::MAX } else { spec.rows_max },
             page_rows: if reads_candidates { FIRST_PAGE_CANDIDATES } else { FIRST_PAGE_ROWS },
@@ -195,8 +204,7 @@ impl Scan {
         Question { route, scan: ScanOp { span, reverse, rows_max, program }, at, lock }
     }
 
-    /// SERIALIZABLE reads where the transaction is now; what it read before holds there too. Others read where the scan
-    /// began. A constraint check reads what holds now.
+    /// The timestamp for the next page. A constraint check fetches a fresh one.
     async fn number(&mut self) -> TxnResult<Timestamp> {
         if self.is_check() {
             return match self.check_number {
@@ -204,10 +212,7 @@ impl Scan {
                 None => Ok(*self.check_number.insert(self.core.fresh_number_for_check().await?)),
             };
         }
-        Ok(match self.core.isolation {
-            Isolation::Serializable => self.core.state.lock().stamp.at,
-            Isolation::ReadCommitted | Isolation::RepeatableRead => self.at,
-        })
+        Ok(self.core.read_timestamp(&self.core.state.lock(), self.snapshot.get()))
     }
 
     fn is_check(&self) -> bool {
@@ -225,7 +230,7 @@ impl Scan {
         let mut newer = None;
         let seen = self.core.note_newer(&mut newer, reply, at);
         let mut state = self.core.state.lock();
-        let since = state.sequence;
+        let since = state.command;
         for row in reply.results.iter().flat_map(|result| &result.rows) {
             if !state.locks.grant(&row.key, lock.mode, seen, since, reply.lock_table) {
                 return Err(TxnError::serialization(Conflict::LockLost, Some(row.key.clone()), None));
@@ -268,7 +273,7 @@ impl Scan {
             return Ok(());
         }
         let state = self.core.state.lock();
-        if state.buffer.page(piece, false, self.below, 1)?.entries.is_empty() {
+        if state.buffer.page(piece, false, self.snapshot.get().command, 1)?.entries.is_empty() {
             return Ok(());
         }
         Err(TxnError::NotSupported {
@@ -282,7 +287,7 @@ impl Scan {
         let own = {
             let state = self.core.state.lock();
             let rows_max = OWN_ROWS_MAX.min(usize::try_from(self.rows_left).unwrap_or(OWN_ROWS_MAX)).max(1);
-            state.buffer.page(&covered, self.spec.reverse, self.below, rows_max)?
+            state.buffer.page(&covered, self.spec.reverse, self.snapshot.get().command, rows_max)?
         };
         if own.entries.is_empty() && own.rest.is_none() {
             let mut page = Vec::from(std::mem::take(&mut self.fetched));
@@ -341,17 +346,5 @@ impl Question {
             Sent::Answer(other) => Err(unexpected(&other)),
             Sent::Rerouted => Ok(None),
         }
-    }
-}
-
-impl ScanSpec {
-    fn comes_before(&self, a: &Key, b: &Key) -> bool {
-        if self.reverse { a > b } else { a < b }
-    }
-}
-
-impl Drop for Scan {
-    fn drop(&mut self) {
-        self.core.state.lock().close_view(self.below);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! `SKIP LOCKED` promises no consistent view of its table, so only the rows that it returns enter the read set
 //! (protocol.md, rule 38). The requests here also skip rows that were changed above the statement's timestamp. They are
-//! for statements with a [fresh snapshot](Transaction::has_fresh_snapshot), for which the writer of such a row has held its
+//! for statements with a [fresh snapshot](Transaction::is_fresh), for which the writer of such a row has held its
 //! lock while the statement ran. They require cluster version 3.
 
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use crate::read::{hull, unexpected};
 use crate::route::{Patience, Sent};
 use crate::scan::next_range;
 use crate::transaction::Core;
-use crate::{Conflict, Isolation, Transaction, TxnError, TxnResult};
+use crate::{Conflict, Isolation, Snapshot, Transaction, TxnError, TxnResult};
 
 /// While this exists, reads in some spans stay out of the read set: [`Transaction::untracked`].
 pub struct Untracked<'t> {
@@ -30,11 +30,22 @@ impl Transaction {
         Untracked { core, depth: core.state.lock().reads.begin_untracked(spans) }
     }
 
+    /// Superseded by [`Transaction::scan_skip_locked`].
+    pub async fn scan_available(&self, scan: &ScanOp, mode: LockMode) -> TxnResult<ReadResult> {
+        self.scan_skip_locked(self.snapshot(), scan, mode).await
+    }
+
+    /// Superseded by [`Transaction::lock_skip_locked`].
+    pub async fn lock_available(&self, keys: &[Key], mode: LockMode, rows_max: usize) -> TxnResult<Vec<bool>> {
+        self.lock_skip_locked(self.snapshot(), keys, mode, rows_max).await
+    }
+
     /// Locks and returns the first available rows of `scan` in one range. The result's `resume` is the rest of the whole
     /// span. The transaction must not have written in the span.
-    pub async fn scan_available(&self, scan: &ScanOp, mode: LockMode) -> TxnResult<ReadResult> {
+    pub async fn scan_skip_locked(&self, snapshot: Snapshot, scan: &ScanOp, mode: LockMode) -> TxnResult<ReadResult> {
         let core = self.core();
-        let (at, mut patience) = (self.stamp().at, Patience::new());
+        let at = core.read_timestamp(&core.state.lock(), snapshot);
+        let mut patience = Patience::new();
         loop {
             let route = next_range(core, &scan.span, scan.reverse, &mut patience).await?;
             let piece = route.span().intersection(&scan.span);
@@ -56,9 +67,16 @@ impl Transaction {
 
     /// Tries to lock rows that the statement has read, in order, until it has `rows_max`. Returns whether each was locked,
     /// for a prefix of `keys` that is not empty. The transaction must not have written these rows.
-    pub async fn lock_available(&self, keys: &[Key], mode: LockMode, rows_max: usize) -> TxnResult<Vec<bool>> {
+    pub async fn lock_skip_locked(
+        &self,
+        snapshot: Snapshot,
+        keys: &[Key],
+        mode: LockMode,
+        rows_max: usize,
+    ) -> TxnResult<Vec<bool>> {
         let core = self.core();
-        let (at, mut patience) = (self.stamp().at, Patience::new());
+        let at = core.read_timestamp(&core.state.lock(), snapshot);
+        let mut patience = Patience::new();
         let Some(first) = keys.first() else { return Ok(Vec::new()) };
         let needed = rows_max.clamp(1, keys.len());
         loop {
@@ -116,7 +134,7 @@ impl Core {
         };
         let state = &mut *self.state.lock();
         for row in reply.results.iter().flat_map(|result| &result.rows) {
-            if !state.locks.grant(&row.key, mode, at, state.sequence, reply.lock_table) {
+            if !state.locks.grant(&row.key, mode, at, state.command, reply.lock_table) {
                 return Err(TxnError::serialization(Conflict::LockLost, Some(row.key.clone()), None));
             }
             if self.isolation == Isolation::Serializable {

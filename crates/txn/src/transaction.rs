@@ -1,6 +1,5 @@
-//! One open transaction: its statements, savepoints and buffered writes.
+//! An open transaction: its statements, savepoints and buffered writes.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +7,6 @@ use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::range::{LockMode, LockSpec, Waits};
-use smallvec::SmallVec;
 
 use crate::buffer::{Buffer, Write};
 use crate::client::Client;
@@ -16,119 +14,106 @@ use crate::lock_set::LockSet;
 use crate::owned::{AheadRows, Owned};
 use crate::read_set::ReadSet;
 use crate::scan::{Scan, ScanSpec};
-use crate::{Conflict, Isolation, SchemaGuard, Stamp, TxnError, TxnResult, commit, release};
+use crate::snapshot::Boundaries;
+use crate::{CommandId, Conflict, Isolation, SchemaGuard, Snapshot, Stamp, TxnError, TxnResult, commit, release};
 
-/// Numbers the statements (and commands within them) of a transaction: a read sees buffered writes with a smaller one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub struct Sequence(pub u64);
-
-impl Sequence {
-    /// Above every sequence: sees all writes.
-    pub(crate) const MAX: Sequence = Sequence(u64::MAX);
-    /// That of a transaction before its first statement.
-    const FIRST: Sequence = Sequence(1);
-}
-
+/// A point that [`Transaction::rollback_to`] can return to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Savepoint(pub Sequence);
+pub struct Savepoint(pub CommandId);
 
-/// What a read sees of the transaction's own buffered writes.
+/// Superseded by [`Snapshot`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Visible {
-    /// Those of earlier statements: ordinary reads (an UPDATE must not see its own rows again).
+    /// [`Transaction::snapshot`] at the time of the read.
     EarlierStatements,
-    /// All so far, this statement's included: uniqueness and foreign key checks.
+    /// The same [with own writes](Snapshot::with_own_writes).
     Everything,
+    Snapshot(Snapshot),
 }
 
-/// One open transaction. All methods take `&self`: operators of one statement share it. Dropping it
-/// without commit rolls it back in the background.
+/// An open transaction. All methods take `&self`, because the operators of a statement share it. Dropping it without a
+/// commit rolls it back in the background.
 pub struct Transaction {
     core: Arc<Core>,
 }
 
-/// What a transaction, its scans and its background work share.
+/// The part of a transaction that it shares with its scans and background tasks.
 pub(crate) struct Core {
     pub client: Arc<Client>,
     pub id: TxnId,
     pub isolation: Isolation,
     pub read_only: bool,
-    /// Reads in the past, outside of any transaction (rule 17).
+    /// True for reads AS OF SYSTEM TIME, which belong to no transaction at the leaders (rule 17).
     pub historic: bool,
-    /// Set if it reads so far in the past that a replica on this node may answer: hardly anybody commits up to here any
-    /// more.
+    /// Set if the read timestamp is old enough for follower reads: the timestamp up to which a follower may ask to close.
     pub settled: Option<Timestamp>,
-    /// The transaction that these reads are done for, if it is another one.
+    /// The transaction on whose behalf these reads are made, if it is another one.
     pub reads_for: Option<TxnId>,
     pub state: Mutex<State>,
 }
 
 pub(crate) struct State {
-    /// What statements read at now.
+    /// The read timestamp of the running top-level statement.
     pub stamp: Stamp,
-    /// The commit number may not be below this: the highest number at which a constraint was checked, or a version
-    /// was seen under a lock.
+    /// The highest timestamp that a nested statement has fetched under READ COMMITTED.
+    pub nested_timestamp: Timestamp,
+    /// The lowest permitted commit timestamp: the highest one at which a constraint was checked or a nested statement read.
     pub commit_floor: Timestamp,
-    pub sequence: Sequence,
-    /// The first sequence of the running statement.
-    pub statement: Sequence,
+    /// The command that new writes and locks are tagged with.
+    pub command: CommandId,
+    pub boundaries: Boundaries,
     pub statements_begun: u64,
-    /// The statement, by `statements_begun`, for which `stamp` was fetched.
+    /// The value of `statements_begun` when `stamp` was fetched.
     pub stamped_for: u64,
-    savepoints: BTreeSet<Sequence>,
-    /// What the scans that are open see of own writes: cursors outlive their statement.
-    views: SmallVec<[Sequence; 4]>,
     pub buffer: Buffer,
     pub reads: ReadSet,
-    /// Spans that nobody may have written to since this number, whatever the level; with the statement that says so.
-    pub pins: Vec<(Sequence, Timestamp, Span)>,
-    /// Where nobody else reads or writes; see [`Transaction::own`].
+    /// Spans that must not change after a timestamp at any isolation level, each with the statement that pinned it.
+    pub pins: Vec<(CommandId, Timestamp, Span)>,
+    /// Spans that no other transaction reads or writes; see [`Transaction::own`].
     pub owned: Owned,
     pub locks: LockSet,
-    /// It is among the client's lockers.
+    /// True if the transaction is registered in the client's [`Lockers`](crate::lockers::Lockers).
     is_locker: bool,
-    /// What its statements have waited so far.
+    /// The time that statements have spent waiting.
     pub waits: Waits,
-    /// How often statements had to run again.
+    /// The count of statement restarts.
     pub restarts: u64,
     pub lock_timeout: Option<Duration>,
     pub guard: Option<Arc<dyn SchemaGuard>>,
-    /// The version key, when the transaction changes the catalog.
+    /// The catalog's version key, if the transaction changes the catalog.
     pub catalog_change: Option<Key>,
-    /// Its snapshot is that of another transaction.
-    has_adopted: bool,
+    /// True if the snapshot was imported from another transaction.
+    pub has_adopted: bool,
     /// See [`Transaction::read_now`].
-    reads_now: Option<Aside>,
+    reads_now: Option<SuspendedSnapshot>,
     pub phase: Phase,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     Open,
-    /// A commit has begun and looks after everything from here on.
+    /// A commit has begun and is responsible for all cleanup.
     Committing,
-    /// Nothing is left to be done.
     Over,
 }
 
-/// What is set aside while a statement reads what holds now.
+/// A REPEATABLE READ snapshot while a statement reads the latest data.
 #[derive(Clone, Copy, Debug)]
-struct Aside {
-    /// The snapshot to go back to, unless the transaction goes on where the statement was.
-    snapshot: Option<Stamp>,
+struct SuspendedSnapshot {
+    /// The timestamp to restore afterwards. `None` keeps the statement's timestamp.
+    stamp: Option<Stamp>,
 }
 
 impl State {
     pub fn new(stamp: Stamp, lock_timeout: Option<Duration>, buffer: Buffer) -> State {
         State {
             stamp,
+            nested_timestamp: Timestamp::ZERO,
             commit_floor: Timestamp::ZERO,
-            sequence: Sequence::FIRST,
-            statement: Sequence::FIRST,
+            command: CommandId::FIRST,
+            boundaries: Boundaries::new(),
             statements_begun: 0,
             stamped_for: 1,
-            savepoints: BTreeSet::new(),
-            views: SmallVec::new(),
             buffer,
             reads: ReadSet::default(),
             pins: Vec::new(),
@@ -146,38 +131,31 @@ impl State {
         }
     }
 
-    pub fn visible_below(&self, visible: Visible) -> Sequence {
+    pub fn snapshot(&self) -> Snapshot {
+        Snapshot { timestamp: self.stamp.at, command: self.command }
+    }
+
+    pub fn resolve(&self, visible: Visible) -> Snapshot {
         match visible {
-            Visible::EarlierStatements => self.sequence,
-            Visible::Everything => Sequence::MAX,
+            Visible::EarlierStatements => self.snapshot(),
+            Visible::Everything => self.snapshot().with_own_writes(),
+            Visible::Snapshot(snapshot) => snapshot,
         }
     }
 
-    fn next_sequence(&mut self) -> Sequence {
-        self.sequence = Sequence(self.sequence.0 + 1);
-        self.sequence
+    pub fn next_command(&mut self) -> CommandId {
+        self.command = CommandId(self.command.0 + 1);
+        self.command
     }
 
-    /// Versions of a buffered key below this that have a successor below it too are of no use to anybody.
-    fn keep_from(&self) -> Sequence {
-        let oldest = self.savepoints.first().into_iter().chain(&self.views).min();
-        oldest.copied().unwrap_or(self.statement).min(self.statement)
+    /// Buffers a write of the statement whose snapshot has the command `author`, by default the current one.
+    pub fn put(&mut self, key: Key, write: Write, author: Option<CommandId>) -> TxnResult<()> {
+        let author = author.unwrap_or(self.command);
+        assert!(author <= self.command, "a write belongs to a command that has begun");
+        self.buffer.put(key, write, self.command, author, &self.boundaries)
     }
 
-    /// A scan opens; answers with the sequence below which it sees own writes.
-    pub fn open_view(&mut self, visible: Visible) -> Sequence {
-        let below = self.visible_below(visible);
-        self.views.push(below);
-        below
-    }
-
-    pub fn close_view(&mut self, below: Sequence) {
-        if let Some(at) = self.views.iter().position(|view| *view == below) {
-            self.views.swap_remove(at);
-        }
-    }
-
-    /// Reads go on at `stamp`, which was fetched just now.
+    /// Advances the read timestamp to `stamp`, which was just fetched.
     pub fn move_to(&mut self, stamp: Stamp) {
         (self.stamp, self.stamped_for) = (stamp, self.statements_begun);
     }
@@ -186,33 +164,33 @@ impl State {
         self.commit_floor = self.commit_floor.max(to);
     }
 
-    /// The lowest number at which something may still be read.
+    /// The lowest timestamp at which a new statement may read.
     pub fn oldest_read(&self) -> Timestamp {
-        let aside = self.reads_now.and_then(|aside| aside.snapshot);
-        aside.map_or(self.stamp.at, |snapshot| snapshot.at.min(self.stamp.at))
+        let suspended = self.reads_now.and_then(|suspended| suspended.stamp);
+        suspended.map_or(self.stamp.at, |stamp| stamp.at.min(self.stamp.at))
     }
 }
 
 impl Core {
     pub fn keeps_snapshot(&self) -> bool {
-        let stands = match self.isolation {
+        let is_fixed = match self.isolation {
             Isolation::ReadCommitted => false,
             Isolation::RepeatableRead => true,
-            // Nobody writes down what it reads, so it cannot be made sure that it holds later, too.
+            // A read-only transaction has no read set, so it cannot be refreshed.
             Isolation::Serializable => self.read_only,
         };
         let state = self.state.lock();
-        (stands || state.has_adopted) && state.reads_now.is_none()
+        (is_fixed || state.has_adopted) && state.reads_now.is_none()
     }
 
-    /// A request that locks in `span` is about to be sent.
+    /// Records that a request for locks in `span` is about to be sent.
     pub fn ask_for_locks_in(&self, span: Span) {
         let mut state = self.state.lock();
         state.locks.ask_for_rows(span);
         self.may_lock(&mut state);
     }
 
-    /// From now on whoever waits for a lock of this transaction learns that it is not over.
+    /// Registers the transaction as a possible lock holder, so that waiters learn that it is alive.
     pub fn may_lock(&self, state: &mut State) {
         if !std::mem::replace(&mut state.is_locker, true) {
             self.client.lockers.add(self.id);
@@ -241,13 +219,13 @@ impl Transaction {
         self.core.id
     }
 
-    /// The number that statements read at now, with its catalog.
+    /// The read timestamp of the top-level statement, with the catalog version at that timestamp.
     pub fn stamp(&self) -> Stamp {
         self.core.state.lock().stamp
     }
 
-    /// Others may read what the running statement reads ([`Transaction::adopt_snapshot`]): from now on this transaction does not
-    /// commit at that number, so that nobody finds its writes there.
+    /// Exports the read timestamp for [`Transaction::adopt_snapshot`]. The transaction then commits above it, so that
+    /// importers do not see its writes.
     pub fn share_snapshot(&self) -> Stamp {
         self.require_later_commit();
         self.stamp()
@@ -267,30 +245,29 @@ impl Transaction {
         !self.core.read_only && (!state.buffer.is_empty() || !state.locks.is_empty())
     }
 
-    /// Before it has read anything: reads where another transaction does, which is still open. What others have committed
-    /// since then is in its way at every level; it commits at a number of its own.
+    /// Imports the snapshot of another open transaction, before the first read. Versions committed since then conflict
+    /// with this transaction's writes at every isolation level.
     pub fn adopt_snapshot(&self, snapshot: Stamp) -> TxnResult<()> {
         let start = self.core.id.start();
         if snapshot.at >= start {
             return Err(TxnError::NotSupported { what: format!("reading at {}, which is in the future", snapshot.at) });
         }
         let mut state = self.core.state.lock();
-        assert!(state.reads.is_empty() && state.buffer.is_empty(), "a snapshot is adopted before anything else");
+        assert!(state.reads.is_empty() && state.buffer.is_empty(), "a snapshot is adopted before any read or write");
         state.stamp = snapshot;
         state.has_adopted = true;
         state.raise_commit_floor(start);
         Ok(())
     }
 
-    /// Do its statements go on reading where the first one did, whatever they meet?
+    /// True if the read timestamp cannot advance, so that a conflict fails the transaction instead of restarting a statement.
     pub fn keeps_snapshot(&self) -> bool {
         self.core.keeps_snapshot()
     }
 
-    /// True if the timestamp at which the running statement reads was fetched for this statement.
+    /// Superseded by [`Transaction::is_fresh`].
     pub fn has_fresh_snapshot(&self) -> bool {
-        let state = self.core.state.lock();
-        state.stamped_for == state.statements_begun && !state.has_adopted && !self.core.historic
+        self.is_fresh(self.snapshot())
     }
 
     pub fn isolation(&self) -> Isolation {
@@ -305,13 +282,12 @@ impl Transaction {
         self.core.state.lock().lock_timeout = timeout;
     }
 
-    /// Starts a statement: a new sequence; under READ COMMITTED a fresh number (not for the first statement, whose
-    /// number is that of `begin`).
+    /// Starts a top-level statement with a new command. Under READ COMMITTED every statement but the first also fetches a
+    /// fresh timestamp.
     pub async fn begin_statement(&self) -> TxnResult<()> {
         let moves = {
             let mut state = self.core.state.lock();
-            state.next_sequence();
-            state.statement = state.sequence;
+            state.boundaries.statement = state.next_command();
             state.statements_begun += 1;
             state.reads.begin_statement();
             self.core.isolation == Isolation::ReadCommitted && state.statements_begun > 1 && !self.core.historic
@@ -319,21 +295,21 @@ impl Transaction {
         if moves { self.core.move_statement().await } else { Ok(()) }
     }
 
-    /// After `StatementRestart`: drops what the statement wrote and read, moves to a fresh number, refreshes the reads of
-    /// earlier statements (SERIALIZABLE), keeps the locks. `Serialization` if the level or a refresh forbids it.
+    /// Prepares to retry the top-level statement after `StatementRestart`. It discards the writes, reads and savepoints of
+    /// the statement and of its nested statements, keeps their locks, and moves to a fresh timestamp. Fails with
+    /// `Serialization` if the isolation level forbids that, or if the reads of earlier statements cannot be refreshed.
     pub async fn restart_statement(&self) -> TxnResult<()> {
         self.core.client.metrics.statement_restarts.inc();
         {
             let mut state = self.core.state.lock();
-            let (from, to) = (state.statement, state.sequence);
+            let (from, to) = (state.boundaries.statement, state.command);
             state.restarts += 1;
             state.buffer.undo(from, to);
             state.reads.restart_statement();
-            state.pins.retain(|(sequence, ..)| *sequence < from);
+            state.pins.retain(|(statement, ..)| *statement < from);
             state.locks.restart(from);
-            state.savepoints.split_off(&from);
-            state.next_sequence();
-            state.statement = state.sequence;
+            state.boundaries.savepoints.split_off(&from);
+            state.boundaries.statement = state.next_command();
         }
         if self.core.keeps_snapshot() {
             return Err(TxnError::serialization(Conflict::Overwritten, None, None));
@@ -345,15 +321,14 @@ impl Transaction {
         }
     }
 
-    /// REPEATABLE READ: until the answer is dropped the running statement reads what holds now, locks it, and may write
-    /// over it, as under READ COMMITTED. Then the transaction goes on at its snapshot, or, if it has read nothing there
-    /// yet, where the statement was. For schema changes.
+    /// Lets a schema change under REPEATABLE READ read, lock and overwrite the latest data, until the guard is dropped.
+    /// The transaction then returns to its snapshot if it `has_read`, and otherwise keeps the new timestamp.
     pub async fn read_now(&self, has_read: bool) -> TxnResult<ReadsNow> {
-        assert!(self.core.isolation == Isolation::RepeatableRead, "other levels have no snapshot to set aside");
+        assert!(self.core.isolation == Isolation::RepeatableRead, "other levels have no snapshot to suspend");
         let reads_now = {
             let mut state = self.core.state.lock();
-            assert!(state.reads_now.is_none(), "one statement runs at a time");
-            state.reads_now = Some(Aside { snapshot: has_read.then_some(state.stamp) });
+            assert!(state.reads_now.is_none(), "the snapshot is suspended only once at a time");
+            state.reads_now = Some(SuspendedSnapshot { stamp: has_read.then_some(state.stamp) });
             state.locks.of_now = true;
             ReadsNow { core: self.core.clone() }
         };
@@ -361,26 +336,39 @@ impl Transaction {
         Ok(reads_now)
     }
 
-    /// Does it read in the past (`TxnOptions::as_of`)?
+    /// True if the transaction reads at [`TxnOptions::as_of`](crate::TxnOptions::as_of).
     pub fn is_historic(&self) -> bool {
         self.core.historic
     }
 
-    /// The transaction has read nothing yet, whatever it has locked: it goes on at a fresh number as if it began now.
+    /// Moves a transaction that has read nothing yet to a fresh timestamp. It keeps its locks.
     pub async fn renew(&self) -> TxnResult<()> {
         self.core.move_statement().await
     }
 
-    /// The next command of the same statement (triggers, CTEs that write) gets a sequence of its own.
-    pub fn next_command(&self) -> Sequence {
-        self.core.state.lock().next_sequence()
+    /// Starts a new command, so that the next [`Transaction::snapshot`] sees all writes so far.
+    pub fn next_command(&self) -> CommandId {
+        self.core.state.lock().next_command()
     }
 
-    /// One value per key, in the order asked; one request per range. With `lock` also locks the keys that exist (or all:
-    /// `LockSpec::absent_too`).
-    ///
-    /// `untracked` reads are constraint checks: they do not enter the refresh set, and they see what holds *now*, at a
-    /// number fetched for them (rules 20 and 21); the transaction then commits above that number.
+    /// Reads the values of `keys`, with one request per range. `lock` also locks the keys that exist, or with
+    /// [`LockSpec::absent_too`] all of them.
+    pub async fn get(&self, snapshot: Snapshot, keys: &[Key], lock: Option<LockSpec>) -> TxnResult<Vec<Option<Bytes>>> {
+        self.core.get_many(snapshot, keys, lock, false).await
+    }
+
+    /// Like [`Transaction::get`] for a constraint check: it reads the latest committed versions, and `snapshot` only selects
+    /// the own writes. The keys do not enter the read set, and the transaction commits above what it saw (rules 20 and 21).
+    pub async fn get_latest(
+        &self,
+        snapshot: Snapshot,
+        keys: &[Key],
+        lock: Option<LockSpec>,
+    ) -> TxnResult<Vec<Option<Bytes>>> {
+        self.core.get_many(snapshot, keys, lock, true).await
+    }
+
+    /// Superseded by [`Transaction::get`] and [`Transaction::get_latest`].
     pub async fn get_many(
         &self,
         keys: &[Key],
@@ -388,103 +376,119 @@ impl Transaction {
         visible: Visible,
         untracked: bool,
     ) -> TxnResult<Vec<Option<Bytes>>> {
-        self.core.get_many(keys, lock, visible, untracked).await
+        let snapshot = self.core.state.lock().resolve(visible);
+        self.core.get_many(snapshot, keys, lock, untracked).await
     }
 
-    /// Who wrote each of these rows, which the running statement has read; `None` where it sees no row.
+    /// The transaction that wrote each row, or `None` where `snapshot` sees no row.
+    pub async fn row_writers(&self, snapshot: Snapshot, keys: &[Key]) -> TxnResult<Vec<Option<TxnId>>> {
+        self.core.writers(snapshot, keys).await
+    }
+
+    /// Superseded by [`Transaction::row_writers`].
     pub async fn writers(&self, keys: &[Key]) -> TxnResult<Vec<Option<TxnId>>> {
-        self.core.writers(keys).await
+        self.row_writers(self.snapshot(), keys).await
     }
 
-    /// Pages of a scan in key order (or reverse), own writes merged in.
+    /// Opens a scan, which merges the transaction's own writes into the rows of the ranges.
     pub fn scan(&self, spec: ScanSpec) -> Scan {
         Scan::new(self.core.clone(), spec)
     }
 
-    /// Did an earlier statement, or an earlier command of this one, write in `span`? (May also say yes where it wrote nearby.)
-    pub fn has_buffered_writes_in(&self, span: &Span) -> bool {
-        let state = self.core.state.lock();
-        state.buffer.may_show(span, state.sequence)
+    /// True if `snapshot` may see own writes in `span`. False positives are possible.
+    pub fn has_own_writes(&self, snapshot: Snapshot, span: &Span) -> bool {
+        self.core.state.lock().buffer.may_show(span, snapshot.command)
     }
 
-    /// What is in `span` at the statement's number is what is in it at the commit, or the commit fails: at every level, as
-    /// SERIALIZABLE has it for all reads. For schema changes that look at rows (a new index's backfill).
+    /// Superseded by [`Transaction::has_own_writes`].
+    pub fn has_buffered_writes_in(&self, span: &Span) -> bool {
+        self.has_own_writes(self.snapshot(), span)
+    }
+
+    /// Makes the commit fail, at every isolation level, if another transaction writes to `span` above the top-level
+    /// statement's timestamp. For schema changes that read rows, such as an index backfill.
     pub fn pin(&self, span: Span) {
         let state = &mut *self.core.state.lock();
-        state.pins.push((state.statement, state.stamp.at, span));
+        state.pins.push((state.boundaries.statement, state.stamp.at, span));
     }
 
-    /// Nobody else can know of this span before the transaction has committed: the storage of a table that it creates,
-    /// a new index. What is there is what the transaction has buffered, so reads in the span ask no range, and locks there
-    /// are had for the asking.
+    /// Declares that no other transaction can know of `span` before this one commits, as for a new table or index. Reads
+    /// and locks in the span are then served from the write buffer, without a request.
     ///
-    /// With `ahead` the commit may write what is in the span before anything else, as transactions of their own.
+    /// With `ahead`, the commit may write the span first, in separate transactions.
     pub fn own(&self, span: Span, ahead: Option<AheadRows>) {
         self.core.state.lock().owned.add(span, ahead);
     }
 
-    /// Buffers a write: `None` deletes. `changes_key`: the row goes or a column of one of its keys changes (rule 20).
+    /// Buffers a write of the current command; `None` deletes. `changes_key` is true if the row is deleted or a column of
+    /// one of its keys changes (rule 20).
     pub fn put(&self, key: Key, value: Option<Bytes>, changes_key: bool) -> TxnResult<()> {
-        self.write(key, Write { value, changes_key, must_be_absent: false })
+        self.buffer(key, Write { value, changes_key, must_be_absent: false }, None)
     }
 
-    /// Buffers a write that must not find a live version at commit, without having read it: fails the commit with `KeyExists`.
+    /// Buffers a write without reading the key. The commit fails with `KeyExists` if the key has a live version.
     pub fn put_new(&self, key: Key, value: Bytes) -> TxnResult<()> {
-        self.write(key, Write { value: Some(value), changes_key: false, must_be_absent: true })
+        self.buffer(key, Write { value: Some(value), changes_key: false, must_be_absent: true }, None)
     }
 
-    fn write(&self, key: Key, write: Write) -> TxnResult<()> {
+    /// [`Transaction::put`] by the statement that has `snapshot`, for a key that [`Transaction::written_since`] is asked about.
+    pub fn put_as(&self, snapshot: Snapshot, key: Key, value: Option<Bytes>, changes_key: bool) -> TxnResult<()> {
+        self.buffer(key, Write { value, changes_key, must_be_absent: false }, Some(snapshot.command))
+    }
+
+    fn buffer(&self, key: Key, write: Write, author: Option<CommandId>) -> TxnResult<()> {
         if self.core.read_only {
             return Err(TxnError::ReadOnly);
         }
         let state = &mut *self.core.state.lock();
-        let (keep_from, runs) = (state.keep_from(), state.buffer.runs());
-        state.buffer.put(key, write, state.sequence, keep_from)?;
+        let runs = state.buffer.runs();
+        state.put(key, write, author)?;
         if state.buffer.runs() > runs {
             self.core.client.metrics.buffer_spills.inc();
         }
         Ok(())
     }
 
-    /// All that the transaction is going to write, in key order.
+    /// Buffers all writes of the transaction at once. `rows` are in key order.
     pub(crate) fn put_all(&self, rows: Vec<(Key, Write)>) -> TxnResult<()> {
         let state = &mut *self.core.state.lock();
-        state.buffer.fill(rows, state.sequence)
+        state.buffer.fill(rows, state.command)
     }
 
-    /// Bytes the buffered writes take in memory.
+    /// The memory that the buffered writes take, in bytes.
     pub fn buffered_bytes(&self) -> usize {
         self.core.state.lock().buffer.bytes()
     }
 
-    /// Marks this point. Nested by order.
+    /// Creates a savepoint, between statements or inside one. It sends no request.
     pub fn savepoint(&self) -> Savepoint {
         let mut state = self.core.state.lock();
-        let mark = state.next_sequence();
-        state.savepoints.insert(mark);
-        Savepoint(mark)
+        let command = state.next_command();
+        state.boundaries.savepoints.insert(command);
+        Savepoint(command)
     }
 
-    /// Before its first statement.
+    /// The implicit savepoint before the first statement.
     pub fn beginning(&self) -> Savepoint {
-        Savepoint(Sequence::FIRST)
+        Savepoint(CommandId::FIRST)
     }
 
-    /// The mark and those after it will not be gone back to (`RELEASE SAVEPOINT`).
+    /// Releases the savepoint and all later ones.
     pub fn release_savepoint(&self, savepoint: Savepoint) {
-        self.core.state.lock().savepoints.split_off(&savepoint.0);
+        self.core.state.lock().boundaries.savepoints.split_off(&savepoint.0);
     }
 
-    /// Drops writes and locks taken since; reads stay in the refresh set (rule 23). The savepoint stays.
+    /// Discards the writes and releases the locks since the savepoint, in time proportional to their count. The savepoint
+    /// stays valid, and reads stay in the read set (rule 23).
     pub async fn rollback_to(&self, savepoint: Savepoint) -> TxnResult<()> {
         let (undone, unanswered, round) = {
             let mut state = self.core.state.lock();
-            state.savepoints.split_off(&savepoint.0);
-            state.savepoints.insert(savepoint.0);
-            let to = state.sequence;
+            state.boundaries.savepoints.split_off(&savepoint.0);
+            state.boundaries.savepoints.insert(savepoint.0);
+            let to = state.command;
             state.buffer.undo(savepoint.0, to);
-            state.next_sequence();
-            (state.locks.undo(savepoint.0), state.locks.take_unanswered(), state.sequence.0)
+            let round = state.next_command().0;
+            (state.locks.undo(savepoint.0), state.locks.take_unanswered(), round)
         };
         if let Some((within, known)) = unanswered {
             release::others(&self.core.client, self.core.id, round, within, known).await?;
@@ -493,14 +497,14 @@ impl Transaction {
         release::weaken(&self.core.client, self.core.id, undone.weakened).await
     }
 
-    /// What its statements have waited, and how often they had to run again.
+    /// The time that statements have waited, and the count of their restarts.
     pub fn waits(&self) -> (Waits, u64) {
         let state = self.core.state.lock();
         (state.waits, state.restarts)
     }
 
-    /// Does all that was read under SERIALIZABLE hold now? `Serialization` if not: what the transaction has just found
-    /// out, by a constraint check, contradicts what it read before.
+    /// Under SERIALIZABLE, fails with `Serialization` if the read set has changed by now. Call it before reporting a
+    /// constraint violation, which may contradict what the transaction has read.
     pub async fn check_reads(&self) -> TxnResult<()> {
         if self.core.isolation != Isolation::Serializable {
             return Ok(());
@@ -509,14 +513,14 @@ impl Transaction {
         self.core.refresh(now.at).await
     }
 
-    /// Gives one lock up before the end: of a transaction that holds locks for somebody else and writes nothing.
+    /// Releases one lock early. Only for a transaction that holds locks on behalf of a session and writes nothing.
     pub async fn release_lock(&self, key: &Key) -> TxnResult<()> {
         self.core.state.lock().locks.forget(key);
         release::keys(&self.core.client, self.core.id, vec![key.clone()]).await
     }
 
-    /// This transaction changes the catalog: its commit is announced first (rule 31) and writes `version_key`, whose value becomes
-    /// the commit number (8 bytes big-endian).
+    /// Marks the transaction as a catalog change. Its commit notifies the oracle first (rule 31) and sets `version_key` to
+    /// the commit timestamp, as 8 bytes in big-endian order.
     pub fn mark_catalog_change(&self, version_key: Key) {
         self.core.state.lock().catalog_change = Some(version_key);
     }
@@ -525,7 +529,7 @@ impl Transaction {
         self.core.state.lock().catalog_change.is_some()
     }
 
-    /// The number it committed at (the last statement's for a transaction that wrote nothing).
+    /// Commits, and returns the commit timestamp. For a transaction without writes that is the last statement's timestamp.
     pub async fn commit(self) -> TxnResult<Timestamp> {
         commit::commit(&self.core).await
     }
@@ -536,13 +540,13 @@ impl Transaction {
         release::all(&self.core).await;
     }
 
-    /// Locks held now, with the strongest mode asked for, for `cairn.locks`.
+    /// The locks that the transaction holds, each with the strongest mode requested.
     pub fn locks(&self) -> Vec<(Key, LockMode)> {
         self.core.state.lock().locks.list()
     }
 }
 
-/// A statement that reads what holds now: [`Transaction::read_now`].
+/// The guard of [`Transaction::read_now`].
 pub struct ReadsNow {
     core: Arc<Core>,
 }
@@ -551,8 +555,8 @@ impl Drop for ReadsNow {
     fn drop(&mut self) {
         let mut state = self.core.state.lock();
         state.locks.of_now = false;
-        if let Some(Aside { snapshot: Some(snapshot) }) = state.reads_now.take() {
-            state.stamp = snapshot;
+        if let Some(SuspendedSnapshot { stamp: Some(stamp) }) = state.reads_now.take() {
+            state.stamp = stamp;
         }
     }
 }

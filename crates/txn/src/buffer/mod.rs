@@ -1,12 +1,10 @@
-//! # The writes of a transaction until it commits
+//! The write buffer, which holds the writes of a transaction until it commits.
 //!
-//! An ordered map from key to what the transaction wrote there. A key has one version per [`Sequence`] that wrote
-//! it and that somebody may still go back to: a read of a statement sees only the writes of earlier ones, and
-//! savepoints undo. At commit the newest version of each key is what is sent.
+//! It is an ordered map from keys to versions. A key has one version for each command that wrote it, as long as a snapshot
+//! or a savepoint can tell that version from the next. The commit sends the newest version of each key.
 //!
-//! Beyond a limit the map is written out as a sorted [`run`] and begins anew, so that a transaction may write more than
-//! memory holds. Whoever reads merges the map and the runs; a later source is newer. Runs are not rewritten: what a
-//! savepoint undoes of them is remembered as a stretch of sequences that no longer count.
+//! At a size limit the map is spilled as a sorted [`run`] and starts empty, so a transaction can write more than fits in
+//! memory. Reads merge the map and the runs. Runs are immutable: a rollback records an interval of commands to ignore.
 
 mod merge;
 mod run;
@@ -23,7 +21,8 @@ use smallvec::SmallVec;
 use self::merge::Merge;
 use self::run::Run;
 use crate::scratch::Scratch;
-use crate::{Sequence, TxnError, TxnResult};
+use crate::snapshot::Boundaries;
+use crate::{CommandId, TxnError, TxnResult};
 
 /// What is written to a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,15 +44,22 @@ impl Write {
 
 #[derive(Clone, Debug)]
 struct Version {
-    sequence: Sequence,
+    /// The transaction's current command at the time of the write, which decides visibility.
+    command: CommandId,
+    /// The command in the snapshot of the writing statement. It is below `command` once a nested statement has run. A
+    /// version that replaces others keeps the first author.
+    author: CommandId,
     write: Write,
 }
 
-/// Oldest first; sequences ascend.
+/// Oldest first; command ids ascend.
 type Versions = SmallVec<[Version; 1]>;
 
 /// Memory of one version besides its key and value: map node, version, journal entry, the heap's own.
 const VERSION_BYTES: usize = 200;
+
+/// The journal is rebuilt when it has this many entries for discarded versions, and more of those than of others.
+const STALE_ENTRIES_MIN: usize = 1024;
 
 /// What is taken from the shared budget at once.
 const RESERVE_BYTES: usize = 64 << 10;
@@ -65,7 +71,9 @@ const UNCHARGED_BYTES: usize = 1 << 20;
 pub(crate) struct Buffer {
     keys: BTreeMap<Key, Versions>,
     /// Every write in `keys` in order, to find quickly what a savepoint undoes.
-    journal: Vec<(Sequence, Key)>,
+    journal: Vec<(CommandId, Key)>,
+    /// The entries of `journal` whose versions have been discarded.
+    stale_entries: usize,
     /// Memory that `keys` and `journal` take.
     bytes: usize,
     limit_bytes: usize,
@@ -73,8 +81,8 @@ pub(crate) struct Buffer {
     scratch: Option<Arc<dyn Scratch>>,
     /// Oldest first.
     runs: Vec<Run>,
-    /// Stretches of sequences of which nothing in `runs` counts any more: first and last.
-    undone: Vec<(Sequence, Sequence)>,
+    /// The commands in `runs` that were rolled back, as ordered, disjoint, inclusive intervals.
+    undone: Vec<(CommandId, CommandId)>,
 }
 
 /// A stretch of own writes, in the order of the scan.
@@ -90,6 +98,7 @@ impl Buffer {
         Buffer {
             keys: BTreeMap::new(),
             journal: Vec::new(),
+            stale_entries: 0,
             bytes: 0,
             limit_bytes,
             reserved: budget.map(Budget::reservation),
@@ -114,10 +123,16 @@ impl Buffer {
 
     // ---- writing ----
 
-    /// Buffers a write. `keep_from`: versions below it that have a successor below it too can never be asked for
-    /// again.
-    pub fn put(&mut self, key: Key, write: Write, sequence: Sequence, keep_from: Sequence) -> TxnResult<()> {
-        if write.must_be_absent && self.get(&key, Sequence::MAX)?.flatten().is_some() {
+    /// Buffers a write, and discards the older versions of the key that `boundaries` do not need.
+    pub fn put(
+        &mut self,
+        key: Key,
+        write: Write,
+        command: CommandId,
+        author: CommandId,
+        boundaries: &Boundaries,
+    ) -> TxnResult<()> {
+        if write.must_be_absent && self.get(&key, CommandId::MAX)?.flatten().is_some() {
             return Err(TxnError::KeyExists { key });
         }
         self.make_room(version_bytes(&key, &write))?;
@@ -128,35 +143,47 @@ impl Buffer {
         };
         self.bytes += version_bytes(&key, &write);
         match versions.last_mut() {
-            Some(last) if last.sequence == sequence => {
+            Some(last) if last.command == command => {
                 self.bytes -= version_bytes(&key, &last.write);
                 last.write = write;
             }
             _ => {
-                assert!(versions.last().is_none_or(|last| last.sequence < sequence), "sequences only grow");
-                // Nobody can see between two versions that are both older than every statement and savepoint.
-                if let [.., older, newer] = &versions[..]
-                    && older.sequence < keep_from
-                    && newer.sequence < keep_from
+                assert!(versions.last().is_none_or(|last| last.command < command), "command ids only grow");
+                while let [.., older, newer] = &mut versions[..]
+                    && !boundaries.separates(older.command, newer.command)
                 {
-                    let gone = versions.remove(versions.len() - 2);
-                    self.bytes -= version_bytes(&key, &gone.write);
+                    newer.author = older.author;
+                    let discarded = versions.remove(versions.len() - 2);
+                    self.bytes -= version_bytes(&key, &discarded.write);
+                    self.stale_entries += 1;
                 }
-                versions.push(Version { sequence, write });
-                self.journal.push((sequence, key));
+                versions.push(Version { command, author, write });
+                self.journal.push((command, key));
             }
+        }
+        if self.stale_entries > STALE_ENTRIES_MIN.max(self.journal.len() / 2) {
+            self.compact_journal();
         }
         Ok(())
     }
 
+    fn compact_journal(&mut self) {
+        let keys = &self.keys;
+        let has = |versions: &Versions, command: &CommandId| {
+            versions.binary_search_by_key(command, |version| version.command).is_ok()
+        };
+        self.journal.retain(|(command, key)| keys.get(key).is_some_and(|versions| has(versions, command)));
+        self.stale_entries = 0;
+    }
+
     /// Takes over what is to be written at once, in key order, into a buffer that is empty: without a search for each key.
-    pub fn fill(&mut self, writes: Vec<(Key, Write)>, sequence: Sequence) -> TxnResult<()> {
+    pub fn fill(&mut self, writes: Vec<(Key, Write)>, command: CommandId) -> TxnResult<()> {
         assert!(self.is_empty(), "only an empty buffer is filled");
         let bytes = writes.iter().map(|(key, write)| version_bytes(key, write)).sum();
         self.make_room(bytes)?;
         self.bytes = bytes;
-        self.journal = writes.iter().map(|(key, _)| (sequence, key.clone())).collect();
-        let versions = |write| SmallVec::from_buf([Version { sequence, write }]);
+        self.journal = writes.iter().map(|(key, _)| (command, key.clone())).collect();
+        let versions = |write| SmallVec::from_buf([Version { command, author: command, write }]);
         self.keys = writes.into_iter().map(|(key, write)| (key, versions(write))).collect();
         Ok(())
     }
@@ -194,6 +221,7 @@ impl Buffer {
         self.runs.push(run);
         self.keys.clear();
         self.journal.clear();
+        self.stale_entries = 0;
         self.bytes = 0;
         if let Some(reserved) = &mut self.reserved {
             reserved.clear();
@@ -201,11 +229,11 @@ impl Buffer {
         Ok(())
     }
 
-    /// Forgets every write at or above `from`, the running sequence being `to`.
-    pub fn undo(&mut self, from: Sequence, to: Sequence) {
-        while let Some((_, key)) = self.journal.pop_if(|(sequence, _)| *sequence >= from) {
+    /// Forgets every write at or above `from`, the running command being `to`.
+    pub fn undo(&mut self, from: CommandId, to: CommandId) {
+        while let Some((_, key)) = self.journal.pop_if(|(command, _)| *command >= from) {
             let Some(versions) = self.keys.get_mut(&key) else { continue };
-            while versions.last().is_some_and(|version| version.sequence >= from) {
+            while versions.last().is_some_and(|version| version.command >= from) {
                 let version = versions.pop().expect("it has a last version");
                 self.bytes -= version_bytes(&key, &version.write);
             }
@@ -213,11 +241,11 @@ impl Buffer {
                 self.keys.remove(&key);
             }
         }
-        self.runs.retain(|run| run.first_sequence < from);
+        self.runs.retain(|run| run.first_command < from);
         if self.runs.is_empty() {
             self.undone.clear();
-        } else {
-            self.undone.retain(|(first, _)| *first < from);
+        } else if self.runs.iter().any(|run| run.last_command >= from) {
+            self.undone.truncate(self.undone.partition_point(|(first, _)| *first < from));
             self.undone.push((from, to));
         }
     }
@@ -226,7 +254,7 @@ impl Buffer {
 
     /// Could a read of `span` below `below` see an own write? Answers `true` also where only newer ones are there, or
     /// only nearby.
-    pub fn may_show(&self, span: &Span, below: Sequence) -> bool {
+    pub fn may_show(&self, span: &Span, below: CommandId) -> bool {
         if span.is_empty() || !self.shows_anything(below) {
             return false;
         }
@@ -236,17 +264,17 @@ impl Buffer {
 
     /// Is there a write below `below` at all? Costs nothing: the running statement's own writes are not to make
     /// its scans slower.
-    pub fn shows_anything(&self, below: Sequence) -> bool {
-        self.journal.first().is_some_and(|(sequence, _)| *sequence < below)
-            || self.runs.iter().any(|run| run.first_sequence < below)
+    pub fn shows_anything(&self, below: CommandId) -> bool {
+        self.journal.first().is_some_and(|(command, _)| *command < below)
+            || self.runs.iter().any(|run| run.first_command < below)
     }
 
     pub fn writes(&self, key: &Key) -> TxnResult<bool> {
-        Ok(self.get(key, Sequence::MAX)?.is_some())
+        Ok(self.get(key, CommandId::MAX)?.is_some())
     }
 
     /// The newest own write of `key` below `below`: `Some(None)` is a delete.
-    pub fn get(&self, key: &[u8], below: Sequence) -> TxnResult<Option<Option<Bytes>>> {
+    pub fn get(&self, key: &[u8], below: CommandId) -> TxnResult<Option<Option<Bytes>>> {
         // What is loaded comes mostly in key order: to look at the last key is cheaper than a search.
         let is_after_all = self.keys.last_key_value().is_none_or(|(last, _)| *key > **last);
         let versions = if is_after_all { None } else { self.keys.get(key) };
@@ -264,8 +292,20 @@ impl Buffer {
         Ok(None)
     }
 
+    /// The author of the first write of `key` at or above `since`.
+    pub fn first_author_since(&self, key: &[u8], since: CommandId) -> TxnResult<Option<CommandId>> {
+        for run in self.runs.iter().filter(|run| run.last_command >= since) {
+            let versions = run.get(key)?.unwrap_or_default();
+            if let Some(first) = versions.iter().find(|version| version.command >= since && self.counts(version)) {
+                return Ok(Some(first.author));
+            }
+        }
+        let first = self.keys.get(key).and_then(|versions| versions.iter().find(|version| version.command >= since));
+        Ok(first.map(|version| version.author))
+    }
+
     /// Own writes in `span` that are visible below `below`, at most `rows_max` of them.
-    pub fn page(&self, span: &Span, reverse: bool, below: Sequence, rows_max: usize) -> TxnResult<OwnPage> {
+    pub fn page(&self, span: &Span, reverse: bool, below: CommandId, rows_max: usize) -> TxnResult<OwnPage> {
         let mut page = OwnPage::default();
         if !self.may_show(span, below) {
             return Ok(page);
@@ -309,7 +349,8 @@ impl Buffer {
     }
 
     fn counts(&self, version: &Version) -> bool {
-        !self.undone.iter().any(|(first, last)| (*first..=*last).contains(&version.sequence))
+        let after = self.undone.partition_point(|(first, _)| *first <= version.command);
+        self.undone[..after].last().is_none_or(|(_, last)| *last < version.command)
     }
 
     fn memory(&self, span: &Span) -> btree_map::Range<'_, Key, Versions> {
@@ -336,8 +377,8 @@ fn version_bytes(key: &Key, write: &Write) -> usize {
     key.len() + write.value.as_ref().map_or(0, Bytes::len) + VERSION_BYTES
 }
 
-fn visible(versions: &Versions, below: Sequence) -> Option<&Write> {
-    versions.iter().rev().find(|version| version.sequence < below).map(|version| &version.write)
+fn visible(versions: &Versions, below: CommandId) -> Option<&Write> {
+    versions.iter().rev().find(|version| version.command < below).map(|version| &version.write)
 }
 
 /// One write for all that a transaction did to a key.

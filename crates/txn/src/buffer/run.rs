@@ -5,8 +5,8 @@
 //!
 //! ```text
 //! block:    entry* checksum 4
-//! entry:    key length 4 │ key │ versions 2 │ version*
-//! version:  sequence 8 │ flags 1 │ value length 4 │ value
+//! entry:    key length 4 │ key │ versions 4 │ version*
+//! version:  command 8 │ author 8 │ flags 1 │ value length 4 │ value
 //! ```
 
 use std::cell::RefCell;
@@ -16,7 +16,7 @@ use keyspace::Key;
 
 use super::{Version, Versions, Write};
 use crate::scratch::{Scratch, ScratchFile};
-use crate::{Sequence, TxnError, TxnResult};
+use crate::{CommandId, TxnError, TxnResult};
 
 const BLOCK_BYTES: usize = 32 << 10;
 
@@ -31,7 +31,8 @@ pub(super) struct Run {
     filter: Filter,
     /// The block that [`Run::get`] read last: keys are mostly asked for in order, and a block holds hundreds.
     last_read: RefCell<Option<(usize, Vec<Entry>)>>,
-    pub first_sequence: Sequence,
+    pub first_command: CommandId,
+    pub last_command: CommandId,
     /// Bytes of keys and values in the file.
     pub bytes: usize,
     pub keys: usize,
@@ -60,7 +61,8 @@ impl Run {
             last_key: Key::MIN,
             filter: Filter::for_keys(keys),
             last_read: RefCell::new(None),
-            first_sequence: Sequence::MAX,
+            first_command: CommandId::MAX,
+            last_command: CommandId::default(),
             bytes: 0,
             keys,
         };
@@ -72,7 +74,8 @@ impl Run {
             put_entry(&mut block, key, versions);
             run.filter.add(key);
             run.last_key = key.clone();
-            run.first_sequence = run.first_sequence.min(versions[0].sequence);
+            run.first_command = run.first_command.min(versions[0].command);
+            run.last_command = run.last_command.max(versions[versions.len() - 1].command);
             if block.len() >= BLOCK_BYTES {
                 run.end_block(&mut block, first_key.take())?;
             }
@@ -195,9 +198,7 @@ impl<'a> RunCursor<'a> {
 fn put_entry(out: &mut Vec<u8>, key: &Key, versions: &Versions) {
     out.extend_from_slice(&(key.len() as u32).to_be_bytes());
     out.extend_from_slice(key);
-    let count =
-        u16::try_from(versions.len()).expect("a key has few versions: those in between are dropped as they age");
-    out.extend_from_slice(&count.to_be_bytes());
+    out.extend_from_slice(&(versions.len() as u32).to_be_bytes());
     for version in versions {
         let write = &version.write;
         let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
@@ -205,7 +206,8 @@ fn put_entry(out: &mut Vec<u8>, key: &Key, versions: &Versions) {
             | flag(write.changes_key, CHANGES_KEY)
             | flag(write.must_be_absent, MUST_BE_ABSENT);
         let value = write.value.as_deref().unwrap_or_default();
-        out.extend_from_slice(&version.sequence.0.to_be_bytes());
+        out.extend_from_slice(&version.command.0.to_be_bytes());
+        out.extend_from_slice(&version.author.0.to_be_bytes());
         out.push(flags);
         out.extend_from_slice(&(value.len() as u32).to_be_bytes());
         out.extend_from_slice(value);
@@ -221,10 +223,11 @@ fn read_entries(mut block: Bytes) -> Option<Vec<Entry>> {
     while block.has_remaining() {
         let key_len = block.try_get_u32().ok()? as usize;
         let key = take(&mut block, key_len)?;
-        let count = block.try_get_u16().ok()?;
-        let mut versions = Versions::with_capacity(usize::from(count));
+        let count = block.try_get_u32().ok()?;
+        let mut versions = Versions::new();
         for _ in 0..count {
-            let sequence = Sequence(block.try_get_u64().ok()?);
+            let command = CommandId(block.try_get_u64().ok()?);
+            let author = CommandId(block.try_get_u64().ok()?);
             let flags = block.try_get_u8().ok()?;
             let value_len = block.try_get_u32().ok()? as usize;
             let value = take(&mut block, value_len)?;
@@ -233,7 +236,7 @@ fn read_entries(mut block: Bytes) -> Option<Vec<Entry>> {
                 changes_key: flags & CHANGES_KEY != 0,
                 must_be_absent: flags & MUST_BE_ABSENT != 0,
             };
-            versions.push(Version { sequence, write });
+            versions.push(Version { command, author, write });
         }
         entries.push((Key(key), versions));
     }

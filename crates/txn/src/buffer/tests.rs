@@ -12,7 +12,7 @@ enum Act {
         value: Option<u8>,
     },
     NextStatement,
-    /// Back to the sequence so many before the running one.
+    /// Back to the command so many before the running one.
     Undo {
         back: u64,
     },
@@ -27,6 +27,13 @@ fn acts() -> impl Strategy<Value = Vec<Act>> {
     proptest::collection::vec(act, 0..120)
 }
 
+/// Buffers a write and keeps every earlier version.
+fn put(buffer: &mut Buffer, key: Key, write: Write, command: CommandId) -> TxnResult<()> {
+    let mut boundaries = Boundaries::new();
+    boundaries.savepoints.extend((1..=command.0).map(CommandId));
+    buffer.put(key, write, command, command, &boundaries)
+}
+
 fn key(number: u8) -> Key {
     Key::from(vec![b'k', number])
 }
@@ -35,15 +42,15 @@ fn value(number: u8) -> Bytes {
     Bytes::from(vec![number; 3 + usize::from(number)])
 }
 
-/// Every write in order: sequence, key, value.
-type Model = Vec<(Sequence, u8, Option<u8>)>;
+/// Every write in order: command, key, value.
+type Model = Vec<(CommandId, u8, Option<u8>)>;
 
-fn model_get(model: &Model, number: u8, below: Sequence) -> Option<Option<Bytes>> {
-    let newest = model.iter().rev().find(|(sequence, key, _)| *key == number && *sequence < below);
+fn model_get(model: &Model, number: u8, below: CommandId) -> Option<Option<Bytes>> {
+    let newest = model.iter().rev().find(|(command, key, _)| *key == number && *command < below);
     newest.map(|(_, _, written)| written.map(value))
 }
 
-fn check(buffer: &Buffer, model: &Model, below: Sequence, span: &Span) -> Result<(), TestCaseError> {
+fn check(buffer: &Buffer, model: &Model, below: CommandId, span: &Span) -> Result<(), TestCaseError> {
     let expected: Vec<_> = (0..24)
         .filter(|number| span.contains(&key(*number)))
         .filter_map(|number| Some((key(number), model_get(model, number, below)?)))
@@ -76,7 +83,7 @@ proptest! {
     #[test]
     fn reads_as_a_list_of_writes_would(filled in proptest::collection::btree_set(0..24_u8, 0..4), acts in acts(), limit in prop_oneof![Just(1 << 20), 250..3000_usize], from in 0..24_u8, to in 0..26_u8) {
         let mut buffer = Buffer::new(limit, Some(Arc::new(MemoryScratch::default())), None);
-        let mut now = Sequence(1);
+        let mut now = CommandId(1);
         let first = |number: &u8| (key(*number), Write { value: Some(value(7)), changes_key: false, must_be_absent: false });
         buffer.fill(filled.iter().map(first).collect(), now).unwrap();
         let mut model: Model = filled.iter().map(|number| (now, *number, Some(7))).collect();
@@ -84,21 +91,20 @@ proptest! {
             match act {
                 Act::Put { key: number, value: written } => {
                     let write = Write { value: written.map(value), changes_key: false, must_be_absent: false };
-                    // Everything may be gone back to: nothing is dropped.
-                    buffer.put(key(number), write, now, Sequence(0)).unwrap();
+                    put(&mut buffer, key(number), write, now).unwrap();
                     model.push((now, number, written));
                 }
-                Act::NextStatement => now = Sequence(now.0 + 1),
+                Act::NextStatement => now = CommandId(now.0 + 1),
                 Act::Undo { back } => {
-                    let from = Sequence(now.0.saturating_sub(back).max(1));
+                    let from = CommandId(now.0.saturating_sub(back).max(1));
                     buffer.undo(from, now);
-                    model.retain(|(sequence, _, _)| *sequence < from);
-                    now = Sequence(now.0 + 1);
+                    model.retain(|(command, _, _)| *command < from);
+                    now = CommandId(now.0 + 1);
                 }
             }
         }
         let span = Span::new(key(from.min(to)), key(from.max(to)));
-        for below in [Sequence::MAX, now, Sequence(now.0.saturating_sub(2))] {
+        for below in [CommandId::MAX, now, CommandId(now.0.saturating_sub(2))] {
             check(&buffer, &model, below, &Span::all())?;
             check(&buffer, &model, below, &span)?;
         }
@@ -107,7 +113,7 @@ proptest! {
         let batch = batch.writes;
         prop_assert_eq!(rest, None);
         let newest: Vec<_> = batch.into_iter().map(|(key, write)| (key, write.value)).collect();
-        prop_assert_eq!(newest, buffer.page(&Span::all(), false, Sequence::MAX, usize::MAX).unwrap().entries);
+        prop_assert_eq!(newest, buffer.page(&Span::all(), false, CommandId::MAX, usize::MAX).unwrap().entries);
     }
 }
 
@@ -121,11 +127,11 @@ fn one_write_stands_for_all() {
     for limit in [1 << 20, 1] {
         let mut buffer = Buffer::new(limit, Some(Arc::new(MemoryScratch::default())), None);
         let k = Key::from("k");
-        buffer.put(k.clone(), write(Some("new"), false, true), Sequence(1), Sequence(0)).unwrap();
-        let twice = buffer.put(k.clone(), write(Some("again"), false, true), Sequence(2), Sequence(0));
+        put(&mut buffer, k.clone(), write(Some("new"), false, true), CommandId(1)).unwrap();
+        let twice = put(&mut buffer, k.clone(), write(Some("again"), false, true), CommandId(2));
         assert_eq!(twice, Err(TxnError::KeyExists { key: k.clone() }));
-        buffer.put(k.clone(), write(None, true, false), Sequence(3), Sequence(0)).unwrap();
-        buffer.put(k.clone(), write(Some("back"), false, true), Sequence(4), Sequence(0)).unwrap();
+        put(&mut buffer, k.clone(), write(None, true, false), CommandId(3)).unwrap();
+        put(&mut buffer, k.clone(), write(Some("back"), false, true), CommandId(4)).unwrap();
         let mut batch = Batch::new(usize::MAX);
         buffer.fill_batch(&Span::all(), &mut batch, |key, write| (key, write)).unwrap();
         let batch = batch.writes;
@@ -134,15 +140,16 @@ fn one_write_stands_for_all() {
 }
 
 #[test]
-fn versions_that_nobody_can_see_are_dropped() {
+fn unreachable_versions_and_their_journal_entries_are_discarded() {
     let mut buffer = Buffer::new(1 << 20, None, None);
-    for statement in 1..1000 {
-        let text = Bytes::from(statement.to_string());
+    for command in (1..10_000).map(CommandId) {
+        let text = Bytes::from(command.0.to_string());
         let write = Write { value: Some(text), changes_key: false, must_be_absent: false };
-        buffer.put(Key::from("counter"), write, Sequence(statement), Sequence(statement)).unwrap();
+        buffer.put(Key::from("counter"), write, command, command, &Boundaries::new()).unwrap();
     }
     assert!(buffer.keys[&Key::from("counter")].len() <= 3);
-    assert_eq!(buffer.get(b"counter", Sequence(999)).unwrap(), Some(Some(Bytes::from("998"))));
+    assert!(buffer.journal.len() <= 2 * STALE_ENTRIES_MIN);
+    assert_eq!(buffer.get(b"counter", CommandId(9999)).unwrap(), Some(Some(Bytes::from("9998"))));
 }
 
 #[test]
@@ -151,7 +158,7 @@ fn without_room_and_without_scratch_it_says_so() {
     let fill = |buffer: &mut Buffer| -> TxnResult<u32> {
         for number in 0..20_000_u32 {
             let key = Key::from(number.to_be_bytes().to_vec());
-            buffer.put(key, write(Some("some value"), false, false), Sequence(1), Sequence(0))?;
+            put(buffer, key, write(Some("some value"), false, false), CommandId(1))?;
         }
         Ok(20_000)
     };

@@ -45,7 +45,7 @@ impl Commit<'_> {
             let state = &mut *self.core.state.lock();
             for (_, rows) in &spans {
                 let claim = Write { must_be_absent: true, ..put(Some(Bytes::new())) };
-                state.buffer.put(rows.claim.clone(), claim, state.sequence, state.sequence)?;
+                state.put(rows.claim.clone(), claim, None)?;
             }
         }
         for (span, _) in &spans {
