@@ -1,0 +1,187 @@
+//! The plan node that changes rows.
+//!
+//! A *table row* has the table's visible columns in their order, followed by the hidden row id if there is one. The node
+//! reads its inputs by position, so they keep all their columns, and its expressions refer to positions in the rows that
+//! their comments name. Constraints, generated columns, indexes and triggers are not part of the node: the executor takes
+//! them from the table's descriptor.
+
+use catalog::Table;
+use expr::Expr;
+use keyspace::IndexId;
+
+use super::Plan;
+
+/// INSERT, UPDATE, DELETE, MERGE, or the writes of a schema change.
+#[derive(Clone, Debug)]
+pub struct Modify {
+    /// A table, or a view with INSTEAD OF triggers.
+    pub table: Table,
+    pub input: Plan,
+    pub operation: Operation,
+    /// WITH CHECK OPTION of the views that the statement writes through, innermost first.
+    pub view_checks: Vec<ViewCheck>,
+    /// Over the new table row (for DELETE, the old one) and the rest of the input row. With ON CONFLICT the rest is one
+    /// boolean, true if the row was updated.
+    pub returning: Vec<Expr>,
+}
+
+#[derive(Clone, Debug)]
+pub enum Operation {
+    /// The input has the visible columns, with defaults filled in.
+    Insert(Option<OnConflict>),
+    /// The input row begins with the old table row. The values are over the input row.
+    Update(Vec<Assignment>),
+    /// The input row begins with the table row.
+    Delete,
+    /// The input row begins with the old table row, which is all NULL where the source row has no match. Its last column
+    /// is the `int4` index of the action to take.
+    Merge(Vec<MergeAction>),
+    /// Fills new storage from the visible columns. Triggers, foreign keys and NOT VALID checks are ignored.
+    Load,
+    /// Writes the entries of one new index. The input has table rows.
+    BuildIndex(IndexId),
+}
+
+#[derive(Clone, Debug)]
+pub struct Assignment {
+    /// The position in the table row.
+    pub column: usize,
+    pub value: Expr,
+}
+
+/// One WHEN clause of MERGE. Its expressions are over the input row.
+#[derive(Clone, Debug)]
+pub enum MergeAction {
+    /// A value for each visible column.
+    Insert(Vec<Expr>),
+    Update(Vec<Assignment>),
+    Delete,
+}
+
+#[derive(Clone, Debug)]
+pub struct OnConflict {
+    /// Empty for all unique indexes and exclusion constraints.
+    pub arbiters: Vec<IndexId>,
+    pub action: ConflictAction,
+}
+
+#[derive(Clone, Debug)]
+pub enum ConflictAction {
+    DoNothing,
+    /// The expressions are over the existing table row followed by the proposed one (`excluded`).
+    Update {
+        assignments: Vec<Assignment>,
+        condition: Option<Expr>,
+    },
+    /// DO UPDATE with subqueries. The query reads the existing row, the proposed row and an `int8` ordinal. For each row
+    /// to update it returns the ordinal and the values of `columns`.
+    UpdateByQuery {
+        columns: Vec<usize>,
+        query: RowQuery,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub struct ViewCheck {
+    pub view: String,
+    /// Reads new table rows and returns those that the view would show.
+    pub visible: RowQuery,
+}
+
+/// A query over rows that the node supplies as the working table `id`.
+#[derive(Clone, Debug)]
+pub struct RowQuery {
+    pub id: usize,
+    pub plan: Box<Plan>,
+}
+
+impl Modify {
+    /// A node without RETURNING and view checks.
+    pub fn new(table: Table, input: Plan, operation: Operation) -> Modify {
+        Modify { table, input, operation, view_checks: Vec::new(), returning: Vec::new() }
+    }
+
+    /// The command's name in error messages.
+    pub fn verb(&self) -> &'static str {
+        match self.operation {
+            Operation::Insert(_) | Operation::Load | Operation::BuildIndex(_) => "INSERT",
+            Operation::Update(_) => "UPDATE",
+            Operation::Delete => "DELETE",
+            Operation::Merge(_) => "MERGE",
+        }
+    }
+
+    /// The node's name in EXPLAIN, and its labelled details.
+    pub fn explain(&self) -> (&'static str, Vec<(&'static str, String)>) {
+        match &self.operation {
+            Operation::Insert(Some(clause)) => {
+                let resolution = if matches!(clause.action, ConflictAction::DoNothing) { "NOTHING" } else { "UPDATE" };
+                ("Insert", vec![("Conflict Resolution", resolution.to_owned())])
+            }
+            Operation::Insert(None) | Operation::Load | Operation::BuildIndex(_) => ("Insert", Vec::new()),
+            Operation::Update(_) => ("Update", Vec::new()),
+            Operation::Delete => ("Delete", Vec::new()),
+            Operation::Merge(_) => ("Merge", Vec::new()),
+        }
+    }
+
+    /// The source of the rows, followed by the subplans.
+    pub fn inputs(&self) -> impl Iterator<Item = &Plan> {
+        let on_conflict = match &self.operation {
+            Operation::Insert(Some(OnConflict { action: ConflictAction::UpdateByQuery { query, .. }, .. })) => {
+                Some(query)
+            }
+            _ => None,
+        };
+        let queries = on_conflict.into_iter().chain(self.view_checks.iter().map(|check| &check.visible));
+        std::iter::once(&self.input).chain(queries.map(|query| &*query.plan))
+    }
+
+    pub fn inputs_mut(&mut self) -> impl Iterator<Item = &mut Plan> {
+        let on_conflict = match &mut self.operation {
+            Operation::Insert(Some(OnConflict { action: ConflictAction::UpdateByQuery { query, .. }, .. })) => {
+                Some(query)
+            }
+            _ => None,
+        };
+        let queries = on_conflict.into_iter().chain(self.view_checks.iter_mut().map(|check| &mut check.visible));
+        std::iter::once(&mut self.input).chain(queries.map(|query| &mut *query.plan))
+    }
+
+    /// Visits the node's own expressions.
+    pub fn exprs<'p>(&'p self, visit: &mut dyn FnMut(&'p Expr)) {
+        match &self.operation {
+            Operation::Insert(Some(OnConflict {
+                action: ConflictAction::Update { assignments, condition }, ..
+            })) => {
+                assignments.iter().map(|it| &it.value).chain(condition).for_each(&mut *visit);
+            }
+            Operation::Update(assignments) => assignments.iter().for_each(|it| visit(&it.value)),
+            Operation::Merge(actions) => actions.iter().for_each(|action| match action {
+                MergeAction::Insert(values) => values.iter().for_each(&mut *visit),
+                MergeAction::Update(assignments) => assignments.iter().for_each(|it| visit(&it.value)),
+                MergeAction::Delete => {}
+            }),
+            Operation::Insert(_) | Operation::Delete | Operation::Load | Operation::BuildIndex(_) => {}
+        }
+        self.returning.iter().for_each(visit);
+    }
+
+    pub fn exprs_mut(&mut self, visit: &mut dyn FnMut(&mut Expr)) {
+        match &mut self.operation {
+            Operation::Insert(Some(OnConflict {
+                action: ConflictAction::Update { assignments, condition }, ..
+            })) => {
+                assignments.iter_mut().map(|it| &mut it.value).chain(condition).for_each(&mut *visit);
+            }
+            Operation::Update(assignments) => assignments.iter_mut().for_each(|it| visit(&mut it.value)),
+            Operation::Merge(actions) => actions.iter_mut().for_each(|action| match action {
+                MergeAction::Insert(values) => values.iter_mut().for_each(&mut *visit),
+                MergeAction::Update(assignments) => assignments.iter_mut().for_each(|it| visit(&mut it.value)),
+                MergeAction::Delete => {}
+            }),
+            Operation::Insert(_) | Operation::Delete | Operation::Load | Operation::BuildIndex(_) => {}
+        }
+        self.returning.iter_mut().for_each(visit);
+    }
+}
