@@ -32,15 +32,24 @@ pub const FIRST_USER_TABLE: TableId = TableId(1000);
 /// The range that holds the catalog, settings, node registry and the oracle's window.
 pub const SYSTEM_RANGE: RangeId = RangeId(1);
 
-/// The table whose only row is the catalog's version.
+/// The table that holds the catalog's version key and changes key.
 pub const CATALOG_VERSION_TABLE: TableId = TableId(1);
 
-/// The key that every catalog change writes; its value is the change's commit number, 8 bytes big-endian.
+/// The key that every catalog change writes. Its value is the change's commit timestamp, as 8 bytes in big-endian order.
 pub fn catalog_version_key() -> Key {
+    version_table_key(0)
+}
+
+/// The key at which a catalog change lists what it changed. Like the version key, it is written without a conflict check.
+pub fn catalog_changes_key() -> Key {
+    version_table_key(1)
+}
+
+fn version_table_key(row: u64) -> Key {
     let mut key = Vec::with_capacity(5);
     encoding::put_uint(&mut key, CATALOG_VERSION_TABLE.0);
     encoding::put_uint(&mut key, IndexId::PRIMARY.0);
-    encoding::put_uint(&mut key, 0);
+    encoding::put_uint(&mut key, row);
     key.into()
 }
 

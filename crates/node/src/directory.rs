@@ -1,7 +1,6 @@
 //! Where ranges are, as this node finds out: from its own replicas, else from the system range's leader.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use env::Env;
 use keyspace::{Key, NodeId, RangeId, Timestamp, TxnId};
@@ -9,9 +8,9 @@ use parking_lot::RwLock;
 use placement::Placement;
 use ranges::{Outside, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest};
-use rpc::range::{RangeBody, RangeDescriptor, RangeRequest, RangeResponse};
+use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
 use rpc::{BoxFuture, KvError, KvResult, Network, Request, Response};
-use txn::TxnResult;
+use txn::{TxnClient, TxnResult};
 
 use crate::oracle::unavailable;
 
@@ -51,12 +50,13 @@ pub struct ClusterOutside(RwLock<Option<Arc<WayOut>>>);
 struct WayOut {
     env: Env,
     network: Arc<dyn Network>,
-    directory: ClusterDirectory,
+    placement: Placement,
+    txn: TxnClient,
 }
 
 impl ClusterOutside {
-    pub fn new(env: Env, network: Arc<dyn Network>, directory: ClusterDirectory) -> ClusterOutside {
-        ClusterOutside(RwLock::new(Some(Arc::new(WayOut { env, network, directory }))))
+    pub fn new(env: Env, network: Arc<dyn Network>, placement: Placement, txn: TxnClient) -> ClusterOutside {
+        ClusterOutside(RwLock::new(Some(Arc::new(WayOut { env, network, placement, txn }))))
     }
 
     pub fn close(&self) {
@@ -70,11 +70,11 @@ impl ClusterOutside {
 
 impl Outside for ClusterOutside {
     fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>> {
-        Box::pin(async move { Ok(self.way_out()?.directory.placement.timestamps().fresh().await?.first) })
+        Box::pin(async move { Ok(self.way_out()?.placement.timestamps().fresh().await?.first) })
     }
 
     fn ask(&self, key: Key, body: RangeBody) -> BoxFuture<'_, RangeResponse> {
-        Box::pin(async move { self.way_out()?.ask_leader(key, body).await })
+        Box::pin(async move { self.way_out()?.txn.ask(&key, body).await })
     }
 
     fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>> {
@@ -82,55 +82,7 @@ impl Outside for ClusterOutside {
     }
 }
 
-const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
-
 impl WayOut {
-    /// Asks whoever leads the range that holds `key`, and looks again when it was somebody else. Requests of
-    /// the commit protocol are harmless to repeat.
-    async fn ask_leader(&self, key: Key, body: RangeBody) -> RangeResponse {
-        let deadline = self.env.now() + self.env.knobs().range_unavailable;
-        let mut pause = PAUSE_MIN;
-        let mut told: Option<(RangeDescriptor, NodeId)> = None;
-        let mut next_replica = 0;
-        loop {
-            let (descriptor, leader) = match told.take() {
-                Some((descriptor, leader)) => (descriptor, Some(leader)),
-                None => self.directory.find(&key).await?,
-            };
-            let voters = &descriptor.replicas;
-            let asked = leader.or_else(|| voters.get(next_replica % voters.len().max(1)).map(|replica| replica.node));
-            next_replica += 1;
-            let failure = match asked {
-                None => KvError::Unavailable { range: descriptor.id, why: "nobody holds it".into() },
-                Some(node) => {
-                    let request = RangeRequest { range: descriptor.id, epoch: descriptor.epoch, body: body.clone() };
-                    match self.ask_node(node, request).await {
-                        Err(error) if error.is_routing() => error,
-                        Err(error @ (KvError::Unavailable { .. } | KvError::Stopping { .. })) => error,
-                        answer => return answer,
-                    }
-                }
-            };
-            told = match &failure {
-                KvError::NotLeader { leader: Some(leader), .. } if Some(*leader) != asked => {
-                    Some((descriptor, *leader))
-                }
-                KvError::StaleEpoch { current } => {
-                    current.iter().find(|descriptor| descriptor.span.contains(&key)).cloned().zip(asked)
-                }
-                _ => None,
-            };
-            if self.env.now() >= deadline {
-                return Err(failure);
-            }
-            if told.is_none() {
-                self.env.sleep(pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
-            }
-        }
-    }
-
     async fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> KvResult<bool> {
         let unavailable =
             || KvError::Unavailable { range: keyspace::SYSTEM_RANGE, why: format!("{node} does not tell") };
@@ -138,20 +90,6 @@ impl WayOut {
         match self.env.timeout(self.env.knobs().rpc_timeout, call).await {
             Some(Ok(Response::Cluster(Ok(ClusterReply::MayHoldLocks { may })))) => Ok(may),
             _ => Err(unavailable()),
-        }
-    }
-
-    async fn ask_node(&self, node: NodeId, request: RangeRequest) -> RangeResponse {
-        let range = request.range;
-        let unavailable = |why: String| KvError::Unavailable { range, why };
-        let call = self.network.call(node, Request::Range(request));
-        let another = || self.directory.store.leader_view(range)?.leader.filter(|leader| *leader != node);
-        match self.env.timeout_unless(self.env.knobs().rpc_timeout, call, another).await {
-            Ok(Ok(Response::Range(response))) => response,
-            Ok(Ok(Response::Cluster(_))) => Err(unavailable(format!("{node} gave an answer of another kind"))),
-            Ok(Err(error)) => Err(unavailable(error.to_string())),
-            Err(Some(leader)) => Err(KvError::NotLeader { range, leader: Some(leader) }),
-            Err(None) => Err(unavailable(format!("{node} did not answer in time"))),
         }
     }
 }

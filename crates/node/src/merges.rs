@@ -16,7 +16,7 @@ use futures::future::{join, join_all};
 use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE};
 use placement::Placement;
 use ranges::Store;
-use ranges::merging::{Merging, voting_nodes};
+use ranges::format::merging::{Merging, voting_nodes};
 use rpc::cluster::{ClusterRequest, Wish};
 use rpc::range::{AdminReply, AdminRequest, MergeStep, RangeBody, RangeDescriptor, RangeReply, RangeRequest};
 use rpc::{KvError, KvResult, Network, Request, Response};

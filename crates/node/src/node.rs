@@ -139,13 +139,13 @@ impl Node {
             neighbours.clone(),
         );
         let directory = ClusterDirectory { store: store.clone(), placement: placement.clone() };
-        let outside = Arc::new(ClusterOutside::new(env.clone(), network.clone(), directory.clone()));
-        store.connect(outside.clone());
         let oracle = Arc::new(ClusterOracle(placement.clone()));
         let seen_network = network.clone();
-        let txn = TxnClient::new(env.clone(), place.node, network, oracle, Arc::new(directory))
+        let txn = TxnClient::new(env.clone(), place.node, network.clone(), oracle, Arc::new(directory))
             .with_scratch(home.scratch())
             .with_budget(Budget::new(FULL_WRITE_BUFFERS.saturating_mul(env.knobs().write_buffer_bytes)));
+        let outside = Arc::new(ClusterOutside::new(env.clone(), network, placement.clone(), txn.clone()));
+        store.connect(outside.clone());
         let sql = sql::session::Server::new(sql::session::ServerConfig {
             env: env.clone(),
             node: place.node,

@@ -16,7 +16,7 @@ use env::{Env, Mono, probe};
 use keyspace::{Key, RangeId, SYSTEM_RANGE};
 use placement::Placement;
 use ranges::Store;
-use ranges::load::{Window, halves, halving_key};
+use ranges::replica::load::{Window, halves, halving_key};
 use rpc::KvResult;
 use rpc::cluster::{ClusterRequest, ReplicaStatus};
 use rpc::range::ReplicaRole;

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::{Env, Mono};
-use keyspace::{NodeId, SYSTEM_RANGE};
+use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use parking_lot::{Mutex, RwLock};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo};
-use rpc::{KvError, KvResult, Network, NetworkError, Request, Response};
+use rpc::leader::{Backoff, Failure, LeaderSearch, Next, call_leader, call_once};
+use rpc::{KvError, KvResult, Network, Request, Response};
 
 use crate::SystemRange;
 
@@ -47,9 +48,6 @@ impl Neighbours {
 fn addresses(info: &NodeInfo) -> [&str; 3] {
     [&info.rpc_address, &info.sql_address, &info.http_address]
 }
-
-const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// Sends requests to the leader of the system range, wherever it is. Cheap to clone.
 #[derive(Clone)]
@@ -97,67 +95,77 @@ impl LeaderClient {
     }
 
     pub async fn ask_within(&self, limit: Duration, request: impl Fn() -> ClusterRequest) -> KvResult<ClusterReply> {
-        let shared = &self.0;
-        let deadline = shared.env.now() + limit;
-        let mut pause = PAUSE_MIN;
-        loop {
-            let asked =
-                self.leader().or_else(|| shared.neighbours.after(None, true)).ok_or(KvError::OracleUnavailable)?;
-            match self.ask_node(asked, request()).await {
-                Ok(Ok(reply)) => {
-                    *shared.guess.lock() = Guess { leader: Some(asked), lost_at: None };
-                    return Ok(reply);
-                }
-                Ok(Err(KvError::NotLeader { leader, .. })) => self.try_next(asked, leader),
-                Ok(Err(error))
-                    if error.is_routing()
-                        || matches!(error, KvError::Stopping { .. } | KvError::Unavailable { .. }) =>
-                {
-                    self.try_next(asked, None);
-                }
-                Ok(Err(error)) => return Err(error),
-                Err(_) => self.try_next(asked, None),
-            }
-            if shared.env.now() >= deadline {
-                return Err(KvError::OracleUnavailable);
-            }
-            shared.env.sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
-        }
+        let Shared { env, network, .. } = &*self.0;
+        let mut backoff = Backoff::until(env.now() + limit);
+        let reply = call_leader(env, &**network, &mut SystemSearch { shared: &self.0, request }, &mut backoff).await?;
+        Ok(reply.expect("requests to the system range are never rerouted"))
     }
 
     /// Says what may get lost, once. A leader of an older version may refuse it: that is no reason to look for another.
     pub async fn tell(&self, request: ClusterRequest) {
         if let Some(leader) = self.leader() {
-            let _may_be_lost = self.ask_node(leader, request).await;
+            let mut search = SystemSearch { shared: &self.0, request: || request.clone() };
+            let _may_be_lost = call_once(&self.0.env, &*self.0.network, &mut search, leader).await;
+        }
+    }
+}
+
+/// Searches all known nodes, since finding the replicas of a range takes the system range itself.
+struct SystemSearch<'s, F> {
+    shared: &'s Shared,
+    request: F,
+}
+
+impl<F: Fn() -> ClusterRequest> LeaderSearch for SystemSearch<'_, F> {
+    type Reply = ClusterReply;
+
+    fn range(&self) -> RangeId {
+        SYSTEM_RANGE
+    }
+
+    fn candidate(&self, _failures: u32) -> KvResult<NodeId> {
+        let guess = self.shared.guess.lock().leader;
+        guess.or_else(|| self.shared.neighbours.after(None, true)).ok_or(KvError::OracleUnavailable)
+    }
+
+    fn request(&mut self) -> Request {
+        Request::Cluster((self.request)())
+    }
+
+    fn reply(response: Response) -> Option<KvResult<ClusterReply>> {
+        match response {
+            Response::Cluster(reply) => Some(reply),
+            Response::Range(_) => None,
         }
     }
 
-    async fn ask_node(&self, node: NodeId, request: ClusterRequest) -> Result<KvResult<ClusterReply>, NetworkError> {
-        let Shared { env, network, range, .. } = &*self.0;
-        // A node that stands still does not say that another one leads now.
-        let another = || range.leader_hint().filter(|leader| *leader != node);
-        let call = network.call(node, Request::Cluster(request));
-        match env.timeout_unless(env.knobs().rpc_timeout, call, another).await {
-            Ok(Ok(Response::Cluster(response))) => Ok(response),
-            Ok(Ok(Response::Range(_))) => Err(NetworkError::Refused { node, why: "an answer of another kind".into() }),
-            Ok(Err(error)) => Err(error),
-            Err(Some(leader)) => Ok(Err(KvError::NotLeader { range: SYSTEM_RANGE, leader: Some(leader) })),
-            Err(None) => Err(NetworkError::Timeout(node)),
-        }
+    fn timeout(&self, _node: NodeId) -> Option<Duration> {
+        Some(self.shared.env.knobs().rpc_timeout)
     }
 
-    /// A cluster remembers every node that it ever had, and each that is gone costs a timeout. So the dead are left out, until
-    /// the search has taken so long that what was last said of them is out of date.
-    fn try_next(&self, asked: NodeId, leader: Option<NodeId>) {
-        let Shared { env, neighbours, guess, .. } = &*self.0;
+    fn local_hint(&self) -> Option<NodeId> {
+        self.shared.range.leader_hint()
+    }
+
+    fn on_success(&self, node: NodeId) {
+        *self.shared.guess.lock() = Guess { leader: Some(node), lost_at: None };
+    }
+
+    /// A cluster remembers every node that it ever had, and each dead one costs a timeout. So dead nodes are skipped until
+    /// the search has taken so long that their liveness may have changed.
+    async fn on_failure(&mut self, node: NodeId, failure: &Failure) -> Next {
+        let Shared { env, neighbours, guess, .. } = self.shared;
         let (mut guess, now) = (guess.lock(), env.now());
-        // Somebody else may have found it meanwhile.
-        if guess.leader.is_none_or(|guess| guess == asked) {
+        // A concurrent request may have found the leader.
+        if guess.leader.is_none_or(|guess| guess == node) {
             let living_first = now.since(*guess.lost_at.get_or_insert(now)) < env.knobs().node_expiry;
-            guess.leader =
-                leader.filter(|leader| *leader != asked).or_else(|| neighbours.after(Some(asked), living_first));
+            guess.leader = failure.redirect(node).or_else(|| neighbours.after(Some(node), living_first));
         }
+        Next::Retry
+    }
+
+    async fn unavailable(&self, _last: Failure) -> KvError {
+        KvError::OracleUnavailable
     }
 }
 

@@ -1,34 +1,40 @@
-//! Commit numbers of transactions whose intents were met here lately.
+//! A small LRU cache of the commit timestamps of transactions whose intents were recently met on this node.
 //!
-//! That a transaction has committed, and at which number, never changes (rule 2): whoever meets the next of
-//! its many intents need not ask its anchor again.
+//! A commit is final (rule 2), so a reader that meets another intent of the transaction need not query its record.
 
 use std::collections::VecDeque;
 
 use keyspace::{Timestamp, TxnId};
 use parking_lot::Mutex;
 
-const KEPT: usize = 64;
+const CAPACITY: usize = 256;
 
 #[derive(Debug, Default)]
 pub struct Committed {
-    /// The latest last.
+    /// The most recently used entry is last.
     known: Mutex<VecDeque<(TxnId, Timestamp)>>,
 }
 
 impl Committed {
     pub fn at(&self, txn: TxnId) -> Option<Timestamp> {
-        self.known.lock().iter().rev().find(|(known, _)| *known == txn).map(|(_, at)| *at)
+        touch(&mut self.known.lock(), txn)
     }
 
     pub fn learn(&self, txn: TxnId, at: Timestamp) {
         let mut known = self.known.lock();
-        if known.iter().any(|(other, _)| *other == txn) {
+        if touch(&mut known, txn).is_some() {
             return;
         }
-        if known.len() == KEPT {
+        if known.len() == CAPACITY {
             known.pop_front();
         }
         known.push_back((txn, at));
     }
+}
+
+fn touch(known: &mut VecDeque<(TxnId, Timestamp)>, txn: TxnId) -> Option<Timestamp> {
+    let position = known.iter().rposition(|(other, _)| *other == txn)?;
+    let entry = known.remove(position)?;
+    known.push_back(entry);
+    Some(entry.1)
 }

@@ -6,8 +6,8 @@ use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::RangeDescriptor;
 use rpc::{Lane, RaftEnvelope};
 
-use crate::codec::{Malformed, Reader, Result, put_bytes, put_descriptor, put_varint};
 use crate::consensus::{RaftMessage, Vote, decode_message, decode_vote, encode_message, is_append};
+use crate::format::codec::{Malformed, Reader, Result, put_bytes, put_descriptor, put_varint};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum PeerMessage {

@@ -9,10 +9,10 @@ use keyspace::{Epoch, RangeId, TxnId};
 use rpc::{KvError, KvResult};
 use tokio::sync::oneshot;
 
-use crate::announcements::Announced;
-use crate::empty_spans::PendingWrite;
-use crate::records::Latch;
 use crate::replica::Replica;
+use crate::replica::empty_spans::PendingWrite;
+use crate::replica::in_flight::Announced;
+use crate::replica::records::Latch;
 
 #[derive(Debug)]
 pub struct Proposal {

@@ -30,9 +30,9 @@ use rpc::{BoxFuture, Network, NetworkError, RaftEnvelope, Request, Response};
 use storage::{Batch, Durability, Engine, RaftLog};
 
 use crate::consensus::{begin_alone, begin_log, commit_all};
+use crate::format::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::log_loop::LogLoop;
-use crate::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
-use crate::store::{Shared, StoreConfig};
+use crate::shared::{Shared, StoreConfig};
 
 /// What a stopped store has of one range.
 #[derive(Clone, Debug, PartialEq, Eq)]

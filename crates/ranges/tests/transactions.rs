@@ -64,6 +64,41 @@ async fn an_intent_known_to_be_committed_is_read_where_it_is() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn scans_read_a_large_commit_without_resolving_it() {
+    let (cluster, client) = two_ranges(2, 1).await;
+    client.put("n00007", "deleted").await.unwrap();
+    let keys: Vec<String> = (0..9_000).map(|row| format!("n{row:05}")).collect();
+    let rows: Vec<_> = keys.iter().map(|key| (&key[..], (key != "n00007").then_some("1"))).collect();
+    let (txn, at) = (client.0.txn(), client.0.now());
+    for rows in rows.chunks(3_000) {
+        client.prewrite(writes(txn, at, rows), "a", None).await.unwrap();
+    }
+    client.record(txn, "a", RecordOp::Commit { at, attempt: 1 }).await.unwrap();
+    // The coordinator dies after its first request.
+    client.resolve(txn, Some(at), &["n00003"]).await.unwrap();
+    settle().await;
+    let applied = || cluster.store(1).applied(keyspace::RangeId(3));
+    let before = applied();
+    for (reverse, rows_max) in [(false, 0), (true, 0), (false, 2_500), (true, 2_500)] {
+        let (mut found, mut rest) = (Vec::new(), Some(Span::new("m".into(), "o".into())));
+        while let Some(span) = rest {
+            let scan = vec![ReadOp::Scan(ScanOp { span, reverse, rows_max, program: None })];
+            let page = client.read(None, client.0.now(), scan, None).await.unwrap().results.remove(0);
+            assert!(rows_max == 0 || page.rows.len() as u64 <= rows_max);
+            found.extend(page.rows.iter().map(|row| cluster::text(&row.key)));
+            rest = page.resume;
+        }
+        if reverse {
+            found.reverse();
+        }
+        assert!(found.iter().eq(keys.iter().filter(|key| *key != "n00007")));
+    }
+    assert_eq!(applied(), before, "the scans wrote no log entry");
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert!(applied() > before, "the leftover intents are resolved in the background");
+}
+
+#[tokio::test(start_paused = true)]
 async fn nobody_is_said_to_wait_for_what_is_committed() {
     let (cluster, client) = two_ranges(3, 1).await;
     cluster.delay_answers(Duration::from_millis(50));

@@ -116,7 +116,7 @@ pub enum KvError {
 }
 
 impl KvError {
-    /// Should the router look for another replica or descriptor and ask again?
+    /// True if the request should be sent again, to another replica or under another descriptor.
     pub fn is_routing(&self) -> bool {
         matches!(
             self,
@@ -125,5 +125,10 @@ impl KvError {
                 | KvError::RangeNotFound { .. }
                 | KvError::Ambiguous { .. }
         )
+    }
+
+    /// True if the request may succeed when it is sent again.
+    pub fn is_retryable(&self) -> bool {
+        self.is_routing() || matches!(self, KvError::Unavailable { .. } | KvError::Stopping { .. })
     }
 }

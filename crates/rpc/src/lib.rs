@@ -8,6 +8,7 @@
 //! * [`Network`]: how a message gets to a node. A call to the node itself is a plain function call: no
 //!   encoding, no copy, no thread hop. Two networks are here: [`GrpcNetwork`] between processes and
 //!   [`InProcessNetwork`] between nodes of one process; the simulator brings its own.
+//! * [`leader`]: the retry loop that finds the leader of a range.
 //! * [`codec`]: the form of the messages on the wire.
 //!
 //! Messages may be lost, repeated and reordered; every request says in its documentation why that is
@@ -15,6 +16,7 @@
 //! nobody knows then whether the request was carried out.
 
 pub mod cluster;
+pub mod leader;
 pub mod range;
 
 mod batch;

@@ -8,6 +8,7 @@ use env::{Budget, Env};
 use keyspace::{Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use rpc::cluster::IdKind;
+use rpc::leader::Backoff;
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply, ReadOp, ReadRequest};
 use rpc::{KvError, KvResult, Network};
 
@@ -16,7 +17,7 @@ use crate::lockers::Lockers;
 use crate::metrics::Metrics;
 use crate::oracle::{Oracle, Stamp};
 use crate::read::unexpected;
-use crate::route::{Directory, Patience, Router, Sent};
+use crate::route::{Directory, Router, Sent};
 use crate::scratch::Scratch;
 use crate::transaction::{Core, State};
 use crate::{Transaction, TxnError, TxnResult};
@@ -146,15 +147,15 @@ impl TxnClient {
     /// What is at `key` at that number, for a transaction that does nothing else.
     pub async fn read_one(&self, at: Timestamp, key: &Key) -> TxnResult<Option<Bytes>> {
         let router = &self.shared.router;
-        let mut patience = Patience::new();
+        let mut backoff = Backoff::new();
         let bytes_max = self.shared.env.knobs().scan_page_bytes;
         let request = || {
             let reads = vec![ReadOp::Get { key: key.clone(), program: None }];
             RangeBody::Read(ReadRequest { at, txn: None, reads, lock: None, bytes_max })
         };
         loop {
-            let route = router.route(key, &mut patience).await?;
-            match router.send(&route, &mut patience, request).await? {
+            let route = router.route(key, &mut backoff).await?;
+            match router.send(&route, &mut backoff, request).await? {
                 Sent::Answer(RangeReply::Read(mut reply)) => {
                     self.shared.metrics.commits_read_only.inc();
                     let rows = reply.results.pop().map(|result| result.rows);
@@ -179,10 +180,10 @@ impl TxnClient {
     /// the leader and asks again as the requests of transactions do.
     pub async fn ask(&self, key: &Key, body: RangeBody) -> KvResult<RangeReply> {
         let router = &self.shared.router;
-        let mut patience = Patience::new();
+        let mut backoff = Backoff::new();
         loop {
-            let route = router.route(key, &mut patience).await?;
-            if let Sent::Answer(reply) = router.send(&route, &mut patience, || body.clone()).await? {
+            let route = router.route(key, &mut backoff).await?;
+            if let Sent::Answer(reply) = router.send(&route, &mut backoff, || body.clone()).await? {
                 return Ok(reply);
             }
         }
@@ -191,11 +192,11 @@ impl TxnClient {
     /// The range that holds `key`, as its leader has it now.
     pub async fn describe(&self, key: &Key) -> KvResult<RangeDescriptor> {
         let router = &self.shared.router;
-        let mut patience = Patience::new();
+        let mut backoff = Backoff::new();
         loop {
-            let route = router.route(key, &mut patience).await?;
+            let route = router.route(key, &mut backoff).await?;
             let describe = || RangeBody::Admin(AdminRequest::Describe);
-            let Sent::Answer(reply) = router.send(&route, &mut patience, describe).await? else { continue };
+            let Sent::Answer(reply) = router.send(&route, &mut backoff, describe).await? else { continue };
             router.learn_reply(&reply);
             if let RangeReply::Admin(AdminReply::Descriptors(now)) = reply
                 && let Some(found) = now.into_iter().find(|descriptor| descriptor.span.contains(key))
@@ -213,9 +214,9 @@ impl TxnClient {
     /// Splits the range that holds `at` there (`ALTER TABLE … SPLIT AT`).
     pub async fn split_at(&self, at: Key) -> TxnResult<()> {
         let router = &self.shared.router;
-        let mut patience = Patience::new();
+        let mut backoff = Backoff::new();
         loop {
-            let route = router.route(&at, &mut patience).await?;
+            let route = router.route(&at, &mut backoff).await?;
             if route.span().start == at {
                 return Ok(());
             }
@@ -230,7 +231,7 @@ impl TxnClient {
                     right_replicas: right_replicas.clone(),
                 })
             };
-            if let Sent::Answer(reply) = router.send(&route, &mut patience, split).await? {
+            if let Sent::Answer(reply) = router.send(&route, &mut backoff, split).await? {
                 router.learn_reply(&reply);
                 return Ok(());
             }

@@ -255,13 +255,14 @@ impl Commit<'_> {
     fn batch(&self, from: &Key) -> TxnResult<(Vec<Mutation>, Option<Key>)> {
         let state = self.core.state.lock();
         let is_repeatable_read = self.core.isolation == Isolation::RepeatableRead;
+        let changes_key = self.version_key.as_ref().map(|_| keyspace::catalog_changes_key());
         let mutation = |key: Key, write: Write| {
             let is_version = self.version_key.as_ref() == Some(&key);
             let value = if is_version { Some(self.version()) } else { write.value };
             let (lock_table, seen) = state.locks.table_of(&key).unzip();
             let seen = match state.locks.seen_now(&key) {
-                // Blind: whoever changed the catalog last has changed something else (rule 33).
-                _ if is_version => Some(Timestamp::MAX),
+                // Blind writes: concurrent catalog changes conflict on their descriptors, not here (rule 33).
+                _ if is_version || changes_key.as_ref() == Some(&key) => Some(Timestamp::MAX),
                 Some(seen) => Some(seen),
                 // First committer wins: what is newer than the snapshot is not written over, whoever has it locked.
                 None => seen.map(|seen| if is_repeatable_read { seen.min(self.snapshot) } else { seen }),

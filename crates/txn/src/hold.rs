@@ -8,10 +8,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use keyspace::{Key, Span, Timestamp, TxnId};
+use rpc::leader::Backoff;
 use rpc::range::{LockMode, LockSpec, LockWait, RangeBody, RangeReply, ReadOp};
 
 use crate::read::unexpected;
-use crate::route::{Patience, Sent};
+use crate::route::Sent;
 use crate::transaction::{Core, Phase};
 use crate::{Conflict, Isolation, Transaction, TxnError, TxnResult};
 
@@ -117,12 +118,12 @@ impl Core {
             (state.stamp.at, wait)
         };
         let lock = self.within_time_limit(Some(LockSpec { mode, wait, absent_too: true }));
-        let mut patience = Patience::for_lock_waits(true);
+        let mut backoff = Backoff::new();
         loop {
-            let route = self.client.router.route(key, &mut patience).await?;
+            let route = self.client.router.route(key, &mut backoff).await?;
             let get = || vec![ReadOp::Get { key: key.clone(), program: None }];
             let request = || RangeBody::Read(self.read_request(at, lock(), get()));
-            let reply = match self.client.router.send(&route, &mut patience, request).await? {
+            let reply = match self.client.router.send(&route, &mut backoff, request).await? {
                 Sent::Answer(RangeReply::Read(reply)) => reply,
                 Sent::Answer(other) => return Err(unexpected(&other)),
                 Sent::Rerouted => continue,

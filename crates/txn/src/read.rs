@@ -7,12 +7,13 @@ use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::KvResult;
+use rpc::leader::Backoff;
 use rpc::range::{
     FollowerReadRequest, LockSpec, LockWait, Newer, RangeBody, RangeReply, ReadOp, ReadReply, ReadRequest, Waits,
 };
 use smallvec::SmallVec;
 
-use crate::route::{Patience, Route, Sent};
+use crate::route::{Route, Sent};
 use crate::transaction::Core;
 use crate::{Conflict, Isolation, Snapshot, TxnError, TxnResult};
 
@@ -143,21 +144,21 @@ impl Core {
         lock: Option<LockSpec>,
     ) -> TxnResult<Found> {
         let mut all = Found::default();
-        let mut patience = Patience::for_lock_waits(lock.is_some());
+        let mut backoff = Backoff::new();
         while !ask.is_empty() {
-            let mut shares = self.divide_positions(keys, &ask, &mut patience).await?;
+            let mut shares = self.divide_positions(keys, &ask, &mut backoff).await?;
             ask.clear();
             if shares.len() == 1 {
                 let (route, share) = shares.pop().expect("there is one");
-                let found = self.read_share(keys, &route, share, at, lock, &mut patience).await?;
+                let found = self.read_share(keys, &route, share, at, lock, &mut backoff).await?;
                 ask.extend(all.add(found));
                 continue;
             }
             let mut open: FuturesUnordered<_> = shares
                 .into_iter()
                 .map(|(route, share)| {
-                    let mut patience = patience.clone();
-                    async move { self.read_share(keys, &route, share, at, lock, &mut patience).await }
+                    let mut backoff = backoff.clone();
+                    async move { self.read_share(keys, &route, share, at, lock, &mut backoff).await }
                 })
                 .collect();
             while let Some(found) = open.next().await {
@@ -171,7 +172,7 @@ impl Core {
         &self,
         keys: &[Key],
         ask: &[usize],
-        patience: &mut Patience,
+        backoff: &mut Backoff,
     ) -> TxnResult<SmallVec<[(Arc<Route>, Positions); 1]>> {
         let mut shares: SmallVec<[(Arc<Route>, Positions); 1]> = SmallVec::new();
         for position in ask {
@@ -179,7 +180,7 @@ impl Core {
             match shares.iter_mut().find(|(route, _)| route.contains(key)) {
                 Some((_, share)) => share.push(*position),
                 None => {
-                    let route = self.client.router.route(key, patience).await?;
+                    let route = self.client.router.route(key, backoff).await?;
                     shares.push((route, SmallVec::from_elem(*position, 1)));
                 }
             }
@@ -195,7 +196,7 @@ impl Core {
         share: Positions,
         at: Timestamp,
         lock: Option<LockSpec>,
-        patience: &mut Patience,
+        backoff: &mut Backoff,
     ) -> TxnResult<Found> {
         let mut found = Found::default();
         let mut done = 0;
@@ -210,7 +211,7 @@ impl Core {
                 let get = |position: &usize| ReadOp::Get { key: keys[*position].clone(), program: None };
                 self.read_request(at, lock_now(), ask.iter().map(get).collect())
             };
-            let reply = match self.send_read(route, patience, request).await? {
+            let reply = match self.send_read(route, backoff, request).await? {
                 Sent::Answer(RangeReply::Read(reply)) => reply,
                 Sent::Answer(other) => return Err(unexpected(&other)),
                 Sent::Rerouted => {
@@ -257,7 +258,7 @@ impl Core {
     pub(crate) async fn send_read(
         &self,
         route: &Arc<Route>,
-        patience: &mut Patience,
+        backoff: &mut Backoff,
         request: impl Fn() -> ReadRequest,
     ) -> KvResult<Sent> {
         let router = &self.client.router;
@@ -269,7 +270,7 @@ impl Core {
                 return Ok(Sent::Answer(RangeReply::Read(reply)));
             }
         }
-        router.send(route, patience, move || RangeBody::Read(request())).await
+        router.send(route, backoff, move || RangeBody::Read(request())).await
     }
 
     fn reader(&self) -> Option<TxnId> {

@@ -12,11 +12,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp};
+use rpc::leader::Backoff;
 use rpc::range::{KeyValue, LockSpec, Newer, RangeReply, ReadOp, ReadReply, ScanOp};
 
 use crate::read::{CHECK_TRIES_MAX, unexpected};
 use crate::read_ahead::{Answer, ReadAhead};
-use crate::route::{Patience, Route, Sent};
+use crate::route::{Route, Sent};
 use crate::transaction::{Core, Visible};
 use crate::{Conflict, Isolation, RegisteredSnapshot, Snapshot, TxnError, TxnResult};
 
@@ -122,10 +123,10 @@ impl Scan {
             return Ok(());
         }
         let lock = self.core.fill_in(self.spec.lock)?;
-        let mut patience = Patience::for_lock_waits(lock.is_some());
+        let mut backoff = Backoff::new();
         let mut tries = 0;
         loop {
-            let route = next_range(&self.core, &left, self.spec.reverse, &mut patience).await?;
+            let route = next_range(&self.core, &left, self.spec.reverse, &mut backoff).await?;
             let piece = route.span().intersection(&left);
             self.forbid_program_over_own_writes(&piece)?;
             if let Some(lock) = lock {
@@ -133,7 +134,7 @@ impl Scan {
                 self.core.ask_for_locks_in(piece.clone());
             }
             let at = self.number().await?;
-            let Some(reply) = self.page(route, &piece, &left, at, lock, &mut patience).await? else { continue };
+            let Some(reply) = self.page(route, &piece, &left, at, lock, &mut backoff).await? else { continue };
             self.core.note_waits(reply.waits);
             let newer = self.note_locks(&reply, at, lock, &piece)?;
             if let Some(newer) = newer {
@@ -156,14 +157,14 @@ impl Scan {
         left: &Span,
         at: Timestamp,
         lock: Option<LockSpec>,
-        patience: &mut Patience,
+        backoff: &mut Backoff,
     ) -> Answer {
         self.read_ahead(piece, left, at);
         if let Some(answer) = self.ahead.take(piece, at).await {
             return answer;
         }
         let question = self.question(route, piece.clone(), at, lock, self.rows_left.min(self.page_rows));
-        self.ahead.alongside(question.ask(&self.core, patience)).await
+        self.ahead.alongside(question.ask(&self.core, backoff)).await
     }
 
     /// Asks the ranges after `piece`, if the scan is going to need them: it has no limit, and has not stopped after its
@@ -188,7 +189,7 @@ impl Scan {
             }
             let rows_max = self.core.client.env.knobs().scan_page_rows as u64;
             let (question, core) = (self.question(route, next.clone(), at, None, rows_max), self.core.clone());
-            self.ahead.push(next, at, Box::pin(async move { question.ask(&core, &mut Patience::new()).await }));
+            self.ahead.push(next, at, Box::pin(async move { question.ask(&core, &mut Backoff::new()).await }));
         }
     }
 
@@ -319,13 +320,13 @@ pub(crate) async fn next_range(
     core: &Core,
     left: &Span,
     reverse: bool,
-    patience: &mut Patience,
+    backoff: &mut Backoff,
 ) -> TxnResult<Arc<Route>> {
     let router = &core.client.router;
     Ok(if reverse {
-        router.route_before(&left.end, patience).await?
+        router.route_before(&left.end, backoff).await?
     } else {
-        router.route(&left.start, patience).await?
+        router.route(&left.start, backoff).await?
     })
 }
 
@@ -338,10 +339,10 @@ struct Question {
 }
 
 impl Question {
-    async fn ask(self, core: &Core, patience: &mut Patience) -> Answer {
+    async fn ask(self, core: &Core, backoff: &mut Backoff) -> Answer {
         let lock = core.within_time_limit(self.lock);
         let request = || core.read_request(self.at, lock(), vec![ReadOp::Scan(self.scan.clone())]);
-        match core.send_read(&self.route, patience, request).await? {
+        match core.send_read(&self.route, backoff, request).await? {
             Sent::Answer(RangeReply::Read(reply)) => Ok(Some(reply)),
             Sent::Answer(other) => Err(unexpected(&other)),
             Sent::Rerouted => Ok(None),

@@ -8,10 +8,11 @@
 use std::collections::BTreeSet;
 
 use keyspace::{Key, Span, Timestamp};
+use rpc::leader::Backoff;
 use rpc::range::{Candidates, LockMode, RangeBody, RangeReply, ReadResult, ScanOp, SkipLockedRequest};
 
 use crate::read::{hull, unexpected};
-use crate::route::{Patience, Sent};
+use crate::route::Sent;
 use crate::scan::next_range;
 use crate::transaction::Core;
 use crate::{Conflict, Isolation, Snapshot, Transaction, TxnError, TxnResult};
@@ -45,13 +46,13 @@ impl Transaction {
     pub async fn scan_skip_locked(&self, snapshot: Snapshot, scan: &ScanOp, mode: LockMode) -> TxnResult<ReadResult> {
         let core = self.core();
         let at = core.read_timestamp(&core.state.lock(), snapshot);
-        let mut patience = Patience::new();
+        let mut backoff = Backoff::new();
         loop {
-            let route = next_range(core, &scan.span, scan.reverse, &mut patience).await?;
+            let route = next_range(core, &scan.span, scan.reverse, &mut backoff).await?;
             let piece = route.span().intersection(&scan.span);
             core.begin_locking(&piece)?;
             let request = || core.request(at, mode, Candidates::Scan(ScanOp { span: piece.clone(), ..scan.clone() }));
-            let Sent::Answer(reply) = core.client.router.send(&route, &mut patience, request).await? else { continue };
+            let Sent::Answer(reply) = core.client.router.send(&route, &mut backoff, request).await? else { continue };
             let Some(ReadResult { rows, resume }) = core.note_granted(reply, at, mode)?.pop() else {
                 return Err(TxnError::Corrupt { what: "a reply to a scan has no result".to_owned() });
             };
@@ -76,11 +77,11 @@ impl Transaction {
     ) -> TxnResult<Vec<bool>> {
         let core = self.core();
         let at = core.read_timestamp(&core.state.lock(), snapshot);
-        let mut patience = Patience::new();
+        let mut backoff = Backoff::new();
         let Some(first) = keys.first() else { return Ok(Vec::new()) };
         let needed = rows_max.clamp(1, keys.len());
         loop {
-            let route = core.client.router.route(first, &mut patience).await?;
+            let route = core.client.router.route(first, &mut backoff).await?;
             let in_range = &keys[..keys.iter().take_while(|key| route.contains(key)).count()];
             let Some(span) = hull(in_range.iter()).filter(|_| in_range.len() >= needed) else {
                 return core.lock_each_available(&keys[..needed], at, mode).await;
@@ -88,7 +89,7 @@ impl Transaction {
             core.begin_locking(&span)?;
             let request =
                 || core.request(at, mode, Candidates::Keys { keys: in_range.to_vec(), rows_max: needed as u64 });
-            let Sent::Answer(reply) = core.client.router.send(&route, &mut patience, request).await? else { continue };
+            let Sent::Answer(reply) = core.client.router.send(&route, &mut backoff, request).await? else { continue };
             let results = core.note_granted(reply, at, mode)?;
             core.state.lock().locks.answered(&span);
             return Ok(results.iter().map(|result| !result.rows.is_empty()).collect());

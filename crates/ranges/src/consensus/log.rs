@@ -11,8 +11,8 @@ use raft::prelude::{ConfState, Entry, EntryType, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 use storage::{Batch, Engine, LogEntry, RaftLog};
 
-use crate::codec::{Reader, put_bytes, put_varint};
-use crate::state::Members;
+use crate::format::codec::{Reader, put_bytes, put_varint};
+use crate::format::state::Members;
 
 const NORMAL: u8 = 0;
 const CONFIGURATION: u8 = 1;
@@ -191,7 +191,7 @@ pub fn encode_hard_state(state: &HardState) -> Bytes {
     out.into()
 }
 
-pub fn decode_hard_state(bytes: Bytes) -> crate::codec::Result<HardState> {
+pub fn decode_hard_state(bytes: Bytes) -> crate::format::codec::Result<HardState> {
     let mut reader = Reader::new("a hard state", bytes);
     reader.version(HARD_STATE_VERSION)?;
     let state = HardState { term: reader.varint()?, vote: reader.varint()?, commit: reader.varint()? };

@@ -39,7 +39,7 @@ use raft::{Config, RawNode, StateRole};
 use storage::{Batch, Engine, RaftLog};
 use thiserror::Error;
 
-use crate::state::{INITIAL_INDEX, INITIAL_TERM, Members};
+use crate::format::state::{INITIAL_INDEX, INITIAL_TERM, Members};
 use log::{LogStorage, decode_hard_state, encode_hard_state, from_conf_state};
 pub use log::{Outgoing, command_in};
 pub use messages::{RaftMessage, Vote, decode_message, decode_vote, encode_message, vote_in, withhold_commit};

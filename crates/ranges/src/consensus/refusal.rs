@@ -22,7 +22,7 @@ use env::{Mono, probe};
 use raft::CAMPAIGN_TRANSFER;
 use raft::prelude::{Message, MessageType};
 
-use crate::state::INITIAL_TERM;
+use crate::format::state::INITIAL_TERM;
 
 #[derive(Debug)]
 pub struct Refusal {

@@ -4,13 +4,13 @@ use keyspace::{Key, RangeId, ReplicaId, SYSTEM_RANGE};
 use rpc::range::{AdminReply, AdminRequest, RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvError, KvResult};
 
-use super::{Evaluation, clear, engine_error, merge, sequence};
-use crate::command::Body;
+use super::{Evaluation, clear, consistency, engine_error, merge, sequence, size};
 use crate::consensus::MemberStep;
-use crate::consistency::Checksum;
-use crate::log_loop::Input;
+use crate::format::command::Body;
+use crate::format::state;
+use crate::input::Input;
 use crate::proposal::Held;
-use crate::{consistency, size, state};
+use crate::replica::checksums::Checksum;
 
 pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<AdminReply> {
     match admin {

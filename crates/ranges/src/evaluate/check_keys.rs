@@ -10,7 +10,7 @@ use rpc::KvResult;
 use rpc::range::{CheckKeysReply, CheckKeysRequest};
 
 use super::{Evaluation, engine_error};
-use crate::read_cache::Read;
+use crate::replica::timestamp_cache::Read;
 
 /// An absent key is fenced before it is called absent: its cache is raised above the staged number as a
 /// foreign read, so that the write which is still on its way is refused. A write that was evaluated before

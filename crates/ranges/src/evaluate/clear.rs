@@ -16,8 +16,8 @@ use rpc::KvResult;
 use rpc::range::AdminReply;
 use storage::Snapshot;
 
+use super::garbage::{VERSIONS_PER_COMMAND, raise_floor, remove};
 use super::{Evaluation, Obstacle, Patience, recovery};
-use crate::garbage::{VERSIONS_PER_COMMAND, raise_floor, remove};
 
 pub async fn clear(request: &Evaluation<'_>, span: &Span, floor: Timestamp) -> KvResult<AdminReply> {
     let ticket = request.admit().await?;

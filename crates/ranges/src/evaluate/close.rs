@@ -1,5 +1,5 @@
 //! The leader's half of reads at followers: nobody commits in the range at or below some number any more
-//! ([`closed`](crate::closed)).
+//! ([`closed`](crate::replica::closed)).
 
 use env::Mono;
 use keyspace::Timestamp;
@@ -8,8 +8,8 @@ use rpc::{KvError, KvResult};
 
 use super::lock::AT_ONCE;
 use super::{Evaluation, Obstacle, engine_error};
-use crate::log_loop::Input;
-use crate::state;
+use crate::format::state;
+use crate::input::Input;
 
 /// The same handshake as that of a reader of the whole range (rule 12), but for the reading.
 ///

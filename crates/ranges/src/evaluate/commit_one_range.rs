@@ -7,8 +7,8 @@ use rpc::{KvError, KvResult};
 use storage::Batch;
 
 use super::{Evaluation, Patience};
-use crate::leadership::Ticket;
 use crate::proposal::Held;
+use crate::replica::leadership::Ticket;
 
 /// Answers with the commit number. Repeated (rule 7): its announced first attempt is waited for, then its own
 /// versions are found.

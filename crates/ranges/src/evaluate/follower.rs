@@ -1,4 +1,4 @@
-//! Reads by a replica that does not lead, in a past that is closed ([`closed`](crate::closed)).
+//! Reads by a replica that does not lead, in a past that is closed ([`closed`](crate::replica::closed)).
 //!
 //! What is closed and applied here never changes again but for garbage. So there is nobody to wait for and nothing to
 //! raise; what remains is whether the engine still has that state. Replicas go, are split, and take in snapshots at any
@@ -15,8 +15,8 @@ use storage::Snapshot;
 
 use super::read::{self, is_within};
 use super::{Evaluation, engine_error};
+use crate::format::state::{self, Identity};
 use crate::replica::Replica;
-use crate::state::{self, Identity};
 
 /// How long a read waits until its number is closed here.
 const PATIENCE: Duration = Duration::from_millis(500);

@@ -19,7 +19,7 @@ use rpc::{KvError, KvResult};
 use tokio::sync::oneshot;
 
 use super::{Evaluation, Patience, recovery};
-use crate::locks::Taken;
+use crate::replica::locks::Taken;
 
 /// Between two looks at what the holder has written.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ impl Evaluation<'_> {
     /// Locks `key`, in line behind those who came before. Says whether it had to wait.
     ///
     /// # Errors
-    /// Those of [`Locks::acquire`](crate::locks::Locks::acquire).
+    /// Those of [`Locks::acquire`](crate::replica::locks::Locks::acquire).
     pub async fn lock(&self, txn: TxnId, key: &Key, mode: LockMode, wait: LockWait) -> KvResult<bool> {
         let acquired = self.replica.locks.acquire(txn, self.from, key, mode, wait);
         let watched = self.settle_holders(txn, key, mode);

@@ -9,12 +9,12 @@ use rpc::range::{AdminReply, MergeStep, RangeDescriptor};
 use rpc::{KvError, KvResult};
 
 use super::{Evaluation, engine_error};
-use crate::command::{Body, RegisterChange};
-use crate::leadership::Ticket;
-use crate::log_loop::Input;
-use crate::merging::{KEPT_APART, Merging, Step, voting_nodes};
+use crate::format::command::{Body, RegisterChange};
+use crate::format::merging::{KEPT_APART, Merging, Step, voting_nodes};
+use crate::format::state;
+use crate::input::Input;
 use crate::proposal::{Held, Proposal};
-use crate::state;
+use crate::replica::leadership::Ticket;
 
 pub async fn carry_out(request: &Evaluation<'_>, step: MergeStep) -> KvResult<AdminReply> {
     match step {

@@ -15,9 +15,14 @@ mod check_keys;
 mod clear;
 mod close;
 mod commit_one_range;
+pub mod consistency;
+mod context;
 mod follower;
+pub mod garbage;
 mod lock;
+mod locking_read;
 mod merge;
+mod page;
 mod prewrite;
 mod read;
 mod record;
@@ -25,40 +30,32 @@ mod recovery;
 mod refresh;
 mod release;
 mod resolve;
-pub(crate) mod sequence;
+pub mod sequence;
+pub mod size;
 mod skip_locked;
 mod writes;
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use env::{buggify, hesitate, moment, probe};
-use keyspace::{Epoch, Key, NodeId, RangeId, Span, TxnId};
+use keyspace::{NodeId, RangeId};
+use rpc::KvError;
 use rpc::range::{
-    AdminRequest, Candidates, CommitRequest, Mutation, PrewriteRequest, RangeBody, RangeDescriptor, RangeReply,
-    RangeRequest, RangeResponse, ReadOp,
+    AdminRequest, Candidates, CommitRequest, PrewriteRequest, RangeBody, RangeReply, RangeRequest, RangeResponse,
+    ReadOp,
 };
-use rpc::{KvError, KvResult};
-use storage::Batch;
-use tokio::sync::oneshot;
 
-use crate::announcements::Waiting;
-use crate::command::Body;
-use crate::intents::IntentHead;
-use crate::leadership::Ticket;
-use crate::log_loop::{HOUSEKEEPING_TICKS, Input};
-use crate::proposal::{Completion, Held, Proposal};
-use crate::replica::Replica;
-use crate::store::{Shared, Store, stopping};
+use crate::shared::{HOUSEKEEPING_TICKS, Shared};
+pub use context::{Evaluation, engine_error};
+use context::{Obstacle, Patience};
 
-pub async fn handle(store: &Store, from: NodeId, request: RangeRequest) -> RangeResponse {
+pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -> RangeResponse {
     let RangeRequest { range, epoch, body } = request;
-    let Some(replica) = store.shared.replica(range) else { return Err(KvError::RangeNotFound { range }) };
-    let request = Evaluation { shared: &store.shared, replica, from, epoch };
+    let Some(replica) = shared.replica(range) else { return Err(KvError::RangeNotFound { range }) };
+    let request = Evaluation { shared, replica, from, epoch };
     // The point read that nothing is in the way of needs none of the machinery below, which lives on the heap.
     let body = match body {
         RangeBody::Read(read) => match read::at_once(&request, &read) {
-            Some(Err(KvError::Corrupt { what })) => return Err(Box::pin(damage(store, range, what)).await),
+            Some(Err(KvError::Corrupt { what })) => return Err(Box::pin(damage(shared, range, what)).await),
             Some(answer) => return answer.map(RangeReply::Read),
             None => RangeBody::Read(read),
         },
@@ -67,25 +64,25 @@ pub async fn handle(store: &Store, from: NodeId, request: RangeRequest) -> Range
     note_load(&request, &body);
     // What a comparison finds is said of the range: this replica may be the only sound one.
     let is_comparison = matches!(body, RangeBody::Admin(AdminRequest::Compare { .. }));
-    let what = match Box::pin(request.answer(body)).await {
+    let what = match Box::pin(dispatch(request, body)).await {
         Err(KvError::Corrupt { what }) if !is_comparison => what,
         answer => return answer,
     };
-    Err(Box::pin(damage(store, range, what)).await)
+    Err(Box::pin(damage(shared, range, what)).await)
 }
 
 /// Who cannot read what it has is of no use where others have it, too: they are to be asked.
-async fn damage(store: &Store, range: RangeId, what: String) -> KvError {
-    let Some(replica) = store.shared.replica(range) else { return KvError::Corrupt { what } };
+async fn damage(shared: &Arc<Shared>, range: RangeId, what: String) -> KvError {
+    let Some(replica) = shared.replica(range) else { return KvError::Corrupt { what } };
     if !replica.can_be_spared() && replica.descriptor().replicas.len() > 2 {
         // Damage is most often met by a new leader, which has not noted yet who is there.
-        let env = &store.shared.env;
+        let env = &shared.env;
         env.sleep(env.knobs().raft_tick * (HOUSEKEEPING_TICKS as u32 + 2)).await;
     }
     if !replica.can_be_spared() {
         return KvError::Corrupt { what };
     }
-    store.shared.condemn(range, replica.id, what);
+    shared.condemn(range, replica.id, what);
     KvError::NotLeader { range, leader: None }
 }
 
@@ -113,285 +110,23 @@ fn note_load(request: &Evaluation<'_>, body: &RangeBody) {
     }
 }
 
-/// One request under way.
-#[derive(Clone)]
-pub struct Evaluation<'a> {
-    pub shared: &'a Arc<Shared>,
-    pub replica: Arc<Replica>,
-    pub from: NodeId,
-    /// Under which the sender addressed it.
-    pub epoch: Epoch,
-}
-
-/// What stands in the way of a read.
-pub enum Obstacle {
-    /// A writer that may yet commit at or below the number.
-    Announced(Waiting),
-    /// Somebody else's intent; the asker is going to look at what lies below `until`.
-    Intent { key: Key, intent: IntentHead, until: Key },
-}
-
-/// How a transaction may wait for another one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Patience {
-    /// As long as it takes; deadlocks are found.
-    Wait,
-    /// In the commit phase: only for younger ones (rule 10).
-    WaitDie,
-    /// Not at all (NOWAIT, SKIP LOCKED).
-    None,
-}
-
-/// How long a request waits for a new leader on this node to be ready.
-const READY_WAIT: Duration = Duration::from_secs(1);
-
-impl Evaluation<'_> {
-    async fn answer(self, body: RangeBody) -> RangeResponse {
-        match body {
-            RangeBody::Read(read) => read::read(&self, read).await.map(RangeReply::Read),
-            RangeBody::Refresh(refresh) => refresh::refresh(&self, refresh).await.map(|()| RangeReply::Refreshed),
-            RangeBody::ReleaseLocks(release) => release::release(&self, release).await.map(|()| RangeReply::Released),
-            RangeBody::KeepLocks(keep) => release::keep(&self, keep).await.map(|()| RangeReply::Released),
-            RangeBody::CommitOneRange(commit) => {
-                commit_one_range::commit(&self, commit).await.map(|at| RangeReply::Committed { at })
-            }
-            RangeBody::Prewrite(prewrite) => prewrite::prewrite(&self, prewrite).await.map(|()| RangeReply::Prewritten),
-            RangeBody::Record(record) => record::record(&self, record).await.map(RangeReply::Record),
-            RangeBody::Resolve(resolve) => resolve::resolve(&self, resolve).await.map(|()| RangeReply::Resolved),
-            RangeBody::CheckKeys(check) => check_keys::check_keys(&self, check).await.map(RangeReply::Checked),
-            RangeBody::Admin(admin) => admin::admin(&self, admin).await.map(RangeReply::Admin),
-            RangeBody::FollowerRead(read) => follower::read(&self, read).await.map(RangeReply::Read),
-            RangeBody::Close(close) => close::close(&self, close).await,
-            RangeBody::SkipLocked(wanted) => skip_locked::lock_available(&self, wanted).await.map(RangeReply::Read),
-            RangeBody::Sequence(wanted) => sequence::allocate(&self, wanted).await.map(RangeReply::Allocated),
+async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
+    match body {
+        RangeBody::Read(read) => read::read(&request, read).await.map(RangeReply::Read),
+        RangeBody::Refresh(refresh) => refresh::refresh(&request, refresh).await.map(|()| RangeReply::Refreshed),
+        RangeBody::ReleaseLocks(release) => release::release(&request, release).await.map(|()| RangeReply::Released),
+        RangeBody::KeepLocks(keep) => release::keep(&request, keep).await.map(|()| RangeReply::Released),
+        RangeBody::CommitOneRange(commit) => {
+            commit_one_range::commit(&request, commit).await.map(|at| RangeReply::Committed { at })
         }
-    }
-
-    // ---- admission ----
-
-    /// The right to evaluate, or why not. Waits a little for a leader that is not ready yet.
-    pub async fn admit(&self) -> KvResult<Ticket> {
-        if let Some(ticket) = self.replica.leadership.ticket() {
-            return self.check_epoch(ticket);
-        }
-        if let Some(defect) = self.replica.defect() {
-            // Others hold the range, too: they are to be asked.
-            let is_alone = self.replica.descriptor().replicas.len() < 2;
-            let unavailable = || KvError::Unavailable { range: self.replica.range, why: defect };
-            return Err(if is_alone { unavailable() } else { self.replica.not_leader() });
-        }
-        probe!("waited_for_a_new_leader_to_be_ready");
-        let mut view = self.replica.leadership.subscribe();
-        let ready = async {
-            while view.borrow_and_update().elected {
-                if let Some(ticket) = self.replica.leadership.ticket() {
-                    return Some(ticket);
-                }
-                if view.changed().await.is_err() {
-                    return None;
-                }
-            }
-            None
-        };
-        match self.shared.env.timeout(READY_WAIT, ready).await.flatten() {
-            Some(ticket) => self.check_epoch(ticket),
-            None => Err(self.replica.not_leader()),
-        }
-    }
-
-    fn check_epoch(&self, ticket: Ticket) -> KvResult<Ticket> {
-        if ticket.epoch == self.epoch {
-            return Ok(ticket);
-        }
-        probe!("asked_under_an_old_epoch");
-        Err(self.stale_epoch())
-    }
-
-    /// The descriptors that the sender should know: ours, and where the rest of its span may have gone.
-    pub fn stale_epoch(&self) -> KvError {
-        let ours = self.replica.descriptor();
-        let after = Span::new(ours.span.end.clone(), ours.span.end.successor());
-        let mut current: Vec<RangeDescriptor> = vec![(*ours).clone()];
-        current.extend(self.shared.descriptors_in(&after));
-        KvError::StaleEpoch { current }
-    }
-
-    /// Fails for keys that are not in the range: the sender believes in another descriptor.
-    pub fn check_keys_inside<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> KvResult<()> {
-        let descriptor = self.replica.descriptor();
-        if keys.into_iter().all(|key| descriptor.span.contains(key)) { Ok(()) } else { Err(self.stale_epoch()) }
-    }
-
-    /// After a read: has nothing changed since the ticket, and is it certain that nobody else led meanwhile? A lease says
-    /// so, or a quorum, which is asked where there is none. `false` means from the start.
-    pub async fn confirm(&self, ticket: &Ticket) -> bool {
-        let leadership = &self.replica.leadership;
-        if !ticket.sole_voter && !env::sabotage("read_without_quorum") {
-            // A process may stand still between reading and looking at its lease.
-            if buggify!(&self.shared.env, "hesitated_before_the_look_at_the_lease", 0.002) {
-                moment!(&self.shared.env, "read_and_not_confirmed");
-                self.shared.env.hesitate().await;
-            }
-            if !leadership.is_leased(|| self.shared.env.now()) && !self.ask_quorum(ticket.term).await {
-                return false;
-            }
-        }
-        leadership.holds(ticket)
-    }
-
-    pub async fn ask_quorum(&self, term: u64) -> bool {
-        let (reply, confirmed) = oneshot::channel();
-        let asked = self.shared.send(Input::Confirm { range: self.replica.range, term, reply });
-        asked.is_ok() && confirmed.await.unwrap_or(false)
-    }
-
-    // ---- obstacles ----
-
-    /// Announced writers and foreign intents in `span` at or below `at`. That there are none counts only if the cache was
-    /// raised before.
-    pub fn obstacle(&self, span: &Span, at: keyspace::Timestamp, reader: Option<TxnId>) -> Option<Obstacle> {
-        self.obstacle_besides(span, at, reader, &[])
-    }
-
-    /// The same without the intents of some transactions.
-    pub fn obstacle_besides(
-        &self,
-        span: &Span,
-        at: keyspace::Timestamp,
-        reader: Option<TxnId>,
-        besides: &[TxnId],
-    ) -> Option<Obstacle> {
-        let now = || self.shared.env.now();
-        let announced = match span.as_point() {
-            Some(key) => self.replica.announcements.below(key, at, reader, now),
-            None => self.replica.announcements.below_in(span, at, reader, now),
-        };
-        announced.map(Obstacle::Announced).or_else(|| self.foreign_intent_in(span, at, reader, besides))
-    }
-
-    /// The same for a transaction that moves to another number, in its commit.
-    pub fn obstacle_to_refresh(&self, span: &Span, at: keyspace::Timestamp, txn: TxnId) -> Option<Obstacle> {
-        let announced = self.replica.announcements.below_refresh(span, at, txn, || self.shared.env.now());
-        announced.map(Obstacle::Announced).or_else(|| self.foreign_intent_in(span, at, Some(txn), &[]))
-    }
-
-    fn foreign_intent_in(
-        &self,
-        span: &Span,
-        at: keyspace::Timestamp,
-        reader: Option<TxnId>,
-        besides: &[TxnId],
-    ) -> Option<Obstacle> {
-        if env::sabotage("read_past_intents") {
-            return None;
-        }
-        self.replica.intents.foreign_in(span, at, reader, besides).map(|(key, intent)| Obstacle::Intent {
-            key,
-            intent,
-            until: span.end.clone(),
-        })
-    }
-
-    pub async fn wait_out(&self, obstacle: Obstacle, waiter: Option<TxnId>) -> KvResult<()> {
-        match obstacle {
-            Obstacle::Announced(waiting) => {
-                probe!("a_reader_waited_for_a_writer");
-                self.await_writer(waiting).await;
-                Ok(())
-            }
-            Obstacle::Intent { key, intent, until } => {
-                probe!("a_reader_waited_for_an_intent");
-                recovery::settle(self, &key, &until, intent, waiter, Patience::Wait).await
-            }
-        }
-    }
-
-    /// Until the writer withdrew, was refused, or a refused one's time is up.
-    pub async fn await_writer(&self, waiting: Waiting) {
-        let Waiting { until, changed, .. } = waiting;
-        match until {
-            None => {
-                let _changed = changed.await;
-            }
-            Some(until) => {
-                probe!("a_refused_writer_held_readers");
-                let _changed = self.shared.env.timeout(until.since(self.shared.env.now()), changed).await;
-            }
-        }
-    }
-
-    /// Asked last: what has been written already, by an earlier copy of the request, is not refused.
-    pub fn check_room(&self, mutations: &[Mutation]) -> KvResult<()> {
-        match self.shared.room.refusal(&self.replica.descriptor()) {
-            Some(why) if mutations.iter().any(|mutation| mutation.value.is_some()) => Err(KvError::DiskFull { why }),
-            _ => Ok(()),
-        }
-    }
-
-    // ---- proposals ----
-
-    /// Sends a command through the log and waits until it is applied.
-    pub async fn propose(&self, ticket: &Ticket, writes: Batch, held: Held) -> KvResult<()> {
-        let mut held = held;
-        if env::sabotage("withdraw_before_applied") {
-            drop(held.announced.take());
-        }
-        hesitate!(&self.shared.env, "hesitated_before_proposing", 0.002);
-        let rows = mvcc::written_rows(&writes);
-        held.pending = (!rows.is_empty()).then(|| self.replica.empty_spans.begin_write(rows));
-        let encoded = Body::Writes(writes).encode(ticket.term, ticket.epoch);
-        let bytes_max = (self.shared.env.knobs().entry_bytes_max * LARGE_ENTRY).min(ENTRY_BYTES_MAX);
-        if encoded.len() > bytes_max {
-            return Err(KvError::TooLarge { bytes: encoded.len() });
-        }
-        let shared = self.shared;
-        let _turn = shared.admission.admit(&shared.env, encoded.len(), || shared.engine.is_behind()).await;
-        self.send_proposal(ticket, encoded, held, Input::Propose).await
-    }
-
-    pub async fn send_proposal(
-        &self,
-        ticket: &Ticket,
-        encoded: Vec<u8>,
-        held: Held,
-        input: impl FnOnce(Proposal) -> Input,
-    ) -> KvResult<()> {
-        self.send_evaluated((ticket.term, ticket.epoch), encoded, held, input).await
-    }
-
-    /// `under`: the term and the epoch under which it was evaluated.
-    pub async fn send_evaluated(
-        &self,
-        under: (u64, Epoch),
-        encoded: Vec<u8>,
-        held: Held,
-        input: impl FnOnce(Proposal) -> Input,
-    ) -> KvResult<()> {
-        let (reply, applied) = oneshot::channel();
-        let (range, (term, epoch)) = (self.replica.range, under);
-        let proposal = Proposal { range, term, epoch, encoded, completion: Completion { held, reply } };
-        self.shared.send(input(proposal))?;
-        match applied.await {
-            Ok(Err(KvError::StaleEpoch { .. })) => Err(self.stale_epoch()),
-            Ok(outcome) => outcome,
-            // The loop ended with the proposal in its hands.
-            Err(_) => Err(stopping()),
-        }
-    }
-}
-
-/// One value that is larger than an entry should be still goes through the log, up to this many times.
-const LARGE_ENTRY: usize = 64;
-
-/// An entry must fit into a message of 64 MiB together with raft's headers, or it could be appended and never replicated.
-const ENTRY_BYTES_MAX: usize = 63 << 20;
-
-/// What an engine's error means to a client.
-pub fn engine_error(error: storage::Error) -> KvError {
-    match error {
-        storage::Error::Corrupt(what) => KvError::Corrupt { what },
-        storage::Error::Disk(why) | storage::Error::DiskFull(why) | storage::Error::Unusable(why) => {
-            KvError::Stopping { why }
-        }
+        RangeBody::Prewrite(prewrite) => prewrite::prewrite(&request, prewrite).await.map(|()| RangeReply::Prewritten),
+        RangeBody::Record(record) => record::record(&request, record).await.map(RangeReply::Record),
+        RangeBody::Resolve(resolve) => resolve::resolve(&request, resolve).await.map(|()| RangeReply::Resolved),
+        RangeBody::CheckKeys(check) => check_keys::check_keys(&request, check).await.map(RangeReply::Checked),
+        RangeBody::Admin(admin) => admin::admin(&request, admin).await.map(RangeReply::Admin),
+        RangeBody::FollowerRead(read) => follower::read(&request, read).await.map(RangeReply::Read),
+        RangeBody::Close(close) => close::close(&request, close).await,
+        RangeBody::SkipLocked(wanted) => skip_locked::lock_available(&request, wanted).await.map(RangeReply::Read),
+        RangeBody::Sequence(wanted) => sequence::allocate(&request, wanted).await.map(RangeReply::Allocated),
     }
 }

@@ -8,10 +8,10 @@ use rpc::{KvError, KvResult};
 use storage::Batch;
 
 use super::{Evaluation, Patience, record};
-use crate::intents::IntentHead;
-use crate::leadership::Ticket;
-use crate::locks::OwnLocks;
 use crate::proposal::Held;
+use crate::replica::intents::IntentHead;
+use crate::replica::leadership::Ticket;
+use crate::replica::locks::OwnLocks;
 
 /// Cut into pieces that fit a log entry; each is a prewrite of its own. Locks are validated, and the record is
 /// staged, with the last.

@@ -10,8 +10,8 @@ use rpc::{KvError, KvResult};
 use storage::Batch;
 
 use super::{Evaluation, engine_error};
-use crate::leadership::Ticket;
 use crate::proposal::Held;
+use crate::replica::leadership::Ticket;
 
 pub async fn record(request: &Evaluation<'_>, record: RecordRequest) -> KvResult<TxnRecord> {
     let RecordRequest { txn, anchor, op } = record;

@@ -19,14 +19,31 @@ use rpc::range::{
 };
 use rpc::{BoxFuture, KvError, KvResult};
 
-use super::{Evaluation, Patience};
-use crate::intents::IntentHead;
-use crate::locks::Wait;
+use super::{Evaluation, Obstacle, Patience};
+use crate::replica::intents::IntentHead;
+use crate::replica::locks::Wait;
 
 /// How long the anchor may wait with its answer.
 const QUERY_WAIT: Duration = Duration::from_secs(1);
 /// Keys of one transaction that are resolved together when somebody meets one of them.
 const TOGETHER_MAX: usize = 4000;
+
+impl Evaluation<'_> {
+    /// Waits until the obstacle is gone.
+    pub async fn wait_out(&self, obstacle: Obstacle, waiter: Option<TxnId>) -> KvResult<()> {
+        match obstacle {
+            Obstacle::Announced(waiting) => {
+                probe!("a_reader_waited_for_a_writer");
+                self.await_writer(waiting).await;
+                Ok(())
+            }
+            Obstacle::Intent { key, intent, until } => {
+                probe!("a_reader_waited_for_an_intent");
+                settle(self, &key, &until, intent, waiter, Patience::Wait).await
+            }
+        }
+    }
+}
 
 /// Returns when `key` has no intent of that transaction any more. Others of it below `until`, which the asker is going to
 /// meet next, are resolved with it.

@@ -8,8 +8,8 @@ use rpc::range::RefreshRequest;
 use rpc::{KvError, KvResult};
 
 use super::{Evaluation, Obstacle, Patience, engine_error, recovery};
-use crate::leadership::Ticket;
-use crate::read_cache::Read;
+use crate::replica::leadership::Ticket;
+use crate::replica::timestamp_cache::Read;
 
 /// How long a refresh waits for a younger commit in what it has read, which will most likely fail it anyway. That one may be waiting in
 /// turn, for longer: READ COMMITTED does not give way at once.

@@ -1,5 +1,6 @@
 //! Turning the intents of a decided transaction into versions, or removing them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use env::{hesitate, moment};
@@ -9,11 +10,14 @@ use rpc::range::{ResolveKeys, ResolveRequest};
 use storage::Batch;
 
 use super::{Evaluation, engine_error};
-use crate::leadership::Ticket;
 use crate::proposal::Held;
+use crate::replica::leadership::Ticket;
 
 /// Within this the index has what the engine has.
 const INDEX_FOLLOWS: Duration = Duration::from_millis(1);
+
+/// How long readers leave the intents of a committed transaction to its coordinator.
+const COORDINATOR_GRACE: Duration = Duration::from_secs(2);
 
 /// Keys resolved with one log entry at most.
 const KEYS_MAX: usize = 4000;
@@ -47,6 +51,27 @@ pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest) -> KvRes
     Ok(())
 }
 
+/// A reader has met intents of a committed transaction. They are resolved here in case its coordinator has died.
+pub fn resolve_in_background(request: &Evaluation<'_>, txn: TxnId, commit_at: Timestamp) {
+    if !request.replica.intents.begin_cleanup() {
+        return;
+    }
+    let (shared, replica) = (Arc::downgrade(request.shared), request.replica.clone());
+    let grace = request.shared.env.sleep(COORDINATOR_GRACE);
+    request.shared.env.spawn("resolve leftover intents", async move {
+        grace.await;
+        let span = replica.descriptor().span.clone();
+        if let Some(shared) = shared.upgrade()
+            && !replica.intents.of_txn(&span, txn, 1).is_empty()
+            && let Ok(request) = Evaluation::local(&shared, replica.range)
+        {
+            let all = ResolveRequest { txn, commit_at: Some(commit_at), keys: ResolveKeys::Within(span) };
+            let _the_next_reader_retries = resolve(&request, all).await;
+        }
+        replica.intents.end_cleanup();
+    });
+}
+
 /// Keys whose intent is gone are skipped; what is left takes as many entries as it needs.
 async fn resolve_keys(
     request: &Evaluation<'_>,
@@ -70,8 +95,8 @@ async fn resolve_keys(
     }
 }
 
-/// The keys are announced while the entry is under way: nobody prewrites one of them between the look at its
-/// intent and the removal. Readers wait for the version to come, not for an intent to go.
+/// The keys are registered as an in-flight write, so that no prewrite lands between reading an intent and removing it. The
+/// write has the highest timestamp and so blocks no reader: readers find the intent in the index until its version exists.
 async fn resolve_some(
     request: &Evaluation<'_>,
     ticket: &Ticket,
@@ -79,9 +104,8 @@ async fn resolve_some(
     commit_at: Option<Timestamp>,
     keys: Vec<Key>,
 ) -> KvResult<()> {
-    let lowest = commit_at.unwrap_or(Timestamp::MAX);
     let keys = keys.into_iter().map(|key| (key, true)).collect();
-    let announced = match request.replica.announcements.announce(txn, lowest, keys, usize::MAX) {
+    let announced = match request.replica.announcements.announce(txn, Timestamp::MAX, keys, usize::MAX) {
         Ok(announced) => announced,
         Err(waiting) => {
             request.await_writer(waiting).await;

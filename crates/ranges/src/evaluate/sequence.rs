@@ -14,8 +14,8 @@ use rpc::{KvError, KvResult};
 
 use super::{Evaluation, commit_one_range, engine_error};
 use crate::replica::Replica;
-use crate::sequences::{Counter, Reservation, SharedCounter};
-use crate::store::Shared;
+use crate::replica::sequences::{Counter, Reservation, SharedCounter};
+use crate::shared::Shared;
 
 /// The period over which demand is measured. A counter that is unused for a whole period is written back and freed.
 const PERIOD: Duration = Duration::from_millis(200);

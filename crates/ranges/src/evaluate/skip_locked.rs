@@ -10,11 +10,11 @@ use rpc::KvResult;
 use rpc::range::{Candidates, KeyValue, ReadReply, ReadResult, ScanOp, SkipLockedRequest};
 
 use super::lock::AT_ONCE;
-use super::read::{Failure, ROW_OVERHEAD, Sieve, VISITED_BYTES_MAX, direction, scan_occupied};
+use super::page::{Failure, ROW_OVERHEAD, Sieve, VISITED_BYTES_MAX, direction, scan_occupied};
 use super::{Evaluation, Obstacle, engine_error};
-use crate::leadership::Ticket;
-use crate::locks::Taken;
-use crate::read_cache::Read;
+use crate::replica::leadership::Ticket;
+use crate::replica::locks::Taken;
+use crate::replica::timestamp_cache::Read;
 
 pub async fn lock_available(request: &Evaluation<'_>, wanted: SkipLockedRequest) -> KvResult<ReadReply> {
     loop {

@@ -20,9 +20,9 @@ use storage::Snapshot;
 
 use super::lock::AT_ONCE;
 use super::{Evaluation, Patience, engine_error, recovery};
-use crate::announcements::Announced;
-use crate::locks::{OwnLocks, Taken};
-use crate::read_cache::Read;
+use crate::replica::in_flight::Announced;
+use crate::replica::locks::{OwnLocks, Taken};
+use crate::replica::timestamp_cache::Read;
 
 /// How long a refused writer keeps readers above its bound waiting.
 const REFUSED_HOLD: Duration = Duration::from_millis(100);
@@ -126,7 +126,9 @@ impl Evaluation<'_> {
         }
         probe!("a_writer_waited_for_a_lock");
         let was_held = self.replica.locks.holds(txn, key, LockMode::KeyShare);
-        let timeout = Some(self.shared.env.knobs().range_unavailable);
+        // A commit cannot be cancelled. An insert that has not locked its key fails early, and is retried with a locking read.
+        let is_blind_insert = mutation.must_be_absent && mutation.seen.is_none();
+        let timeout = Some(if is_blind_insert { AT_ONCE } else { self.shared.env.knobs().range_unavailable });
         let block = rpc::range::LockWait::Block { timeout };
         match self.lock(txn, key, mode, block).await {
             Ok(_) => {
@@ -194,7 +196,12 @@ impl Evaluation<'_> {
     }
 
     /// KEY SHARE stands beside writes that leave the key as it is (rule 20).
-    pub(super) fn foreign_intent(&self, key: &Key, txn: TxnId, mode: LockMode) -> Option<crate::intents::IntentHead> {
+    pub(super) fn foreign_intent(
+        &self,
+        key: &Key,
+        txn: TxnId,
+        mode: LockMode,
+    ) -> Option<crate::replica::intents::IntentHead> {
         let intent = self.replica.intents.get(key).filter(|intent| intent.txn != txn)?;
         (mode != LockMode::KeyShare || intent.changes_key).then_some(intent)
     }

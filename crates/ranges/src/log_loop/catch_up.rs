@@ -12,8 +12,8 @@ use env::Mono;
 use keyspace::RangeId;
 use rpc::range::ReplicaRole;
 
-use super::LogLoop;
 use super::peer::{Halt, Peer};
+use crate::shared::Shared;
 
 /// Ticks between two checks.
 const CHECK_TICKS: u64 = 3;
@@ -47,45 +47,41 @@ impl CatchUp {
             progress.leader_commit = progress.leader_commit.max(commit);
         }
     }
+
+    /// Marks every replica that shares a quorum with other nodes as not caught up.
+    pub fn restart(&mut self, shared: &Shared, peers: &BTreeMap<RangeId, Peer>) {
+        let voters = peers.iter().filter(|(_, peer)| shares_a_quorum(peer));
+        self.pending = voters.map(|(range, _)| (*range, Progress::default())).collect();
+        self.in_contact_at = shared.env.now();
+        self.publish(shared);
+    }
+
+    pub fn tick(&mut self, shared: &Shared, peers: &BTreeMap<RangeId, Peer>, tick: u64, now: Mono) {
+        if now.since(self.in_contact_at) > shared.env.knobs().node_expiry {
+            return self.restart(shared, peers);
+        }
+        if !tick.is_multiple_of(CHECK_TICKS) {
+            return;
+        }
+        let mut voters = peers.values().filter(|peer| shares_a_quorum(peer)).peekable();
+        if voters.peek().is_none() || voters.any(needs_no_leader) {
+            self.in_contact_at = now;
+        }
+        self.pending.retain(|range, progress| {
+            peers.get(range).is_some_and(|peer| shares_a_quorum(peer) && !progress.check(peer))
+        });
+        self.publish(shared);
+    }
+
+    fn publish(&self, shared: &Shared) {
+        shared.replicas_catching_up.store(self.pending.len(), Ordering::Relaxed);
+    }
 }
 
 impl Progress {
     fn check(&mut self, peer: &Peer) -> bool {
         let target = std::mem::replace(&mut self.target, self.is_commit_known.then_some(self.leader_commit));
         needs_no_leader(peer) || target.is_some_and(|target| peer.is_initialized() && peer.applied.index >= target)
-    }
-}
-
-impl LogLoop {
-    /// Marks every replica that shares a quorum with other nodes as not caught up.
-    pub(crate) fn begin_catch_up(&mut self) {
-        let voters = self.peers.iter().filter(|(_, peer)| shares_a_quorum(peer));
-        self.catch_up.pending = voters.map(|(range, _)| (*range, Progress::default())).collect();
-        self.catch_up.in_contact_at = self.shared.env.now();
-        self.publish_catch_up();
-    }
-
-    /// Called at every tick.
-    pub(super) fn check_catch_up(&mut self, now: Mono) {
-        if now.since(self.catch_up.in_contact_at) > self.shared.env.knobs().node_expiry {
-            return self.begin_catch_up();
-        }
-        if !self.ticks.is_multiple_of(CHECK_TICKS) {
-            return;
-        }
-        let peers = &self.peers;
-        let mut voters = peers.values().filter(|peer| shares_a_quorum(peer)).peekable();
-        if voters.peek().is_none() || voters.any(needs_no_leader) {
-            self.catch_up.in_contact_at = now;
-        }
-        self.catch_up.pending.retain(|range, progress| {
-            peers.get(range).is_some_and(|peer| shares_a_quorum(peer) && !progress.check(peer))
-        });
-        self.publish_catch_up();
-    }
-
-    fn publish_catch_up(&self) {
-        self.shared.replicas_catching_up.store(self.catch_up.pending.len(), Ordering::Relaxed);
     }
 }
 

@@ -24,7 +24,7 @@ use env::{Knobs, probe};
 use keyspace::ReplicaId;
 
 use super::peer::Peer;
-use crate::command::{self, Body};
+use crate::format::command::{self, Body};
 
 /// Ticks after which a transfer that was asked for is under way, or has failed.
 const TRANSFER_TICKS: u64 = 2;

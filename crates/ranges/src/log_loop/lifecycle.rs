@@ -1,31 +1,29 @@
 //! Replicas come (created by hand, introduced by their leader, split off) and go (removed from their range).
 
 use env::probe;
-use keyspace::{NodeId, RangeId, ReplicaId};
-use rpc::range::{RangeDescriptor, ReplicaDescriptor};
+use keyspace::{RangeId, ReplicaId};
+use rpc::range::RangeDescriptor;
 use rpc::{KvError, KvResult};
 use storage::{Batch, Durability, RaftLog};
 
 use super::LogLoop;
 use super::peer::{Halt, Peer};
-use crate::consensus::{Defect, begin_log};
+use crate::consensus::{Consensus, Defect, begin_log};
+use crate::format::state::{self, Applied, INITIAL_INDEX, Identity, Members};
 use crate::peer_message::PeerMessage;
-use crate::state::{self, Applied, INITIAL_INDEX, Identity, Members};
 
 impl LogLoop {
     /// Opens the replicas that are on disk.
-    pub(crate) fn load(&mut self) -> storage::Result<()> {
+    pub(super) fn load(&mut self) -> storage::Result<()> {
         for descriptor in state::taken_in(&*self.shared.engine)? {
             // The process may have ended before its log went.
             self.taken_in.insert(descriptor.id, descriptor);
         }
         for range in state::left(&*self.shared.engine)? {
             if RaftLog::open(self.shared.engine.clone(), range.0).is_ok_and(|log| log.last_index() > 0) {
-                self.logs_to_erase.push(range);
-                self.going.insert(range);
+                self.flushes.erase_now(range);
             }
         }
-        self.cut_logs = !self.logs_to_erase.is_empty();
         let before = self.shared.engine.snapshot();
         for identity in state::identities(&*self.shared.engine)? {
             let range = identity.descriptor.id;
@@ -82,13 +80,59 @@ impl LogLoop {
             self.shared.engine.write(&forget, Durability::Logged)?;
         }
         if !env::sabotage("forget_intents") {
-            peer.replica.intents.replace(crate::intents::load(&*snapshot, &peer.identity.descriptor.span)?);
+            peer.replica.intents.replace(crate::replica::intents::load(&*snapshot, &peer.identity.descriptor.span)?);
         }
         if !peer.replica.intents.is_empty() {
             probe!("replica_opened_with_intents");
         }
         self.campaign_if_alone(range);
         Ok(())
+    }
+
+    /// A replica whose log and state are on disk, or are being put there.
+    pub(super) fn add_peer(&mut self, identity: Identity, applied: Applied, log: RaftLog) -> Result<(), Defect> {
+        let env = self.shared.env.clone();
+        let replica = self.shared.add_replica(&identity);
+        let timing = self.shared.timing();
+        let members = identity.members.clone();
+        let opened = Consensus::open(
+            identity.replica,
+            self.shared.engine.clone(),
+            log,
+            members,
+            applied.index,
+            timing,
+            env.now(),
+            &mut |bound| env.random_below(bound),
+        );
+        match opened {
+            Ok(consensus) => {
+                let peer = Peer::new(replica, identity, applied, consensus, self.shared.lease());
+                self.awake.insert(peer.replica.range);
+                let previous = self.peers.insert(peer.replica.range, peer);
+                assert!(previous.is_none(), "a node has one replica of a range");
+                Ok(())
+            }
+            Err(defect) => {
+                tracing::error!(range = %replica.range, %defect, "a replica is out of use");
+                replica.set_defect(defect.to_string());
+                self.broken.insert(replica.range, identity);
+                Err(defect)
+            }
+        }
+    }
+
+    /// Out of use from now on, and after the next start: what it has may be wrong, and so may its vote.
+    pub(super) fn quarantine(&mut self, range: RangeId, defect: &Defect) {
+        let Some(peer) = self.peers.get_mut(&range) else { return };
+        peer.quarantine(defect);
+        self.awake.insert(range);
+        let mut note = Batch::new();
+        state::put_defect(&mut note, range, &defect.to_string());
+        let noted = self.shared.engine.write(&note, Durability::Logged).and_then(|()| self.shared.engine.sync());
+        if let Err(error) = noted {
+            tracing::error!(%range, %error, "it could not be noted that a replica is out of use");
+        }
     }
 
     /// A sole voter has nobody to wait for.
@@ -115,7 +159,7 @@ impl LogLoop {
         if self.broken.contains_key(&range) {
             return Err(refused(range, "a damaged replica of it is here"));
         }
-        if self.going.contains(&range) {
+        if self.flushes.has_obsolete_log(range) {
             return Err(refused(range, "the log of an earlier replica is still here"));
         }
         let engine = self.shared.engine.clone();
@@ -187,11 +231,7 @@ impl LogLoop {
         peer.replica.leadership.pause();
         peer.replica.set_merging(peer.identity.merging.clone());
         if peer.consensus.is_leader() {
-            let (before, now) = (peer.replica.descriptor(), &peer.identity.descriptor.replicas);
-            let is_gone = |old: &&ReplicaDescriptor| now.iter().all(|member| member.replica != old.replica);
-            let until = self.ticks + DEPARTED_TOLD_TICKS;
-            let departed = |old: &ReplicaDescriptor| Departed { range, to: (old.node, old.replica), until };
-            self.departed.extend(before.replicas.iter().filter(is_gone).map(departed));
+            self.removals.note_change(&peer.replica.descriptor(), &peer.identity.descriptor, self.ticks);
         }
         peer.replica.set_descriptor(peer.identity.descriptor.clone());
         self.shared.reindex(&peer.replica);
@@ -230,7 +270,7 @@ impl LogLoop {
                 "the right-hand side begins here and now"
             );
             self.shared.remove_replica(range);
-            self.restart_numbers(range);
+            self.syncs.reset_numbers(range);
         }
         let at = right.span.start.clone();
         let snapshot = self.shared.engine.snapshot();
@@ -269,15 +309,6 @@ impl LogLoop {
         Ok(())
     }
 
-    /// A replica starts over under the number that it has: what waits for a sync is still said after it, but the numbers of
-    /// the polls that wrote it mean nothing to the new instance, which begins to count from one.
-    fn restart_numbers(&mut self, range: RangeId) {
-        let syncing = self.syncing.as_mut().and_then(|syncing| syncing.covers.get_mut(&range));
-        for waits in self.unsynced.get_mut(&range).into_iter().chain(syncing) {
-            waits.number = 0;
-        }
-    }
-
     /// A replica here, also one that is out of use.
     pub(super) fn identity(&self, range: RangeId) -> Option<&Identity> {
         self.peers.get(&range).map(|peer| &peer.identity).or_else(|| self.broken.get(&range))
@@ -305,22 +336,7 @@ impl LogLoop {
             alone.replicas.retain(|replica| replica.replica == identity.replica);
             let question = PeerMessage::Introduce(alone);
             for other in others.replicas.iter().filter(|other| other.replica != identity.replica) {
-                let (from, to) = ((self.shared.node, identity.replica), (other.node, other.replica));
-                self.outbox.entry(other.node).or_default().push(question.envelope(identity.descriptor.id, from, to));
-            }
-        }
-    }
-
-    /// Who has missed its removal, and sleeps, would ask only after a long while.
-    pub(super) fn tell_the_departed(&mut self) {
-        let ticks = self.ticks;
-        self.departed.retain(|departed| ticks < departed.until);
-        for Departed { range, to, .. } in &self.departed {
-            let Some(peer) = self.peers.get_mut(range).filter(|peer| peer.consensus.is_leader()) else { continue };
-            if peer.consensus.knows_members_for_good() {
-                let message = PeerMessage::Retire(peer.descriptor().clone());
-                let from = (self.shared.node, peer.replica.id);
-                self.outbox.entry(to.0).or_default().push(message.envelope(*range, from, *to));
+                self.outbox.push(identity.descriptor.id, identity.replica, (other.node, other.replica), &question);
             }
         }
     }
@@ -360,7 +376,7 @@ impl LogLoop {
             // Ranges that were cut off from this one begin with its log again after a crash, until they are flushed. So the log
             // stays until then, and the rest goes with that very flush: else what comes back would not fit together.
             mvcc::clear_span(&peer.identity.descriptor.span, &mut batch);
-            self.leave_log(range);
+            self.flushes.erase_after_flush(range);
             Durability::Unlogged
         } else {
             peer.consensus.into_log().destroy(&mut batch);
@@ -372,19 +388,13 @@ impl LogLoop {
         }
     }
 
-    /// The log of a replica that is gone is erased once everything that was applied is flushed.
-    pub(super) fn leave_log(&mut self, range: RangeId) {
-        self.logs_left.push(range);
-        self.going.insert(range);
-    }
-
     /// The loop has nothing to do with a replica any more. What it has on disk stays.
     pub(super) fn let_go(&mut self, range: RangeId) -> Option<Peer> {
         self.shared.remove_replica(range);
         self.broken.remove(&range);
         self.dirty.remove(&range);
         self.awake.remove(&range);
-        self.unsynced.remove(&range);
+        self.syncs.remove(range);
         let mut peer = self.peers.remove(&range)?;
         peer.lose_leadership();
         peer.replica.change_view(|view| *view = Default::default());
@@ -406,17 +416,6 @@ impl LogLoop {
         }
     }
 }
-
-/// A replica that was removed. It may not have heard of that.
-pub(super) struct Departed {
-    range: RangeId,
-    to: (NodeId, ReplicaId),
-    /// The tick from which on it is not told any more.
-    until: u64,
-}
-
-/// Half a minute.
-const DEPARTED_TOLD_TICKS: u64 = 300;
 
 /// Ten minutes, between two questions of replicas that sleep.
 const SLEEPERS_ASK_TICKS: u64 = 6_000;

@@ -13,13 +13,13 @@ use tokio::sync::oneshot;
 use super::confirms::Confirms;
 use super::hand_over::{HandOver, LeftLocks};
 use super::sleep::Sleep;
-use crate::command;
 use crate::consensus::{Consensus, Content, Defect, Draw, MemberStep, NotProposed, Role};
-use crate::merging::Merging;
+use crate::format::command;
+use crate::format::merging::Merging;
+use crate::format::state::{Applied, Identity, Installing};
 use crate::peer_message::PeerMessage;
 use crate::proposal::{Completion, Proposal};
 use crate::replica::Replica;
-use crate::state::{Applied, Identity, Installing};
 
 pub struct Peer {
     pub replica: Arc<Replica>,

@@ -19,7 +19,7 @@
 //! * It is never a question of safety who sleeps: leases and votes count time by clocks (`confirms.rs`).
 //! * The system range does not sleep: its leader is the oracle.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use env::probe;
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
@@ -47,34 +47,8 @@ struct Round {
     ticks_left: u64,
 }
 
-/// Of the node.
-#[derive(Debug, Default)]
-pub struct Beats {
-    rounds: u64,
-    /// Nodes with which a range that sleeps here is shared.
-    company: BTreeSet<NodeId>,
-    heard: BTreeMap<NodeId, Heard>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Heard {
-    tick: u64,
-    life: Option<u64>,
-}
-
 /// Ticks between two looks at all sleepers, for nodes that need no beats any more.
-const COMPANY_TICKS: u64 = 100;
-
-/// The range and the replica of a message that is of nodes.
-const NOBODY: (RangeId, ReplicaId) = (RangeId(0), ReplicaId(0));
-
-impl Beats {
-    /// From now on `node` and this one tell each other that they live.
-    fn expect(&mut self, node: NodeId, tick: u64) {
-        self.company.insert(node);
-        self.heard.entry(node).or_insert(Heard { tick, life: None }).tick = tick;
-    }
-}
+const PEER_REFRESH_TICKS: u64 = 100;
 
 impl LogLoop {
     /// Somebody uses the range.
@@ -119,8 +93,8 @@ impl LogLoop {
         if knobs.sleep_ticks == 0 || !peer.may_sleep(knobs.sleep_ticks, knobs.election_ticks) {
             return;
         }
-        self.beats.rounds += 1;
-        let round = self.beats.rounds;
+        // A replica makes at most one offer in a tick.
+        let round = self.ticks;
         peer.sleep.round =
             Some(Round { number: round, sleeping: BTreeSet::new(), ticks_left: knobs.election_ticks / 4 });
         let (term, index) = (peer.consensus.term(), peer.consensus.last_index());
@@ -142,7 +116,7 @@ impl LogLoop {
         peer.sleep.is_asleep = true;
         self.awake.remove(&range);
         if let Some(node) = peer.node_of(leader) {
-            self.beats.expect(node, self.ticks);
+            self.heartbeats.expect(node, self.ticks);
         }
         self.enqueue(range, leader, &PeerMessage::Slept { round });
     }
@@ -162,43 +136,31 @@ impl LogLoop {
             peer.replica.cache.collapse();
             self.awake.remove(&range);
             for node in peer.consensus.peers().into_keys().filter_map(|id| peer.node_of(id)) {
-                self.beats.expect(node, self.ticks);
+                self.heartbeats.expect(node, self.ticks);
             }
         }
     }
 
     // ---- nodes ----
 
-    /// Tells the others that this node lives, and looks whether they do.
-    pub(super) fn beat(&mut self) {
+    /// Sends this node's heartbeats, and wakes the ranges that it shares with a node whose heartbeats have stopped.
+    pub(super) fn exchange_heartbeats(&mut self) {
         let knobs = self.shared.env.knobs();
-        if self.ticks.is_multiple_of(COMPANY_TICKS) {
+        if self.ticks.is_multiple_of(PEER_REFRESH_TICKS) {
             let asleep = self.peers.values().filter(|peer| peer.sleep.is_asleep);
             let nodes = asleep.flat_map(|peer| &peer.descriptor().replicas).map(|replica| replica.node);
-            self.beats.company = nodes.filter(|node| *node != self.shared.node).collect();
+            self.heartbeats.set_peers(nodes.filter(|node| *node != self.shared.node).collect());
         }
-        if self.ticks.is_multiple_of(knobs.heartbeat_ticks.max(1)) && !self.beats.company.is_empty() {
-            let message = PeerMessage::Beat { life: self.life };
-            let (range, replica) = NOBODY;
-            for node in &self.beats.company {
-                let (from, to) = ((self.shared.node, replica), (*node, replica));
-                self.outbox.entry(*node).or_default().push(message.envelope(range, from, to));
-            }
+        if self.ticks.is_multiple_of(knobs.heartbeat_ticks.max(1)) {
+            self.heartbeats.send(&mut self.outbox);
         }
-        let limit = knobs.election_ticks;
-        let is_silent = |heard: &Heard| self.ticks > heard.tick + limit;
-        let silent: Vec<NodeId> =
-            self.beats.heard.iter().filter(|(_, heard)| is_silent(heard)).map(|(node, _)| *node).collect();
-        for node in silent {
-            self.beats.heard.remove(&node);
+        for node in self.heartbeats.take_silent_before(self.ticks.saturating_sub(knobs.election_ticks)) {
             self.wake_followers_of(node);
         }
     }
 
-    pub(super) fn heard_beat(&mut self, node: NodeId, life: u64) {
-        let heard = Heard { tick: self.ticks, life: Some(life) };
-        let before = self.beats.heard.insert(node, heard);
-        if before.and_then(|before| before.life).is_some_and(|before| before != life) {
+    pub(super) fn receive_heartbeat(&mut self, node: NodeId, incarnation: u64) {
+        if self.heartbeats.receive(node, incarnation, self.ticks) {
             self.wake_followers_of(node);
         }
     }

@@ -19,50 +19,23 @@
 //! * The flush before it: a range that gave up these keys by a split must not do so again after a crash, over the snapshot.
 //! * Few snapshots are on their way at a time, together no faster than `Knobs::snapshot_rate`, and neither side's loop waits for one.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use env::{Mono, hesitate, moment, probe};
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
-use parking_lot::Mutex;
 use storage::{Batch, Durability, Engine};
-use tokio::sync::mpsc;
 
+use super::LogLoop;
 use super::peer::{Halt, Incoming, Peer};
-use super::{Input, LogLoop};
+use super::snapshot_sender::{ALL, TRIES_MAX};
 use crate::consensus::{Outgoing, RaftMessage, SnapshotAt};
+use crate::format::state::{self, Identity, Installing};
+use crate::input::Input;
 use crate::peer_message::PeerMessage;
-use crate::state::{self, Identity, Installing};
-use crate::store::Shared;
 
-/// Snapshots that a node sends at a time.
-const TRANSFERS_MAX: usize = 2;
-/// Times that a part is sent before the transfer is given up.
-const TRIES_MAX: u32 = 5;
 /// Times the patience of a sender with one answer after which it is certain that it sends no more.
 const ABANDONED_AFTER: u32 = 2 * TRIES_MAX;
-/// What acknowledges the whole.
-const ALL: u64 = u64::MAX;
-
-/// Snapshots on their way from here: where to send acknowledgements. `None` is a refusal.
-#[derive(Default)]
-pub struct Transfers {
-    next_id: u64,
-    /// When the next part of any of them may leave.
-    next_turn: Arc<Mutex<Mono>>,
-    under_way: BTreeMap<u64, mpsc::UnboundedSender<Option<u64>>>,
-}
-
-impl Transfers {
-    pub fn acknowledge(&self, id: u64, next: Option<u64>) {
-        if let Some(transfer) = self.under_way.get(&id) {
-            let _ended = transfer.send(next);
-        }
-    }
-}
-
 impl LogLoop {
     /// raft has made up its mind to send a snapshot; `state` is the range at that point.
     pub(super) fn send_snapshot(
@@ -79,35 +52,19 @@ impl LogLoop {
         });
         let may_go = |node: NodeId| {
             let has_room = range == SYSTEM_RANGE || !self.shared.room.is_low(node);
-            has_room && self.transfers.under_way.len() < TRANSFERS_MAX
+            has_room && self.transfers.has_capacity()
         };
         let Some((head, state, node)) = head.filter(|(_, _, node)| may_go(*node)) else {
             peer.consensus.report_snapshot(to, false);
             return self.mark_dirty(range);
         };
         peer.snapshots_sent.insert(to, head.index);
-        self.transfers.next_id += 1;
-        // Told apart from transfers of this node's earlier lives, whose answers may still be on their way.
-        let id = self.shared.env.random_u64() & (u64::MAX << 16) | self.transfers.next_id & 0xffff;
-        let (acknowledge, acknowledged) = mpsc::unbounded_channel();
-        self.transfers.under_way.insert(id, acknowledge);
-        let transfer = Transfer {
-            shared: self.shared.clone(),
-            range,
-            from: peer.replica.id,
-            to: (node, to),
-            id,
-            head,
-            acknowledged,
-            next_turn: self.transfers.next_turn.clone(),
-        };
-        tracing::info!(%range, %to, index = transfer.head.index, "sending a snapshot");
+        self.transfers.start(&self.shared, peer.replica.id, node, head, Arc::from(state), accept);
         self.allow_snapshots();
-        self.shared.env.spawn("snapshot", transfer.run(Arc::from(state), accept));
     }
 
     pub(super) fn snapshot_sent(&mut self, range: RangeId, to: ReplicaId, id: u64, arrived: bool) {
-        self.transfers.under_way.remove(&id);
+        self.transfers.finish(id);
         self.allow_snapshots();
         tracing::info!(%range, %to, arrived, "a snapshot has been sent");
         if let Some(peer) = self.touch(range) {
@@ -119,7 +76,7 @@ impl LogLoop {
     }
 
     fn allow_snapshots(&mut self) {
-        let allowed = self.transfers.under_way.len() < TRANSFERS_MAX;
+        let allowed = self.transfers.has_capacity();
         for peer in self.peers.values_mut() {
             peer.consensus.allow_snapshots(allowed);
         }
@@ -313,7 +270,7 @@ impl LogLoop {
         let Some(peer) = self.peers.get_mut(&range) else { return };
         let loaded = outcome.and_then(|installing| {
             let snapshot = self.shared.engine.snapshot();
-            let intents = crate::intents::load(&*snapshot, &installing.identity.descriptor.span)?;
+            let intents = crate::replica::intents::load(&*snapshot, &installing.identity.descriptor.span)?;
             Ok((installing, intents))
         });
         let (installing, intents) = match loaded {
@@ -326,6 +283,7 @@ impl LogLoop {
         };
         probe!("snapshot_installed");
         tracing::info!(%range, index = installing.index, "a snapshot is in place");
+        assert!(installing.index >= peer.applied.index, "a snapshot never moves the applied index back");
         peer.halted = None;
         peer.incoming = None;
         peer.applied = installing.applied;
@@ -347,12 +305,7 @@ impl LogLoop {
 }
 
 /// What the parts of a snapshot make up, for replica `to`.
-fn head_of(
-    state: &dyn storage::Snapshot,
-    peer: &super::peer::Peer,
-    to: ReplicaId,
-    index: u64,
-) -> storage::Result<Installing> {
+fn head_of(state: &dyn storage::Snapshot, peer: &Peer, to: ReplicaId, index: u64) -> storage::Result<Installing> {
     let applied = state::applied(state, peer.replica.range)?;
     assert!(applied.index == index, "the engine's state and its applied index are one");
     // As it was then: later entries may have changed it since.
@@ -396,90 +349,4 @@ pub fn put_in_place(
     state::clear_installing(&mut batch, range);
     engine.write(&batch, Durability::Unlogged)?;
     engine.flush()
-}
-
-/// One snapshot on its way to one replica.
-struct Transfer {
-    shared: Arc<Shared>,
-    range: RangeId,
-    from: ReplicaId,
-    to: (NodeId, ReplicaId),
-    id: u64,
-    head: Installing,
-    acknowledged: mpsc::UnboundedReceiver<Option<u64>>,
-    next_turn: Arc<Mutex<Mono>>,
-}
-
-impl Transfer {
-    async fn run(mut self, state: Arc<dyn storage::Snapshot>, accept: RaftMessage) {
-        let arrived = self.send_all(state, accept).await;
-        let done = Input::SnapshotSent { range: self.range, to: self.to.1, id: self.id, arrived };
-        let _stopped = self.shared.inbox.send(done);
-    }
-
-    async fn send_all(&mut self, state: Arc<dyn storage::Snapshot>, accept: RaftMessage) -> bool {
-        let span = self.head.identity.descriptor.span.clone();
-        let mut cursor = Some(mvcc::Cursor::start(&span));
-        let (mut number, part_bytes) = (0, self.shared.env.knobs().snapshot_part_bytes.min(self.bytes_a_second()));
-        while let Some(at) = cursor {
-            let (state, span) = (state.clone(), span.clone());
-            let exported = self.shared.env.blocking(move || mvcc::export_chunk(&*state, &span, &at, part_bytes)).await;
-            let Ok((data, next)) = exported else { return false };
-            self.take_turn(data.len()).await;
-            if !self.send(&PeerMessage::Chunk { id: self.id, number, data }, number + 1).await {
-                return false;
-            }
-            number += 1;
-            cursor = next;
-        }
-        self.head.chunks = number;
-        let head = self.head.encode().into();
-        self.send(&PeerMessage::Finish { id: self.id, chunks: number, head, accept }, ALL).await
-    }
-
-    fn bytes_a_second(&self) -> usize {
-        usize::try_from(self.shared.env.knobs().snapshot_rate.get()).unwrap_or(usize::MAX)
-    }
-
-    /// Waits until what has left before has had its time; not so long that the receiver gives up, whatever a row's size.
-    async fn take_turn(&self, bytes: usize) {
-        let (env, now) = (&self.shared.env, self.shared.env.now());
-        let takes = Duration::from_secs_f64(bytes as f64 / self.bytes_a_second() as f64).min(env.knobs().rpc_timeout);
-        let turn = {
-            let mut next_turn = self.next_turn.lock();
-            let turn = now.max(*next_turn);
-            *next_turn = turn + takes;
-            turn
-        };
-        if turn > now {
-            probe!("a_snapshot_was_throttled");
-            env.sleep(turn.since(now)).await;
-        }
-    }
-
-    /// Sends a part until everything below `wanted` is acknowledged.
-    async fn send(&mut self, message: &PeerMessage, wanted: u64) -> bool {
-        let envelope = message.envelope(self.range, (self.shared.node, self.from), self.to);
-        let patience = self.shared.env.knobs().rpc_timeout;
-        for _ in 0..TRIES_MAX {
-            self.shared.network.send_raft(self.to.0, vec![envelope.clone()]);
-            let env = self.shared.env.clone();
-            match env.timeout(patience, self.acknowledgement(wanted)).await {
-                Some(arrived) => return arrived,
-                None => probe!("part_of_a_snapshot_sent_again"),
-            }
-        }
-        false
-    }
-
-    async fn acknowledgement(&mut self, wanted: u64) -> bool {
-        while let Some(answer) = self.acknowledged.recv().await {
-            match answer {
-                Some(next) if next >= wanted => return true,
-                Some(_) => {}
-                None => return false,
-            }
-        }
-        false
-    }
 }

@@ -1,43 +1,33 @@
 //! Cutting off the log. Only what a flush has made durable in the applied state may go: the log is the
 //! write-ahead log of everything else. Followers that lag are given some rope before they need a snapshot.
 
-use env::{Knobs, buggify, probe};
+use env::{Knobs, probe};
 use keyspace::RangeId;
 use storage::{Batch, RaftLog};
 
+use super::LogLoop;
 use super::peer::Peer;
-use super::{Input, LogLoop};
-use crate::room::Rooms;
+use crate::disk_space::Rooms;
+use crate::input::Input;
 
 impl LogLoop {
     /// Begins a flush of the engine when enough has been applied since the last one.
     pub(super) fn flush_if_due(&mut self) {
-        let is_due = self.bytes_since_flush >= self.shared.env.knobs().flush_bytes
-            || !self.logs_left.is_empty()
-            || self.bytes_since_flush > 0 && buggify!(&self.shared.env, "a_flush_is_due", 0.001);
-        if self.flushing || !is_due {
+        if !self.flushes.begin_if_due(&self.shared.env) {
             return;
         }
-        self.flushing = true;
-        self.bytes_since_flush = 0;
         let applied: Vec<(RangeId, u64)> =
             self.peers.iter().map(|(range, peer)| (*range, peer.applied.index)).collect();
-        let taken_in = std::mem::take(&mut self.logs_left);
         let (shared, env) = (self.shared.clone(), self.shared.env.clone());
         self.shared.env.spawn("flush", async move {
             let engine = shared.engine.clone();
             let outcome = env.blocking(move || engine.flush()).await;
-            let _stopped = shared.inbox.send(Input::Flushed { applied, taken_in, outcome });
+            let _stopped = shared.inbox.send(Input::Flushed { applied, outcome });
         });
     }
 
-    pub(super) fn flushed(
-        &mut self,
-        applied: Vec<(RangeId, u64)>,
-        taken_in: Vec<RangeId>,
-        outcome: storage::Result<()>,
-    ) {
-        self.flushing = false;
+    pub(super) fn flushed(&mut self, applied: Vec<(RangeId, u64)>, outcome: storage::Result<()>) {
+        self.flushes.finish(outcome.is_ok());
         if let Err(error) = outcome {
             // The engine answers everything with this error from now on; the next tick ends the loop.
             tracing::error!(%error, "a flush failed");
@@ -48,22 +38,18 @@ impl LogLoop {
                 peer.durable = peer.durable.max(index);
             }
         }
-        self.logs_to_erase.extend(taken_in);
-        self.cut_logs = true;
     }
 
     /// Cuts what is durable elsewhere, in the batch of this turn.
     pub(super) fn truncate_logs(&mut self, batch: &mut Batch) -> storage::Result<()> {
-        if !std::mem::take(&mut self.cut_logs) {
-            return Ok(());
-        }
-        for range in self.logs_to_erase.drain(..) {
+        let Some(erasable) = self.flushes.take_erasable() else { return Ok(()) };
+        for range in erasable {
             RaftLog::erase(range.0, batch);
-            self.going.remove(&range);
         }
         for peer in self.peers.values_mut().filter(|peer| peer.halted.is_none()) {
             let through = cut_point(peer, self.shared.env.knobs(), &self.shared.room);
             if through >= peer.consensus.first_index() {
+                assert!(through <= peer.applied.index, "only applied entries are truncated");
                 probe!("log_cut_by_a_flush");
                 peer.consensus.truncate_log(through, batch)?;
                 peer.log_size.cut(through);

@@ -1,7 +1,7 @@
 //! A command is in the log under the term in which it was evaluated: proposals do not travel to another leader (rule 6).
 
-use ranges::command::term_of;
 use ranges::consensus::command_in;
+use ranges::format::command::term_of;
 use storage::LogEntry;
 
 /// Looks at entries of one replica's log.

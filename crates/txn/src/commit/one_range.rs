@@ -2,24 +2,25 @@
 
 use keyspace::{Key, Timestamp};
 use rpc::KvError;
+use rpc::leader::Backoff;
 use rpc::range::{CheckKeysReply, CheckKeysRequest, CommitRequest, Mutation, RangeBody, RangeReply};
 
 use super::Commit;
 use crate::read::unexpected;
-use crate::route::{Patience, Sent};
+use crate::route::Sent;
 use crate::{TxnError, TxnResult};
 
 impl Commit<'_> {
     /// `None`: the keys lie in several ranges, or are refused again and again, and nothing of this has happened or will.
     pub(super) async fn in_one_range(&mut self, mut mutations: Vec<Mutation>) -> TxnResult<Option<Timestamp>> {
         let router = &self.core.client.router;
-        let mut patience = Patience::new();
+        let mut backoff = Backoff::new();
         loop {
             let (first, last) = (mutations[0].key.clone(), &mutations[mutations.len() - 1].key);
-            let route = match router.route(&first, &mut patience).await {
+            let route = match router.route(&first, &mut backoff).await {
                 Ok(route) => route,
                 // A copy of the request went to where the range was, and may have been carried out.
-                Err(error) if !patience.is_fresh() => {
+                Err(error) if backoff.failures() > 0 => {
                     return Err(TxnError::OutcomeUnknown { why: error.to_string() });
                 }
                 Err(error) => return Err(error.into()),
@@ -34,7 +35,7 @@ impl Commit<'_> {
                 let writes = self.writes(mutations.clone(), locked.clone());
                 RangeBody::CommitOneRange(CommitRequest { writes })
             };
-            match router.send(&route, &mut patience, request).await {
+            match router.send(&route, &mut backoff, request).await {
                 Ok(Sent::Answer(RangeReply::Committed { at })) => {
                     self.applied_in = Some(route);
                     return Ok(Some(at));
@@ -52,7 +53,7 @@ impl Commit<'_> {
                     mutations = self.batch(&Key::MIN)?.0;
                 }
                 // An earlier copy of the request may have committed before the floor passed it (rule 7).
-                Err(error @ KvError::BelowGarbageFloor { .. }) if !patience.is_fresh() => {
+                Err(error @ KvError::BelowGarbageFloor { .. }) if backoff.failures() > 0 => {
                     env::probe!("an_outcome_below_the_garbage_floor");
                     return Err(TxnError::OutcomeUnknown { why: error.to_string() });
                 }

@@ -26,6 +26,7 @@ use std::time::Duration;
 use env::{Mono, buggify, hesitate, moment, probe};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, Span, Timestamp, TxnId};
+use rpc::leader::Backoff;
 use rpc::range::{
     LockedKey, Mutation, PrewriteRequest, RangeBody, RangeReply, RecordOp, RecordRequest, StageRecord, TxnState,
 };
@@ -35,7 +36,7 @@ use super::Commit;
 use crate::client::Client;
 use crate::read::unexpected;
 use crate::resolve;
-use crate::route::{Patience, Route, Sent};
+use crate::route::{Route, Sent};
 use crate::transaction::Core;
 use crate::{Conflict, Isolation, TxnError, TxnResult};
 
@@ -81,7 +82,7 @@ struct Share {
     stage: Option<StageRecord>,
 }
 
-type Routed = (Arc<Route>, Share, Patience);
+type Routed = (Arc<Route>, Share, Backoff);
 
 /// What is not prewritten yet.
 #[derive(Default)]
@@ -236,7 +237,7 @@ impl Commit<'_> {
     async fn add_batch(&self, work: &mut Work, from: &Key, locked: Vec<LockedKey>) -> TxnResult<()> {
         let (mutations, rest) = self.batch(from)?;
         self.note_sent(work.batches, Written::of(&mutations));
-        work.shares.extend(self.divide(mutations, locked, Patience::new()).await?);
+        work.shares.extend(self.divide(mutations, locked, Backoff::new()).await?);
         (work.rest, work.batches) = (rest, work.batches + 1);
         Ok(())
     }
@@ -249,16 +250,16 @@ impl Commit<'_> {
         }
         self.take_number(Some(refused)).await?;
         work.is_staged = false;
-        for (_, share, patience) in &mut work.shares {
+        for (_, share, backoff) in &mut work.shares {
             share.mutations.retain(|mutation| !self.is_version(mutation));
-            (share.locked, share.stage, *patience) = (Vec::new(), None, Patience::new());
+            (share.locked, share.stage, *backoff) = (Vec::new(), None, Backoff::new());
         }
         work.shares.retain(|(_, share, _)| !share.mutations.is_empty());
         // The version key says the number, so it is written with each one.
         if let Some(key) = self.version_key.as_ref().filter(|key| work.rest.as_ref().is_none_or(|rest| *key < rest)) {
             let mut version = self.batch(key)?.0;
             version.truncate(1);
-            work.shares.extend(self.divide(version, Vec::new(), Patience::new()).await?);
+            work.shares.extend(self.divide(version, Vec::new(), Backoff::new()).await?);
         }
         Ok(work)
     }
@@ -266,7 +267,7 @@ impl Commit<'_> {
     /// All intents are there, at this number or below: refreshes the reads, and gives the locks to validate.
     async fn last_validations(&mut self) -> TxnResult<Work> {
         self.catch_up().await?;
-        Ok(Work { shares: self.divide(Vec::new(), self.locked()?, Patience::new()).await?, ..Work::default() })
+        Ok(Work { shares: self.divide(Vec::new(), self.locked()?, Backoff::new()).await?, ..Work::default() })
     }
 
     fn is_version(&self, mutation: &Mutation) -> bool {
@@ -282,7 +283,7 @@ impl Commit<'_> {
     }
 
     async fn prewrite(&self, anchor: &Key, share: Routed) -> (Routed, KvResult<Sent>) {
-        let (route, share, mut patience) = share;
+        let (route, share, mut backoff) = share;
         let client = &self.core.client;
         client.metrics.intents.inc_by(share.mutations.len() as u64);
         let request = || {
@@ -293,12 +294,12 @@ impl Commit<'_> {
         };
         let mut gives_way_at = None;
         loop {
-            let sent = client.router.send(&route, &mut patience, request).await;
+            let sent = client.router.send(&route, &mut backoff, request).await;
             let asks_again = self.core.isolation == Isolation::ReadCommitted
                 && matches!(sent, Err(KvError::GaveWay { .. }))
                 && client.env.now() < *gives_way_at.get_or_insert(client.env.now() + GIVE_WAY_AFTER);
             if !asks_again {
-                return ((route, share, patience), sent);
+                return ((route, share, backoff), sent);
             }
             probe!("read_committed_did_not_give_way_at_once");
             client.env.sleep(ASK_AGAIN).await;
@@ -310,27 +311,27 @@ impl Commit<'_> {
         &self,
         mutations: Vec<Mutation>,
         locked: Vec<LockedKey>,
-        mut patience: Patience,
+        mut backoff: Backoff,
     ) -> TxnResult<Vec<Routed>> {
         let router = &self.core.client.router;
         let mut shares: Vec<(Arc<Route>, Share)> = Vec::new();
-        for (route, mutations) in router.divide(mutations, &mut patience).await.map_err(|(_, error)| error)? {
+        for (route, mutations) in router.divide(mutations, &mut backoff).await.map_err(|(_, error)| error)? {
             shares.push((route, Share { mutations, ..Share::default() }));
         }
-        for (route, locked) in router.divide(locked, &mut patience).await.map_err(|(_, error)| error)? {
+        for (route, locked) in router.divide(locked, &mut backoff).await.map_err(|(_, error)| error)? {
             match shares.iter_mut().find(|(other, _)| other.descriptor.id == route.descriptor.id) {
                 Some((_, share)) => share.locked.extend(locked),
                 None => shares.push((route, Share { locked, ..Share::default() })),
             }
         }
-        Ok(shares.into_iter().map(|(route, share)| (route, share, patience.clone())).collect())
+        Ok(shares.into_iter().map(|(route, share)| (route, share, backoff.clone())).collect())
     }
 
     /// A share whose range is another one now. The record stays with its anchor, or is not staged any more.
     async fn divide_again(&self, anchor: &Key, share: Routed, work: &mut Work) -> TxnResult<()> {
         probe!("a_share_was_divided_again");
-        let (_, share, patience) = share;
-        let mut shares = self.divide(share.mutations, share.locked, patience).await?;
+        let (_, share, backoff) = share;
+        let mut shares = self.divide(share.mutations, share.locked, backoff).await?;
         if let Some(record) = share.stage
             && !stage(&mut shares, anchor, record)
         {
@@ -502,11 +503,11 @@ impl Doubt {
 
 /// One operation on a transaction's record.
 pub(crate) async fn record(client: &Client, txn: TxnId, anchor: &Key, op: RecordOp) -> KvResult<TxnState> {
-    let mut patience = Patience::new();
+    let mut backoff = Backoff::new();
     loop {
-        let route = client.router.route(anchor, &mut patience).await?;
+        let route = client.router.route(anchor, &mut backoff).await?;
         let request = || RangeBody::Record(RecordRequest { txn, anchor: anchor.clone(), op: op.clone() });
-        match client.router.send(&route, &mut patience, request).await? {
+        match client.router.send(&route, &mut backoff, request).await? {
             Sent::Answer(RangeReply::Record(record)) => return Ok(record.state),
             Sent::Answer(RangeReply::Committed { at }) => return Ok(TxnState::Committed { at }),
             Sent::Answer(other) => return Err(KvError::Corrupt { what: unexpected(&other).to_string() }),

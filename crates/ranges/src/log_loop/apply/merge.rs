@@ -10,10 +10,10 @@ use storage::{Batch, Engine, RaftLog};
 
 use super::{Answer, Changes, Effect};
 use crate::consensus::{Committed, Defect};
+use crate::format::merging::{Merging, Step, voting_nodes};
+use crate::format::state::{self, Identity};
 use crate::log_loop::LogLoop;
 use crate::log_loop::peer::Peer;
-use crate::merging::{Merging, Step, voting_nodes};
-use crate::state::{self, Identity};
 
 pub(super) fn apply_step(
     engine: &Arc<dyn Engine>,
@@ -106,10 +106,10 @@ impl LogLoop {
         self.let_go(right.id);
         self.taken_in.insert(right.id, right.clone());
         // Its log could still be needed: what was written here is not flushed.
-        self.leave_log(right.id);
+        self.flushes.erase_after_flush(right.id);
         let Some(peer) = self.peers.get(&left) else { return Ok(()) };
         let snapshot = self.shared.engine.snapshot();
-        let intents = crate::intents::load(&*snapshot, &right.span)?;
+        let intents = crate::replica::intents::load(&*snapshot, &right.span)?;
         if !intents.is_empty() {
             probe!("merged_with_intents");
         }

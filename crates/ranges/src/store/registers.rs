@@ -10,13 +10,14 @@ use keyspace::{Key, RangeId, SYSTEM_RANGE, Timestamp, TxnId};
 use rpc::{KvError, KvResult};
 use tokio::sync::{oneshot, watch};
 
-use crate::command::{Body, RegisterChange};
+use super::Store;
 use crate::evaluate::engine_error;
-use crate::log_loop::Input;
+use crate::format::command::{Body, RegisterChange};
+use crate::format::state;
+use crate::input::Input;
 use crate::proposal::{Completion, Held, Proposal};
-use crate::read_cache::Read;
-use crate::state;
-use crate::store::{Store, stopping};
+use crate::replica::timestamp_cache::Read;
+use crate::shared::stopping;
 
 /// What a key shows at the leader of its range right now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use keyspace::{Key, Span, Timestamp, TxnId};
 use parking_lot::RwLock;
@@ -26,6 +26,7 @@ pub struct IntentHead {
 #[derive(Debug, Default)]
 pub struct IntentIndex {
     count: AtomicUsize,
+    is_cleaning: AtomicBool,
     intents: RwLock<BTreeMap<Key, IntentHead>>,
 }
 
@@ -67,6 +68,29 @@ impl IntentIndex {
         let intents = self.intents.read();
         let within = intents.range::<Key, _>((Bound::Included(&span.start), Bound::Excluded(&span.end)));
         within.filter(|(_, intent)| intent.txn == txn).map(|(key, _)| key.clone()).take(keys_max).collect()
+    }
+
+    /// Shortens a scan's span, from the end that the scan reaches last, until it holds at most `intents_max` intents.
+    pub fn limit_span(&self, span: Span, reverse: bool, intents_max: usize) -> Span {
+        if self.count.load(Ordering::SeqCst) <= intents_max || span.is_empty() {
+            return span;
+        }
+        let intents = self.intents.read();
+        let mut keys = intents.range::<Key, _>(&span.start..&span.end).map(|(key, _)| key);
+        match if reverse { keys.nth_back(intents_max) } else { keys.nth(intents_max) } {
+            None => span,
+            Some(key) if reverse => Span::new(key.successor(), span.end),
+            Some(key) => Span::new(span.start, key.clone()),
+        }
+    }
+
+    /// Claims the replica's one background task for leftover intents. Returns false if it is running already.
+    pub fn begin_cleanup(&self) -> bool {
+        !self.is_cleaning.swap(true, Ordering::AcqRel)
+    }
+
+    pub fn end_cleanup(&self) {
+        self.is_cleaning.store(false, Ordering::Release);
     }
 
     /// Copies the key: the caller's is a slice of a log entry, which would stay in memory with all its values.

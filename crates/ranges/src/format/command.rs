@@ -16,8 +16,8 @@ use keyspace::{Epoch, Key, RangeId, ReplicaId, Timestamp};
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Family, Operation};
 
-use crate::codec::{Malformed, Reader, Result, put_bytes, put_descriptor, put_list, put_u64, put_varint};
-use crate::merging::Step;
+use crate::format::codec::{Malformed, Reader, Result, put_bytes, put_descriptor, put_list, put_u64, put_varint};
+use crate::format::merging::Step;
 
 const VERSION: u8 = 1;
 /// Version, term, epoch, sequence, kind.

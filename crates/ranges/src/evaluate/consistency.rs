@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A replica that was condemned, or that could not read its own state, is out of use for good: a durable note says so
-//! ([`state`](crate::state)), the node reports it, and another one is made in its place (`placement/replicas.rs`).
+//! ([`state`](crate::format::state)), the node reports it, and another one is made in its place (`placement/replicas.rs`).
 //!
 //! To replicas of a version that does not know the register it is one like any other: they do not answer.
 
@@ -16,23 +16,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{BoxFuture, probe};
+use env::probe;
 use futures::future::join_all;
-use keyspace::{RangeId, ReplicaId};
-use parking_lot::Mutex;
+use keyspace::RangeId;
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply, RangeRequest, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvError, KvResult, Request, Response};
 
-use crate::command::{Body, RegisterChange};
-use crate::evaluate::Evaluation;
-use crate::log_loop::Input;
+use super::Evaluation;
+use crate::format::command::{Body, RegisterChange};
+use crate::input::Input;
 use crate::proposal::Held;
 use crate::replica::Replica;
-use crate::state::Identity;
-use crate::store::{Shared, Store};
-
-/// The register that asks for checksums; its value is the number of the comparison.
-pub const COMPARED: &[u8] = b"compared";
+use crate::replica::checksums::{COMPARED, Comparison};
+use crate::shared::Shared;
 
 /// How long a replica may take for its checksum.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -43,53 +39,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// Replicas that differ are removed within so many tries, with this pause between them, or stay until the next comparison.
 const REMOVAL_TRIES: u32 = 40;
 const REMOVAL_PAUSE: Duration = Duration::from_millis(250);
-/// Comparisons whose outcome is kept for those who asked.
-const OUTCOMES_MAX: usize = 16;
-
-/// What a comparison found.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Comparison {
-    /// Replicas that have what a majority of the voters has.
-    pub agree: Vec<ReplicaId>,
-    /// Those that have something else: out of use from now on.
-    pub differ: Vec<ReplicaId>,
-    /// They did not answer, or are not that far.
-    pub silent: Vec<ReplicaId>,
-}
-
-/// The comparisons of a range that others asked for.
-#[derive(Debug, Default)]
-pub struct Comparisons {
-    /// By number; `None`: it is under way.
-    asked_for: Mutex<Vec<(u64, Option<KvResult<Comparison>>)>>,
-    /// A replica keeps one checksum: one comparison after the other.
-    turn: tokio::sync::Mutex<()>,
-}
-
-impl Comparisons {
-    /// `None`: nobody asked for it before, and whoever asks now has to begin it.
-    fn look(&self, id: u64) -> Option<Option<KvResult<Comparison>>> {
-        let mut asked_for = self.asked_for.lock();
-        if let Some((_, outcome)) = asked_for.iter().find(|(known, _)| *known == id) {
-            return Some(outcome.clone());
-        }
-        if asked_for.len() == OUTCOMES_MAX {
-            asked_for.remove(0);
-        }
-        asked_for.push((id, None));
-        None
-    }
-
-    fn end(&self, id: u64, outcome: KvResult<Comparison>) {
-        let mut asked_for = self.asked_for.lock();
-        if let Some((_, known)) = asked_for.iter_mut().find(|(known, _)| *known == id) {
-            *known = Some(outcome);
-        }
-    }
-}
-
 /// Begins a comparison, or says how far it is.
-pub(crate) async fn compare(request: &Evaluation<'_>, id: u64) -> KvResult<AdminReply> {
+pub async fn compare(request: &Evaluation<'_>, id: u64) -> KvResult<AdminReply> {
     request.admit().await?;
     match request.replica.comparisons.look(id) {
         Some(None) => return Ok(AdminReply::Comparing),
@@ -99,75 +50,27 @@ pub(crate) async fn compare(request: &Evaluation<'_>, id: u64) -> KvResult<Admin
         }
         None => {}
     }
-    let store = Store { shared: request.shared.clone() };
-    request.shared.env.spawn("comparison", carry_out(store, request.replica.clone(), id));
+    let (shared, replica) = (request.shared.clone(), request.replica.clone());
+    request.shared.env.spawn("comparison", async move {
+        let outcome = Checker { shared: &shared }.compare_replicas(replica.range).await;
+        replica.comparisons.end(id, outcome);
+    });
     Ok(AdminReply::Comparing)
 }
 
-/// Boxed, as it asks this very store, among others.
-fn carry_out(store: Store, replica: Arc<Replica>, id: u64) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        let outcome = store.compare_replicas(replica.range).await;
-        replica.comparisons.end(id, outcome);
-    })
+/// Runs a consistency check from the range's leader.
+pub struct Checker<'c> {
+    pub shared: &'c Arc<Shared>,
 }
 
-/// The checksum that a replica took last, and for which comparison.
-#[derive(Debug, Default)]
-pub struct LastChecksum(Mutex<Option<(u64, Checksum)>>);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Checksum {
-    UnderWay,
-    Is(u64),
-}
-
-impl LastChecksum {
-    /// `None`: this replica has not got so far, or was not there.
-    pub fn of(&self, comparison: u64) -> Option<Checksum> {
-        self.0.lock().filter(|(id, _)| *id == comparison).map(|(_, checksum)| checksum)
-    }
-
-    fn set(&self, comparison: u64, checksum: Checksum) {
-        *self.0.lock() = Some((comparison, checksum));
-    }
-}
-
-/// Takes the checksum of a replica as it is in the engine at this moment, beside the log loop.
-pub(crate) fn take_checksum(shared: &Arc<Shared>, replica: &Arc<Replica>, identity: &Identity, comparison: u64) {
-    let snapshot = shared.engine.snapshot();
-    let (span, floor) = (identity.descriptor.span.clone(), identity.garbage_floor);
-    let (shared, replica) = (shared.clone(), replica.clone());
-    replica.checksum.set(comparison, Checksum::UnderWay);
-    shared.env.clone().spawn("checksum", async move {
-        let hash = shared.env.blocking(move || mvcc::checksum(&*snapshot, &span, floor)).await;
-        match hash {
-            Ok(hash) => replica.checksum.set(comparison, Checksum::Is(hash)),
-            // Whether others can read it the comparison tells: it differs from whatever they have.
-            Err(storage::Error::Corrupt(what)) => {
-                tracing::error!(range = %replica.range, what, "data that cannot be read");
-                replica.checksum.set(comparison, Checksum::Is(shared.env.random_u64()));
-            }
-            Err(error) => tracing::debug!(range = %replica.range, %error, "no checksum"),
-        }
-    });
-}
-
-impl Shared {
-    /// This replica is damaged: the log loop takes it out of use, if others can do without it.
-    pub(crate) fn condemn(&self, range: RangeId, replica: ReplicaId, why: String) {
-        let _stopped = self.send(Input::Condemn { range, replica, why });
-    }
-}
-
-impl Store {
+impl Checker<'_> {
     /// Compares the replicas of a range that is led from here; takes as long as it takes to read all of it.
     ///
     /// # Errors
     /// `NotLeader`, and what may happen to any write; `Corrupt` if replicas differ and none has a majority, or several
     /// differ and their removal is not confirmed.
     pub async fn compare_replicas(&self, range: RangeId) -> KvResult<Comparison> {
-        let request = self.led(range)?;
+        let request = Evaluation::local(self.shared, range)?;
         let replica = request.replica.clone();
         let _turn = replica.comparisons.turn.lock().await;
         let ticket = request.admit().await?;
@@ -245,16 +148,12 @@ impl Store {
         let epoch = self.shared.replica(range).ok_or(KvError::RangeNotFound { range })?.descriptor().epoch;
         let request = RangeRequest { range, epoch, body: RangeBody::Admin(admin) };
         let unavailable = |why: String| KvError::Unavailable { range, why };
-        let answer = if to.node == self.shared.node {
-            self.handle(to.node, request).await
-        } else {
-            let call = self.shared.network.call(to.node, Request::Range(request));
-            match self.shared.env.timeout(self.shared.env.knobs().rpc_timeout, call).await {
-                Some(Ok(Response::Range(answer))) => answer,
-                Some(Ok(Response::Cluster(_))) => Err(unavailable("an answer of another kind".to_owned())),
-                Some(Err(error)) => Err(unavailable(error.to_string())),
-                None => Err(unavailable(format!("{} did not answer in time", to.node))),
-            }
+        let call = self.shared.network.call(to.node, Request::Range(request));
+        let answer = match self.shared.env.timeout(self.shared.env.knobs().rpc_timeout, call).await {
+            Some(Ok(Response::Range(answer))) => answer,
+            Some(Ok(Response::Cluster(_))) => Err(unavailable("an answer of another kind".to_owned())),
+            Some(Err(error)) => Err(unavailable(error.to_string())),
+            None => Err(unavailable(format!("{} did not answer in time", to.node))),
         };
         match answer? {
             RangeReply::Admin(reply) => Ok(reply),
@@ -290,7 +189,7 @@ fn judge(answers: &[(ReplicaDescriptor, Option<u64>)]) -> Option<Comparison> {
 
 #[cfg(test)]
 mod tests {
-    use keyspace::NodeId;
+    use keyspace::{NodeId, ReplicaId};
 
     use super::*;
 

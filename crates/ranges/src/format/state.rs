@@ -22,8 +22,8 @@ use keyspace::{Epoch, NodeId, RangeId, ReplicaId, Timestamp};
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Engine, Family, Snapshot};
 
-use crate::codec::{Reader, put_bytes, put_descriptor, put_list, put_u64, put_varint};
-use crate::merging::Merging;
+use crate::format::codec::{Reader, put_bytes, put_descriptor, put_list, put_u64, put_varint};
+use crate::format::merging::Merging;
 
 const VERSION: u8 = 1;
 /// Of an identity with a merge in it. Written only where there is one: the cluster knows such ranges then.
@@ -119,7 +119,7 @@ impl Identity {
         out
     }
 
-    pub fn decode(reader: &mut Reader) -> crate::codec::Result<Identity> {
+    pub fn decode(reader: &mut Reader) -> crate::format::codec::Result<Identity> {
         let merges = match reader.u8()? {
             VERSION => false,
             VERSION_MERGING => true,
@@ -146,7 +146,7 @@ impl Applied {
         out
     }
 
-    fn decode(reader: &mut Reader) -> crate::codec::Result<Applied> {
+    fn decode(reader: &mut Reader) -> crate::format::codec::Result<Applied> {
         reader.version(VERSION)?;
         Ok(Applied {
             index: reader.varint()?,
@@ -174,7 +174,7 @@ impl Installing {
         out
     }
 
-    pub fn decode(bytes: Bytes) -> crate::codec::Result<Installing> {
+    pub fn decode(bytes: Bytes) -> crate::format::codec::Result<Installing> {
         let mut reader = Reader::new("a snapshot's head", bytes);
         reader.version(VERSION)?;
         let (index, term, chunks) = (reader.varint()?, reader.varint()?, reader.varint()?);

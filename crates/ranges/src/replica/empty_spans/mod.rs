@@ -14,7 +14,7 @@ use keyspace::{Key, Span, Timestamp};
 use mvcc::DeletedRun;
 use parking_lot::Mutex;
 
-use crate::leadership::Ticket;
+use crate::replica::leadership::Ticket;
 
 /// Spans remembered for one range. Those with the fewest keys are evicted first.
 const SEGMENTS_MAX: usize = 256;

@@ -7,6 +7,7 @@
 //! In the engine first, then in the indexes, and only then are announcements withdrawn and answers given:
 //! that order is half of the readers' guarantee (`intents.rs`).
 
+mod checksum;
 mod merge;
 
 use bytes::Bytes;
@@ -18,13 +19,13 @@ use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN};
 
 use super::LogLoop;
 use super::peer::{Peer, content_bytes};
-use crate::command::{Body, Command, RegisterChange, sets_register};
 use crate::consensus::{Committed, Content, Defect, MemberChange, begin_log};
-use crate::consistency::{COMPARED, take_checksum};
-use crate::intents::IntentHead;
+use crate::format::command::{Body, Command, RegisterChange, sets_register};
+use crate::format::size::{COUNTED, Counted};
+use crate::format::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::proposal::Completion;
-use crate::size::{COUNTED, Counted};
-use crate::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
+use crate::replica::checksums::COMPARED;
+use crate::replica::intents::IntentHead;
 
 /// What application brings about outside the engine, in the order of the entries.
 pub enum Effect {
@@ -127,7 +128,7 @@ impl LogLoop {
             self.shared.engine.write(&logs, Durability::Logged)?;
         }
         if !batch.is_empty() {
-            self.bytes_since_flush += batch.bytes() as u64 + freed_bytes.saturating_mul(FREED_WEIGHT);
+            self.flushes.note_applied(batch.bytes() as u64 + freed_bytes.saturating_mul(FREED_WEIGHT));
             self.shared.engine.write(&batch, Durability::Unlogged)?;
         }
         for (range, index) in applied {
@@ -170,7 +171,7 @@ impl LogLoop {
             }
             Effect::Compare { range, id } => {
                 if let Some(peer) = self.peers.get(&range) {
-                    take_checksum(&self.shared, &peer.replica, &peer.identity, id);
+                    checksum::take_checksum(&self.shared, &peer.replica, &peer.identity, id);
                 }
             }
             Effect::BroadcastCommit { range } => self.broadcast_commit(range),
@@ -227,6 +228,7 @@ fn apply_entries(
     let range = peer.replica.range;
     for entry in entries {
         assert!(entry.index == peer.applied.index + 1, "entries are applied one after the other");
+        assert!(entry.term >= peer.applied.term, "terms never decrease in a log");
         peer.applied.index = entry.index;
         peer.applied.term = entry.term;
         peer.log_size.add(entry.index, content_bytes(&entry.content));

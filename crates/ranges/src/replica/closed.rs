@@ -12,7 +12,7 @@
 //! ```
 //!
 //! Why for ever: a leader's low-water mark never falls; the next leader, and the first one of the right-hand side of a
-//! split, begin with a number that is issued after all that was closed before ([`read_cache`](crate::read_cache)); and
+//! split, begin with a number that is issued after all that was closed before ([`read_cache`](crate::replica::timestamp_cache)); and
 //! what was in the log before the index is applied at the index. docs/internals/decisions/0014-follower-reads.md goes through it
 //! case by case.
 

@@ -13,26 +13,24 @@
 //! The leader on this very node is called through the same [`Network`]: a plain function call. So is a replica that
 //! does not lead, for reads that lie far in the past ([`Router::read_here`]).
 
+mod search;
+
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-use env::{BoxFuture, Env, Mono};
-use futures::future::join_all;
+use env::{BoxFuture, Env};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, NodeId, RangeId, Span};
 use parking_lot::RwLock;
-use rpc::cluster::ClusterRequest;
-use rpc::range::{
-    AdminReply, AdminRequest, FollowerReadRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, ReadReply,
-    ReplicaRole,
-};
-use rpc::{KvError, KvResult, Network, NetworkError, Request, Response};
+use rpc::leader::{Backoff, call_leader};
+use rpc::range::{AdminReply, FollowerReadRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, ReadReply};
+use rpc::{KvError, KvResult, Network, Request, Response};
 
 use crate::TxnResult;
 use crate::metrics::Metrics;
+use search::RangeSearch;
 
 /// Where ranges are (`placement`'s directory, handed in by `node`). Answers may be old: ranges refuse
 /// what is addressed wrongly and say what is right.
@@ -88,61 +86,6 @@ pub(crate) enum Sent {
     Rerouted,
 }
 
-/// How long one request has been tried. Costs nothing until something fails.
-#[derive(Clone)]
-pub(crate) struct Patience {
-    since: Option<Mono>,
-    pause: Duration,
-    tries: u32,
-    /// The request waits in a queue at the leader, as long as it takes: silence is no sign of a dead node.
-    waits: bool,
-    /// Times that the leader was silent about the request and well otherwise.
-    silences: u32,
-}
-
-const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(250);
-
-/// Requests that wait for locks are sent again less often: each copy stands in the queue.
-const LOCK_WAIT_FACTOR: u32 = 4;
-
-/// How often a request that does not wait for a lock may be met with silence: a minute, for what waits on the fate of
-/// other transactions.
-const SILENCES_MAX: u32 = 30;
-
-impl Patience {
-    pub fn new() -> Patience {
-        Patience { since: None, pause: PAUSE_MIN, tries: 0, waits: false, silences: 0 }
-    }
-
-    pub fn for_lock_waits(waits: bool) -> Patience {
-        Patience { waits, ..Patience::new() }
-    }
-
-    /// Has no request been sent whose answer did not come, or was no answer?
-    pub fn is_fresh(&self) -> bool {
-        self.tries == 0
-    }
-
-    /// Pauses; `false` when it has been too long.
-    async fn pause(&mut self, env: &Env) -> bool {
-        let now = env.now();
-        let since = *self.since.get_or_insert(now);
-        if now.since(since) >= env.knobs().range_unavailable {
-            return false;
-        }
-        let jitter = Duration::from_micros(env.random_below(self.pause.as_micros() as u64 / 2 + 1));
-        env.sleep(self.pause / 2 + jitter).await;
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
-        true
-    }
-
-    fn has_answered(&mut self) {
-        self.since = None;
-        self.pause = PAUSE_MIN;
-    }
-}
-
 pub(crate) struct Router {
     env: Env,
     node: NodeId,
@@ -180,28 +123,28 @@ impl Router {
     }
 
     /// The range that holds `key`.
-    pub async fn route(&self, key: &Key, patience: &mut Patience) -> KvResult<Arc<Route>> {
+    pub async fn route(&self, key: &Key, backoff: &mut Backoff) -> KvResult<Arc<Route>> {
         loop {
             if let Some(route) = self.cached(key) {
                 return Ok(route);
             }
-            self.ask_directory(key, patience).await?;
+            self.ask_directory(key, backoff).await?;
         }
     }
 
     /// The range that holds the keys just below `end`.
-    pub async fn route_before(&self, end: &Key, patience: &mut Patience) -> KvResult<Arc<Route>> {
+    pub async fn route_before(&self, end: &Key, backoff: &mut Backoff) -> KvResult<Arc<Route>> {
         if let Some(route) = self.cached_before(end) {
             return Ok(route);
         }
-        let mut route = self.route(&just_below(end), patience).await?;
+        let mut route = self.route(&just_below(end), backoff).await?;
         while route.span().end < *end {
-            route = self.route(&route.span().end.clone(), patience).await?;
+            route = self.route(&route.span().end.clone(), backoff).await?;
         }
         Ok(route)
     }
 
-    async fn ask_directory(&self, key: &Key, patience: &mut Patience) -> KvResult<()> {
+    async fn ask_directory(&self, key: &Key, backoff: &mut Backoff) -> KvResult<()> {
         loop {
             let why = match self.directory.locate(key).await {
                 Ok((descriptor, leader)) if descriptor.span.contains(key) => {
@@ -216,7 +159,7 @@ impl Router {
                 Ok((descriptor, _)) => format!("the directory answered {} for {key}", descriptor.span),
                 Err(error) => format!("the directory does not know where {key} is: {error}"),
             };
-            if !patience.pause(&self.env).await {
+            if !backoff.pause(&self.env).await {
                 return Err(KvError::Unavailable { range: RangeId(0), why });
             }
         }
@@ -279,35 +222,17 @@ impl Router {
 
     // ---- one request to one range ----
 
-    /// Gets what `make` builds to the range's leader. Errors that asking again cures do not come out; what
-    /// comes out as [`KvError::Unavailable`] may have been carried out.
+    /// Sends the request that `make` builds to the range's leader, and retries routing errors. After
+    /// [`KvError::Unavailable`] the request may have been executed.
     pub async fn send(
         &self,
         route: &Arc<Route>,
-        patience: &mut Patience,
+        backoff: &mut Backoff,
         make: impl Fn() -> RangeBody,
     ) -> KvResult<Sent> {
-        loop {
-            let target = self.target(route, patience);
-            let descriptor = &route.descriptor;
-            let request = RangeRequest { range: descriptor.id, epoch: descriptor.epoch, body: make() };
-            let answer = self.call(target, request, patience).await;
-            let failure = match answer {
-                Ok(Response::Range(Ok(reply))) => {
-                    route.set_leader(Some(target));
-                    return Ok(Sent::Answer(reply));
-                }
-                Ok(Response::Range(Err(error))) => Failure::Range(error),
-                Ok(Response::Cluster(_)) => Failure::Network(NetworkError::Refused {
-                    node: target,
-                    why: "it answered a range request as a cluster request".to_owned(),
-                }),
-                Err(error) => Failure::Network(error),
-            };
-            if self.cure(route, target, failure, patience).await? {
-                return Ok(Sent::Rerouted);
-            }
-        }
+        let mut search = RangeSearch::new(self, route, make);
+        let reply = call_leader(&self.env, &*self.network, &mut search, backoff).await?;
+        Ok(reply.map_or(Sent::Rerouted, Sent::Answer))
     }
 
     /// Is there a replica on this node that does not lead, as far as that is known?
@@ -326,163 +251,14 @@ impl Router {
         }
     }
 
-    /// On this node a plain function call, which takes as long as it takes; to others with a limit on silence, and only as long
-    /// as nobody else leads.
-    async fn call(&self, to: NodeId, request: RangeRequest, patience: &Patience) -> Result<Response, NetworkError> {
-        let range = request.range;
-        let call = self.network.call(to, Request::Range(request));
-        if to == self.node {
-            return call.await;
-        }
-        let limit = self.env.knobs().rpc_timeout * if patience.waits { LOCK_WAIT_FACTOR } else { 1 };
-        // A node that stands still does not say that another one leads now.
-        let another = || self.directory.leader_here(range).filter(|leader| *leader != to);
-        match self.env.timeout_unless(limit, call, another).await {
-            Ok(answer) => answer,
-            Err(Some(leader)) => Ok(Response::Range(Err(KvError::NotLeader { range, leader: Some(leader) }))),
-            Err(None) => Err(NetworkError::Timeout(to)),
-        }
-    }
-
-    fn target(&self, route: &Route, patience: &Patience) -> NodeId {
-        if let Some(leader) = route.leader() {
-            return leader;
-        }
-        let voters = || route.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
-        let count = voters().count();
-        if count == 0 {
-            return self.node;
-        }
-        let first = voters().position(|replica| replica.node == self.node).unwrap_or(0);
-        let turn = (first + patience.tries as usize) % count;
-        voters().nth(turn).map_or(self.node, |replica| replica.node)
-    }
-
-    /// Prepares the next try. `true`: the work has to be divided anew.
-    async fn cure(
-        &self,
-        route: &Arc<Route>,
-        target: NodeId,
-        failure: Failure,
-        patience: &mut Patience,
-    ) -> KvResult<bool> {
-        patience.tries += 1;
-        let range = route.descriptor.id;
-        let why = match failure {
-            Failure::Range(KvError::NotLeader { leader: Some(leader), .. }) if leader != target => {
-                self.metrics.route_corrections.inc();
-                route.set_leader(Some(leader));
-                // Two nodes that each think the other leads: let time pass.
-                if patience.tries <= 2 {
-                    return Ok(false);
-                }
-                format!("{target} says that {leader} leads {range}")
-            }
-            Failure::Range(error @ KvError::NotLeader { .. }) => {
-                self.metrics.route_corrections.inc();
-                route.set_leader(None);
-                error.to_string()
-            }
-            Failure::Range(KvError::StaleEpoch { current }) => {
-                self.metrics.route_corrections.inc();
-                for descriptor in current {
-                    self.learn(descriptor, None);
-                }
-                // A leader that does not know of its successor is behind us. To ask it again without a pause would never end
-                // where it is on this node: nothing on that way waits.
-                if self.is_outdated(route) {
-                    return Ok(true);
-                }
-                route.set_leader(None);
-                format!("{target} holds an older {range}")
-            }
-            Failure::Range(error @ KvError::RangeNotFound { .. }) => {
-                self.metrics.route_corrections.inc();
-                route.set_leader(None);
-                self.forget(route);
-                if !patience.pause(&self.env).await {
-                    return Err(KvError::Unavailable { range, why: error.to_string() });
-                }
-                return Ok(true);
-            }
-            Failure::Range(error @ KvError::Stopping { .. }) => {
-                route.set_leader(None);
-                error.to_string()
-            }
-            Failure::Range(error @ (KvError::Ambiguous { .. } | KvError::Unavailable { .. })) => error.to_string(),
-            Failure::Range(error) => return Err(error),
-            Failure::Network(NetworkError::Timeout(_)) if self.is_waited_for(route, target, patience).await => {
-                return Ok(false);
-            }
-            Failure::Network(error) => {
-                route.set_leader(None);
-                error.to_string()
-            }
-        };
-        self.metrics.route_retries.inc();
-        if !patience.pause(&self.env).await {
-            let why = self.missing_quorum(&route.descriptor).await.unwrap_or(why);
-            return Err(KvError::Unavailable { range, why });
-        }
-        self.look_again(route, patience).await
-    }
-
-    /// Names the nodes without which nobody can lead the range, if that is so.
-    async fn missing_quorum(&self, range: &RangeDescriptor) -> Option<String> {
-        let voters = range.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
-        let voters: Vec<NodeId> = voters.map(|replica| replica.node).collect();
-        let answers = join_all(voters.iter().map(|node| self.is_there(*node))).await;
-        let missing = voters.iter().zip(answers).filter(|(_, is_there)| !is_there);
-        let missing: Vec<String> = missing.map(|(node, _)| node.to_string()).collect();
-        let has_quorum = voters.len() - missing.len() > voters.len() / 2;
-        (!has_quorum && !missing.is_empty())
-            .then(|| format!("no answer from {}, and without them it has no quorum", missing.join(", ")))
-    }
-
-    async fn is_there(&self, node: NodeId) -> bool {
-        let hello = ClusterRequest::Hello { cluster: None, protocol: 0, address: String::new() };
-        let call = self.network.call(node, Request::Cluster(hello));
-        node == self.node || matches!(self.env.timeout(self.env.knobs().rpc_timeout, call).await, Some(Ok(_)))
-    }
-
     /// The keys of a range that this client has had to do with.
     pub fn span_of(&self, range: RangeId) -> Option<Span> {
         let routes = self.routes.read();
         routes.values().find(|route| route.descriptor.id == range).map(|route| route.span().clone())
     }
 
-    /// After a round through all replicas without success, asks the directory whether the range has moved.
-    async fn look_again(&self, route: &Arc<Route>, patience: &Patience) -> KvResult<bool> {
-        let round = route.descriptor.replicas.len().max(1) as u32;
-        if patience.tries.is_multiple_of(round)
-            && let Ok((descriptor, leader)) = self.directory.locate(&route.span().start).await
-        {
-            self.learn(descriptor, leader);
-        }
-        Ok(self.is_outdated(route))
-    }
-
     fn is_outdated(&self, route: &Route) -> bool {
         self.cached(&route.span().start).is_none_or(|cached| cached.descriptor != route.descriptor)
-    }
-
-    /// Is it silent because the request waits there for others? Then it is only sent again: what it waits for may take
-    /// as long as it takes, as long as the leader answers for the range at all.
-    async fn is_waited_for(&self, route: &Route, target: NodeId, patience: &mut Patience) -> bool {
-        if !patience.waits && patience.silences >= SILENCES_MAX {
-            return false;
-        }
-        patience.silences += 1;
-        let request = RangeRequest {
-            range: route.descriptor.id,
-            epoch: route.descriptor.epoch,
-            body: RangeBody::Admin(AdminRequest::Describe),
-        };
-        let is_there = matches!(self.call(target, request, &Patience::new()).await, Ok(Response::Range(Ok(_))));
-        if is_there {
-            patience.has_answered();
-        }
-        is_there
     }
 
     // ---- one request to many ranges ----
@@ -497,15 +273,15 @@ impl Router {
         let make = &make;
         let mut answers = Vec::new();
         let mut open = FuturesUnordered::new();
-        let mut to_do = Some((items, Patience::new()));
+        let mut to_do = Some((items, Backoff::new()));
         loop {
-            if let Some((items, mut patience)) = to_do.take() {
-                match self.divide(items, &mut patience).await {
+            if let Some((items, mut backoff)) = to_do.take() {
+                match self.divide(items, &mut backoff).await {
                     Ok(shares) => open.extend(shares.into_iter().map(|(route, share)| {
-                        let mut patience = patience.clone();
+                        let mut backoff = backoff.clone();
                         async move {
-                            let sent = self.send(&route, &mut patience, || make(&share)).await;
-                            (share, patience, sent)
+                            let sent = self.send(&route, &mut backoff, || make(&share)).await;
+                            (share, backoff, sent)
                         }
                     })),
                     Err((rest, error)) => answers.push((rest, Err(error))),
@@ -513,7 +289,7 @@ impl Router {
             }
             match open.next().await {
                 Some((share, _, Ok(Sent::Answer(reply)))) => answers.push((share, Ok(reply))),
-                Some((share, patience, Ok(Sent::Rerouted))) => to_do = Some((share, patience)),
+                Some((share, backoff, Ok(Sent::Rerouted))) => to_do = Some((share, backoff)),
                 Some((share, _, Err(error))) => answers.push((share, Err(error))),
                 None => return answers,
             }
@@ -524,7 +300,7 @@ impl Router {
     pub async fn divide<T: Shardable>(
         &self,
         items: Vec<T>,
-        patience: &mut Patience,
+        backoff: &mut Backoff,
     ) -> Result<Vec<(Arc<Route>, Vec<T>)>, (Vec<T>, KvError)> {
         let mut shares: Vec<(Arc<Route>, Vec<T>)> = Vec::new();
         let mut items = items.into_iter();
@@ -532,7 +308,7 @@ impl Router {
         while let Some(item) = next.take() {
             let fits = shares.last().is_some_and(|(route, _)| route.contains(item.start()));
             if !fits {
-                match self.route(item.start(), patience).await {
+                match self.route(item.start(), backoff).await {
                     Ok(route) => shares.push((route, Vec::new())),
                     Err(error) => {
                         let given_up = shares.into_iter().flat_map(|(_, share)| share);
@@ -547,11 +323,6 @@ impl Router {
         }
         Ok(shares)
     }
-}
-
-enum Failure {
-    Range(KvError),
-    Network(NetworkError),
 }
 
 /// What can be divided among ranges.
@@ -603,8 +374,8 @@ fn just_below(end: &Key) -> Key {
 #[cfg(test)]
 mod tests {
     use keyspace::{Epoch, ReplicaId};
-    use rpc::RaftEnvelope;
-    use rpc::range::ReplicaDescriptor;
+    use rpc::range::{AdminRequest, ReplicaDescriptor, ReplicaRole};
+    use rpc::{NetworkError, RaftEnvelope};
 
     use super::*;
     use crate::TxnError;
@@ -662,7 +433,7 @@ mod tests {
         router.learn(range, Some(NodeId(1)));
         let (route, began) = (router.cached(b"b").unwrap(), env.now());
         let describe = || RangeBody::Admin(AdminRequest::Describe);
-        let sent = router.send(&route, &mut Patience::new(), describe).await;
+        let sent = router.send(&route, &mut Backoff::new(), describe).await;
         assert!(matches!(sent, Ok(Sent::Answer(_))));
         assert!(env.now().since(began) < env.knobs().rpc_timeout / 2);
     }
@@ -692,7 +463,7 @@ mod tests {
         range.replicas.push(ReplicaDescriptor { node: NodeId(2), ..range.replicas[0] });
         router.learn(range, Some(NodeId(1)));
         let describe = || RangeBody::Admin(AdminRequest::Describe);
-        let sent = router.send(&router.cached(b"b").unwrap(), &mut Patience::new(), describe).await;
+        let sent = router.send(&router.cached(b"b").unwrap(), &mut Backoff::new(), describe).await;
         assert!(matches!(sent, Ok(Sent::Answer(_))), "the caller would come back with the same route");
     }
 

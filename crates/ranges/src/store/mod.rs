@@ -4,59 +4,33 @@
 //! its replicas through it, and it reaches the rest of the cluster through two seams: [`rpc::Network`] for
 //! messages between replicas, and [`Outside`] for what only a client of the whole cluster can do.
 
+mod maintenance;
+mod registers;
+mod watchdog;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use env::{Counter, Env, Gauge, Histogram, Metrics, Mono};
-use foldhash::fast::FixedState;
+use env::Mono;
 use futures::future::join_all;
-use hashbrown::HashMap;
-use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Timestamp, TxnId};
-use parking_lot::{Mutex, RwLock};
+use keyspace::{Key, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::cluster::{ReplicaStatus, WaitEdge};
-use rpc::range::{RangeBody, RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole};
-use rpc::{BoxFuture, KvError, KvResult, LinkHealth, Network, RaftEnvelope};
-use storage::Engine;
-use tokio::sync::{mpsc, oneshot, watch};
+use rpc::range::{RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole};
+use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
+use tokio::sync::{oneshot, watch};
 
-use crate::admission::Admission;
-use crate::committed::Committed;
-use crate::consensus::Timing;
 use crate::evaluate::sequence::write_back_all;
-use crate::leadership::LeaderView;
-use crate::locks::Deadlocks;
-use crate::log_loop::{Input, LogLoop, waiting_identity};
-use crate::merging::Merging;
+use crate::format::merging::Merging;
+use crate::format::state::{Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
+use crate::input::Input;
+use crate::log_loop::{LogLoop, waiting_identity};
+use crate::replica::leadership::LeaderView;
 use crate::replica::{Replica, StatusMark};
-use crate::roll::{Line, Roll};
-use crate::room::{self, Rooms};
-use crate::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
-
-/// What a store needs of the cluster around it. The node gives it: it has a router and a client of the oracle.
-pub trait Outside: Send + Sync + 'static {
-    /// A number that the oracle issues after this call began.
-    fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>>;
-
-    /// Asks the leader of the range that holds `key`, wherever it is. A key of another range in the same
-    /// request would be refused.
-    fn ask(&self, key: Key, body: RangeBody) -> BoxFuture<'_, RangeResponse>;
-
-    /// May `txn`, which belongs to a session of `node`, still hold locks that it is going to give up? An error says that the node
-    /// could not be asked.
-    fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>>;
-}
-
-/// What a store is made of.
-pub struct StoreConfig {
-    pub env: Env,
-    pub node: NodeId,
-    pub engine: Arc<dyn Engine>,
-    pub network: Arc<dyn Network>,
-    /// Called once when the disk failed: the process must stop.
-    pub on_fatal: Box<dyn Fn(storage::Error) + Send + Sync>,
-}
+use crate::shared::{Outside, Shared, StoreConfig, stopping};
+use crate::status_index::StatusEntry;
+pub use registers::KeyView;
 
 /// What a replica holds of its range's leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,97 +45,11 @@ pub struct LeaseView {
 /// The replicas of one node. Cheap to clone.
 #[derive(Clone)]
 pub struct Store {
-    pub(crate) shared: Arc<Shared>,
-}
-
-/// What the request path and the log loop both use.
-pub struct Shared {
-    pub env: Env,
-    pub node: NodeId,
-    pub engine: Arc<dyn Engine>,
-    pub network: Arc<dyn Network>,
-    pub on_fatal: Box<dyn Fn(storage::Error) + Send + Sync>,
-    pub outside: OnceLock<Arc<dyn Outside>>,
-    pub inbox: mpsc::UnboundedSender<Input>,
-    pub deadlocks: Arc<Deadlocks>,
-    pub committed: Committed,
-    /// The term in which the system range is led from here; also while no replica of it is here.
-    pub system_term: Arc<watch::Sender<Option<u64>>>,
-    /// When the log loop last came round, or when the sync began that it waits for. `None`: it has ended.
-    pub moved_at: Mutex<Option<Mono>>,
-    /// Messages of other replicas that the loop has not taken yet.
-    pub messages_waiting: AtomicUsize,
-    /// See [`Store::replicas_catching_up`].
-    pub replicas_catching_up: AtomicUsize,
-    cluster_version: AtomicU32,
-    pub metrics: StoreMetrics,
-    pub room: Rooms,
-    /// Nodes whose messages are not believed: see `recovery.rs`.
-    pub given_up: BTreeSet<NodeId>,
-    /// Held while the size of a range is put right: see `size.rs`.
-    pub counting: tokio::sync::Mutex<()>,
-    pub admission: Admission,
-    replicas: RwLock<Replicas>,
-    roll: Roll,
-}
-
-/// A disk that hangs gives no error, and a node that waits for it looks alive to others: its replicas would not be replaced.
-async fn watch_the_disk(shared: Weak<Shared>) {
-    let (mut last, mut silence) = (None, Duration::ZERO);
-    loop {
-        let Some(env) = shared.upgrade().map(|shared| shared.env.clone()) else { return };
-        // Counted, not measured: the process may have been paused as a whole.
-        let pause = Duration::from_secs(1);
-        env.sleep(pause).await;
-        let Some(shared) = shared.upgrade() else { return };
-        let Some(moved_at) = *shared.moved_at.lock() else { return };
-        silence = if last == Some(moved_at) { silence + pause } else { Duration::ZERO };
-        last = Some(moved_at);
-        if silence >= env.knobs().disk_patience {
-            let why = format!("the disk has not answered for {} s", silence.as_secs());
-            return (shared.on_fatal)(storage::Error::Unusable(why));
-        }
-    }
-}
-
-/// What the loop counts.
-pub struct StoreMetrics {
-    sync_seconds: Histogram,
-    pub entries_synced: Counter,
-    pub entries_applied: Counter,
-    pub messages_dropped: Counter,
-    pub follower_reads: Counter,
-    pub replicas_awake: Gauge,
-}
-
-impl StoreMetrics {
-    fn new(metrics: &Metrics) -> StoreMetrics {
-        StoreMetrics {
-            sync_seconds: metrics.seconds("log_sync_seconds", "Time one sync of the raft log took"),
-            entries_synced: metrics.counter("log_entries_synced", "Raft log entries written and synced"),
-            entries_applied: metrics.counter("log_entries_applied", "Raft log entries applied"),
-            messages_dropped: metrics
-                .counter("raft_messages_dropped", "Raft messages dropped because too many were waiting"),
-            replicas_awake: metrics.gauge("replicas_awake", "Replicas on this node that do not sleep"),
-            follower_reads: metrics
-                .counter("follower_reads", "Reads of the past answered by replicas that do not lead"),
-        }
-    }
-
-    pub fn note_sync(&self, took: Duration) {
-        self.sync_seconds.observe(took.as_secs_f64());
-    }
+    shared: Arc<Shared>,
 }
 
 /// Messages that may wait for the loop; raft sends again what is dropped.
 const MESSAGES_WAITING_MAX: usize = 100_000;
-
-#[derive(Default)]
-struct Replicas {
-    by_id: HashMap<RangeId, Arc<Replica>, FixedState>,
-    /// First keys of ranges that have a state here.
-    by_start: BTreeMap<Key, RangeId>,
-}
 
 impl Store {
     /// Opens the replicas on disk and starts the loop that drives them.
@@ -172,10 +60,9 @@ impl Store {
     pub fn open(config: StoreConfig) -> storage::Result<Store> {
         let (shared, inputs) = Shared::new(config)?;
         let mut log_loop = LogLoop::new(shared.clone(), inputs);
-        log_loop.load()?;
-        log_loop.begin_catch_up();
-        shared.env.spawn_thread("disk watchdog", watch_the_disk(Arc::downgrade(&shared)));
-        shared.env.spawn("disk room", room::watch(Arc::downgrade(&shared)));
+        log_loop.start()?;
+        shared.env.spawn_thread("disk watchdog", watchdog::detect_stalls(Arc::downgrade(&shared)));
+        shared.env.spawn("disk room", watchdog::track_free_space(Arc::downgrade(&shared)));
         shared.env.spawn_thread("log loop", log_loop.run());
         Ok(Store { shared })
     }
@@ -190,7 +77,7 @@ impl Store {
 
     /// Answers a request of a transaction or an operator, sent by `from`.
     pub async fn handle(&self, from: NodeId, request: RangeRequest) -> RangeResponse {
-        crate::evaluate::handle(self, from, request).await
+        crate::evaluate::handle(&self.shared, from, request).await
     }
 
     /// Takes messages of other replicas. Does not block.
@@ -211,7 +98,7 @@ impl Store {
 
     /// Raises the cluster version that gates the formats of log entries and messages. It must be durable already.
     pub fn learn_cluster_version(&self, version: u32) {
-        self.shared.cluster_version.fetch_max(version, Ordering::Relaxed);
+        self.shared.learn_cluster_version(version);
     }
 
     /// The number of voters here that have not caught up with a leader since this node started or was cut off.
@@ -243,7 +130,7 @@ impl Store {
 
     /// Has this store never held a replica?
     pub fn is_empty(&self) -> bool {
-        self.shared.replicas.read().by_id.is_empty()
+        self.shared.all_replicas().is_empty()
     }
 
     /// Creates the first ranges of a cluster on this node, which must be among the replicas of each.
@@ -297,7 +184,7 @@ impl Store {
 
     /// Those that lead.
     pub fn leading(&self) -> Vec<ReplicaStatus> {
-        self.replicas(|line| line.mark.leads).iter().map(|replica| replica.status()).collect()
+        self.replicas(|entry| entry.mark.leads).iter().map(|replica| replica.status()).collect()
     }
 
     pub fn status(&self, range: RangeId) -> Option<ReplicaStatus> {
@@ -311,29 +198,25 @@ impl Store {
 
     /// What is another one when a replica's status has changed: thousands of these cost little.
     pub fn marks(&self) -> Vec<(RangeId, StatusMark)> {
-        let lines = self.shared.roll.lines(|range| self.shared.replica(range));
-        lines.iter().map(|(range, line)| (*range, line.mark.clone())).collect()
+        let entries = self.shared.statuses.entries(|range| self.shared.replica(range));
+        entries.iter().map(|(range, entry)| (*range, entry.mark.clone())).collect()
     }
 
-    fn replicas(&self, counts: impl Fn(&Line) -> bool) -> Vec<Arc<Replica>> {
-        let lines = self.shared.roll.lines(|range| self.shared.replica(range));
-        lines.iter().filter(|(_, line)| counts(line)).filter_map(|(range, _)| self.shared.replica(*range)).collect()
+    fn replicas(&self, counts: impl Fn(&StatusEntry) -> bool) -> Vec<Arc<Replica>> {
+        let entries = self.shared.statuses.entries(|range| self.shared.replica(range));
+        entries.iter().filter(|(_, entry)| counts(entry)).filter_map(|(range, _)| self.shared.replica(*range)).collect()
     }
 
     /// Replicas that are out of use, and why.
     pub fn defects(&self) -> Vec<(RangeId, ReplicaId, String)> {
-        let replicas = self.replicas(|line| line.has_defect);
+        let replicas = self.replicas(|entry| entry.has_defect);
         replicas.iter().filter_map(|replica| Some((replica.range, replica.id, replica.defect()?))).collect()
     }
 
     /// The ranges that have a replica here, by their first keys, each with its leader as far as it is known.
     pub fn local_descriptors(&self) -> Vec<(RangeDescriptor, Option<NodeId>)> {
-        let replicas = self.shared.replicas.read();
-        let describe = |range: &RangeId| {
-            let replica = replicas.by_id.get(range)?;
-            Some(((*replica.descriptor()).clone(), replica.leader()))
-        };
-        replicas.by_start.values().filter_map(describe).collect()
+        let replicas = self.shared.replicas_by_key();
+        replicas.iter().map(|replica| ((*replica.descriptor()).clone(), replica.leader())).collect()
     }
 
     /// The range here that holds `key`, and its leader as far as it is known.
@@ -346,8 +229,8 @@ impl Store {
 
     /// Merges that ranges which are led from here take part in.
     pub fn merging(&self) -> Vec<(RangeDescriptor, Merging)> {
-        let replicas = self.shared.replicas.read();
-        let merging = replicas.by_id.values().filter_map(|replica| Some((replica, replica.merging()?)));
+        let replicas = self.shared.all_replicas();
+        let merging = replicas.iter().filter_map(|replica| Some((replica, replica.merging()?)));
         let led = merging.filter(|(replica, _)| replica.leads());
         led.map(|(replica, merging)| ((*replica.descriptor()).clone(), merging)).collect()
     }
@@ -380,10 +263,9 @@ impl Store {
 
     /// The leases of the replicas here, valid or not any more, for those who watch. Ends are on this node's clock.
     pub fn leases(&self) -> Vec<LeaseView> {
-        let replicas = self.shared.replicas.read();
+        let replicas = self.shared.all_replicas();
         let mut leases: Vec<LeaseView> = replicas
-            .by_id
-            .values()
+            .iter()
             .map(|replica| LeaseView {
                 range: replica.range,
                 elected_in: Some(replica.leadership.view()).filter(|view| view.elected).map(|view| view.term),
@@ -454,8 +336,7 @@ impl Store {
     /// The sessions on `node` that began before `before` are over (the node was declared dead, or it began
     /// another life): their locks are given up. Their transactions fail their validation if they still live.
     pub fn end_sessions(&self, node: NodeId, before: Timestamp) {
-        let replicas: Vec<Arc<Replica>> = self.shared.replicas.read().by_id.values().cloned().collect();
-        for replica in replicas {
+        for replica in self.shared.all_replicas() {
             replica.locks.end_session(node, before);
         }
     }
@@ -513,116 +394,3 @@ impl Store {
 }
 
 const HAND_OVER_RETRY: Duration = Duration::from_millis(100);
-
-impl Shared {
-    /// With the inbox of the log loop.
-    pub(crate) fn new(config: StoreConfig) -> storage::Result<(Arc<Shared>, mpsc::UnboundedReceiver<Input>)> {
-        let StoreConfig { env, node, engine, network, on_fatal } = config;
-        let (inbox, inputs) = mpsc::unbounded_channel();
-        let metrics = StoreMetrics::new(env.metrics());
-        let started_at = env.now();
-        let shared = Arc::new(Shared {
-            given_up: state::given_up(&*engine)?,
-            env,
-            node,
-            engine,
-            network,
-            on_fatal,
-            outside: OnceLock::new(),
-            inbox,
-            deadlocks: Arc::default(),
-            committed: Committed::default(),
-            system_term: Arc::new(watch::Sender::new(None)),
-            moved_at: Mutex::new(Some(started_at)),
-            messages_waiting: AtomicUsize::new(0),
-            replicas_catching_up: AtomicUsize::new(0),
-            cluster_version: AtomicU32::new(0),
-            metrics,
-            room: Rooms::new(node),
-            admission: Admission::default(),
-            counting: tokio::sync::Mutex::default(),
-            replicas: RwLock::default(),
-            roll: Roll::default(),
-        });
-        Ok((shared, inputs))
-    }
-
-    pub fn replica(&self, range: RangeId) -> Option<Arc<Replica>> {
-        self.replicas.read().by_id.get(&range).cloned()
-    }
-
-    /// The replica of the range that holds `key`.
-    pub fn replica_of(&self, key: &Key) -> Option<Arc<Replica>> {
-        let replicas = self.replicas.read();
-        let (_, range) = replicas.by_start.range::<Key, _>(..=key).next_back()?;
-        replicas.by_id.get(range).filter(|replica| replica.contains(key)).cloned()
-    }
-
-    /// Descriptors here that overlap `span`: what a sender with an outdated one should know.
-    pub fn descriptors_in(&self, span: &keyspace::Span) -> Vec<RangeDescriptor> {
-        let replicas = self.replicas.read();
-        let first =
-            replicas.by_start.range::<Key, _>(..=&span.start).next_back().map_or(&span.start, |(start, _)| start);
-        let near = replicas.by_start.range::<Key, _>(first..).take_while(|(start, _)| **start < span.end);
-        let all = near.filter_map(|(_, range)| replicas.by_id.get(range));
-        all.map(|replica| replica.descriptor())
-            .filter(|descriptor| descriptor.span.overlaps(span))
-            .map(|descriptor| (*descriptor).clone())
-            .collect()
-    }
-
-    pub fn send(&self, input: Input) -> KvResult<()> {
-        self.inbox.send(input).map_err(|_| stopping())
-    }
-
-    /// The cluster version, or 0 while it is not known. Formats that are newer must not be written or sent.
-    pub fn cluster_version(&self) -> u32 {
-        self.cluster_version.load(Ordering::Relaxed)
-    }
-
-    pub fn timing(&self) -> Timing {
-        let knobs = self.env.knobs();
-        Timing {
-            election_ticks: knobs.election_ticks,
-            heartbeat_ticks: knobs.heartbeat_ticks,
-            silence: knobs.election_timeout(),
-        }
-    }
-
-    /// How long a leader may rely on what a quorum told it; `None`: not at all.
-    pub fn lease(&self) -> Option<Duration> {
-        self.env.knobs().lease()
-    }
-
-    pub(crate) fn add_replica(&self, identity: &Identity) -> Arc<Replica> {
-        let is_system = identity.descriptor.id == SYSTEM_RANGE;
-        let leading = if is_system { self.system_term.clone() } else { Arc::new(watch::Sender::new(None)) };
-        let notice = self.roll.notice(identity.descriptor.id);
-        let replica = Arc::new(Replica::new(&self.env, identity, self.deadlocks.clone(), leading, notice));
-        self.replicas.write().by_id.insert(replica.range, replica.clone());
-        self.roll.note(replica.range);
-        if !identity.members.voters.is_empty() {
-            self.reindex(&replica);
-        }
-        replica
-    }
-
-    /// A replica has a state, or another one. No range gives its first key away, so it is under no other.
-    pub(crate) fn reindex(&self, replica: &Replica) {
-        let start = replica.descriptor().span.start.clone();
-        self.replicas.write().by_start.insert(start, replica.range);
-    }
-
-    pub(crate) fn remove_replica(&self, range: RangeId) {
-        let mut replicas = self.replicas.write();
-        let Some(descriptor) = replicas.by_id.remove(&range).map(|replica| replica.descriptor()) else { return };
-        self.roll.note(range);
-        if replicas.by_start.get(&descriptor.span.start) == Some(&range) {
-            replicas.by_start.remove(&descriptor.span.start);
-        }
-    }
-}
-
-pub fn stopping() -> KvError {
-    KvError::Stopping { why: "the node is shutting down".to_owned() }
-}

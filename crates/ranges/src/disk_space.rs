@@ -17,15 +17,11 @@
 //!   so no follower holds back.
 
 use std::collections::BTreeSet;
-use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
 use keyspace::{NodeId, SYSTEM_RANGE};
 use parking_lot::RwLock;
 use rpc::range::{RangeDescriptor, ReplicaRole};
-
-use crate::store::Shared;
 
 /// What a node knows of its own disk and of those of others.
 #[derive(Debug)]
@@ -119,23 +115,6 @@ impl Rooms {
 fn most_voters(range: &RangeDescriptor, can: impl Fn(NodeId) -> bool) -> bool {
     let voters = || range.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
     2 * voters().filter(|voter| can(voter.node)).count() > voters().count()
-}
-
-/// Looks at the disk as long as the store is there. Engines without one have no room to speak of.
-pub(crate) async fn watch(shared: Weak<Shared>) {
-    loop {
-        let Some(env) = shared.upgrade().map(|shared| shared.env.clone()) else { return };
-        env.sleep(Duration::from_secs(1)).await;
-        let Some(shared) = shared.upgrade() else { return };
-        let engine = shared.engine.clone();
-        let Some(room) = env.blocking(move || engine.room()).await else { return };
-        let free_mib = room.free_bytes >> 20;
-        match shared.room.note(room, env.knobs().disk_reserve.get()) {
-            Some(true) => tracing::warn!(free_mib, "the disk is nearly full: others are to lead and to take replicas"),
-            Some(false) => tracing::info!(free_mib, "the disk has room again"),
-            None => {}
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,19 @@
 //! One replica as requests see it: what the leader keeps in memory beside the engine, shared between the
 //! request path (many tasks) and the log loop (one).
 
+pub mod checksums;
+pub mod closed;
+pub mod empty_spans;
+pub mod in_flight;
+pub mod intents;
+pub mod leadership;
+pub mod load;
+pub mod locks;
+pub mod records;
+pub mod sequences;
+pub mod stale_flag;
+pub mod timestamp_cache;
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,20 +27,20 @@ use rpc::range::{RangeDescriptor, ReplicaRole};
 use smallvec::SmallVec;
 use tokio::sync::{Notify, watch};
 
-use crate::announcements::Announcements;
-use crate::closed::ClosedPast;
-use crate::consistency::{Comparisons, LastChecksum};
-use crate::empty_spans::EmptySpans;
-use crate::intents::IntentIndex;
-use crate::leadership::{LeaderView, Leadership};
-use crate::load::Load;
-use crate::locks::{Deadlocks, Locks};
-use crate::merging::Merging;
-use crate::read_cache::ReadCache;
-use crate::records::Records;
-use crate::roll::Notice;
-use crate::sequences::Sequences;
-use crate::state::{Applied, Identity};
+use self::checksums::{Comparisons, LastChecksum};
+use self::closed::ClosedPast;
+use self::empty_spans::EmptySpans;
+use self::in_flight::Announcements;
+use self::intents::IntentIndex;
+use self::leadership::{LeaderView, Leadership};
+use self::load::Load;
+use self::locks::{Deadlocks, Locks};
+use self::records::Records;
+use self::sequences::Sequences;
+use self::stale_flag::StaleFlag;
+use self::timestamp_cache::ReadCache;
+use crate::format::merging::Merging;
+use crate::format::state::{Applied, Identity};
 
 /// See [`Store::marks`](crate::Store::marks).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,7 +72,7 @@ pub struct Replica {
     pub checksum: LastChecksum,
     pub comparisons: Comparisons,
     pub closed: ClosedPast,
-    pub(crate) notice: Notice,
+    pub(crate) stale_flag: StaleFlag,
     descriptor: RwLock<Arc<RangeDescriptor>>,
     garbage_floor: AtomicU64,
     applied: AtomicU64,
@@ -79,7 +92,7 @@ impl Replica {
         identity: &Identity,
         deadlocks: Arc<Deadlocks>,
         leading: Arc<watch::Sender<Option<u64>>>,
-        notice: Notice,
+        stale_flag: StaleFlag,
     ) -> Replica {
         let range = identity.descriptor.id;
         Replica {
@@ -97,7 +110,7 @@ impl Replica {
             checksum: LastChecksum::default(),
             comparisons: Comparisons::default(),
             closed: ClosedPast::default(),
-            notice,
+            stale_flag,
             descriptor: RwLock::new(Arc::new(identity.descriptor.clone())),
             garbage_floor: AtomicU64::new(identity.garbage_floor.0),
             applied: AtomicU64::new(0),
@@ -221,12 +234,12 @@ impl Replica {
     pub(crate) fn set_descriptor(&self, descriptor: RangeDescriptor) {
         assert!(self.leadership.ticket().is_none(), "the range does not change while it is served");
         *self.descriptor.write() = Arc::new(descriptor);
-        self.notice.give();
+        self.stale_flag.set();
     }
 
     pub(crate) fn change_view(&self, change: impl FnOnce(&mut LeaderView)) {
         self.leadership.change_view(change);
-        self.notice.give();
+        self.stale_flag.set();
     }
 
     pub(crate) fn set_merging(&self, merging: Option<Merging>) {
@@ -241,18 +254,18 @@ impl Replica {
         self.applied.store(applied.index, Ordering::Relaxed);
         self.bytes.store(applied.bytes, Ordering::Relaxed);
         self.versions.store(applied.versions, Ordering::Relaxed);
-        self.notice.give();
+        self.stale_flag.set();
         self.applied_more.notify_waiters();
     }
 
     pub(crate) fn set_caught_up(&self, replicas: Vec<ReplicaId>) {
         *self.caught_up.write() = replicas;
-        self.notice.give();
+        self.stale_flag.set();
     }
 
     pub(crate) fn set_defect(&self, defect: String) {
         *self.defect.write() = Some(defect);
-        self.notice.give();
+        self.stale_flag.set();
     }
 
     /// Leadership is gone, and with it what only a leader keeps.

@@ -29,7 +29,7 @@
 use keyspace::{Epoch, Key, NodeId, RangeId, Timestamp};
 use rpc::range::{RangeDescriptor, ReplicaRole};
 
-use crate::codec::{Reader, Result, put_bytes, put_descriptor, put_u64, put_varint};
+use crate::format::codec::{Reader, Result, put_bytes, put_descriptor, put_u64, put_varint};
 
 /// The register of a range that was cut off on purpose.
 pub const KEPT_APART: &[u8] = b"kept apart";

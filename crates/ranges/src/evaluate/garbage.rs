@@ -1,0 +1,134 @@
+//! Collecting versions and records that nobody can see any more (protocol.md, rule 16).
+//!
+//! The caller knows the floor: below every number that anybody may still read at. It goes through the log
+//! first, so that every replica refuses what is below it; only then are versions removed, as ordinary
+//! commands. Every replica thus removes the same, and checksums agree whatever was collected.
+//!
+//! A transaction that began at or below the floor cannot commit any more, so records of such transactions
+//! go as well once their fate matters to nobody.
+
+use keyspace::{Span, Timestamp};
+use rpc::KvResult;
+use storage::{Batch, Snapshot};
+
+use super::{Evaluation, engine_error, size};
+use crate::format::command::Body;
+use crate::input::Input;
+use crate::proposal::Held;
+use crate::replica::leadership::Ticket;
+
+/// Versions removed with one command, and entries looked at for it.
+pub const VERSIONS_PER_COMMAND: u64 = 2_000;
+const VISITED_PER_COMMAND: u64 = 50_000;
+const RECORDS_PER_COMMAND: usize = 10_000;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Collected {
+    pub versions: u64,
+    pub records: u64,
+}
+
+/// The floor at which there is something to remove in a range that is led from here, if nothing is written to it
+/// meanwhile: at most `floor` if there is something now. Changes nothing, so that a range that nobody uses sleeps on.
+pub async fn next_garbage(request: &Evaluation<'_>, floor: Timestamp) -> KvResult<Timestamp> {
+    let span = request.replica.descriptor().span.clone();
+    let (mut next, mut left) = (Timestamp::MAX, Some(span.clone()));
+    while let Some(todo) = left {
+        let snapshot = request.shared.engine.snapshot();
+        let search = move || mvcc::collect_versions(&*snapshot, &todo, floor, 1, VISITED_PER_COMMAND);
+        let found = request.shared.env.blocking(search).await.map_err(engine_error)?;
+        if found.versions > 0 {
+            return Ok(floor);
+        }
+        next = found.next_floor.map_or(next, |at| next.min(at));
+        left = found.resume;
+    }
+    let mut from = Some(span.start.to_vec());
+    while let Some(start) = from {
+        let snapshot = request.shared.engine.snapshot();
+        let found = mvcc::collect_records(&*snapshot, &span, &start, floor, RECORDS_PER_COMMAND);
+        let found = found.map_err(engine_error)?;
+        if !found.batch.is_empty() {
+            return Ok(floor);
+        }
+        next = found.next_floor.map_or(next, |at| next.min(at));
+        from = found.resume;
+    }
+    Ok(next)
+}
+
+/// Raises the garbage floor of a range that is led from here, and removes what it uncovers.
+pub async fn collect_garbage(request: &Evaluation<'_>, floor: Timestamp) -> KvResult<Collected> {
+    let ticket = request.admit().await?;
+    raise_floor(request, &ticket, floor).await?;
+    let mut collected = Collected::default();
+    let mut left = Some(request.replica.descriptor().span.clone());
+    while let Some(span) = left {
+        left = collect_some(request, &ticket, &span, floor, &mut collected).await?;
+    }
+    let span = request.replica.descriptor().span.clone();
+    let mut from = Some(span.start.to_vec());
+    while let Some(start) = from {
+        let batch = {
+            let snapshot = request.shared.engine.snapshot();
+            let found = mvcc::collect_records(&*snapshot, &span, &start, floor, RECORDS_PER_COMMAND);
+            let found = found.map_err(engine_error)?;
+            from = found.resume;
+            found.batch
+        };
+        collected.records += batch.operations().len() as u64;
+        propose(request, &ticket, batch).await?;
+    }
+    if collected.records > 0 {
+        env::probe!("records_collected");
+    }
+    Ok(collected)
+}
+
+/// Returns when every writer that asks from now on, here or after any change of leaders, finds the floor.
+pub async fn raise_floor(request: &Evaluation<'_>, ticket: &Ticket, floor: Timestamp) -> KvResult<()> {
+    if request.replica.garbage_floor() >= floor {
+        return Ok(());
+    }
+    let encoded = Body::GarbageFloor(floor).encode(ticket.term, ticket.epoch);
+    request.send_proposal(ticket, encoded, Held::default(), Input::Propose).await
+}
+
+async fn collect_some(
+    request: &Evaluation<'_>,
+    ticket: &Ticket,
+    span: &Span,
+    floor: Timestamp,
+    collected: &mut Collected,
+) -> KvResult<Option<Span>> {
+    let span = span.clone();
+    let search = move |engine: &dyn Snapshot| {
+        mvcc::collect_versions(engine, &span, floor, VERSIONS_PER_COMMAND, VISITED_PER_COMMAND)
+    };
+    let found = remove(request, ticket, search).await?;
+    collected.versions += found.versions;
+    if found.versions > 0 {
+        env::probe!("versions_collected");
+    }
+    Ok(found.resume)
+}
+
+/// Removes what `search` finds in the state now. One at a time: what two find would be taken off the range's size twice.
+pub async fn remove(
+    request: &Evaluation<'_>,
+    ticket: &Ticket,
+    search: impl FnOnce(&dyn Snapshot) -> storage::Result<mvcc::Collected> + Send + 'static,
+) -> KvResult<mvcc::Collected> {
+    let _one_difference_at_a_time = request.shared.counting.lock().await;
+    let snapshot = request.shared.engine.snapshot();
+    let mut found = request.shared.env.blocking(move || search(&*snapshot)).await.map_err(engine_error)?;
+    if found.versions > 0 {
+        propose(request, ticket, std::mem::take(&mut found.batch)).await?;
+        size::note_removed(request, ticket, found.value_bytes).await?;
+    }
+    Ok(found)
+}
+
+async fn propose(request: &Evaluation<'_>, ticket: &Ticket, batch: Batch) -> KvResult<()> {
+    if batch.is_empty() { Ok(()) } else { request.propose(ticket, batch, Held::default()).await }
+}

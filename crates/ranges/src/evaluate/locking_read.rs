@@ -1,0 +1,143 @@
+//! The second half of a locking read: locks the rows that were found, and reports newer versions (rules 20 and 23).
+
+use env::{buggify, probe};
+use keyspace::{Key, TxnId};
+use rpc::range::{KeyValue, LockMode, LockSpec, LockWait, Newer, ReadOp, ReadRequest, ReadResult, Waits};
+use rpc::{KvError, KvResult};
+
+use super::page::Narrowed;
+use super::{Evaluation, Patience, engine_error, recovery};
+
+/// Locks what is returned, and finds out whether it is still the newest.
+pub struct Locking<'l> {
+    request: &'l Evaluation<'l>,
+    read: &'l ReadRequest,
+    lock: LockSpec,
+    txn: TxnId,
+    pub waited: bool,
+    pub waits: Waits,
+    pub newer: Option<Newer>,
+}
+
+impl<'l> Locking<'l> {
+    pub fn new(request: &'l Evaluation<'l>, read: &'l ReadRequest, lock: LockSpec, txn: TxnId) -> Locking<'l> {
+        Locking { request, read, lock, txn, waited: false, waits: Waits::default(), newer: None }
+    }
+
+    pub async fn lock_all(&mut self, reads: &[Narrowed<'_>], results: &mut [ReadResult]) -> KvResult<()> {
+        for (Narrowed { op, .. }, result) in reads.iter().zip(results) {
+            match op {
+                ReadOp::Get { key, .. } if result.rows.is_empty() && self.lock.absent_too => {
+                    self.lock_key(key).await?;
+                }
+                _ => self.lock_rows(&mut result.rows).await?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn lock_rows(&mut self, rows: &mut Vec<KeyValue>) -> KvResult<()> {
+        let mut kept = Vec::with_capacity(rows.len());
+        for row in rows.drain(..) {
+            if self.lock_key(&row.key).await? {
+                kept.push(row);
+            }
+        }
+        *rows = kept;
+        Ok(())
+    }
+
+    /// `false`: the row is skipped.
+    async fn lock_key(&mut self, key: &Key) -> KvResult<bool> {
+        let env = &self.request.shared.env;
+        let began = env.now();
+        let ask = || self.request.lock(self.txn, key, self.lock.mode, self.lock.wait);
+        let answer = match ask().await {
+            Err(KvError::LockNotAvailable { holder, timed_out: false, .. })
+                if self.request.end_if_committed(holder) =>
+            {
+                ask().await
+            }
+            Err(KvError::LockNotAvailable { timed_out: false, .. }) => {
+                self.request.clear_leftovers(self.txn, key, self.lock.mode).await;
+                ask().await
+            }
+            answer => answer,
+        };
+        match answer {
+            Ok(true) => {
+                self.waited = true;
+                self.waits.locks += env.now().since(began);
+            }
+            Ok(false) => {}
+            Err(KvError::LockNotAvailable { timed_out: false, .. }) if self.lock.wait == LockWait::SkipLocked => {
+                return Ok(false);
+            }
+            Err(error) => return Err(error),
+        }
+        // Mostly nobody writes what was just locked. But the lock may have been taken from somebody (his client is gone, his node
+        // was declared dead) whose commit is in the log: what it writes is what the lock has to show.
+        let only_if_key_changes = self.lock.mode == LockMode::KeyShare;
+        while let Some(late) = self.request.replica.announcements.active_of_others(key, self.txn, only_if_key_changes) {
+            probe!("locked_what_is_being_written");
+            self.request.await_writer(late).await;
+        }
+        if !self.await_foreign_intent(key).await? {
+            return Ok(false);
+        }
+        self.note_newer(key)?;
+        if buggify!(&self.request.shared.env, "locks_are_lost", 0.005) {
+            // They are in memory only: commits have to find out.
+            self.request.replica.locks.clear();
+        }
+        Ok(true)
+    }
+
+    /// Locks are in memory and may have been lost; what stands in the engine counts as one.
+    async fn await_foreign_intent(&mut self, key: &Key) -> KvResult<bool> {
+        let foreign =
+            |request: &Evaluation<'_>| request.replica.intents.get(key).filter(|intent| intent.txn != self.txn);
+        while let Some(intent) =
+            foreign(self.request).filter(|intent| self.lock.mode != LockMode::KeyShare || intent.changes_key)
+        {
+            let holder = intent.txn;
+            match self.lock.wait {
+                LockWait::SkipLocked => return Ok(false),
+                LockWait::NoWait => {
+                    return Err(KvError::LockNotAvailable { key: key.clone(), holder, timed_out: false });
+                }
+                LockWait::Block { timeout } => {
+                    self.waited = true;
+                    let began = self.request.shared.env.now();
+                    let until = key.successor();
+                    let settled = recovery::settle(self.request, key, &until, intent, Some(self.txn), Patience::Wait);
+                    match timeout {
+                        None => settled.await?,
+                        Some(limit) => match self.request.shared.env.timeout(limit, settled).await {
+                            Some(outcome) => outcome?,
+                            None => {
+                                return Err(KvError::LockNotAvailable { key: key.clone(), holder, timed_out: true });
+                            }
+                        },
+                    }
+                    self.waits.writers += self.request.shared.env.now().since(began);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    fn note_newer(&mut self, key: &Key) -> KvResult<()> {
+        let snapshot = self.request.shared.engine.snapshot();
+        let newest = match self.lock.mode {
+            LockMode::KeyShare => mvcc::key_changed_since(&*snapshot, key, self.read.at),
+            _ => mvcc::newest(&*snapshot, key),
+        };
+        if let Some(newest) = newest.map_err(engine_error)?.filter(|newest| newest.at > self.read.at) {
+            probe!("a_statement_met_a_newer_version");
+            let newest = Newer { at: newest.at, key: key.clone(), by: newest.writer };
+            self.newer = self.newer.take().max(Some(newest));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,284 @@
+//! Filling the response to a read from a snapshot of the engine, once no writer is in the way.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use env::probe;
+use expr::program::{Program, Runner};
+use keyspace::{Key, Span, Timestamp, TxnId};
+use mvcc::{Direction, Limits, Row, Version, Visit};
+use rpc::range::{KeyValue, LockSpec, LockWait, ReadOp, ReadRequest, ReadResult, ScanOp};
+use rpc::{KvError, KvResult};
+use storage::Snapshot;
+
+use super::{Evaluation, engine_error};
+use crate::replica::empty_spans::View;
+
+/// The intents that a reader does not wait for.
+#[derive(Default)]
+pub struct KnownIntents {
+    /// Intents that the reader sees as versions, each with its transaction and timestamp: its own, and those of committed
+    /// transactions. The snapshot has either the intent or the version that it became.
+    pub visible: BTreeMap<Key, (TxnId, Timestamp)>,
+    /// Undecided intents that `SKIP LOCKED` passes over. The versions below them must not be returned.
+    pub skipped: BTreeSet<Key>,
+}
+
+/// Bytes that a row takes in an answer beside its key and value.
+pub const ROW_OVERHEAD: usize = 16;
+
+/// Bytes that a scan looks at in one request whose program lets little through: it occupies a thread that long.
+pub const VISITED_BYTES_MAX: usize = 1 << 20;
+
+/// A read, and the span it is going to look at.
+pub struct Narrowed<'r> {
+    pub op: &'r ReadOp,
+    pub span: Span,
+}
+
+/// An answer that is being filled.
+pub struct Page<'p> {
+    request: &'p Evaluation<'p>,
+    read: &'p ReadRequest,
+    snapshot: &'p dyn Snapshot,
+    empty: View<'p>,
+    intents: KnownIntents,
+    bytes: usize,
+}
+
+impl<'p> Page<'p> {
+    /// `empty` and `intents` must have been determined before `snapshot` was taken.
+    pub fn new(
+        request: &'p Evaluation<'p>,
+        read: &'p ReadRequest,
+        snapshot: &'p dyn Snapshot,
+        empty: View<'p>,
+        intents: KnownIntents,
+    ) -> Page<'p> {
+        Page { request, read, snapshot, empty, intents, bytes: 0 }
+    }
+
+    pub fn fill(mut self, reads: &[Narrowed<'_>], programs: &mut [Sieve]) -> KvResult<Vec<ReadResult>> {
+        let mut results = Vec::with_capacity(reads.len());
+        for (Narrowed { op, span }, program) in reads.iter().zip(programs) {
+            if self.is_full() {
+                break;
+            }
+            results.push(match op {
+                ReadOp::Get { key, .. } => self.get(key, program)?,
+                ReadOp::Scan(scan) => self.scan(scan, span, program)?,
+                ReadOp::Writer { key } => self.writer(key)?,
+            });
+        }
+        Ok(results)
+    }
+
+    fn is_full(&self) -> bool {
+        self.read.bytes_max > 0 && self.bytes >= self.read.bytes_max
+    }
+
+    fn scan(&mut self, scan: &ScanOp, narrowed: &Span, program: &mut Sieve) -> KvResult<ReadResult> {
+        if scan.span.is_empty() {
+            return Ok(ReadResult::default());
+        }
+        let bytes_left = if self.read.bytes_max == 0 { 0 } else { (self.read.bytes_max - self.bytes).max(1) };
+        let (narrowed, from_intents) = self.rows_with_intents(scan, narrowed, bytes_left)?;
+        let limits = Limits { rows: scan.rows_max, bytes: bytes_left };
+        let mut rows: Vec<KeyValue> = Vec::new();
+        let (request, read, intents) = (self.request, self.read, &self.intents);
+        let mut visited = 0;
+        let visit = |row: Row<'_>| {
+            if visited >= VISITED_BYTES_MAX {
+                return Ok(Visit::StopBefore);
+            }
+            visited += row.key.len() + row.value.len() + ROW_OVERHEAD;
+            if intents.visible.contains_key(row.key) || intents.skipped.contains(row.key) {
+                return Ok(Visit::Drop);
+            }
+            let Some(value) = program.pass(row.key, row.value).map_err(Failure)? else { return Ok(Visit::Drop) };
+            let row = KeyValue { key: Key::from(row.key), value, at: row.at };
+            if skips(request, read, &row.key)? {
+                return Ok(Visit::Drop);
+            }
+            let bytes = row_bytes(&row);
+            rows.push(row);
+            Ok(Visit::Take { bytes })
+        };
+        let rest = scan_occupied(&self.empty, self.snapshot, &narrowed, self.read.at, direction(scan), limits, visit)?;
+        let mut resume = rest_of(scan, &narrowed, rest);
+        let from_versions = rows.len();
+        for row in from_intents.into_iter().filter(|row| resume.as_ref().is_none_or(|rest| !rest.contains(&row.key))) {
+            rows.extend(program.pass(&row.key, &row.value)?.map(|value| KeyValue { value, ..row }));
+        }
+        if rows.len() > from_versions {
+            rows.sort_by(|a, b| if scan.reverse { b.key.cmp(&a.key) } else { a.key.cmp(&b.key) });
+        }
+        if scan.rows_max > 0 && rows.len() as u64 > scan.rows_max {
+            resume = Some(split_before(&scan.span, &rows[scan.rows_max as usize].key, scan.reverse).1);
+            rows.truncate(scan.rows_max as usize);
+        }
+        self.bytes += rows.iter().map(row_bytes).sum::<usize>();
+        Ok(ReadResult { rows, resume })
+    }
+
+    /// The rows at the keys of `span` that have a visible intent, up to about `bytes_max` (0 means no limit), with the part of
+    /// `span` that they cover.
+    fn rows_with_intents(&self, scan: &ScanOp, span: &Span, bytes_max: usize) -> KvResult<(Span, Vec<KeyValue>)> {
+        let mut keys: Vec<&Key> = self.intents.visible.keys().filter(|key| span.contains(key)).collect();
+        if scan.reverse {
+            keys.reverse();
+        }
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        for key in keys {
+            if bytes_max > 0 && bytes >= bytes_max {
+                return Ok((split_before(span, key, scan.reverse).0, rows));
+            }
+            if let Some(version) = self.version(key)? {
+                let row = KeyValue { key: key.clone(), value: version.value, at: version.at };
+                bytes += row_bytes(&row);
+                rows.push(row);
+            }
+        }
+        Ok((span.clone(), rows))
+    }
+
+    /// The version of `key` that the reader sees, which may still be an intent.
+    fn version(&self, key: &Key) -> KvResult<Option<Version>> {
+        if self.intents.skipped.contains(key) {
+            return Ok(None);
+        }
+        if let Some((writer, at)) = self.intents.visible.get(key).copied()
+            && let Some(intent) = mvcc::get_intent(self.snapshot, key).map_err(engine_error)?
+            && intent.txn == writer
+        {
+            if self.read.txn != Some(writer) {
+                probe!("read_the_intent_of_a_committed_transaction");
+            }
+            return Ok(intent.value.map(|value| Version { value, at, writer }));
+        }
+        mvcc::get(self.snapshot, key, self.read.at).map_err(engine_error)
+    }
+
+    fn get(&mut self, key: &Key, program: &mut Sieve) -> KvResult<ReadResult> {
+        let row = match self.version(key)? {
+            Some(Version { value, at, .. }) if program.is_present() => {
+                program.pass(key, &value)?.map(|value| (value, at))
+            }
+            version => version.map(|version| (version.value, version.at)),
+        };
+        Ok(self.single_row(key, row))
+    }
+
+    /// A row without a value, whose timestamp is the id of the transaction that wrote it.
+    fn writer(&mut self, key: &Key) -> KvResult<ReadResult> {
+        let row = self.version(key)?.map(|version| (Bytes::new(), version.writer.start()));
+        Ok(self.single_row(key, row))
+    }
+
+    fn single_row(&mut self, key: &Key, row: Option<(Bytes, Timestamp)>) -> ReadResult {
+        let row = row.map(|(value, at)| KeyValue { key: key.clone(), value, at });
+        self.bytes += row.as_ref().map_or(0, row_bytes);
+        ReadResult { rows: row.into_iter().collect(), resume: None }
+    }
+}
+
+/// Splits `span` into the part that a scan visits before `key`, and the rest.
+fn split_before(span: &Span, key: &Key, reverse: bool) -> (Span, Span) {
+    let boundary = if reverse { key.successor() } else { key.clone() };
+    let (low, high) = (Span::new(span.start.clone(), boundary.clone()), Span::new(boundary, span.end.clone()));
+    if reverse { (high, low) } else { (low, high) }
+}
+
+/// [`mvcc::scan`] that jumps over the spans known to be empty, and records those that it finds. `empty` must be older than
+/// `snapshot`.
+pub fn scan_occupied(
+    empty: &View<'_>,
+    snapshot: &dyn Snapshot,
+    span: &Span,
+    at: Timestamp,
+    direction: Direction,
+    limits: Limits,
+    visit: impl FnMut(Row<'_>) -> Result<Visit, Failure>,
+) -> KvResult<Option<Span>> {
+    let parts = empty.occupied_parts(span, at);
+    let (rest, runs) =
+        mvcc::scan_parts(snapshot, span, parts, at, direction, limits, visit).map_err(|failure| failure.0)?;
+    empty.record(runs);
+    Ok(rest)
+}
+
+pub fn direction(scan: &ScanOp) -> Direction {
+    if scan.reverse { Direction::Reverse } else { Direction::Forward }
+}
+
+/// An error out of a scan: the engine's, or ours.
+pub struct Failure(pub KvError);
+
+impl From<storage::Error> for Failure {
+    fn from(error: storage::Error) -> Failure {
+        Failure(engine_error(error))
+    }
+}
+
+/// What remains of a scan: what the limits left of the narrowed span, and all that was narrowed away.
+fn rest_of(scan: &ScanOp, narrowed: &Span, rest: Option<Span>) -> Option<Span> {
+    let rest = match (rest, scan.reverse) {
+        (Some(rest), false) => Span::new(rest.start, scan.span.end.clone()),
+        (Some(rest), true) => Span::new(scan.span.start.clone(), rest.end),
+        (None, false) => Span::new(narrowed.end.clone(), scan.span.end.clone()),
+        (None, true) => Span::new(scan.span.start.clone(), narrowed.start.clone()),
+    };
+    (!rest.is_empty()).then_some(rest)
+}
+
+fn row_bytes(row: &KeyValue) -> usize {
+    row.key.len() + row.value.len() + ROW_OVERHEAD
+}
+
+/// SKIP LOCKED decides row by row, before the row counts: the lock is taken here or the row is passed over.
+/// An intent of somebody else is a lock, too (rule 23).
+fn skips(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> Result<bool, Failure> {
+    let (Some(LockSpec { mode, wait: LockWait::SkipLocked, .. }), Some(txn)) = (read.lock, read.txn) else {
+        return Ok(false);
+    };
+    if request.replica.intents.get(key).is_some_and(|intent| intent.txn != txn) {
+        return Ok(true);
+    }
+    Ok(!request.lock_unless_busy(txn, key, mode).map_err(Failure)?.is_ok())
+}
+
+/// The program of one read, if it has one.
+pub struct Sieve {
+    runner: Option<Runner>,
+}
+
+impl Sieve {
+    pub fn of(op: &ReadOp) -> KvResult<Sieve> {
+        Sieve::new(match op {
+            ReadOp::Get { program, .. } | ReadOp::Scan(ScanOp { program, .. }) => program.as_ref(),
+            ReadOp::Writer { .. } => None,
+        })
+    }
+
+    pub fn new(program: Option<&Bytes>) -> KvResult<Sieve> {
+        let Some(bytes) = program else { return Ok(Sieve { runner: None }) };
+        match Program::decode(bytes) {
+            Ok(Some(program)) => Ok(Sieve { runner: Some(Runner::new(program)) }),
+            Ok(None) => Err(KvError::NotSupported { what: "push-down programs of this version".to_owned() }),
+            Err(_) => Err(KvError::NotSupported { what: "a push-down program that cannot be read".to_owned() }),
+        }
+    }
+
+    pub fn is_present(&self) -> bool {
+        self.runner.is_some()
+    }
+
+    /// What is to be sent of a row; `None` if it does not pass.
+    pub fn pass(&mut self, key: &[u8], value: &[u8]) -> KvResult<Option<Bytes>> {
+        let Some(runner) = &mut self.runner else { return Ok(Some(Bytes::copy_from_slice(value))) };
+        let mut tuple = Vec::new();
+        let passes =
+            runner.run(key, value, &mut tuple).map_err(|error| KvError::Evaluation { error: error.encode().into() })?;
+        Ok(passes.then(|| tuple.into()))
+    }
+}

@@ -1,0 +1,52 @@
+//! Correcting the size of a range at its leader. [`crate::format::size`] explains the scheme.
+
+use bytes::Bytes;
+use keyspace::RangeId;
+use mvcc::Measured;
+use rpc::KvResult;
+
+use super::{Evaluation, engine_error};
+use crate::format::command::{Body, RegisterChange};
+use crate::format::size::{COUNTED, Counted};
+use crate::format::state;
+use crate::input::Input;
+use crate::proposal::Held;
+use crate::replica::leadership::Ticket;
+
+pub async fn measure(request: &Evaluation<'_>) -> KvResult<Measured> {
+    let (range, shared) = (request.replica.range, request.shared);
+    let ticket = request.admit().await?;
+    let span = request.replica.descriptor().span.clone();
+    let _one_difference_at_a_time = shared.counting.lock().await;
+    let snapshot = shared.engine.snapshot();
+    let applied = state::applied(&*snapshot, range).map_err(engine_error)?;
+    let count = move || mvcc::measure(&*snapshot, &span);
+    let measured = shared.env.blocking(count).await.map_err(engine_error)?;
+    let difference = Counted {
+        span: ticket.epoch.span,
+        bytes: measured.bytes.cast_signed() - applied.bytes.cast_signed(),
+        versions: measured.versions.cast_signed() - applied.versions.cast_signed(),
+    };
+    let is_news = difference.bytes != 0 || difference.versions != 0;
+    if is_news || counted_under(&*shared.engine, range)? != ticket.epoch.span {
+        put(request, &ticket, difference).await?;
+    }
+    Ok(measured)
+}
+
+pub fn counted_under(engine: &dyn storage::Engine, range: RangeId) -> KvResult<u64> {
+    let register = state::register(engine, range, COUNTED).map_err(engine_error)?;
+    let counted = register.map(Counted::decode).transpose().map_err(|error| engine_error(error.into()))?;
+    Ok(counted.map_or(0, |counted| counted.span))
+}
+
+/// Values that a collection removed: their keys are in the log, their length is not.
+pub async fn note_removed(request: &Evaluation<'_>, ticket: &Ticket, value_bytes: u64) -> KvResult<()> {
+    let span = counted_under(&*request.shared.engine, request.replica.range)?;
+    put(request, ticket, Counted { span, bytes: -value_bytes.cast_signed(), versions: 0 }).await
+}
+
+async fn put(request: &Evaluation<'_>, ticket: &Ticket, difference: Counted) -> KvResult<()> {
+    let body = Body::Register { name: Bytes::from_static(COUNTED), change: RegisterChange::Put(difference.encode()) };
+    request.send_proposal(ticket, body.encode(ticket.term, ticket.epoch), Held::default(), Input::Propose).await
+}

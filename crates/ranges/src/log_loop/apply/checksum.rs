@@ -1,0 +1,28 @@
+//! Computing a replica's checksum for a consistency check.
+
+use std::sync::Arc;
+
+use crate::format::state::Identity;
+use crate::replica::Replica;
+use crate::replica::checksums::Checksum;
+use crate::shared::Shared;
+
+/// Takes the checksum of a replica as it is in the engine at this moment, beside the log loop.
+pub fn take_checksum(shared: &Arc<Shared>, replica: &Arc<Replica>, identity: &Identity, comparison: u64) {
+    let snapshot = shared.engine.snapshot();
+    let (span, floor) = (identity.descriptor.span.clone(), identity.garbage_floor);
+    let (shared, replica) = (shared.clone(), replica.clone());
+    replica.checksum.set(comparison, Checksum::UnderWay);
+    shared.env.clone().spawn("checksum", async move {
+        let hash = shared.env.blocking(move || mvcc::checksum(&*snapshot, &span, floor)).await;
+        match hash {
+            Ok(hash) => replica.checksum.set(comparison, Checksum::Is(hash)),
+            // Whether others can read it the comparison tells: it differs from whatever they have.
+            Err(storage::Error::Corrupt(what)) => {
+                tracing::error!(range = %replica.range, what, "data that cannot be read");
+                replica.checksum.set(comparison, Checksum::Is(shared.env.random_u64()));
+            }
+            Err(error) => tracing::debug!(range = %replica.range, %error, "no checksum"),
+        }
+    });
+}

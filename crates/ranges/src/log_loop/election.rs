@@ -1,0 +1,79 @@
+//! What a replica does when it gains or loses leadership.
+
+use std::time::Duration;
+
+use env::{hesitate, moment, probe};
+use keyspace::RangeId;
+
+use super::LogLoop;
+use crate::consensus::{Role, Standing};
+use crate::input::Input;
+
+/// Time between two tries to get a fresh number for a new leader.
+const FRESH_RETRY: Duration = Duration::from_millis(20);
+
+impl LogLoop {
+    pub(super) fn new_standing(&mut self, range: RangeId, standing: Standing) {
+        let Some(peer) = self.peers.get_mut(&range) else { return };
+        let leads = standing.role == Role::Leader;
+        let was_elected = peer.replica.leadership.view();
+        if was_elected.elected && !(leads && was_elected.term == standing.term) {
+            peer.lose_leadership();
+        }
+        if leads && !(was_elected.elected && was_elected.term == standing.term) {
+            peer.win_leadership();
+            probe!("elected");
+            moment!(&self.shared.env, "elected");
+            tracing::debug!(%range, term = standing.term, "elected");
+        }
+        let leader =
+            if leads { Some(self.shared.node) } else { standing.leader.and_then(|leader| peer.node_of(leader)) };
+        peer.replica.change_view(|view| {
+            let same = view.term == standing.term && view.elected && leads;
+            view.leads = view.leads && same;
+            view.term = standing.term;
+            view.elected = leads;
+            view.leader = leader;
+        });
+        if leads && env::sabotage("lead_before_applied") {
+            self.own_entry_applied(range, standing.term, 0);
+        }
+    }
+
+    /// An entry of this leader's own term is applied: it knows everything committed before. It may serve once
+    /// nothing can be written below what earlier leaders let be read (rule 15).
+    pub(super) fn own_entry_applied(&mut self, range: RangeId, term: u64, index: u64) {
+        let Some(peer) = self.peers.get_mut(&range) else { return };
+        assert!(peer.consensus.is_leader() && peer.consensus.term() == term, "only the leader of a term serves it");
+        peer.adopt_locks(index);
+        peer.replica.change_view(|view| view.leads = true);
+        let (shared, replica) = (self.shared.clone(), peer.replica.clone());
+        self.shared.env.spawn("low-water mark", async move {
+            hesitate!(&shared.env, "hesitated_before_the_low_water_mark", 0.05);
+            loop {
+                let view = replica.leadership.view();
+                if view.term != term || !view.leads {
+                    return;
+                }
+                if let Some(outside) = shared.outside.get()
+                    && let Ok(fresh) = outside.fresh_timestamp().await
+                {
+                    if !env::sabotage("forget_reads_of_earlier_leaders") {
+                        replica.cache.raise_low_water(fresh);
+                    }
+                    let _stopped = shared.inbox.send(Input::LowWaterSet { range, term });
+                    return;
+                }
+                shared.env.sleep(FRESH_RETRY).await;
+            }
+        });
+    }
+
+    /// The loop ends: whoever waits for something learns that it will not come from here.
+    pub(super) fn abandon(&mut self) {
+        for peer in self.peers.values_mut() {
+            peer.lose_leadership();
+            peer.replica.change_view(|view| *view = Default::default());
+        }
+    }
+}

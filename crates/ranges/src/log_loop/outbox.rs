@@ -1,0 +1,34 @@
+//! Collects the messages of one turn of the log loop, so that each node gets them in one batch.
+
+use std::collections::BTreeMap;
+
+use env::{Env, buggify};
+use keyspace::{NodeId, RangeId, ReplicaId};
+use rpc::{Network, RaftEnvelope};
+
+use crate::peer_message::PeerMessage;
+
+pub struct Outbox {
+    node: NodeId,
+    queues: BTreeMap<NodeId, Vec<RaftEnvelope>>,
+}
+
+impl Outbox {
+    pub fn new(node: NodeId) -> Outbox {
+        Outbox { node, queues: BTreeMap::new() }
+    }
+
+    /// Queues a message of the replica `from` on this node.
+    pub fn push(&mut self, range: RangeId, from: ReplicaId, to: (NodeId, ReplicaId), message: &PeerMessage) {
+        self.queues.entry(to.0).or_default().push(message.envelope(range, (self.node, from), to));
+    }
+
+    pub fn flush(&mut self, env: &Env, network: &dyn Network) {
+        if !self.queues.is_empty() && buggify!(env, "messages_leave_with_the_next_turn", 0.02) {
+            return;
+        }
+        for (node, envelopes) in std::mem::take(&mut self.queues) {
+            network.send_raft(node, envelopes);
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! Tells removed replicas of their removal. A sleeping replica that missed it would find out only after ten minutes.
+
+use std::collections::BTreeMap;
+
+use keyspace::{NodeId, RangeId, ReplicaId};
+use rpc::range::RangeDescriptor;
+
+use super::outbox::Outbox;
+use super::peer::Peer;
+use crate::peer_message::PeerMessage;
+
+/// How long a notice is repeated: half a minute.
+const NOTICE_TICKS: u64 = 300;
+
+#[derive(Default)]
+pub struct RemovalNotices {
+    notices: Vec<Notice>,
+}
+
+struct Notice {
+    range: RangeId,
+    to: (NodeId, ReplicaId),
+    expires_at_tick: u64,
+}
+
+impl RemovalNotices {
+    /// Adds a notice for each replica that a change of the descriptor removes.
+    pub fn note_change(&mut self, old: &RangeDescriptor, new: &RangeDescriptor, tick: u64) {
+        for member in &old.replicas {
+            if new.replicas.iter().all(|kept| kept.replica != member.replica) {
+                let to = (member.node, member.replica);
+                self.notices.push(Notice { range: new.id, to, expires_at_tick: tick + NOTICE_TICKS });
+            }
+        }
+    }
+
+    /// Sends the notices of the ranges that are led here and whose membership is durable.
+    pub fn notify(&mut self, peers: &mut BTreeMap<RangeId, Peer>, outbox: &mut Outbox, tick: u64) {
+        self.notices.retain(|notice| tick < notice.expires_at_tick);
+        for Notice { range, to, .. } in &self.notices {
+            let Some(peer) = peers.get_mut(range).filter(|peer| peer.consensus.is_leader()) else { continue };
+            if peer.consensus.knows_members_for_good() {
+                outbox.push(*range, peer.replica.id, *to, &PeerMessage::Retire(peer.descriptor().clone()));
+            }
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Sending snapshots in chunks, with a limit on their count and their total rate. `snapshot.rs` shows the protocol.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use env::{Mono, probe};
+use keyspace::{NodeId, RangeId, ReplicaId};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+
+use crate::consensus::RaftMessage;
+use crate::format::state::Installing;
+use crate::input::Input;
+use crate::peer_message::PeerMessage;
+use crate::shared::Shared;
+
+/// Snapshots that a node sends at a time.
+const TRANSFERS_MAX: usize = 2;
+
+/// Times that a part is sent before the transfer is given up.
+pub const TRIES_MAX: u32 = 5;
+
+/// What acknowledges the whole.
+pub const ALL: u64 = u64::MAX;
+
+/// Snapshots on their way from here: where to send acknowledgements. `None` is a refusal.
+#[derive(Default)]
+pub struct Transfers {
+    next_id: u64,
+    /// When the next part of any of them may leave.
+    next_turn: Arc<Mutex<Mono>>,
+    under_way: BTreeMap<u64, mpsc::UnboundedSender<Option<u64>>>,
+}
+
+impl Transfers {
+    /// True if another snapshot may be sent now.
+    pub fn has_capacity(&self) -> bool {
+        self.under_way.len() < TRANSFERS_MAX
+    }
+
+    /// Sends `state` in the background, followed by raft's message `accept`. It ends with [`Input::SnapshotSent`].
+    pub fn start(
+        &mut self,
+        shared: &Arc<Shared>,
+        from: ReplicaId,
+        node: NodeId,
+        head: Installing,
+        state: Arc<dyn storage::Snapshot>,
+        accept: RaftMessage,
+    ) {
+        assert!(self.has_capacity(), "the count of concurrent snapshots is limited");
+        self.next_id += 1;
+        // The random part distinguishes it from transfers before a restart, whose acknowledgements may still arrive.
+        let id = shared.env.random_u64() & (u64::MAX << 16) | self.next_id & 0xffff;
+        let (acknowledge, acknowledged) = mpsc::unbounded_channel();
+        self.under_way.insert(id, acknowledge);
+        let (range, to, next_turn) =
+            (head.identity.descriptor.id, (node, head.identity.replica), self.next_turn.clone());
+        tracing::info!(%range, to = %to.1, index = head.index, "sending a snapshot");
+        let transfer = Transfer { shared: shared.clone(), range, from, to, id, head, acknowledged, next_turn };
+        shared.env.spawn("snapshot", transfer.run(state, accept));
+    }
+
+    pub fn acknowledge(&self, id: u64, next: Option<u64>) {
+        if let Some(transfer) = self.under_way.get(&id) {
+            let _ended = transfer.send(next);
+        }
+    }
+
+    pub fn finish(&mut self, id: u64) {
+        self.under_way.remove(&id);
+    }
+}
+
+/// One snapshot on its way to one replica.
+struct Transfer {
+    shared: Arc<Shared>,
+    range: RangeId,
+    from: ReplicaId,
+    to: (NodeId, ReplicaId),
+    id: u64,
+    head: Installing,
+    acknowledged: mpsc::UnboundedReceiver<Option<u64>>,
+    next_turn: Arc<Mutex<Mono>>,
+}
+
+impl Transfer {
+    async fn run(mut self, state: Arc<dyn storage::Snapshot>, accept: RaftMessage) {
+        let arrived = self.send_all(state, accept).await;
+        let done = Input::SnapshotSent { range: self.range, to: self.to.1, id: self.id, arrived };
+        let _stopped = self.shared.inbox.send(done);
+    }
+
+    async fn send_all(&mut self, state: Arc<dyn storage::Snapshot>, accept: RaftMessage) -> bool {
+        let span = self.head.identity.descriptor.span.clone();
+        let mut cursor = Some(mvcc::Cursor::start(&span));
+        let (mut number, part_bytes) = (0, self.shared.env.knobs().snapshot_part_bytes.min(self.bytes_a_second()));
+        while let Some(at) = cursor {
+            let (state, span) = (state.clone(), span.clone());
+            let exported = self.shared.env.blocking(move || mvcc::export_chunk(&*state, &span, &at, part_bytes)).await;
+            let Ok((data, next)) = exported else { return false };
+            self.take_turn(data.len()).await;
+            if !self.send(&PeerMessage::Chunk { id: self.id, number, data }, number + 1).await {
+                return false;
+            }
+            number += 1;
+            cursor = next;
+        }
+        self.head.chunks = number;
+        let head = self.head.encode().into();
+        self.send(&PeerMessage::Finish { id: self.id, chunks: number, head, accept }, ALL).await
+    }
+
+    fn bytes_a_second(&self) -> usize {
+        usize::try_from(self.shared.env.knobs().snapshot_rate.get()).unwrap_or(usize::MAX)
+    }
+
+    /// Waits until what has left before has had its time; not so long that the receiver gives up, whatever a row's size.
+    async fn take_turn(&self, bytes: usize) {
+        let (env, now) = (&self.shared.env, self.shared.env.now());
+        let takes = Duration::from_secs_f64(bytes as f64 / self.bytes_a_second() as f64).min(env.knobs().rpc_timeout);
+        let turn = {
+            let mut next_turn = self.next_turn.lock();
+            let turn = now.max(*next_turn);
+            *next_turn = turn + takes;
+            turn
+        };
+        if turn > now {
+            probe!("a_snapshot_was_throttled");
+            env.sleep(turn.since(now)).await;
+        }
+    }
+
+    /// Sends a part until everything below `wanted` is acknowledged.
+    async fn send(&mut self, message: &PeerMessage, wanted: u64) -> bool {
+        let envelope = message.envelope(self.range, (self.shared.node, self.from), self.to);
+        let patience = self.shared.env.knobs().rpc_timeout;
+        for _ in 0..TRIES_MAX {
+            self.shared.network.send_raft(self.to.0, vec![envelope.clone()]);
+            let env = self.shared.env.clone();
+            match env.timeout(patience, self.acknowledgement(wanted)).await {
+                Some(arrived) => return arrived,
+                None => probe!("part_of_a_snapshot_sent_again"),
+            }
+        }
+        false
+    }
+
+    async fn acknowledgement(&mut self, wanted: u64) -> bool {
+        while let Some(answer) = self.acknowledged.recv().await {
+            match answer {
+                Some(next) if next >= wanted => return true,
+                Some(_) => {}
+                None => return false,
+            }
+        }
+        false
+    }
+}

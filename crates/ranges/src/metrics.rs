@@ -1,0 +1,34 @@
+//! The metrics of a store.
+
+use std::time::Duration;
+
+use env::{Counter, Gauge, Histogram, Metrics};
+
+/// What the loop counts.
+pub struct StoreMetrics {
+    sync_seconds: Histogram,
+    pub entries_synced: Counter,
+    pub entries_applied: Counter,
+    pub messages_dropped: Counter,
+    pub follower_reads: Counter,
+    pub replicas_awake: Gauge,
+}
+
+impl StoreMetrics {
+    pub fn new(metrics: &Metrics) -> StoreMetrics {
+        StoreMetrics {
+            sync_seconds: metrics.seconds("log_sync_seconds", "Time one sync of the raft log took"),
+            entries_synced: metrics.counter("log_entries_synced", "Raft log entries written and synced"),
+            entries_applied: metrics.counter("log_entries_applied", "Raft log entries applied"),
+            messages_dropped: metrics
+                .counter("raft_messages_dropped", "Raft messages dropped because too many were waiting"),
+            replicas_awake: metrics.gauge("replicas_awake", "Replicas on this node that do not sleep"),
+            follower_reads: metrics
+                .counter("follower_reads", "Reads of the past answered by replicas that do not lead"),
+        }
+    }
+
+    pub fn note_sync(&self, took: Duration) {
+        self.sync_seconds.observe(took.as_secs_f64());
+    }
+}

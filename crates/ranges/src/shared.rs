@@ -1,0 +1,226 @@
+//! The state of a store that the request path and the log loop share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use env::{Env, Mono};
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Timestamp, TxnId};
+use parking_lot::{Mutex, RwLock};
+use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
+use rpc::{BoxFuture, KvError, KvResult, Network};
+use storage::Engine;
+use tokio::sync::{mpsc, watch};
+
+use crate::admission::Admission;
+use crate::committed::Committed;
+use crate::consensus::Timing;
+use crate::disk_space::Rooms;
+use crate::format::state::{self, Identity};
+use crate::input::Input;
+use crate::metrics::StoreMetrics;
+use crate::replica::Replica;
+use crate::replica::locks::Deadlocks;
+use crate::status_index::StatusIndex;
+
+/// Ticks between two rounds of the log loop's housekeeping.
+pub const HOUSEKEEPING_TICKS: u64 = 10;
+
+/// What a store needs of the cluster around it. The node gives it: it has a router and a client of the oracle.
+pub trait Outside: Send + Sync + 'static {
+    /// A number that the oracle issues after this call began.
+    fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>>;
+
+    /// Asks the leader of the range that holds `key`, wherever it is. A key of another range in the same
+    /// request would be refused.
+    fn ask(&self, key: Key, body: RangeBody) -> BoxFuture<'_, RangeResponse>;
+
+    /// May `txn`, which belongs to a session of `node`, still hold locks that it is going to give up? An error says that the node
+    /// could not be asked.
+    fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>>;
+}
+
+/// What a store is made of.
+pub struct StoreConfig {
+    pub env: Env,
+    pub node: NodeId,
+    pub engine: Arc<dyn Engine>,
+    pub network: Arc<dyn Network>,
+    /// Called once when the disk failed: the process must stop.
+    pub on_fatal: Box<dyn Fn(storage::Error) + Send + Sync>,
+}
+
+/// What the request path and the log loop both use.
+pub struct Shared {
+    pub env: Env,
+    pub node: NodeId,
+    pub engine: Arc<dyn Engine>,
+    pub network: Arc<dyn Network>,
+    pub on_fatal: Box<dyn Fn(storage::Error) + Send + Sync>,
+    pub outside: OnceLock<Arc<dyn Outside>>,
+    pub inbox: mpsc::UnboundedSender<Input>,
+    pub deadlocks: Arc<Deadlocks>,
+    pub committed: Committed,
+    /// The term in which the system range is led from here; also while no replica of it is here.
+    pub system_term: Arc<watch::Sender<Option<u64>>>,
+    /// When the log loop last came round, or when the sync began that it waits for. `None`: it has ended.
+    pub moved_at: Mutex<Option<Mono>>,
+    /// Messages of other replicas that the loop has not taken yet.
+    pub messages_waiting: AtomicUsize,
+    /// See [`Store::replicas_catching_up`].
+    pub replicas_catching_up: AtomicUsize,
+    cluster_version: AtomicU32,
+    pub metrics: StoreMetrics,
+    pub room: Rooms,
+    /// Nodes whose messages are not believed: see `recovery.rs`.
+    pub given_up: BTreeSet<NodeId>,
+    /// Held while the size of a range is put right: see `size.rs`.
+    pub counting: tokio::sync::Mutex<()>,
+    pub admission: Admission,
+    replicas: RwLock<Replicas>,
+    pub statuses: StatusIndex,
+}
+
+#[derive(Default)]
+struct Replicas {
+    by_id: HashMap<RangeId, Arc<Replica>, FixedState>,
+    /// First keys of ranges that have a state here.
+    by_start: BTreeMap<Key, RangeId>,
+}
+
+impl Shared {
+    /// With the inbox of the log loop.
+    pub(crate) fn new(config: StoreConfig) -> storage::Result<(Arc<Shared>, mpsc::UnboundedReceiver<Input>)> {
+        let StoreConfig { env, node, engine, network, on_fatal } = config;
+        let (inbox, inputs) = mpsc::unbounded_channel();
+        let metrics = StoreMetrics::new(env.metrics());
+        let started_at = env.now();
+        let shared = Arc::new(Shared {
+            given_up: state::given_up(&*engine)?,
+            env,
+            node,
+            engine,
+            network,
+            on_fatal,
+            outside: OnceLock::new(),
+            inbox,
+            deadlocks: Arc::default(),
+            committed: Committed::default(),
+            system_term: Arc::new(watch::Sender::new(None)),
+            moved_at: Mutex::new(Some(started_at)),
+            messages_waiting: AtomicUsize::new(0),
+            replicas_catching_up: AtomicUsize::new(0),
+            cluster_version: AtomicU32::new(0),
+            metrics,
+            room: Rooms::new(node),
+            admission: Admission::default(),
+            counting: tokio::sync::Mutex::default(),
+            replicas: RwLock::default(),
+            statuses: StatusIndex::default(),
+        });
+        Ok((shared, inputs))
+    }
+
+    pub fn replica(&self, range: RangeId) -> Option<Arc<Replica>> {
+        self.replicas.read().by_id.get(&range).cloned()
+    }
+
+    /// The replica of the range that holds `key`.
+    pub fn replica_of(&self, key: &Key) -> Option<Arc<Replica>> {
+        let replicas = self.replicas.read();
+        let (_, range) = replicas.by_start.range::<Key, _>(..=key).next_back()?;
+        replicas.by_id.get(range).filter(|replica| replica.contains(key)).cloned()
+    }
+
+    /// Descriptors here that overlap `span`: what a sender with an outdated one should know.
+    pub fn descriptors_in(&self, span: &keyspace::Span) -> Vec<RangeDescriptor> {
+        let replicas = self.replicas.read();
+        let first =
+            replicas.by_start.range::<Key, _>(..=&span.start).next_back().map_or(&span.start, |(start, _)| start);
+        let near = replicas.by_start.range::<Key, _>(first..).take_while(|(start, _)| **start < span.end);
+        let all = near.filter_map(|(_, range)| replicas.by_id.get(range));
+        all.map(|replica| replica.descriptor())
+            .filter(|descriptor| descriptor.span.overlaps(span))
+            .map(|descriptor| (*descriptor).clone())
+            .collect()
+    }
+
+    pub fn send(&self, input: Input) -> KvResult<()> {
+        self.inbox.send(input).map_err(|_| stopping())
+    }
+
+    /// This replica is damaged: the log loop takes it out of use, if others can do without it.
+    pub(crate) fn condemn(&self, range: RangeId, replica: ReplicaId, why: String) {
+        let _stopped = self.send(Input::Condemn { range, replica, why });
+    }
+
+    /// Raises the cluster version, which never decreases.
+    pub fn learn_cluster_version(&self, version: u32) {
+        self.cluster_version.fetch_max(version, Ordering::Relaxed);
+    }
+
+    /// All replicas, in no particular order.
+    pub fn all_replicas(&self) -> Vec<Arc<Replica>> {
+        self.replicas.read().by_id.values().cloned().collect()
+    }
+
+    /// The initialized replicas, in key order.
+    pub fn replicas_by_key(&self) -> Vec<Arc<Replica>> {
+        let replicas = self.replicas.read();
+        replicas.by_start.values().filter_map(|range| replicas.by_id.get(range).cloned()).collect()
+    }
+
+    /// The cluster version, or 0 while it is not known. Formats that are newer must not be written or sent.
+    pub fn cluster_version(&self) -> u32 {
+        self.cluster_version.load(Ordering::Relaxed)
+    }
+
+    pub fn timing(&self) -> Timing {
+        let knobs = self.env.knobs();
+        Timing {
+            election_ticks: knobs.election_ticks,
+            heartbeat_ticks: knobs.heartbeat_ticks,
+            silence: knobs.election_timeout(),
+        }
+    }
+
+    /// How long a leader may rely on what a quorum told it; `None`: not at all.
+    pub fn lease(&self) -> Option<Duration> {
+        self.env.knobs().lease()
+    }
+
+    pub(crate) fn add_replica(&self, identity: &Identity) -> Arc<Replica> {
+        let is_system = identity.descriptor.id == SYSTEM_RANGE;
+        let leading = if is_system { self.system_term.clone() } else { Arc::new(watch::Sender::new(None)) };
+        let stale_flag = self.statuses.flag_for(identity.descriptor.id);
+        let replica = Arc::new(Replica::new(&self.env, identity, self.deadlocks.clone(), leading, stale_flag));
+        self.replicas.write().by_id.insert(replica.range, replica.clone());
+        self.statuses.invalidate(replica.range);
+        if !identity.members.voters.is_empty() {
+            self.reindex(&replica);
+        }
+        replica
+    }
+
+    /// A replica has a state, or another one. No range gives its first key away, so it is under no other.
+    pub(crate) fn reindex(&self, replica: &Replica) {
+        let start = replica.descriptor().span.start.clone();
+        self.replicas.write().by_start.insert(start, replica.range);
+    }
+
+    pub(crate) fn remove_replica(&self, range: RangeId) {
+        let mut replicas = self.replicas.write();
+        let Some(descriptor) = replicas.by_id.remove(&range).map(|replica| replica.descriptor()) else { return };
+        self.statuses.invalidate(range);
+        if replicas.by_start.get(&descriptor.span.start) == Some(&range) {
+            replicas.by_start.remove(&descriptor.span.start);
+        }
+    }
+}
+
+pub fn stopping() -> KvError {
+    KvError::Stopping { why: "the node is shutting down".to_owned() }
+}

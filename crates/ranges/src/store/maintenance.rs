@@ -1,0 +1,64 @@
+//! What the node's background tasks ask of a store: garbage collection, sizes, load and consistency checks.
+//!
+//! The methods that write run at the range's leader. They fail with `NotLeader` elsewhere, and otherwise as any write may.
+
+use keyspace::{Key, RangeId, Timestamp};
+use mvcc::Measured;
+use rpc::{KvError, KvResult};
+
+use super::Store;
+use crate::evaluate::consistency::Checker;
+use crate::evaluate::garbage::{self, Collected};
+use crate::evaluate::{Evaluation, engine_error, size};
+use crate::replica::checksums::Comparison;
+use crate::replica::load::Window;
+
+impl Store {
+    /// Raises the GC threshold. Transactions that began at or below it can no longer write to the range.
+    pub async fn raise_garbage_floor(&self, range: RangeId, floor: Timestamp) -> KvResult<()> {
+        let request = Evaluation::local(&self.shared, range)?;
+        let ticket = request.admit().await?;
+        garbage::raise_floor(&request, &ticket, floor).await
+    }
+
+    /// The lowest GC threshold at which the range has garbage, or `floor` if it has some now. It does not wake the range.
+    pub async fn next_garbage(&self, range: RangeId, floor: Timestamp) -> KvResult<Timestamp> {
+        garbage::next_garbage(&Evaluation::local(&self.shared, range)?, floor).await
+    }
+
+    /// Raises the GC threshold and removes the garbage below it. After a failure the next call does the rest.
+    pub async fn collect_garbage(&self, range: RangeId, floor: Timestamp) -> KvResult<Collected> {
+        garbage::collect_garbage(&Evaluation::local(&self.shared, range)?, floor).await
+    }
+
+    /// True if the range's size is exact, false if it is the estimate that a split left.
+    pub fn is_counted(&self, range: RangeId) -> KvResult<bool> {
+        let replica = self.shared.replica(range).ok_or(KvError::RangeNotFound { range })?;
+        Ok(size::counted_under(&*self.shared.engine, range)? == replica.descriptor().epoch.span)
+    }
+
+    /// Measures the range and replicates its exact size.
+    pub async fn measure(&self, range: RangeId) -> KvResult<Measured> {
+        size::measure(&Evaluation::local(&self.shared, range)?).await
+    }
+
+    /// What a range was asked for since the last call.
+    pub fn take_load(&self, range: RangeId) -> Window {
+        let Some(replica) = self.shared.replica(range) else { return Window::default() };
+        let window = replica.load.take();
+        replica.load.note_quiet(window.requests == 0, self.shared.env.now());
+        window
+    }
+
+    /// The first row at or above `at` of a range that is here, where it can be cut; `None` if that is no cut.
+    pub fn row_at(&self, range: RangeId, at: &Key) -> KvResult<Option<Key>> {
+        let replica = self.shared.replica(range).ok_or(KvError::RangeNotFound { range })?;
+        let snapshot = self.shared.engine.snapshot();
+        mvcc::row_at(&*snapshot, &replica.descriptor().span, at).map_err(engine_error)
+    }
+
+    /// Runs a consistency check, which reads the whole range on every replica. See [`Checker::compare_replicas`].
+    pub async fn compare_replicas(&self, range: RangeId) -> KvResult<Comparison> {
+        Checker { shared: &self.shared }.compare_replicas(range).await
+    }
+}

@@ -1,0 +1,42 @@
+//! Background tasks that watch the disk.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use crate::shared::Shared;
+
+/// A disk that hangs gives no error, and a node that waits for it looks alive to others: its replicas would not be replaced.
+pub async fn detect_stalls(shared: Weak<Shared>) {
+    let (mut last, mut silence) = (None, Duration::ZERO);
+    loop {
+        let Some(env) = shared.upgrade().map(|shared| shared.env.clone()) else { return };
+        // Counted, not measured: the process may have been paused as a whole.
+        let pause = Duration::from_secs(1);
+        env.sleep(pause).await;
+        let Some(shared) = shared.upgrade() else { return };
+        let Some(moved_at) = *shared.moved_at.lock() else { return };
+        silence = if last == Some(moved_at) { silence + pause } else { Duration::ZERO };
+        last = Some(moved_at);
+        if silence >= env.knobs().disk_patience {
+            let why = format!("the disk has not answered for {} s", silence.as_secs());
+            return (shared.on_fatal)(storage::Error::Unusable(why));
+        }
+    }
+}
+
+/// Looks at the disk as long as the store is there. Engines without one have no room to speak of.
+pub async fn track_free_space(shared: Weak<Shared>) {
+    loop {
+        let Some(env) = shared.upgrade().map(|shared| shared.env.clone()) else { return };
+        env.sleep(Duration::from_secs(1)).await;
+        let Some(shared) = shared.upgrade() else { return };
+        let engine = shared.engine.clone();
+        let Some(room) = env.blocking(move || engine.room()).await else { return };
+        let free_mib = room.free_bytes >> 20;
+        match shared.room.note(room, env.knobs().disk_reserve.get()) {
+            Some(true) => tracing::warn!(free_mib, "the disk is nearly full: others are to lead and to take replicas"),
+            Some(false) => tracing::info!(free_mib, "the disk has room again"),
+            None => {}
+        }
+    }
+}
