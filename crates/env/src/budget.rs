@@ -1,10 +1,10 @@
-//! Memory accounting: a statement reserves what it is about to hold and gives it back by dropping.
+//! Memory accounting: a statement reserves memory before it uses it, and releases it by dropping the reservation.
 
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// A limit in bytes shared by everyone who holds a clone. A child budget charges its parent too.
+/// A limit in bytes that all its clones share. A child budget also charges its parent.
 #[derive(Clone, Debug)]
 pub struct Budget(Arc<Pool>);
 
@@ -20,7 +20,7 @@ struct Pool {
 pub struct BudgetExceeded {
     pub wanted_bytes: usize,
     pub limit_bytes: usize,
-    /// It was not the asker's own part that was too small, but what all parts are taken from.
+    /// True if the shared parent budget was exceeded, and not the caller's own.
     pub is_shared: bool,
 }
 
@@ -93,7 +93,7 @@ impl Reservation {
         self.bytes
     }
 
-    /// Gives everything back but stays usable: what was held has been spilled.
+    /// Releases all bytes after a spill. The reservation stays usable.
     pub fn clear(&mut self) {
         self.budget.give_back(std::mem::take(&mut self.bytes));
     }

@@ -1,13 +1,12 @@
 //! Making the rare common, in simulations only:
 //!
-//! * `buggify!(env, "name", 0.01)`: a rare choice that the code may make at any time by its contract, made on
-//!   purpose. The simulator switches each point on in some seeds and off in others. In production it is `false`.
-//! * `hesitate!(env, "name", 0.01)`: the same, and the choice is to wait, mostly a little, at times for seconds:
-//!   whatever may happen in between should.
-//! * `moment!(env, "name")`: at this very instant it would hurt most if the process died, or stood still, or were
-//!   cut off from the others. The simulator may lie in wait here.
+//! * `buggify!(env, "name", 0.01)`: takes a rare but legal branch on purpose. The simulator enables each point in some
+//!   seeds. In production it is `false`.
+//! * `hesitate!(env, "name", 0.01)`: injects a delay in the same way. It is usually short, and sometimes lasts seconds.
+//! * `moment!(env, "name")`: marks an instant at which a crash, pause or partition would be most harmful. The simulator
+//!   may inject one there.
 //!
-//! All names are listed here, so that the simulator can draw a moment and can say what was never reached.
+//! All names are listed here, so that the simulator can choose among them and report those never reached.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -62,7 +61,7 @@ pub const MOMENTS: &[&str] = &[
 static TAKEN: [AtomicU64; BUGGIFIED.len()] = [const { AtomicU64::new(0) }; BUGGIFIED.len()];
 static PASSED: [AtomicU64; MOMENTS.len()] = [const { AtomicU64::new(0) }; MOMENTS.len()];
 
-/// Is this rare choice made now? Constantly `false` outside of simulations.
+/// True if the rare branch is taken now. Always `false` outside simulations.
 #[macro_export]
 macro_rules! buggify {
     ($env:expr, $name:literal, $probability:expr) => {{
@@ -71,7 +70,7 @@ macro_rules! buggify {
     }};
 }
 
-/// Waits here for a while, rarely, in simulations.
+/// Occasionally sleeps, in simulations only.
 #[macro_export]
 macro_rules! hesitate {
     ($env:expr, $name:literal, $probability:expr) => {
@@ -136,7 +135,7 @@ pub fn buggified() -> Vec<(&'static str, u64)> {
     BUGGIFIED.iter().zip(&TAKEN).map(|(name, count)| (*name, count.load(Ordering::Relaxed))).collect()
 }
 
-/// How often the simulator struck at each moment in this process.
+/// How often the simulator has injected a fault at each moment in this process.
 pub fn moments_struck() -> Vec<(&'static str, u64)> {
     MOMENTS.iter().zip(&PASSED).map(|(name, count)| (*name, count.load(Ordering::Relaxed))).collect()
 }

@@ -1,4 +1,4 @@
-//! Constants that the simulator may draw anew for each seed, so that rare sizes and timings are common.
+//! Tuning constants. The simulator randomizes them for each seed, so that rare sizes and timings become common.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -32,80 +32,81 @@ impl Clone for Reloadable {
 pub struct Knobs {
     /// Length of one raft tick.
     pub raft_tick: Duration,
-    /// Raft ticks without a message from the leader before a follower campaigns. Drawn again, between
-    /// this and twice this, for each replica and term.
+    /// The raft ticks without a message from the leader before a follower campaigns. Each replica and term uses a
+    /// random value between this and twice this.
     pub election_ticks: u64,
     /// Raft ticks between two heartbeats of a leader.
     pub heartbeat_ticks: u64,
-    /// Raft ticks without any use after which a range with several replicas sleeps: nobody ticks, and no heartbeats are sent. Zero: never.
+    /// The idle raft ticks after which a replicated range sleeps, which stops its ticks and heartbeats. 0 disables
+    /// sleeping.
     pub sleep_ticks: u64,
-    /// With fewer bytes free than this, and than a sixteenth of the disk, a node gives its leaders away and takes in
-    /// less and less (`ranges/src/room.rs`). Zero: never.
+    /// Below this much free disk space, or a sixteenth of a small disk, the node sheds leadership and takes no new
+    /// replicas (`ranges/src/disk_space.rs`). 0 disables the check.
     pub disk_reserve: Reloadable,
-    /// How long a disk may not answer before the node ends, so that its replicas are replaced.
+    /// How long the disk may stall before the node stops, so that its replicas are replaced.
     pub disk_patience: Duration,
-    /// May a leader answer without asking a quorum each time, as long as no vote can have been given to anybody else? Off:
-    /// nothing is assumed of clocks.
+    /// True if leaders use leases. Otherwise every read asks a quorum, and nothing is assumed about clocks.
     pub leader_lease: bool,
-    /// Ticks by which a lease is shorter than the time in which no vote is given, before drift.
+    /// The ticks by which a lease is shorter than the followers' vote refusal, before the allowance for drift.
     pub lease_spare_ticks: u64,
-    /// By so many thousandths the rates of two nodes' monotonic clocks may differ. chrony slews by 83 at most.
+    /// The largest difference between the rates of two nodes' monotonic clocks, in thousandths. chrony slews by at most
+    /// 83.
     pub clock_drift_permille: u32,
-    /// How far ahead of the numbers handed out the oracle persists its bound.
+    /// How far the oracle's persisted bound runs ahead of the issued timestamps.
     pub oracle_window: Duration,
-    /// Bytes in one raft log entry at most; a larger commit is cut into pieces.
+    /// The size limit of a raft log entry. A larger commit is split.
     pub entry_bytes_max: usize,
     /// Locks go to the next leader in log entries of about this size.
     pub lock_part_bytes: usize,
-    /// Log entries in one turn of the log loop up to which it syncs by itself, where nobody else votes; more are
-    /// synced on another thread while the loop goes on. Zero: always on another thread.
+    /// A sole voter's log loop syncs up to this many entries on its own thread, and more on another thread. 0 always
+    /// uses another thread.
     pub inline_sync_entries: usize,
-    /// Bytes of applied log kept for followers that lag before the log is cut and they need a snapshot.
+    /// The bytes of applied log that are kept for lagging followers, so that they need no snapshot.
     pub log_keep_bytes: u64,
-    /// Bytes of applied data after which the data engine is flushed so that the log can be cut.
+    /// The bytes of applied data after which the engine is flushed and the log truncated.
     pub flush_bytes: u64,
     /// Bytes in one part of a snapshot, about.
     pub snapshot_part_bytes: usize,
-    /// Bytes of snapshots that a node sends in a second, to all others together.
+    /// The total bytes per second at which a node sends snapshots.
     pub snapshot_rate: Reloadable,
     /// Bytes in one page of a scan's answer.
     pub scan_page_bytes: usize,
     /// Rows in one page of a scan's answer.
     pub scan_page_rows: usize,
-    /// Spans the read-timestamp cache holds exactly for one range before it coarsens.
+    /// The spans that one range's timestamp cache holds before it evicts.
     pub read_cache_spans: usize,
-    /// Age of a transaction's last sign of life after which others may abort it.
+    /// The age of a transaction's last heartbeat after which others may abort it.
     pub txn_expiry: Duration,
-    /// Time between two signs of life of a transaction that has intents.
+    /// The heartbeat interval of a transaction that has intents.
     pub txn_heartbeat: Duration,
     /// Bytes of buffered writes a transaction holds in memory before they spill.
     pub write_buffer_bytes: usize,
     /// Memory one statement may hold before it fails with 53200, in sessions that do not set `statement_memory`.
     pub statement_bytes: usize,
-    /// Time a request may take between nodes before its caller asks again.
+    /// The time after which a request to another node is sent again.
     pub rpc_timeout: Duration,
-    /// Time after which a range that does not answer is reported to the client.
+    /// The time after which an unresponsive range is reported to the client.
     pub range_unavailable: Duration,
-    /// A number has to be this old for reads at it to go to a replica on the reader's node. Who commits at a number
-    /// that old may have to fetch another one.
+    /// Reads at least this far in the past may be served by a follower. A commit at such an old timestamp may be
+    /// pushed.
     pub follower_read_age: Duration,
     /// Time between two heartbeats of a node to the system range's leader.
     pub node_heartbeat: Duration,
-    /// Age of a node's last heartbeat after which its session, and with it its locks, is over.
+    /// The age of a node's last heartbeat after which its sessions end and their locks are released.
     pub node_expiry: Duration,
     /// Age of a node's last heartbeat after which its replicas are replaced.
     pub repair_after: Duration,
-    /// Bytes of versions from which on a range is split in the middle.
+    /// The size at which a range is split in the middle.
     pub range_bytes_max: Reloadable,
-    /// Keys asked for in a second from which on a range that others vote in is split where that halves the load, ...
+    /// The keys per second at which a replicated range is split to halve its load.
     pub range_load_max: Reloadable,
-    /// ... if it was so in each of this many seconds, one after the other.
+    /// The consecutive seconds for which the load must exceed `range_load_max`.
     pub range_load_seconds: usize,
-    /// Time without any use after which small neighbours are merged. Zero: never.
+    /// The idle time after which small adjacent ranges are merged. 0 disables merging.
     pub merge_after: Duration,
     /// Versions older than this may be collected.
     pub gc_ttl: Duration,
-    /// Time after which the replicas of a range are compared again.
+    /// The interval between two consistency checks of a range.
     pub compare_every: Duration,
     /// Test setting: split each new table into this many ranges.
     pub split_new_tables: u32,
@@ -117,8 +118,8 @@ impl Knobs {
         ticks(self.raft_tick, self.election_ticks)
     }
 
-    /// How long a leader that a quorum acknowledged is sure to be the only one, from when it asked; `None` if it never is.
-    /// It is shorter than the time in which those who acknowledged it vote for nobody, whatever the rates of their clocks.
+    /// The duration of a leader lease, from the request for it, or `None` if leases are off. It is shorter than the
+    /// followers' vote refusal at any permitted clock drift.
     pub fn lease(&self) -> Option<Duration> {
         let longest = ticks(self.raft_tick, self.election_ticks.saturating_sub(self.lease_spare_ticks));
         let lease = longest * 1000u32.saturating_sub(self.clock_drift_permille) / 1000;

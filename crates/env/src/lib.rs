@@ -1,14 +1,13 @@
 //! # The world outside, as an argument
 //!
-//! Nothing below `node` reads a clock, spawns a task, opens a socket or rolls dice by itself: time,
-//! randomness and spawning come from an [`Env`]. Production hands out [`Os`] (tokio and the operating
-//! system); the simulator hands out a seeded host on a single-threaded runtime with paused time, and a
-//! whole cluster then runs the same way for the same seed.
+//! No crate below `node` reads a clock, spawns a task, opens a socket or generates randomness directly: they use an
+//! [`Env`]. Production uses [`Os`], which is tokio and the operating system. The simulator uses a seeded host on a
+//! single-threaded runtime with paused time, which makes a whole cluster deterministic.
 //!
-//! Also here, because every crate needs them and they depend on nothing: [`Knobs`] (constants that a
-//! simulation seed may change), [`probe!`] (coverage marks), [`buggify!`] and [`moment!`] (where a simulation makes the
-//! rare common), [`sabotage`] (guards that a simulation may take away), [`Budget`] (memory accounting), [`Places`] (for
-//! connections that nobody knows yet) and [`Metrics`] (the registry behind `/metrics`).
+//! This crate also has the utilities that every crate needs: [`Knobs`] (tuning constants), [`probe!`] (coverage marks),
+//! [`buggify!`] and [`moment!`] (fault injection points), [`sabotage`] (mutation testing of the protocol), [`Budget`]
+//! (memory accounting), [`Places`] (slots for unauthenticated connections) and [`Metrics`] (the registry behind
+//! `/metrics`).
 
 mod budget;
 mod buggify;
@@ -57,12 +56,12 @@ impl std::ops::Add<Duration> for Mono {
     }
 }
 
-/// What a host gives the code that runs on it. Implemented by [`Os`] and by the simulator.
+/// The clocks, tasks and randomness of a process. [`Os`] and the simulator implement it.
 pub trait Host: Send + Sync + 'static {
     fn mono(&self) -> Mono;
     /// Unix time in milliseconds. A hint only: no safety rule may depend on it.
     fn wall_ms(&self) -> u64;
-    /// The same in microseconds, where there is a clock that knows them.
+    /// Like `wall_ms` in microseconds, if the clock has that resolution.
     fn wall_micros(&self) -> u64 {
         self.wall_ms() * 1000
     }
@@ -76,11 +75,11 @@ pub trait Host: Send + Sync + 'static {
     /// Runs blocking `work` (an fsync, a flush) off the async threads. The simulator runs it in place,
     /// after a simulated delay.
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
-    /// Is the rare choice of [`buggify!`] to be made? Simulations may say yes.
+    /// True if a [`buggify!`] point takes its rare branch, which only happens in simulations.
     fn buggify(&self, _name: &'static str, _probability: f64) -> bool {
         false
     }
-    /// The process is where [`moment!`] says. Simulations may strike here, and then say `true`.
+    /// Reports that a [`moment!`] is reached. Returns true if a simulation has injected a fault.
     fn moment(&self, _name: &'static str) -> bool {
         false
     }
@@ -90,7 +89,7 @@ pub trait Host: Send + Sync + 'static {
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 const LOOKS: u32 = 3;
 
-/// A handle to the [`Host`]; cheap to clone, passed to whoever needs time, tasks or randomness.
+/// A handle to the [`Host`]. Cheap to clone.
 #[derive(Clone)]
 pub struct Env {
     host: Arc<dyn Host>,
@@ -156,8 +155,8 @@ impl Env {
         }
     }
 
-    /// The same, unless waiting on turns out to be useless: `look` is asked ten times a second, and has to find something three
-    /// times in a row, as it may go by what others have not heard yet.
+    /// Like [`Env::timeout`], but also ends when `look` returns a value three times in a row. It is polled ten times a
+    /// second, and one result is not enough because it may be ahead of other nodes.
     pub async fn timeout_unless<F: Future, T>(
         &self,
         duration: Duration,
@@ -188,7 +187,7 @@ impl Env {
         self.host.spawn_thread(name, Box::pin(task));
     }
 
-    /// What [`hesitate!`] does when it does: a moment mostly, and every third time up to eight seconds.
+    /// The delay of [`hesitate!`]: usually brief, and one time in three up to eight seconds.
     pub async fn hesitate(&self) {
         let longest = if self.random_below(3) == 0 { 8_000 } else { 1 << self.random_below(9) };
         self.sleep(Duration::from_millis(1 + self.random_below(longest))).await;

@@ -40,7 +40,7 @@ impl Metrics {
         counter
     }
 
-    /// What the counter `name` has counted; zero if there is none.
+    /// The value of the counter `name`, or zero if it does not exist.
     pub fn counted(&self, name: &str) -> u64 {
         self.0.counters.lock().get(name).map_or(0, Counter::get)
     }

@@ -1,4 +1,4 @@
-//! A bounded number of places for those who have not shown yet that they are worth one.
+//! A bounded count of slots for connections that have not identified themselves yet.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -9,8 +9,8 @@ use std::task::{Context, Poll, ready};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// Connections of which nothing is known yet may be anybody's, and as many as he likes. Who comes when all places are taken gets
-/// the place of who has had his for longest: a crowd that takes places and does nothing with them keeps nobody out.
+/// When all slots are taken, a new connection evicts the oldest one. So a flood of idle connections cannot lock out
+/// clients.
 #[derive(Clone, Debug)]
 pub struct Places(Arc<Shared>);
 
@@ -27,7 +27,7 @@ struct Taken {
     by_age: BTreeMap<u64, oneshot::Sender<()>>,
 }
 
-/// A place; given up when dropped. Resolves when somebody else needs it.
+/// A slot, which is released on drop. As a future it resolves when the slot is evicted.
 #[derive(Debug)]
 pub struct Place {
     shared: Arc<Shared>,
@@ -58,7 +58,7 @@ impl Future for Place {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        // The other end says nothing: it is dropped when the place goes to somebody else.
+        // The sender never sends. It is dropped on eviction.
         if let Some(lost) = &mut self.lost {
             let _dropped = ready!(Pin::new(lost).poll(cx));
             self.lost = None;

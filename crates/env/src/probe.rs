@@ -116,7 +116,7 @@ pub const PROBES: &[&str] = &[
     "an_unreachable_span_was_cleared",
 ];
 
-/// Rare paths that simulations are not judged by: those of SQL sessions, of large data, and of threads.
+/// Rare paths that simulations need not reach: those of SQL sessions, large data and threads.
 pub const PROBES_ELSEWHERE: &[&str] = &[
     "applied_a_backlog_before_an_election",
     "a_one_range_commit_was_not_aborted",
@@ -173,7 +173,7 @@ impl ProbePlace {
     }
 }
 
-/// The place of a name in a list, at compile time.
+/// The index of a name in a list, at compile time.
 pub(crate) const fn place_of(names: &[&str], name: &str) -> Option<usize> {
     let mut place = 0;
     while place < names.len() {
@@ -199,12 +199,12 @@ const fn are_equal(a: &[u8], b: &[u8]) -> bool {
     true
 }
 
-/// Every probe of [`PROBES`] with how often it was reached in this process, never included.
+/// The hit count of every probe in [`PROBES`] in this process, including zeros.
 pub fn probe_hits() -> Vec<(&'static str, u64)> {
     PROBES.iter().zip(&HITS).map(|(name, count)| (*name, count.load(Ordering::Relaxed))).collect()
 }
 
-/// How often a guard that is taken away was missing in this process ([`crate::sabotage`]).
+/// How often the code of the active mutation was reached in this process ([`crate::sabotage`]).
 pub fn sabotage_reached() -> u64 {
     let place = PROBES_ELSEWHERE.iter().position(|name| *name == "sabotage_reached");
     place.map_or(0, |place| HITS_ELSEWHERE[place].load(Ordering::Relaxed))

@@ -1,11 +1,11 @@
-//! Deliberate breakages: `if env::sabotage("acknowledge_before_quorum") { … }` marks a place where one guard
-//! of the protocol can be taken away, so that the simulator can show that it finds the loss. See
-//! docs/internals/sabotage.md for the list.
+//! Mutation testing of the protocol. `if env::sabotage("acknowledge_before_quorum") { … }` marks a safety check that
+//! can be disabled, so that the simulator can show that it detects the resulting bug. docs/internals/sabotage.md lists
+//! them.
 //!
-//! Without the feature `sabotage`, which no release build has, the question is a constant `false` and the
-//! compiler removes the branch.
+//! Without the feature `sabotage`, which no release build has, the call is a constant `false` and the compiler removes
+//! the branch.
 
-/// Is this guard taken away? Only ever true in simulations built with the feature `sabotage`.
+/// True if this mutation is active, which needs the feature `sabotage`.
 #[cfg(not(feature = "sabotage"))]
 #[inline(always)]
 #[must_use]
@@ -22,8 +22,7 @@ mod switched {
     use std::sync::LazyLock;
 
     thread_local! {
-        // A simulation runs on one thread, and several may run beside each other. Tests that simulate nothing are told by the
-        // environment (scripts/sabotage).
+        // Each simulation has its own thread. Other tests get the mutation from the environment (scripts/sabotage).
         static ACTIVE: Cell<Option<&'static str>> = Cell::new(FROM_OUTSIDE.as_deref());
     }
 
@@ -37,7 +36,7 @@ mod switched {
         }
     }
 
-    /// Takes one guard away on this thread, or none.
+    /// Sets the active mutation of this thread.
     pub fn set_sabotage(name: Option<&'static str>) {
         ACTIVE.set(name);
     }

@@ -1,6 +1,5 @@
-//! Order-preserving byte forms: comparing the bytes compares the values. Each form says itself where it
-//! ends, so that parts can be strung together. A descending part is the ascending one with every bit
-//! flipped ([`invert`]).
+//! Order-preserving encodings: comparing the bytes compares the values. Each is self-delimiting, so they can be
+//! concatenated. A descending part is the ascending one with every bit flipped ([`invert`]).
 
 /// `n` bytes big-endian without leading zeros, after one byte that says `n` (0 to 8).
 pub fn put_uint(out: &mut Vec<u8>, value: u64) {
@@ -99,7 +98,7 @@ pub fn take_f64(input: &mut &[u8]) -> Option<f64> {
     Some(if value.is_nan() { f64::NAN } else { value })
 }
 
-/// Turns the order of what was appended from `from` on around.
+/// Reverses the sort order of the bytes from `from` on.
 pub fn invert(bytes: &mut [u8]) {
     for byte in bytes {
         *byte = !*byte;

@@ -1,4 +1,4 @@
-//! Numbers with names, so that one kind cannot be passed for another.
+//! Typed ids, so that one kind cannot be passed as another.
 
 use std::fmt;
 
@@ -17,7 +17,7 @@ macro_rules! id {
 }
 
 id!(
-    /// One life of one data directory. An empty directory gets a new number; numbers are never reused.
+    /// Identifies a data directory. An empty directory gets a new id, and ids are never reused.
     NodeId, "n"
 );
 id!(
@@ -25,8 +25,8 @@ id!(
     RangeId, "r"
 );
 id!(
-    /// One replica of one range: what the `raft` crate calls a peer. A replica that is removed and added
-    /// again gets a new number, so that messages of its earlier life are recognised.
+    /// Identifies one replica of one range, which the `raft` crate calls a peer. A replica that is removed and added
+    /// again gets a new id, so that old messages are recognised.
     ReplicaId, "p"
 );
 id!(
@@ -42,8 +42,8 @@ impl IndexId {
     pub const PRIMARY: IndexId = IndexId(1);
 }
 
-/// The version of a range's descriptor. A request carries the one its sender knows and is refused under
-/// any other.
+/// The version of a range's descriptor. A request carries the epoch that its sender knows, and is rejected under any
+/// other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Epoch {
     /// Raised by each change of membership.

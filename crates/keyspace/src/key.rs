@@ -192,8 +192,8 @@ pub fn index_span(table: TableId, index: IndexId) -> Span {
     Span::prefix(prefix.into())
 }
 
-/// Where to cut between two rows that follow each other: before the table or the index that begins between them, if
-/// one does, else before the second row. Never within a row's key.
+/// The split key between two adjacent rows: the start of a table or index that begins between them, or else the second
+/// row's key.
 pub fn row_boundary(before: &[u8], at: &[u8]) -> Key {
     let mut rest = at;
     for _table_then_index in 0..2 {

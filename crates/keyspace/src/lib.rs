@@ -10,9 +10,8 @@
 //! `uint` is the length-prefixed big-endian form of [`encoding::put_uint`]; columns are encoded by `expr`.
 //! Two properties hold for every key that the database stores, and other crates rely on them:
 //!
-//! * **Prefix-free**: no key is a proper prefix of another (each part says itself where it ends, and all
-//!   keys of one index have the same number of parts). `mvcc` may thus append a timestamp to a key and
-//!   keep all versions of it together.
+//! * **Prefix-free**: no key is a proper prefix of another, because each part is self-delimiting and all keys of an
+//!   index have the same count of parts. So `mvcc` can append a timestamp to a key and keep its versions adjacent.
 //! * **Not empty**: the empty key is only ever a bound, the start of everything.
 
 pub mod encoding;

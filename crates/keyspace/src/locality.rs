@@ -1,12 +1,12 @@
-//! Where nodes are, and where tables want their rows.
+//! The localities of nodes, and the placement rules of tables.
 //!
-//! A node says where it is in tiers, the widest first: `region=eu,zone=a`. A table names tiers that the nodes of its
+//! A locality is a list of tiers, the widest first: `region=eu,zone=a`. A table names tiers that the nodes of its
 //! replicas must have (`region=eu`) or must not have (`-zone=b`).
 
 use std::fmt;
 use std::str::FromStr;
 
-/// Where a node is. Without tiers it does not say.
+/// The locality of a node. It has no tiers if it is unspecified.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Locality {
     /// Names and values, from the widest to the narrowest.
@@ -28,10 +28,10 @@ pub struct Constraints {
     pub all: Vec<Constraint>,
 }
 
-/// What a table asks of the nodes that have its ranges.
+/// The placement rules of a table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PlacementRules {
-    /// How many replicas vote; `None`: as many as elsewhere.
+    /// The count of voters, or `None` for the default.
     pub replicas: Option<u32>,
     /// Nodes that may have a replica.
     pub constraints: Constraints,
@@ -63,7 +63,7 @@ impl Constraints {
 impl FromStr for Locality {
     type Err = String;
 
-    /// `region=eu,zone=a`; the error is a sentence about it.
+    /// Parses `region=eu,zone=a`. The error is a message for the user.
     fn from_str(text: &str) -> Result<Locality, String> {
         let mut tiers: Vec<(String, String)> = Vec::new();
         for part in parts(text) {
@@ -83,7 +83,7 @@ impl FromStr for Locality {
 impl FromStr for Constraints {
     type Err = String;
 
-    /// `region=eu,-zone=b`; the error is a sentence about it.
+    /// Parses `region=eu,-zone=b`. The error is a message for the user.
     fn from_str(text: &str) -> Result<Constraints, String> {
         let constraint = |part: &str| {
             let (prohibited, tier) = part.strip_prefix('-').map_or((false, part), |tier| (true, tier));

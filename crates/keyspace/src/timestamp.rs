@@ -1,17 +1,17 @@
-//! The cluster's time: numbers handed out by the oracle.
+//! Timestamps, which the oracle issues.
 
 use std::fmt;
 
-/// 46 bits of Unix milliseconds, 18 bits of counter. Unique and strictly increasing across the cluster,
-/// for ever. Only the oracle makes new ones; nobody computes "plus one" to get a commit timestamp.
+/// 46 bits of Unix milliseconds and 18 bits of counter. Timestamps are unique and strictly increasing across the
+/// cluster. A commit timestamp always comes from the oracle, never from arithmetic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
     pub const COUNTER_BITS: u32 = 18;
-    /// Before every number the oracle ever gives out.
+    /// Below every timestamp that the oracle issues.
     pub const ZERO: Timestamp = Timestamp(0);
-    /// After every number the oracle ever gives out. A bound, never a time to read at.
+    /// Above every timestamp that the oracle issues. It serves as a bound, never as a transaction's timestamp.
     pub const MAX: Timestamp = Timestamp(u64::MAX);
 
     pub fn new(unix_ms: u64, counter: u32) -> Timestamp {
@@ -28,7 +28,7 @@ impl Timestamp {
         (self.0 & ((1 << Self::COUNTER_BITS) - 1)) as u32
     }
 
-    /// The largest number below this one: the upper end of "everything before". For comparisons only.
+    /// The previous timestamp, for use as an inclusive upper bound.
     pub fn before(self) -> Timestamp {
         Timestamp(self.0.saturating_sub(1))
     }
@@ -40,8 +40,7 @@ impl fmt::Display for Timestamp {
     }
 }
 
-/// A transaction's identity: its start number. One life of a transaction has one id; a retry with
-/// another write set is a new transaction.
+/// A transaction's id, which is its start timestamp. A retry is a new transaction with a new id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TxnId(pub u64);
 

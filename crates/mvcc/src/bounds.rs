@@ -1,13 +1,12 @@
-//! From bounds of keys to bounds of entries whose keys have eight more bytes.
+//! Converts bounds of keys to bounds of stored entries, whose keys have an eight-byte suffix.
 //!
-//! An entry of key `k` is `k ++ suffix`. For a bound that is a key, a prefix or the end of a prefix the
-//! same bytes serve. For the successor `k ++ 00` they do not: the entries of `k` lie on both sides of it.
-//! So an end bound that might be a successor is widened to take in all entries of `k`, and whoever reads
-//! compares the key itself with the true bound. Widened too far is harmless; cut too short is not.
+//! An entry of key `k` is `k ++ suffix`. A bound that is a key, a prefix or the end of a prefix needs no change. But
+//! the entries of `k` sort on both sides of its successor `k ++ 00`. So an end bound that may be a successor is widened
+//! to include all entries of `k`, and the reader compares each key with the true bound.
 
 use storage::SUFFIX_LEN;
 
-/// Where to stop reading entries of keys below `end`; may take in a few that are not.
+/// The end bound for the entries of keys below `end`. It may include a few more.
 pub fn entries_end(end: &[u8]) -> Vec<u8> {
     match end.split_last() {
         Some((0, key)) => after_entries(key),

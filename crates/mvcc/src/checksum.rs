@@ -1,6 +1,5 @@
-//! One number for the state of a span, to compare replicas by. It covers what a reader above the garbage
-//! floor can see, so that replicas which have collected different garbage still agree, and intents and
-//! records of undecided transactions.
+//! A checksum of a span, for consistency checks. It covers the versions that are visible above the GC threshold, so
+//! that uncollected garbage does not matter, and the intents and records of undecided transactions.
 
 use keyspace::{Span, Timestamp};
 use storage::{Family, Snapshot};
@@ -44,7 +43,7 @@ pub fn checksum(snapshot: &dyn Snapshot, span: &Span, floor: Timestamp) -> Resul
     Ok(hash.0)
 }
 
-/// FNV-1a, 64 bits: the same everywhere and for ever, which is all that is asked of it.
+/// 64-bit FNV-1a, chosen because it is stable across platforms and releases.
 struct Fnv(u64);
 
 impl Fnv {

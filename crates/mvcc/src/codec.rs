@@ -1,4 +1,4 @@
-//! Reading of stored bytes: every step may find too little, and says in what.
+//! Bounds-checked decoding of stored values.
 
 use crate::{Error, Result};
 

@@ -1,9 +1,7 @@
 //! Garbage collection below a floor (rule 16).
 //!
-//! Nobody reads at or below the floor any more, except that the newest version at or below it is what
-//! readers just above see. So of each key stay: all versions above the floor, and the newest one at or
-//! below it unless it is a deletion. The state that a reader above the floor sees is the same before and
-//! after.
+//! Reads happen only above the GC threshold. So each key keeps all versions above it, and the newest one at or below it
+//! unless that is a deletion. The state that readers see does not change.
 
 use keyspace::{Key, Span, Timestamp};
 use storage::{Batch, Family, Snapshot};
@@ -20,11 +18,11 @@ pub struct Collected {
     pub batch: Batch,
     /// Versions that the batch removes.
     pub versions: u64,
-    /// Bytes of their values, which the batch does not name.
+    /// The bytes of their values, which the batch does not contain.
     pub value_bytes: u64,
-    /// What is left to look at, after the batch is applied.
+    /// The span to continue with after the batch is applied.
     pub resume: Option<Span>,
-    /// Of what was looked at and stays, something becomes garbage when the floor reaches this.
+    /// The lowest GC threshold at which a visited version that stays becomes garbage.
     pub next_floor: Option<Timestamp>,
 }
 
@@ -34,8 +32,8 @@ impl Collected {
     }
 }
 
-/// Finds versions of `span` that nobody above `floor` can see, until `versions_max` are found or
-/// `visited_max` entries were looked at.
+/// Finds the versions in `span` that are invisible above `floor`. It stops after finding `versions_max` or visiting
+/// `visited_max` entries.
 pub fn collect_versions(
     snapshot: &dyn Snapshot,
     span: &Span,
@@ -65,12 +63,12 @@ pub fn collect_versions(
             continue;
         }
         let is_new_key = key != collector.key;
-        // Within a key the visits are not limited: else a key of very many versions could never be passed.
+        // The visit limit applies only between keys, or a key with very many versions could never be passed.
         if collector.collected.versions >= versions_max || (is_new_key && visited >= visited_max) {
             if is_new_key {
                 collector.leave_key();
             }
-            // A deletion goes only together with or after all that it hides: it is met again next time.
+            // A deletion is removed only with or after the versions that it hides. The next call meets it again.
             collector.collected.resume = Some(Span::new(Key::from(key), span.end.clone()));
             return Ok(collector.collected);
         }
@@ -85,8 +83,8 @@ pub fn collect_versions(
     Ok(collector.collected)
 }
 
-/// Finds versions of a span that nobody can reach, whatever their numbers, until `versions_max` are found. Intents are not
-/// looked at: there must be none, as one that is resolved becomes a version.
+/// Finds up to `versions_max` versions of an unreachable span, at any timestamp. The span must have no intents, since
+/// those could still become versions.
 pub fn clear_versions(snapshot: &dyn Snapshot, span: &Span, versions_max: u64) -> Result<Collected> {
     let mut cleared = Collected::default();
     let mut iter = snapshot.iter(Family::Data, &span.start, &entries_end(&span.end));
@@ -114,11 +112,11 @@ struct Collector {
     floor: Timestamp,
     collected: Collected,
     key: Vec<u8>,
-    /// The version above the floor that was met last.
+    /// The last visited version above the GC threshold.
     newer: Option<Timestamp>,
-    /// A newer version at or below the floor was met.
+    /// True once a version at or below the GC threshold was visited.
     covered: bool,
-    /// The entry of the newest version at or below the floor, where it is a deletion.
+    /// The entry of the newest version at or below the GC threshold, if it is a deletion.
     deletion: Option<(Vec<u8>, usize)>,
 }
 
@@ -172,12 +170,12 @@ pub struct CollectedRecords {
     pub batch: Batch,
     /// Where to go on.
     pub resume: Option<Vec<u8>>,
-    /// Of what was looked at and stays, something can be removed when the floor reaches this.
+    /// The lowest GC threshold at which a visited record that stays becomes garbage.
     pub next_floor: Option<Timestamp>,
 }
 
-/// Removes records that nobody can ask about any more: their ids are not above the floor, and they are
-/// aborted, or committed with all intents resolved. Looks at `records_max` of them, from `from` (at first the span's start) on.
+/// Finds the records at or below the GC threshold that are aborted, or committed with all intents resolved. It visits
+/// `records_max` records from `from` on, which is initially the span's start.
 pub fn collect_records(
     snapshot: &dyn Snapshot,
     span: &Span,

@@ -18,7 +18,7 @@ pub struct Intent {
     pub at: Timestamp,
     /// Where the record of the transaction is.
     pub anchor: Key,
-    /// Which try of the transaction to commit wrote it.
+    /// The commit attempt that wrote it.
     pub attempt: u32,
     /// Orders the pieces of one commit.
     pub sequence: u32,
@@ -40,8 +40,8 @@ pub fn remove_intent(batch: &mut Batch, key: &Key) {
     batch.delete(Family::Intents, key.0.clone());
 }
 
-/// Turns the intent of `txn` on `key` into a version, or removes it if `commit_at` is `None`. `false`, and
-/// nothing is done, if there is none: it was resolved before, or the key never had one.
+/// Turns the intent of `txn` on `key` into a version, or removes it if `commit_at` is `None`. Returns false if there is
+/// no such intent.
 pub fn resolve_intent(
     snapshot: &dyn Snapshot,
     batch: &mut Batch,

@@ -1,8 +1,7 @@
 //! # Versions, intents and transaction records
 //!
-//! What a range keeps for its span, as pure functions over a storage [`Snapshot`] and [`Batch`]: nothing
-//! here waits, tells the time or decides. The rules that decide are in `ranges`; this crate knows how
-//! things lie in the engine and how to find them.
+//! Multi-version storage, as pure functions over a storage [`Snapshot`] and [`Batch`]. This crate knows the layout in
+//! the engine. The concurrency rules are in `ranges`.
 //!
 //! ```text
 //!   Family::Data      key ++ !timestamp (8 bytes)  →  version: flags, writer, value      newest first
@@ -11,8 +10,8 @@
 //! ```
 //!
 //! ## One key over time
-//! A transaction is named by its start number and commits at a number of its own, so a version carries
-//! both. A reader at `@25` seeks `key ++ !25`, and the first entry it meets with that key is what it sees:
+//! A version carries both its commit timestamp and its writer's id, which is the start timestamp. A reader at `@25`
+//! seeks to `key ++ !25`, and sees the first entry with that key:
 //!
 //! ```text
 //!   time     version              get @5   @15   @25   @35
@@ -23,9 +22,9 @@
 //! ```
 //!
 //! ## Bounds
-//! Stored keys are prefix-free and not empty (see `keyspace`), so all versions of a key lie together. A
-//! bound of a span is one of: a key, a prefix of keys, the end of a prefix, the successor of a key. Since
-//! `key ++ 00` sorts *among* the versions of `key`, bounds are translated with care: see `bounds.rs`.
+//! Stored keys are prefix-free and not empty (see `keyspace`), so the versions of a key are adjacent. A bound of a span
+//! is a key, a prefix of keys, the end of a prefix, or the successor of a key. Since `key ++ 00` sorts *among* the
+//! versions of `key`, bounds need converting: see `bounds.rs`.
 //!
 //! ## Guarantees
 //! Everything that is read back is checked: a wrong version byte, unknown flag or short value is

@@ -1,4 +1,4 @@
-//! Look-ups of single keys, and the question whether anything in a span has changed.
+//! Point lookups, and the check whether a span has changed.
 
 use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp, TxnId};
@@ -13,7 +13,7 @@ pub fn get(snapshot: &dyn Snapshot, key: &[u8], at: Timestamp) -> Result<Option<
     version_at(snapshot.seek_suffix(key, suffix(at))?)
 }
 
-/// [`get`] in the state now, which is not older than this call: for a single look-up, cheaper than a snapshot.
+/// Like [`get`] on the engine's current state, which for one lookup is cheaper than a snapshot.
 pub fn get_now(engine: &dyn Engine, key: &[u8], at: Timestamp) -> Result<Option<Version>> {
     version_at(engine.seek_suffix(key, suffix(at))?)
 }
@@ -23,7 +23,7 @@ pub fn newest(snapshot: &dyn Snapshot, key: &[u8]) -> Result<Option<VersionHead>
     Ok(seek(snapshot, key, Timestamp::MAX)?.map(|(head, _)| head))
 }
 
-/// Is there no version of any key from `first` to `last`? One seek: cheaper than to look up many keys that are new.
+/// True if no key from `first` to `last` has a version. One seek is cheaper than a lookup of each new key.
 pub fn is_vacant(snapshot: &dyn Snapshot, first: &[u8], last: &[u8]) -> Result<bool> {
     let mut iter = snapshot.iter(Family::Data, first, &after_entries(last));
     iter.seek(first)?;
@@ -35,14 +35,13 @@ pub fn key_changed_since(snapshot: &dyn Snapshot, key: &[u8], above: Timestamp) 
     find_down_to(snapshot, key, above, |head| head.at > above && (head.deleted || head.changes_key))
 }
 
-/// The version that the transaction `writer` wrote, if it did. Its number is not below the start of
-/// `writer`, so only newer versions are looked at (rule 7).
+/// The version that the transaction `writer` wrote, if there is one. Only versions from its start timestamp on are
+/// visited (rule 7).
 pub fn version_by_writer(snapshot: &dyn Snapshot, key: &[u8], writer: TxnId) -> Result<Option<VersionHead>> {
     find_down_to(snapshot, key, writer.start(), |head| head.writer == writer)
 }
 
-/// A key of `span` that has a version in `(from, to]`, and its newest such version. Intents are another
-/// question.
+/// A key of `span` that has a version in `(from, to]`, with its newest such version. Intents are ignored.
 pub fn changed_in(
     snapshot: &dyn Snapshot,
     span: &Span,

@@ -1,5 +1,5 @@
-//! Transaction records: the one place where it is written whether a transaction is committed. A record
-//! lies in the range of the transaction's anchor key.
+//! Transaction records, the authority on whether a transaction is committed. A record is stored in the range of the
+//! transaction's anchor key.
 
 use keyspace::{Key, Span, Timestamp, TxnId};
 use storage::{Batch, Family, Snapshot};
@@ -14,12 +14,12 @@ const STAGING: u8 = 2;
 const COMMITTED: u8 = 3;
 const ABORTED: u8 = 4;
 
-/// Pending → Staging → Committed, or Aborted from any undecided state; a decision is for ever.
+/// Pending → Staging → Committed, or Aborted from any undecided state. A decision is final.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// The transaction has intents and has shown a sign of life here.
+    /// The transaction has intents and has sent a heartbeat.
     Pending,
-    /// Committed as soon as each of `keys` has an intent of it at a number not above `at`.
+    /// The transaction is implicitly committed once each of `keys` has its intent at `at`.
     Staging {
         at: Timestamp,
         attempt: u32,
@@ -27,7 +27,7 @@ pub enum Record {
     },
     Committed {
         at: Timestamp,
-        /// All its intents are known to be resolved and applied: the record may go below the garbage floor.
+        /// True if all its intents are resolved, so that the record may be collected below the GC threshold.
         resolved: bool,
     },
     Aborted,

@@ -1,4 +1,4 @@
-//! The rows of a span as of a timestamp, in either direction, without copying what nobody wants.
+//! Scans of a span at a timestamp, in either direction, without copying rows.
 //!
 //! [`Scan`] is a cursor that lends each row; [`scan`] runs it with limits and says where to resume. A key
 //! with many versions costs a few steps and then a seek: [`STEPS_MAX`].
@@ -29,7 +29,7 @@ pub struct Row<'a> {
     pub writer: TxnId,
 }
 
-/// Where a scan stops by itself. Zero is no limit.
+/// The limits of a scan. Zero means no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
     pub rows: u64,
@@ -47,7 +47,7 @@ pub enum Visit {
     StopBefore,
 }
 
-/// Calls `visit` with each row; what is left of the span when it stopped early is the answer.
+/// Calls `visit` with each row. Returns the rest of the span if it stopped early.
 pub fn scan<E: From<Error>>(
     snapshot: &dyn Snapshot,
     span: &Span,
@@ -100,7 +100,7 @@ pub fn scan_parts<E: From<Error>>(
     Ok((None, runs))
 }
 
-/// Does the rest of a scan include the row it stands on?
+/// Whether the rest of a scan includes the current row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Rest {
     WithRow,
@@ -116,7 +116,8 @@ pub struct Scan<'s> {
     started: bool,
     /// The key the cursor stands on or has just left.
     key: Vec<u8>,
-    /// The stored version, in reverse: it is found out only behind it that it was the newest.
+    /// In a reverse scan: a copy of the visible version, which is known to be the newest only after the iterator has
+    /// passed it.
     stored: Vec<u8>,
     head: VersionHead,
     finder: RunFinder,
@@ -249,8 +250,8 @@ impl<'s> Scan<'s> {
         Ok(false)
     }
 
-    /// To the last entry of a key below the end. The widened end takes in the entries of `k` where the end
-    /// is the successor of `k`. If something not below the end is met there, the end is no successor.
+    /// Seeks to the last entry of a key below the end. The widened bound includes the entries of `k` if the end is the
+    /// successor of `k`. If it finds a key that is not below the end, the end is no successor.
     fn seek_to_end(&mut self) -> Result<()> {
         self.iter.seek_for_prev(&entries_end(&self.span.end))?;
         if self.iter.valid() && split_data_key(self.iter.key())?.0 >= &self.span.end[..] {

@@ -1,4 +1,4 @@
-//! How large a span is, where to cut it, and how far its numbers go.
+//! The size of a span, its split key, and its highest timestamp.
 
 use keyspace::{Key, Span, Timestamp, row_boundary};
 use storage::{Engine, Family, Snapshot};
@@ -10,7 +10,7 @@ use crate::{Intents, Record, Result, records};
 /// Samples kept while looking for the middle.
 const SAMPLES_MAX: usize = 512;
 
-/// About how many bytes the versions and intents of a span take. Cheap; blind to recent writes.
+/// The approximate size of a span's versions and intents. It is cheap, and misses recent writes.
 pub fn approximate_bytes(engine: &dyn Engine, span: &Span) -> Result<u64> {
     let data = engine.approximate_bytes(Family::Data, &span.start, &entries_end(&span.end))?;
     let intents = engine.approximate_bytes(Family::Intents, &span.start, &span.end)?;
@@ -23,8 +23,7 @@ pub struct Measured {
     /// Of all versions, their keys included; intents are not counted.
     pub bytes: u64,
     pub versions: u64,
-    /// Where to cut so that both sides are about as large: between two rows, and above the first of them. `None` if
-    /// there are fewer than two.
+    /// A split key between two rows that gives halves of similar size. `None` if there are fewer than two rows.
     pub middle: Option<Key>,
 }
 
@@ -60,7 +59,7 @@ pub fn measure(snapshot: &dyn Snapshot, span: &Span) -> Result<Measured> {
     Ok(measured)
 }
 
-/// The highest number at which anything here was written, or began to be. Reads every key.
+/// The highest timestamp of any version, intent or record in the span. It reads every key.
 pub fn highest_number(snapshot: &dyn Snapshot) -> Result<Timestamp> {
     let (all, mut highest) = (Span::all(), Timestamp::ZERO);
     let mut iter = snapshot.iter(Family::Data, &all.start, &all.end);

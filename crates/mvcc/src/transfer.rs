@@ -1,7 +1,7 @@
-//! The whole state of a span in chunks: what a replica that starts or lags is sent.
+//! Exporting and importing the state of a span in chunks, for raft snapshots.
 //!
-//! A chunk is a checksum, a format byte and entries, each with its family. Every entry is checked against
-//! the span before it is believed: a snapshot never writes outside its range.
+//! A chunk is a checksum, a format byte and entries, each with its column family. Every entry is checked against the
+//! span, so a snapshot never writes outside its range.
 
 use bytes::Bytes;
 use keyspace::Span;
@@ -83,15 +83,15 @@ pub fn import_chunk(chunk: &[u8], span: &Span, batch: &mut Batch) -> Result<()> 
     Ok(())
 }
 
-/// Removes the whole state of a span whose bounds are keys, prefixes or ends of prefixes, as bounds of
-/// ranges are. Not for spans that anybody may still read.
+/// Removes the whole state of a span that is no longer read. Its bounds must be keys, prefixes or ends of prefixes, as
+/// those of ranges are.
 pub fn clear_span(span: &Span, batch: &mut Batch) {
     for family in FAMILIES {
         batch.delete_range(family, span.start.0.clone(), span.end.0.clone());
     }
 }
 
-/// The key that an entry belongs to: what decides in which range it lies.
+/// The key that an entry belongs to, which determines its range.
 fn entry_owner(family: Family, entry: &[u8]) -> Result<&[u8]> {
     match family {
         Family::Data => Ok(split_data_key(entry)?.0),

@@ -1,4 +1,4 @@
-//! Finding the leader of the system range, and asking it.
+//! The client for requests to the leader of the system range.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use rpc::{KvError, KvResult, Network, Request, Response};
 
 use crate::SystemRange;
 
-/// The nodes this node knows of. Shared by everyone on the node; cheap to clone.
+/// The nodes that this node knows of. It is shared by the whole node, and cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Neighbours(Arc<RwLock<BTreeMap<NodeId, NodeInfo>>>);
 
@@ -26,7 +26,7 @@ impl Neighbours {
         self.0.read().get(&node).cloned()
     }
 
-    /// Adds nodes and replaces what was known of them. True if an address is new.
+    /// Adds or updates nodes. Returns true if an address is new.
     pub fn learn(&self, nodes: &[NodeInfo]) -> bool {
         let mut known = self.0.write();
         let mut is_news = false;
@@ -37,7 +37,7 @@ impl Neighbours {
         is_news
     }
 
-    /// The first node after `node`, in a circle. `living_first`: one that was last said to be dead only if all were.
+    /// The next node after `node`, cyclically. With `living_first`, a dead node is chosen only if all are dead.
     fn after(&self, node: Option<NodeId>, living_first: bool) -> Option<NodeId> {
         let known = self.0.read();
         let next = known.values().min_by_key(|info| (living_first && !info.live, Some(info.node) <= node, info.node));
@@ -63,9 +63,9 @@ struct Shared {
 
 #[derive(Default)]
 struct Guess {
-    /// Who led when we last heard, or is asked next.
+    /// The last known leader, or the next node to try.
     leader: Option<NodeId>,
-    /// When the first request failed, if none has been answered since.
+    /// The time of the first failure since the last success.
     lost_at: Option<Mono>,
 }
 
@@ -83,13 +83,12 @@ impl LeaderClient {
         self.0.guess.lock().leader
     }
 
-    /// A replica of the system range on this node knows who leads.
+    /// Sets the leader that the local replica of the system range knows.
     pub fn hint(&self, leader: NodeId) {
         self.0.guess.lock().leader = Some(leader);
     }
 
-    /// Asks again, and others, until there is an answer or `range_unavailable` has passed. `request` must be
-    /// harmless to repeat.
+    /// Retries until the leader responds or `range_unavailable` has passed. `request` must be idempotent.
     pub async fn ask(&self, request: impl Fn() -> ClusterRequest) -> KvResult<ClusterReply> {
         self.ask_within(self.0.env.knobs().range_unavailable, request).await
     }
@@ -101,7 +100,7 @@ impl LeaderClient {
         Ok(reply.expect("requests to the system range are never rerouted"))
     }
 
-    /// Says what may get lost, once. A leader of an older version may refuse it: that is no reason to look for another.
+    /// Sends a request once and ignores the result. A leader of an older release may reject it.
     pub async fn tell(&self, request: ClusterRequest) {
         if let Some(leader) = self.leader() {
             let mut search = SystemSearch { shared: &self.0, request: || request.clone() };

@@ -1,9 +1,8 @@
-//! Deadlocks over several nodes (protocol.md, rule 10).
+//! Deadlock detection across nodes (protocol.md, rule 10).
 //!
-//! Every node reports its waits each second; a report replaces the one before and expires. A cycle in the
-//! union of old reports need not be one now, so before anyone is chosen each edge is confirmed where it
-//! stands; then the youngest transaction of the cycle has its wait broken. (Cycles within one node are
-//! found there, at once.)
+//! Every node reports its waits each second. A cycle in the combined reports may be outdated, so each edge is confirmed
+//! at its node before the wait of the youngest transaction is aborted. Cycles within one node are detected there at
+//! once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +25,7 @@ struct Report {
     heard: Mono,
 }
 
-/// Edges that close, with the nodes where they wait; it begins with the wait of the youngest transaction.
+/// The edges of a cycle, each with its node. It starts with the wait of the youngest transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cycle(pub Vec<(NodeId, WaitEdge)>);
 
@@ -66,7 +65,7 @@ impl Deadlocks {
     }
 }
 
-/// Depth first, without recursion. Every transaction that is looked at goes into `done`.
+/// Iterative depth-first search. Every visited transaction is added to `done`.
 fn cycle_from(
     start: TxnId,
     graph: &BTreeMap<TxnId, Vec<(NodeId, &WaitEdge)>>,
@@ -76,7 +75,7 @@ fn cycle_from(
         return None;
     }
     let edges_of = |txn: TxnId| graph.get(&txn).map_or(&[][..], Vec::as_slice);
-    // The way from `start`, each with the edges not yet tried.
+    // The path from `start`, with the untried edges of each step.
     let mut path = vec![(start, edges_of(start).iter())];
     let mut place_on_path = BTreeMap::from([(start, 0)]);
     let mut taken: Vec<(NodeId, &WaitEdge)> = Vec::new();

@@ -1,9 +1,8 @@
-//! Where ranges lie, from what nodes report.
+//! The range directory, built from the reports of nodes.
 //!
-//! A range is the only authority on itself. The directory believes the descriptor with the highest epoch
-//! and the leader with the highest term; it may be behind, and says so by refusing nothing: whoever asks a
-//! range wrongly is told by the range. Descriptors are persisted when they change, so that a new leader
-//! knows where to look before the first heartbeats arrive.
+//! A range is the authority on its own descriptor. The directory keeps the descriptor with the highest epoch and the
+//! leader with the highest term. It may be stale, in which case the range corrects the client. Descriptors are
+//! persisted when they change, so that a new leader can answer before the first heartbeats arrive.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -15,27 +14,27 @@ use rpc::cluster::{RangeSurvey, ReplicaStatus};
 use rpc::codec::{self, DecodeError};
 use rpc::range::RangeDescriptor;
 
-/// Prefix of the registers that hold descriptors.
+/// The prefix of the metadata keys that hold descriptors.
 pub const RANGES: &str = "range/";
 
 #[derive(Clone, Debug, Default)]
 pub struct Directory {
     ranges: BTreeMap<RangeId, Entry>,
     by_start: BTreeMap<Key, RangeId>,
-    /// Ranges that became part of others since the last call of [`Directory::take_gone`].
+    /// The ranges that were subsumed since the last call of [`Directory::take_gone`].
     gone: Vec<RangeId>,
 }
 
 #[derive(Clone, Debug)]
 pub struct Entry {
     pub descriptor: RangeDescriptor,
-    /// Who leads, and since which term.
+    /// The leader and its term.
     pub leader: Option<(u64, NodeId)>,
-    /// Replicas whose log is close behind, as the leader sees it.
+    /// The replicas that have caught up, according to the leader.
     pub caught_up: Vec<ReplicaId>,
     pub size_bytes: u64,
     pub keys: u64,
-    /// Replicas whose nodes say that they are out of use.
+    /// The replicas that their nodes report as quarantined.
     pub damaged: Vec<ReplicaId>,
     /// When a leader last reported.
     pub heard: Option<Mono>,
@@ -46,7 +45,7 @@ impl Directory {
         format!("{RANGES}{}", range.0)
     }
 
-    /// Takes a persisted descriptor in; of a range that is gone nothing is left.
+    /// Loads a persisted descriptor. The value of a subsumed range is empty.
     pub fn load(&mut self, persisted: Bytes) -> Result<(), DecodeError> {
         if persisted.is_empty() {
             return Ok(());
@@ -55,10 +54,10 @@ impl Directory {
         Ok(())
     }
 
-    /// What `node` says of one of its replicas. True if the descriptor is news.
+    /// Records a node's report of one replica. Returns true if the descriptor is new.
     pub fn observe(&mut self, node: NodeId, status: &ReplicaStatus, now: Mono) -> bool {
         let is_news = self.observe_descriptor(&status.descriptor);
-        // A range that is gone may still be reported, by who has not heard of it.
+        // A node that has missed a merge may still report the subsumed range.
         if status.is_leader
             && let Some(entry) = self.ranges.get_mut(&status.descriptor.id)
             && entry.leader.is_none_or(|(term, _)| term <= status.term)
@@ -72,7 +71,7 @@ impl Directory {
         is_news
     }
 
-    /// True if it is news.
+    /// Returns true if the descriptor is new.
     pub fn observe_descriptor(&mut self, descriptor: &RangeDescriptor) -> bool {
         let id = descriptor.id;
         if !self.ranges.contains_key(&id) && self.is_outlived(descriptor) {
@@ -101,7 +100,7 @@ impl Directory {
         }
         let before = self.by_start.insert(descriptor.span.start.clone(), id);
         if let Some(before) = before.filter(|before| *before != id) {
-            // An emptied range in the place of one that was lost, say.
+            // For example, an empty range that an offline recovery has put in place of a lost one.
             self.ranges.remove(&before);
             self.gone.push(before);
         }
@@ -109,13 +108,13 @@ impl Directory {
         true
     }
 
-    /// Has another range taken it in? That one holds its first key, which no range gives away, under a later epoch.
+    /// True if the range has been subsumed, which shows as another range containing its start key under a later epoch.
     fn is_outlived(&self, descriptor: &RangeDescriptor) -> bool {
         let covers = self.locate(&descriptor.span.start).map(|entry| &entry.descriptor);
         covers.is_some_and(|other| other.id != descriptor.id && other.epoch.span > descriptor.epoch.span)
     }
 
-    /// Forgets the ranges that this one has taken in.
+    /// Forgets the ranges that this one has subsumed.
     fn bury(&mut self, descriptor: &RangeDescriptor) {
         let inside = (Bound::Excluded(&descriptor.span.start), Bound::Excluded(&descriptor.span.end));
         let is_older = |range: &RangeId| {
@@ -138,7 +137,7 @@ impl Directory {
         std::mem::take(&mut self.gone)
     }
 
-    /// A replica is out of use. True if it is news.
+    /// Records a quarantined replica. Returns true if that is new.
     pub fn note_damaged(&mut self, range: RangeId, replica: ReplicaId) -> bool {
         let Some(entry) = self.ranges.get_mut(&range) else { return false };
         let is_member = entry.descriptor.replicas.iter().any(|member| member.replica == replica);
@@ -240,10 +239,10 @@ mod tests {
         assert!(directory.observe(NodeId(1), &status(descriptor(2, 1, 4, ("a", "t")), 5, true), Mono(0)));
         assert_eq!((at(&directory, "m"), at(&directory, "t")), (Some(2), Some(4)));
         assert_eq!(directory.take_gone(), [RangeId(3)]);
-        // Somebody has not heard of it.
+        // A node that has missed the merge reports the old range.
         assert!(!directory.observe(NodeId(2), &status(descriptor(3, 1, 3, ("m", "t")), 6, true), Mono(0)));
         assert_eq!(at(&directory, "m"), Some(2));
-        // What is cut off there later is another range.
+        // A later split at the same key creates a new range.
         assert!(directory.observe(NodeId(1), &status(descriptor(9, 1, 5, ("m", "t")), 5, true), Mono(0)));
         assert_eq!(at(&directory, "m"), Some(9));
         assert!(directory.load(Bytes::new()).is_ok(), "what is persisted of a range that is gone");

@@ -1,13 +1,13 @@
-//! Ids that are never given out twice.
+//! Allocation of unique ids.
 //!
-//! Of each kind the log holds a bound below which ids may have been given out. They are taken from memory
-//! up to the bound; a new leader begins at the bound. What lay between is lost, which does no harm.
+//! For each kind, the log holds an upper bound of the allocated ids. They are allocated from memory up to the bound,
+//! and a new leader starts at the bound, which leaves a harmless gap.
 
 use rpc::cluster::IdKind;
 
 const KINDS: [IdKind; 5] = [IdKind::Node, IdKind::Range, IdKind::Replica, IdKind::Storage, IdKind::Oid];
 
-/// The blocks of one leader's term.
+/// The id blocks of one leader's term.
 #[derive(Debug)]
 pub struct Ids {
     blocks: [Block; 5],
@@ -22,14 +22,14 @@ struct Block {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Allocated {
     First(u64),
-    /// Persist this bound, then ask again.
+    /// The caller must persist this bound and try again.
     Exhausted {
         bound: u64,
     },
 }
 
 impl Ids {
-    /// The register that holds the bound of a kind.
+    /// The metadata key of a kind's bound.
     pub fn register(kind: IdKind) -> &'static str {
         match kind {
             IdKind::Node => "ids/node",
@@ -40,8 +40,8 @@ impl Ids {
         }
     }
 
-    /// What a new cluster has not used itself: node 1, the ranges 1 and 2 with one replica each, the catalog's own
-    /// storage ids, PostgreSQL's own OIDs.
+    /// The first id that bootstrapping has not used. It uses node 1, ranges 1 and 2 with one replica each, the
+    /// catalog's storage ids and PostgreSQL's OIDs.
     pub fn first(kind: IdKind) -> u64 {
         match kind {
             IdKind::Node => 2,
@@ -51,7 +51,7 @@ impl Ids {
         }
     }
 
-    /// Ids that are persisted ahead, so that not each one costs a log entry. Nodes are numbered without gaps.
+    /// The count of ids that one log entry reserves. Node ids have no gaps.
     fn block(kind: IdKind) -> u64 {
         match kind {
             IdKind::Node => 0,
@@ -60,7 +60,7 @@ impl Ids {
         }
     }
 
-    /// `persisted` reads a kind's register (0 where there is none).
+    /// `persisted` reads a kind's bound, or 0 if there is none.
     pub fn load<E>(mut persisted: impl FnMut(IdKind) -> Result<u64, E>) -> Result<Ids, E> {
         let mut blocks = [Block { next: 0, bound: 0 }; 5];
         for (block, kind) in blocks.iter_mut().zip(KINDS) {

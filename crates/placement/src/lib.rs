@@ -1,8 +1,8 @@
-//! # What the leader of the system range does for everyone
+//! The cluster services that run at the leader of the system range.
 //!
-//! The cluster's time, its register of nodes, its directory of ranges, the placement of replicas and the
-//! search for deadlocks are the business of one node: the leader of the system range. There is no other
-//! placement service. When it dies, raft elects another, which goes on from what the range's log holds.
+//! These are the timestamp oracle, the node registry, the range directory, replica placement and distributed deadlock
+//! detection. There is no separate placement service: when the leader dies, raft elects another, which continues from
+//! the range's log.
 //!
 //! ```text
 //!   any node                         the system range's leader
@@ -14,11 +14,10 @@
 //!                                              ── replicas   what should move where
 //! ```
 //!
-//! Each part is a plain struct: events and the time in, answers out; no task, no clock, no network. The
-//! shells around them ([`Placement`], [`TimestampClient`], [`LeaderClient`]) are ordinary async code.
+//! Each part is a synchronous struct without tasks, clocks or network access. The async shells around them are
+//! [`Placement`], [`TimestampClient`] and [`LeaderClient`].
 //!
-//! Of the system range itself this crate knows only the trait [`SystemRange`], which `node` implements
-//! over `ranges`.
+//! This crate reaches the system range only through the trait [`SystemRange`], which `node` implements over `ranges`.
 
 mod client;
 mod deadlocks;

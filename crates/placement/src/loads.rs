@@ -1,7 +1,7 @@
-//! How much each range has been asked for lately, from what its leaders count.
+//! The recent load of each range, from the reports of its leaders.
 //!
-//! What was counted fades exponentially, so a short burst weighs little, and a range that nobody tells of comes to rest
-//! by itself. The load is the range's, whoever counted it: it goes along when the leader moves. Nothing is persisted.
+//! Counts decay exponentially, so a short burst weighs little and an unreported range falls to zero. The load belongs
+//! to the range and follows its leader. Nothing is persisted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,9 +9,9 @@ use std::time::Duration;
 use env::Mono;
 use keyspace::RangeId;
 
-/// What was counted so long ago weighs 1/e.
+/// The age at which a count has decayed to 1/e.
 const MEMORY: Duration = Duration::from_secs(15);
-/// Keys a second below which a range is forgotten.
+/// The keys per second below which a range is forgotten.
 const RATE_MIN: f64 = 0.01;
 
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ struct Rate {
 }
 
 impl Loads {
-    /// So many keys were asked for since these ranges were last told of.
+    /// Adds the keys that were requested from each range since its last report.
     pub fn add(&mut self, counted: &[(RangeId, u64)], now: Mono) {
         for (range, keys) in counted {
             let rate = self.0.entry(*range).or_default();
@@ -36,7 +36,7 @@ impl Loads {
         self.0.retain(|_, rate| rate.at(now) >= RATE_MIN);
     }
 
-    /// Keys a second, of ranges that are in use.
+    /// The keys per second of the ranges in use.
     pub fn rates(&self, now: Mono) -> BTreeMap<RangeId, u64> {
         self.0.iter().map(|(range, rate)| (*range, rate.at(now) as u64)).collect()
     }

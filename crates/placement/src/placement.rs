@@ -1,8 +1,7 @@
-//! The shell around the parts: follows leadership of the system range, answers requests, carries decisions
-//! out.
+//! The async shell of the services: follows the system range's leadership, serves requests and executes decisions.
 //!
-//! Everything a leader knows belongs to one term ([`Leading`]). Losing leadership throws it away; gaining it
-//! loads what is persisted and waits for heartbeats to tell the rest.
+//! A leader's state belongs to one term ([`Leading`]) and is discarded with it. A new leader loads the persisted part
+//! and learns the rest from heartbeats.
 
 mod carry_out;
 mod leading;
@@ -23,7 +22,8 @@ use crate::timestamps::LocalOracle;
 use crate::{LeaderClient, Neighbours, SystemRange, TimestampClient};
 use leading::Leading;
 
-/// Where a look at very many ranges has found nothing to do, the next one waits so many times as long as it took, or for news.
+/// After a planning pass that finds nothing to do, the next waits this many times as long as the pass took, or for a
+/// change.
 const REST_FACTOR: u32 = 400;
 const REST_MAX: Duration = Duration::from_secs(4);
 
@@ -32,10 +32,10 @@ const BEGIN_RETRY: Duration = Duration::from_millis(50);
 /// Failed attempts after which another node is asked to lead: this build may be unable to read what that one can.
 const BEGIN_ATTEMPTS: u32 = 40;
 
-/// Decisions that are remembered.
+/// The count of decisions that the placement log keeps.
 const LOG_LENGTH: usize = 1000;
 
-/// Numbers in one answer at most.
+/// The most timestamps in one response.
 const TIMESTAMPS_MAX: u32 = 1 << 20;
 
 /// One per node. Cheap to clone.
@@ -46,7 +46,7 @@ struct Shared {
     env: Env,
     cluster: u64,
     node: NodeId,
-    /// What this build knows.
+    /// The cluster versions that this build supports.
     versions: Versions,
     range: Arc<dyn SystemRange>,
     network: Arc<dyn Network>,
@@ -56,16 +56,15 @@ struct Shared {
     timestamps: TimestampClient,
     leading: Mutex<Option<Arc<Leading>>>,
     log: Mutex<VecDeque<PlacementLine>>,
-    /// Something happened that may call for a decision.
+    /// Notified of events that may need a decision.
     news: Notify,
-    /// Apart from the state of the leader, which is locked for as long as it plans.
+    /// Separate from the leader's state, which is locked during planning.
     last_numbers: Mutex<LastNumbers>,
     stopping: watch::Sender<bool>,
 }
 
 impl Placement {
-    /// `cluster` is the number of the cluster that this node belongs to, and `node` its own; `versions` is what its build
-    /// knows: [`VERSIONS`](crate::version::VERSIONS), but for tests.
+    /// `versions` is [`VERSIONS`](crate::version::VERSIONS) except in tests.
     pub fn new(
         env: Env,
         cluster: u64,
@@ -105,7 +104,7 @@ impl Placement {
         self.0.env.spawn("placement", async move { shared.follow_leadership().await });
     }
 
-    /// Ends what [`Placement::start`] began, and the service of a leader with it.
+    /// Stops the tasks of [`Placement::start`], and with them the leader's services.
     pub fn stop(&self) {
         self.0.stopping.send_replace(true);
     }
@@ -123,7 +122,7 @@ impl Placement {
         self.0.log.lock().iter().cloned().collect()
     }
 
-    /// Remembers what this node decided about a range that it leads.
+    /// Logs a decision of this node about a range that it leads.
     pub fn note(&self, range: RangeId, action: String, why: String) {
         self.0.remember(range, action, why, None);
     }
@@ -133,18 +132,17 @@ impl Placement {
         self.0.leading().map(|leading| leading.survey(self.0.env.now()))
     }
 
-    /// Says what tables want of the nodes that have their ranges, in the order of their keys. Only where the system
-    /// range is led.
+    /// Sets the placement rules of tables, in key order. Only the leader of the system range accepts them.
     pub async fn govern(&self, rules: Vec<(Span, PlacementRules)>) -> KvResult<()> {
         self.0.must_lead()?.govern(&self.0, rules).await
     }
 
-    /// Keys at which ranges have to be split for these rules to hold, with the ranges that have them now.
+    /// The split keys that the rules require, each with the range that contains it.
     pub fn missing_cuts(&self) -> Vec<(RangeId, Key)> {
         self.0.leading().map_or_else(Vec::new, |leading| leading.missing_cuts())
     }
 
-    /// Answers what concerns the system range's leader.
+    /// Serves a request to the leader of the system range.
     pub fn call(&self, from: NodeId, request: ClusterRequest) -> BoxFuture<'_, ClusterResponse> {
         Box::pin(async move { self.0.answer(from, request).await })
     }
@@ -170,7 +168,7 @@ impl Shared {
             }
             ClusterRequest::Join(request) => match self.leading() {
                 Some(leading) => leading.join(self, request).await,
-                // A seed passes it on; among nodes it is asked of the leader.
+                // A seed node forwards a join to the leader.
                 None if from == NodeId(0) => self.leader.ask(|| ClusterRequest::Join(request.clone())).await,
                 None => Err(self.not_leader()),
             },
@@ -181,7 +179,7 @@ impl Shared {
             }
             ClusterRequest::Survey => match self.leading() {
                 Some(leading) => Ok(ClusterReply::Survey(leading.survey(self.env.now()))),
-                // A stranger learns whom else it could ask.
+                // A node outside the cluster learns which other nodes it can ask.
                 None if from == NodeId(0) => {
                     Ok(ClusterReply::Survey(Survey { nodes: self.neighbours.list(), ranges: Vec::new() }))
                 }
@@ -231,13 +229,13 @@ impl Shared {
         let leading = self.must_lead()?;
         let is_of_replica = matches!(wish, Wish::Replica { .. });
         if let Some(decision) = leading.wish(self.env.now(), range, wish)? {
-            // Where the range's own leader is to be looked for again, the asker must not take it for a word about the system range.
+            // The caller must not mistake another range's routing error for one of the system range.
             self.carry_out(&leading, decision).await.map_err(|error| match error.is_routing() {
                 true => KvError::Unavailable { range, why: error.to_string() },
                 false => error,
             })?;
             if is_of_replica {
-                // The system range is led from elsewhere in a moment: that is whom to ask again.
+                // The system range is about to get another leader, which the caller must ask.
                 return Err(KvError::NotLeader { range: SYSTEM_RANGE, leader: None });
             }
         }
@@ -271,7 +269,7 @@ impl Shared {
                             failures += 1;
                             self.begin_failed(term, failures, &error);
                             self.env.sleep(BEGIN_RETRY).await;
-                            // The term may stand, and what failed may succeed.
+                            // The term may still be current, so a retry may succeed.
                             if *terms.borrow() == Some(term) && !*stopping.borrow() {
                                 continue;
                             }
@@ -332,7 +330,7 @@ impl Shared {
         self.leading().is_some_and(|now| Arc::ptr_eq(&now, leading))
     }
 
-    /// What may not wait for a move of a replica: deadlocks, the sessions of dead nodes, those that are drained.
+    /// The urgent tasks, which must not wait for a replica move: deadlocks, the sessions of dead nodes, and draining.
     async fn watch(&self, leading: Arc<Leading>) {
         while self.still_leads(&leading) {
             self.break_deadlocks(&leading).await;
@@ -342,7 +340,7 @@ impl Shared {
         }
     }
 
-    /// Decides and carries out, again and again, until the term is over.
+    /// Plans and executes decisions until the term ends.
     async fn lead(&self, leading: Arc<Leading>) {
         while self.still_leads(&leading) {
             if let Err(error) = leading.settle_version(self).await {
@@ -360,7 +358,7 @@ impl Shared {
         }
     }
 
-    /// Nodes that are silent for too long lose their sessions. What they began before a number taken now is over.
+    /// Ends the sessions of nodes whose heartbeats have expired, up to a fresh timestamp.
     async fn bury_the_dead(&self, leading: &Leading) {
         let last_numbers = self.last_numbers.lock().clone();
         let dead = leading.newly_dead(&last_numbers, self.env.now());
@@ -373,7 +371,7 @@ impl Shared {
         }
     }
 
-    /// False if the same has just been done, or failed, for this range.
+    /// Returns false if the same decision for this range has just been executed or has just failed.
     fn remember(&self, range: RangeId, action: String, why: String, failure: Option<String>) -> bool {
         let mut log = self.log.lock();
         let last = log.iter().rev().find(|last| last.range == range);

@@ -1,8 +1,8 @@
-//! What the system range has to learn when it goes on from a replica that may have missed the end of its log.
+//! Repairs the system range's metadata when offline recovery continues from a replica that may have missed entries.
 //!
-//! Its registers hold the bounds below which numbers and ids were given out, and who has joined. A replica that lagged
-//! behind knows lower bounds and fewer members. The surviving nodes know from their own data what is in use: the bounds
-//! go above that, so that nothing is given out twice (`node/recovery`).
+//! The metadata holds the members, and the upper bounds of issued timestamps and ids. A lagging replica has lower
+//! bounds and fewer members. The surviving nodes know from their data what is in use, and the bounds are raised above
+//! that, so that nothing is issued twice (`node/recovery`).
 
 use std::time::Duration;
 
@@ -19,23 +19,23 @@ use crate::timestamps::BOUND;
 use crate::version::VERSION;
 use crate::{Ids, Registry};
 
-/// What the nodes that are left know between them.
+/// The combined knowledge of the surviving nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survived {
-    /// No number up to this one is given out again.
+    /// No timestamp up to this one may be issued again.
     pub numbers: Timestamp,
-    /// The cluster's version never falls.
+    /// The cluster version, which never decreases.
     pub version: u32,
-    /// Of each kind the highest id that is in use.
+    /// The highest id in use of each kind.
     pub ids: Vec<(IdKind, u64)>,
-    /// With the tokens under which they joined.
+    /// The members, each with its join token.
     pub members: Vec<(u64, NodeInfo)>,
 }
 
-/// Ids that are left out: lost nodes may have used some that nobody else has heard of. Of nodes all have heard.
+/// The ids to skip, because lost nodes may have used ids that no survivor knows. Node ids are known to all.
 const SPARE_IDS: u64 = 1_000;
 
-/// The registers that change, as they are to be; `register` has one as it is.
+/// The metadata entries to write. `register` reads the current value of a key.
 pub fn catch_up(
     survived: &Survived,
     register: impl Fn(&str) -> Option<Bytes>,
@@ -57,7 +57,7 @@ pub fn catch_up(
     Ok(registers)
 }
 
-/// What a replica of the system range knows: the highest number that may have been given out, and the ranges.
+/// The oracle's bound and the range descriptors, from the metadata of a replica of the system range.
 pub fn known(registers: &[(Bytes, Bytes)]) -> Result<(Timestamp, Vec<RangeDescriptor>), DecodeError> {
     let bound = registers.iter().find(|(name, _)| name == BOUND).map_or(0, |(_, value)| number(value));
     let is_range = |name: &Bytes, value: &Bytes| name.starts_with(RANGES.as_bytes()) && !value.is_empty();
@@ -71,7 +71,7 @@ fn number(value: &Bytes) -> u64 {
     value[..].try_into().map_or(0, u64::from_be_bytes)
 }
 
-/// What a node is told that was given up and comes back.
+/// The error message for an excluded node that returns.
 pub fn refusal(node: NodeId) -> String {
     format!(
         "{node} was given up for lost and the cluster recovered without it; \

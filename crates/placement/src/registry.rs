@@ -1,12 +1,11 @@
-//! Who belongs to the cluster, and who is alive.
+//! The node registry: membership and liveness.
 //!
-//! Membership is persisted; signs of life are not. They are counted on the monotonic clock of the leader: a
-//! new leader gives every node the time of one expiry before it calls it dead.
+//! Membership is persisted, and heartbeats are not. They are timed on the leader's monotonic clock, and a new leader
+//! gives every node one full expiry period.
 //!
-//! A node's sessions live as long as it does: when it is declared dead, and when it comes back as another
-//! process, the sessions that began before are over, and with them their locks.
+//! When a node is declared dead or restarts, its earlier sessions end, and their locks are released.
 //!
-//! Nodes that the cluster was recovered without are members no more, and never become the same ones again.
+//! A node that an offline recovery has excluded is no longer a member, and can never rejoin under its old id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,18 +16,19 @@ use keyspace::{Locality, NodeId, Timestamp};
 use rpc::cluster::{Duty, JoinRequest, NodeInfo, NodeStatus, Versions};
 use rpc::codec::{self, DecodeError};
 
-/// The highest number that each node was given by the oracle here, and when it asked last.
+/// The highest timestamp that the local oracle has issued to each node, and the time of its last request.
 pub type LastNumbers = BTreeMap<NodeId, (Timestamp, Mono)>;
 
 pub const NODES: &str = "nodes";
 
-/// What operators decided about nodes. A register of its own: a leader of a version that does not know it does without.
+/// The metadata key of the nodes that operators drain or decommission. It is separate so that older releases can ignore
+/// it.
 pub const DUTIES: &str = "duties";
 
-/// Where nodes are. A register of its own, as that of the duties.
+/// The metadata key of the nodes' localities. It is separate for the same reason.
 pub const LOCALITIES: &str = "localities";
 
-/// Nodes that the cluster was recovered without. A register of its own, too.
+/// The metadata key of the nodes that an offline recovery has excluded.
 pub const GIVEN_UP: &str = "given up";
 
 #[derive(Clone, Debug)]
@@ -40,27 +40,27 @@ pub struct Registry {
 
 #[derive(Clone, Debug)]
 struct Member {
-    /// What the node drew when it joined; tells a repeated join.
+    /// The random token with which the node joined, which identifies a repeated join.
     token: u64,
     info: NodeInfo,
     heard: Mono,
-    /// What it last said it reads at; `None` until it has spoken to this leader.
+    /// Its oldest read timestamp. `None` until it has reported to this leader.
     reads: Option<Reads>,
-    /// Sessions that began before are over.
+    /// Its sessions that began before this timestamp have ended.
     sessions_over: Timestamp,
-    /// It was declared dead, and has not been heard since.
+    /// True if it was declared dead and has not been heard since.
     is_buried: bool,
     duty: Duty,
     locality: Locality,
-    /// Bytes that are free on its disk, if it says that they are few.
+    /// The free bytes on its disk, if it reports that as low.
     low_disk: Option<u64>,
-    /// The number of its process, once it has said one.
+    /// The incarnation of its process, once it has reported one.
     life: Timestamp,
-    /// What its build knows; `None` until it has spoken to this leader.
+    /// The versions that its build supports. `None` until it has reported to this leader.
     versions: Option<Versions>,
 }
 
-/// What of a heartbeat is to be persisted.
+/// The parts of a heartbeat that must be persisted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct News {
     pub addresses: bool,
@@ -91,7 +91,7 @@ impl Member {
 }
 
 impl Registry {
-    /// `persisted`: what [`Registry::encode`] made.
+    /// `persisted` is the output of [`Registry::encode`].
     pub fn load(persisted: Option<Bytes>, expiry: Duration, now: Mono) -> Result<Registry, DecodeError> {
         let members: Vec<(u64, NodeInfo)> = persisted.map(codec::decode_record).transpose()?.unwrap_or_default();
         let nodes = members.into_iter().map(|(token, info)| (info.node, Member::new(token, info, now))).collect();
@@ -106,7 +106,7 @@ impl Registry {
         codec::encode_record(&self.nodes.values().map(member).collect::<Vec<_>>(), cluster_version)
     }
 
-    /// A list of what [`Registry::duties`] gave.
+    /// Loads the persisted output of [`Registry::duties`].
     pub fn load_duties(&mut self, persisted: Bytes) -> Result<(), DecodeError> {
         let duties: Vec<(NodeId, Duty)> = codec::decode_record(persisted)?;
         for (node, duty) in duties {
@@ -117,7 +117,7 @@ impl Registry {
         Ok(())
     }
 
-    /// What [`Registry::encode_given_up`] made.
+    /// Loads the output of [`Registry::encode_given_up`].
     pub fn load_given_up(&mut self, persisted: Bytes) -> Result<(), DecodeError> {
         let nodes: Vec<NodeId> = codec::decode_record(persisted)?;
         self.give_up(nodes);
@@ -141,19 +141,20 @@ impl Registry {
         self.given_up.contains(&node)
     }
 
-    /// A member that the register may have missed. What it says of one that it knows holds.
+    /// Adds a member that the persisted registry may have missed. A known member is not changed.
     pub(crate) fn admit(&mut self, token: u64, info: NodeInfo) {
         let node = info.node;
         self.nodes.entry(node).or_insert_with(|| Member::new(token, info, Mono::default()));
     }
 
-    /// Of nodes that do not just serve.
+    /// The nodes that are draining or decommissioning.
     pub fn duties(&self) -> BTreeMap<NodeId, Duty> {
         let decided = self.nodes.iter().filter(|(_, member)| member.duty != Duty::Serves);
         decided.map(|(node, member)| (*node, member.duty)).collect()
     }
 
-    /// Draining is for the life that the node has now. `None`: no such node; else whether it is news.
+    /// A drain applies to the node's current incarnation. Returns whether it is a change, or `None` for an unknown
+    /// node.
     pub fn set_duty(&mut self, node: NodeId, duty: Duty) -> Option<bool> {
         let member = self.nodes.get_mut(&node)?;
         let duty = match duty {
@@ -163,7 +164,7 @@ impl Registry {
         Some(std::mem::replace(&mut member.duty, duty) != duty)
     }
 
-    /// A list of what [`Registry::localities`] gave.
+    /// Loads the persisted output of [`Registry::localities`].
     pub fn load_localities(&mut self, persisted: Bytes) -> Result<(), DecodeError> {
         let localities: Vec<(NodeId, Locality)> = codec::decode_record(persisted)?;
         for (node, locality) in localities {
@@ -172,13 +173,13 @@ impl Registry {
         Ok(())
     }
 
-    /// Of nodes that say where they are.
+    /// The localities of the nodes that have one.
     pub fn localities(&self) -> BTreeMap<NodeId, Locality> {
         let known = self.nodes.iter().filter(|(_, member)| !member.locality.tiers.is_empty());
         known.map(|(node, member)| (*node, member.locality.clone())).collect()
     }
 
-    /// `None`: no such node; else whether it is news.
+    /// Returns whether it is a change, or `None` for an unknown node.
     pub fn set_locality(&mut self, node: NodeId, locality: Locality) -> Option<bool> {
         let member = self.nodes.get_mut(&node)?;
         let is_news = member.locality != locality;
@@ -186,14 +187,14 @@ impl Registry {
         Some(is_news)
     }
 
-    /// A node says how its disk is. `None`: no such node; else whether it has become low, or is no longer.
+    /// Records a node's disk status. Returns whether it has changed, or `None` for an unknown node.
     pub fn set_low_disk(&mut self, node: NodeId, free_bytes: Option<u64>) -> Option<bool> {
         let member = self.nodes.get_mut(&node)?;
         let before = std::mem::replace(&mut member.low_disk, free_bytes);
         Some(before.is_some() != free_bytes.is_some())
     }
 
-    /// Live nodes whose disks are nearly full, and the bytes that are free there.
+    /// The live nodes whose disks are low, each with its free bytes.
     pub fn low_disks(&self, now: Mono) -> BTreeMap<NodeId, u64> {
         let live = self.nodes.iter().filter(|(_, member)| now.since(member.heard) < self.expiry);
         live.filter_map(|(node, member)| Some((*node, member.low_disk?))).collect()
@@ -203,7 +204,7 @@ impl Registry {
         self.nodes.is_empty()
     }
 
-    /// The highest version that all members know, `without` apart; `None` while one has not said what it knows.
+    /// The highest version that all members except `without` support. `None` until all have reported.
     pub fn common_version(&self, without: impl Fn(NodeId) -> bool) -> Option<u32> {
         let members = self.nodes.iter().filter(|(node, _)| !without(**node));
         let known = members.map(|(_, member)| member.versions.map(|versions| versions.max));
@@ -219,7 +220,7 @@ impl Registry {
         self.nodes.values().find(|member| member.token == token).map(|member| member.info.node)
     }
 
-    /// A node joins, or says again who it is. True if that has to be persisted.
+    /// Adds or updates a member. Returns true if that must be persisted.
     pub fn join(&mut self, node: NodeId, request: &JoinRequest, now: Mono) -> bool {
         let info = NodeInfo {
             node,
@@ -238,7 +239,7 @@ impl Registry {
         before.is_none_or(|before| before.info.rpc_address != info.rpc_address || before.token != request.token)
     }
 
-    /// A sign of life. `None` for a node that is not a member; else what has to be persisted.
+    /// Records a heartbeat, and returns what must be persisted. `None` if the node is not a member.
     pub fn heartbeat(&mut self, status: &NodeStatus, now: Mono) -> Option<News> {
         let info = &status.info;
         let member = self.nodes.get_mut(&status.node)?;
@@ -253,7 +254,7 @@ impl Registry {
             && status.life > *life
         {
             if *life == Timestamp::ZERO {
-                // It was told to drain before it could say who it is.
+                // The drain was requested before the node reported its incarnation.
                 *life = status.life;
             } else {
                 member.duty = Duty::Serves;
@@ -272,7 +273,7 @@ impl Registry {
         Some(News { addresses, duties })
     }
 
-    /// Every node that lives has reported to this leader.
+    /// True if every live node has reported to this leader.
     pub fn has_heard_everybody(&self, now: Mono) -> bool {
         self.nodes.values().all(|member| member.reads.is_some() || now.since(member.heard) >= self.expiry)
     }
@@ -282,8 +283,8 @@ impl Registry {
         self.nodes.iter().filter(|(_, member)| member.reads.is_none()).map(|(node, _)| *node).collect()
     }
 
-    /// Nodes that have been silent for too long and are not declared dead yet. One that was may have come back for less than a
-    /// heartbeat and begun transactions, whose locks nobody else would ever end: it dies once more.
+    /// The nodes whose heartbeats have expired and that are not declared dead yet. A dead node that has fetched
+    /// timestamps since, without a heartbeat, is included again, so that its new locks are released too.
     pub fn newly_dead(&self, last_numbers: &LastNumbers, now: Mono) -> Vec<NodeId> {
         let has_expired = |sign: Mono| now.since(sign) >= self.expiry;
         let was_back = |member: &Member| {
@@ -294,7 +295,7 @@ impl Registry {
         self.nodes.values().filter(is_dead).map(|member| member.info.node).collect()
     }
 
-    /// Declares nodes dead: their sessions that began before `before` are over.
+    /// Declares nodes dead, which ends their sessions that began before `before`.
     pub fn bury(&mut self, nodes: &[NodeId], before: Timestamp, now: Mono) {
         for node in nodes {
             if let Some(member) = self.nodes.get_mut(node)
@@ -312,8 +313,8 @@ impl Registry {
         over.map(|(node, member)| (*node, member.sessions_over)).chain(given_up).collect()
     }
 
-    /// The highest number at or below `wanted` that no session reads at or below. Zero while somebody who may
-    /// have sessions has not said what they read.
+    /// The highest GC threshold up to `wanted` that is below the reads of all sessions. Zero while a node that may have
+    /// sessions has not reported.
     pub fn garbage_floor(&self, wanted: Timestamp) -> Timestamp {
         let may_read = self.nodes.values().filter(|member| !member.is_buried);
         let limits = may_read.map(|member| match member.reads {
@@ -324,8 +325,8 @@ impl Registry {
         limits.fold(wanted, Timestamp::min)
     }
 
-    /// Who is not `live` has no sessions: table locks rely on that. So for a new leader everybody lives until it has waited in
-    /// vain, also who was decommissioned long ago.
+    /// Table locks rely on a node that is not `live` having no sessions. So a new leader reports every node as live for
+    /// one expiry period, even one that was decommissioned long ago.
     pub fn list(&self, now: Mono) -> Vec<NodeInfo> {
         let seen_now = |member: &Member| {
             let silent = now.since(member.heard);
@@ -431,7 +432,7 @@ mod tests {
         assert!(!registry.knows(NodeId(2)) && registry.with_token(2).is_none());
         assert_eq!(registry.sessions_over(), [(NodeId(2), Timestamp::MAX)]);
 
-        // The register of the members may be older.
+        // The persisted members may be older.
         let mut loaded = Registry::load(Some(before), expiry, Mono(0)).unwrap();
         loaded.load_given_up(registry.encode_given_up(0).unwrap()).unwrap();
         assert!(loaded.is_given_up(NodeId(2)) && !loaded.knows(NodeId(2)) && loaded.knows(NodeId(1)));

@@ -1,23 +1,23 @@
-//! What should move where: a plain function from what is known to what should be done.
+//! Replica placement: a pure function from the cluster's state to a list of actions.
 //!
 //! * A range has three replicas, the system range five where there are five nodes. A new one is a learner until its log
 //!   has caught up.
-//! * The number of voters is odd (but while the only one is replaced): one voter stays alone until two learners can join it in one (joint)
-//!   change. Two voters would be worse than one: the loss of either stops them.
-//! * A voter on a node that is gone for long, or that an operator takes out of use, is replaced in one change by a
-//!   learner elsewhere that caught up; a leader there moves first.
-//! * A node whose disk is nearly full gives its leaders to nodes with room, if there are any, and gets neither leaders
-//!   nor replicas.
-//! * A replica that is damaged goes first, where the others are all there: its place may be taken on the same node.
-//! * What an operator asked for goes before balance (`Wish`).
-//! * Replicas lie where the rules of their table want them, and apart from each other (`terrain`): in different zones,
-//!   where there are so many. What could lie better is moved.
-//! * Replicas are spread over nodes by number and by size (`spread`), where none lies worse for it; leaders by load and
-//!   by number (`leaders`).
+//! * The count of voters is odd, except while a sole voter is replaced. One voter stays alone until two learners can be
+//!   promoted in one joint change, because two voters are less available than one.
+//! * A voter on a dead or decommissioning node is replaced in one change by a learner that has caught up. A leader
+//!   there is transferred first.
+//! * A node with a low disk transfers its leaders to nodes with space, if there are any, and gets neither leaders nor
+//!   replicas.
+//! * A damaged replica is removed first if all others are healthy, so that it can be replaced on the same node.
+//! * A manual move (`Wish`) takes precedence over balancing.
+//! * Replicas are placed where their table's rules allow, and as far apart as possible (`terrain`), for example in
+//!   different zones.
+//! * Replicas are balanced by count and size (`spread`), as long as no range's placement gets worse. Leaders are
+//!   balanced by load and count (`leaders`).
 //!
-//! Every action says why, for the placement log. At most one is made for a range at a time, and each is
-//! decided anew from what nodes report, so a lost or repeated one does no harm. A learner that a plan began
-//! and nobody remembers is either put to use or removed: nothing is kept but what ranges say of themselves.
+//! Every action has a reason, for the placement log. A range gets at most one action at a time, and each is derived
+//! from the current reports, so a lost or repeated action is harmless. The planner keeps no state: a leftover learner
+//! is either used or removed.
 
 mod leaders;
 mod spread;
@@ -38,15 +38,15 @@ use survey::Survey;
 pub(crate) use terrain::rules_for;
 use terrain::{Misfit, after_move};
 
-/// Voters that a range should have, unless the rules of its table say otherwise.
+/// The default count of voters.
 pub const REPLICAS: usize = 3;
-/// Voters that the system range should have, where there are so many nodes.
+/// The voters of the system range, if there are enough nodes.
 pub const SYSTEM_REPLICAS: usize = 5;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
     pub range: RangeId,
-    /// Who leads it and carries the action out.
+    /// The range's leader, which executes the action.
     pub leader: NodeId,
     pub action: Action,
     pub why: String,
@@ -89,43 +89,43 @@ impl fmt::Display for Action {
     }
 }
 
-/// All that a plan is made from.
+/// The inputs of a plan.
 pub struct Situation<'a> {
     pub nodes: &'a [NodeInfo],
-    /// Of nodes for which an operator decided something.
+    /// The nodes that are draining or decommissioning.
     pub duties: &'a BTreeMap<NodeId, Duty>,
-    /// Of nodes that say where they are.
+    /// The localities of the nodes that have one.
     pub localities: &'a BTreeMap<NodeId, Locality>,
     /// Nodes that have not reported to this leader yet.
     pub unheard: &'a BTreeSet<NodeId>,
     /// Nodes whose disks are nearly full.
     pub low_disks: &'a BTreeSet<NodeId>,
-    /// Of tables that have some, in the order of their keys. They hold for ranges that belong to one table as a whole.
+    /// The placement rules of tables, in key order. They apply to ranges that are entirely within one table.
     pub rules: &'a [(Span, PlacementRules)],
     pub directory: &'a Directory,
-    /// Keys that ranges have lately been asked for in a second.
+    /// The recent keys per second of each range.
     pub loads: &'a BTreeMap<RangeId, u64>,
-    /// A node that is silent for so long is not waited for any longer.
+    /// The silence after which a node's replicas are replaced.
     pub repair_after: Duration,
-    /// Where an operator wants a replica: from the first node to the second.
+    /// Manual replica moves, from the first node to the second.
     pub wishes: &'a BTreeMap<RangeId, (NodeId, NodeId)>,
-    /// Ranges that an operator has placed: they are repaired, and not moved for balance.
+    /// Manually placed ranges, which are repaired but not balanced.
     pub pinned: &'a BTreeSet<RangeId>,
-    /// Every live node has reported what it has: before that, who reported first looks full.
+    /// True once every live node has reported. Before that, the first nodes to report would look overloaded.
     pub may_balance: bool,
     pub limits: Limits,
 }
 
-/// So that moves do not crowd out work.
+/// Limits that keep rebalancing from crowding out foreground work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Replicas on their way to one node at a time.
+    /// The most replicas that move to one node at a time.
     pub arrivals: usize,
-    /// Leaders that are moved in one plan for balance.
+    /// The most leader transfers for balancing in one plan.
     pub leader_moves: usize,
-    /// Leaders that are moved in one plan because their node is to lead no more: somebody waits for it.
+    /// The most leader transfers for draining in one plan. It is higher because an operator is waiting.
     pub drain_moves: usize,
-    /// Keys a second by which a node may always be above the mean: no leader is moved for a load that nobody feels.
+    /// The keys per second by which a node may exceed the mean without losing a leader.
     pub load_margin: u64,
 }
 
@@ -154,7 +154,7 @@ pub fn plan(situation: &Situation<'_>) -> Vec<Decision> {
     decisions
 }
 
-/// Why replicas are still on a node that an operator takes out of use; `None` if they are on their way or gone.
+/// Why a decommissioning node's replicas cannot move. `None` if they are moving or gone.
 pub fn why_it_stays(situation: &Situation<'_>, node: NodeId) -> Option<String> {
     let survey = Survey::new(situation);
     let holds = |entry: &&Entry| entry.descriptor.replicas.iter().any(|replica| replica.node == node);
@@ -177,7 +177,7 @@ pub fn why_it_stays(situation: &Situation<'_>, node: NodeId) -> Option<String> {
     })
 }
 
-/// Ranges that are not as the rules of their tables want them, and why.
+/// The ranges that violate their table's rules, each with the reason.
 pub fn violations(situation: &Situation<'_>) -> Vec<(RangeId, String)> {
     if situation.rules.is_empty() {
         return Vec::new();
@@ -198,7 +198,7 @@ pub fn lacking_voters(situation: &Situation<'_>) -> Vec<(RangeId, u64)> {
 type Step = Option<(Action, String)>;
 
 impl Survey<'_> {
-    /// What brings this range nearer to where it should be, most urgent first.
+    /// The most urgent action for one range.
     fn range(&self, entry: &Entry, leader: NodeId) -> Step {
         self.drain(entry, leader)
             .or_else(|| self.replicate(entry, leader))
@@ -206,8 +206,8 @@ impl Survey<'_> {
             .or_else(|| self.relieve(entry, leader))
     }
 
-    /// A leader goes where there is room, and stays where it is if there is none anywhere. This comes last: what goes
-    /// before may have to give the lead to whoever can take it.
+    /// Moves a leader off a low disk, if another node has space. This comes last, because earlier steps may need to
+    /// transfer leadership to any node that can take it.
     fn relieve(&self, entry: &Entry, leader: NodeId) -> Step {
         if self.takes_leaders(leader) || self.drain_moves_left == 0 {
             return None;
@@ -216,7 +216,7 @@ impl Survey<'_> {
         Some((Action::TransferLeader { to }, format!("the disk of {leader} is nearly full")))
     }
 
-    /// A leader on a node that leads no more goes first: nothing else waits for it, and it may be removed then.
+    /// Moves a leader off a draining node. This comes first, because the replica may have to be removed next.
     fn drain(&self, entry: &Entry, leader: NodeId) -> Step {
         let why = match self.duty(leader) {
             Duty::Serves => return None,
@@ -249,19 +249,19 @@ impl Survey<'_> {
         if voters.len() > wanted {
             return self.fewer_voters(entry, leader, &voters, wanted);
         }
-        // One that does not lead goes first: if all are lost, nobody can take the lead from the one that does.
+        // Replace a follower first. If all voters are on lost nodes, no other replica could take over from the leader.
         let next_lost = lost.iter().find(|lost| lost.node != leader).or(lost.first());
         if let (Some(lost), Some(ready)) = (next_lost, ready.first()) {
             let why = self.why_given_up(lost.node);
             return self.replace(entry, leader, *lost, *ready, why);
         }
-        // The other of two, which was alone before (see `replace`).
+        // The former sole voter, which is being replaced (see `replace`).
         if let (2, Some(lost)) = (voters.len(), next_lost.filter(|lost| lost.node != leader)) {
             let why = self.why_given_up(lost.node);
             return Some((Action::Change { promote: vec![], remove: vec![*lost] }, why));
         }
         let missing = wanted - voters.len();
-        // An even number votes only on its way from or to an odd one: mend it with whoever is ready.
+        // An even count of voters is only transitional. Promote any learner that is ready.
         let joining = if voters.len() % 2 == 0 { missing.min(1) } else { missing / 2 * 2 };
         if joining > 0 && ready.len() >= joining {
             let why = format!("{} of {wanted} vote and its log has caught up", voters.len());
@@ -279,13 +279,13 @@ impl Survey<'_> {
         self.wish(entry, leader, &voters, &learners, &ready)
     }
 
-    /// Will a learner not come to have its state before there is room, while another node could take it?
+    /// True if a learner's node has no space for its snapshot, and another node could take it.
     fn is_stuck(&self, entry: &Entry, learner: &ReplicaDescriptor) -> bool {
         let waits = self.is_in_use(learner.node) && !entry.caught_up.contains(&learner.replica);
         waits && !self.takes_leaders(learner.node) && self.place_for(entry).is_some()
     }
 
-    /// A replica that votes no more, if the others can do without it.
+    /// Removes a damaged replica, if the others have a quorum without it.
     fn damaged(&self, entry: &Entry, leader: NodeId, voters: &[ReplicaDescriptor]) -> Option<ReplicaDescriptor> {
         let is_damaged = |replica: &ReplicaDescriptor| entry.damaged.contains(&replica.replica);
         let damaged = entry.descriptor.replicas.iter().find(|replica| is_damaged(replica) && replica.node != leader)?;
@@ -296,7 +296,7 @@ impl Survey<'_> {
         voters.iter().all(|voter| voter.replica == damaged.replica || is_whole(voter)).then_some(*damaged)
     }
 
-    /// What an operator asked for, step by step.
+    /// The next step of a manual move.
     fn wish(
         &self,
         entry: &Entry,
@@ -315,7 +315,7 @@ impl Survey<'_> {
         (!is_there && self.is_open(to)).then(|| (Action::AddLearner { node: to }, why()))
     }
 
-    /// More learners than are needed: a move for balance that has arrived, or one that nobody wants any more.
+    /// Handles surplus learners, which belong to a balancing move that has caught up or is no longer wanted.
     fn surplus(&self, entry: &Entry, leader: NodeId) -> Step {
         let Members { voters, learners, ready } = self.members(entry);
         let is_whole = voters.len() == self.wanted(entry) && voters.iter().all(|voter| !self.is_given_up(voter.node));
@@ -326,7 +326,7 @@ impl Survey<'_> {
         let (leaves, after) = self.leaver(entry, &voters, learner.node)?;
         let is_close = |voter: &ReplicaDescriptor| voter.node == leader || entry.caught_up.contains(&voter.replica);
         if !voters.iter().all(|voter| voter.replica == leaves.replica || is_close(voter)) {
-            // Whoever is to leave may be one of a bare majority. It waits; there is no hurry.
+            // The voter to remove may be part of a bare majority, so wait.
             return None;
         }
         let before = self.terrain.misfit(entry.descriptor.id, voters.iter().map(|voter| voter.node));
@@ -345,8 +345,8 @@ impl Survey<'_> {
         ))
     }
 
-    /// Who makes way for a learner: whoever leaves the range lying best, and of those the fullest; and how it lies
-    /// then.
+    /// The voter that a learner should replace: the one whose removal gives the best placement, and among those the
+    /// fullest. Also returns the resulting misfit.
     fn leaver(&self, entry: &Entry, voters: &[ReplicaDescriptor], new: NodeId) -> Option<(ReplicaDescriptor, Misfit)> {
         let after =
             |voter: &ReplicaDescriptor| self.terrain.misfit(entry.descriptor.id, after_move(voters, voter.node, new));
@@ -357,7 +357,7 @@ impl Survey<'_> {
         Some((*leaves, after(leaves)))
     }
 
-    /// What gets better when the replica on `node` goes elsewhere.
+    /// The reason for moving the replica off `node`.
     fn why_moved(&self, entry: &Entry, node: NodeId, before: Misfit, after: Misfit) -> String {
         let rules = self.terrain.rules(entry.descriptor.id).map(|ruled| ruled.rules);
         if after.misplaced < before.misplaced {
@@ -379,7 +379,7 @@ impl Survey<'_> {
         }
     }
 
-    /// What the rules of its table ask for and a range does not have.
+    /// How a range violates its table's rules, if it does.
     fn violation(&self, entry: &Entry) -> Option<String> {
         let ruled = self.terrain.rules(entry.descriptor.id)?;
         let wanted = self.asked(entry);
@@ -426,7 +426,7 @@ impl Survey<'_> {
                 entry.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter).count() == 1;
             return match self.successor(entry, leader) {
                 Some(to) => Some((Action::TransferLeader { to }, why)),
-                // Two vote for a moment: until the new one leads and the old one is gone.
+                // There are two voters briefly, until the new one leads and the old one is removed.
                 None if is_alone => Some((Action::Change { promote: vec![new], remove: vec![] }, why)),
                 None => None,
             };
@@ -434,7 +434,7 @@ impl Survey<'_> {
         Some((Action::Change { promote: vec![new], remove: vec![old] }, why))
     }
 
-    /// Nodes have left, or a table wants fewer: the system range falls back from five voters to three, two at a time.
+    /// Removes two voters at a time, after nodes have left or a table's rules ask for fewer.
     fn fewer_voters(&self, entry: &Entry, leader: NodeId, voters: &[ReplicaDescriptor], wanted: usize) -> Step {
         let why = format!("{} vote and {wanted} are wanted", voters.len());
         let (mut stay, mut remove) = (voters.to_vec(), Vec::new());
@@ -451,7 +451,7 @@ impl Survey<'_> {
             remove.push(leaves);
             stay.retain(|voter| voter.node != leaves.node);
         }
-        // The leader stays, unless another one lies better in its place, or is to be the only one and is less full.
+        // The leader stays, unless another voter is better placed, or is to be the sole voter and is less full.
         let as_only_one = |node: NodeId| if wanted == 1 { self.relief(node, entry.size_bytes) } else { 0 };
         let with = |node: NodeId| {
             let misfit = self.terrain.misfit(entry.descriptor.id, after_move(&stay, leader, node));
@@ -478,7 +478,7 @@ impl Survey<'_> {
         Members { voters, learners, ready }
     }
 
-    /// Voters that a range should have where there are enough nodes.
+    /// The count of voters that a range should have if there are enough nodes.
     fn asked(&self, entry: &Entry) -> usize {
         let rules = self.terrain.rules(entry.descriptor.id);
         match rules.and_then(|ruled| ruled.rules.replicas) {
@@ -488,12 +488,12 @@ impl Survey<'_> {
         }
     }
 
-    /// More than three only where so many nodes can have them, and always an odd number.
+    /// The target count of voters. It is odd, and above three only if enough nodes are eligible.
     fn wanted(&self, entry: &Entry) -> usize {
         self.asked(entry).min(REPLICAS.max(self.eligible_nodes(entry).saturating_sub(1) | 1))
     }
 
-    /// How many of the nodes that are to stay, live or not, may hold it.
+    /// The count of nodes, live or not, that are staying and may hold the range.
     fn eligible_nodes(&self, entry: &Entry) -> usize {
         self.terrain.rules(entry.descriptor.id).map_or(self.members_that_stay, |ruled| ruled.members_that_stay)
     }
@@ -506,7 +506,7 @@ impl Survey<'_> {
     }
 }
 
-/// The leader of the system range is everyone's: it is moved last.
+/// True for the system range, whose leader serves the whole cluster and is moved last.
 fn leads_all(entry: &Entry, node: NodeId) -> bool {
     entry.descriptor.id == SYSTEM_RANGE && entry.leader.is_some_and(|(_, leader)| leader == node)
 }

@@ -1,9 +1,8 @@
-//! What this crate needs of the system range's replica on this node.
+//! The interface to the local replica of the system range.
 //!
-//! The range keeps *registers* for us: named values that go through its log, beside its data and without
-//! timestamps (the oracle cannot need a timestamp to keep its bound). A change names the term in which it
-//! was decided and is refused in any other, so that a leader which does not know yet that it was deposed
-//! changes nothing.
+//! The range stores *metadata keys* for this crate: unversioned values that go through its log, because the oracle
+//! cannot depend on a timestamp to persist its bound. A change names the term in which it was decided and is rejected
+//! in any other, so a deposed leader changes nothing.
 
 use bytes::Bytes;
 use env::BoxFuture;
@@ -15,11 +14,10 @@ pub trait SystemRange: Send + Sync + 'static {
     /// The term in which this node leads the range and has applied an entry of its own; `None` while it does not.
     fn term(&self) -> watch::Receiver<Option<u64>>;
 
-    /// Who leads, as far as the replica here knows (none may be here).
+    /// The leader according to the local replica, if there is one.
     fn leader_hint(&self) -> Option<NodeId>;
 
-    /// Is it certain, at this very moment, that this node leads in `term` and nobody else does in a later one? It is the
-    /// only voter, or has a lease.
+    /// True if this node leads in `term` right now, as the sole voter or under a lease.
     fn leads_for_certain(&self, term: u64) -> bool;
 
     /// Proves that this node led in `term` at some moment after the call began, by asking a quorum if need be.
@@ -28,38 +26,38 @@ pub trait SystemRange: Send + Sync + 'static {
     /// Begins to transfer leadership to another replica. False if none can take it now.
     fn resign(&self) -> bool;
 
-    /// A register as it is applied here. Whoever leads has applied everything that was ever acknowledged.
+    /// The applied value of a metadata key. At a leader it includes every acknowledged change.
     fn register(&self, name: &str) -> KvResult<Option<Bytes>>;
 
-    /// All registers whose names begin with `prefix`, in order.
+    /// The metadata entries whose names begin with `prefix`, in order.
     fn registers(&self, prefix: &str) -> KvResult<Vec<(String, Bytes)>>;
 
     /// Returns when the change is committed and applied.
     fn put(&self, term: u64, name: String, value: Bytes) -> BoxFuture<'_, KvResult<()>>;
 
-    /// Raises a register that holds a number to at least `value`: a late entry does no harm.
+    /// Raises an integer to at least `value`, so that a late entry is harmless.
     fn raise(&self, term: u64, name: &'static str, value: u64) -> BoxFuture<'_, KvResult<()>>;
 
-    /// The number in a register that [`SystemRange::raise`] wrote; 0 if there is none.
+    /// The integer that [`SystemRange::raise`] has stored, or 0.
     fn number(&self, name: &str) -> KvResult<u64>;
 
-    /// Nodes that this one was recovered without, while it was stopped.
+    /// The nodes that an offline recovery of this node has excluded.
     fn given_up(&self) -> Vec<NodeId> {
         Vec::new()
     }
 
-    /// The state of the catalog's version key. With `raise_to` it is first marked as read at that number, as
-    /// any reader does (rule 12), so that no catalog change can commit at or below it any more.
+    /// The state of the catalog's version key. With `raise_to` it is first marked as read at that timestamp (rule 12),
+    /// so that no catalog change can commit at or below it.
     fn catalog_key(&self, raise_to: Option<Timestamp>) -> KvResult<CatalogKey>;
 }
 
-/// What the catalog's version key shows at the system range's leader.
+/// The state of the catalog's version key at the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CatalogKey {
-    /// Commit number of the newest version: of the last catalog change.
+    /// The commit timestamp of the last catalog change.
     pub newest: Timestamp,
-    /// Who wrote it.
+    /// The transaction that made it.
     pub writer: TxnId,
-    /// Whose change is under way: an announced write, or an intent.
+    /// The transaction that has an in-flight write or an intent on the key.
     pub pending: Option<TxnId>,
 }

@@ -1,9 +1,8 @@
-//! How numbers get from the oracle to those who ask.
+//! The path of timestamps from the oracle to transactions.
 //!
-//! [`LocalOracle`] is the shell around the oracle of this node: it persists bounds and proves leadership.
-//! [`TimestampClient`] is what a node's transactions ask: where the oracle is on this node and needs no
-//! other voter's word (there is none, or it has a lease), a number is a few instructions; else one request is in flight at a time, and everyone
-//! who came meanwhile shares the next.
+//! [`LocalOracle`] wraps this node's oracle: it persists bounds and proves leadership. Transactions use
+//! [`TimestampClient`]. If the oracle is local and is a sole voter or has a lease, a timestamp costs a few
+//! instructions. Otherwise one request is in flight at a time, and all callers that arrive meanwhile share the next.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,7 +18,7 @@ use tokio::sync::oneshot;
 use crate::oracle::{Oracle, Taken};
 use crate::{LeaderClient, SystemRange};
 
-/// The register of the highest bound ever persisted.
+/// The metadata key of the oracle's bound.
 pub(crate) const BOUND: &str = "oracle/bound";
 
 /// The oracle of this node, which serves while this node leads the system range.
@@ -28,7 +27,7 @@ pub struct LocalOracle {
     range: Arc<dyn SystemRange>,
     oracle: Mutex<Oracle>,
     extending: AtomicBool,
-    /// Persisted bounds are applied one after the other.
+    /// Serializes the writes of the bound.
     persisting: tokio::sync::Mutex<()>,
 }
 
@@ -38,7 +37,7 @@ impl LocalOracle {
         LocalOracle { env, range, oracle, extending: AtomicBool::new(false), persisting: tokio::sync::Mutex::new(()) }
     }
 
-    /// Leadership of `term` has begun. Returns when numbers are served.
+    /// Starts a term of leadership. Returns once timestamps are served.
     pub async fn lead(&self, term: u64) -> KvResult<()> {
         self.follow();
         let persisted = if env::sabotage("forget_the_bound") { 0 } else { self.range.number(BOUND)? };
@@ -53,9 +52,9 @@ impl LocalOracle {
         self.oracle.lock().follow();
     }
 
-    /// Numbers without a wait: `None` where the log or other voters have to be asked.
+    /// Takes timestamps without waiting. `None` if that needs the log or a quorum.
     pub fn try_take(self: &Arc<Self>, count: u32) -> Option<KvResult<TimestampReply>> {
-        // Taken first, proven after: whoever else could have led before now would show.
+        // The leadership is proven after the timestamps are taken, so that any earlier rival would show.
         match self.take(count) {
             Ok(Taken::Numbers { term, reply, .. }) if self.range.leads_for_certain(term) => Some(Ok(reply)),
             Ok(_) => None,
@@ -86,7 +85,7 @@ impl LocalOracle {
         }
     }
 
-    /// All numbers given out so far are below it; zero while this node does not serve.
+    /// An upper bound of all issued timestamps, or zero while this node does not serve.
     pub fn next(&self) -> Timestamp {
         self.oracle.lock().next().unwrap_or_default()
     }
@@ -127,7 +126,7 @@ impl LocalOracle {
     }
 }
 
-/// Numbers for the transactions of one node. Cheap to clone.
+/// The source of timestamps for one node's transactions. Cheap to clone.
 #[derive(Clone)]
 pub struct TimestampClient(Arc<Shared>);
 
@@ -144,7 +143,7 @@ struct Queue {
     in_flight: bool,
 }
 
-/// Numbers in one request at most: far more waiters than a node has.
+/// The most timestamps in one request, which is far more than a node has waiters.
 const BATCH_MAX: usize = 10_000;
 
 impl TimestampClient {
@@ -152,7 +151,7 @@ impl TimestampClient {
         TimestampClient(Arc::new(Shared { env, local, leader, queue: Mutex::default() }))
     }
 
-    /// One number, issued after this call began.
+    /// A timestamp that is issued after this call began.
     pub async fn fresh(&self) -> KvResult<TimestampReply> {
         if let Some(Ok(reply)) = self.0.local.try_take(1) {
             return Ok(reply);
@@ -170,7 +169,7 @@ impl TimestampClient {
         receive.await.unwrap_or(Err(KvError::OracleUnavailable))
     }
 
-    /// A schema change is about to ask for its number (rule 31).
+    /// Tells the oracle that a schema change is about to fetch its commit timestamp (rule 31).
     pub async fn announce_catalog_change(&self, txn: TxnId) -> KvResult<()> {
         match self.0.local.announce(txn) {
             Ok(()) => Ok(()),
@@ -180,7 +179,7 @@ impl TimestampClient {
 }
 
 impl Shared {
-    /// One request at a time, for all who wait when it leaves.
+    /// Sends one request at a time, for all callers that are waiting when it is sent.
     async fn fetch_while_asked(&self) {
         loop {
             let mut asked: Vec<_> = {
@@ -212,7 +211,7 @@ impl Shared {
     }
 }
 
-/// The number of the waiter in this place.
+/// The timestamp for the waiter at this position of the batch.
 fn share(batch: &KvResult<TimestampReply>, place: usize) -> KvResult<TimestampReply> {
     let batch = batch.as_ref().map_err(KvError::clone)?;
     Ok(TimestampReply { first: Timestamp(batch.first.0 + place as u64), count: 1, ..*batch })

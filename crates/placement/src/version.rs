@@ -18,10 +18,10 @@ use rpc::cluster::Versions;
 /// | 4 | catalog descriptors for routines, user types, triggers and the newer kinds of indexes and relations |
 pub const VERSIONS: Versions = Versions { min: 1, max: 4 };
 
-/// The register, from the first leader of a cluster on.
+/// The metadata key of the cluster version.
 pub const VERSION: &str = "version";
 
-/// Can a build take part in a cluster? If not, a sentence for its operator.
+/// Checks that a build supports the cluster version. The error is a message for the operator.
 pub fn check(build: Versions, cluster: u32) -> Result<(), String> {
     let Versions { min, max } = build;
     let known = if min == max { format!("version {min}") } else { format!("versions {min} to {max}") };

@@ -1,10 +1,10 @@
-//! Admission control: large writes wait outside of the log, so that small ones do not wait inside.
+//! Admission control: large writes queue before the raft log, so that small ones do not queue in it.
 //!
-//! All ranges of a node share one loop, one sync and one connection to each peer. What a bulk load has under way stands
-//! before everybody's next commit and before the heartbeats; and an engine that is given more than it can flush stops all
-//! writers at once. So large entries go in a few at a time, and slowly while the engine is behind.
+//! All ranges of a node share one loop, one sync and one connection to each peer. The entries of a bulk load delay
+//! every other commit, and an engine that cannot flush fast enough stalls all writers. So only a few large entries are
+//! admitted at a time, and fewer while the engine is behind.
 //!
-//! Only the leader's engine is asked. Followers slow a load down by answering late.
+//! Only the leader's engine is checked. Followers slow a load down by acknowledging late.
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Entries from this size on are large.
 const LARGE_BYTES: usize = 64 << 10;
-/// Of them, between proposal and application on one node.
+/// The most bytes of large entries between proposal and apply on one node.
 const UNDER_WAY_BYTES: usize = 2 << 20;
-/// How long one waits for the engine at most: a request that is not answered is sent again, which would add to the load.
+/// The longest wait for the engine. A request that times out is sent again, which would add to the load.
 const PATIENCE: Duration = Duration::from_millis(250);
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
@@ -28,7 +28,7 @@ impl Default for Admission {
 }
 
 impl Admission {
-    /// Waits for the turn of an entry of `bytes`. What it returns is kept until the entry is applied.
+    /// Waits until an entry of `bytes` is admitted. The caller keeps the permit until the entry is applied.
     pub async fn admit(&self, env: &Env, bytes: usize, is_behind: impl Fn() -> bool) -> Option<SemaphorePermit<'_>> {
         if bytes < LARGE_BYTES {
             return None;

@@ -1,20 +1,19 @@
-//! # Room on disks
+//! Free disk space, and what a node stops doing when it runs low.
 //!
-//! RocksDB cannot go on without room, and needs some to make room. So a node takes in less and less before it comes to
-//! that:
+//! RocksDB fails on a full disk, and needs free space to compact. So a node accepts less data in stages:
 //!
 //! | free | the node is | |
 //! | --- | --- | --- |
 //! | less than the reserve | *low* | its leaders go to nodes with room; no replicas and no snapshots come |
 //! | less than half of it | *full* | its replicas take no entries, as long as a majority gets along without them |
 //!
-//! * **The reserve** is the knob `disk_reserve`, or a sixteenth of a small disk. A node is low until half as much again
-//!   is free: else each compaction would have its leaders go and come back.
-//! * **Rows are refused** where no majority of a range's voters has room, or the leader's own node is full. Deletions
-//!   never are, or there would be no way out: they are also what followers still get then.
-//! * **The system range** goes on everywhere: it is small, and nothing works without it.
-//! * Who else is low, or silent, is known from the leader of the system range (`node/heartbeat.rs`). While nobody says
-//!   so no follower holds back.
+//! * **The reserve** is the knob `disk_reserve`, or a sixteenth of a small disk. A node stays low until 1.5 times the
+//!   reserve is free, so that compactions do not move its leaders back and forth.
+//! * **Writes of rows are rejected** if no majority of the range's voters has space, or if the leader's node is full.
+//!   Deletions are always accepted, because they are the way to free space.
+//! * **The system range** is exempt. It is small, and the cluster cannot work without it.
+//! * The leader of the system range reports which nodes are low or unresponsive (`node/heartbeat.rs`). Without such a
+//!   report no follower rejects entries.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -23,18 +22,18 @@ use keyspace::{NodeId, SYSTEM_RANGE};
 use parking_lot::RwLock;
 use rpc::range::{RangeDescriptor, ReplicaRole};
 
-/// What a node knows of its own disk and of those of others.
+/// The disk status of this node and of its peers.
 #[derive(Debug)]
 pub struct Rooms {
     node: NodeId,
-    /// Bytes that are free, if this node is low; else zero.
+    /// The free bytes if this node is low, and otherwise zero.
     free: AtomicU64,
     is_full: AtomicBool,
-    /// Is anybody else low? For those who ask very often.
+    /// True if any other node is low. It spares the hot path the lock on `others`.
     are_others_low: AtomicBool,
-    /// `None`: nobody has said.
+    /// The nodes that are low. `None` before the first report.
     others: RwLock<Option<BTreeSet<NodeId>>>,
-    /// Those whom a majority has to do without at this moment.
+    /// The nodes that are unresponsive, and so cannot contribute to a majority.
     silent: RwLock<BTreeSet<NodeId>>,
 }
 
@@ -50,7 +49,7 @@ impl Rooms {
         }
     }
 
-    /// What the disk says. The answer is whether this node is low, if that is news.
+    /// Records a measurement. Returns whether this node is low, if that has changed.
     pub fn note(&self, room: storage::Room, reserve: u64) -> Option<bool> {
         let reserve = reserve.min(room.total_bytes / 16);
         let was_low = self.low().is_some();
@@ -61,18 +60,18 @@ impl Rooms {
         (is_low != was_low).then_some(is_low)
     }
 
-    /// All nodes that are low, as the leader of the system range knows them.
+    /// Sets the nodes that are low, as reported by the leader of the system range.
     pub fn learn(&self, low: BTreeSet<NodeId>) {
         self.are_others_low.store(low.iter().any(|node| *node != self.node), Ordering::Relaxed);
         *self.others.write() = Some(low);
     }
 
-    /// All nodes that have not been heard of for a while.
+    /// Sets the nodes that are unresponsive.
     pub fn learn_silent(&self, nodes: BTreeSet<NodeId>) {
         *self.silent.write() = nodes;
     }
 
-    /// The bytes that are free here, if this node is low.
+    /// The free bytes, if this node is low.
     pub fn low(&self) -> Option<u64> {
         Some(self.free.load(Ordering::Relaxed)).filter(|free| *free > 0)
     }
@@ -84,7 +83,7 @@ impl Rooms {
         }
     }
 
-    /// Why a range that is led from here takes no more rows in, if it does not.
+    /// The reason why a range that is led here must reject writes of rows, if there is one.
     pub fn refusal(&self, range: &RangeDescriptor) -> Option<String> {
         let low = self.low();
         if low.is_none() && !self.are_others_low.load(Ordering::Relaxed) || range.id == SYSTEM_RANGE {
@@ -103,7 +102,7 @@ impl Rooms {
         })
     }
 
-    /// Is a replica of the range here to leave its entries to others? It gets them when there is room again.
+    /// True if the local replica should reject appends. It catches up when space is free again.
     pub fn holds_back(&self, range: &RangeDescriptor) -> bool {
         self.is_full.load(Ordering::Relaxed)
             && range.id != SYSTEM_RANGE

@@ -8,18 +8,18 @@ use crate::consensus::{MemberStep, RaftMessage};
 use crate::format::state::{Applied, Identity, Installing};
 use crate::proposal::Proposal;
 
-/// Everything that can happen.
+/// An event for the log loop.
 pub enum Input {
     Propose(Proposal),
-    /// A split: the range answers nothing until it is applied.
+    /// Proposes a split. The range serves nothing until it is applied.
     ProposeSplit(Proposal),
-    /// The range is to answer nothing any more, unless somebody holds a lock in it.
+    /// Proposes to freeze the range for a merge, unless it has locks.
     ProposeFreeze(Proposal),
     ProposeMembers {
         proposal: Proposal,
         steps: Vec<MemberStep>,
     },
-    /// Does this replica still lead in `term`?
+    /// Asks a quorum whether this replica is still the leader in `term`.
     Confirm {
         range: RangeId,
         term: u64,
@@ -37,12 +37,12 @@ pub enum Input {
         range: RangeId,
         to: ReplicaId,
     },
-    /// A new leader's low-water mark is fresh.
+    /// A new leader has raised its low-water mark to a fresh timestamp.
     LowWaterSet {
         range: RangeId,
         term: u64,
     },
-    /// First ranges of a store, or a replica that waits for its first snapshot.
+    /// Creates one of a cluster's first ranges, or a replica that waits for its first snapshot.
     Create {
         identity: Identity,
         applied: Applied,
@@ -56,7 +56,7 @@ pub enum Input {
         range: RangeId,
         outcome: storage::Result<Box<Installing>>,
     },
-    /// What was here before the snapshot that has arrived is durable.
+    /// The flush that must precede the installation of a snapshot has ended.
     ReadyForSnapshot {
         range: RangeId,
         from: ReplicaId,
@@ -70,14 +70,14 @@ pub enum Input {
         id: u64,
         arrived: bool,
     },
-    /// The replica is damaged.
+    /// Quarantines a damaged replica.
     Condemn {
         range: RangeId,
         replica: ReplicaId,
         why: String,
     },
-    /// The node is about to stop: nobody is to hand over to it.
+    /// The node is about to stop, so leadership must not be transferred to it.
     Leave,
-    /// Make all durable and end.
+    /// Flushes everything and ends the loop.
     Stop(oneshot::Sender<()>),
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use env::{Counter, Gauge, Histogram, Metrics};
 
-/// What the loop counts.
+/// The metrics of the log loop and the request path.
 pub struct StoreMetrics {
     sync_seconds: Histogram,
     pub entries_synced: Counter,

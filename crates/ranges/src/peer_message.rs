@@ -1,5 +1,4 @@
-//! What replicas of one range say to each other: raft's messages, and those that raft does not know. Each
-//! may be lost, repeated and reordered.
+//! The messages between replicas of one range: raft's, and our own. Any of them may be lost, duplicated or reordered.
 
 use bytes::Bytes;
 use keyspace::{NodeId, RangeId, ReplicaId};
@@ -12,30 +11,30 @@ use crate::format::codec::{Malformed, Reader, Result, put_bytes, put_descriptor,
 #[derive(Clone, Debug, PartialEq)]
 pub enum PeerMessage {
     Raft(RaftMessage),
-    /// From a leader to a replica that does not answer: this is the range that you belong to. A node that
-    /// has no such replica creates it, empty.
+    /// From a leader to an unresponsive replica: the descriptor of its range. A node without that replica creates an
+    /// uninitialized one.
     Introduce(RangeDescriptor),
-    /// To a replica that is no longer one: here is the descriptor without it.
+    /// To a removed replica: the descriptor that no longer lists it.
     Retire(RangeDescriptor),
-    /// Part `number` of the snapshot `id`.
+    /// Chunk `number` of the snapshot `id`.
     Chunk {
         id: u64,
         number: u64,
         data: Bytes,
     },
-    /// All parts have been sent. `head` says what they make up; `accept` is raft's own message.
+    /// All chunks have been sent. `head` describes the snapshot, and `accept` is raft's own message.
     Finish {
         id: u64,
         chunks: u64,
         head: Bytes,
         accept: RaftMessage,
     },
-    /// All parts below `next` have arrived; for the last one, the snapshot was taken over.
+    /// All chunks below `next` have arrived. The response to `Finish` acknowledges the whole snapshot.
     Received {
         id: u64,
         next: u64,
     },
-    /// Nothing happens: if you have all up to `index`, stop ticking. The answer is `Slept`.
+    /// The range is idle. A follower that has everything up to `index` stops ticking and responds with `Slept`.
     Sleep {
         round: u64,
         term: u64,
@@ -44,15 +43,15 @@ pub enum PeerMessage {
     Slept {
         round: u64,
     },
-    /// Of a whole node, to one with which it shares ranges that sleep. `life` is another one after a restart.
+    /// A heartbeat between nodes that share sleeping ranges. `life` changes with every restart.
     Beat {
         life: u64,
     },
-    /// This snapshot is of no use here (now).
+    /// The receiver does not want this snapshot now.
     Declined {
         id: u64,
     },
-    /// To a leader, as long as it is true: this replica may not take over from it yet.
+    /// To a leader, repeatedly: this replica cannot take over yet.
     Unready,
 }
 
@@ -158,7 +157,7 @@ impl PeerMessage {
     }
 }
 
-/// The vote that an encoded message tells of, for somebody who watches the wires.
+/// The vote that an encoded message implies, for the simulator's invariant checks.
 pub fn vote_on_the_wire(message: &[u8]) -> Option<Vote> {
     message.strip_prefix(&[RAFT]).and_then(decode_vote)
 }

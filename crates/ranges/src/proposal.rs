@@ -1,7 +1,8 @@
-//! An evaluated command on its way through the log, with what its writer holds until its fate is known.
+//! An evaluated command on its way through the log, with the resources that its writer holds until the outcome is
+//! known.
 //!
-//! The loop owns it from the proposal on: a writer whose task is dropped (a cancelled statement, a lost
-//! connection) does not withdraw its announcement while its entry may still be applied.
+//! The log loop owns it once it is proposed. So the write stays registered as in flight even if the writer's task is
+//! dropped, for example by a cancellation.
 
 use std::sync::Arc;
 
@@ -17,27 +18,27 @@ use crate::replica::records::Latch;
 #[derive(Debug)]
 pub struct Proposal {
     pub range: RangeId,
-    /// Under which the command was evaluated.
+    /// The term in which the command was evaluated.
     pub term: u64,
     pub epoch: Epoch,
-    /// A command without its sequence.
+    /// The encoded command, without its sequence number.
     pub encoded: Vec<u8>,
     pub completion: Completion,
 }
 
-/// What to let go and whom to tell when the fate of an entry is known.
+/// The resources to release and the caller to notify when an entry's outcome is known.
 #[derive(Debug)]
 pub struct Completion {
     pub held: Held,
     pub reply: oneshot::Sender<KvResult<()>>,
 }
 
-/// Given up in this order: announcements first, then the record, the locks last.
+/// Released in this order: the in-flight write, the record's latch, the locks.
 #[derive(Debug, Default)]
 pub struct Held {
     pub announced: Option<Announced>,
     pub latch: Option<Latch>,
-    /// The transaction whose locks end with the application of the entry.
+    /// The transaction whose locks are released when the entry is applied.
     pub ends: Option<(Arc<Replica>, TxnId)>,
     /// Keeps scans from remembering the written keys as empty.
     pub pending: Option<PendingWrite>,
@@ -56,7 +57,7 @@ impl Completion {
         let _nobody_waits = self.reply.send(Ok(()));
     }
 
-    /// The entry is not applied, or nobody knows.
+    /// The entry was not applied, or its outcome is unknown.
     pub fn failed(self, error: KvError) {
         let Completion { held, reply } = self;
         drop(held);

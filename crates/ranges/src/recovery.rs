@@ -1,8 +1,8 @@
-//! # The last resort
+//! Offline recovery after the loss of a quorum.
 //!
-//! A majority of a range's replicas is gone for good. One that is left goes on alone: whatever it has is the range from
-//! then on. That gives up what Raft promises, so nothing here happens by itself. An operator looks at stopped stores,
-//! decides for all of them together (`node/recovery`), and each is changed with one batch:
+//! When a majority of a range's replicas is permanently lost, one survivor continues alone with whatever data it has.
+//! That gives up Raft's guarantees, so it never happens automatically. An operator inspects the stopped stores and
+//! decides for all of them together (`node/recovery`). Each store is then changed with one batch:
 //!
 //! ```text
 //!   replay         applies what is known to be committed, as every start does
@@ -16,9 +16,10 @@
 //!
 //! `distrust` is for a single store that has lost a part of its log.
 //!
-//! * **Who comes back by mistake is not believed.** What a node that was given up sends is not even read. Replicas on
-//!   nodes that the operator has missed learn from the epoch, which is far above theirs, that they are members no more.
-//! * **Everything is applied before the epoch changes**: entries of the log count only under that of their evaluation.
+//! * **A lost node that returns is ignored.** Its messages are dropped unread. Replicas on nodes that the operator has
+//!   missed learn of their removal from the much higher epoch.
+//! * **The log is applied before the epoch changes**, because an entry takes effect only under the epoch of its
+//!   evaluation.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,19 +35,19 @@ use crate::format::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity,
 use crate::log_loop::LogLoop;
 use crate::shared::{Shared, StoreConfig};
 
-/// What a stopped store has of one range.
+/// The state of one range in a stopped store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remains {
     pub identity: Identity,
     pub applied: Applied,
-    /// Term and index of the last entry of its log. Of two replicas the one with the higher pair has whatever a quorum
-    /// ever had, as far as either has it.
+    /// The term and index of the last log entry. Of two replicas, the one with the higher pair has every committed
+    /// entry that the other has.
     pub last: (u64, u64),
-    /// Why it is out of use, or will be.
+    /// Why the replica is or will be quarantined.
     pub defect: Option<String>,
 }
 
-/// Nobody may use the store meanwhile. Repeating it is harmless.
+/// The store must be stopped. It is idempotent.
 pub fn replay(env: &Env, node: NodeId, engine: &Arc<dyn Engine>) -> storage::Result<()> {
     replay_keeping(env, node, engine, BTreeSet::new())
 }
@@ -62,7 +63,7 @@ fn replay_keeping(env: &Env, node: NodeId, engine: &Arc<dyn Engine>, kept: BTree
     LogLoop::new(shared, inputs).replay(kept)
 }
 
-/// Of every range that has a replica here.
+/// The state of every range that has a replica here.
 pub fn remains(engine: &Arc<dyn Engine>) -> storage::Result<Vec<Remains>> {
     let snapshot = engine.snapshot();
     let mut found = Vec::new();
@@ -79,7 +80,7 @@ pub fn remains(engine: &Arc<dyn Engine>) -> storage::Result<Vec<Remains>> {
     Ok(found)
 }
 
-/// Applies all that the logs of these ranges hold, but for what cannot be read or applied.
+/// Applies the whole logs of these ranges, as far as they can be read and applied.
 pub fn settle(env: &Env, node: NodeId, engine: &Arc<dyn Engine>, ranges: &BTreeSet<RangeId>) -> storage::Result<()> {
     let mut batch = Batch::new();
     for range in ranges {
@@ -88,7 +89,7 @@ pub fn settle(env: &Env, node: NodeId, engine: &Arc<dyn Engine>, ranges: &BTreeS
             Err(storage::Error::Corrupt(_)) => RaftLog::erase(range.0, &mut batch),
             Err(error) => return Err(error),
         }
-        // Nobody else has the range: it is looked at again.
+        // No other replica exists, so this one is tried again.
         state::forget_defect(&mut batch, *range);
     }
     engine.write(&batch, Durability::Logged)?;
@@ -96,8 +97,8 @@ pub fn settle(env: &Env, node: NodeId, engine: &Arc<dyn Engine>, ranges: &BTreeS
     replay_keeping(env, node, engine, ranges.clone())
 }
 
-/// The replica of `range` here, on `node`, becomes its only voter, under `epoch` or a later one. `end`: from there on
-/// its keys belong to ranges of which it has not heard. `false`: it has become part of another range.
+/// Makes the local replica of `range`, on `node`, its only voter, under `epoch` or a later one. The keys from `end` on
+/// belong to ranges from splits that it has missed. Returns false if the range has been subsumed.
 pub fn stand_alone(
     engine: &Arc<dyn Engine>,
     node: NodeId,
@@ -118,7 +119,7 @@ pub fn stand_alone(
         mvcc::clear_span(&Span::new(end.clone(), span.end.clone()), batch);
         span.end = end.clone();
     }
-    // The range that it was frozen for cannot take it in any more: that needs this very epoch.
+    // The new epoch prevents the merge that it was frozen for.
     identity.merging = identity.merging.filter(|merging| !merging.is_frozen());
     state::put_identity(batch, &identity);
     state::forget_defect(batch, range);
@@ -127,7 +128,7 @@ pub fn stand_alone(
     Ok(true)
 }
 
-/// The replica here goes, and neither it nor an earlier one comes back. `false`: there is none.
+/// Removes the local replica, so that neither it nor an earlier one can return. Returns false if there is none.
 pub fn remove(engine: &Arc<dyn Engine>, range: RangeId, batch: &mut Batch) -> storage::Result<bool> {
     let Some(identity) = state::identity(&*engine.snapshot(), range)? else { return Ok(false) };
     if identity.has_state() {
@@ -138,7 +139,7 @@ pub fn remove(engine: &Arc<dyn Engine>, range: RangeId, batch: &mut Batch) -> st
     Ok(true)
 }
 
-/// A new range without a row, with its only replica here.
+/// Creates an empty range whose only replica is here.
 pub fn begin_empty(
     engine: &Arc<dyn Engine>,
     node: NodeId,
@@ -158,9 +159,8 @@ pub fn begin_empty(
     Ok(())
 }
 
-/// The store has lost writes that its replicas had acknowledged. Those that others have, too, may not vote or
-/// acknowledge as if they had them: they stay out of use until they are made anew. Says how many these are, and how
-/// many are all that is left of their ranges and go on.
+/// Quarantines the replicas of a store that has lost acknowledged writes, so that they cannot vote and are replaced.
+/// Sole replicas continue. Returns the counts of quarantined and of continuing replicas.
 pub fn distrust(engine: &dyn Engine) -> storage::Result<(Batch, usize, usize)> {
     let identities = state::identities(engine)?;
     let shared = identities.iter().filter(|identity| identity.descriptor.replicas.len() > 1);
@@ -172,7 +172,7 @@ pub fn distrust(engine: &dyn Engine) -> storage::Result<(Batch, usize, usize)> {
     Ok((batch, count, identities.len() - count))
 }
 
-/// Nothing that these nodes send is believed here any more.
+/// Makes the store ignore all messages from these nodes.
 pub fn give_up(engine: &Arc<dyn Engine>, nodes: &BTreeSet<NodeId>, batch: &mut Batch) -> storage::Result<()> {
     let mut all = state::given_up(&**engine)?;
     all.extend(nodes);
@@ -180,7 +180,7 @@ pub fn give_up(engine: &Arc<dyn Engine>, nodes: &BTreeSet<NodeId>, batch: &mut B
     Ok(())
 }
 
-/// The network of a store that is not in use.
+/// The network of a stopped store.
 struct Nobody;
 
 impl Network for Nobody {

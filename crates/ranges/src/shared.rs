@@ -29,21 +29,19 @@ use crate::status_index::StatusIndex;
 /// Ticks between two rounds of the log loop's housekeeping.
 pub const HOUSEKEEPING_TICKS: u64 = 10;
 
-/// What a store needs of the cluster around it. The node gives it: it has a router and a client of the oracle.
+/// A store's access to the rest of the cluster. The node implements it with its router and its oracle client.
 pub trait Outside: Send + Sync + 'static {
-    /// A number that the oracle issues after this call began.
+    /// A timestamp that the oracle issues after this call began.
     fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>>;
 
-    /// Asks the leader of the range that holds `key`, wherever it is. A key of another range in the same
-    /// request would be refused.
+    /// Sends a request to the leader of the range that holds `key`. All its keys must be in that range.
     fn ask(&self, key: Key, body: RangeBody) -> BoxFuture<'_, RangeResponse>;
 
-    /// May `txn`, which belongs to a session of `node`, still hold locks that it is going to give up? An error says that the node
-    /// could not be asked.
+    /// Asks `node` whether its transaction `txn` is still open and may hold locks. Fails if the node does not respond.
     fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>>;
 }
 
-/// What a store is made of.
+/// The dependencies of a store.
 pub struct StoreConfig {
     pub env: Env,
     pub node: NodeId,
@@ -53,7 +51,7 @@ pub struct StoreConfig {
     pub on_fatal: Box<dyn Fn(storage::Error) + Send + Sync>,
 }
 
-/// What the request path and the log loop both use.
+/// The state that the request path and the log loop share.
 pub struct Shared {
     pub env: Env,
     pub node: NodeId,
@@ -64,20 +62,20 @@ pub struct Shared {
     pub inbox: mpsc::UnboundedSender<Input>,
     pub deadlocks: Arc<Deadlocks>,
     pub committed: Committed,
-    /// The term in which the system range is led from here; also while no replica of it is here.
+    /// The term in which this node leads the system range. The channel exists even without a local replica.
     pub system_term: Arc<watch::Sender<Option<u64>>>,
-    /// When the log loop last came round, or when the sync began that it waits for. `None`: it has ended.
+    /// The time of the log loop's last tick, or the start of its running sync. `None` after the loop has ended.
     pub moved_at: Mutex<Option<Mono>>,
-    /// Messages of other replicas that the loop has not taken yet.
+    /// The count of peer messages in the loop's inbox.
     pub messages_waiting: AtomicUsize,
     /// See [`Store::replicas_catching_up`].
     pub replicas_catching_up: AtomicUsize,
     cluster_version: AtomicU32,
     pub metrics: StoreMetrics,
     pub room: Rooms,
-    /// Nodes whose messages are not believed: see `recovery.rs`.
+    /// The nodes whose messages are ignored; see `recovery.rs`.
     pub given_up: BTreeSet<NodeId>,
-    /// Held while the size of a range is put right: see `size.rs`.
+    /// Serializes the corrections of range sizes; see `format/size.rs`.
     pub counting: tokio::sync::Mutex<()>,
     pub admission: Admission,
     replicas: RwLock<Replicas>,
@@ -87,12 +85,12 @@ pub struct Shared {
 #[derive(Default)]
 struct Replicas {
     by_id: HashMap<RangeId, Arc<Replica>, FixedState>,
-    /// First keys of ranges that have a state here.
+    /// The initialized replicas by their start key.
     by_start: BTreeMap<Key, RangeId>,
 }
 
 impl Shared {
-    /// With the inbox of the log loop.
+    /// Also returns the receiving end of the log loop's inbox.
     pub(crate) fn new(config: StoreConfig) -> storage::Result<(Arc<Shared>, mpsc::UnboundedReceiver<Input>)> {
         let StoreConfig { env, node, engine, network, on_fatal } = config;
         let (inbox, inputs) = mpsc::unbounded_channel();
@@ -135,7 +133,7 @@ impl Shared {
         replicas.by_id.get(range).filter(|replica| replica.contains(key)).cloned()
     }
 
-    /// Descriptors here that overlap `span`: what a sender with an outdated one should know.
+    /// The local descriptors that overlap `span`, for a sender with a stale one.
     pub fn descriptors_in(&self, span: &keyspace::Span) -> Vec<RangeDescriptor> {
         let replicas = self.replicas.read();
         let first =
@@ -152,7 +150,7 @@ impl Shared {
         self.inbox.send(input).map_err(|_| stopping())
     }
 
-    /// This replica is damaged: the log loop takes it out of use, if others can do without it.
+    /// Reports a damaged replica. The log loop quarantines it if the range has a quorum without it.
     pub(crate) fn condemn(&self, range: RangeId, replica: ReplicaId, why: String) {
         let _stopped = self.send(Input::Condemn { range, replica, why });
     }
@@ -187,7 +185,7 @@ impl Shared {
         }
     }
 
-    /// How long a leader may rely on what a quorum told it; `None`: not at all.
+    /// The duration of a leader lease. `None` if leases are off.
     pub fn lease(&self) -> Option<Duration> {
         self.env.knobs().lease()
     }
@@ -205,7 +203,7 @@ impl Shared {
         replica
     }
 
-    /// A replica has a state, or another one. No range gives its first key away, so it is under no other.
+    /// Indexes a replica by its start key, which never changes.
     pub(crate) fn reindex(&self, replica: &Replica) {
         let start = replica.descriptor().span.start.clone();
         self.replicas.write().by_start.insert(start, replica.range);

@@ -1,17 +1,16 @@
-//! Many messages in one frame of a stream.
+//! Batching of many messages into one frame of a stream.
 //!
-//! One gRPC message costs tens of microseconds on each side, whatever its size; so whoever has something
-//! to say appends it to the stream's [`Outbox`], and when the connection can take more, everything that
-//! gathered there leaves as one frame. Nobody waits for a batch to fill: an idle stream sends a single
-//! message at once.
+//! A gRPC message costs tens of microseconds on each side, whatever its size. So senders append to the stream's
+//! [`Outbox`], and everything in it is sent as one frame when the connection is ready. Nothing waits for a batch to
+//! fill: an idle stream sends a single message at once.
 //!
 //! ```text
 //! batch   = message …
 //! message = u32 length of what follows · u8 kind · u64 id · body        little-endian
 //! ```
 //!
-//! The id ties an answer to its question. The body of a request, response or raft message is described in
-//! [`crate::codec`]; that of a refusal is a text: the receiver could not decode the request.
+//! The id matches a response to its request. [`crate::codec`] describes the body of a request, response or raft
+//! message. The body of a refusal is a text that says why the request could not be decoded.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -25,16 +24,16 @@ use tokio::sync::Notify;
 
 use crate::codec::{self, DecodeError, Wire};
 
-/// Bytes of one message at most. A range's log entries and pages of rows are far smaller.
+/// The size limit of one message.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// A raft message may be this much larger, so that a log entry of the largest size fits with its headers.
 const RAFT_HEADER_BYTES: usize = 512;
 
-/// A frame is closed when it has grown to this; one frame is at most this and one message.
+/// A frame is closed when it reaches this size, which it can exceed by one message.
 const FRAME_BYTES: usize = 256 << 10;
 
-/// What may wait in an outbox before senders have to wait (requests) or lose (raft messages).
+/// The capacity of an outbox. Beyond it requests wait, and raft messages are dropped.
 pub const OUTBOX_BYTES_MAX: usize = 64 << 20;
 
 pub const FRAME_BYTES_MAX: usize = FRAME_BYTES + MESSAGE_BYTES_MAX + 1024;
@@ -56,7 +55,7 @@ pub struct Message {
     pub body: Bytes,
 }
 
-/// Cuts the first message off a batch; `None` at its end.
+/// Splits the first message off a batch. `None` at its end.
 pub fn take_message(batch: &mut Bytes) -> Result<Option<Message>, DecodeError> {
     if batch.is_empty() {
         return Ok(None);
@@ -84,14 +83,14 @@ pub fn take_message(batch: &mut Bytes) -> Result<Option<Message>, DecodeError> {
 pub enum NotSent {
     /// The stream is gone.
     Closed,
-    /// Too much is waiting already.
+    /// The outbox is at its capacity.
     Full,
     TooLarge {
         bytes: usize,
     },
 }
 
-/// What is to leave on one stream.
+/// The queued messages of one stream.
 #[derive(Debug, Default)]
 pub struct Outbox {
     state: Mutex<State>,
@@ -117,7 +116,7 @@ impl Outbox {
         self.append(Kind::Refusal, id, |bytes| bytes.extend_from_slice(why.as_bytes()))
     }
 
-    /// As `push`, and waits while the outbox is full.
+    /// Like `push`, but waits while the outbox is full.
     pub async fn push_when_room(&self, kind: Kind, id: u64, body: &impl Wire, version: u8) -> Result<(), NotSent> {
         loop {
             let room = self.room.notified();
@@ -128,7 +127,7 @@ impl Outbox {
         }
     }
 
-    /// Nothing more goes in; what is in still leaves.
+    /// Rejects further messages. The queued ones are still sent.
     pub fn close(&self) {
         let mut state = self.state.lock();
         state.closed = true;

@@ -8,61 +8,62 @@ use crate::range::{LockMode, RangeDescriptor};
 
 #[derive(Clone, Debug)]
 pub enum ClusterRequest {
-    /// `count` consecutive numbers. Lost answers waste numbers, nothing else.
+    /// Requests `count` consecutive timestamps. A lost response only wastes them.
     Timestamps { count: u32 },
-    /// A schema change is about to ask for its number (rule 31): until it is staged or half a second
-    /// passes, every answer of the oracle is marked unsettled.
+    /// A schema change is about to fetch its commit timestamp (rule 31). The oracle marks all responses as unsettled
+    /// until it is staged or half a second passes.
     AnnounceCatalogChange { txn: TxnId },
-    /// Storage ids, range ids, replica ids or node ids, never given out before; allocated outside transactions.
+    /// Allocates unique storage, range, replica or node ids, outside any transaction.
     AllocateIds { kind: IdKind, count: u32 },
     /// A process with an empty data directory asks to become a node.
     Join(JoinRequest),
-    /// A node's sign of life and what it holds.
+    /// A node's heartbeat, with the status of its replicas.
     Heartbeat(NodeStatus),
-    /// Where the range lies that holds this key.
+    /// Looks up the range that holds this key.
     Locate { key: Key },
-    /// All ranges and nodes, as far as the answering node knows.
+    /// Lists all ranges and nodes.
     Survey,
-    /// Edges of the waits-for graph as one node sees them now (rule 10).
+    /// Reports one node's edges of the waits-for graph (rule 10).
     WaitsFor { edges: Vec<WaitEdge> },
-    /// To a node: every wait that stands there now.
+    /// To a node: lists its current waits.
     Waits,
-    /// To a node: which of these waits, of those it reported, still stand?
+    /// To a node: returns those of its reported waits that still exist.
     StandingWaits { edges: Vec<WaitEdge> },
-    /// To a node: end this wait with [`KvError::Deadlock`](crate::KvError::Deadlock), if it still stands. `cycle`
-    /// begins with the waiter.
+    /// To a node: aborts this wait with [`KvError::Deadlock`](crate::KvError::Deadlock), if it still exists. `cycle`
+    /// starts with the waiter.
     BreakWait { edge: WaitEdge, cycle: Vec<TxnId> },
     /// To a node: create a replica that waits for a snapshot or log from its leader.
     CreateReplica { range: RangeDescriptor, replica: ReplicaId },
-    /// To a node: may this transaction of one of its sessions still hold locks that it is going to give up?
+    /// To a node: checks whether its transaction is still open and may hold locks.
     MayHoldLocks { txn: TxnId },
-    /// What an operator wants of a node from now on. Kept by the system range; nodes and ranges follow.
+    /// Drains, decommissions or recommissions a node. The system range persists it.
     SetDuty { node: NodeId, duty: Duty },
-    /// Where an operator wants a replica, or the leader, of a range. It has begun when this is answered.
+    /// Moves a replica or the leader of a range. The response means that the move has begun.
     Move { range: RangeId, wish: Wish },
-    /// What operators decided about nodes, and how far that is.
+    /// Lists the draining and decommissioning nodes, with their progress.
     Duties,
-    /// To a node: what it decided about placement while it led the system range.
+    /// To a node: lists the placement decisions that it has made.
     PlacementLog,
-    /// To a node: for some seconds, until it is told so again, it takes no new sessions.
+    /// To a node: reject new sessions for the next few seconds.
     RefuseSessions,
-    /// Replicas of the asking node whose state cannot be relied on: others are to be made in their place.
+    /// Reports quarantined replicas of the sender, which must be replaced.
     Damaged { replicas: Vec<(RangeId, ReplicaId)> },
-    /// Keys that ranges led from the asking node were asked for since it last said so.
+    /// Reports the keys requested from the sender's leaders since its last report.
     Loads { counted: Vec<(RangeId, u64)> },
-    /// Where a node is, as it says itself. The answer is where all nodes are.
+    /// Reports a node's locality. The response has those of all nodes.
     Locality { node: NodeId, locality: Locality },
-    /// Ranges that are not as the rules of their tables want them.
+    /// Lists the ranges that violate their table's placement rules.
     Violations,
     /// Ranges that have fewer voters than they should.
     LackingVoters,
-    /// The bytes that are free on a node's disk, if that is nearly full. The answer is all such disks.
+    /// Reports a node's free bytes if its disk is low. The response lists all low disks.
     Disk { node: NodeId, free_bytes: Option<u64> },
-    /// To a node: a question to its sessions, in `sql`'s own words.
+    /// To a node: a request to its SQL layer, encoded by `sql`.
     Sessions { question: Bytes },
-    /// To any node: `from` cannot reach `to`, can you? `request` is encoded, and `to` answers it as if it had come from `from`.
+    /// To any node: relays the encoded `request` to `to`, which `from` cannot reach. `to` treats it as coming from
+    /// `from`.
     PassOn { from: NodeId, to: NodeId, request: Bytes },
-    /// To any node: who are you and whom do you know? Answered without a quorum.
+    /// To any node: asks for its identity and its peers. It needs no quorum.
     Hello { cluster: Option<u64>, protocol: u32, address: String },
 }
 
@@ -83,12 +84,12 @@ pub enum ClusterReply {
     },
     Heartbeat {
         nodes: Vec<NodeInfo>,
-        /// Of each of these nodes, the sessions that began before this number are over: the node was declared
-        /// dead, or lives another life. Their locks are given up.
+        /// For each of these nodes, the sessions that began before the timestamp have ended, because the node died or
+        /// restarted. Their locks must be released.
         sessions_over: Vec<(NodeId, Timestamp)>,
-        /// Nobody reads at or below it any more (rule 16).
+        /// The GC threshold. No session reads at or below it (rule 16).
         garbage_floor: Timestamp,
-        /// What the cluster works at.
+        /// The cluster version.
         version: u32,
     },
     Located {
@@ -117,42 +118,42 @@ pub enum ClusterReply {
     PlacementLog {
         lines: Vec<PlacementLine>,
     },
-    /// The encoded answer to a request that was passed on.
+    /// The encoded response to a relayed request.
     PassedOn {
         response: Bytes,
     },
-    /// No more sessions begin; so many are open.
+    /// The node rejects new sessions, and has this many open.
     SessionsRefused {
         open: u64,
     },
-    /// Of the nodes that say where they are.
+    /// The localities of the nodes that have one.
     Localities {
         nodes: Vec<(NodeId, Locality)>,
     },
-    /// With the reason.
+    /// Each range with the reason.
     Violations {
         ranges: Vec<(RangeId, String)>,
     },
-    /// With how many each lacks.
+    /// Each range with the count of missing voters.
     LackingVoters {
         ranges: Vec<(RangeId, u64)>,
     },
-    /// Nodes whose disks are nearly full, and the bytes that are free there.
+    /// The nodes whose disks are low, each with its free bytes.
     LowDisks {
         nodes: Vec<(NodeId, u64)>,
     },
-    /// Did the wait still stand? It is broken now.
+    /// True if the wait still existed and was aborted.
     WaitBroken {
         stood: bool,
     },
 }
 
-/// Numbers and the catalog that holds at them.
+/// A batch of timestamps, with the catalog version at them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampReply {
     pub first: Timestamp,
     pub count: u32,
-    /// The commit number of the last catalog change at or below `first`.
+    /// The commit timestamp of the last catalog change at or below `first`.
     pub catalog: Timestamp,
     /// A catalog change is being committed: read the version key instead of trusting `catalog`.
     pub unsettled: bool,
@@ -170,8 +171,7 @@ pub enum IdKind {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinRequest {
-    /// Drawn at random by the joining process and kept in its directory: a repeated join gets the same
-    /// node id.
+    /// A random token that the joining process keeps in its directory, so that a repeated join gets the same node id.
     pub token: u64,
     pub rpc_address: String,
     pub sql_address: String,
@@ -179,7 +179,7 @@ pub struct JoinRequest {
     pub versions: Versions,
 }
 
-/// The versions of a cluster that a build can work at, from the lowest to the highest.
+/// The range of cluster versions that a build supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Versions {
     pub min: u32,
@@ -203,10 +203,10 @@ pub struct NodeStatus {
     pub info: NodeInfo,
     /// Every replica on the node.
     pub replicas: Vec<ReplicaStatus>,
-    /// A number that the oracle gave to this life of the node before its first session began; zero until it
-    /// has one. Sessions of an earlier life are over.
+    /// The node's incarnation: a timestamp that it fetched before its first session, or zero until then. The sessions
+    /// of earlier incarnations have ended.
     pub life: Timestamp,
-    /// The oldest number an open transaction of this node reads at.
+    /// The oldest read timestamp of this node's open transactions.
     pub oldest_read: Option<Timestamp>,
     pub versions: Versions,
 }
@@ -220,7 +220,7 @@ pub struct ReplicaStatus {
     pub applied: u64,
     pub size_bytes: u64,
     pub keys: u64,
-    /// For a leader: replicas whose log is close behind.
+    /// For a leader: the followers that have caught up.
     pub caught_up: Vec<ReplicaId>,
 }
 
@@ -244,25 +244,24 @@ pub struct WaitEdge {
     pub waiter: TxnId,
     pub holder: TxnId,
     pub range: RangeId,
-    /// Which wait of this waiter: a victim is only chosen if this very wait still stands.
+    /// The id of the wait. A victim is aborted only if this same wait still exists.
     pub wait: u64,
-    /// The key, and the mode in which it is to be locked; `None` for a session that waits as another transaction of its own.
+    /// The key and the requested mode. `None` for an edge between two transactions of one session.
     pub wanted: Option<(Key, LockMode)>,
 }
 
-/// What a node is to do for the cluster.
+/// The state that an operator has requested for a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Duty {
     #[default]
     Serves,
-    /// Leads nothing, takes no new sessions and no new replicas, until its process ends: the next one, which has another
-    /// number, serves.
+    /// The node gives up its leaders and accepts no new sessions or replicas. The drain ends when the process restarts.
     Drains { life: Timestamp },
-    /// All its replicas go elsewhere.
+    /// The node is decommissioned, so all its replicas move.
     Leaves,
 }
 
-/// What an operator wants of one range.
+/// A manual move of one range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wish {
     Leader { on: NodeId },
@@ -273,17 +272,17 @@ pub enum Wish {
 pub struct DutyStatus {
     pub node: NodeId,
     pub duty: Duty,
-    /// Sessions that are still open there, as it last said.
+    /// The open sessions that the node last reported.
     pub sessions: Option<u64>,
-    /// Why replicas stay on a node that is to leave.
+    /// Why the replicas of a decommissioning node cannot move.
     pub why_it_stays: Option<String>,
 }
 
-/// One decision about where replicas and leaders should be, or about where ranges end.
+/// One placement, split or merge decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlacementLine {
     pub wall_ms: u64,
-    /// Who decided.
+    /// The node that made it.
     pub node: NodeId,
     pub range: RangeId,
     pub action: String,

@@ -1,4 +1,4 @@
-//! Typed errors of requests. Each kind tells its caller what to do; SQLSTATEs are for those above `txn`.
+//! The errors of requests. Each kind tells the caller what to do. The layers above `txn` map them to SQLSTATEs.
 
 use keyspace::{Key, NodeId, RangeId, Timestamp, TxnId};
 use thiserror::Error;
@@ -19,38 +19,38 @@ pub enum NetworkError {
     Refused { node: NodeId, why: String },
 }
 
-/// A question to an address ([`Transport::ask`](crate::Transport::ask)) got no answer.
+/// A request to an address ([`Transport::ask`](crate::Transport::ask)) has failed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum AskError {
     #[error("nobody answers at {address}: {why}")]
     NoAnswer { address: String, why: String },
-    /// Somebody is there who does not want us, or is no node.
+    /// The process at the address rejected us, or is not a Cairn node.
     #[error("{address} refused: {why}")]
     Refused { address: String, why: String },
 }
 
-/// Why a range did not do what it was asked. Nothing happened then and nothing will, but for `Ambiguous`, `Unavailable` and
-/// `Stopping`, which do not know.
+/// Why a request to a range has failed. It had no effect and never will, except for `Ambiguous`, `Unavailable` and
+/// `Stopping`, where that is unknown.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum KvError {
-    // --- ask elsewhere: handled by txn's router, never seen by sql ---
-    /// This replica does not lead. Ask `leader`, or look again if it is not known.
+    // --- routing errors: handled by txn's router, never seen by sql ---
+    /// This replica is not the leader. The caller should try `leader`, or search again.
     #[error("node does not lead {range}")]
     NotLeader { range: RangeId, leader: Option<NodeId> },
-    /// The request was addressed under another descriptor; here are the ones that hold now.
+    /// The request used a stale descriptor. `current` has the current ones.
     #[error("the range changed")]
     StaleEpoch { current: Vec<RangeDescriptor> },
     /// No replica of this range is here.
     #[error("{range} is not on this node")]
     RangeNotFound { range: RangeId },
-    /// A write was proposed and nobody knows its fate (leadership was lost, the entry may yet commit).
-    /// Repeat the same request: it is idempotent.
+    /// A write was proposed and the leadership was lost, so it may still commit. The caller repeats the request, which
+    /// is idempotent.
     #[error("the fate of a write to {range} is not known")]
     Ambiguous { range: RangeId },
 
     // --- conflicts: handled by the transaction's retry rules ---
-    /// The commit number is refused for good: somebody read or committed at or above it. A fresh number must
-    /// be above `above`.
+    /// The commit timestamp is permanently rejected, because of a read or commit at or above it. The next one must be
+    /// above `above`.
     #[error("the number was overtaken; one above {above} is needed")]
     Pushed { key: Key, above: Timestamp },
     /// A version newer than the transaction's snapshot exists: first committer wins.
@@ -59,7 +59,7 @@ pub enum KvError {
     /// A refresh found a version or intent in the interval.
     #[error("what was read at {key} has changed")]
     ReadChanged { key: Key, at: Timestamp, by: TxnId },
-    /// A lock that the transaction had is gone and cannot be taken again without waiting. `by`: who has it, or wrote under it.
+    /// A lock of the transaction was lost. `by` holds it now, or has written under it.
     #[error("the lock on {key} was lost")]
     LockLost { key: Key, by: TxnId },
     /// NOWAIT, or lock_timeout passed.
@@ -68,25 +68,25 @@ pub enum KvError {
     /// This transaction was chosen to break a deadlock.
     #[error("deadlock: {cycle:?}")]
     Deadlock { cycle: Vec<TxnId> },
-    /// In the commit phase the younger of two transactions gives way (rule 10).
+    /// In the commit phase, the younger of two conflicting transactions fails (rule 10).
     #[error("gave way to {holder} on {key}")]
     GaveWay { key: Key, holder: TxnId },
 
-    // --- the transaction's fate ---
-    /// Somebody else has aborted it (it showed no sign of life).
+    // --- the transaction's outcome ---
+    /// Another transaction has aborted this one, because its heartbeats expired.
     #[error("the transaction was aborted")]
     TxnAborted,
     /// A repeated commit found that the first one succeeded.
     #[error("the transaction is committed at {at}")]
     TxnCommitted { at: Timestamp },
-    /// The timestamp is below what garbage collection has left intact.
+    /// The timestamp is at or below the GC threshold.
     #[error("{at} is older than the oldest version kept ({floor})")]
     BelowGarbageFloor { at: Timestamp, floor: Timestamp },
     /// A key exists that the request said must not (conditional write).
     #[error("{key} exists")]
     KeyExists { key: Key },
 
-    // --- no answer ---
+    // --- unavailability and other failures ---
     /// No quorum answered in time. For a commit the outcome is unknown unless the caller learns it later.
     #[error("{range} is unavailable: {why}")]
     Unavailable { range: RangeId, why: String },
@@ -95,7 +95,7 @@ pub enum KvError {
     /// The request is larger than the range accepts in one piece.
     #[error("a request of {bytes} bytes is too large")]
     TooLarge { bytes: usize },
-    /// A push-down program failed on a row: `sql`'s own error, encoded by `expr`, opaque to everyone between.
+    /// A push-down program failed on a row. The error is encoded by `expr`, and opaque to the layers in between.
     #[error("evaluation failed")]
     Evaluation { error: bytes::Bytes },
     /// Data that was read back is not what was written.
@@ -107,10 +107,10 @@ pub enum KvError {
     /// The cluster's version, or this build, does not know the request.
     #[error("not supported: {what}")]
     NotSupported { what: String },
-    /// The disk of the range's leader has little room left, and this would take some. Deletions are let through.
+    /// Disk space is too low for this write. Deletions are still accepted.
     #[error("{why}")]
     DiskFull { why: String },
-    /// What an operator asks for cannot be.
+    /// An operator's request is impossible.
     #[error("{why}")]
     Refused { why: String },
 }

@@ -1,8 +1,7 @@
 //! Several nodes in one process: for tests and for the in-process cluster.
 //!
-//! Each node has an [`InProcessEndpoint`], named by an address as if it were a real one. Every message is
-//! encoded and decoded on its way, so that nothing works here that would not work between processes. A
-//! function set by the test decides each message's [`Fate`].
+//! Each node has an [`InProcessEndpoint`] with an address. Every message is encoded and decoded, as it would be between
+//! processes. A function that the test sets decides each message's [`Fate`].
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,33 +20,33 @@ use crate::{
     AskError, BoxFuture, Network, NetworkError, RaftEnvelope, Request, Response, Scheduler, Service, Transport, codec,
 };
 
-/// Time after which a silent connection is given up, as the keep-alive of real connections would.
+/// The time after which a silent connection fails, like the keep-alive of a real one.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// What becomes of one message.
+/// What happens to one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     Deliver,
-    /// The receiver never sees it; a caller learns after some seconds that there is no answer.
+    /// The message is lost. The caller times out after a few seconds.
     Drop,
     Delay(Duration),
-    /// As if the receiver's process were not there: the sender learns at once.
+    /// The connection is refused, so the sender fails at once.
     Refuse,
 }
 
-/// One message under way.
+/// One message in transit.
 #[derive(Clone, Copy, Debug)]
 pub struct Passage<'a> {
     pub from: &'a str,
     pub to: &'a str,
     pub is_raft: bool,
-    /// The answer to a request travels too.
+    /// True for a response.
     pub is_answer: bool,
 }
 
 type Judge = dyn Fn(Passage<'_>) -> Fate + Send + Sync;
 
-/// The wires. Cheap to clone.
+/// The network that connects the endpoints. Cheap to clone.
 #[derive(Clone)]
 pub struct InProcessNetwork(Arc<Wires>);
 
@@ -62,8 +61,7 @@ impl InProcessNetwork {
         InProcessNetwork(Arc::new(Wires { scheduler, endpoints: RwLock::default(), judge: RwLock::default() }))
     }
 
-    /// A node's side of the wires. A later endpoint at the same address takes the earlier one's place: the
-    /// node was restarted.
+    /// Creates a node's endpoint. It replaces an earlier one at the same address, as in a restart.
     pub fn endpoint(&self, address: &str) -> Arc<InProcessEndpoint> {
         let endpoint = Arc::new(InProcessEndpoint {
             wires: self.0.clone(),
@@ -77,12 +75,12 @@ impl InProcessNetwork {
         endpoint
     }
 
-    /// From now on `judge` decides about every message between two different addresses.
+    /// Sets the function that decides the fate of every message between different addresses.
     pub fn set_judge(&self, judge: impl Fn(Passage<'_>) -> Fate + Send + Sync + 'static) {
         *self.0.judge.write() = Some(Arc::new(judge));
     }
 
-    /// Nothing passes between `isolated` and everyone else.
+    /// Partitions `isolated` from all other nodes.
     pub fn isolate(&self, isolated: &[&str]) {
         let isolated: Vec<String> = isolated.iter().map(|address| (*address).to_owned()).collect();
         let inside = move |address: &str| isolated.iter().any(|one| one == address);
@@ -93,7 +91,7 @@ impl InProcessNetwork {
         );
     }
 
-    /// Everything is delivered again.
+    /// Removes all faults.
     pub fn heal(&self) {
         *self.0.judge.write() = None;
     }
@@ -114,7 +112,7 @@ impl Wires {
         judge.map_or(Fate::Deliver, |judge| judge(passage))
     }
 
-    /// Waits as the message's fate says; false if it does not arrive.
+    /// Applies the message's delay. Returns false if it is lost.
     async fn carry(&self, passage: Passage<'_>) -> Result<bool, ()> {
         match self.fate(passage) {
             Fate::Deliver => Ok(true),
@@ -149,7 +147,7 @@ impl fmt::Debug for InProcessEndpoint {
 }
 
 enum Lost {
-    /// Nobody is there.
+    /// No node listens at the address.
     Refused,
     Silent,
 }
@@ -167,7 +165,8 @@ impl InProcessEndpoint {
         self.addresses.lock().get(&node).cloned()
     }
 
-    /// There and back. Runs as a task of its own, so that the request goes on when its caller gives up.
+    /// Delivers a request and its response. It runs as a task, so that the request continues if its caller is
+    /// cancelled.
     async fn exchange(&self, to: String, expected: Option<NodeId>, request: Request) -> Result<Response, Lost> {
         let (answer, answered) = oneshot::channel();
         let (wires, from, node) = (self.wires.clone(), self.address.clone(), self.node());
@@ -202,7 +201,7 @@ impl InProcessEndpoint {
     }
 }
 
-/// Hands the request to whoever is at `to` now.
+/// Passes the request to the node that is at `to` now.
 async fn answer_at(
     wires: &Wires,
     to: &str,

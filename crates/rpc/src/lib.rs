@@ -1,19 +1,18 @@
-//! # What nodes say to each other
+//! The messages and the transport between nodes.
 //!
-//! The two columns of the house (ranges on one side, transactions and SQL on the other) meet only in the
-//! messages of this crate. They are plain Rust types; protobuf types stay inside it.
+//! The storage side (`ranges`) and the gateway side (`txn`, `sql`) depend on each other only through the messages of
+//! this crate. They are plain Rust types, and protobuf types stay private.
 //!
 //! * [`range`]: requests to one range: reads, locks, the commit protocol, administration.
 //! * [`cluster`]: the oracle, the node registry, the directory.
-//! * [`Network`]: how a message gets to a node. A call to the node itself is a plain function call: no
-//!   encoding, no copy, no thread hop. Two networks are here: [`GrpcNetwork`] between processes and
-//!   [`InProcessNetwork`] between nodes of one process; the simulator brings its own.
+//! * [`Network`]: delivers a message to a node. A call to the node itself is a plain function call, without encoding,
+//!   copying or a thread hop. [`GrpcNetwork`] connects processes, [`InProcessNetwork`] connects the nodes of one
+//!   process, and the simulator has its own.
 //! * [`leader`]: the retry loop that finds the leader of a range.
-//! * [`codec`]: the form of the messages on the wire.
+//! * [`codec`]: the wire encoding.
 //!
-//! Messages may be lost, repeated and reordered; every request says in its documentation why that is
-//! harmless. An answer that does not come is [`NetworkError::Unreachable`] or [`NetworkError::Timeout`]:
-//! nobody knows then whether the request was carried out.
+//! Messages may be lost, duplicated and reordered, and each request's documentation says why that is harmless. After
+//! [`NetworkError::Unreachable`] or [`NetworkError::Timeout`] it is unknown whether the request was executed.
 
 pub mod cluster;
 pub mod leader;

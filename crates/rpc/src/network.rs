@@ -1,4 +1,4 @@
-//! The seam between a node and everyone else.
+//! The interfaces between a node and the network.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -13,7 +13,7 @@ use crate::{AskError, NetworkError};
 
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Everything one node may ask another.
+/// A request from one node to another.
 #[derive(Clone, Debug)]
 pub enum Request {
     Range(RangeRequest),
@@ -26,8 +26,8 @@ pub enum Response {
     Cluster(ClusterResponse),
 }
 
-/// A raft message between two replicas of one range; its bytes mean something only to `ranges`. Lost,
-/// repeated and reordered ones are raft's everyday business.
+/// A message between two replicas of one range, which only `ranges` interprets. It may be lost, duplicated or
+/// reordered.
 #[derive(Clone, Debug)]
 pub struct RaftEnvelope {
     pub range: RangeId,
@@ -62,39 +62,38 @@ pub enum LinkHealth {
 
 /// Sends to any node, this one included.
 pub trait Network: Send + Sync + 'static {
-    /// Asks `to` and waits for its answer. A node that is known to be dead is an error at once; for one that
-    /// is merely silent the caller sets its own limit.
+    /// Sends a request and waits for the response. It fails at once for a node that is known to be dead. Otherwise the
+    /// caller must set a timeout.
     ///
-    /// Dropping the future gives up the wait, not the request; only a call to the node itself, which is a
-    /// plain function call, ends where it is.
+    /// Dropping the future does not cancel the request, unless it is a call to this node.
     fn call(&self, to: NodeId, request: Request) -> BoxFuture<'_, Result<Response, NetworkError>>;
 
-    /// Hands a raft message over without waiting; it may be lost.
+    /// Sends raft messages without waiting. They may be lost.
     fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>);
 }
 
-/// The network as the owner of a node sees it: who we are, who answers here, where the others listen.
+/// The management interface of a network: this node's identity, its service, and the addresses of its peers.
 pub trait Transport: Network {
-    /// From now on `service` answers what arrives.
+    /// Sets the service that handles incoming messages.
     fn serve(&self, service: Arc<dyn Service>);
 
-    /// This process is `node` of `cluster`. Until then it can only [`Transport::ask`] and answer such questions.
+    /// Identifies this process as `node` of `cluster`. Before that it can only send and serve [`Transport::ask`].
     fn identify(&self, cluster: u64, node: NodeId);
 
-    /// Where nodes listen, and whether they live. A later address of a node replaces an earlier one.
+    /// Updates the addresses and the liveness of nodes.
     fn learn(&self, nodes: &[NodeInfo]);
 
-    /// Asks whoever listens at `address`: `Hello`, `Join` or `Survey`, before node ids are known.
+    /// Sends `Hello`, `Join` or `Survey` to an address, before node ids are known.
     fn ask(&self, address: &str, request: ClusterRequest) -> BoxFuture<'_, Result<ClusterResponse, AskError>>;
 
-    /// Ends all connections and lets the service go. Later calls fail.
+    /// Closes all connections and drops the service. Later calls fail.
     fn close(&self);
 }
 
-/// What answers on a node.
+/// The handler of a node's incoming messages.
 pub trait Service: Send + Sync + 'static {
-    /// `from` is node 0 for a process that belongs to no cluster yet; it may only say `Hello` and `Join`, and
-    /// ask for the `Survey` (the transport sees to that).
+    /// `from` is node 0 for a process that belongs to no cluster yet. The transport lets it send only `Hello`, `Join`
+    /// and `Survey`.
     fn call(&self, from: NodeId, request: Request) -> BoxFuture<'_, Response>;
 
     /// Must not block and not call back into the network.
@@ -104,7 +103,7 @@ pub trait Service: Send + Sync + 'static {
     fn raft_link_changed(&self, _to: NodeId, _health: LinkHealth) {}
 }
 
-/// May somebody ask this whom we know nothing about?
+/// True if a process outside the cluster may send this request.
 pub(crate) fn is_open_to_strangers(request: &Request) -> bool {
     matches!(request, Request::Cluster(ClusterRequest::Hello { .. } | ClusterRequest::Join(_) | ClusterRequest::Survey))
 }

@@ -1,4 +1,4 @@
-//! Requests to one range, answered by its leader.
+//! Requests to the leader of one range.
 
 mod sequence;
 
@@ -10,7 +10,7 @@ use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 pub use self::sequence::{Allocation, SequenceOptions, SequenceRequest, SequenceState};
 use crate::KvResult;
 
-/// Where a range lies and who holds it. The range itself is the only authority on it.
+/// The span and the replicas of a range. The range itself is the authority on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeDescriptor {
     pub id: RangeId,
@@ -33,7 +33,7 @@ pub enum ReplicaRole {
     Learner,
 }
 
-/// A request under the descriptor its sender knows.
+/// A request, with the epoch of the descriptor that its sender used.
 #[derive(Clone, Debug)]
 pub struct RangeRequest {
     pub range: RangeId,
@@ -75,7 +75,7 @@ pub enum RangeReply {
     Resolved,
     Checked(CheckKeysReply),
     Admin(AdminReply),
-    /// Whatever was and will ever be committed at or below `at` is applied at `index` of the range's log.
+    /// The timestamp `at` is closed. Everything that commits at or below it is applied by log index `index`.
     Closed {
         at: Timestamp,
         index: u64,
@@ -85,21 +85,20 @@ pub enum RangeReply {
 
 // ---- reading and locking ----
 
-/// Gets and scans at one timestamp, with or without locks. Repeating it is harmless.
+/// Gets and scans at one timestamp, with or without locks. It is idempotent.
 ///
-/// The leader first raises the read-timestamp cache over everything read, then waits for announced
-/// writers and foreign intents at or below `at`, then takes its snapshot, reads, and confirms that it
-/// still leads under the same epoch (protocol.md, rule 12).
+/// The leader raises the timestamp cache over the spans, waits for in-flight writes and foreign intents at or below
+/// `at`, reads, and confirms that it still leads under the same epoch (protocol.md, rule 12).
 #[derive(Clone, Debug)]
 pub struct ReadRequest {
     pub at: Timestamp,
-    /// Who reads: its own intents are visible to it and its own reads do not push its own writes.
-    /// `None` for readers outside a transaction, which push everyone (rule 17).
+    /// The reading transaction, which sees its own intents and does not push its own writes. `None` for a read outside
+    /// any transaction (rule 17).
     pub txn: Option<TxnId>,
     pub reads: Vec<ReadOp>,
     /// Lock each key that is returned (for a scan: each row the program lets through).
     pub lock: Option<LockSpec>,
-    /// Bytes of rows after which the answer stops and says where to resume.
+    /// The bytes of rows after which the response ends with a resume span.
     pub bytes_max: usize,
 }
 
@@ -110,7 +109,7 @@ pub enum ReadOp {
         program: Option<Bytes>,
     },
     Scan(ScanOp),
-    /// Who wrote the row that `Get` finds: a row without a value, whose number is the start of its writer.
+    /// Like `Get`, but returns a row without a value whose timestamp is the id of its writer.
     Writer {
         key: Key,
     },
@@ -131,7 +130,7 @@ pub struct ScanOp {
 pub struct LockSpec {
     pub mode: LockMode,
     pub wait: LockWait,
-    /// Lock the keys of `Get`s also where no row is (an INSERT that is about to create it).
+    /// Also lock the keys of `Get`s that find no row, as an INSERT does.
     pub absent_too: bool,
 }
 
@@ -169,13 +168,13 @@ impl LockMode {
         LockMode::AccessExclusive,
     ];
 
-    /// May two transactions hold these two at once?
+    /// True if two transactions may hold these modes at once.
     pub fn is_compatible_with(self, other: LockMode) -> bool {
         use LockMode::{
             AccessExclusive, AccessShare, Exclusive, KeyShare, NoKeyUpdate, RowExclusive, RowShare, Share,
             ShareUpdateExclusive, TableShare, Update,
         };
-        // Of the stronger one, by PostgreSQL's tables ("Explicit Locking").
+        // The conflicts of the stronger mode, from PostgreSQL's tables ("Explicit Locking").
         let (weaker, stronger) = (self.min(other), self.max(other));
         match stronger {
             KeyShare | Share => true,
@@ -190,11 +189,11 @@ impl LockMode {
         }
     }
 
-    /// What somebody holds who holds both.
+    /// The weakest mode that includes both.
     pub fn with(self, other: LockMode) -> LockMode {
         use LockMode::{RowExclusive, ShareRowExclusive, ShareUpdateExclusive, TableShare};
         match (self.min(other), self.max(other)) {
-            // The only two of which neither keeps away all that the other does.
+            // The only pair in which neither mode includes the other.
             (RowExclusive | ShareUpdateExclusive, TableShare) => ShareRowExclusive,
             (_, stronger) => stronger,
         }
@@ -217,22 +216,22 @@ pub enum LockWait {
 
 #[derive(Clone, Debug, Default)]
 pub struct ReadReply {
-    /// One for each entry of `reads`, in order; fewer when `bytes_max` cut the answer (the missing ones
-    /// were not read and not locked).
+    /// One result for each entry of `reads`, in order. If `bytes_max` is reached, the remaining reads are neither
+    /// executed nor locked.
     pub results: Vec<ReadResult>,
-    /// A locked key has a version above `at`: the newest such version. The locks are held; the statement
-    /// must run again at a fresh number above this one (unless its level says 40001).
+    /// The newest version above `at` of any locked key. The locks are held, and the statement must restart at a later
+    /// timestamp, or fail with 40001.
     pub newer: Option<Newer>,
     /// The request waited for a lock.
     pub waited: bool,
-    /// How long it waited, for those who want to see why a statement is slow.
+    /// The time spent waiting, for statement statistics.
     pub waits: Waits,
     /// The table that holds the locks; see [`LockTableId`].
     pub lock_table: LockTableId,
 }
 
-/// Which table of locks it is. They lie in the memory of a range's leader: where another one begins with an empty table it has
-/// another number, so that a commit finds out whether a lock was held all along (rule 19). Zero: not held in any.
+/// Identifies a lock table, which exists only in a leader's memory. A leader that starts with an empty table uses a new
+/// id, so a commit can tell whether a lock was held continuously (rule 19). Zero means no table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LockTableId(pub u32);
 
@@ -240,7 +239,7 @@ impl LockTableId {
     pub const NONE: LockTableId = LockTableId(0);
 }
 
-/// A version that a statement did not know of, and who wrote it.
+/// A version above the statement's timestamp, and its writer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Newer {
     pub at: Timestamp,
@@ -248,12 +247,12 @@ pub struct Newer {
     pub by: TxnId,
 }
 
-/// Time spent behind others.
+/// The time spent waiting for other transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Waits {
     /// For locks.
     pub locks: Duration,
-    /// For writers that were about to commit, and for intents.
+    /// For in-flight writes and intents.
     pub writers: Duration,
 }
 
@@ -267,7 +266,7 @@ impl std::ops::AddAssign for Waits {
 #[derive(Clone, Debug, Default)]
 pub struct ReadResult {
     pub rows: Vec<KeyValue>,
-    /// What is left of the scan when a limit cut it.
+    /// The rest of the scan's span, if a limit was reached.
     pub resume: Option<Span>,
 }
 
@@ -275,7 +274,7 @@ pub struct ReadResult {
 pub struct KeyValue {
     pub key: Key,
     pub value: Bytes,
-    /// When this version was committed; for one's own intents the transaction's start.
+    /// The commit timestamp of the version. For an own intent it is the transaction's start timestamp.
     pub at: Timestamp,
 }
 
@@ -299,8 +298,7 @@ pub enum Candidates {
     Keys { keys: Vec<Key>, rows_max: u64 },
 }
 
-/// A read of the past by any replica, leader or not, of a reader outside a transaction and without locks. The answer is
-/// the leader's. A replica that cannot give it says so with whatever error, and the leader is to be asked.
+/// A historical read at any replica, without a transaction or locks. After any error the caller must ask the leader.
 #[derive(Clone, Debug)]
 pub struct FollowerReadRequest {
     pub read: ReadRequest,
@@ -308,18 +306,18 @@ pub struct FollowerReadRequest {
     pub further: Timestamp,
 }
 
-/// Asks the leader to let nobody commit at or below `at` in the range any more, for ever: what others call a closed
-/// timestamp. A number above `at` has been issued. Repeating it is harmless.
+/// Asks the leader to close the timestamp `at`, so that nothing ever commits at or below it in the range. The oracle
+/// must have issued a later timestamp. It is idempotent.
 #[derive(Clone, Debug)]
 pub struct CloseRequest {
     pub at: Timestamp,
-    /// Closed up to here if nobody has to be waited for: a number that lies so far back that hardly anybody commits
+    /// A later timestamp to close instead if that needs no wait. It is old enough that few transactions still commit
     /// there.
     pub further: Timestamp,
 }
 
-/// Nobody else committed into `spans` in `(from, to]`, and nobody will: the cache is raised to `to` first
-/// (rule 14). Else [`KvError::ReadChanged`](crate::KvError::ReadChanged). Repeating it is harmless.
+/// Checks that no other transaction has committed into `spans` in `(from, to]`, and raises the timestamp cache to `to`
+/// so that none will (rule 14). It fails with [`KvError::ReadChanged`](crate::KvError::ReadChanged), and is idempotent.
 #[derive(Clone, Debug)]
 pub struct RefreshRequest {
     pub txn: TxnId,
@@ -328,27 +326,27 @@ pub struct RefreshRequest {
     pub to: Timestamp,
 }
 
-/// Gives up locks and places in queues of a transaction that ended, or rolled back to a savepoint. Locks
-/// go by themselves when writes of the transaction are applied or its intents are resolved.
+/// Releases locks and cancels waits of a transaction that has ended or rolled back to a savepoint. Applying its writes
+/// or resolving its intents releases its locks too.
 #[derive(Clone, Debug)]
 pub struct ReleaseLocksRequest {
     pub txn: TxnId,
-    /// `None`: all that the transaction has in this range, and it is over: what it still asks for here, a lock
-    /// request that was delayed on its way, is refused with `TxnAborted`.
+    /// `None` releases all locks and ends the transaction in this range, so that a delayed lock request fails with
+    /// `TxnAborted`.
     pub keys: Option<Vec<Key>>,
-    /// Keys that are held in this mode from now on, where they were in a stronger one.
+    /// Keys whose locks are downgraded to these modes.
     pub weaken: Vec<(Key, LockMode)>,
 }
 
-/// The transaction goes on with these locks only, as far as `within` reaches: it gave up a statement, and cannot know what that had
-/// locked already. Places in queues go, too.
+/// Releases all locks and waits in `within` except for the listed locks. A transaction sends it after a failed
+/// statement, whose locks it does not know.
 #[derive(Clone, Debug)]
 pub struct KeepLocksRequest {
     pub txn: TxnId,
-    /// Rises with each request of the transaction: a copy that comes late does nothing.
+    /// Increases with each such request of the transaction, so that a delayed copy has no effect.
     pub round: u64,
     pub within: Vec<Span>,
-    /// With the modes they are held in from now on; in key order.
+    /// The locks to keep, with their modes, in key order.
     pub locks: Vec<(Key, LockMode)>,
 }
 
@@ -360,14 +358,13 @@ pub struct Mutation {
     pub key: Key,
     /// `None` deletes.
     pub value: Option<Bytes>,
-    /// The row was deleted or a column of one of its keys changed: what KEY SHARE locks guard (rule 20).
+    /// True if the row is deleted or a column of one of its keys changes, which conflicts with KEY SHARE (rule 20).
     pub changes_key: bool,
-    /// Fail with [`KvError::KeyExists`](crate::KvError::KeyExists) if a live version is there.
+    /// Fail with [`KvError::KeyExists`](crate::KvError::KeyExists) if a live version exists.
     pub must_be_absent: bool,
-    /// What a statement found out about the key holds because it was locked in this table from then on; if it was lost the
-    /// commit fails.
+    /// The lock table in which the key was locked. The commit fails if that lock was lost.
     pub lock_table: LockTableId,
-    /// The number up to which the transaction knows the key's versions, in place of [`Writes::snapshot`].
+    /// The timestamp up to which the transaction knows the key's versions. It overrides [`Writes::snapshot`].
     pub seen: Option<Timestamp>,
 }
 
@@ -376,10 +373,11 @@ pub struct Mutation {
 pub struct LockedKey {
     pub key: Key,
     pub mode: LockMode,
-    /// The number up to which the transaction knew the key's versions when the lock was granted. A version above it (for
-    /// `KeyShare`: one that changes a key) means that the lock was lost in between.
+    /// The timestamp up to which the transaction knew the key's versions at the grant. A later version (for `KeyShare`,
+    /// one that changes a key) means that the lock was lost.
     pub seen: Timestamp,
-    /// Where it must have been held all along. Not asked of `KeyShare`, whose only rivals leave a version.
+    /// The lock table in which it must have been held continuously. `KeyShare` needs none, because every conflicting
+    /// transaction leaves a version.
     pub lock_table: LockTableId,
 }
 
@@ -387,35 +385,33 @@ pub struct LockedKey {
 #[derive(Clone, Debug)]
 pub struct Writes {
     pub txn: TxnId,
-    /// The number to commit at; the oracle gave it to this transaction.
+    /// The commit timestamp, which the oracle has issued to this transaction.
     pub at: Timestamp,
-    /// The number up to which the transaction knows what it overwrites: a version above it is
+    /// The timestamp up to which the transaction knows what it overwrites. A later version causes
     /// [`KvError::WriteTooOld`](crate::KvError::WriteTooOld).
     pub snapshot: Timestamp,
     pub mutations: Vec<Mutation>,
     pub locked: Vec<LockedKey>,
-    /// Counts the tries of one transaction to commit; a higher one replaces a lower one.
+    /// Counts the transaction's commit attempts. A higher one replaces a lower one.
     pub attempt: u32,
 }
 
 /// All of a transaction in one range: final versions in one consensus round, no intents, no record.
 ///
-/// Repeated: waits for its own first attempt, finds its own start number among the versions of its keys
-/// and answers `Committed` again (rule 7).
+/// A retry waits for the first attempt, finds the transaction's own versions, and returns `Committed` again (rule 7).
 #[derive(Clone, Debug)]
 pub struct CommitRequest {
     pub writes: Writes,
 }
 
-/// Intents for this range's part of a transaction. Repeated: finds its own intent at that number and
-/// answers `Prewritten` before any other check (rule 4).
+/// Writes the intents of one range. A retry finds its own intents at that timestamp, and returns `Prewritten` before
+/// any other check (rule 4).
 #[derive(Clone, Debug)]
 pub struct PrewriteRequest {
     pub writes: Writes,
-    /// The key whose range holds the transaction record; the same for the life of the id (rule 8).
+    /// The key whose range holds the transaction record. It never changes for a transaction id (rule 8).
     pub anchor: Key,
-    /// When this prewrite's range is the anchor's: stage the record in the same command (one-round
-    /// commit). The keys of all ranges are listed.
+    /// In the anchor's range, for a one-round commit: the Staging record, which lists the keys of all ranges.
     pub stage: Option<StageRecord>,
 }
 
@@ -424,7 +420,7 @@ pub struct StageRecord {
     pub keys: Vec<Key>,
 }
 
-/// About the transaction record at `anchor`. Each is a compare-and-set that is repeated without harm.
+/// An operation on the transaction record at `anchor`. Each is an idempotent compare-and-set.
 #[derive(Clone, Debug)]
 pub struct RecordRequest {
     pub txn: TxnId,
@@ -434,20 +430,19 @@ pub struct RecordRequest {
 
 #[derive(Clone, Debug)]
 pub enum RecordOp {
-    /// Pending → Committed (two rounds); so does Staging of this attempt and number, or of an earlier attempt. `at` is not below
-    /// the number of any intent.
+    /// Commits a Pending record, or a Staging one of this attempt and timestamp or of an earlier attempt. `at` must not
+    /// be below any intent.
     Commit { at: Timestamp, attempt: u32 },
-    /// Anything undecided → Aborted. Answers with the record as it then is: it may say Committed.
+    /// Aborts an undecided transaction. Returns the resulting record, which may say Committed.
     Abort,
-    /// "I am alive": writes or refreshes a Pending record.
+    /// Creates or refreshes a Pending record.
     Heartbeat,
-    /// What is known. Waits up to `wait` for a decision while the transaction is alive; when it has shown
-    /// no sign of life for `txn_expiry` a missing or Pending record is made Aborted; a Staging one is
-    /// returned for the asker to recover.
+    /// Returns the record, after waiting up to `wait` for a decision. If the heartbeats have stopped for `txn_expiry`,
+    /// a missing or Pending record is aborted, and a Staging one is returned for the caller to recover.
     Query { wait: Duration },
-    /// Verdict of a recovery: only if the record still is Staging with this attempt and number.
+    /// The verdict of a recovery. It applies only if the record is still Staging with this attempt and timestamp.
     Recover { commit: bool, at: Timestamp, attempt: u32 },
-    /// All intents are resolved and applied: the record may go once it is below the garbage floor.
+    /// All intents are resolved, so the record may be collected once it is below the GC threshold.
     Forget,
 }
 
@@ -472,8 +467,8 @@ pub enum TxnState {
     Aborted,
 }
 
-/// Turns the intents of a decided transaction into versions, or removes them. Only after the decision is
-/// applied at the anchor (rule 2). Repeating it is harmless: what is not there is skipped.
+/// Turns the intents of a decided transaction into versions, or removes them. The decision must be applied at the
+/// anchor first (rule 2). It is idempotent.
 #[derive(Clone, Debug)]
 pub struct ResolveRequest {
     pub txn: TxnId,
@@ -489,8 +484,8 @@ pub enum ResolveKeys {
     Within(Span),
 }
 
-/// Recovery's question (rule 1): is the intent of `txn` there at a number not above `at`? Each key that is
-/// absent is fenced before the answer: its read cache is raised above `at` as a foreign read.
+/// The check of transaction recovery (rule 1): do the intents of `txn` exist at `at`? An absent key is fenced first, by
+/// raising its timestamp cache.
 #[derive(Clone, Debug)]
 pub struct CheckKeysRequest {
     pub txn: TxnId,
@@ -504,7 +499,7 @@ pub enum CheckKeysReply {
     Absent {
         key: Key,
     },
-    /// A version with the transaction's start number is there: it is committed (rule 2).
+    /// A version of the transaction exists, so it has committed (rule 2).
     Committed {
         at: Timestamp,
     },
@@ -515,8 +510,7 @@ pub enum CheckKeysReply {
 #[derive(Clone, Debug)]
 pub enum AdminRequest {
     Describe,
-    /// Cuts the range in two at `at`, which becomes the first key of `right`. Repeated: answers with the
-    /// descriptors as they are.
+    /// Splits the range at `at`, which becomes the start key of `right`. A retry returns the current descriptors.
     Split {
         at: Key,
         right: RangeId,
@@ -529,57 +523,55 @@ pub enum AdminRequest {
     TransferLeader {
         to: NodeId,
     },
-    /// Counts the range; says how large it is and where its middle is.
+    /// Measures the range's size and finds its middle key.
     Measure,
-    /// A hash over the versions at or above the garbage floor, by this replica, at its applied index.
+    /// Computes a checksum of the versions above the GC threshold, at this replica's applied index.
     Checksum,
-    /// Removes some of what the range has of a span that nobody can reach above `floor`, nor will again (rule 35). Who
-    /// began at or below `floor` writes nothing in the range any more. To be repeated from [`AdminReply::Cleared::until`].
+    /// Removes part of a span that is permanently unreachable above `floor` (rule 35), and raises the GC threshold to
+    /// `floor`. The caller continues at [`AdminReply::Cleared::until`].
     Clear {
         span: Span,
         floor: Timestamp,
     },
-    /// To a replica, leader or not: its checksum of this comparison (`ranges/consistency.rs`).
+    /// To any replica: returns its checksum for this consistency check (`ranges/evaluate/consistency.rs`).
     Comparison {
         id: u64,
     },
-    /// To a replica: its state is not that of the majority, and it is to take part in nothing any more.
+    /// To a replica: it differs from the majority, and must quarantine itself.
     Condemn {
         replica: ReplicaId,
         why: String,
     },
-    /// Compares the replicas, which takes as long as it takes to read all of the range. Repeated with the same `id`: how far it is.
+    /// Starts a consistency check, which reads the whole range. A repetition with the same `id` returns its progress.
     Compare {
         id: u64,
     },
     Merge(MergeStep),
-    /// The range was cut off on purpose: it is not merged because it is small.
+    /// Makes the split at the range's start sticky, so that it is not merged when it is small.
     KeepApart,
-    /// What it was cut off for is gone.
+    /// Clears the sticky bit.
     LetMerge,
 }
 
-/// A step of the merge of two neighbours, of which the left one takes the right one in (`ranges/merging.rs` has the whole story).
-/// Each can be repeated.
+/// An idempotent step of a merge, in which the left range subsumes the right one (see `ranges/format/merging.rs`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MergeStep {
-    /// To the right range, before anything is done for it: it is refused if `Freeze` would be, because somebody has used the
-    /// range within that time or it was cut off on purpose. The answer is `Quiet`.
+    /// To the right range, first: returns `Quiet` unless `Freeze` would fail, because of recent use or a sticky split.
     Consider { quiet: Duration },
     /// To the left range, which answers with its descriptor.
     Begin { right: Key, right_epoch: Epoch, attempt: u64 },
-    /// To the right range, which answers nothing from then on. It is refused if its epoch is not `epoch` any more, or, where `quiet` is
-    /// given, if somebody has used it within that time or it was cut off on purpose.
+    /// To the right range, which then serves nothing. It fails if the epoch is not `epoch`, or, with `quiet`, if the
+    /// range was used within that time or its split is sticky.
     Freeze { left: RangeId, left_start: Key, epoch: Epoch, quiet: Option<Duration>, attempt: u64 },
-    /// To a replica, leader or not: makes durable what it has applied, which must be all up to this epoch.
+    /// To any replica: flushes its applied state, which must have reached this epoch.
     Settle { epoch: Epoch },
-    /// To the left range. `low_water`: nothing may be written at or below it any more where the right range was.
+    /// To the left range: subsumes the right one. Nothing may then be written at or below `low_water` in its span.
     TakeIn { right: RangeDescriptor, low_water: Timestamp, attempt: u64 },
-    /// To the left range: the attempt must not succeed any more.
+    /// To the left range: cancels the attempt.
     Cancel { attempt: u64 },
-    /// To the right range, once the attempt is canceled: it goes on alone. `epoch`: the one under which it was to be frozen.
+    /// To the right range, after a cancellation: unfreezes it. `epoch` is the one under which it was to be frozen.
     Thaw { epoch: Epoch, attempt: u64 },
-    /// To the left range, at last.
+    /// To the left range, last: clears its merge state.
     Forget { attempt: u64 },
 }
 
@@ -587,7 +579,7 @@ pub enum MergeStep {
 pub enum AdminReply {
     Descriptors(Vec<RangeDescriptor>),
     Done,
-    /// Nobody uses the range, and nothing speaks against a merge.
+    /// The range is idle and may be merged.
     Quiet {
         range: RangeDescriptor,
         bytes: u64,
@@ -596,32 +588,32 @@ pub enum AdminReply {
         applied: u64,
         hash: u64,
     },
-    /// `middle`: a row at which a cut leaves both sides about as large, if there are two rows.
+    /// `middle` is a split key that gives halves of similar size, if there are at least two rows.
     Measured {
         bytes: u64,
         versions: u64,
         middle: Option<Key>,
     },
-    /// Nothing is left of the span below `until`, which may be its end.
+    /// The span is cleared below `until`, which may be its end.
     Cleared {
         versions: u64,
         until: Key,
     },
-    /// `None`: it is being taken.
+    /// `None` while the checksum is being computed.
     Comparison {
         hash: Option<u64>,
     },
-    /// To be asked for again.
+    /// The check is still running.
     Comparing,
     Compared {
-        /// They have what a majority of the voters has.
+        /// The replicas that agree with a majority of the voters.
         agree: Vec<ReplicaId>,
-        /// They have something else, and are out of use from now on.
+        /// The replicas that differ, and are quarantined.
         differ: Vec<ReplicaId>,
-        /// They did not answer, or are behind.
+        /// The replicas that did not respond or are behind.
         silent: Vec<ReplicaId>,
     },
-    /// Whether there was such an attempt: else it has succeeded, or others have ended it.
+    /// False if there was no such attempt, because it has succeeded or was ended by another node.
     Canceled {
         was_open: bool,
     },

@@ -1,4 +1,4 @@
-//! How this crate starts tasks and waits: by what its owner hands in, so that it names no runtime itself.
+//! The tasks and timers that the transports use. Their owner supplies them, so that they name no runtime.
 
 use std::fmt;
 use std::future::Future;
@@ -10,7 +10,7 @@ use crate::BoxFuture;
 type Spawn = dyn Fn(&'static str, BoxFuture<'static, ()>) + Send + Sync;
 type Sleep = dyn Fn(Duration) -> BoxFuture<'static, ()> + Send + Sync;
 
-/// `env`'s tasks and timers, seen from here (this crate stands beside `env`, not on it).
+/// A way to spawn tasks and to sleep.
 #[derive(Clone)]
 pub struct Scheduler {
     spawn: Arc<Spawn>,

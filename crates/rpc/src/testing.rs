@@ -1,4 +1,4 @@
-//! A service for the tests of both networks: it answers `Timestamps { count }` with the asker and the count.
+//! A service for the tests of both networks. It responds to `Timestamps { count }` with the sender and the count.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -34,7 +34,7 @@ impl Operation {
         }
     }
 
-    /// Makes `entries`, which are those of its family, what they are after it.
+    /// Applies the operation to the `entries` of its column family.
     pub fn apply(&self, entries: &mut BTreeMap<Bytes, Bytes>) {
         match self {
             Operation::Put { key, value, .. } => {

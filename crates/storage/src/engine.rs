@@ -7,7 +7,7 @@ use crate::{Batch, Result};
 /// Bytes at the end of each key in [`Family::Data`] that tell the versions of one key apart.
 pub const SUFFIX_LEN: usize = 8;
 
-/// An ordered key space of its own within the engine.
+/// A column family: a separate ordered key space in the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Family {
@@ -44,12 +44,10 @@ pub enum Durability {
 pub trait Engine: Send + Sync + 'static {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>>;
 
-    /// [`Snapshot::seek_suffix`] in the state now, which is not older than this call: for a single look-up, cheaper
-    /// than a snapshot.
+    /// Like [`Snapshot::seek_suffix`] on the current state, which for one lookup is cheaper than a snapshot.
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>>;
 
-    /// Gives back what is kept ready for further look-ups and holds on to files and memory that are replaced.
-    /// To be called about once a second.
+    /// Drops cached iterators, which pin obsolete files and memtables. Call it about once a second.
     fn let_go(&self) {}
 
     /// The state now; later writes do not show in it.
@@ -60,23 +58,23 @@ pub trait Engine: Send + Sync + 'static {
     /// Makes all logged batches written before this call durable. One fsync.
     fn sync(&self) -> Result<()>;
 
-    /// Makes everything written before this call durable, all families at one cut.
+    /// Makes everything written before this call durable, atomically across column families.
     fn flush(&self) -> Result<()>;
 
-    /// The failure that ended this engine, whoever met it; also one of work in the background. Cheap.
+    /// Returns the fatal error of this engine, if any call or background job has hit one. It is cheap.
     fn health(&self) -> Result<()>;
 
-    /// Bytes this engine takes on disk, and bytes free where it lives. `None` where there is no disk.
+    /// The bytes that this engine uses on disk, and the free bytes there. `None` without a disk.
     fn disk_usage(&self) -> Option<DiskUsage> {
         None
     }
 
-    /// Is so much waiting to be flushed or compacted that all writes would soon have to wait?
+    /// True if flushes or compactions lag so far that a write stall is near.
     fn is_behind(&self) -> bool {
         false
     }
 
-    /// What is free where this engine lives. Cheap, unlike [`Engine::disk_usage`].
+    /// The free space on this engine's disk. It is cheap, unlike [`Engine::disk_usage`].
     fn room(&self) -> Option<Room> {
         None
     }
@@ -102,17 +100,17 @@ pub struct Room {
 pub trait Snapshot: Send + Sync {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>>;
 
-    /// The hot path. Keys of [`Family::Data`] are a prefix and an 8-byte suffix, and no prefix starts with
-    /// another. Gives the first entry that has this prefix and a suffix not below `suffix`: one seek on a
-    /// cursor that the snapshot keeps, and no seek where a filter knows that the prefix is absent.
+    /// The hot path. Keys of [`Family::Data`] are a prefix and an 8-byte suffix, and no prefix starts with another.
+    /// Returns the first entry with this prefix and a suffix at or above `suffix`. It costs one seek on a cached
+    /// iterator, or none if a Bloom filter excludes the prefix.
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>>;
 
     /// An iterator over `start..end` that is not yet positioned: `seek` first.
     fn iter(&self, family: Family, start: &[u8], end: &[u8]) -> Box<dyn Iter + '_>;
 }
 
-/// A cursor within the bounds it was made with. After a positioning call either [`Iter::valid`] is true and
-/// `key` and `value` may be asked, or the end was reached; a failed read is an error, never an end.
+/// An iterator within fixed bounds. After a positioning call, `key` and `value` may be used if [`Iter::valid`] is true.
+/// A failed read is reported as an error, never as the end.
 pub trait Iter: Send {
     /// To the first key not below `key`.
     fn seek(&mut self, key: &[u8]) -> Result<()>;

@@ -10,7 +10,7 @@ pub enum Error {
     /// disk may differ.
     #[error("the disk failed: {0}")]
     Disk(String),
-    /// No space is left. As fatal as [`Error::Disk`], told apart for the message and the exit code.
+    /// The disk is full. It is as fatal as [`Error::Disk`], and separate for the message and the exit code.
     #[error("the disk is full: {0}")]
     DiskFull(String),
     /// What was read back is not what was written.

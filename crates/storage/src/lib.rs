@@ -14,11 +14,10 @@
 //!   crash keeps some prefix of the logged batches: a suffix is lost, never a hole.
 //! * *Unlogged* batches survive a crash only up to some flush; all families are cut at the same batch.
 //!   After [`Engine::flush`] everything written before the call survives.
-//! * Where a disk has damaged or lost logged batches that were synced, the store is not opened ([`Error::Corrupt`]):
-//!   what is left would go back on what was promised.
-//! * The first failed write or fsync is fatal ([`Error::is_fatal`]): the engine answers every later call
-//!   with an error, and the process must stop. It is never retried (after a failed fsync the kernel may have dropped
-//!   the very pages that a second, successful fsync would be about).
+//! * If the disk has damaged or lost synced batches, the store does not open ([`Error::Corrupt`]), because it would
+//!   have lost acknowledged writes.
+//! * The first failed write or fsync is fatal ([`Error::is_fatal`]): every later call fails, and the process must stop.
+//!   It is never retried, because after a failed fsync the kernel may have dropped the dirty pages.
 //!
 //! Only this crate names RocksDB.
 

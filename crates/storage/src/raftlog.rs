@@ -6,18 +6,17 @@
 //!   range ++ 10 ++ index     entry: term, kind, data
 //! ```
 //!
-//! Each value begins with a CRC-32 over its key and the rest, so that an entry that lands under another
-//! key is found out too. Numbers are big-endian.
+//! Each value begins with a CRC-32 of its key and its content, which also detects an entry under the wrong key.
+//! Integers are big-endian.
 //!
 //! ## Guarantees
 //! * Methods that change the log put what is to be written into a [`Batch`] and change the memory at
 //!   once. One batch may gather the changes of many ranges; nothing is durable before the caller has
 //!   written it `Logged` and synced.
-//! * What is read back is contiguous and its checksum holds, else [`Error::Corrupt`]. RocksDB loses only a
-//!   suffix of what was not synced; a hole therefore means that acknowledged entries are gone, and the
-//!   replica must not go on as if nothing had happened.
-//! * The newest entries stay in memory until [`RaftLog::shrink_cache`] lets them go; only older ones are
-//!   read from the engine. Entries whose batch is not written yet must not be let go.
+//! * Entries that are read back must be contiguous and match their checksums, or the result is [`Error::Corrupt`].
+//!   RocksDB loses only an unsynced suffix, so a gap means that acknowledged entries are gone.
+//! * The newest entries stay in memory until [`RaftLog::shrink_cache`] evicts them. Entries whose batch is not written
+//!   yet must not be evicted.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -27,7 +26,7 @@ use bytes::Bytes;
 
 use crate::{Batch, Engine, Error, Family, Result};
 
-/// One entry. What `kind` and `data` mean is the consensus code's affair.
+/// One entry. The consensus code interprets `kind` and `data`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntry {
     pub index: u64,
@@ -109,12 +108,12 @@ impl RaftLog {
         self.begin.0 + 1
     }
 
-    /// The last index; where nothing is, the index up to which the log was cut off.
+    /// The last index, or the truncation index if the log is empty.
     pub fn last_index(&self) -> u64 {
         self.last
     }
 
-    /// The term of an entry, of the one cut off last included; `None` outside the log.
+    /// The term of an entry, including the last truncated one. `None` outside the log.
     pub fn term(&self, index: u64) -> Result<Option<u64>> {
         if index == self.begin.0 {
             return Ok(Some(self.begin.1));
@@ -135,8 +134,8 @@ impl RaftLog {
         self.hard_state.as_ref()
     }
 
-    /// Entries of `range` in order until their data exceed `bytes_max`; at least one if there is one.
-    /// The range must lie within the log.
+    /// The entries of `range` in order, until their data exceeds `bytes_max`, and at least one. The range must be
+    /// within the log.
     pub fn entries(&self, range: Range<u64>, bytes_max: u64) -> Result<Vec<LogEntry>> {
         assert!(self.first_index() <= range.start, "an entry that was cut off is not asked for");
         assert!(range.end <= self.last + 1, "an entry that does not exist is not asked for");
@@ -159,8 +158,8 @@ impl RaftLog {
         Ok(entries)
     }
 
-    /// Adds entries, which are contiguous and begin at most one after the last. Entries from the first
-    /// one's index on that are there already are replaced: the leader of a later term knows better.
+    /// Appends contiguous entries that start at most one past the last index. Existing entries from that index on are
+    /// replaced.
     pub fn append(&mut self, entries: &[LogEntry], batch: &mut Batch) {
         let Some(first) = entries.first() else { return };
         assert!(first.index > self.begin.0, "what was cut off is committed and never replaced");
@@ -188,7 +187,7 @@ impl RaftLog {
         self.hard_state = Some(bytes);
     }
 
-    /// Cuts off everything up to `through`, which is applied and flushed. Does nothing if it is gone already.
+    /// Truncates the log up to `through`, which must be applied and flushed. It is idempotent.
     pub fn truncate_prefix(&mut self, through: u64, batch: &mut Batch) -> Result<()> {
         if through <= self.begin.0 {
             return Ok(());
@@ -204,9 +203,10 @@ impl RaftLog {
         Ok(())
     }
 
-    /// Empties the log and lets it begin after `index`: a snapshot at that index was taken in.
+    /// Empties the log so that it starts after `index`, for a snapshot at that index.
     pub fn reset(&mut self, index: u64, term: u64, batch: &mut Batch) {
-        // Each split begins a log, and RocksDB sorts all its deleted spans anew for the next read when there is one more.
+        // Avoid a range tombstone if possible: every split starts a log, and RocksDB sorts all range tombstones again
+        // after each new one.
         if self.last > self.begin.0 {
             batch.delete_range(Family::Log, entry_key(self.range, 0), state_key(self.range, ENTRY + 1));
         }
@@ -325,7 +325,7 @@ impl RaftLog {
     }
 }
 
-/// What one key of [`Family::Log`] holds, for those who look at a disk from outside.
+/// The value of one key of [`Family::Log`], for tools that inspect a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
     HardState,
@@ -334,7 +334,7 @@ pub enum Record {
     Entry(LogEntry),
 }
 
-/// The range and what is kept of it under this key, checked.
+/// Decodes and verifies an entry of [`Family::Log`], with its range.
 pub fn read_record(key: &[u8], value: &Bytes) -> Result<(u64, Record)> {
     let (range, kind) = key
         .split_first_chunk::<8>()

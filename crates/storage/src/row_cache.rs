@@ -1,11 +1,10 @@
-//! The newest versions of rows that were looked up, in front of an engine.
+//! A cache of the newest versions of recently read rows, in front of an engine.
 //!
-//! To seek one version costs RocksDB several microseconds when all blocks are in memory: filters, indexes and blocks of
-//! every level are looked up and searched. A row that is here costs a hash and a copy. It also takes a tenth of the block
-//! that it lies in.
+//! A seek costs RocksDB several microseconds even with all blocks in memory, because it searches the filters, indexes
+//! and blocks of every level. A cached row costs a hash and a copy, and takes far less memory than its block.
 //!
-//! What is here is the newest version and nothing else, so only [`Engine::seek_suffix`] is answered from it: look-ups in
-//! the state now. A look-up that wants an older version goes to the engine.
+//! Only the newest version is cached, so the cache serves only [`Engine::seek_suffix`]. A lookup of an older version
+//! goes to the engine.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +19,7 @@ use crate::{Batch, DiskUsage, Durability, Engine, Family, Operation, Result, Roo
 
 /// As many bits as [`Open`] has.
 const SHARDS: usize = 64;
-/// Longer rows stay where they are: copying them in and out costs as much as it saves.
+/// Longer rows are not cached, because copying them costs as much as it saves.
 const ROW_BYTES_MAX: usize = 4096;
 /// What a row takes beside its bytes: its place in the table, and the allocator's rounding.
 const OVERHEAD_BYTES: usize = 80;
@@ -28,13 +27,13 @@ const OVERHEAD_BYTES: usize = 80;
 pub struct RowCache {
     engine: Arc<dyn Engine>,
     shards: Box<[Mutex<Shard>]>,
-    /// The engine answers with its error from now on, and so must we.
+    /// True once the engine has failed, after which the cache must fail too.
     failed: AtomicBool,
 }
 
-/// Between a look-up in the engine and the moment when its answer is put here, a write may have made it old. So an answer
-/// is kept only if no write was under way when the look-up began and none has begun since. And a row leaves before it is
-/// written, not after: who has seen another part of the batch must not find the row of before it.
+/// A write can make a lookup's result stale before it is cached. So a result is cached only if no write was in progress
+/// when the lookup began and none has begun since. A row is evicted before it is written, so that a reader that has
+/// seen another part of the batch cannot find the old row.
 struct Shard {
     rows: Cache<u64, Row, ByBytes, FixedState>,
     writes_open: u32,
@@ -82,7 +81,7 @@ impl Weighter<u64, Row> for ByBytes {
     }
 }
 
-/// Shards that a batch is being written to. They are open until this goes, whether the batch was written or not.
+/// The shards that a batch is being written to. They cache nothing until this is dropped.
 struct Open<'a> {
     cache: &'a RowCache,
     shards: u64,
@@ -123,7 +122,7 @@ impl RowCache {
         (hash >> 58) as usize // the table within a shard goes by other bits
     }
 
-    /// Lets go of the rows that `batch` writes, and keeps others from coming until the result is dropped.
+    /// Evicts the rows that `batch` writes, and blocks insertions until the result is dropped.
     fn open(&self, batch: &Batch) -> Open<'_> {
         let mut open = Open { cache: self, shards: 0 };
         for operation in batch.operations() {
@@ -274,7 +273,7 @@ mod tests {
         cache.write(&put("row", 50, "new"), Durability::Unlogged).unwrap();
         cache.write(&put("row", 90, "old"), Durability::Unlogged).unwrap();
         assert_eq!(seek(&cache, "row", 40), Some((50, "new".into())));
-        // Behind its back: what is told now can only come from the cache.
+        // Write past the cache, so that the old value can only come from it.
         engine.write(&put("row", 45, "unseen"), Durability::Unlogged).unwrap();
         assert_eq!(seek(&cache, "row", 0), Some((50, "new".into())));
         assert_eq!(seek(&cache, "row", 51), Some((90, "old".into())), "an older version is not kept");
@@ -312,7 +311,7 @@ mod tests {
         assert!((100 << 10..=256 << 10).contains(&weight), "{weight}");
     }
 
-    /// Who has seen one part of a batch finds the rest of it, while others read and write the same row.
+    /// A reader that has seen one part of a batch finds the rest, under concurrent reads and writes of the same row.
     #[test]
     fn a_row_is_never_older_than_what_was_seen_before_it() {
         const WRITES: u64 = 30_000;

@@ -33,10 +33,10 @@ pub enum Isolation {
 pub struct TxnOptions {
     pub isolation: Isolation,
     pub read_only: bool,
-    /// Read at this number instead of a fresh one (`AS OF SYSTEM TIME`); implies read-only.
+    /// Read at this timestamp instead of a fresh one (`AS OF SYSTEM TIME`). Implies `read_only`.
     pub as_of: Option<Timestamp>,
-    /// With `as_of`: these are reads on behalf of a transaction whose commit is under way. What it has announced to
-    /// write does not make them wait, and they do not push it.
+    /// With `as_of`: a committing transaction on whose behalf the reads are made. They neither wait for its in-flight
+    /// writes nor push it.
     pub reads_for: Option<TxnId>,
     pub lock_timeout: Option<Duration>,
 }
@@ -59,7 +59,7 @@ pub struct TxnClient {
     shared: Arc<Client>,
 }
 
-/// What all transactions of a node share.
+/// The state that all transactions of a node share.
 pub(crate) struct Client {
     pub env: Env,
     pub oracle: Arc<dyn Oracle>,
@@ -88,19 +88,19 @@ impl TxnClient {
         TxnClient { shared }
     }
 
-    /// Where write buffers go that outgrow [`env::Knobs::write_buffer_bytes`]. Without it such a transaction fails with
-    /// [`TxnError::OutOfMemory`].
+    /// Sets where write buffers spill when they exceed [`env::Knobs::write_buffer_bytes`]. Without it such a
+    /// transaction fails with [`TxnError::OutOfMemory`].
     pub fn with_scratch(mut self, scratch: Arc<dyn Scratch>) -> TxnClient {
         self.before_use().scratch = Some(scratch);
         self
     }
 
-    /// For others who have more than fits into memory.
+    /// The scratch space, for other components that spill.
     pub fn scratch(&self) -> Option<Arc<dyn Scratch>> {
         self.shared.scratch.clone()
     }
 
-    /// What the write buffers of all transactions together may hold in memory.
+    /// Sets the memory budget that the write buffers of all transactions share.
     pub fn with_budget(mut self, budget: Budget) -> TxnClient {
         self.before_use().budget = Some(budget);
         self
@@ -139,12 +139,12 @@ impl TxnClient {
         Ok(Transaction::new(Arc::new(core)))
     }
 
-    /// A number for something that reads and is over: [`TxnClient::read_one`].
+    /// Fetches a fresh timestamp, for [`TxnClient::read_one`] or [`TxnClient::begin_at`].
     pub async fn stamp(&self) -> TxnResult<Stamp> {
         self.shared.fresh().await
     }
 
-    /// What is at `key` at that number, for a transaction that does nothing else.
+    /// Reads one key at `at`, without creating any transaction state.
     pub async fn read_one(&self, at: Timestamp, key: &Key) -> TxnResult<Option<Bytes>> {
         let router = &self.shared.router;
         let mut backoff = Backoff::new();
@@ -167,7 +167,7 @@ impl TxnClient {
         }
     }
 
-    /// May this transaction of this node still hold locks that it is going to give up?
+    /// True if `txn`, a transaction of this node, is still open and may hold locks.
     pub fn may_hold_locks(&self, txn: TxnId) -> bool {
         self.shared.lockers.contains(txn)
     }
@@ -176,8 +176,7 @@ impl TxnClient {
         &*self.shared.oracle
     }
 
-    /// Asks the leader of the range that holds `key`, wherever it is, for something that concerns this key alone; finds
-    /// the leader and asks again as the requests of transactions do.
+    /// Sends a request that concerns only `key` to the leader of its range, with the usual routing and retries.
     pub async fn ask(&self, key: &Key, body: RangeBody) -> KvResult<RangeReply> {
         let router = &self.shared.router;
         let mut backoff = Backoff::new();
@@ -189,7 +188,7 @@ impl TxnClient {
         }
     }
 
-    /// The range that holds `key`, as its leader has it now.
+    /// The current descriptor of the range that holds `key`, from its leader.
     pub async fn describe(&self, key: &Key) -> KvResult<RangeDescriptor> {
         let router = &self.shared.router;
         let mut backoff = Backoff::new();
@@ -206,7 +205,7 @@ impl TxnClient {
         }
     }
 
-    /// The keys of a range, where it was used from here: for messages.
+    /// The span of a range, if it is in the range cache. For error messages.
     pub fn span_of(&self, range: RangeId) -> Option<Span> {
         self.shared.router.span_of(range)
     }
@@ -238,18 +237,18 @@ impl TxnClient {
         }
     }
 
-    /// The same, for good: a range that was cut off by hand is not merged because it is small.
+    /// Like [`TxnClient::split_at`], but the split is sticky: the ranges are not merged again when they are small.
     pub async fn split_and_keep_at(&self, at: Key) -> TxnResult<()> {
         self.split_at(at.clone()).await?;
         match self.ask(&at, RangeBody::Admin(AdminRequest::KeepApart)).await {
-            // Its leader is of a build that merges nothing.
+            // The leader runs a release without merges.
             Ok(_) | Err(KvError::NotSupported { .. }) => Ok(()),
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Asks the leader of the range that holds `key` to hand over to its voter on `to` (`ALTER RANGE … MOVE LEADER TO`). It does so
-    /// as soon as that one has the whole log, or not at all.
+    /// Asks the leader of the range that holds `key` to transfer leadership to its voter on `to` (`ALTER RANGE … MOVE
+    /// LEADER TO`). The transfer happens only if that voter catches up.
     pub async fn move_leader(&self, key: &Key, to: NodeId) -> TxnResult<()> {
         self.ask(key, RangeBody::Admin(AdminRequest::TransferLeader { to })).await?;
         Ok(())
@@ -257,13 +256,13 @@ impl TxnClient {
 }
 
 impl Client {
-    /// A number for a transaction.
+    /// Fetches a fresh timestamp.
     pub async fn fresh(&self) -> TxnResult<Stamp> {
         self.metrics.numbers.inc();
         self.oracle.fresh().await
     }
 
-    /// The newest number that is so much older than `now` that hardly anybody commits there any more.
+    /// The newest timestamp that is old enough for follower reads: few transactions still commit at or below it.
     fn settled_before(&self, now: Timestamp) -> Timestamp {
         let age_ms = self.env.knobs().follower_read_age.as_millis() as u64;
         Timestamp::new(now.unix_ms().saturating_sub(age_ms), 0)

@@ -1,4 +1,4 @@
-//! # Commit
+//! The commit protocol.
 //!
 //! ```text
 //! nothing written                     no message (locks that were taken are validated and given up)
@@ -8,18 +8,18 @@
 //! much, into places of its own        transactions of their own, before any of the above       ahead.rs
 //! ```
 //!
-//! Whatever the way, a commit tries a number until a range refuses it for a reason that cannot go away
-//! ([`KvError::Pushed`], [`KvError::WriteTooOld`]), then fetches a fresh one, makes sure that everything the
-//! transaction used holds there too, and tries again. Where that takes so long that each number is old when it arrives, the order is
-//! turned round: intents first, which keep readers away, and the refresh behind them (several.rs).
+//! A commit tries one timestamp until a range rejects it permanently ([`KvError::Pushed`], [`KvError::WriteTooOld`]).
+//! It then fetches a fresh timestamp, refreshes its reads and retries. If that is so slow that each new timestamp is
+//! pushed again, the order is reversed: intents are written first and block readers, and the refresh follows
+//! (several.rs).
 //!
-//! ## When may a failure be told?
+//! ## When a failure may be reported
 //!
-//! Once the first message is out, only when it is true for ever (rule 3). A number that was refused for good is dead
-//! by itself. In every other case the transaction is killed first: at its record, or for one range by fencing a key
-//! (rule 1). If it turns out that it cannot be killed because it is committed, the client is told so.
+//! After the first request is sent, a failure is reported only when it is final (rule 3). A permanently rejected
+//! timestamp is final by itself. Otherwise the coordinator first aborts the transaction: at its record, or in one range
+//! by fencing a key (rule 1). If that shows that it has committed, the client is told so.
 //!
-//! Dropping the future of a commit does not stop it: what is in doubt is then decided in the background.
+//! Dropping the future does not stop a commit. An undecided transaction is then decided in the background.
 
 use std::sync::Arc;
 
@@ -41,13 +41,13 @@ mod several;
 
 pub(crate) use several::{Written, record};
 
-/// Numbers in a row with which a commit gets no further, before it gives up.
+/// The most consecutive timestamps that may be rejected without progress before the commit fails.
 const REFUSALS_MAX: u32 = 16;
 
-/// Numbers that a commit tries in one round each, before it takes two.
+/// The attempts that a commit makes in one round each, before it switches to two rounds.
 const HOPEFUL_ATTEMPTS: u32 = 3;
 
-/// What goes into one request at most, so that its log entry stays below [`env::Knobs::entry_bytes_max`].
+/// The size limit of one request, which keeps its log entry below [`env::Knobs::entry_bytes_max`].
 const REQUEST_BYTES_MAX: usize = 512 << 10;
 
 pub(crate) async fn commit(core: &Arc<Core>) -> TxnResult<Timestamp> {
@@ -84,7 +84,8 @@ pub(crate) async fn commit(core: &Arc<Core>) -> TxnResult<Timestamp> {
     let wrote = !core.state.lock().buffer.is_empty();
     let has_locks = commit.settle(&outcome);
     if has_locks && !wrote {
-        // Who asks with NOWAIT after the answer must find the rows free. (Locks of writes go with their intents.)
+        // A NOWAIT request that follows the response must find the rows unlocked. Locks of written keys are released
+        // with their intents.
         release::all(core).await;
     } else if has_locks {
         release::all_in_background(core);
@@ -92,29 +93,31 @@ pub(crate) async fn commit(core: &Arc<Core>) -> TxnResult<Timestamp> {
     outcome
 }
 
-/// A commit under way.
+/// A commit in progress.
 struct Commit<'a> {
     core: &'a Arc<Core>,
-    /// The number that is tried now.
+    /// The commit timestamp of the current attempt.
     stamp: Stamp,
     /// See [`Writes::snapshot`].
     snapshot: Timestamp,
-    /// The number has moved, and what was read or locked is not known to hold there yet: nothing may be staged or decided.
+    /// True if reads and locks are not yet validated at the current timestamp. The transaction must not be staged or
+    /// committed then.
     is_behind: bool,
     /// Rounds of writes or validations so far; see [`Writes::attempt`].
     attempt: u32,
-    /// Of numbers, since a range has last taken an intent that stays.
+    /// The timestamps that were rejected since a range last accepted an intent.
     refusals: u32,
-    /// What goes into one request.
+    /// The size limit of one request.
     request_bytes: usize,
-    /// A range that refuses a number because of a read keeps others waiting for a while, for the sake of who comes back.
+    /// True if a range has pushed our commit timestamp. It then briefly blocks new readers so that our retry can
+    /// succeed.
     was_pushed: bool,
     version_key: Option<Key>,
-    /// Set while a message is out whose effect is not known, or intents lie about.
+    /// Set while a request with an unknown outcome is outstanding, or intents may exist.
     doubt: Mutex<Option<several::Doubt>>,
-    /// The range in which everything was applied at once; the transaction's locks there went with it.
+    /// The range of a one-range commit, which has also released the transaction's locks there.
     applied_in: Option<Arc<Route>>,
-    /// What is buffered in here is written already, or need not be; in key order.
+    /// Spans whose buffered writes were written ahead or are not needed, in key order.
     dealt_with: Vec<Span>,
 }
 
@@ -142,7 +145,7 @@ impl Commit<'_> {
         self.over_several_ranges(anchor).await
     }
 
-    /// After the outcome is known: are there locks that no write has taken along?
+    /// Ends the transaction once the outcome is known. Returns true if it still holds locks that no write has released.
     fn settle(&mut self, outcome: &TxnResult<Timestamp>) -> bool {
         let has_locks = {
             let mut state = self.core.state.lock();
@@ -164,7 +167,7 @@ impl Commit<'_> {
         has_locks
     }
 
-    /// Those ranges are told that the transaction is over, together with the ones that have locks of it.
+    /// Adds the ranges that pushed us to those that get a release request, so that they stop blocking readers.
     fn note_where_refused(&self) {
         let Ok((mutations, _)) = self.batch(&Key::MIN) else { return };
         let mut state = self.core.state.lock();
@@ -173,19 +176,19 @@ impl Commit<'_> {
 
     // ---- numbers ----
 
-    /// Will the number of the last statement not do?
+    /// True if the read timestamp cannot be the commit timestamp.
     fn must_move_first(&self) -> bool {
         let state = self.core.state.lock();
         let is_below = state.commit_floor > self.stamp.at && !env::sabotage("commit_below_what_was_seen");
         self.version_key.is_some() || is_below || !state.pins.is_empty()
     }
 
-    /// Is the next number worth a try in one round?
+    /// True if the next attempt should still use one round.
     fn is_hopeful(&self) -> bool {
         self.attempt < HOPEFUL_ATTEMPTS && !buggify!(&self.core.client.env, "no_hope_for_the_next_number", 0.4)
     }
 
-    /// Fetches the next number to try, and makes what was read hold there. `refused`: what became of the last one.
+    /// Fetches the next commit timestamp and refreshes the reads to it. `refused` is why the previous one was rejected.
     async fn move_on(&mut self, refused: Option<KvError>) -> TxnResult<()> {
         self.take_number(refused).await?;
         if env::sabotage("refresh_after_staging") {
@@ -195,7 +198,7 @@ impl Commit<'_> {
         self.catch_up().await
     }
 
-    /// Fetches the next number to try, and no more: [`Commit::catch_up`] is due before the decision.
+    /// Only fetches the next commit timestamp. [`Commit::catch_up`] must run before the transaction is committed.
     async fn take_number(&mut self, refused: Option<KvError>) -> TxnResult<()> {
         if let Some(refused) = &refused {
             self.was_pushed |= matches!(refused, KvError::Pushed { .. });
@@ -211,9 +214,9 @@ impl Commit<'_> {
         self.stamp = self.core.fresh_stamp().await?;
         self.is_behind = true;
         let may_write_over = match self.core.isolation {
-            // If it was read, the refresh fails.
+            // If the overwritten key was read, the refresh fails.
             Isolation::Serializable => true,
-            // What is written unread may be written over anything; what was locked is validated.
+            // A blind write may overwrite any version, and locked keys are validated.
             Isolation::ReadCommitted => matches!(refused, Some(KvError::WriteTooOld { .. })),
             Isolation::RepeatableRead => false,
         };
@@ -223,7 +226,7 @@ impl Commit<'_> {
         Ok(())
     }
 
-    /// Makes sure that what was read holds at the number that is tried now.
+    /// Refreshes the reads to the current commit timestamp.
     async fn catch_up(&mut self) -> TxnResult<()> {
         self.core.refresh(self.stamp.at).await?;
         if self.core.isolation == Isolation::Serializable {
@@ -233,7 +236,7 @@ impl Commit<'_> {
         Ok(())
     }
 
-    /// Does the level allow to go on after this refusal?
+    /// Fails if the isolation level forbids a retry after this rejection.
     fn may_move_past(&self, refused: &KvError) -> TxnResult<()> {
         let metrics = &self.core.client.metrics;
         match refused {
@@ -251,7 +254,7 @@ impl Commit<'_> {
 
     // ---- what is sent ----
 
-    /// The newest write of each key from `from` on, as much as fits into a request, and where to go on.
+    /// The mutations from `from` on that fit into one request, and the key to resume at.
     fn batch(&self, from: &Key) -> TxnResult<(Vec<Mutation>, Option<Key>)> {
         let state = self.core.state.lock();
         let is_repeatable_read = self.core.isolation == Isolation::RepeatableRead;
@@ -264,7 +267,7 @@ impl Commit<'_> {
                 // Blind writes: concurrent catalog changes conflict on their descriptors, not here (rule 33).
                 _ if is_version || changes_key.as_ref() == Some(&key) => Some(Timestamp::MAX),
                 Some(seen) => Some(seen),
-                // First committer wins: what is newer than the snapshot is not written over, whoever has it locked.
+                // First committer wins: a version newer than the snapshot is not overwritten, even under a lock.
                 None => seen.map(|seen| if is_repeatable_read { seen.min(self.snapshot) } else { seen }),
             };
             Mutation {
@@ -291,13 +294,13 @@ impl Commit<'_> {
         Ok((batch.writes, rest))
     }
 
-    /// The value of the version key: the commit number.
+    /// The value of the version key, which is the commit timestamp.
     fn version(&self) -> Bytes {
         self.stamp.at.0.to_be_bytes().to_vec().into()
     }
 
-    /// The locks to validate, in key order. Keys that are written are left out where the write says in which table its lock is, or
-    /// the snapshot vouches for them: only READ COMMITTED grants locks at numbers older than that.
+    /// The locks to validate, in key order. A written key is omitted if its mutation names the lock table, or if the
+    /// check against the snapshot covers it. Only READ COMMITTED has locks that are older than the snapshot.
     fn locked(&self) -> TxnResult<Vec<LockedKey>> {
         let state = self.core.state.lock();
         let mut locked = Vec::new();
@@ -322,7 +325,7 @@ impl Commit<'_> {
         }
     }
 
-    /// Nothing was written: the locks must have been held to this point all the same.
+    /// For a transaction without writes: checks that its locks were held until now.
     async fn validate_locks(&mut self) -> TxnResult<()> {
         let locked = self.locked()?;
         if locked.is_empty() {
@@ -336,7 +339,7 @@ impl Commit<'_> {
             RangeBody::CommitOneRange(CommitRequest { writes: self.writes(Vec::new(), locked.to_vec()) })
         };
         let router = &self.core.client.router;
-        // Nothing is applied, so the locks stay where they are until `settle` gives them up.
+        // No entry is applied, so the locks are released afterwards by a separate request.
         for (_, answer) in router.scatter(locked, request).await {
             match answer? {
                 RangeReply::Committed { .. } => {}
@@ -368,7 +371,7 @@ impl Shardable for Mutation {
 }
 
 impl Drop for Commit<'_> {
-    /// The future of the commit was dropped before it was decided: it is decided in the background.
+    /// Decides a commit in the background if its future was dropped early.
     fn drop(&mut self) {
         if let Some(doubt) = self.doubt.get_mut().take() {
             doubt.decide_in_background(self.core);

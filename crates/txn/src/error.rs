@@ -1,4 +1,4 @@
-//! What a transaction can fail with, told apart by what its user has to do.
+//! The errors of a transaction, classified by what the caller must do.
 
 use bytes::Bytes;
 use keyspace::{Key, RangeId, Timestamp, TxnId};
@@ -10,16 +10,16 @@ pub type TxnResult<T> = Result<T, TxnError>;
 
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum TxnError {
-    /// Locks were granted on rows that have newer versions than the statement's number. Undo the
-    /// statement with [`Transaction::restart_statement`](crate::Transaction::restart_statement) and run it again; the
-    /// locks are kept. Only if no row of the statement has left the server.
+    /// Locks were granted on rows that have versions above the statement's timestamp. If no row has been sent to the
+    /// client, call [`Transaction::restart_statement`](crate::Transaction::restart_statement) and retry. The locks are
+    /// kept.
     #[error("a row was changed by a concurrent transaction")]
     StatementRestart { newer: Newer },
-    /// 40001: the whole transaction has to run again under a new id. `key` is where.
+    /// 40001: the whole transaction must be retried under a new id. `key` is where the conflict occurred.
     #[error("could not serialize access: {why}")]
     Serialization { why: Conflict, key: Option<Key>, other: Option<TxnId> },
-    /// The schema that was used is not the schema at the number the transaction has to move to. 40001 to the
-    /// client, a retry inside where nothing has left.
+    /// The schema that the transaction used has changed at its new timestamp. The server retries if it has sent no
+    /// result, and otherwise reports 40001.
     #[error("the schema changed: {what}")]
     SchemaChanged { what: String },
     /// 40P01.
@@ -28,10 +28,10 @@ pub enum TxnError {
     /// 55P03.
     #[error("could not obtain lock")]
     LockNotAvailable { key: Key, holder: TxnId, timed_out: bool },
-    /// 40003: the commit was sent and nobody can say whether it happened, because a range stays unreachable.
+    /// 40003: the commit was sent, but its outcome is unknown because a range is unreachable.
     #[error("the outcome of the transaction is unknown")]
     OutcomeUnknown { why: String },
-    /// 57P03 / 53xxx: a range or the oracle does not answer. Nothing of this request has happened.
+    /// 57P03 / 53xxx: a range or the oracle does not respond. The request had no effect.
     #[error("{why}")]
     Unavailable { why: String, range: Option<RangeId> },
     /// A push-down program failed: `expr`'s error, encoded.
@@ -40,13 +40,13 @@ pub enum TxnError {
     /// A conditional write found the key.
     #[error("the key exists")]
     KeyExists { key: Key },
-    /// The snapshot is older than what garbage collection kept.
+    /// The snapshot is below the GC threshold.
     #[error("the snapshot is too old")]
     SnapshotTooOld { at: Timestamp, floor: Timestamp },
     /// 25006.
     #[error("the transaction is read-only")]
     ReadOnly,
-    /// 53100: there is no room for what is written.
+    /// 53100: a disk is too full for the write.
     #[error("{why}")]
     DiskFull { why: String },
     /// 53200: the write buffer could not grow.
@@ -83,7 +83,7 @@ impl TxnError {
     }
 }
 
-/// What a range's answer means to a transaction whose fate is not in doubt.
+/// Converts a range's error for a transaction whose outcome is not in doubt.
 impl From<KvError> for TxnError {
     fn from(error: KvError) -> TxnError {
         let conflict = TxnError::serialization;

@@ -1,8 +1,8 @@
-//! Locks on keys that stand for something else than a row: a table, say.
+//! Locks on keys that represent objects other than rows, such as tables.
 //!
-//! Such a key has no versions, so that nothing is read under the lock and nothing is to be merged with the transaction's own
-//! writes. A transaction takes these locks itself, or has them taken for it through its [`LockHandle`]: whoever wants to
-//! lock a table against all who use it already asks that they be entered into the key's queue first.
+//! Such a key has no versions, so nothing is read under the lock. A transaction takes these locks itself, or another
+//! session takes them on its behalf through a [`LockHandle`]. A session that wants to lock a table exclusively first
+//! enqueues the table's current users in this way.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -16,24 +16,24 @@ use crate::route::Sent;
 use crate::transaction::{Core, Phase};
 use crate::{Conflict, Isolation, Transaction, TxnError, TxnResult};
 
-/// Between two looks at a transaction that is being committed.
+/// The interval at which a committing transaction is polled.
 const LOOK_AGAIN: Duration = Duration::from_millis(1);
 
-/// How long a lock of [`Transaction::hold`] counts.
+/// How long a lock of [`Transaction::hold`] is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
-    /// Until ROLLBACK TO goes behind it; the commit fails if it was lost (rule 19).
+    /// Until a rollback to an earlier savepoint. The commit fails if the lock was lost (rule 19).
     Validated,
-    /// To the end of the transaction. That it may be lost with its leader hurts nobody but the one it keeps away.
+    /// Until the transaction ends. It is not validated, because losing it only affects the waiter that it blocks.
     ToTheEnd,
 }
 
-/// A transaction, for those who take a lock on its behalf. It keeps nothing alive.
+/// A weak reference to a transaction, for inspecting it and taking locks on its behalf.
 #[derive(Clone)]
 pub struct LockHandle(Weak<Core>);
 
 impl Transaction {
-    /// Locks `key`, which nobody writes. Says whether it had to wait.
+    /// Locks `key`, which is never written. Returns true if it had to wait.
     pub async fn hold(&self, key: &Key, mode: LockMode, wait: LockWait, keep: Keep) -> TxnResult<bool> {
         self.core().hold(key, mode, wait, keep).await
     }
@@ -43,18 +43,18 @@ impl Transaction {
     }
 }
 
-/// What can be seen of an open transaction from outside.
+/// A description of an open transaction, for monitoring.
 #[derive(Clone, Debug)]
 pub struct Sight {
     pub id: TxnId,
     pub isolation: Isolation,
-    /// With the strongest mode it asked for.
+    /// Each key with the strongest mode requested.
     pub locks: Vec<(Key, LockMode)>,
     pub buffered_bytes: usize,
 }
 
 impl LockHandle {
-    /// `None` once it is over.
+    /// Describes the transaction. `None` if it has ended.
     pub fn look(&self) -> Option<Sight> {
         let core = self.0.upgrade()?;
         let state = core.state.lock();
@@ -66,7 +66,7 @@ impl LockHandle {
         })
     }
 
-    /// Nothing below this is read any more; `None` once it is over.
+    /// A lower bound of the transaction's future reads. `None` if it has ended.
     pub fn oldest_read(&self) -> Option<Timestamp> {
         let core = self.0.upgrade()?;
         let state = core.state.lock();
@@ -77,8 +77,8 @@ impl LockHandle {
         self.0.upgrade().map(|core| core.id)
     }
 
-    /// Returns once the transaction holds `key`, or is over. If somebody is in its way it has nothing yet that the lock could
-    /// guard: it waits for that lock itself, or will.
+    /// Returns once the transaction holds `key` or has ended. It also returns on a conflict: the transaction then has
+    /// nothing that the lock would protect, and must wait for the lock itself.
     pub async fn hold(&self, key: &Key, mode: LockMode) -> TxnResult<()> {
         loop {
             let Some(core) = self.0.upgrade() else { return Ok(()) };
@@ -88,7 +88,7 @@ impl LockHandle {
                 Phase::Committing => core.client.env.sleep(LOOK_AGAIN).await,
                 Phase::Open => match core.hold(key, mode, LockWait::NoWait, Keep::ToTheEnd).await {
                     Ok(_) | Err(TxnError::LockNotAvailable { .. }) => return Ok(()),
-                    // It ended meanwhile, or its session has.
+                    // The transaction or its session ended meanwhile.
                     Err(TxnError::Serialization { why: Conflict::Aborted, .. }) => {
                         if core.state.lock().phase == Phase::Open {
                             return Ok(());
@@ -108,7 +108,7 @@ impl Core {
             if state.phase != Phase::Open {
                 return Err(TxnError::serialization(Conflict::Aborted, Some(key.clone()), None));
             }
-            // Before the request is out: the end of the transaction then knows where to give up what it brings.
+            // Recorded before the request is sent, so that the lock is released even if the response is lost.
             state.locks.ask(Span::point(key.clone()));
             self.may_lock(&mut state);
             let wait = match wait {

@@ -65,7 +65,7 @@ mod metrics;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
 
-// What `sql` names of the messages, so that it need not know them.
+// Re-exported so that `sql` need not depend on `rpc`.
 pub use rpc::cluster::IdKind;
 pub use rpc::range::{
     Allocation, KeyValue, LockMode, LockSpec, LockWait, ScanOp, SequenceOptions, SequenceRequest, SequenceState, Waits,

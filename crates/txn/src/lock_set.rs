@@ -1,11 +1,10 @@
-//! # The row locks a transaction holds
+//! The row locks that a transaction holds.
 //!
-//! Locks live in the memory of range leaders and can be lost with one. The transaction therefore remembers each lock
-//! with the number up to which it knows the key's versions, and the commit validates those it does not write
-//! (rule 19). It also remembers in which table of locks each was granted: what a statement found out under a lock, and left
-//! no trace of, counts only if the lock was held from then to the commit. And it remembers where it *asked* for locks: a
-//! place in a queue, or a grant whose answer was lost, is given up at the end by asking those ranges to release everything
-//! of the transaction.
+//! Locks are kept in the memory of range leaders and can be lost with a leader. The transaction therefore records each
+//! lock with the timestamp up to which it knows the key's versions, and the commit validates it (rule 19). It also
+//! records the lock table that granted it, because a decision made under a lock is valid only if the lock was held
+//! continuously. Finally it records where it *requested* locks, so that queued requests and grants with lost responses
+//! are released at the end.
 
 use std::collections::BTreeMap;
 
@@ -19,14 +18,14 @@ use crate::CommandId;
 struct Grant {
     since: CommandId,
     mode: LockMode,
-    /// No version above it existed when the lock was granted.
+    /// No version above this timestamp existed when the lock was granted.
     seen: Timestamp,
-    /// Where it has to be found again.
+    /// The lock table that must still have the lock at commit.
     table: LockTableId,
-    /// `false` for a lock that a statement took before it had to run again, and has not asked for since: it keeps others
-    /// away, but nothing that was read under it is used.
+    /// False if the statement that took the lock was restarted and has not requested it again. The lock still blocks
+    /// others, but needs no validation.
     counts: bool,
-    /// By a statement that did not look at the transaction's snapshot.
+    /// True if the statement read the latest data instead of the transaction's snapshot.
     of_now: bool,
 }
 
@@ -36,7 +35,7 @@ impl Grant {
     }
 }
 
-/// Oldest first: a later grant is stronger, or saw more.
+/// Oldest first. A later grant has a stronger mode or a higher `seen`.
 type Grants = SmallVec<[Grant; 1]>;
 
 #[derive(Debug, Default)]
@@ -44,25 +43,25 @@ pub(crate) struct LockSet {
     keys: BTreeMap<Key, Grants>,
     /// The command and key of each grant in order, so that a rollback visits only the locks that it affects.
     journal: Vec<(CommandId, Key)>,
-    /// Where locks were asked for; merged into one span per neighbourhood beyond [`ASKED_MAX`].
+    /// The spans in which locks were requested. Beyond [`ASKED_MAX`], adjacent spans are merged.
     asked: Vec<Span>,
-    /// Where locks were asked for without an answer, or in vain: what was granted before the failure is not known.
+    /// The spans of lock requests that failed or are outstanding. They may have granted locks that are not in `keys`.
     unanswered: SmallVec<[Span; 1]>,
-    /// The running statement does not look at the transaction's snapshot ([`crate::Transaction::read_now`]).
+    /// True while a statement reads the latest data ([`crate::Transaction::read_now`]).
     pub of_now: bool,
 }
 
 const ASKED_MAX: usize = 64;
 
-/// Locks listed in one request at most.
+/// The most locks that one request lists.
 const KEPT_MAX: usize = 10_000;
 
-/// What is left of locks after a savepoint was rolled back, in key order.
+/// The locks that a rollback to a savepoint changes, in key order.
 #[derive(Debug, Default)]
 pub(crate) struct Undone {
-    /// No longer locked at all.
+    /// Keys to unlock.
     pub released: Vec<Key>,
-    /// Locked in this mode only.
+    /// Keys to keep locked in a weaker mode.
     pub weakened: Vec<(Key, LockMode)>,
 }
 
@@ -75,7 +74,7 @@ impl LockSet {
         self.keys.is_empty() && self.asked.is_empty()
     }
 
-    /// A request that locks in `span` is about to be sent.
+    /// Records that a request for locks in `span` is about to be sent.
     pub fn ask(&mut self, span: Span) {
         if self.asked.iter().any(|asked| asked.contains_span(&span)) {
             return;
@@ -87,21 +86,21 @@ impl LockSet {
         }
     }
 
-    /// The same for a statement's rows: what is granted of them is listed here, when the answer comes.
+    /// Like [`LockSet::ask`] for row locks, which are recorded with [`LockSet::grant`] when the response arrives.
     pub fn ask_for_rows(&mut self, span: Span) {
         self.unanswered.push(span.clone());
         self.ask(span);
     }
 
-    /// What was granted in `span` is known.
+    /// Records that all grants of the request for `span` are known.
     pub fn answered(&mut self, span: &Span) {
         if let Some(at) = self.unanswered.iter().rposition(|unanswered| unanswered == span) {
             self.unanswered.swap_remove(at);
         }
     }
 
-    /// Where there may be locks that the transaction does not know of, and those there that it knows, if they are not too many to
-    /// be listed: then what is not known goes with the transaction.
+    /// The spans that may contain unknown locks, with the known locks in them. `None` if there are no such spans, or
+    /// too many locks to list: the unknown locks are then released when the transaction ends.
     pub fn take_unanswered(&mut self) -> Option<(Vec<Span>, Vec<(Key, LockMode)>)> {
         let spans = without_overlaps(std::mem::take(&mut self.unanswered).into_vec());
         let within = spans.iter().flat_map(|span| self.keys.range(span.start.clone()..span.end.clone()));
@@ -110,7 +109,7 @@ impl LockSet {
         (!spans.is_empty() && known.len() <= KEPT_MAX).then_some((spans, known))
     }
 
-    /// `false`: the lock had been lost since it was granted before.
+    /// Records a granted lock. Returns false if an earlier grant of the key was lost in between.
     #[must_use]
     pub fn grant(&mut self, key: &Key, mode: LockMode, seen: Timestamp, since: CommandId, table: LockTableId) -> bool {
         let new = Grant { since, mode, seen, table, counts: true, of_now: self.of_now };
@@ -122,13 +121,13 @@ impl LockSet {
         let last = grants.last_mut().expect("a key without a grant is not in the set");
         let mode = last.mode.with(mode);
         let (last_since, is_the_same) = (last.since, last.counts && last.mode == mode);
-        // Under KEY SHARE others were free to write, short of the key; under anything else the row stood still.
+        // KEY SHARE lets others update non-key columns. Every stronger mode has kept the row unchanged.
         let guard = grants.iter().rev().find(|grant| grant.counts && grant.mode != LockMode::KeyShare).copied();
         if guard.is_some_and(|guard| guard.table != table) {
             return false;
         }
         if is_the_same {
-            // The lock was held all along: it still guards from the first grant on, and that is what is validated.
+            // The lock was held throughout, so the first grant is the one to validate.
             return true;
         }
         let new = Grant { mode, seen: guard.map_or(seen, |guard| guard.seen), ..new };
@@ -142,23 +141,22 @@ impl LockSet {
         true
     }
 
-    /// Where a lock on `key` that keeps others from writing it must be found again; none if there is no such lock, or nothing
-    /// was found out under it.
-    /// With it, up to where the key's versions are known.
+    /// The lock table that must still have a write-blocking lock on `key`, and the timestamp up to which the key's
+    /// versions are known. `None` if no such lock needs validation.
     pub fn table_of(&self, key: &Key) -> Option<(LockTableId, Timestamp)> {
         let grant = self.keys.get(key)?.iter().rev().find(|grant| grant.counts)?;
         let table = grant.table_to_be_found();
         (table != LockTableId::NONE).then_some((table, grant.seen))
     }
 
-    /// Up to where the key's versions are known to a statement that locked it as it held then, whatever the snapshot
-    /// is.
+    /// The timestamp up to which the key's versions are known, if it was locked by a statement that read the latest
+    /// data.
     pub fn seen_now(&self, key: &Key) -> Option<Timestamp> {
         let grant = self.keys.get(key)?.iter().rev().find(|grant| grant.counts)?;
         grant.of_now.then_some(grant.seen)
     }
 
-    /// Locks taken at or after `from` stop counting, and are still held.
+    /// Exempts the locks taken at or after `from` from validation. They are still held.
     pub fn restart(&mut self, from: CommandId) {
         for (_, key) in self.journal.iter().rev().take_while(|(since, _)| *since >= from) {
             let Some(grants) = self.keys.get_mut(key) else { continue };
@@ -168,7 +166,7 @@ impl LockSet {
         }
     }
 
-    /// Forgets what was granted at or after `from`.
+    /// Removes the grants made at or after `from`.
     pub fn undo(&mut self, from: CommandId) -> Undone {
         let mut undone = Undone::default();
         while let Some((_, key)) = self.journal.pop_if(|(since, _)| *since >= from) {
@@ -197,7 +195,7 @@ impl LockSet {
         }
     }
 
-    /// Locks that something was read under, in key order.
+    /// The locks to validate, in key order.
     pub fn counting(&self) -> impl Iterator<Item = LockedKey> {
         self.keys.iter().filter_map(|(key, grants)| {
             let grant = grants.iter().rev().find(|grant| grant.counts)?;
@@ -222,7 +220,7 @@ impl LockSet {
         self.asked.iter().all(|asked| range.contains_span(asked))
     }
 
-    /// Spans whose ranges may know locks of this transaction, in key order, without overlaps.
+    /// The spans whose ranges may have locks of this transaction, ordered and disjoint.
     pub fn touched(&self) -> Vec<Span> {
         without_overlaps(self.asked.clone())
     }

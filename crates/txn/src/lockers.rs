@@ -1,8 +1,7 @@
-//! Transactions of this node that may hold locks somewhere and are not over.
+//! The open transactions of this node that may hold locks.
 //!
-//! A lock lies in the memory of a range's leader and goes when its transaction asks for it to go. A copy of a lock request that
-//! was delayed on its way may reach a new leader after that: it leaves a lock that nobody will ever give up. Whoever waits
-//! for a lock therefore asks the node of its holder now and then whether the transaction is still there
+//! A delayed copy of a lock request can reach a new leader after the transaction has released its locks, and would
+//! leave an orphaned lock. A waiter therefore periodically asks the holder's node whether the transaction is still open
 //! (`ranges::evaluate::lock`).
 
 use foldhash::fast::FixedState;
@@ -10,7 +9,7 @@ use hashbrown::HashSet;
 use keyspace::TxnId;
 use parking_lot::Mutex;
 
-/// So that sessions do not share one lock.
+/// The set is sharded so that sessions do not contend for one mutex.
 const SHARDS: usize = 16;
 
 #[derive(Default)]
@@ -32,7 +31,7 @@ impl Lockers {
     }
 
     fn shard(&self, txn: TxnId) -> &Mutex<HashSet<TxnId, FixedState>> {
-        // The low bits of a number are the oracle's counter: neighbours in time lie in different shards.
+        // The low bits of a timestamp are a counter, so consecutive transactions use different shards.
         &self.shards[txn.0 as usize % SHARDS]
     }
 }

@@ -1,4 +1,4 @@
-//! What transactions on this node did, for `/metrics`.
+//! The transaction metrics of a node.
 
 use env::Counter;
 

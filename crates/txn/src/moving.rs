@@ -1,11 +1,11 @@
-//! # Moving to a later number
+//! Advancing a transaction's timestamp.
 //!
-//! A statement that has to run again, a READ COMMITTED statement that begins, and a commit whose number was refused
-//! all fetch a fresh number. What the transaction used at the old one must hold at the new one:
+//! A statement restart, a new READ COMMITTED statement and a pushed commit all fetch a fresh timestamp. Two things must
+//! still be valid there:
 //!
-//! * the schema, which is asked of the [`SchemaGuard`](crate::SchemaGuard) where the catalog moved too;
-//! * under SERIALIZABLE everything it has read: each range raises its read cache to the new number and says whether
-//!   anybody committed in between (rule 14).
+//! * The schema. The [`SchemaGuard`](crate::SchemaGuard) checks it if the catalog version has changed.
+//! * Under SERIALIZABLE, the read set. Each range raises its timestamp cache to the new timestamp and reports any
+//!   commit in between (rule 14).
 
 use keyspace::{Span, Timestamp};
 use rpc::KvError;
@@ -15,7 +15,7 @@ use crate::transaction::Core;
 use crate::{Isolation, Stamp, TxnError, TxnResult};
 
 impl Core {
-    /// A number fetched now, at which the schema that was used still holds.
+    /// Fetches a fresh timestamp and checks that the schema in use is unchanged there.
     pub async fn fresh_stamp(&self) -> TxnResult<Stamp> {
         let stamp = self.client.fresh().await?;
         let (old, guard) = {
@@ -32,8 +32,8 @@ impl Core {
         Ok(stamp)
     }
 
-    /// READ COMMITTED: what follows reads at a fresh number. The schema of a transaction that has written nothing yet may
-    /// change under it: each statement is bound anew.
+    /// Moves to a fresh timestamp without a refresh, as READ COMMITTED does. The schema may change as long as nothing
+    /// is written, because each statement is bound again.
     pub async fn move_statement(&self) -> TxnResult<()> {
         let has_writes = !self.state.lock().buffer.is_empty();
         let stamp = if has_writes { self.fresh_stamp().await? } else { self.client.fresh().await? };
@@ -41,7 +41,7 @@ impl Core {
         Ok(())
     }
 
-    /// SERIALIZABLE: everything read so far holds at a fresh number too, at which the transaction goes on.
+    /// Moves to a fresh timestamp and refreshes the read set, as SERIALIZABLE does.
     pub async fn move_all(&self) -> TxnResult<()> {
         let stamp = self.fresh_stamp().await?;
         self.refresh(stamp.at).await?;
@@ -49,14 +49,14 @@ impl Core {
         Ok(())
     }
 
-    /// Did nobody commit into what was read, up to `to`?
+    /// Fails if another transaction has committed into the read set or a pinned span, up to `to`.
     pub async fn refresh(&self, to: Timestamp) -> TxnResult<()> {
         let (reads, pins) = {
             let state = self.state.lock();
             let from = state.stamp.at;
             match self.isolation {
                 Isolation::Serializable if state.reads.is_empty() => (None, Vec::new()),
-                // Pinned spans are among what was read.
+                // The read set includes the pinned spans.
                 Isolation::Serializable => (Some((state.reads.spans(), from)), Vec::new()),
                 Isolation::ReadCommitted | Isolation::RepeatableRead => (None, state.pins.clone()),
             }
@@ -76,7 +76,7 @@ impl Core {
             |spans: &[Span]| RangeBody::Refresh(RefreshRequest { txn: self.id, spans: spans.to_vec(), from, to });
         let answers = self.client.router.scatter(spans, request).await;
         let failures = answers.into_iter().filter_map(|(_, answer)| answer.err());
-        // A change that was found is certain; a range that did not answer may be asked again.
+        // Prefer a conflict, which is final, to an unavailable range.
         match failures.min_by_key(|error| !matches!(error, KvError::ReadChanged { .. })) {
             None => Ok(()),
             Some(error) => {

@@ -1,4 +1,4 @@
-//! What this crate asks of the cluster apart from ranges: numbers, and whether the schema moved with them.
+//! The interfaces to the timestamp oracle and to schema validation.
 
 use env::BoxFuture;
 use keyspace::{Timestamp, TxnId};
@@ -6,28 +6,28 @@ use rpc::cluster::IdKind;
 
 use crate::TxnResult;
 
-/// A number of the oracle and the catalog that holds at it.
+/// A timestamp from the oracle, with the catalog version at that timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     pub at: Timestamp,
-    /// Commit number of the last catalog change at or below `at`, unless `unsettled`.
+    /// The commit timestamp of the last catalog change at or below `at`. It is not reliable if `unsettled`.
     pub catalog: Timestamp,
     pub unsettled: bool,
 }
 
-/// Where numbers come from (`placement`'s client, handed in by `node`).
+/// The source of timestamps. `node` supplies `placement`'s client.
 pub trait Oracle: Send + Sync + 'static {
-    /// A number issued after this call began.
+    /// A timestamp that is issued after this call began.
     fn fresh(&self) -> BoxFuture<'_, TxnResult<Stamp>>;
-    /// `txn` is about to fetch the number of a catalog change: from now on, until the change is staged or half a
-    /// second passes, every number is marked unsettled (rule 31).
+    /// Tells the oracle that `txn` is about to fetch the commit timestamp of a catalog change. All timestamps are then
+    /// marked unsettled until the change is staged or half a second passes (rule 31).
     fn announce_catalog_change(&self, txn: TxnId) -> BoxFuture<'_, TxnResult<()>>;
     fn allocate_ids(&self, kind: IdKind, count: u32) -> BoxFuture<'_, TxnResult<u64>>;
 }
 
-/// Asked when a transaction has to move to another number and the catalog there is another one.
+/// Consulted when a transaction moves to a timestamp with another catalog version.
 pub trait SchemaGuard: Send + Sync + 'static {
-    /// What of the catalog that the transaction has used is another thing at `stamp`, in a few words; `None`: all of it holds.
-    /// `txn` is the one that asks; it may be in the middle of its commit.
+    /// Describes an object that the transaction has used and that differs at `stamp`, or returns `None`. `txn` may be
+    /// in the middle of its commit.
     fn changed_at(&self, stamp: Stamp, txn: TxnId) -> BoxFuture<'_, TxnResult<Option<String>>>;
 }

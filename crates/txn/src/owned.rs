@@ -1,31 +1,30 @@
-//! # What nobody else knows of
+//! Spans that are private to a transaction until it commits.
 //!
-//! The storage of a table that the transaction creates, empties or rewrites, and the entries of an index that it builds:
-//! the ids in those keys are new, and others learn them from the catalog that the transaction commits. Nobody else reads,
-//! locks or writes there, and nothing that counts was ever committed there, so what is in such a span is what the
-//! transaction itself has buffered. (A writer that failed may have left intents; prewrites meet those as elsewhere.)
+//! These are the storage of a table that it creates, truncates or rewrites, and the entries of an index that it builds.
+//! Their ids are new, and other transactions learn them only from the committed catalog. So such a span contains
+//! exactly what the transaction has buffered. Intents of a failed earlier writer are handled by the prewrites as usual.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use keyspace::{Key, Span};
 
-/// Rows by which whoever clears up knows what was written ahead of a commit that then failed.
+/// The bookkeeping rows that let cleanup find what a failed commit wrote ahead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AheadRows {
-    /// Committed before anything else.
+    /// Committed before the first row is written ahead.
     pub note: (Key, Bytes),
-    /// Committed with the transaction, which fails if it is there: what is noted and not claimed can be cleared by
-    /// whoever claims it first.
+    /// Inserted by the transaction's commit. Cleanup inserts the same key before it clears the span, so only one of
+    /// them succeeds.
     pub claim: Key,
-    /// Where the transaction itself says that it has no use for the span any more.
+    /// The key that the transaction writes if it drops the span again.
     pub given_up: Key,
 }
 
 /// Disjoint spans.
 #[derive(Debug, Default)]
 pub(crate) struct Owned {
-    /// By their start: their end, and whether it can be written ahead of the commit.
+    /// By start key: the end key, and the bookkeeping rows if the span can be written ahead.
     spans: BTreeMap<Key, (Key, Option<AheadRows>)>,
 }
 

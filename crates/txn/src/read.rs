@@ -1,4 +1,4 @@
-//! Point reads: all keys of a statement in one request per range, ranges in parallel.
+//! Point reads, with one request per range and all ranges in parallel.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,18 +17,18 @@ use crate::route::{Route, Sent};
 use crate::transaction::Core;
 use crate::{Conflict, Isolation, Snapshot, TxnError, TxnResult};
 
-/// How often a constraint check looks again because what it locks changes under its hands.
+/// How often a constraint check retries when the rows that it locks keep changing.
 pub(crate) const CHECK_TRIES_MAX: u32 = 5;
 
 /// Positions in the caller's list of keys.
 type Positions = SmallVec<[usize; 4]>;
 
-/// What one request, or several, found out.
+/// The results of one or more requests.
 #[derive(Default)]
 struct Found {
     rows: SmallVec<[(usize, Bytes); 4]>,
     newer: Option<Newer>,
-    /// Not asked yet: the range turned out to be another one.
+    /// Keys to request again because their range has changed.
     rest: Positions,
 }
 
@@ -44,7 +44,7 @@ impl Core {
         let is_check = untracked && !self.read_only;
         let mut values = vec![None; keys.len()];
         let (mut at, own, ask) = self.look_into_buffer(keys, lock.is_some(), snapshot)?;
-        // A lock pins what it is granted on: if nothing newer was there, it is as good as a read now.
+        // A lock that finds no newer version is as good as a read at a fresh timestamp.
         let mut is_fresh = is_check && lock.is_none() && !ask.is_empty();
         if is_fresh {
             at = self.fresh_number_for_check().await?;
@@ -83,7 +83,7 @@ impl Core {
         Ok(values)
     }
 
-    /// Who wrote each of these rows, as the statement sees them; `None` where it sees none.
+    /// The transaction that wrote each row, or `None` where the snapshot sees no row.
     pub async fn writers(&self, snapshot: Snapshot, keys: &[Key]) -> TxnResult<Vec<Option<TxnId>>> {
         let (at, own, ask) = self.look_into_buffer(keys, false, snapshot)?;
         let mut wanted: Vec<Key> = ask.into_iter().map(|position| keys[position].clone()).collect();
@@ -110,7 +110,7 @@ impl Core {
         Ok(found)
     }
 
-    /// Own writes that the read sees, and which keys are to be asked for.
+    /// Returns the read timestamp, the visible own writes, and the keys to request from ranges.
     fn look_into_buffer(
         &self,
         keys: &[Key],
@@ -188,7 +188,7 @@ impl Core {
         Ok(shares)
     }
 
-    /// Asks one range for its share, again as long as its answers are cut.
+    /// Reads the keys of one range, with further requests if a response is cut off by its size limit.
     async fn read_share(
         &self,
         keys: &[Key],
@@ -254,7 +254,7 @@ impl Core {
         ReadRequest { at, txn: self.reader(), reads, lock, bytes_max: self.client.env.knobs().scan_page_bytes }
     }
 
-    /// Asks a replica on this node for what is long past, if there is one and it can answer; else the range's leader.
+    /// Sends a read to the leader. A read far enough in the past first tries a follower on this node.
     pub(crate) async fn send_read(
         &self,
         route: &Arc<Route>,
@@ -277,8 +277,7 @@ impl Core {
         if self.historic { self.reads_for } else { Some(self.id) }
     }
 
-    /// The lock to be asked for each time the request is sent: a wait that goes on with another copy of it has only what is
-    /// left of its time limit.
+    /// Builds the lock for each copy of a request, with the remaining part of its timeout.
     pub(crate) fn within_time_limit(&self, lock: Option<LockSpec>) -> impl Fn() -> Option<LockSpec> {
         let limit = lock.and_then(|lock| match lock.wait {
             LockWait::Block { timeout: Some(limit) } => Some((self.client.env.now(), limit)),
@@ -291,7 +290,7 @@ impl Core {
         }
     }
 
-    /// The transaction's lock timeout, where the statement names none.
+    /// Applies the transaction's lock timeout if the statement sets none.
     pub(crate) fn fill_in(&self, lock: Option<LockSpec>) -> TxnResult<Option<LockSpec>> {
         let Some(mut lock) = lock else { return Ok(None) };
         if self.read_only {
@@ -303,7 +302,7 @@ impl Core {
         Ok(Some(lock))
     }
 
-    /// A number issued now, for a constraint check; the transaction commits above it.
+    /// Fetches a fresh timestamp for a constraint check. The transaction then commits above it.
     pub(crate) async fn fresh_number_for_check(&self) -> TxnResult<Timestamp> {
         let at = self.client.fresh().await?.at;
         self.state.lock().raise_commit_floor(at);
@@ -316,14 +315,14 @@ impl Core {
         }
     }
 
-    /// Takes a reply's `newer` over; answers with the number up to which the granted keys are known.
+    /// Merges the reply's `newer` into ours. Returns the timestamp up to which the locked keys' versions are known.
     pub(crate) fn note_newer(&self, newer: &mut Option<Newer>, reply: &ReadReply, at: Timestamp) -> Timestamp {
         let known = reply.newer.as_ref().map_or(at, |newer| newer.at.max(at));
         *newer = newer.take().max(reply.newer.clone());
         known
     }
 
-    /// A row that was locked has a version that the statement's number does not show.
+    /// The error for a locked row that has a version above the statement's timestamp.
     pub(crate) fn newer_version(&self, newer: Newer) -> TxnError {
         if self.keeps_snapshot() {
             TxnError::serialization(Conflict::Overwritten, Some(newer.key), Some(newer.by))
@@ -334,7 +333,7 @@ impl Core {
 }
 
 impl Found {
-    /// Answers with what is still to be asked.
+    /// Merges the results. Returns the keys that must be requested again.
     fn add(&mut self, other: Found) -> Positions {
         self.rows.extend(other.rows);
         self.newer = self.newer.take().max(other.newer);

@@ -1,4 +1,4 @@
-//! A scan over several ranges asks the next ones while it still waits for the first.
+//! Prefetching: a scan requests pages from the next ranges while it waits for the current one.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -11,13 +11,13 @@ use rpc::range::ReadReply;
 
 use crate::TxnResult;
 
-/// What a range answered; `None` if it turned out to be another one.
+/// A range's response, or `None` if the request must be routed again.
 pub(crate) type Answer = TxnResult<Option<ReadReply>>;
 
-/// Requests under way at once besides the one that is waited for.
+/// The most prefetch requests in flight.
 const AHEAD_MAX: usize = 3;
 
-/// In the order of the scan.
+/// The prefetch requests, in scan order.
 #[derive(Default)]
 pub(crate) struct ReadAhead {
     open: VecDeque<Piece>,
@@ -49,7 +49,7 @@ impl ReadAhead {
         self.open.len() < AHEAD_MAX
     }
 
-    /// The last span that was asked for.
+    /// The last span that was requested.
     pub fn last(&self) -> Option<&Span> {
         self.open.back().map(|piece| &piece.span)
     }
@@ -58,7 +58,7 @@ impl ReadAhead {
         self.open.push_back(Piece { span, at, state: State::Open(request) });
     }
 
-    /// The answer for exactly `span` at `at`, if it was asked for. Anything asked for before it is no longer wanted.
+    /// The response for exactly `span` at `at`, if it was prefetched. Earlier prefetches are discarded.
     pub async fn take(&mut self, span: &Span, at: Timestamp) -> Option<Answer> {
         let position = self.open.iter().position(|piece| piece.span == *span && piece.at == at)?;
         self.open.drain(..position);
@@ -69,7 +69,7 @@ impl ReadAhead {
         })
     }
 
-    /// Waits for `request`, and lets the others get on meanwhile.
+    /// Waits for `request` while also polling the prefetches.
     pub async fn alongside(&mut self, request: impl Future<Output = Answer>) -> Answer {
         if self.open.is_empty() {
             return request.await;

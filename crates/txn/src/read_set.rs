@@ -1,15 +1,15 @@
-//! # What a SERIALIZABLE transaction has read
+//! The read set of a SERIALIZABLE transaction.
 //!
-//! When a transaction moves to a later number, every span it has read is refreshed: nobody may have committed into it
-//! in between. The set is bounded: beyond [`SPANS_MAX`] spans neighbours are merged. A larger span than what was read
-//! can fail a refresh that need not fail; it can never let one pass that must not.
+//! When the transaction's timestamp advances, every span is refreshed: no other transaction may have committed into it
+//! in between. Beyond [`SPANS_MAX`] spans, adjacent ones are merged. That can fail a refresh needlessly, but never
+//! hides a conflict.
 //!
-//! What the running statement reads is kept apart, because a statement that runs again forgets it.
+//! The reads of the running statement are kept separate, because a restart discards them.
 
 use keyspace::{Key, Span};
 use smallvec::SmallVec;
 
-/// Spans kept exactly.
+/// The most spans that are kept exactly.
 pub(crate) const SPANS_MAX: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(crate) struct ReadSet {
     /// In the order they were made; those before `statement` belong to earlier statements.
     reads: SmallVec<[Read; 2]>,
     statement: usize,
-    /// Reads at which the list is next brought into order.
+    /// The length at which the list is next condensed.
     tidy_at: usize,
     /// Reads in these spans are not recorded for now.
     untracked: Vec<Span>,
@@ -94,24 +94,24 @@ impl ReadSet {
         self.bound();
     }
 
-    /// What was read so far can no longer be taken back.
+    /// Makes the reads so far permanent.
     pub fn begin_statement(&mut self) {
         self.statement = self.reads.len();
     }
 
-    /// Forgets what the running statement has read.
+    /// Discards the reads of the running statement.
     pub fn restart_statement(&mut self) {
         self.reads.truncate(self.statement);
     }
 
-    /// Everything read, in key order, without overlaps.
+    /// All reads as ordered, disjoint spans.
     pub fn spans(&self) -> Vec<Span> {
         let mut reads = self.reads.to_vec();
         reads.sort_by(|a, b| a.start().cmp(b.start()));
         coalesce(reads.into_iter().map(Read::into_span))
     }
 
-    /// Keeps each part below [`SPANS_MAX`] by merging neighbours.
+    /// Keeps the running statement's reads and the earlier ones each below [`SPANS_MAX`].
     fn bound(&mut self) {
         if self.reads.len() < self.tidy_at.max(2 * SPANS_MAX) {
             return;
@@ -154,8 +154,8 @@ fn coalesce(ordered: impl Iterator<Item = Span>) -> Vec<Span> {
     spans
 }
 
-/// Leaves `keep` spans by closing the gaps between those neighbours whose keys have the most in common: rows of one
-/// index before rows of two, rows of one table before two tables.
+/// Reduces the spans to `keep` by merging the adjacent pairs with the longest common key prefix. Spans of one index are
+/// thus merged before spans of different indexes or tables.
 fn merge_closest(spans: Vec<Span>, keep: usize) -> Vec<Span> {
     let in_common = |pair: &[Span]| pair[0].end.iter().zip(pair[1].start.iter()).take_while(|(a, b)| a == b).count();
     let mut gaps: Vec<(usize, usize)> = spans.windows(2).enumerate().map(|(at, pair)| (in_common(pair), at)).collect();

@@ -1,5 +1,4 @@
-//! Giving up locks. Nobody's correctness hangs on it, only the time others wait: what is not released goes with
-//! the node's session.
+//! Releasing locks. A failure affects only how long others wait, and the locks expire with the node's session.
 
 use std::sync::Arc;
 
@@ -22,7 +21,7 @@ pub(crate) async fn keys(client: &Client, txn: TxnId, keys: Vec<Key>) -> TxnResu
     Ok(())
 }
 
-/// Holds `keys`, which are in key order, in these modes from now on.
+/// Downgrades the locks on `keys`, which are in key order, to the given modes.
 pub(crate) async fn weaken(client: &Client, txn: TxnId, keys: Vec<(Key, LockMode)>) -> TxnResult<()> {
     let request = |keys: &[(Key, LockMode)]| {
         RangeBody::ReleaseLocks(ReleaseLocksRequest { txn, keys: Some(Vec::new()), weaken: keys.to_vec() })
@@ -33,7 +32,7 @@ pub(crate) async fn weaken(client: &Client, txn: TxnId, keys: Vec<(Key, LockMode
     Ok(())
 }
 
-/// Releases what the transaction has `within` these spans but for `kept`, which is in key order.
+/// Releases the transaction's locks in the spans `within`, except for `kept`, which is in key order.
 pub(crate) async fn others(
     client: &Client,
     txn: TxnId,
@@ -62,7 +61,7 @@ impl Shardable for (Key, LockMode) {
     }
 }
 
-/// Releases whatever the transaction has or waits for anywhere.
+/// Releases all locks and queued lock requests of the transaction.
 pub(crate) async fn all(core: &Core) {
     let touched = core.state.lock().locks.touched();
     if touched.is_empty() {

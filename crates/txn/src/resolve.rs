@@ -1,6 +1,6 @@
-//! After the decision: intents become versions, or go; then the record may go.
+//! Resolving the intents of a decided transaction, after which its record can be collected.
 //!
-//! Nobody waits for this. A range that does not answer keeps its intents, and the record stays for whoever meets them.
+//! This runs in the background. If a range does not respond, its intents and the record stay for readers to resolve.
 
 use futures::stream::StreamExt;
 use keyspace::{Key, Timestamp, TxnId};
@@ -9,10 +9,10 @@ use rpc::range::{RangeBody, RecordOp, ResolveKeys, ResolveRequest};
 use crate::client::Client;
 use crate::commit::{Written, record};
 
-/// Requests under way at once for one transaction.
+/// The most concurrent requests for one transaction.
 const PARALLEL_MAX: usize = 8;
 
-/// `written`: batch by batch, so that each request here is about as large as a prewrite was.
+/// Resolves `written` batch by batch, so that each request is about as large as a prewrite was.
 pub(crate) async fn finish(
     client: &Client,
     txn: TxnId,

@@ -1,11 +1,9 @@
-//! # Scans
+//! Scans.
 //!
-//! A scan asks range after range for pages and merges the transaction's own writes over them: an own value stands in for
-//! the range's row, an own delete hides it. Each page covers a stretch of keys completely, also the keys that are not
-//! there; that stretch is what enters the read set.
+//! A scan requests pages from one range after another and merges in the transaction's own writes. Each page covers a
+//! span completely, including its absent keys, and that span enters the read set.
 //!
-//! Pages begin small and grow, so that a reader who stops early has caused little, and one who does not pays few
-//! requests.
+//! Pages start small and grow, so that a short scan reads little and a long one needs few requests.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -56,7 +54,7 @@ pub struct Scan {
     left: Option<Span>,
     rows_left: u64,
     page_rows: u64,
-    /// Asked for and not yet handed out: rows of a range, and the stretch of keys they cover.
+    /// Rows that were fetched but not yet returned. `covered` is their span.
     fetched: VecDeque<KeyValue>,
     covered: Option<Span>,
     check_number: Option<Timestamp>,
@@ -68,10 +66,10 @@ const FIRST_PAGE_ROWS: u64 = 512;
 /// Of the candidates of SKIP LOCKED few are needed, and each one that is read delays its writer.
 const FIRST_PAGE_CANDIDATES: u64 = 16;
 
-/// A scan without a limit never comes near it.
+/// A scan without a limit never reads this many rows.
 const MANY_ROWS: u64 = 1 << 62;
 
-/// Own writes merged into one page at most.
+/// The most own writes that are merged into one page.
 const OWN_ROWS_MAX: usize = 4096;
 
 impl Scan {
@@ -118,7 +116,7 @@ impl Scan {
 
     async fn fetch(&mut self, left: Span) -> TxnResult<()> {
         if self.core.state.lock().owned.contains_span(&left) {
-            // No range has anything to add.
+            // An owned span has only buffered rows.
             self.covered = Some(left);
             return Ok(());
         }
@@ -149,7 +147,7 @@ impl Scan {
         }
     }
 
-    /// One page of one range; `None` if the range is another one now.
+    /// Fetches one page from one range. `None` if the request must be routed again.
     async fn page(
         &mut self,
         route: Arc<Route>,
@@ -167,8 +165,8 @@ impl Scan {
         self.ahead.alongside(question.ask(&self.core, backoff)).await
     }
 
-    /// Asks the ranges after `piece`, if the scan is going to need them: it has no limit, and has not stopped after its
-    /// first page, or has a program, which makes little of much.
+    /// Prefetches from the ranges after `piece` if the scan will probably need them: it has no limit, and it is past
+    /// its first page or has a filtering program.
     fn read_ahead(&mut self, piece: &Span, left: &Span, at: Timestamp) {
         let is_under_way = self.page_rows > FIRST_PAGE_ROWS || self.spec.program.is_some();
         if self.rows_left < u64::MAX - MANY_ROWS || !is_under_way || self.spec.lock.is_some() || self.is_check() {
@@ -282,7 +280,7 @@ impl Scan {
         })
     }
 
-    /// The next rows out of what is fetched and what is buffered.
+    /// Merges the next own writes into the fetched rows.
     fn merge(&mut self) -> TxnResult<Vec<KeyValue>> {
         let covered = self.covered.take().expect("there is something to merge");
         let own = {
@@ -307,7 +305,7 @@ impl Scan {
             }
         }
         match own.rest {
-            // Range rows beyond the last own write may have own writes among them that were not looked up yet.
+            // The remaining fetched rows must wait for the own writes that sort among them.
             Some(rest) => self.covered = Some(rest),
             None => page.extend(self.fetched.drain(..)),
         }
@@ -330,7 +328,7 @@ pub(crate) async fn next_range(
     })
 }
 
-/// A page of one range.
+/// A request for one page of one range.
 struct Question {
     route: Arc<Route>,
     scan: ScanOp,

@@ -1,4 +1,4 @@
-//! Where a transaction's writes go that do not fit into memory: the seam to the files that `node` hands in.
+//! The interface to temporary files for spilling, which `node` implements.
 
 use std::io;
 use std::sync::Arc;
@@ -11,12 +11,12 @@ pub trait Scratch: Send + Sync + 'static {
     fn create(&self) -> io::Result<Box<dyn ScratchFile>>;
 }
 
-/// A temporary file, written once from front to end and then read at will. It goes away when dropped. Nobody asks
-/// it to survive a crash; what is read back is checked by the reader.
+/// A temporary file that is written sequentially, then read at any offset, and deleted when dropped. It need not
+/// survive a crash, and the reader verifies checksums.
 ///
-/// Calls may block for as long as the page cache makes them.
+/// Calls may block on the page cache.
 pub trait ScratchFile: Send + Sync {
-    /// Appends; answers with the offset at which the bytes begin.
+    /// Appends the bytes and returns their offset.
     fn append(&mut self, bytes: &[u8]) -> io::Result<u64>;
     fn read(&self, offset: u64, len: usize) -> io::Result<Bytes>;
 }

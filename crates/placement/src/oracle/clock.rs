@@ -1,16 +1,16 @@
-//! What the wall clock is believed to say.
+//! The oracle's physical time, which follows the wall clock cautiously.
 
 use env::Mono;
 
-/// Jumps by more than this over the last persisted bound are not followed when a leader begins.
+/// A new leader ignores a wall clock that is more than this ahead of the persisted bound.
 const FORWARD_MS_MAX: u64 = 366 * 24 * 3600 * 1000;
 
 /// The year 3000: leaves twelve centuries of 46 bits.
 const LAST_MS: u64 = 32_503_680_000_000;
 
-/// Milliseconds that never go back, and go forward no faster than the monotonic clock and an eighth, so that
-/// a wall clock gone wrong cannot take the cluster's numbers along. Where they are ahead of it, because an earlier leader's was
-/// wrong, they go on at half the speed until it has caught up: what is garbage is told by them, and would stay for ever.
+/// Milliseconds that never decrease, and advance at most an eighth faster than the monotonic clock, so that a wrong
+/// wall clock cannot drag timestamps along. If they are ahead of the wall clock, they advance at half speed until it
+/// catches up. They must keep advancing, because garbage collection depends on them.
 #[derive(Clone, Copy, Debug)]
 pub struct PhysicalHint {
     ms: u64,
@@ -18,7 +18,7 @@ pub struct PhysicalHint {
 }
 
 impl PhysicalHint {
-    /// `persisted_ms` is 0 in a new cluster, which has nothing but the wall clock to begin with.
+    /// `persisted_ms` is 0 in a new cluster, which starts from the wall clock.
     pub fn after(persisted_ms: u64, wall_ms: u64, now: Mono) -> PhysicalHint {
         let ceiling = if persisted_ms == 0 { LAST_MS } else { persisted_ms + FORWARD_MS_MAX };
         PhysicalHint { ms: wall_ms.clamp(persisted_ms, ceiling.max(persisted_ms)), at: now }
@@ -33,7 +33,7 @@ impl PhysicalHint {
         let fastest = self.ms.saturating_add(elapsed_ms).saturating_add(elapsed_ms / 8);
         let slowest = self.ms.saturating_add(elapsed_ms / 2).min(LAST_MS.max(self.ms));
         let ms = wall_ms.clamp(slowest, fastest.min(LAST_MS).max(slowest));
-        // The eighth of a shorter time would be rounded away.
+        // An eighth of a shorter interval would be lost to rounding.
         if elapsed_ms >= 8 {
             *self = PhysicalHint { ms, at: now };
         }

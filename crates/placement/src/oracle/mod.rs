@@ -1,6 +1,6 @@
-//! # The timestamp oracle
+//! The timestamp oracle.
 //!
-//! A number below a bound that went through the system range's log, handed out from memory:
+//! Timestamps are issued from memory, below a bound that was replicated through the system range's log:
 //!
 //! ```text
 //!   ───────────────┬──────────────────┬───────────────┬──────────────────►  numbers
@@ -11,17 +11,16 @@
 //! ```
 //!
 //! ## Guarantees
-//! * Strictly increasing across the cluster and for ever: every number is below a bound that was persisted
-//!   in the term it is given out in, and a new leader starts at the highest bound ever persisted.
-//! * [`Oracle::take`] gives numbers only while serving a term; losing *and* gaining leadership forgets
-//!   everything (the states are types; only [`Serving`] can give). Whoever calls it must still prove,
-//!   *after* taking, that the term stood when the request was there ([`SystemRange::confirm`],
-//!   [`SystemRange::leads_for_certain`]).
-//! * The catalog named in a settled answer is the last change at or below the numbers: the version key was
-//!   marked as read up to `covered`, so a change can only commit above it (rule 31 turns the order round
-//!   for a change that was announced: numbers are then unsettled, and the mark stays where it is).
-//! * The wall clock is a hint. Behind: numbers go on at half the speed of the monotonic clock. Ahead: they follow no faster than the
-//!   monotonic clock and an eighth.
+//! * Timestamps increase strictly across the cluster and across leaders. Each is below a bound that was persisted in
+//!   the term that issued it, and a new leader starts at the highest persisted bound.
+//! * [`Oracle::take`] issues timestamps only in the state [`Serving`], and every change of leadership resets the state.
+//!   The caller must still prove *afterwards* that the term was current when the request arrived
+//!   ([`SystemRange::confirm`], [`SystemRange::leads_for_certain`]).
+//! * A settled response names the last catalog change at or below its timestamps. The version key was marked as read up
+//!   to `covered`, so a change can only commit above that. After a change is announced (rule 31), responses are
+//!   unsettled and the mark does not advance.
+//! * The wall clock is only a hint. If it is behind, timestamps advance at half the speed of the monotonic clock. If it
+//!   is ahead, they advance at most an eighth faster.
 //!
 //! [`SystemRange::confirm`]: crate::SystemRange::confirm
 //! [`SystemRange::leads_for_certain`]: crate::SystemRange::leads_for_certain
@@ -41,10 +40,10 @@ use rpc::cluster::TimestampReply;
 use crate::CatalogKey;
 use clock::PhysicalHint;
 
-/// Time an announced catalog change has to stage before numbers are settled again without it (rule 31).
+/// How long an announced catalog change may take to stage, before timestamps are settled again (rule 31).
 pub const ANNOUNCEMENT: Duration = Duration::from_millis(500);
 
-/// How far ahead of a number the version key is marked as read, so that the numbers up to there need no look.
+/// How far ahead the version key is marked as read, so that the timestamps up to there need no lookup.
 const COVER_MS: u64 = 20;
 
 const COUNTER_BITS: u32 = Timestamp::COUNTER_BITS;
@@ -62,7 +61,7 @@ enum State {
     Serving(Serving),
 }
 
-/// Leads, but the bound is not persisted in this term yet.
+/// This node is the leader, but has not persisted a bound in this term yet.
 #[derive(Debug)]
 struct Syncing {
     term: u64,
@@ -78,17 +77,17 @@ struct Serving {
     clock: PhysicalHint,
     /// The last catalog change that is known.
     catalog: Timestamp,
-    /// Numbers below this one may be given out as settled under `catalog`.
+    /// Timestamps below this may be issued as settled under `catalog`.
     covered: u64,
-    /// Catalog changes that are about to ask for their number, and until when they are believed.
+    /// The announced catalog changes, each with its expiry.
     announced: BTreeMap<TxnId, Mono>,
 }
 
-/// What [`Oracle::take`] has to say.
+/// The result of [`Oracle::take`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// Belongs to the asker once leadership in `term` is proven. `extend`: time to persist this bound, before
-    /// numbers run out.
+    /// The caller may use the timestamps once it has proven its leadership in `term`. `extend` is a new bound that it
+    /// should persist now.
     Numbers {
         term: u64,
         reply: TimestampReply,
@@ -103,14 +102,14 @@ pub enum Taken {
 }
 
 impl Oracle {
-    /// `window`: how far ahead of the numbers given out the bound is persisted.
+    /// `window` is how far the persisted bound runs ahead of the issued timestamps.
     pub fn new(window: Duration) -> Oracle {
         let window_ms = u64::try_from(window.as_millis()).expect("a window is a few seconds").max(1);
         Oracle { window_ms, state: State::Follower }
     }
 
-    /// This node leads in `term` and has applied all of its predecessors' log; `persisted` is the highest
-    /// bound in it. Returns the bound to persist before anything can be given out.
+    /// Starts a term in which this node leads and has applied the earlier log. `persisted` is the highest bound in that
+    /// log. Returns the bound to persist before any timestamp is issued.
     pub fn lead(&mut self, term: u64, persisted: u64, wall_ms: u64, now: Mono) -> u64 {
         let clock = PhysicalHint::after(persisted >> COUNTER_BITS, wall_ms, now);
         let first = persisted.max(clock.ms() << COUNTER_BITS).max(1);
@@ -132,12 +131,12 @@ impl Oracle {
         }
     }
 
-    /// Leadership is lost, or about to begin anew.
+    /// Resets the state, because the leadership is lost or about to restart.
     pub fn follow(&mut self) {
         self.state = State::Follower;
     }
 
-    /// All numbers given out are below it. `None` while not serving.
+    /// An upper bound of all issued timestamps. `None` while not serving.
     pub fn next(&self) -> Option<Timestamp> {
         match &self.state {
             State::Serving(serving) => Some(Timestamp(serving.next)),
@@ -145,8 +144,9 @@ impl Oracle {
         }
     }
 
-    /// Takes `count` consecutive numbers. `look` reads the catalog's version key
-    /// ([`SystemRange::catalog_key`](crate::SystemRange::catalog_key)) and is called only where memory does not know the answer.
+    /// Takes `count` consecutive timestamps. `look` reads the catalog's version key
+    /// ([`SystemRange::catalog_key`](crate::SystemRange::catalog_key)), and is called only if the cached state does not
+    /// cover them.
     pub fn take(
         &mut self,
         count: u32,
@@ -171,12 +171,12 @@ impl Oracle {
         Ok(Taken::Numbers { term, reply, extend })
     }
 
-    /// A catalog change is about to ask for its number. Numbers from now on are unsettled until it shows in
-    /// the version key or [`ANNOUNCEMENT`] has passed. False while not serving.
+    /// Records that a catalog change is about to fetch its commit timestamp. Timestamps are unsettled until it appears
+    /// in the version key or [`ANNOUNCEMENT`] has passed. Returns false while not serving.
     pub fn announce(&mut self, txn: TxnId, now: Mono) -> bool {
         let State::Serving(serving) = &mut self.state else { return false };
         serving.announced.insert(txn, now + ANNOUNCEMENT);
-        // Its number must lie above everything that was, or may still be, given out as settled.
+        // Its timestamp must be above all that were or may still be issued as settled.
         serving.next = serving.next.max(serving.covered);
         serving.covered = 0;
         true
@@ -188,7 +188,7 @@ impl Oracle {
 }
 
 impl Serving {
-    /// Finds out which catalog holds up to `end`; false while a change is under way.
+    /// Determines the catalog version up to `end`. Returns false while a change is in progress.
     fn settle(
         &mut self,
         end: u64,

@@ -1,4 +1,4 @@
-//! Stories about the oracle, each told by one test.
+//! Tests of the oracle.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -20,7 +20,7 @@ struct World {
     persisted: u64,
     term: u64,
     key: RefCell<CatalogKey>,
-    /// Up to where the version key is marked as read.
+    /// The timestamp up to which the version key is marked as read.
     read_to: RefCell<Timestamp>,
     looks: RefCell<usize>,
 }
@@ -73,7 +73,7 @@ impl World {
         self.oracle.take(count, self.wall_ms, self.now, look).unwrap()
     }
 
-    /// Numbers, with the bound raised when they run out.
+    /// Takes timestamps, and raises the bound when necessary.
     fn numbers(&mut self, count: u32) -> TimestampReply {
         loop {
             match self.take(count) {
@@ -84,7 +84,7 @@ impl World {
         }
     }
 
-    /// A transaction tries to commit a catalog change at `at`, as the range would judge it.
+    /// Tries to commit a catalog change at `at`, with the checks that the range would make.
     fn commit_change(&mut self, txn: TxnId, at: Timestamp) -> bool {
         let may_commit = at > *self.read_to.borrow() && at > self.key.borrow().newest;
         if may_commit {
@@ -140,7 +140,7 @@ fn the_bound_is_raised_before_it_is_reached() {
     world.pass(Duration::from_secs(60));
     let Taken::Exhausted { bound, .. } = world.take(1) else { panic!("too late to extend beforehand") };
     assert!(bound > 1_062_000 * MS);
-    // A count that does not fit is refused, not cut.
+    // An excessive count is rejected, not truncated.
     world.persist(bound);
     let rest = world.persisted - world.numbers(1).first.0;
     assert!(matches!(world.take(u32::try_from(rest).unwrap()), Taken::Exhausted { .. }));
@@ -164,7 +164,7 @@ fn wall_clocks_that_jump_do_no_harm() {
     let ahead = world.numbers(1).first;
     assert_eq!(ahead.unix_ms(), before.unix_ms() + 900, "ahead: no faster than real time and an eighth");
 
-    // A leader that begins with a wall clock in the far future does not believe it.
+    // A new leader ignores a wall clock in the far future.
     world.wall_ms = u64::MAX;
     world.oracle.follow();
     let persisted_ms = world.persisted >> Timestamp::COUNTER_BITS;
@@ -206,7 +206,7 @@ fn a_change_that_comes_too_late_is_refused() {
     let settled = world.numbers(1);
     assert!(!settled.unsettled);
     assert!(!world.commit_change(txn, own.first), "a settled number above it was given out");
-    // It announces itself again and takes a new number.
+    // It announces itself again and takes a new timestamp.
     world.oracle.announce(txn, world.now);
     let again = world.numbers(1);
     assert!(world.commit_change(txn, again.first));
@@ -236,7 +236,7 @@ fn a_new_leader_looks_before_its_first_number() {
     assert_eq!((first.unsettled, first.catalog), (true, Timestamp(9)));
 }
 
-/// Random histories of the whole: settled answers name the last change at or below them.
+/// In random histories, settled responses name the last change at or below their timestamps.
 #[test]
 fn settled_answers_are_true_whatever_happens() {
     let mut random = 1_u64;
@@ -271,7 +271,7 @@ fn settled_answers_are_true_whatever_happens() {
                 }
                 _ => {
                     world.oracle.follow();
-                    // Rule 15: the new leader's read cache begins at a fresh number.
+                    // Rule 15: the new leader's timestamp cache starts at a fresh timestamp.
                     world.elect();
                     let first = world.numbers(1).first;
                     let mut read_to = world.read_to.borrow_mut();

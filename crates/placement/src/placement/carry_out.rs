@@ -1,4 +1,4 @@
-//! Decisions and broken deadlocks, carried out by messages to nodes and ranges.
+//! Executing placement decisions and breaking deadlocks, by requests to nodes and ranges.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ impl Shared {
         outcome
     }
 
-    /// Nodes that are drained or leave take no new sessions for some seconds: until they are told again.
+    /// Tells draining and decommissioning nodes to reject new sessions for the next few seconds.
     pub(super) async fn close_doors(&self, leading: &Leading) {
         let tell = async |node: NodeId| {
             if let Ok(ClusterReply::SessionsRefused { open }) =
@@ -66,14 +66,14 @@ impl Shared {
         };
         self.ask_range(leading, &entry, decision.leader, admin).await?;
         if is_membership {
-            // The next decision should know of this one: either answer says what the range is now.
+            // Both kinds of response carry the current descriptor, which the next decision needs.
             match self.ask_range(leading, &entry, decision.leader, AdminRequest::Describe).await {
                 Ok(()) | Err(KvError::StaleEpoch { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
-        // Only now: one that is made and does not become a member would stay. And only with a descriptor that names it: else it
-        // would believe followers who have not heard of it yet that it was removed, and go for good.
+        // Create the replica only after the range lists it. One that never became a member would be left behind, and
+        // one with an older descriptor would conclude from lagging followers that it was removed.
         if let Some(new) = new
             && let Some(Entry { descriptor, .. }) = leading.range(decision.range)
             && descriptor.replicas.contains(&new)
@@ -84,7 +84,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Asks the range's leader, and learns from what it says about itself.
+    /// Sends a request to the range's leader, and updates the directory from the response.
     async fn ask_range(&self, leading: &Leading, entry: &Entry, leader: NodeId, admin: AdminRequest) -> KvResult<()> {
         let request =
             RangeRequest { range: entry.descriptor.id, epoch: entry.descriptor.epoch, body: RangeBody::Admin(admin) };
@@ -100,7 +100,7 @@ impl Shared {
         }
     }
 
-    /// Confirms each cycle where it stands and breaks the wait of its youngest transaction.
+    /// Confirms each cycle at its nodes, and aborts the wait of its youngest transaction.
     pub(super) async fn break_deadlocks(&self, leading: &Leading) {
         for cycle in leading.deadlocks(self.env.now()) {
             if self.stands(&cycle).await {

@@ -1,4 +1,4 @@
-//! What the leader of one term knows.
+//! The state of the system range's leader in one term.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,27 +25,25 @@ use crate::{
     Action, Cycle, Deadlocks, Decision, Directory, Ids, Limits, Registry, Situation, SystemRange, plan, recovery,
 };
 
-/// Time between two searches for deadlocks over nodes, and for nodes that died.
+/// The interval between two checks for distributed deadlocks and dead nodes.
 pub const WATCH: Duration = Duration::from_millis(500);
 
-/// What an operator moved by hand stays there so long, and a move that cannot be made is given up then.
+/// How long a manual placement is exempt from balancing, and how long a manual move may take.
 const BY_HAND: Duration = Duration::from_secs(600);
 
-/// What tables want of the nodes that have their ranges, from the catalog: a new leader begins with what the one before
-/// knew.
+/// The metadata key of the tables' placement rules, from which a new leader starts.
 const RULES: &str = "rules";
 
-/// Of the load at which a range is split, so much is worth the move of a leader.
+/// A leader is moved for a load difference of this fraction of the split threshold.
 const LOAD_MARGIN_DIVISOR: u64 = 10;
 
-/// Ids in one request at most.
+/// The most ids in one request.
 const IDS_MAX: u32 = 1 << 20;
 
 pub struct Leading {
     term: u64,
     state: Mutex<State>,
-    /// Changes of registers go into the log one after the other, so that a later one holds what an earlier
-    /// one put there.
+    /// Serializes the changes of metadata keys, so that a later write includes the earlier ones.
     changing: tokio::sync::Mutex<()>,
 }
 
@@ -55,20 +53,20 @@ struct State {
     directory: Directory,
     loads: Loads,
     deadlocks: Deadlocks,
-    /// Replicas that an operator moves, and since when. They are not persisted: with the leader's term they end.
+    /// The replica moves that operators have requested, each with its start time. They are not persisted.
     wishes: BTreeMap<RangeId, (NodeId, NodeId, Mono)>,
-    /// Ranges that an operator has placed, and when.
+    /// The ranges that an operator has placed, each with the time.
     pinned: BTreeMap<RangeId, Mono>,
-    /// In the order of their keys.
+    /// In key order.
     rules: Vec<(Span, PlacementRules)>,
-    /// Open sessions of nodes that take no new ones.
+    /// The open sessions of the nodes that reject new ones.
     sessions: BTreeMap<NodeId, u64>,
-    /// What the cluster works at, or will as soon as it is persisted: who does not know it is not let in any more.
+    /// The cluster version, which may not be persisted yet. A build that does not support it cannot join.
     version: u32,
 }
 
 impl State {
-    /// Nodes that left for good do not count: they are silent, and hold nothing.
+    /// True for a decommissioned node that is silent and has no replicas.
     fn has_left(&self, node: NodeId, now: Mono) -> bool {
         let holds = |entry: &Entry| entry.descriptor.replicas.iter().any(|replica| replica.node == node);
         self.registry.duties().get(&node) == Some(&Duty::Leaves)
@@ -80,7 +78,7 @@ impl State {
         version::check(build, self.version).map_err(|why| KvError::Refused { why })
     }
 
-    /// Plans anew what is known: with `judge`.
+    /// Calls `judge` with the inputs of a plan.
     fn situation<T>(&self, shared: &Shared, judge: impl FnOnce(&Situation<'_>) -> T) -> T {
         let wishes = self.wishes.iter().map(|(range, (from, to, _))| (*range, (*from, *to))).collect();
         let pinned: BTreeSet<RangeId> = self.pinned.keys().copied().collect();
@@ -96,7 +94,7 @@ impl State {
             repair_after: shared.env.knobs().repair_after,
             wishes: &wishes,
             pinned: &pinned,
-            // A leader that has just begun is told of some ranges later than of others.
+            // A new leader learns of some ranges later than of others.
             may_balance: self.registry.has_heard_everybody(shared.env.now())
                 && self.directory.entries().all(|entry| entry.leader.is_some()),
             limits: Limits {
@@ -106,7 +104,7 @@ impl State {
         })
     }
 
-    /// Forgets wishes that came true or take too long, and where operators put things long ago.
+    /// Forgets manual moves that have finished or timed out, and expired manual placements.
     fn tidy(&mut self, now: Mono) {
         let State { wishes, pinned, directory, .. } = self;
         wishes.retain(|range, (from, to, since)| {
@@ -149,9 +147,9 @@ impl Leading {
             directory.load(descriptor).map_err(corrupt)?;
         }
         let version = match range.number(VERSION)? {
-            // Nobody has joined or reported yet: the cluster has just been made, by a node of this build.
+            // No node has joined or reported yet, so a node of this build has just created the cluster.
             0 if registry.is_empty() => build.max,
-            // It was made before there was such a register.
+            // The cluster is older than the version key.
             0 => 1,
             version => u32::try_from(version).unwrap_or(u32::MAX),
         };
@@ -189,7 +187,7 @@ impl Leading {
         }
     }
 
-    /// Sees to it that the cluster works at the highest version that all its members know.
+    /// Raises the cluster version to the highest one that all members support.
     pub async fn settle_version(&self, shared: &Shared) -> KvResult<()> {
         let version = {
             let (mut state, now) = (self.state.lock(), shared.env.now());
@@ -204,14 +202,14 @@ impl Leading {
         Ok(())
     }
 
-    /// Writes down what is known of the members, unless it is written. A write fails also in a term that goes on: while
-    /// the range changes its replicas, or tries to hand over.
+    /// Persists the members if they have changed. A write can fail within a term, during a membership change or leader
+    /// transfer.
     pub async fn settle_members(&self, shared: &Shared) -> KvResult<()> {
         self.persist_registry(shared).await?;
         self.persist_duties(shared).await
     }
 
-    /// Whom the recovered nodes have given up, all later leaders have to know, too.
+    /// Persists the nodes that an offline recovery has excluded, for later leaders.
     pub async fn settle_given_up(&self, shared: &Shared) -> KvResult<()> {
         let cluster_version = shared.cluster_version()?;
         let given_up = self.state.lock().registry.encode_given_up(cluster_version);
@@ -223,7 +221,7 @@ impl Leading {
         self.persist_registry(shared).await
     }
 
-    /// Gives a process its node id; the same one again when it asks again.
+    /// Assigns a node id to a process. A retry gets the same id.
     pub async fn join(&self, shared: &Shared, request: JoinRequest) -> ClusterResponse {
         self.state.lock().check_version(request.versions)?;
         let known = self.state.lock().registry.with_token(request.token);
@@ -233,14 +231,14 @@ impl Leading {
         };
         let (node, is_news) = {
             let state = &mut *self.state.lock();
-            // It may have been raised since: who is let in now counts the next time.
+            // The version may have been raised meanwhile. A node that joins now counts for the next raise.
             state.check_version(request.versions)?;
             let registry = &mut state.registry;
             // A concurrent join with the same token may have been first.
             let node = registry.with_token(request.token).unwrap_or(node);
             (node, registry.join(node, &request, shared.env.now()))
         };
-        // Also where it is no news: an earlier try may have ended before it was written.
+        // Also without a change, because an earlier attempt may have failed before its write.
         self.persist_registry(shared).await?;
         if is_news {
             tracing::info!(%node, address = request.rpc_address, "a node joined");
@@ -257,7 +255,7 @@ impl Leading {
                 return Err(KvError::Refused { why: recovery::refusal(status.node) });
             }
             state.check_version(status.versions)?;
-            // The node that made the cluster registers itself with its first heartbeat; others may have joined before.
+            // The founding node registers with its first heartbeat, possibly after others have joined.
             let is_founder = status.node == NodeId(1) && !state.registry.knows(status.node);
             if is_founder {
                 state.registry.join(status.node, &founder(&status), now);
@@ -272,7 +270,7 @@ impl Leading {
             self.settle_members(shared).await?;
         }
         let mut changed = Vec::new();
-        // What was readable `gc_ttl` ago is below this, as near as the numbers tell the time.
+        // This is about `gc_ttl` ago, as closely as timestamps follow real time.
         let ttl_ms = u64::try_from(shared.env.knobs().gc_ttl.as_millis()).unwrap_or(u64::MAX);
         let wanted = shared.oracle.next().0.saturating_sub(ttl_ms.saturating_mul(1 << Timestamp::COUNTER_BITS));
         let version = u32::try_from(shared.range.number(VERSION)?).unwrap_or(u32::MAX);
@@ -298,7 +296,7 @@ impl Leading {
         Ok(reply)
     }
 
-    /// A node says where it is, and hears where all are.
+    /// Records a node's locality, and returns those of all nodes.
     pub async fn set_locality(&self, shared: &Shared, node: NodeId, locality: Locality) -> ClusterResponse {
         let is_news = self.state.lock().registry.set_locality(node, locality).ok_or_else(|| not_a_member(node))?;
         self.keep(shared, LOCALITIES, |state| state.registry.localities().into_iter().collect()).await?;
@@ -308,7 +306,7 @@ impl Leading {
         Ok(ClusterReply::Localities { nodes: self.state.lock().registry.localities().into_iter().collect() })
     }
 
-    /// A node says whether its disk is nearly full, and hears which ones are.
+    /// Records whether a node's disk is low, and returns all low disks.
     pub fn note_disk(&self, shared: &Shared, node: NodeId, free_bytes: Option<u64>) -> ClusterResponse {
         let mut state = self.state.lock();
         if state.registry.set_low_disk(node, free_bytes).ok_or_else(|| not_a_member(node))? {
@@ -318,7 +316,7 @@ impl Leading {
         Ok(ClusterReply::LowDisks { nodes: state.registry.low_disks(shared.env.now()).into_iter().collect() })
     }
 
-    /// From now on these rules hold, and no others.
+    /// Replaces all placement rules.
     pub async fn govern(&self, shared: &Shared, rules: Vec<(Span, PlacementRules)>) -> KvResult<()> {
         let is_news = {
             let mut state = self.state.lock();
@@ -332,7 +330,7 @@ impl Leading {
         self.keep(shared, RULES, |state| state.rules.clone()).await
     }
 
-    /// Where ranges have to end so that each has the rules of one table, and do not.
+    /// The missing split keys that would give each range the rules of only one table.
     pub fn missing_cuts(&self) -> Vec<(RangeId, Key)> {
         let state = self.state.lock();
         let borders = state.rules.iter().flat_map(|(span, _)| [&span.start, &span.end]);
@@ -341,7 +339,7 @@ impl Leading {
             (descriptor.span.start != *border).then(|| (descriptor.id, border.clone()))
         };
         let mut cuts: Vec<_> = borders.filter_map(uncut).collect();
-        // Where tables with rules stand side by side.
+        // Adjacent tables with rules share a boundary.
         cuts.dedup();
         cuts
     }
@@ -371,7 +369,7 @@ impl Leading {
         Ok((entry.descriptor.clone(), entry.leader.map(|(_, node)| node)))
     }
 
-    /// Without nodes that have left: they hold nothing and are silent.
+    /// Omits decommissioned nodes that are silent and have no replicas.
     pub fn survey(&self, now: Mono) -> Survey {
         let state = self.state.lock();
         let duties = state.registry.duties();
@@ -403,9 +401,9 @@ impl Leading {
         if is_news {
             tracing::info!(%node, ?duty, "an operator decided what a node does");
         }
-        // Also where it is no news: an earlier try may have ended before it was written.
+        // Also without a change, because an earlier attempt may have failed before its write.
         self.persist_duties(shared).await?;
-        // Where nothing had to be written, nothing has shown that no later leader has decided otherwise.
+        // Without a write, nothing has proven that no later leader has decided otherwise.
         shared.range.confirm(self.term).await?;
         shared.news.notify_one();
         Ok(ClusterReply::Done)
@@ -426,7 +424,7 @@ impl Leading {
         duties.map(status).collect()
     }
 
-    /// Nodes that are to take no new sessions.
+    /// The nodes that must reject new sessions.
     pub fn refusing(&self, now: Mono) -> Vec<NodeId> {
         let state = self.state.lock();
         let duties = state.registry.duties();
@@ -444,7 +442,7 @@ impl Leading {
         self.state.lock().sessions.insert(node, open);
     }
 
-    /// Takes a wish on, or says why it cannot come true. A leader is moved by the decision that is returned.
+    /// Accepts a manual move, or explains why it is impossible. A leader transfer is returned as a decision.
     pub fn wish(&self, now: Mono, range: RangeId, wish: Wish) -> KvResult<Option<Decision>> {
         let mut state = self.state.lock();
         let refused = |why: String| KvError::Refused { why };
@@ -499,7 +497,7 @@ impl Leading {
                     )));
                 }
                 if range == SYSTEM_RANGE && leader == from {
-                    // Wishes end with the term, so whoever leads next has to be asked. See `Shared::take_wish`.
+                    // Manual moves end with the term, so the next leader must be asked. See `Shared::take_wish`.
                     let can_lead = |voter: &&ReplicaDescriptor| {
                         voter.node != from && in_use.contains(&voter.node) && entry.caught_up.contains(&voter.replica)
                     };
@@ -518,7 +516,7 @@ impl Leading {
         self.state.lock().directory.get(range).cloned()
     }
 
-    /// A range said what it is now.
+    /// Records a range's current descriptor.
     pub async fn observe(&self, shared: &Shared, descriptors: Vec<RangeDescriptor>) -> KvResult<()> {
         let changed = {
             let mut state = self.state.lock();
@@ -533,7 +531,7 @@ impl Leading {
         self.persist_descriptors(shared, changed).await
     }
 
-    /// Replicas are out of use. True if it is news.
+    /// Records quarantined replicas. Returns true if any is new.
     pub fn note_damaged(&self, replicas: &[(RangeId, ReplicaId)]) -> bool {
         let directory = &mut self.state.lock().directory;
         replicas.iter().filter(|(range, replica)| directory.note_damaged(*range, *replica)).count() > 0
@@ -551,7 +549,7 @@ impl Leading {
         self.state.lock().deadlocks.find(now)
     }
 
-    /// Writes a list into its register, unless that holds it already.
+    /// Writes a list to its metadata key, unless that is unchanged.
     async fn keep<T: Wire>(&self, shared: &Shared, register: &str, list: fn(&State) -> Vec<T>) -> KvResult<()> {
         let _one_at_a_time = self.changing.lock().await;
         let cluster_version = shared.cluster_version()?;
@@ -584,7 +582,7 @@ impl Leading {
         if gone.is_empty() {
             return Ok(());
         }
-        // Behind whoever is writing down what they were.
+        // Waits for a concurrent write of their old descriptors.
         let _one_at_a_time = self.changing.lock().await;
         for range in gone {
             shared.range.put(self.term, Directory::register(range), Bytes::new()).await?;
@@ -597,13 +595,13 @@ impl Leading {
             return Ok(());
         }
         let _one_at_a_time = self.changing.lock().await;
-        // The newest that is known, which a concurrent report may have replaced.
+        // Write the newest descriptor, which a concurrent report may have replaced.
         let newest = changed.iter().filter_map(|descriptor| self.range(descriptor.id)).map(|entry| entry.descriptor);
         let cluster_version = shared.cluster_version()?;
         let put = |now: RangeDescriptor| {
             shared.range.put(self.term, Directory::register(now.id), codec::encode_record(&now, cluster_version))
         };
-        // In one round: a heartbeat that waited for thousands, one after the other, would come too late.
+        // All in one round, because a heartbeat that waited for thousands of sequential writes would time out.
         futures::future::join_all(newest.map(put)).await.into_iter().collect()
     }
 }

@@ -1,9 +1,9 @@
-//! Leaders go where their tables prefer them; then they are spread by load, and last by number.
+//! Leader placement: by the tables' preferences first, then by load, and last by count.
 //!
-//! A node is *busy* if its leaders are asked for more than the mean and a margin. It gives away the leader that evens it
-//! out best with another node, and none that would only take the trouble there. Moves by number take the idlest range, and
-//! leave the taker within half the margin. So each move by load lowers the sum of the squares of what busy nodes have too
-//! much, no move by number raises it, and a load that wavers a little moves nothing.
+//! A node is *busy* if the load of its leaders exceeds the mean by a margin. It transfers the leader that best evens
+//! out its load with another node, without making that one the problem. A transfer by count takes the idlest range, and
+//! keeps the target within half the margin. So each transfer by load lowers the sum of the squared excess loads, no
+//! transfer by count raises it, and small fluctuations move nothing.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,10 +16,10 @@ use super::survey::{Survey, has_replica};
 use super::{Action, Decision};
 use crate::directory::Entry;
 
-/// Of the mean load: the margin, unless `Limits::load_margin` is more.
+/// The margin as a percentage of the mean load, unless `Limits::load_margin` is higher.
 const LOAD_MARGIN_PERCENT: u64 = 20;
 
-/// Ranges whose leaders may be moved, by who leads them; the idlest first.
+/// The ranges whose leaders may be moved, by leader, with the idlest first.
 type Led<'a> = BTreeMap<NodeId, Vec<&'a Entry>>;
 
 struct Move<'a> {
@@ -34,7 +34,7 @@ impl<'a> Survey<'a> {
         let mut led = Led::new();
         for entry in self.situation.directory.entries() {
             let id = entry.descriptor.id;
-            // Where a replica is being moved, its leader may just have made way for that.
+            // During a replica move, the leadership may just have been transferred for that.
             let moves = self.situation.wishes.contains_key(&id)
                 || entry.descriptor.replicas.iter().any(|replica| replica.role == ReplicaRole::Learner);
             let stays = id == SYSTEM_RANGE || busy.contains(&id) || moves || self.situation.pinned.contains(&id);
@@ -106,7 +106,7 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Who can lead a range in place of `from`, and is no less preferred.
+    /// The nodes that can lead a range instead of `from`, and are at least as preferred.
     fn takers(&self, entry: &Entry, from: NodeId) -> impl Iterator<Item = NodeId> {
         let is_preferred = |node: NodeId| self.terrain.may_lead(entry.descriptor.id, node);
         let able = entry.descriptor.replicas.iter().filter(|replica| self.can_lead(entry, replica));

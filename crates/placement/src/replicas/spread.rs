@@ -1,15 +1,13 @@
-//! Replicas that lie badly are moved where they lie better (`terrain`); then comes balance: replicas by number and by
-//! size.
+//! Moves badly placed replicas (`terrain`), and then balances replicas by count and size.
 //!
-//! No move for balance makes any range lie worse, and each of the others makes one lie better, so neither undoes what
-//! the other did. Where localities differ in their number of nodes, those of the small ones stay fuller.
+//! A balancing move never worsens a range's placement, and every other move improves it, so neither undoes the other.
+//! If localities have different node counts, the nodes of the small ones stay fuller.
 //!
-//! A move for balance is made only where two nodes lie further apart than [`TOLERANCE`], and only if it makes the
-//! cluster evener: if the sum over all nodes of (replicas / mean)² + (bytes / mean)² falls. So moves come to an end,
-//! and two of them never undo each other; ranges that grow and shrink a little move nothing.
+//! A balancing move requires two nodes that differ by more than [`TOLERANCE`], and must lower the sum over all nodes of
+//! (replicas / mean)² + (bytes / mean)². So balancing terminates, and small changes in size move nothing.
 //!
-//! A move is an ordinary new learner; once it has caught up, the range's rules (`replicas.rs`) see one replica too many
-//! and take it from the fullest node.
+//! A move only adds a learner. Once that has caught up, `replicas.rs` finds one replica too many and removes it from
+//! the fullest node.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,23 +20,22 @@ use super::terrain::{Misfit, after_move};
 use super::{Action, Decision, leads_all};
 use crate::directory::Entry;
 
-/// Of the mean: nodes that differ by less are even.
+/// Nodes that differ by less than this fraction of the mean count as balanced.
 pub(super) const TOLERANCE: f64 = 0.06;
 
-/// Ranges that wait for a node which takes no replicas just now, in one plan: the others are looked at when these have
-/// moved.
+/// The most ranges in one plan that wait for a node which accepts no replicas now.
 const WAITING_MAX: usize = 1_000;
 
-/// A replica that goes from the first node to the second.
+/// A replica move from the first node to the second.
 type Move = (NodeId, NodeId);
 
-/// Of each place the fullest node, and the emptiest of those that take replicas; what is furthest out comes first.
+/// For each locality, the fullest node and the emptiest one that accepts replicas. The most extreme come first.
 struct Extremes {
     fullest: Vec<(NodeId, Seat)>,
     emptiest: Vec<(NodeId, Seat)>,
 }
 
-/// Who could give to whom.
+/// The candidate pairs of source and target.
 fn pairs(extremes: &[Extremes]) -> impl Iterator<Item = ((NodeId, Seat), (NodeId, Seat))> {
     extremes.iter().flat_map(|Extremes { fullest, emptiest }| {
         fullest.iter().flat_map(move |from| emptiest.iter().map(move |to| (*from, *to)))
@@ -46,7 +43,7 @@ fn pairs(extremes: &[Extremes]) -> impl Iterator<Item = ((NodeId, Seat), (NodeId
 }
 
 impl<'a> Survey<'a> {
-    /// Moves for balance come when nothing is to be repaired, and nothing lies badly that can be moved now.
+    /// Balances only when no repair is needed and no badly placed replica can be moved.
     pub(super) fn mend_and_spread(&mut self, busy: &mut BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
         let is_repairing = decisions.iter().any(|decision| matches!(decision.action, Action::AddLearner { .. }));
         if is_repairing {
@@ -60,7 +57,7 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Begins to move replicas that would lie better elsewhere.
+    /// Starts moves of replicas that would be better placed elsewhere.
     fn mend(&mut self, busy: &mut BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
         if self.terrain.is_flat() {
             return;
@@ -100,12 +97,11 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// How a range can lie at best when one of its replicas moves, and the moves that bring it there. `None`: not
-    /// better than now.
+    /// The best placement that one move can reach, with the moves that reach it. `None` if it is no improvement.
     fn better_moves(&self, entry: &Entry, now: Misfit) -> Option<(Misfit, Vec<Move>)> {
         let (id, replicas) = (entry.descriptor.id, &entry.descriptor.replicas);
         let (mut best, mut moves) = (now, Vec::new());
-        // Nodes of one place that may lead, or may not, are as good as each other.
+        // Nodes of one locality with the same leader preference are interchangeable.
         let mut known: BTreeMap<_, Vec<(NodeId, Misfit)>> = BTreeMap::new();
         for (to, _) in self.free_nodes(entry).filter(|(_, seat)| seat.takes_replicas()) {
             let judge = || {
@@ -125,7 +121,7 @@ impl<'a> Survey<'a> {
         (best < now).then_some((best, moves))
     }
 
-    /// Sends a new learner on its way. What the move will take away is gone for the plan.
+    /// Adds a learner, and subtracts the replica that it will replace from the plan's counts.
     fn begin(
         &mut self,
         entry: &Entry,
@@ -145,7 +141,7 @@ impl<'a> Survey<'a> {
         decisions.push(Decision { range: entry.descriptor.id, leader, action, why });
     }
 
-    /// Begins moves, as many for a node that takes as may arrive there.
+    /// Starts balancing moves, up to each target's limit of arrivals.
     fn spread_replicas(&mut self, busy: &mut BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
         let mut by_node: BTreeMap<NodeId, Vec<&'a Entry>> = BTreeMap::new();
         for entry in self.situation.directory.entries().filter(|entry| self.is_movable(entry)) {
@@ -162,7 +158,7 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Moves that are under way count where they end: a voter will go when the learner has caught up.
+    /// Counts moves in progress as finished.
     fn anticipate(&mut self, busy: &BTreeSet<RangeId>) {
         for entry in self.situation.directory.entries().filter(|entry| !busy.contains(&entry.descriptor.id)) {
             let has_role =
@@ -190,7 +186,7 @@ impl<'a> Survey<'a> {
         pairs(&extremes).any(|((_, from), (_, to))| self.differ(&from, &to))
     }
 
-    /// By number and by size.
+    /// The extremes by count and by size.
     fn extremes(&self) -> [Extremes; 2] {
         [self.extremes_by(|seat| seat.replicas as u64), self.extremes_by(|seat| seat.bytes)]
     }
@@ -223,7 +219,7 @@ impl<'a> Survey<'a> {
         by_number || from.bytes as f64 - to.bytes as f64 >= TOLERANCE * bytes_mean
     }
 
-    /// A range that has what it should have, and that nobody has placed by hand.
+    /// True if the range has all its voters and was not placed manually.
     fn is_whole(&self, entry: &Entry) -> bool {
         let replicas = &entry.descriptor.replicas;
         replicas.len() == self.wanted(entry)
@@ -233,12 +229,12 @@ impl<'a> Survey<'a> {
             && !self.situation.wishes.contains_key(&entry.descriptor.id)
     }
 
-    /// The system range's leader is the oracle's: it does not move for balance.
+    /// The leader of the system range is the oracle, and is not moved for balancing.
     fn is_movable(&self, entry: &Entry) -> bool {
         entry.descriptor.id != SYSTEM_RANGE && self.is_whole(entry)
     }
 
-    /// `hopeless`: pairs of nodes between which nothing can move, found out in this plan.
+    /// `hopeless` collects the pairs of nodes between which this plan has found no move.
     fn best_move(
         &self,
         by_node: &BTreeMap<NodeId, Vec<&'a Entry>>,
@@ -258,7 +254,7 @@ impl<'a> Survey<'a> {
             if let Some((entry, _)) = candidates.max_by(|(_, a), (_, b)| a.total_cmp(b)) {
                 return Some((entry, from, to));
             }
-            // Where all nodes are alike there are two pairs at most, and the next move may change what can be gained.
+            // With uniform nodes there are at most two pairs, and the next move may change the gains.
             if !self.terrain.is_flat() {
                 hopeless.insert((from, to));
             }

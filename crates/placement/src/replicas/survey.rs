@@ -1,4 +1,4 @@
-//! What a plan knows of each node, kept up to date as the plan grows.
+//! The planner's model of each node, which it updates as it adds actions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,18 +11,18 @@ use super::terrain::Terrain;
 use super::{Action, Situation};
 use crate::directory::Entry;
 
-/// A node whose ranges are all small is not moved about for their size.
+/// The least mean size that balancing assumes, so that small ranges are not moved for their size.
 const BYTES_MIN: f64 = (64 << 20) as f64;
 
 pub(super) struct Survey<'a> {
     pub situation: &'a Situation<'a>,
     pub terrain: Terrain<'a>,
     pub seats: BTreeMap<NodeId, Seat>,
-    /// Nodes that belong to the cluster and are to stay, live or not.
+    /// The count of members, live or not, that are not decommissioning.
     pub members_that_stay: usize,
     pub leader_moves_left: usize,
     pub drain_moves_left: usize,
-    /// What a node has on average, of those that take replicas; sizes count from [`BYTES_MIN`] on.
+    /// The means over the nodes that accept replicas. The mean size is at least [`BYTES_MIN`].
     replicas_mean: f64,
     bytes_mean: f64,
 }
@@ -30,9 +30,9 @@ pub(super) struct Survey<'a> {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Seat {
     pub is_live: bool,
-    /// Its replicas are to be elsewhere: it is silent for too long, or an operator takes it out of use.
+    /// True if its replicas must move, because it is dead or decommissioning.
     pub is_given_up: bool,
-    /// It has told this leader what it holds.
+    /// True if it has reported its replicas to this leader.
     pub has_reported: bool,
     /// Its disk is not nearly full.
     pub has_room: bool,
@@ -40,14 +40,14 @@ pub(super) struct Seat {
     pub replicas: usize,
     pub bytes: u64,
     pub leaders: usize,
-    /// Keys that its leaders are asked for in a second.
+    /// The keys per second of its leaders.
     pub load: u64,
     /// Learners that have not caught up.
     pub arriving: usize,
 }
 
 impl Seat {
-    /// Live, and nobody has asked it to give anything up.
+    /// True if it is live and neither draining nor decommissioning.
     pub fn is_in_use(&self) -> bool {
         self.is_live && self.duty == Duty::Serves
     }
@@ -56,7 +56,7 @@ impl Seat {
         self.is_in_use() && self.has_room
     }
 
-    /// A node that has not reported yet has not said where it is, either.
+    /// A node that has not reported yet has no known locality either.
     pub fn takes_replicas(&self) -> bool {
         self.takes_leaders() && self.has_reported
     }
@@ -117,7 +117,7 @@ impl<'a> Survey<'a> {
         self.bytes_mean = mean(in_use.iter().map(|seat| seat.bytes as f64).sum()).max(BYTES_MIN);
     }
 
-    /// The plan grows by a step: the next one is decided as if it were done.
+    /// Updates the model as if the action had been executed.
     pub fn note(&mut self, entry: &Entry, leader: NodeId, action: &Action) {
         match action {
             Action::AddLearner { node } => {
@@ -166,12 +166,12 @@ impl<'a> Survey<'a> {
         self.seats.get(&node).is_some_and(Seat::is_in_use)
     }
 
-    /// Live, to be used, and with room on its disk.
+    /// True if the node is in use and its disk is not low.
     pub fn takes_leaders(&self, node: NodeId) -> bool {
         self.seats.get(&node).is_some_and(Seat::takes_leaders)
     }
 
-    /// A node that is no member any more is given up, too.
+    /// A node that is no longer a member counts too.
     pub fn is_given_up(&self, node: NodeId) -> bool {
         self.seats.get(&node).is_none_or(|seat| seat.is_given_up)
     }
@@ -183,15 +183,15 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// May one more replica be sent to it now?
+    /// True if another replica may be sent to the node now.
     pub fn is_open(&self, node: NodeId) -> bool {
         self.seats
             .get(&node)
             .is_some_and(|seat| seat.takes_replicas() && seat.arriving < self.situation.limits.arrivals)
     }
 
-    /// By how much the cluster would be more even without one of this node's replicas, of that size: the slope of
-    /// the sum of squares that [`Survey::gain`] lowers. As an integer, so that it has an order.
+    /// How much the balance improves without one replica of that size on this node: the slope of the sum that
+    /// [`Survey::gain`] lowers. It is an integer, so that it can be sorted.
     pub fn relief(&self, node: NodeId, bytes: u64) -> u64 {
         let Some(seat) = self.seats.get(&node) else { return u64::MAX };
         let by_number = seat.replicas as f64 / self.replicas_mean / self.replicas_mean;
@@ -199,8 +199,7 @@ impl<'a> Survey<'a> {
         ((by_number + by_size) * 1e9) as u64
     }
 
-    /// How much evener the cluster becomes when a replica of that size moves: by how much the sum over all nodes of
-    /// (replicas / mean)² + (bytes / mean)² falls.
+    /// How much a move of a replica of that size lowers the sum over all nodes of (replicas / mean)² + (bytes / mean)².
     pub fn gain(&self, from: &Seat, to: &Seat, bytes: u64) -> f64 {
         let fall = |from: f64, to: f64, moved: f64, mean: f64| 2.0 * moved * (from - to - moved) / mean / mean;
         fall(from.replicas as f64, to.replicas as f64, 1.0, self.replicas_mean)
@@ -213,7 +212,7 @@ impl<'a> Survey<'a> {
 
     // ---- of a range ----
 
-    /// Keys a second.
+    /// Keys per second.
     pub fn load(&self, entry: &Entry) -> u64 {
         self.situation.loads.get(&entry.descriptor.id).copied().unwrap_or(0)
     }
@@ -222,15 +221,15 @@ impl<'a> Survey<'a> {
         entry.leader.map(|(_, node)| node).filter(|node| self.is_live(*node))
     }
 
-    /// Nodes with room that have no replica of a range and may have one.
+    /// The eligible nodes with free space that have no replica of the range.
     pub fn free_nodes(&self, entry: &Entry) -> impl Iterator<Item = (NodeId, &Seat)> {
         let with_room = self.seats.iter().filter(|(_, seat)| seat.takes_leaders()).map(|(node, seat)| (*node, seat));
         with_room
             .filter(move |(node, _)| !has_replica(entry, *node) && self.terrain.may_hold(entry.descriptor.id, *node))
     }
 
-    /// Where one more replica should go: where those that stay lie best with it, and there to the emptiest node. If
-    /// that takes none just now it is waited for.
+    /// The node for one more replica: the emptiest of those that give the best placement. If it accepts none now, the
+    /// plan waits.
     pub fn place_for(&self, entry: &Entry) -> Option<NodeId> {
         let range = entry.descriptor.id;
         let others = entry.descriptor.replicas.iter().map(|replica| replica.node);
@@ -244,9 +243,8 @@ impl<'a> Survey<'a> {
         open.map(|(_, node)| *node).min_by_key(|node| (self.relief(*node, entry.size_bytes), *node))
     }
 
-    /// Who should lead a range that `leader` gives up: a voter whose log has caught up, on the node with the fewest
-    /// leaders of those that its table prefers; if need be on one whose disk is nearly full or that gives up its own,
-    /// but never on one that is silent.
+    /// The next leader of a range: a voter that has caught up, on the preferred node with the fewest leaders. If
+    /// necessary it is on a draining node or one with a low disk, but never on an unresponsive one.
     pub fn successor(&self, entry: &Entry, leader: NodeId) -> Option<NodeId> {
         let others = entry.descriptor.replicas.iter().filter(|replica| replica.node != leader);
         let willing = others.filter(|replica| self.can_lead(entry, replica)).map(|replica| replica.node);

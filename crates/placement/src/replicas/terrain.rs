@@ -1,8 +1,7 @@
-//! How well the replicas of a range lie: where the rules of their table want them, and far from each other.
+//! Scores the placement of a range's replicas, by its table's rules and by diversity.
 //!
-//! Two nodes are the nearer the more tiers of their localities they share, from the widest on. A pair of replicas in
-//! one zone weighs more than any number of pairs that share a region only, so two are in one zone only where there is
-//! no other choice.
+//! Two nodes are closer the more locality tiers they share, starting from the widest. One pair of replicas in a zone
+//! outweighs any count of pairs that share only a region, so two replicas share a zone only if there is no alternative.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,28 +11,28 @@ use rpc::range::ReplicaDescriptor;
 
 use super::Situation;
 
-/// More than there are pairs of replicas in a range.
+/// An upper bound of the pairs of replicas in a range.
 const PAIRS_MAX: u64 = 64;
 
-/// How badly replicas lie. What comes first weighs more than all that follows.
+/// How badly a range is placed. The fields are compared in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Misfit {
-    /// Replicas that are where the rules do not want them.
+    /// The count of replicas that violate the rules.
     pub misplaced: usize,
-    /// Pairs of replicas that share a locality.
+    /// The weighted count of replica pairs that share a locality.
     pub crowding: u64,
-    /// None of them is where the range should be led from.
+    /// True if no replica is on a node that is preferred for the leader.
     is_led_elsewhere: bool,
 }
 
 pub(super) struct Terrain<'a> {
     localities: &'a BTreeMap<NodeId, Locality>,
-    /// Nodes of one place are equally near to each node, and to each other.
+    /// Groups of nodes that are equally close to every node, and to each other.
     places: BTreeMap<NodeId, usize>,
-    /// Of two places.
+    /// The closeness of each pair of groups.
     nearness: Vec<Vec<u64>>,
     rules: Vec<Ruled<'a>>,
-    /// Which of the rules hold for a range.
+    /// The rules that apply to each range.
     of_range: BTreeMap<RangeId, usize>,
 }
 
@@ -42,11 +41,11 @@ pub(super) struct Ruled<'a> {
     pub rules: &'a PlacementRules,
     pub may_hold: BTreeSet<NodeId>,
     pub may_lead: BTreeSet<NodeId>,
-    /// Of those that may hold replicas, those that are to stay in the cluster.
+    /// The count of eligible nodes that are not decommissioning.
     pub members_that_stay: usize,
 }
 
-/// The rules for a span of keys: those of the table that all of it belongs to. `rules` are in the order of the keys.
+/// The rules of the table that contains the whole span. `rules` are in key order.
 pub(crate) fn rules_for<'r>(rules: &'r [(Span, PlacementRules)], span: &Span) -> Option<&'r PlacementRules> {
     let next = rules.partition_point(|(table, _)| table.start <= span.start);
     let (table, rules) = &rules[next.checked_sub(1)?];
@@ -78,12 +77,12 @@ impl<'a> Terrain<'a> {
         terrain
     }
 
-    /// Is one node as good as the other, whatever the range?
+    /// True if all nodes are equivalent for every range.
     pub fn is_flat(&self) -> bool {
         self.nearness.len() <= 1 && self.rules.is_empty()
     }
 
-    /// `None`: it is no member of the cluster.
+    /// The node's group. `None` if it is not a member.
     pub fn place(&self, node: NodeId) -> Option<usize> {
         self.places.get(&node).copied()
     }
@@ -110,7 +109,7 @@ impl<'a> Terrain<'a> {
         self.rules(range).is_none_or(|ruled| ruled.may_lead.contains(&node))
     }
 
-    /// Of a range that had its replicas on these nodes. To be compared with others for the same number of replicas.
+    /// The misfit of a range with replicas on these nodes. It is comparable only for equal replica counts.
     pub fn misfit(&self, range: RangeId, nodes: impl Iterator<Item = NodeId> + Clone) -> Misfit {
         if self.is_flat() {
             return Misfit::default();
@@ -127,8 +126,7 @@ impl<'a> Terrain<'a> {
         }
     }
 
-    /// The same for ranges that have the same rules and lie in the same places: what is no use for one is no use for
-    /// the others.
+    /// A key that is equal for ranges with the same rules and groups, which have the same useless moves.
     pub fn arrangement(
         &self,
         range: RangeId,
@@ -163,10 +161,11 @@ pub(super) fn after_move(
 
 type Tiers<'t> = &'t [(String, String)];
 
-/// Tiers that nobody else shares tell nothing, as two replicas are never on one node: what is left is the node's place.
+/// Groups the nodes by locality. Tiers that no other node shares are ignored, because two replicas are never on one
+/// node.
 fn survey_places<'t>(nodes: impl Iterator<Item = (Tiers<'t>, NodeId)>) -> (BTreeMap<NodeId, usize>, Vec<Vec<u64>>) {
     let mut nodes: Vec<_> = nodes.collect();
-    // In this order the nearest of a node stands beside it.
+    // In this order each node is adjacent to its closest one.
     nodes.sort_unstable();
     let mut numbers: BTreeMap<Tiers<'t>, usize> = BTreeMap::new();
     let mut tiers: Vec<Tiers<'t>> = Vec::new();

@@ -1,4 +1,4 @@
-//! A cluster in a few lines: ranges as text, decisions as text, carried out until nothing is left to do.
+//! Planner tests on a model cluster, which executes the decisions until none is left.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -69,7 +69,7 @@ impl Cluster {
         cluster
     }
 
-    /// Led from the first of these nodes.
+    /// The first of these nodes is the leader.
     fn add_range(&mut self, nodes: &[u64], bytes: u64) {
         let id = self.ranges.len() as u64 + 1;
         let replica = |node: &u64| {
@@ -110,7 +110,7 @@ impl Cluster {
         }
     }
 
-    /// From now on these rules hold for a range, and no others.
+    /// Replaces the rules of a range.
     fn govern(&mut self, range: u64, replicas: Option<u32>, constraints: &str, leader_preference: &str) {
         let span = self.range(RangeId(range)).descriptor.span.clone();
         let (constraints, leader_preference) = (constraints.parse().unwrap(), leader_preference.parse().unwrap());
@@ -119,7 +119,7 @@ impl Cluster {
         self.rules.sort_by(|(one, _), (other, _)| one.start.cmp(&other.start));
     }
 
-    /// Of the range's voters, the values of this tier; sorted.
+    /// The sorted values of this tier over the range's voters.
     fn tier(&self, range: u64, key: &str) -> Vec<String> {
         let replicas = &self.ranges[range as usize - 1].descriptor.replicas;
         let value = |node: NodeId| {
@@ -148,7 +148,7 @@ impl Cluster {
         &mut self.ranges[id.0 as usize - 1]
     }
 
-    /// The leader of a range says what it is.
+    /// Reports a range's state, as its leader would.
     fn report(&mut self, id: RangeId) {
         self.report_caught_up(id, |_| true);
     }
@@ -228,7 +228,7 @@ impl Cluster {
         self.report(decision.range);
     }
 
-    /// Carries out until there is nothing left to do; says what was done.
+    /// Executes decisions until none is left, and returns them.
     fn settle(&mut self) -> Vec<String> {
         let mut done = Vec::new();
         for _round in 0..1000 {
@@ -244,7 +244,7 @@ impl Cluster {
         panic!("it never comes to rest: {:?}", &done[done.len() - 20..]);
     }
 
-    /// Of each node: leaders, replicas, mebibytes.
+    /// The leaders, replicas and mebibytes of each node.
     fn loads(&self) -> Vec<[u64; 3]> {
         let mut loads = vec![[0; 3]; self.nodes.len()];
         for range in &self.ranges {
@@ -270,7 +270,7 @@ impl Cluster {
         })
     }
 
-    /// Keys a second that each node's leaders are asked for.
+    /// The keys per second of each node's leaders.
     fn asked(&self) -> Vec<u64> {
         let mut asked = vec![0; self.nodes.len()];
         for (range, rate) in &self.rates {
@@ -391,7 +391,7 @@ fn the_system_range_has_five_replicas_where_there_are_five_nodes() {
     assert_eq!(cluster.ranges.iter().map(Range::voters).collect::<Vec<_>>(), [5, 3], "{done:?}");
     cluster.silence(5, REPAIR);
     assert!(!cluster.settle().iter().any(|done| done.starts_with("r1:")), "nobody else can take it: it may come back");
-    // Out of use for good: back to three, two at a time.
+    // After decommissioning, the range goes back to three voters in one step.
     cluster.duties.insert(NodeId(5), Duty::Leaves);
     let done = cluster.settle();
     assert_eq!(cluster.ranges.iter().map(Range::voters).collect::<Vec<_>>(), [3, 3], "{done:?}");
@@ -421,7 +421,7 @@ fn a_node_that_joins_gets_its_share_and_one_that_leaves_gives_it_back() {
     let moves = cluster.settle();
     let [leaders, replicas, _] = cluster.unevenness(0..5);
     assert!(leaders <= 15 && replicas <= 10, "{:?}", cluster.loads());
-    // Each of 40 · 3 replicas that has to be elsewhere is moved once: 48, and two more of the system range.
+    // Each of the 40 · 3 replicas moves at most once: 48 moves, and two more for the system range.
     let learners = moves.iter().filter(|done| done.contains("a learner on")).count();
     assert!(learners <= 52, "{learners}");
 
@@ -498,7 +498,7 @@ fn a_node_without_room_gets_no_replicas() {
     assert!(decisions.len() == 2 && decisions.iter().all(|decision| decision.action == learner), "{decisions:?}");
     decisions.iter().for_each(|decision| cluster.carry_out(decision));
 
-    // Its disk fills up before the snapshots are there.
+    // Its disk fills up before the snapshots arrive.
     for id in [1, 2] {
         cluster.report_caught_up(RangeId(id), |replica| replica.role == ReplicaRole::Voter);
     }
@@ -525,7 +525,7 @@ fn what_an_operator_moves_is_moved_and_stays() {
     let nodes: Vec<NodeId> = cluster.ranges[1].descriptor.replicas.iter().map(|replica| replica.node).collect();
     assert!(nodes.contains(&free) && !nodes.contains(&from) && nodes.len() == 3);
 
-    // A learner that nobody remembers is put to use or goes.
+    // A leftover learner is used or removed.
     cluster.wishes.clear();
     let learner = ReplicaDescriptor { node: from, replica: ReplicaId(77), role: ReplicaRole::Learner };
     let range = cluster.range(RangeId(2));
@@ -536,7 +536,7 @@ fn what_an_operator_moves_is_moved_and_stays() {
     assert_eq!((cluster.ranges[1].descriptor.replicas.len(), cluster.ranges[1].voters()), (3, 3));
 }
 
-/// It could be one of a bare majority.
+/// It could be part of a bare majority.
 #[test]
 fn nobody_is_replaced_for_balance_while_another_voter_lags() {
     let mut replaced = 0;
@@ -606,7 +606,7 @@ fn a_move_under_way_is_not_made_again() {
             cluster.carry_out(decision);
             begun += 1;
         }
-        // Snapshots take their time: no learner has caught up.
+        // Snapshots are slow, so no learner has caught up.
         for range in &cluster.ranges {
             let mut status = ReplicaStatus {
                 descriptor: range.descriptor.clone(),
@@ -639,7 +639,7 @@ fn a_move_under_way_is_not_made_again() {
 fn sizes_count_too() {
     let mut cluster = Cluster::empty(4);
     cluster.add_range(&[1, 2, 3], MIB);
-    // As many replicas everywhere, and a few of them are most of the data.
+    // The replica counts are equal, but a few ranges hold most of the data.
     for number in 0..40 {
         let nodes = [[1, 2, 3], [2, 3, 4], [3, 4, 1], [4, 1, 2]][number % 4];
         cluster.add_range(&nodes, if number % 4 < 2 { 128 * MIB } else { MIB });
@@ -849,7 +849,7 @@ fn a_large_cluster_converges_and_does_not_thrash() {
     assert!(cluster.ranges.iter().all(|range| range.voters() == 3 || range.descriptor.id.0 == 1));
 }
 
-/// Rounds until nothing is left to do, and replicas that were sent to another node.
+/// Returns the count of rounds until nothing is left to do, and of replica moves.
 fn settle_quietly(cluster: &mut Cluster) -> (usize, usize) {
     let mut moved = 0;
     for round in 0..1000 {

@@ -1,7 +1,6 @@
-//! The raft log as the `raft` crate wants to see it, over [`storage::RaftLog`].
+//! The `raft` crate's storage interface, implemented over [`storage::RaftLog`].
 //!
-//! Entries are in memory from the moment they are appended until they are applied, so raft reads from disk
-//! only for a follower that lags.
+//! Entries stay in memory from append to apply, so raft reads from disk only for a lagging follower.
 
 use std::sync::Arc;
 
@@ -17,7 +16,7 @@ use crate::format::state::Members;
 const NORMAL: u8 = 0;
 const CONFIGURATION: u8 = 1;
 
-/// A snapshot that raft wants to be sent: where the range's state stood at that index.
+/// A snapshot that raft wants to send, with the engine's state at its index.
 pub struct Outgoing {
     /// Raft id of the replica that needs it.
     pub to: u64,
@@ -29,9 +28,9 @@ pub struct LogStorage {
     engine: Arc<dyn Engine>,
     log: RaftLog,
     members: Members,
-    /// What is applied in the engine; a snapshot taken now is at this index.
+    /// The applied index in the engine, which a snapshot taken now would have.
     applied: u64,
-    /// May a snapshot be taken now? Only so many are on their way at a time.
+    /// False while the node is sending as many snapshots as it may.
     snapshots_allowed: bool,
     outgoing: Mutex<Vec<Outgoing>>,
 }
@@ -122,8 +121,8 @@ impl Storage for LogStorage {
         Ok(self.log.last_index())
     }
 
-    /// The state as it is applied now. Its rows do not travel in raft's message: [`Outgoing`] is picked up
-    /// by the loop and sent chunk by chunk.
+    /// A snapshot of the applied state. Raft's message carries no rows: the log loop takes the [`Outgoing`] and sends
+    /// it in chunks.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         let term = self.log.term(self.applied).map_err(other)?;
         let Some(term) = term.filter(|_| self.snapshots_allowed && self.applied >= request_index) else {
@@ -143,7 +142,7 @@ fn other(error: impl std::error::Error + Send + Sync + 'static) -> raft::Error {
     raft::Error::Store(StorageError::Other(Box::new(error)))
 }
 
-/// The command that an entry of a log carries, if it is no change of members and not raft's own.
+/// The command in a log entry. `None` for membership changes and raft's empty entries.
 pub fn command_in(entry: &LogEntry) -> Option<&[u8]> {
     (entry.kind == NORMAL && !entry.data.is_empty()).then_some(&entry.data[..])
 }

@@ -21,7 +21,7 @@ pub fn decode_message(bytes: &[u8]) -> Result<Message, DecodeError> {
     }
 }
 
-/// One replica's vote for a candidate, itself perhaps.
+/// A replica's vote for a candidate, which may be itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vote {
     pub term: u64,
@@ -29,7 +29,7 @@ pub struct Vote {
     pub candidate: ReplicaId,
 }
 
-/// The vote that a message tells of. Who asks for votes has given its own to itself.
+/// The vote that a message implies. A vote request implies the candidate's own vote.
 pub fn vote_in(message: &Message) -> Option<Vote> {
     let (voter, term) = (ReplicaId(message.from), message.term);
     match message.msg_type() {
@@ -41,7 +41,7 @@ pub fn vote_in(message: &Message) -> Option<Vote> {
     }
 }
 
-/// The same of an encoded message. Its first field says of which type it is: entries are not decoded for this.
+/// Like [`vote_in`] for an encoded message. It checks the type in the first field, so that appends are not decoded.
 pub fn decode_vote(bytes: &[u8]) -> Option<Vote> {
     const TYPE: u8 = 1 << 3;
     let [VERSION, TYPE, kind, ..] = *bytes else { return None };
@@ -52,7 +52,7 @@ pub fn decode_vote(bytes: &[u8]) -> Option<Vote> {
     decode_message(bytes).ok().and_then(|message| vote_in(&message))
 }
 
-/// A leader need not tell what is committed at the first opportunity: a later message does.
+/// Removes the news of the commit index from a message, which is safe because a later message repeats it.
 pub fn withhold_commit(message: &mut Message) {
     if matches!(message.msg_type(), MessageType::MsgAppend | MessageType::MsgHeartbeat) {
         message.commit = 0;

@@ -1,4 +1,4 @@
-//! Consensus of one replica: a plain synchronous struct around raft-rs, events in, effects out.
+//! Consensus for one replica: a synchronous wrapper around raft-rs that takes events and returns effects.
 //!
 //! ```text
 //!   step(message) tick() propose() change_members() read_index() transfer()      events
@@ -8,15 +8,14 @@
 //!                         applied(index)       what was handed out in `committed` has been applied
 //! ```
 //!
-//! * **Nothing is said before it is durable.** `Output::messages` may go at once; `Output::after_sync` only
-//!   when the batch of this poll is synced (votes, acknowledgements of entries).
+//! * **No promise is sent before it is durable.** `Output::messages` may be sent at once. `Output::after_sync` (votes
+//!   and append acknowledgements) must wait until the batch of this poll is synced.
 //! * **Polls overlap**: entries of a second poll may be written while the first is being synced.
-//! * **Proposals never travel between nodes** (protocol.md, rule 6). raft 0.7 forwards them without a
-//!   switch: those messages are dropped here, and only a leader proposes.
-//! * **Election timeouts are drawn from the caller's randomness.** raft's own are switched off (its timeout
-//!   is set out of reach) and we campaign when ours has passed; it is drawn again after every reset.
-//! * Pre-vote and check-quorum are on. Votes are refused by our own clock besides (`refusal.rs`): leaders' leases rest on
-//!   that.
+//! * **Proposals are never forwarded** (protocol.md, rule 6). raft 0.7 has no option for that, so those messages are
+//!   dropped here.
+//! * **Election timeouts come from the caller's random source.** Raft's own timeout is set out of reach. We campaign
+//!   when ours expires, and randomize it again after every reset.
+//! * Pre-vote and check-quorum are on. Votes are also refused by the clock (`refusal.rs`), which leader leases rely on.
 //!
 //! Only this module and its children name the `raft` crate.
 
@@ -45,21 +44,21 @@ pub use log::{Outgoing, command_in};
 pub use messages::{RaftMessage, Vote, decode_message, decode_vote, encode_message, vote_in, withhold_commit};
 use refusal::Refusal;
 
-/// Why a replica must not go on. It stays as it is for inspection and takes part in nothing.
+/// Why a replica is quarantined. It keeps its state for inspection and no longer takes part in its range.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum Defect {
-    /// The leader knows that this replica had acknowledged more than it has.
+    /// The replica has lost log entries that it had acknowledged to the leader.
     #[error("log entries that this replica acknowledged are gone: it has {last}, the range committed {commit}")]
     LostEntries { last: u64, commit: u64 },
-    /// Applied data beyond the log, or a log that was cut off beyond the applied data.
+    /// The applied index is beyond the end of the log, or the log was truncated beyond it.
     #[error("the applied state (entry {applied}) and the log (entries {first} to {last}) do not meet")]
     LogAndStateApart { applied: u64, first: u64, last: u64 },
     #[error("the log cannot be read: {0}")]
     Unreadable(String),
-    /// raft found a state that its protocol excludes.
+    /// Raft detected a violation of its invariants.
     #[error("consensus reached an impossible state: {0}")]
     Impossible(String),
-    /// Its data cannot be read, or differs from that of the others; or so it was when it was last open.
+    /// The replica's data is unreadable or differs from that of the other replicas, or did before the last restart.
     #[error("{0}")]
     Damaged(String),
 }
@@ -68,7 +67,7 @@ pub enum Defect {
 pub enum NotProposed {
     #[error("this replica does not lead")]
     NotLeader,
-    /// A leader transfer or another configuration change is under way, or too much is uncommitted.
+    /// A leader transfer or another configuration change is in progress, or too many bytes are uncommitted.
     #[error("the leader takes no proposal now")]
     Busy,
 }
@@ -80,7 +79,7 @@ pub enum Role {
     Leader,
 }
 
-/// Who this replica is in its term.
+/// The replica's role in its current term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
     pub role: Role,
@@ -88,7 +87,7 @@ pub struct Standing {
     pub leader: Option<ReplicaId>,
 }
 
-/// An entry that a quorum has.
+/// A committed entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
     pub index: u64,
@@ -101,21 +100,21 @@ pub enum Content {
     /// A new leader's first entry, or one that raft emptied.
     Empty,
     Command(Bytes),
-    /// To be handed to [`Consensus::apply_members`] together with the entry; the command says which
-    /// descriptor goes with it, and is empty where raft itself leaves a joint configuration.
+    /// A configuration change, for [`Consensus::apply_members`]. The command carries the new descriptor. It is empty
+    /// when raft itself leaves a joint configuration.
     Members {
         change: MemberChange,
         command: Bytes,
     },
 }
 
-/// A change of raft's configuration as it stands in the log.
+/// A change of raft's configuration, as stored in the log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberChange(ConfChangeV2);
 
 impl Eq for MemberChange {}
 
-/// How one replica's place is to change.
+/// The change for one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberStep {
     AddVoter(ReplicaId),
@@ -123,7 +122,7 @@ pub enum MemberStep {
     Remove(ReplicaId),
 }
 
-/// A snapshot that raft accepted; it has to be put in place before anything else is applied.
+/// A snapshot that raft has accepted. It must be installed before anything else is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotAt {
     pub index: u64,
@@ -132,68 +131,69 @@ pub struct SnapshotAt {
 
 #[derive(Default)]
 pub struct Output {
-    /// To be given to [`Consensus::persisted`] when the batch is durable.
+    /// The argument for [`Consensus::persisted`] once the batch is durable.
     pub number: u64,
-    /// Something in the batch must be synced before anybody may rely on it.
+    /// True if the batch must be synced before `after_sync` is sent.
     pub must_sync: bool,
-    /// Log entries among it.
+    /// The count of log entries in the batch.
     pub entries_to_sync: usize,
     /// Set when it changed.
     pub standing: Option<Standing>,
     pub messages: Vec<Message>,
     pub after_sync: Vec<Message>,
     pub committed: Vec<Committed>,
-    /// Contexts of read-index requests that a quorum has confirmed, with all before them.
+    /// The contexts of read-index requests that a quorum has confirmed. Each also confirms all earlier ones.
     pub reads: Vec<u64>,
     pub snapshot: Option<SnapshotAt>,
     pub outgoing: Vec<Outgoing>,
-    /// In this term the leader tells somebody to stand for election at once: from before these messages leave it is not sure
-    /// to lead, until the end of the term (protocol.md, rule 25).
+    /// Set to the term if `messages` contains a TimeoutNow. The leader must give up its lease for the rest of that term
+    /// before it sends them (protocol.md, rule 25).
     pub hands_over: Option<u64>,
 }
 
-/// Numbers that the knobs set.
+/// Raft's timing parameters.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
     pub election_ticks: u64,
     pub heartbeat_ticks: u64,
-    /// Time without a word from the leader before a vote is given to somebody else.
+    /// How long after the leader's last message this replica refuses to vote for another candidate.
     pub silence: Duration,
 }
 
-/// A number in `0..bound` from the node's randomness.
+/// Returns a random integer in `0..bound`.
 pub type Draw<'a> = &'a mut dyn FnMut(u64) -> u64;
 
 pub struct Consensus {
     raft: RawNode<LogStorage>,
     timing: Timing,
-    /// Ticks of silence after which this replica campaigns, in this term.
+    /// The ticks without a leader after which this replica campaigns in this term.
     election_timeout: u64,
-    /// As told in the last output.
+    /// The standing that the last output reported.
     standing: Standing,
-    /// What the election clock showed at the last tick: a lower value means it was reset.
+    /// Raft's election clock at the last tick. A lower value means that it was reset.
     elapsed: usize,
-    /// The log is here and the state that it begins with is not (see [`Consensus::open`]): nothing of it can be applied
-    /// before a snapshot has brought a state.
+    /// True if the replica has a log but not the state that the log starts from (see [`Consensus::open`]). It applies
+    /// nothing until it receives a snapshot.
     lacks_state: bool,
     refusal: Refusal,
     known: KnownCommit,
-    /// Met in an event that could not tell it: see [`Consensus::deferred`].
+    /// A defect found by a method that cannot return it; see [`Consensus::deferred`].
     defect: Option<Defect>,
 }
 
-/// A commit index is written with other things only ([`Consensus::poll`]), and a crash takes it: then this replica goes by members that are
-/// one change old. Where somebody relies on the last change, the index is written for its own sake.
+/// Tracks the durable commit index. It is normally written only along with other changes ([`Consensus::poll`]), so
+/// after a crash the replica may use a configuration that is one change old. When another replica relies on the latest
+/// change, the index is written on its own.
 struct KnownCommit {
-    /// The members hold since an entry up to this one was applied.
+    /// An index at or above that of the last applied membership change.
     members_since: u64,
-    /// What is durable.
+    /// The durable commit index.
     kept: u64,
-    /// What will be when the output of this number is.
+    /// The number of an output, and the commit index that is durable once that output is persisted.
     written: Option<(u64, u64)>,
-    /// Is it to be written by the next poll?
+    /// True if the next poll must write the commit index.
     is_due: bool,
-    /// Of the last output.
+    /// The number of the last output.
     number: u64,
 }
 
@@ -201,19 +201,19 @@ const ENTRY_BYTES_PER_MESSAGE: u64 = 1 << 20;
 const APPLY_BYTES_PER_POLL: u64 = 4 << 20;
 const MESSAGES_IN_FLIGHT: usize = 64;
 const UNCOMMITTED_BYTES_MAX: u64 = 256 << 20;
-/// Ticks that never pass: raft's own election timeout.
+/// Raft's own election timeout, which never expires.
 const NEVER: usize = usize::MAX / 4;
 
 impl Consensus {
-    /// Takes up where the log and the applied state left off.
+    /// Resumes from the log and the applied state.
     ///
-    /// The right-hand side of a split may have a log and no state: the state was not flushed when the machine lost power, and
-    /// the left-hand side will not apply the split again, because it was sent a snapshot from beyond it. The log is all
-    /// that this replica has promised anybody: it goes on acknowledging entries and voting, it applies nothing and does not
-    /// stand for election, and asks the leader for a snapshot that covers what it has.
+    /// The right-hand side of a split can have a log but no state: the state was not flushed before a power loss, and
+    /// the left-hand side has since received a snapshot from beyond the split. Such a replica keeps acknowledging
+    /// entries and voting, since its log holds all its promises. It neither applies nor campaigns, and asks the leader
+    /// for a snapshot.
     ///
     /// # Errors
-    /// The two do not fit together: something that was acknowledged is missing.
+    /// The log and the applied state are inconsistent, so acknowledged data is missing.
     pub fn open(
         replica: ReplicaId,
         engine: Arc<dyn Engine>,
@@ -253,16 +253,16 @@ impl Consensus {
             pre_vote: true,
             max_uncommitted_size: UNCOMMITTED_BYTES_MAX,
             max_committed_size_per_ready: APPLY_BYTES_PER_POLL,
-            // Never: raft 0.7 puts entries into any message that is still empty, whatever its index. After a
-            // rejection they stand one place too far, and the follower acknowledges what it does not have
-            // (testscripts/consensus/misplaced_entries). Proposals of a turn are batched by `propose` instead.
+            // Must stay off: raft 0.7 batches entries into any empty message, whatever its index. After a rejection
+            // they are off by one, and the follower acknowledges entries that it lacks
+            // (testscripts/consensus/misplaced_entries). `propose` batches the proposals of a turn instead.
             batch_append: false,
             // Followers learn the commit index from the next append or heartbeat, which halves the messages of a lone
             // commit. Raft still broadcasts it for changes of the members; see also `broadcast_commit`.
             skip_bcast_commit: true,
             ..Config::default()
         };
-        // What was applied had been committed, even if the hard state that says so was not synced.
+        // An applied entry was committed, even if the hard state that says so was not synced.
         let hard_state = HardState { commit: hard_state.commit.max(applied), ..hard_state };
         let mut log = log;
         log.set_hard_state(encode_hard_state(&hard_state), &mut Batch::new());
@@ -274,7 +274,7 @@ impl Consensus {
         let standing = Standing { role: Role::Follower, term: hard_state.term, leader: None };
         let (election_timeout, elapsed, defect) = (0, 0, None);
         let refusal = Refusal::begin(timing.silence, hard_state.term, now);
-        // What is applied was flushed, and the members with it.
+        // The applied state was flushed, including the membership.
         let known = KnownCommit { members_since: applied, kept: applied, written: None, is_due: false, number: 0 };
         let mut consensus =
             Consensus { raft, timing, election_timeout, standing, elapsed, lacks_state, refusal, known, defect };
@@ -284,23 +284,24 @@ impl Consensus {
 
     // ---- events ----
 
-    /// A message of a peer, which had arrived by `now`.
+    /// Processes a peer's message that arrived at or before `now`.
     pub fn step(&mut self, message: Message, now: Mono) -> Result<(), Defect> {
         if self.refusal.covers(&message, self.term(), now) {
             return Ok(());
         }
         match message.msg_type() {
-            // Requests that raft would forward to the leader: in this house they do not travel.
+            // Raft would forward these to the leader, which rule 6 forbids.
             MessageType::MsgPropose if !env::sabotage("forward_proposals") => return Ok(()),
             MessageType::MsgReadIndex | MessageType::MsgReadIndexResp | MessageType::MsgTransferLeader => {
                 return Ok(());
             }
-            // The leader finds out that its word came to nothing, and goes on.
+            // The leader notices that the transfer has failed, and continues.
             MessageType::MsgTimeoutNow if self.has_backlog() => return Ok(()),
             MessageType::MsgTimeoutNow => self.commit_earlier_changes()?,
-            // Entries that do not follow the place they are said to follow would be acknowledged wrongly.
+            // Entries that do not directly follow the message's index would be acknowledged wrongly.
             MessageType::MsgAppend if !is_contiguous(&message) => return Ok(()),
-            // The leader tells us at most what we acknowledged. If we have less, we lost it.
+            // A heartbeat's commit index never exceeds what we acknowledged. If our log is shorter, we have lost
+            // entries.
             MessageType::MsgHeartbeat if message.term >= self.raft.raft.term && message.commit > self.last_index() => {
                 return Err(Defect::LostEntries { last: self.last_index(), commit: message.commit });
             }
@@ -309,17 +310,17 @@ impl Consensus {
         if is_from_a_leader(&message) && message.term >= self.term() {
             self.refusal.heard(now);
         }
-        // An error says that the message is of no use here (an unknown peer, a local message): ignored.
+        // An error means that the message is irrelevant (an unknown peer, a local message type), so it is ignored.
         let raft = &mut self.raft;
         guarded(|| drop(raft.step(message)))
     }
 
-    /// Would this replica hear a leader that hands over to it?
+    /// True if this replica would accept a leader transfer.
     pub fn may_take_over(&self, now: Mono) -> bool {
         !self.refusal.forbids_taking_over(now)
     }
 
-    /// A tick has passed.
+    /// Advances the logical clock by one tick.
     pub fn tick(&mut self, now: Mono, draw: Draw<'_>) -> Result<(), Defect> {
         let raft = &mut self.raft;
         guarded(|| raft.tick())?;
@@ -339,15 +340,15 @@ impl Consensus {
         Ok(())
     }
 
-    /// Asks whoever leads for a snapshot. raft sends the question again with each heartbeat until one comes; it can be asked
-    /// only once an entry of the leader's own term is here.
+    /// Asks the leader for a snapshot. Raft repeats the request with each heartbeat. It can be made only once the log
+    /// has an entry of the leader's term.
     fn ask_for_state(&mut self) -> Result<(), Defect> {
         let raft = &mut self.raft;
         guarded(|| {
             let raft = &mut raft.raft;
             let asked_earlier = raft.raft_log.last_term() < raft.term;
             if asked_earlier {
-                // It was asked of an earlier leader, perhaps for entries that this one does not have.
+                // The request went to an earlier leader, and may name entries that this one lacks.
                 raft.pending_request_snapshot = raft::INVALID_INDEX;
             }
             if raft.request_snapshot().is_ok() {
@@ -356,8 +357,8 @@ impl Consensus {
         })
     }
 
-    /// Stands for election now, unless somebody else may hold a lease; at the first tick after that if there is a
-    /// backlog.
+    /// Campaigns now, unless another replica may hold a lease. With an apply backlog it campaigns at the first tick
+    /// after the backlog is gone.
     pub fn campaign(&mut self, now: Mono) -> Result<(), Defect> {
         if !self.may_campaign(now) {
             probe!("did_not_campaign_for_a_lease");
@@ -376,9 +377,10 @@ impl Consensus {
         guarded(|| drop(raft.campaign()))
     }
 
-    /// Who is two changes of the members behind can be elected by a majority that shares nobody with the present one. raft
-    /// does not stand for election before it has applied the changes that it knows to be committed, and counts on having been
-    /// told. The log itself proves it: a change is proposed only when the one before it is applied.
+    /// Commits all membership changes in the log but the last. A candidate that is two changes behind could be elected
+    /// by a majority that is disjoint from the current one. Raft applies the changes that it knows to be committed
+    /// before it campaigns, but the commit index may be stale. The log itself is the proof: a change is proposed only
+    /// after the previous one is applied.
     fn commit_earlier_changes(&mut self) -> Result<(), Defect> {
         let log = &mut self.raft.raft.raft_log;
         let open = guarded(|| log.entries(log.committed + 1, None, raft::GetEntriesContext::empty(false)))?;
@@ -394,30 +396,29 @@ impl Consensus {
         self.is_sole_voter() || !self.refusal.forbids_candidacy(now)
     }
 
-    /// Who stands for election has raft look for changes of the members in all that is committed and not applied, and
-    /// read it into memory at once: after a crash, as much as there was since the last flush. It is applied first, part
-    /// by part.
+    /// True if many committed entries are not applied yet, as after a crash. A campaign would make raft load them all
+    /// at once to look for membership changes, so they are applied first.
     fn has_backlog(&self) -> bool {
         let log = &self.raft.raft.raft_log;
         log.applied < log.committed && self.raft.store().log().must_be_read(log.applied + 1)
     }
 
-    /// Is a heartbeat due at the next tick only, so that what is said now arrives before it?
+    /// True if no heartbeat is due before the next tick, so that a message sent now arrives first.
     pub fn is_between_heartbeats(&self) -> bool {
         self.raft.raft.heartbeat_elapsed() > 0
     }
 
-    /// The leader that this replica has slept under is gone: who else slept will vote at once, and this replica stands for
-    /// election within an election timeout.
+    /// Handles the loss of the leader while asleep. The replica campaigns within an election timeout, and the other
+    /// sleepers can vote at once.
     pub fn miss_leader(&mut self, draw: Draw<'_>) {
-        // Should the leader be back, its first heartbeat comes in time.
+        // If the leader is back, its first heartbeat arrives in time.
         let election = self.timing.election_ticks;
         self.election_timeout = election + 2 * self.timing.heartbeat_ticks + draw(election);
         self.elapsed = self.timing.election_ticks as usize;
         self.raft.raft.election_elapsed = self.elapsed;
     }
 
-    /// Appends commands, in order, if this replica leads: all of them or none. Gives the index of the first.
+    /// Appends all of the commands in order, or none if this replica is not the leader. Returns the index of the first.
     pub fn propose(&mut self, commands: Vec<Vec<u8>>) -> Result<u64, NotProposed> {
         assert!(!commands.is_empty(), "something is proposed");
         if !self.is_leader() && !env::sabotage("forward_proposals") {
@@ -436,13 +437,13 @@ impl Consensus {
         Ok(first)
     }
 
-    /// Proposes a change of the configuration, through a joint one where more than one place changes.
+    /// Proposes a configuration change. It uses joint consensus if more than one replica changes.
     pub fn change_members(&mut self, steps: &[MemberStep], command: Vec<u8>) -> Result<u64, NotProposed> {
         if !self.is_leader() {
             return Err(NotProposed::NotLeader);
         }
-        // Before an entry of its own term is applied a leader does not know which configuration holds. (To look reads the log, and
-        // raft panics if that fails.)
+        // A leader does not know the current configuration until it has applied an entry of its term. Raft would read
+        // the log to find out, and panic if that fails.
         let knows = self.deferred(|raft| raft.raft.apply_to_current_term()).unwrap_or(false);
         if !knows || self.raft.raft.has_pending_conf() || self.is_joint() {
             return Err(NotProposed::Busy);
@@ -455,7 +456,7 @@ impl Consensus {
         Ok(self.last_index())
     }
 
-    /// Asks a quorum whether this replica still leads; `context` comes back in [`Output::reads`].
+    /// Asks a quorum to confirm the leadership. `context` is returned in [`Output::reads`].
     pub fn read_index(&mut self, context: u64) {
         self.deferred(|raft| raft.read_index(context.to_be_bytes().to_vec()));
     }
@@ -464,7 +465,7 @@ impl Consensus {
         self.deferred(|raft| raft.transfer_leader(to.0));
     }
 
-    /// Gives up leadership without waiting for anybody: this node's disk or process has stalled.
+    /// Steps down at once, because this node's disk or process has stalled.
     pub fn step_down(&mut self) {
         if self.is_leader() {
             let term = self.raft.raft.term;
@@ -509,7 +510,7 @@ impl Consensus {
         self.deferred(|raft| raft.report_snapshot(replica.0, status));
     }
 
-    /// An event whose sender has no use for a defect: the next [`poll`](Consensus::poll) tells it.
+    /// Runs an event whose caller cannot handle a defect. The next [`poll`](Consensus::poll) returns it.
     fn deferred<T>(&mut self, event: impl FnOnce(&mut RawNode<LogStorage>) -> T) -> Option<T> {
         let raft = &mut self.raft;
         match guarded(|| event(raft)) {
@@ -527,12 +528,12 @@ impl Consensus {
 
     // ---- effects ----
 
-    /// Would [`poll`](Consensus::poll) have something to say?
+    /// True if [`poll`](Consensus::poll) would return an output.
     pub fn has_output(&self) -> bool {
         self.defect.is_some() || self.known.is_due || self.raft.has_ready()
     }
 
-    /// What has come of the events. What has to be written goes into `batch`.
+    /// Returns the effects of the events so far, and adds their log writes to `batch`.
     pub fn poll(&mut self, batch: &mut Batch) -> Result<Option<Output>, Defect> {
         if let Some(defect) = self.defect.clone() {
             return Err(defect);
@@ -562,9 +563,9 @@ impl Consensus {
         let entries = ready.take_entries();
         output.entries_to_sync = entries.len();
         store.append(entries, batch);
-        // A commit index alone is not worth a write: it is found again by whoever leads next. But it goes along with
-        // every other write. A log that holds a change of the members says so that the change before it is committed,
-        // and who restarts does not campaign under members that are two changes old.
+        // A commit index alone is not worth a write, because the next leader recovers it. It is included in every other
+        // write. A log with a membership change thus records that the previous change is committed, and a restarted
+        // replica never campaigns under a configuration that is two changes old.
         if must_sync {
             self.write_hard_state(batch);
         }
@@ -604,14 +605,14 @@ impl Consensus {
         self.known.written = Some((self.known.number, state.commit));
     }
 
-    /// Would this replica know after a crash, too, who its members are now? If not, that is written down by the next poll.
+    /// True if the current membership would survive a crash. If not, the next poll makes it durable.
     pub fn knows_members_for_good(&mut self) -> bool {
         let knows = self.known.kept >= self.known.members_since;
         self.known.is_due |= !knows;
         knows
     }
 
-    /// The batch of this poll, and with it all before, is durable.
+    /// Reports that the batch of this poll and all earlier ones are durable.
     pub fn persisted(&mut self, number: u64) -> Result<(), Defect> {
         if let Some((_, commit)) = self.known.written.take_if(|(written, _)| *written <= number) {
             self.known.kept = self.known.kept.max(commit);
@@ -620,8 +621,8 @@ impl Consensus {
         guarded(|| raft.on_persist_ready(number))
     }
 
-    /// Everything handed out up to `index` is in the engine. Its log entries need no memory any more, but
-    /// for those that followers are likely to ask for.
+    /// Reports that the entries up to `index` are applied. They are evicted from memory, except for those that
+    /// followers will probably need.
     pub fn applied(&mut self, index: u64) -> Result<(), Defect> {
         let raft = &mut self.raft;
         guarded(|| raft.advance_apply_to(index))?;
@@ -633,8 +634,7 @@ impl Consensus {
         Ok(())
     }
 
-    /// Takes the configuration that an applied entry brought. A change that does not fit what holds
-    /// (raft refuses it on every replica alike) leaves all as it is.
+    /// Applies a configuration change. An invalid change, which raft rejects on every replica alike, has no effect.
     pub fn apply_members(&mut self, change: &MemberChange) -> Result<Option<Members>, Defect> {
         let raft = &mut self.raft;
         let Ok(state) = guarded(|| raft.apply_conf_change(&change.0))? else { return Ok(None) };
@@ -644,13 +644,13 @@ impl Consensus {
         Ok(Some(members))
     }
 
-    /// Cuts off the log up to `through`, which is applied and flushed.
+    /// Truncates the log up to `through`, which must be applied and flushed.
     pub fn truncate_log(&mut self, through: u64, batch: &mut Batch) -> storage::Result<()> {
         assert!(through <= self.raft.raft.raft_log.applied, "only what is applied is cut off");
         self.raft.mut_store().log_mut().truncate_prefix(through, batch)
     }
 
-    /// Gives the log back, to be destroyed.
+    /// Returns the log, so that the caller can destroy it.
     pub fn into_log(self) -> RaftLog {
         self.raft.raft.r.raft_log.store.into_log()
     }
@@ -661,7 +661,7 @@ impl Consensus {
         self.current_standing()
     }
 
-    /// raft has taken a snapshot that no poll has given out yet.
+    /// True if raft has accepted a snapshot that no poll has returned yet.
     pub fn holds_snapshot(&self) -> bool {
         self.raft.raft.raft_log.unstable.snapshot.is_some()
     }
@@ -690,7 +690,7 @@ impl Consensus {
         self.raft.store().log().term(index).ok().flatten()
     }
 
-    /// Does nobody else vote?
+    /// True if this replica is the only voter.
     pub fn is_sole_voter(&self) -> bool {
         let voters = self.raft.raft.prs().conf().voters().ids();
         voters.len() == 1 && voters.contains(self.raft.raft.id)
@@ -700,19 +700,20 @@ impl Consensus {
         !self.raft.raft.prs().conf().to_conf_state().voters_outgoing.is_empty()
     }
 
-    /// May this replica lead, and does it know of nobody who does?
+    /// True if this replica may campaign and knows of no leader.
     pub fn misses_a_leader(&self) -> bool {
         self.raft.raft.promotable() && self.raft.raft.leader_id == raft::INVALID_ID
     }
 
-    /// Does it hear of no leader, and can do nothing about it? (Who cannot stand for election remembers the last leader for ever.)
+    /// True if this replica hears from no leader and cannot campaign. Raft never clears the last leader of such a
+    /// replica.
     pub fn only_listens_in_vain(&self) -> bool {
         let raft = &self.raft.raft;
         let is_forsaken = raft.leader_id == raft::INVALID_ID || raft.election_elapsed as u64 > self.election_timeout;
         !raft.promotable() && is_forsaken
     }
 
-    /// Is a leader transfer under way?
+    /// True during a leader transfer.
     pub fn is_transferring(&self) -> bool {
         self.raft.raft.lead_transferee.is_some()
     }
@@ -721,7 +722,7 @@ impl Consensus {
         self.raft.raft.prs().get(replica.0).is_some()
     }
 
-    /// For a leader: how far each other replica's log is known to match, and whether it was heard of lately.
+    /// For a leader: the matched index of each other replica, and whether it responded recently.
     pub fn peers(&self) -> BTreeMap<ReplicaId, Peer> {
         if !self.is_leader() {
             return BTreeMap::new();
@@ -755,7 +756,7 @@ impl Consensus {
     }
 }
 
-/// The log of a range that begins with a state, not with nothing. A vote that was given before stays given.
+/// Starts the log of a range that has an initial state. An earlier vote is preserved.
 pub fn begin_log(log: &mut RaftLog, batch: &mut Batch) {
     let before = log.hard_state().cloned().and_then(|bytes| decode_hard_state(bytes).ok()).unwrap_or_default();
     let vote = if before.term >= INITIAL_TERM { before.vote } else { raft::INVALID_ID };
@@ -764,7 +765,7 @@ pub fn begin_log(log: &mut RaftLog, batch: &mut Batch) {
     log.set_hard_state(encode_hard_state(&state), batch);
 }
 
-/// Nobody is left who could say otherwise: all that the log holds is committed.
+/// Marks the whole log as committed. Only for offline recovery, when no other replica is left.
 pub fn commit_all(log: &mut RaftLog, batch: &mut Batch) -> storage::Result<()> {
     let (before, last) = (hard_state(log)?, log.last_index());
     let term = before.term.max(log.term(last)?.unwrap_or_default());
@@ -772,8 +773,8 @@ pub fn commit_all(log: &mut RaftLog, batch: &mut Batch) -> storage::Result<()> {
     Ok(())
 }
 
-/// The log of a replica that alone is its range from now on: it begins behind the entry that was applied last, in a
-/// term that is later than any this replica has heard of.
+/// Starts the log of a replica that becomes the sole voter: after the last applied entry, in a term above any that it
+/// has seen.
 pub fn begin_alone(log: &mut RaftLog, index: u64, term: u64, batch: &mut Batch) -> storage::Result<()> {
     let state = HardState { term: hard_state(log)?.term.max(term) + 1, vote: raft::INVALID_ID, commit: index };
     log.reset(index, term, batch);
@@ -808,7 +809,7 @@ impl MemberStep {
     }
 }
 
-/// Do the entries of an append follow its index without a gap?
+/// True if the entries of an append follow its index without a gap.
 fn is_contiguous(message: &Message) -> bool {
     let follows = |(place, entry): (usize, &raft::prelude::Entry)| entry.index == message.index + 1 + place as u64;
     !is_append(message) || message.entries.iter().enumerate().all(follows)
@@ -822,7 +823,7 @@ pub fn is_from_a_leader(message: &Message) -> bool {
     matches!(message.msg_type(), MessageType::MsgHeartbeat | MessageType::MsgAppend | MessageType::MsgSnapshot)
 }
 
-/// Does a follower only say that it has heard the leader?
+/// True if the message is only a follower's acknowledgement.
 pub fn is_answer(message: &Message) -> bool {
     matches!(message.msg_type(), MessageType::MsgHeartbeatResponse | MessageType::MsgAppendResponse)
 }
@@ -844,7 +845,7 @@ fn committed_entry(entry: raft::prelude::Entry) -> Result<Committed, Defect> {
     Ok(Committed { index, term, content })
 }
 
-/// raft panics where its protocol excludes a state. That is the end of this replica, not of the node.
+/// Turns a panic of raft into a defect, which stops this replica instead of the node.
 fn guarded<T>(call: impl FnOnce() -> T) -> Result<T, Defect> {
     catch_unwind(AssertUnwindSafe(call)).map_err(|panic| {
         let text = panic

@@ -1,5 +1,5 @@
-//! When a replica gives no vote, to others or to itself: the followers' half of the leader's lease
-//! (`log_loop/confirms.rs`; protocol.md, rules 24, 25 and 27).
+//! The periods in which a replica refuses to vote, also for itself. This is the followers' half of the leader lease
+//! (`log_loop/lease_renewal.rs`; protocol.md, rules 24, 25 and 27).
 //!
 //! ```text
 //!   follower   ──heard──────────heard──────────────────────────────► time, on its own CLOCK_BOOTTIME
@@ -8,13 +8,13 @@
 //!                 └───── lease ─────┘                    ends earlier, whatever the clocks' rates within the bound
 //! ```
 //!
-//! * **After it heard from a leader** a replica votes for nobody for one election timeout. raft refuses by its ticks,
-//!   too, and forgets the leader whenever its term moves; this refusal is by the clock and forgets nothing. Forced votes (a
-//!   leader transfer) are given: who sent TimeoutNow has given its lease up before.
-//! * **After a restart** it does not know when it heard from a leader, so it was just now. Forced votes and TimeoutNow
-//!   are refused as well, and the leader is told ([`PeerMessage::Unready`](crate::peer_message::PeerMessage)): it would stand
-//!   still for as long if it tried to hand over. A replica that has never been in a term of an elected leader has promised nothing.
-//! * A sole voter has nobody to wait for.
+//! * **After a message from a leader**, a replica does not vote for one election timeout. Raft has a similar rule, but
+//!   counts ticks and forgets the leader when its term changes; this one uses the clock. Forced votes of a leader
+//!   transfer are granted, because the sender of TimeoutNow has given up its lease.
+//! * **After a restart**, it assumes that it has just heard from a leader. It also refuses forced votes and TimeoutNow,
+//!   and tells the leader ([`PeerMessage::Unready`](crate::peer_message::PeerMessage)) so that no transfer stalls. A
+//!   replica that has never been in the term of an elected leader has promised nothing.
+//! * A sole voter never waits.
 
 use std::time::Duration;
 
@@ -27,9 +27,9 @@ use crate::format::state::INITIAL_TERM;
 #[derive(Debug)]
 pub struct Refusal {
     silence: Duration,
-    /// Until then no vote but a forced one.
+    /// Only forced votes are granted before this time.
     until: Mono,
-    /// Until then no vote at all.
+    /// No votes are granted before this time.
     any_until: Mono,
 }
 
@@ -41,25 +41,25 @@ impl Refusal {
         Refusal { silence, until, any_until: until }
     }
 
-    /// A message of the leader of this term or of a later one arrives.
+    /// Records a message from the leader of this term or a later one.
     pub fn heard(&mut self, now: Mono) {
         self.until = self.until.max(now + self.silence);
     }
 
-    /// May this replica stand for election, with its own vote?
+    /// True if this replica must not campaign, which would be a vote for itself.
     pub fn forbids_candidacy(&self, now: Mono) -> bool {
         now < self.until
     }
 
-    /// Is this replica deaf to a leader that wants to hand over to it?
+    /// True if this replica would ignore a leader transfer.
     pub fn forbids_taking_over(&self, now: Mono) -> bool {
         now < self.any_until
     }
 
-    /// Is the message one that must not be heard now? `term` is this replica's.
+    /// True if the message must be ignored now. `term` is this replica's term.
     pub fn covers(&self, message: &Message, term: u64, now: Mono) -> bool {
         let forbidden = match message.msg_type() {
-            // What is of an earlier term gets no vote anyway, and the answer says so.
+            // A request from an earlier term is rejected anyway, and the response tells the sender the current term.
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote if message.term >= term => {
                 let forced = &message.context[..] == CAMPAIGN_TRANSFER;
                 now < if forced { self.any_until } else { self.until }

@@ -1,12 +1,12 @@
-//! Consensus told as stories: a few replicas over memory disks, every message and every sync by hand.
+//! Scripted tests of consensus: a few replicas on in-memory disks, with explicit message delivery and syncs.
 //!
-//! * `replicas 1 2 3`: a new group of voters. `campaign N`, `tick N [times]` (its clock goes on as well), `transfer N TO`, `propose N TEXT…` (several in
-//!   one step), `read N CONTEXT`.
-//! * `poll N`: takes what has come of it; its messages are put on the way, its writes into the disk's cache.
-//! * `sync N`: what was polled is durable; messages that waited for it are put on the way.
-//! * `deliver [N]`: hands the messages on the way to their receivers (those for N), and drops none.
-//! * `drop [N]`: loses them. `run`: polls, syncs and delivers until nothing moves.
-//! * `crash N`: power off and on; what was not synced is gone. `status`: who is what.
+//! * `replicas 1 2 3` creates a group of voters. Events: `campaign N`, `tick N [times]` (also advances its clock),
+//!   `transfer N TO`, `propose N TEXT…` (in one step), `read N CONTEXT`.
+//! * `poll N` takes the output, sends its messages and writes to the disk's cache.
+//! * `sync N` makes the polled writes durable, and sends the messages that waited for them.
+//! * `deliver [N]` delivers the messages in flight, or those for N.
+//! * `drop [N]` loses them. `run` polls, syncs and delivers until nothing changes.
+//! * `crash N` cycles the power, which loses unsynced writes. `status` prints each replica's role.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -30,14 +30,14 @@ struct Member {
     unsynced: Vec<(u64, Vec<Message>)>,
     applied: Vec<String>,
     applied_index: u64,
-    /// A clock of its own, that goes with its ticks.
+    /// The replica's own clock, which advances with its ticks.
     now: Mono,
 }
 
 const TICK: Duration = Duration::from_millis(100);
 const TIMING: Timing = Timing { election_ticks: 5, heartbeat_ticks: 2, silence: Duration::from_millis(500) };
 
-/// Replica N always draws N: elections are told apart, and the same in every run.
+/// Replica N always gets the random value N, so that elections are distinct and deterministic.
 fn draw(id: u64) -> impl FnMut(u64) -> u64 {
     move |bound| id % bound
 }
@@ -227,7 +227,7 @@ impl goldenscript::Runner for Story {
                 self.replicas.insert(id, Member::open(id, &voters, member.disk, member.now)?);
             }
             "wipe" => {
-                // A disk that lies: the newest entry is gone although it was synced.
+                // A faulty disk loses the newest entry although it was synced.
                 let member = self.member(known()?)?;
                 let last = member.consensus.last_index();
                 let mut batch = Batch::new();
@@ -266,9 +266,8 @@ fn open_group(ids: &[u64]) -> Story {
     Story { replicas: ids.iter().map(member).collect(), on_the_way: Vec::new() }
 }
 
-/// Two leaders, one after the other, each of which changes one member and commits that with a quorum that the other
-/// one's does not meet: the bug of single-server changes (Ongaro, 2015). It takes a leader that has nothing of its own
-/// term committed yet.
+/// The bug of single-server membership changes (Ongaro, 2015): two successive leaders each change one member, and
+/// commit with disjoint quorums. It requires a leader that has not yet committed an entry of its own term.
 #[test]
 fn a_leader_changes_members_once_it_has_committed_in_its_term() {
     let mut story = open_group(&[1, 2, 3]);
@@ -299,7 +298,7 @@ fn a_backlog_is_applied_before_an_election() {
     let mut told = String::new();
     let member = story.member(1).unwrap();
     member.consensus.campaign(member.now).unwrap();
-    // What the second write brings along says that the first one is committed.
+    // The second write also records that the first one is committed.
     for _ in 0..2 {
         story.run_all(&mut told).unwrap();
         let entries = vec![vec![b'x'; 512 << 10]; 4];
@@ -327,7 +326,7 @@ fn nobody_stands_for_election_two_changes_of_members_behind() {
         let (index, log_term, term) = (INITIAL_INDEX, INITIAL_TERM, INITIAL_TERM + 1);
         let entry_type = EntryType::EntryConfChangeV2.into();
         let change = |nth| raft::prelude::Entry { index: index + nth, term, entry_type, ..Default::default() };
-        // It says nothing of what is committed.
+        // It carries no commit index.
         let (entries, msg_type) = ((1..=changes).map(change).collect(), MessageType::MsgAppend.into());
         let append = Message { msg_type, from: 1, to: 2, term, index, log_term, entries, ..Message::default() };
         consensus.step(append, now).unwrap();

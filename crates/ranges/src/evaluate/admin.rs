@@ -1,4 +1,4 @@
-//! Administration of one range: splits, changes of its replicas, moves of its leader, checksums, spans to be emptied.
+//! Administrative requests: splits, membership changes, leader transfers, checksums and clearing spans.
 
 use keyspace::{Key, RangeId, ReplicaId, SYSTEM_RANGE};
 use rpc::range::{AdminReply, AdminRequest, RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -49,7 +49,7 @@ pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<Ad
     }
 }
 
-/// Whatever epoch the sender believes in.
+/// Returns the descriptor, whatever the request's epoch.
 async fn describe(request: &Evaluation<'_>) -> KvResult<AdminReply> {
     loop {
         let ticket = match request.admit().await {
@@ -93,8 +93,8 @@ async fn split(
     Ok(AdminReply::Descriptors(descriptors))
 }
 
-/// One step of a change: learners first, and only a learner that has caught up becomes a voter. Repeated: what
-/// is as it should be is left alone.
+/// One step of a membership change. A replica is added as a learner, and promoted once it has caught up. It is
+/// idempotent.
 async fn change_replicas(
     request: &Evaluation<'_>,
     add: Vec<ReplicaDescriptor>,
@@ -161,7 +161,7 @@ fn addition(
     }
 }
 
-/// By this replica, leader or not: the snapshot says itself how far it has applied.
+/// Any replica can serve this. The snapshot contains its own applied index.
 fn checksum(request: &Evaluation<'_>) -> KvResult<AdminReply> {
     let snapshot = request.shared.engine.snapshot();
     let applied = state::applied(&*snapshot, request.replica.range).map_err(engine_error)?;

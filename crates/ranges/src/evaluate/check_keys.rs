@@ -1,9 +1,9 @@
-//! Recovery's question: has this transaction written these keys? (rule 1)
+//! The check of transaction recovery: has the transaction written these keys (rule 1)?
 //!
-//! An intent counts at the staged number only, not at an earlier one that the transaction has given up since. A range may refuse
-//! the staged number while the intent of the earlier attempt still lies there; the coordinator then abandons the number
-//! (rule 4) and prewrites at the next one. If the old intent counted, recovery could commit the transaction at the abandoned
-//! number while its coordinator moves that intent above readers who must see it.
+//! An intent counts only at the staged timestamp. A range may reject that timestamp while the intent of an earlier
+//! attempt is still there, and the coordinator then retries at a later one (rule 4). If the old intent counted,
+//! recovery could commit at the abandoned timestamp while the coordinator moves that intent above readers that must see
+//! it.
 
 use keyspace::{Key, Timestamp};
 use rpc::KvResult;
@@ -12,9 +12,8 @@ use rpc::range::{CheckKeysReply, CheckKeysRequest};
 use super::{Evaluation, engine_error};
 use crate::replica::timestamp_cache::Read;
 
-/// An absent key is fenced before it is called absent: its cache is raised above the staged number as a
-/// foreign read, so that the write which is still on its way is refused. A write that was evaluated before
-/// is announced; it is waited for.
+/// Fences an absent key before reporting it: the timestamp cache is raised above the staged timestamp, so that a
+/// delayed prewrite is rejected. A prewrite that was already evaluated is in flight, and is waited for.
 pub async fn check_keys(request: &Evaluation<'_>, check: CheckKeysRequest) -> KvResult<CheckKeysReply> {
     loop {
         let ticket = request.admit().await?;
@@ -34,7 +33,7 @@ pub async fn check_keys(request: &Evaluation<'_>, check: CheckKeysRequest) -> Kv
             }
         }
         if request.confirm(&ticket).await {
-            // What was found is true; what was not found may have been collected.
+            // A version that is found is reliable. One that is not found may have been garbage-collected.
             if matches!(answer, CheckKeysReply::Absent { .. }) {
                 request.replica.check_floor(check.txn.start())?;
             }

@@ -1,4 +1,4 @@
-//! Emptying a span that nobody can reach any more: of a dropped table or index, of rows whose commit failed (rule 35).
+//! Clearing an unreachable span: a dropped table or index, or the rows of a failed commit (rule 35).
 //!
 //! ```text
 //!   the floor is raised     who began at or below it is refused when he writes, by every later leader, too
@@ -8,8 +8,8 @@
 //!                           leader, is a no-op, and whoever asked asks again
 //! ```
 //!
-//! One command's worth at a time; who asks decides how fast it goes. Nothing is remembered: what is gone is gone, and
-//! the rest is found again.
+//! Each request clears one command's worth, so the caller sets the pace. It keeps no state, and finds the remaining
+//! versions again.
 
 use keyspace::{Span, Timestamp};
 use rpc::KvResult;
@@ -39,10 +39,10 @@ pub async fn clear(request: &Evaluation<'_>, span: &Span, floor: Timestamp) -> K
     Ok(AdminReply::Cleared { versions: found.versions, until: found.resume.map_or(span.end, |rest| rest.start) })
 }
 
-/// Until nobody is writing in the span and no intent is left there.
+/// Waits until the span has no in-flight write and no intent.
 ///
 /// # Errors
-/// `GaveWay` if a transaction is not decided: it is to be tried again later.
+/// `GaveWay` if a transaction is undecided. The caller retries later.
 async fn wait_for_writers(request: &Evaluation<'_>, span: &Span) -> KvResult<()> {
     while let Some(obstacle) = request.obstacle(span, Timestamp::MAX, None) {
         match obstacle {

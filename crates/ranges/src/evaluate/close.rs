@@ -1,4 +1,4 @@
-//! The leader's half of reads at followers: nobody commits in the range at or below some number any more
+//! The leader's half of follower reads: it closes a timestamp, at or below which nothing commits in the range any more
 //! ([`closed`](crate::replica::closed)).
 
 use env::Mono;
@@ -11,10 +11,10 @@ use super::{Evaluation, Obstacle, engine_error};
 use crate::format::state;
 use crate::input::Input;
 
-/// The same handshake as that of a reader of the whole range (rule 12), but for the reading.
+/// It uses the handshake of a reader of the whole range (rule 12), without reading.
 ///
 /// # Errors
-/// `Unavailable` if a transaction is not done that far back.
+/// `Unavailable` if a transaction at or below the timestamp is still undecided.
 pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<RangeReply> {
     let CloseRequest { at, further } = close;
     let (replica, env) = (&request.replica, &request.shared.env);
@@ -23,7 +23,7 @@ pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<Ra
         let ticket = request.admit().await?;
         let span = replica.descriptor().span.clone();
         let in_the_way = |at: Timestamp| request.obstacle(&span, at, None);
-        // Whoever is committing down there goes first, and keeps its number.
+        // A transaction that is committing below the timestamp goes first and is not pushed.
         if let Some(obstacle) = in_the_way(at) {
             wait_out(request, obstacle, until).await?;
             continue;
@@ -34,7 +34,7 @@ pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<Ra
             wait_out(request, obstacle, until).await?;
             continue;
         }
-        // The state is taken here, after the look at announcements and intents: it has whatever they had become.
+        // Taken after the check for in-flight writes and intents, so it includes their results.
         let applied = state::applied(&*request.shared.engine.snapshot(), replica.range).map_err(engine_error)?;
         if request.confirm(&ticket).await {
             request.shared.send(Input::BroadcastCommit(replica.range))?;
@@ -43,7 +43,7 @@ pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<Ra
     }
 }
 
-/// Not for long: who asks can have the rows themselves, which are hardly all in the way.
+/// Waits only briefly, because the follower can forward its read to the leader instead.
 async fn wait_out(request: &Evaluation<'_>, obstacle: Obstacle, until: Mono) -> KvResult<()> {
     let env = &request.shared.env;
     let gone = env.timeout(until.since(env.now()), request.wait_out(obstacle, None)).await;

@@ -1,4 +1,4 @@
-//! A transaction whose writes all lie in one range: its final versions in one round through the log.
+//! The one-range commit, which writes final versions with one log entry.
 
 use env::{hesitate, probe};
 use keyspace::Timestamp;
@@ -10,8 +10,8 @@ use super::{Evaluation, Patience};
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
 
-/// Answers with the commit number. Repeated (rule 7): its announced first attempt is waited for, then its own
-/// versions are found.
+/// Returns the commit timestamp. A retry waits for the in-flight first attempt and then finds its own versions (rule
+/// 7).
 pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult<Timestamp> {
     let writes = commit.writes;
     let bytes: usize = writes
@@ -26,16 +26,16 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
     loop {
         let ticket = request.admit().await?;
         request.check_mutations_inside(&writes)?;
-        // Nothing of it is prewritten: it may wait in queues like a statement does.
+        // It has no intents, so it may wait in lock queues as a statement does.
         let cleared = match request.is_way_clear(&writes) {
             Some(cleared) => Ok(cleared),
             None => request.clear_the_way(&writes, Patience::Wait, &mut own).await,
         };
         let cleared = match cleared {
-            // It ended here: perhaps because it was committed.
+            // The transaction has ended here, perhaps because it committed.
             Err(KvError::TxnAborted) => return ended(request, &ticket, &writes).await,
             Err(KvError::TxnCommitted { at }) => return Ok(at),
-            // The table went elsewhere while this waited, and the lock with it.
+            // The lock table was replaced during the wait, so the lock is lost.
             Err(KvError::LockLost { .. }) if !request.replica.leadership.holds(&ticket) => continue,
             outcome => outcome?,
         };
@@ -71,8 +71,8 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
             );
         }
         if batch.is_empty() {
-            // Locks alone: validated, and nothing to write. Those that were held stay until they are released; those that
-            // had to be taken again go at once.
+            // Only locks are validated. Those that were held stay until they are released, and those that were
+            // reacquired are released at once.
             if request.confirm(&ticket).await {
                 return Ok(writes.at);
             }
@@ -82,7 +82,7 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
         let ends = Some((request.replica.clone(), writes.txn));
         let held = Held { announced: Some(announced), ends, ..Held::default() };
         request.propose(&ticket, batch, held).await?;
-        // All locks of the transaction went with the entry.
+        // Applying the entry has released all locks of the transaction.
         own.keep();
         return Ok(writes.at);
     }
@@ -94,7 +94,7 @@ async fn ended(request: &Evaluation<'_>, ticket: &Ticket, writes: &Writes) -> Kv
         request.committed_before(&*snapshot, writes)?
     };
     if committed.is_none() {
-        // What would say that it was may have been collected (rule 7).
+        // The evidence of a commit may have been garbage-collected (rule 7).
         request.replica.check_floor(writes.txn.start())?;
     }
     match committed {

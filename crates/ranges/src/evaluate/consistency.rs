@@ -1,4 +1,4 @@
-//! Have all replicas of a range the same state?
+//! Consistency checks, which compare the state of all replicas of a range.
 //!
 //! ```text
 //!   leader:  register "compared" = id  ──► log ──► every replica: a snapshot of its engine at this very entry,
@@ -7,10 +7,11 @@
 //!            Condemn to one that differs from a majority; several are removed through the log
 //! ```
 //!
-//! A replica that was condemned, or that could not read its own state, is out of use for good: a durable note says so
-//! ([`state`](crate::format::state)), the node reports it, and another one is made in its place (`placement/replicas.rs`).
+//! A replica that differs, or cannot read its state, is quarantined permanently. A durable marker records that
+//! ([`state`](crate::format::state)), the node reports it, and placement replaces the replica
+//! (`placement/replicas.rs`).
 //!
-//! To replicas of a version that does not know the register it is one like any other: they do not answer.
+//! A replica of a release without consistency checks stores the metadata key like any other, and does not respond.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,16 +31,16 @@ use crate::replica::Replica;
 use crate::replica::checksums::{COMPARED, Comparison};
 use crate::shared::Shared;
 
-/// How long a replica may take for its checksum.
+/// How long a replica may take to compute its checksum.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// Questions that a replica may leave without an answer: some seconds.
+/// The consecutive polls that a replica may leave unanswered, which take a few seconds.
 const SILENCE_MAX: u32 = 10;
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// Replicas that differ are removed within so many tries, with this pause between them, or stay until the next comparison.
+/// The attempts to remove divergent replicas, and the pause between them. After that they stay until the next check.
 const REMOVAL_TRIES: u32 = 40;
 const REMOVAL_PAUSE: Duration = Duration::from_millis(250);
-/// Begins a comparison, or says how far it is.
+/// Starts a consistency check, or reports its progress.
 pub async fn compare(request: &Evaluation<'_>, id: u64) -> KvResult<AdminReply> {
     request.admit().await?;
     match request.replica.comparisons.look(id) {
@@ -64,11 +65,11 @@ pub struct Checker<'c> {
 }
 
 impl Checker<'_> {
-    /// Compares the replicas of a range that is led from here; takes as long as it takes to read all of it.
+    /// Compares the replicas of a range that is led here. Each of them reads the whole range.
     ///
     /// # Errors
-    /// `NotLeader`, and what may happen to any write; `Corrupt` if replicas differ and none has a majority, or several
-    /// differ and their removal is not confirmed.
+    /// The errors of any write. `Corrupt` if replicas differ and no majority agrees, or if several differ and their
+    /// removal is not confirmed.
     pub async fn compare_replicas(&self, range: RangeId) -> KvResult<Comparison> {
         let request = Evaluation::local(self.shared, range)?;
         let replica = request.replica.clone();
@@ -100,8 +101,9 @@ impl Checker<'_> {
         Ok(comparison)
     }
 
-    /// Several that fall silent at once may take the quorum with them: a learner has the damage of who sent its snapshot, and may
-    /// have become a voter since it was counted. So they vote for their own removal, under a leader that has the right data.
+    /// Removes several divergent replicas through the log, under a leader with the correct data. Quarantining them at
+    /// once could lose the quorum: a learner inherits the damage of its snapshot's sender, and may have been promoted
+    /// since the check.
     async fn remove_who_differs(&self, replica: &Replica, found: &Comparison) -> KvResult<()> {
         let range = replica.range;
         for _ in 0..REMOVAL_TRIES {
@@ -143,7 +145,7 @@ impl Checker<'_> {
         None
     }
 
-    /// Asks a replica itself, leader or not.
+    /// Sends a request to a specific replica, whether or not it is the leader.
     async fn ask_replica(&self, range: RangeId, to: ReplicaDescriptor, admin: AdminRequest) -> KvResult<AdminReply> {
         let epoch = self.shared.replica(range).ok_or(KvError::RangeNotFound { range })?.descriptor().epoch;
         let request = RangeRequest { range, epoch, body: RangeBody::Admin(admin) };
@@ -162,7 +164,7 @@ impl Checker<'_> {
     }
 }
 
-/// `None` if there are differences, and no state that more than half of the voters have.
+/// Classifies the replicas. `None` if they differ and no majority of the voters agrees.
 fn judge(answers: &[(ReplicaDescriptor, Option<u64>)]) -> Option<Comparison> {
     let voters = || answers.iter().filter(|(replica, _)| replica.role == ReplicaRole::Voter);
     let count = |hash: u64| voters().filter(|(_, other)| *other == Some(hash)).count();

@@ -19,32 +19,32 @@ use crate::replica::intents::IntentHead;
 use crate::replica::leadership::Ticket;
 use crate::shared::{Shared, stopping};
 
-/// One request under way.
+/// A request being evaluated.
 #[derive(Clone)]
 pub struct Evaluation<'a> {
     pub shared: &'a Arc<Shared>,
     pub replica: Arc<Replica>,
     pub from: NodeId,
-    /// Under which the sender addressed it.
+    /// The epoch that the sender used.
     pub epoch: Epoch,
 }
 
-/// What stands in the way of a read.
+/// A conflicting write that a read must wait for.
 pub enum Obstacle {
-    /// A writer that may yet commit at or below the number.
+    /// An in-flight write that may commit at or below the read timestamp.
     Announced(Waiting),
-    /// Somebody else's intent; the asker is going to look at what lies below `until`.
+    /// Another transaction's intent. The request will read the keys up to `until`.
     Intent { key: Key, intent: IntentHead, until: Key },
 }
 
-/// How a transaction may wait for another one.
+/// Which transactions a request may wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Patience {
-    /// As long as it takes; deadlocks are found.
+    /// Any, without a time limit. Deadlocks are detected.
     Wait,
-    /// In the commit phase: only for younger ones (rule 10).
+    /// Only younger ones, in the commit phase (rule 10).
     WaitDie,
-    /// Not at all (NOWAIT, SKIP LOCKED).
+    /// None (NOWAIT, SKIP LOCKED).
     None,
 }
 
@@ -61,13 +61,13 @@ impl<'a> Evaluation<'a> {
 
     // ---- admission ----
 
-    /// The right to evaluate, or why not. Waits a little for a leader that is not ready yet.
+    /// Returns a ticket if this replica may serve the request. Waits briefly for a new leader to become ready.
     pub async fn admit(&self) -> KvResult<Ticket> {
         if let Some(ticket) = self.replica.leadership.ticket() {
             return self.check_epoch(ticket);
         }
         if let Some(defect) = self.replica.defect() {
-            // Others hold the range, too: they are to be asked.
+            // The sender should try the other replicas.
             let is_alone = self.replica.descriptor().replicas.len() < 2;
             let unavailable = || KvError::Unavailable { range: self.replica.range, why: defect };
             return Err(if is_alone { unavailable() } else { self.replica.not_leader() });
@@ -99,7 +99,8 @@ impl<'a> Evaluation<'a> {
         Err(self.stale_epoch())
     }
 
-    /// The descriptors that the sender should know: ours, and where the rest of its span may have gone.
+    /// The error for an old epoch, with our descriptor and that of the next range, which may hold the rest of the
+    /// sender's span.
     pub fn stale_epoch(&self) -> KvError {
         let ours = self.replica.descriptor();
         let after = Span::new(ours.span.end.clone(), ours.span.end.successor());
@@ -108,18 +109,18 @@ impl<'a> Evaluation<'a> {
         KvError::StaleEpoch { current }
     }
 
-    /// Fails for keys that are not in the range: the sender believes in another descriptor.
+    /// Fails if a key is outside the range, which means that the sender has a stale descriptor.
     pub fn check_keys_inside<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> KvResult<()> {
         let descriptor = self.replica.descriptor();
         if keys.into_iter().all(|key| descriptor.span.contains(key)) { Ok(()) } else { Err(self.stale_epoch()) }
     }
 
-    /// After a read: has nothing changed since the ticket, and is it certain that nobody else led meanwhile? A lease says
-    /// so, or a quorum, which is asked where there is none. `false` means from the start.
+    /// After a read, checks that the ticket is still valid and that no other leader can exist, by the lease or else by
+    /// a quorum. If it returns false, the request must be evaluated again.
     pub async fn confirm(&self, ticket: &Ticket) -> bool {
         let leadership = &self.replica.leadership;
         if !ticket.sole_voter && !env::sabotage("read_without_quorum") {
-            // A process may stand still between reading and looking at its lease.
+            // The process may be paused between the read and the lease check.
             if buggify!(&self.shared.env, "hesitated_before_the_look_at_the_lease", 0.002) {
                 moment!(&self.shared.env, "read_and_not_confirmed");
                 self.shared.env.hesitate().await;
@@ -139,13 +140,13 @@ impl<'a> Evaluation<'a> {
 
     // ---- obstacles ----
 
-    /// Announced writers and foreign intents in `span` at or below `at`. That there are none counts only if the cache was
-    /// raised before.
+    /// The first in-flight write or foreign intent in `span` at or below `at`. `None` is reliable only if the timestamp
+    /// cache was raised before.
     pub fn obstacle(&self, span: &Span, at: Timestamp, reader: Option<TxnId>) -> Option<Obstacle> {
         self.obstacle_besides(span, at, reader, &[])
     }
 
-    /// The same without the intents of some transactions.
+    /// Like [`Evaluation::obstacle`], but ignores the intents of the transactions in `besides`.
     pub fn obstacle_besides(
         &self,
         span: &Span,
@@ -161,7 +162,7 @@ impl<'a> Evaluation<'a> {
         announced.map(Obstacle::Announced).or_else(|| self.foreign_intent_in(span, at, reader, besides))
     }
 
-    /// The same for a transaction that moves to another number, in its commit.
+    /// Like [`Evaluation::obstacle`], for a refresh.
     pub fn obstacle_to_refresh(&self, span: &Span, at: Timestamp, txn: TxnId) -> Option<Obstacle> {
         let announced = self.replica.announcements.below_refresh(span, at, txn, || self.shared.env.now());
         announced.map(Obstacle::Announced).or_else(|| self.foreign_intent_in(span, at, Some(txn), &[]))
@@ -184,7 +185,7 @@ impl<'a> Evaluation<'a> {
         })
     }
 
-    /// Until the writer withdrew, was refused, or a refused one's time is up.
+    /// Waits until the write is applied or rejected, or until a rejected writer's reservation expires.
     pub async fn await_writer(&self, waiting: Waiting) {
         let Waiting { until, changed, .. } = waiting;
         match until {
@@ -198,7 +199,7 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    /// Asked last: what has been written already, by an earlier copy of the request, is not refused.
+    /// Rejects the write if disks are too full. It is checked last, so that the retry of a completed write succeeds.
     pub fn check_room(&self, mutations: &[Mutation]) -> KvResult<()> {
         match self.shared.room.refusal(&self.replica.descriptor()) {
             Some(why) if mutations.iter().any(|mutation| mutation.value.is_some()) => Err(KvError::DiskFull { why }),
@@ -237,7 +238,7 @@ impl<'a> Evaluation<'a> {
         self.send_evaluated((ticket.term, ticket.epoch), encoded, held, input).await
     }
 
-    /// `under`: the term and the epoch under which it was evaluated.
+    /// `under` is the term and the epoch under which the command was evaluated.
     pub async fn send_evaluated(
         &self,
         under: (u64, Epoch),
@@ -252,19 +253,19 @@ impl<'a> Evaluation<'a> {
         match applied.await {
             Ok(Err(KvError::StaleEpoch { .. })) => Err(self.stale_epoch()),
             Ok(outcome) => outcome,
-            // The loop ended with the proposal in its hands.
+            // The log loop ended while it held the proposal.
             Err(_) => Err(stopping()),
         }
     }
 }
 
-/// One value that is larger than an entry should be still goes through the log, up to this many times.
+/// A single large value may exceed the normal entry size by this factor.
 const LARGE_ENTRY: usize = 64;
 
 /// An entry must fit into a message of 64 MiB together with raft's headers, or it could be appended and never replicated.
 const ENTRY_BYTES_MAX: usize = 63 << 20;
 
-/// What an engine's error means to a client.
+/// Converts an error of the engine for the client.
 pub fn engine_error(error: storage::Error) -> KvError {
     match error {
         storage::Error::Corrupt(what) => KvError::Corrupt { what },

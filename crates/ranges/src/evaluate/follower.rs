@@ -1,9 +1,9 @@
 //! Reads by a replica that does not lead, in a past that is closed ([`closed`](crate::replica::closed)).
 //!
-//! What is closed and applied here never changes again but for garbage. So there is nobody to wait for and nothing to
-//! raise; what remains is whether the engine still has that state. Replicas go, are split, and take in snapshots at any
-//! time. All of that is written in one batch with what it does to the data, or before it: the snapshot that is read
-//! says itself what it has.
+//! Data that is closed and applied changes only by garbage collection, so the read neither waits nor raises the
+//! timestamp cache. It must only check that the engine still has that state, since replicas can be removed, split or
+//! replaced by a snapshot at any time. Each of those is recorded no later than its effect on the data, so the engine's
+//! snapshot shows it.
 
 use std::time::Duration;
 
@@ -18,13 +18,13 @@ use super::{Evaluation, engine_error};
 use crate::format::state::{self, Identity};
 use crate::replica::Replica;
 
-/// How long a read waits until its number is closed here.
+/// How long a read waits for its timestamp to be closed.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// After a question that came to nothing the leader is left alone for so long.
+/// The pause after a failed request to close a timestamp.
 const REST: Duration = Duration::from_secs(3);
 
 /// # Errors
-/// `NotLeader` if this replica cannot answer; and those of any read.
+/// `NotLeader` if this replica cannot serve the read, and the errors of any read.
 pub async fn read(request: &Evaluation<'_>, follower_read: FollowerReadRequest) -> KvResult<ReadReply> {
     let FollowerReadRequest { read, further } = follower_read;
     if read.txn.is_some() || read.lock.is_some() {
@@ -55,7 +55,8 @@ fn is_closed(replica: &Replica, at: Timestamp, epoch: Epoch) -> bool {
     replica.closed.covers(at, epoch.span) || env::sabotage("follower_reads_without_closing")
 }
 
-/// Has the leader close the range, and waits until what was committed up to there is here. One asks for all who wait.
+/// Asks the leader to close a timestamp, and waits until the entries up to it are applied here. Concurrent reads share
+/// one request.
 async fn close(request: &Evaluation<'_>, epoch: Epoch, at: Timestamp, further: Timestamp) -> KvResult<()> {
     let (replica, env) = (&request.replica, &request.shared.env);
     let mut not_before = replica.closed.asking.lock().await;
@@ -64,7 +65,7 @@ async fn close(request: &Evaluation<'_>, epoch: Epoch, at: Timestamp, further: T
     }
     let leader = replica.leader().filter(|leader| *leader != request.shared.node && env.now() >= *not_before);
     let Some(leader) = leader else { return Err(replica.not_leader()) };
-    // Stays if this comes to nothing, also when nobody waits for it any more.
+    // Stays set if the request fails or is cancelled.
     *not_before = env.now() + REST;
     let body = RangeBody::Close(CloseRequest { at, further });
     let question = Request::Range(RangeRequest { range: replica.range, epoch, body });
@@ -76,7 +77,7 @@ async fn close(request: &Evaluation<'_>, epoch: Epoch, at: Timestamp, further: T
     Ok(())
 }
 
-/// Is what the snapshot has of the range whole, this very replica's, and of the span that was closed?
+/// Checks that the engine's snapshot has the complete state of this replica, for the span that was closed.
 fn check_state(replica: &Replica, read: &ReadRequest, snapshot: &dyn Snapshot) -> KvResult<()> {
     let is_whole =
         replica.defect().is_none() && !state::is_installing(snapshot, replica.range).map_err(engine_error)?;
@@ -89,6 +90,6 @@ fn check_state(replica: &Replica, read: &ReadRequest, snapshot: &dyn Snapshot) -
     };
     let identity = state::identity(snapshot, replica.range).map_err(engine_error)?.filter(is_fit);
     let Some(Identity { garbage_floor: floor, .. }) = identity else { return Err(replica.not_leader()) };
-    // With the snapshot of another replica its floor comes, and is known in memory a little later.
+    // A raft snapshot brings its own GC threshold, which reaches memory slightly later.
     if read.at <= floor { Err(KvError::BelowGarbageFloor { at: read.at, floor }) } else { Ok(()) }
 }

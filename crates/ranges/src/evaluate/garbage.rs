@@ -1,11 +1,11 @@
-//! Collecting versions and records that nobody can see any more (protocol.md, rule 16).
+//! Garbage collection of versions and transaction records (protocol.md, rule 16).
 //!
-//! The caller knows the floor: below every number that anybody may still read at. It goes through the log
-//! first, so that every replica refuses what is below it; only then are versions removed, as ordinary
-//! commands. Every replica thus removes the same, and checksums agree whatever was collected.
+//! The caller supplies the GC threshold, which is below every timestamp that may still be read. It goes through the log
+//! first, so that every replica rejects requests below it. Versions are then removed by ordinary commands, which keeps
+//! the replicas identical.
 //!
-//! A transaction that began at or below the floor cannot commit any more, so records of such transactions
-//! go as well once their fate matters to nobody.
+//! A transaction that began at or below the threshold can no longer commit, so its record is removed too once no intent
+//! needs it.
 
 use keyspace::{Span, Timestamp};
 use rpc::KvResult;
@@ -17,7 +17,7 @@ use crate::input::Input;
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
 
-/// Versions removed with one command, and entries looked at for it.
+/// The most versions that one command removes, and the most entries that are visited for it.
 pub const VERSIONS_PER_COMMAND: u64 = 2_000;
 const VISITED_PER_COMMAND: u64 = 50_000;
 const RECORDS_PER_COMMAND: usize = 10_000;
@@ -28,8 +28,8 @@ pub struct Collected {
     pub records: u64,
 }
 
-/// The floor at which there is something to remove in a range that is led from here, if nothing is written to it
-/// meanwhile: at most `floor` if there is something now. Changes nothing, so that a range that nobody uses sleeps on.
+/// The lowest GC threshold at which the range has garbage, or `floor` if it has some now. It writes nothing, so a
+/// sleeping range stays asleep.
 pub async fn next_garbage(request: &Evaluation<'_>, floor: Timestamp) -> KvResult<Timestamp> {
     let span = request.replica.descriptor().span.clone();
     let (mut next, mut left) = (Timestamp::MAX, Some(span.clone()));
@@ -57,7 +57,7 @@ pub async fn next_garbage(request: &Evaluation<'_>, floor: Timestamp) -> KvResul
     Ok(next)
 }
 
-/// Raises the garbage floor of a range that is led from here, and removes what it uncovers.
+/// Raises the GC threshold and removes the garbage below it.
 pub async fn collect_garbage(request: &Evaluation<'_>, floor: Timestamp) -> KvResult<Collected> {
     let ticket = request.admit().await?;
     raise_floor(request, &ticket, floor).await?;
@@ -85,7 +85,7 @@ pub async fn collect_garbage(request: &Evaluation<'_>, floor: Timestamp) -> KvRe
     Ok(collected)
 }
 
-/// Returns when every writer that asks from now on, here or after any change of leaders, finds the floor.
+/// Replicates the GC threshold. Every later writer sees it, under any leader.
 pub async fn raise_floor(request: &Evaluation<'_>, ticket: &Ticket, floor: Timestamp) -> KvResult<()> {
     if request.replica.garbage_floor() >= floor {
         return Ok(());
@@ -113,7 +113,8 @@ async fn collect_some(
     Ok(found.resume)
 }
 
-/// Removes what `search` finds in the state now. One at a time: what two find would be taken off the range's size twice.
+/// Removes the versions that `search` finds. Calls are serialized, so that no version is subtracted from the range's
+/// size twice.
 pub async fn remove(
     request: &Evaluation<'_>,
     ticket: &Ticket,

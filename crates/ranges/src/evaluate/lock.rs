@@ -1,14 +1,13 @@
-//! Waiting for a row lock without trusting that its holder lives.
+//! Waiting for a row lock whose holder may be gone.
 //!
-//! A lock goes when its transaction's coordinator ends it, or when the intents of the transaction are resolved. A prewrite
-//! that was delayed on its way may come to a new leader after both: it then holds a lock and an intent for a transaction that is
-//! long aborted. A reader that meets the intent asks the anchor and resolves it. So does whoever waits for the lock: a queue
-//! alone would hold it for ever.
+//! A lock is released by its transaction's coordinator, or when the transaction's intents are resolved. A delayed
+//! prewrite can reach a new leader after both, and leave a lock and an intent of an aborted transaction. So a lock
+//! waiter, like a reader, queries the record and resolves the intent.
 //!
-//! A lock request, or a prewrite that takes a lock again to validate it, may be as late and leave no intent. Then the node of the
-//! holder's session is asked whether the transaction has asked for locks and is still there. To give up a lock of one that has
-//! not, or is not, loses nothing: locks that were asked for are validated by the commit, and the keys of a commit that is
-//! under way are announced.
+//! A delayed lock request, or a prewrite that reacquires a lock to validate it, can leave a lock without an intent. The
+//! waiter then asks the holder's node whether the transaction is open and has requested locks. If not, releasing the
+//! lock is safe: requested locks are validated at commit, and the keys of a commit in progress are registered as
+//! in-flight writes.
 
 use std::time::Duration;
 
@@ -21,14 +20,14 @@ use tokio::sync::oneshot;
 use super::{Evaluation, Patience, recovery};
 use crate::replica::locks::Taken;
 
-/// Between two looks at what the holder has written.
+/// The interval between two checks of the holder.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
-/// How long a request that is not to wait (NOWAIT, SKIP LOCKED) waits for what mostly takes a moment: that a commit is decided,
-/// or that another node answers.
+/// How long a non-blocking request (NOWAIT, SKIP LOCKED) waits for something that is normally quick: a commit decision,
+/// or another node's response.
 pub(super) const AT_ONCE: Duration = Duration::from_millis(200);
 
 impl Evaluation<'_> {
-    /// Locks `key`, in line behind those who came before. Says whether it had to wait.
+    /// Locks `key`, in FIFO order. Returns true if it had to wait.
     ///
     /// # Errors
     /// Those of [`Locks::acquire`](crate::replica::locks::Locks::acquire).
@@ -42,15 +41,15 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Resolves what holders of the lock have written, once they are decided, as often as there is something, and gives up the
-    /// locks of those that are gone. Ends only when the wait was chosen as the victim of a deadlock.
+    /// Keeps resolving the intents of decided holders and releasing the locks of holders that are gone. It returns only
+    /// if the wait is chosen as a deadlock victim.
     async fn settle_holders(&self, txn: TxnId, key: &Key, mode: LockMode) -> KvError {
         loop {
             if let Some(intent) = self.foreign_intent(key, txn, mode) {
                 match recovery::settle(self, key, &key.successor(), intent, Some(txn), Patience::Wait).await {
                     Err(deadlock @ KvError::Deadlock { .. }) => return deadlock,
                     Ok(()) => probe!("a_waiter_settled_what_the_holder_wrote"),
-                    // The anchor cannot be reached: later, perhaps.
+                    // The record's range is unreachable. The next round tries again.
                     Err(_) => {}
                 }
             }
@@ -59,9 +58,9 @@ impl Evaluation<'_> {
         }
     }
 
-    /// The same for somebody who does not wait: what is in the way may be left over for ever, and those who would wait for it
-    /// may never come. Does nothing about holders that are new here, or were looked at lately. What takes longer than
-    /// [`AT_ONCE`], because a node does not answer, goes on for the sake of those who come next.
+    /// Checks the holders once on behalf of a non-blocking request, since an orphaned lock may never get a waiter. It
+    /// skips holders that are new or were checked recently. A check that takes longer than [`AT_ONCE`] continues in the
+    /// background.
     pub async fn clear_leftovers(&self, txn: TxnId, key: &Key, mode: LockMode) {
         let holders = self.holders_to_look_at(txn, key, mode);
         let is_looked_at = |holder| holders.iter().any(|(other, _)| *other == holder);
@@ -108,7 +107,7 @@ impl Evaluation<'_> {
         is_committed
     }
 
-    /// For SKIP LOCKED, which passes many locked rows: their holders are looked at in the background, and mostly need not be.
+    /// Checks the holders in the background, for SKIP LOCKED, which passes many locked rows.
     fn release_locks_of_the_gone_later(&self, txn: TxnId, key: &Key, mode: LockMode) {
         let holders = self.holders_to_look_at(txn, key, mode);
         if holders.is_empty() {
@@ -137,7 +136,7 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Most holders are gone before this asks for them: not at first sight, and not often.
+    /// Most holders finish quickly, so a holder is not checked when it is first seen, and then only rarely.
     fn is_to_be_looked_at(&self, holder: TxnId) -> bool {
         self.replica.locks.is_to_be_looked_at(holder, self.shared.env.now(), LOOK_AGAIN)
     }

@@ -8,7 +8,7 @@ use rpc::{KvError, KvResult};
 use super::page::Narrowed;
 use super::{Evaluation, Patience, engine_error, recovery};
 
-/// Locks what is returned, and finds out whether it is still the newest.
+/// Locks the rows of a response, and checks that they have no newer versions.
 pub struct Locking<'l> {
     request: &'l Evaluation<'l>,
     read: &'l ReadRequest,
@@ -47,7 +47,7 @@ impl<'l> Locking<'l> {
         Ok(())
     }
 
-    /// `false`: the row is skipped.
+    /// Returns false if the row is skipped.
     async fn lock_key(&mut self, key: &Key) -> KvResult<bool> {
         let env = &self.request.shared.env;
         let began = env.now();
@@ -75,8 +75,8 @@ impl<'l> Locking<'l> {
             }
             Err(error) => return Err(error),
         }
-        // Mostly nobody writes what was just locked. But the lock may have been taken from somebody (his client is gone, his node
-        // was declared dead) whose commit is in the log: what it writes is what the lock has to show.
+        // Normally a key that was just locked has no writer. But the lock may have been revoked from a transaction (its
+        // client left, or its node was declared dead) whose commit is already in the log. We must see that write.
         let only_if_key_changes = self.lock.mode == LockMode::KeyShare;
         while let Some(late) = self.request.replica.announcements.active_of_others(key, self.txn, only_if_key_changes) {
             probe!("locked_what_is_being_written");
@@ -87,13 +87,13 @@ impl<'l> Locking<'l> {
         }
         self.note_newer(key)?;
         if buggify!(&self.request.shared.env, "locks_are_lost", 0.005) {
-            // They are in memory only: commits have to find out.
+            // Locks are only in memory, and commits must detect their loss.
             self.request.replica.locks.clear();
         }
         Ok(true)
     }
 
-    /// Locks are in memory and may have been lost; what stands in the engine counts as one.
+    /// Waits for another transaction's intent, which acts as a lock even if the in-memory lock was lost.
     async fn await_foreign_intent(&mut self, key: &Key) -> KvResult<bool> {
         let foreign =
             |request: &Evaluation<'_>| request.replica.intents.get(key).filter(|intent| intent.txn != self.txn);

@@ -1,4 +1,4 @@
-//! The steps of a merge, as a range's leader, or one of its replicas, is asked for them (`merging.rs`).
+//! The requests for the steps of a merge (`format/merging.rs`).
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ pub async fn carry_out(request: &Evaluation<'_>, step: MergeStep) -> KvResult<Ad
         MergeStep::Forget { attempt } => {
             let ticket = request.admit().await?;
             match propose(request, &ticket, Step::Forget { attempt }, Input::Propose).await {
-                // It is forgotten already.
+                // The attempt has already been cleaned up.
                 Err(KvError::Refused { .. }) | Ok(()) => Ok(AdminReply::Done),
                 Err(error) => Err(error),
             }
@@ -43,7 +43,7 @@ pub async fn carry_out(request: &Evaluation<'_>, step: MergeStep) -> KvResult<Ad
     }
 }
 
-/// It was cut off on purpose, or what it was cut off for is gone.
+/// Sets or clears the sticky bit of a manual split.
 pub async fn keep_apart(request: &Evaluation<'_>, is_wanted: bool) -> KvResult<AdminReply> {
     let ticket = request.admit().await?;
     if is_kept_apart(request)? == is_wanted {
@@ -98,7 +98,7 @@ async fn freeze(
     Ok(AdminReply::Descriptors(vec![(*replica.descriptor()).clone()]))
 }
 
-/// By this replica, leader or not.
+/// Any replica can serve this.
 async fn settle(request: &Evaluation<'_>, epoch: Epoch) -> KvResult<AdminReply> {
     let replica = &request.replica;
     let is_there = || {
@@ -146,7 +146,7 @@ async fn cancel(request: &Evaluation<'_>, attempt: u64) -> KvResult<AdminReply> 
             }
             Some(merging) if merging.is_open(attempt) => {
                 match propose(request, &ticket, Step::Cancel { attempt }, Input::Propose).await {
-                    // It has just succeeded, or been ended by others.
+                    // The merge has just succeeded, or another node has ended it.
                     Err(KvError::Refused { .. }) => {}
                     Ok(()) => probe!("a_merge_was_canceled"),
                     Err(error) => return Err(error),
@@ -158,13 +158,13 @@ async fn cancel(request: &Evaluation<'_>, attempt: u64) -> KvResult<AdminReply> 
     }
 }
 
-/// The leader of a frozen range gives out no tickets.
+/// Unfreezes the range. It bypasses admission, because a frozen range issues no tickets.
 async fn thaw(request: &Evaluation<'_>, epoch: Epoch, attempt: u64) -> KvResult<AdminReply> {
     let replica = &request.replica;
     loop {
         let term = replica.leadership.view().leading_term().ok_or_else(|| replica.not_leader())?;
         let (descriptor, merging) = (replica.descriptor(), replica.merging());
-        // Not frozen, under the epoch at which it was to be: a freeze may still be on its way.
+        // The range is not frozen yet under this epoch, but a freeze may still be in flight.
         let is_due = match &merging {
             Some(merging) if merging.is_frozen() => merging.is_frozen_by(attempt),
             _ => descriptor.epoch == epoch,

@@ -1,5 +1,5 @@
-//! Answering requests: one file per kind. What a request means is documented with it in [`rpc::range`];
-//! the numbered rules are those of protocol.md.
+//! Request evaluation, with one file per kind of request. [`rpc::range`] documents the requests, and the numbered rules
+//! are those of protocol.md.
 //!
 //! ```text
 //!   admit ──► a ticket: this replica serves, under the epoch the sender knows
@@ -52,7 +52,7 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     let RangeRequest { range, epoch, body } = request;
     let Some(replica) = shared.replica(range) else { return Err(KvError::RangeNotFound { range }) };
     let request = Evaluation { shared, replica, from, epoch };
-    // The point read that nothing is in the way of needs none of the machinery below, which lives on the heap.
+    // An uncontended point read avoids the boxed future below.
     let body = match body {
         RangeBody::Read(read) => match read::at_once(&request, &read) {
             Some(Err(KvError::Corrupt { what })) => return Err(Box::pin(damage(shared, range, what)).await),
@@ -62,7 +62,7 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
         other => other,
     };
     note_load(&request, &body);
-    // What a comparison finds is said of the range: this replica may be the only sound one.
+    // A failed consistency check is about the range. This replica may be the only correct one.
     let is_comparison = matches!(body, RangeBody::Admin(AdminRequest::Compare { .. }));
     let what = match Box::pin(dispatch(request, body)).await {
         Err(KvError::Corrupt { what }) if !is_comparison => what,
@@ -71,11 +71,11 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     Err(Box::pin(damage(shared, range, what)).await)
 }
 
-/// Who cannot read what it has is of no use where others have it, too: they are to be asked.
+/// Handles unreadable data: if other replicas can take over, this one is quarantined and the sender is redirected.
 async fn damage(shared: &Arc<Shared>, range: RangeId, what: String) -> KvError {
     let Some(replica) = shared.replica(range) else { return KvError::Corrupt { what } };
     if !replica.can_be_spared() && replica.descriptor().replicas.len() > 2 {
-        // Damage is most often met by a new leader, which has not noted yet who is there.
+        // Damage is usually found by a new leader, which does not know yet which followers are up.
         let env = &shared.env;
         env.sleep(env.knobs().raft_tick * (HOUSEKEEPING_TICKS as u32 + 2)).await;
     }
@@ -86,7 +86,7 @@ async fn damage(shared: &Arc<Shared>, range: RangeId, what: String) -> KvError {
     KvError::NotLeader { range, leader: None }
 }
 
-/// What clients ask for; recovery and administration are not theirs.
+/// Counts client requests towards the range's load. Recovery and administration do not count.
 fn note_load(request: &Evaluation<'_>, body: &RangeBody) {
     let (env, load) = (&request.shared.env, &request.replica.load);
     match body {

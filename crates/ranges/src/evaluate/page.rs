@@ -24,19 +24,19 @@ pub struct KnownIntents {
     pub skipped: BTreeSet<Key>,
 }
 
-/// Bytes that a row takes in an answer beside its key and value.
+/// The bytes that a row takes in a response besides its key and value.
 pub const ROW_OVERHEAD: usize = 16;
 
-/// Bytes that a scan looks at in one request whose program lets little through: it occupies a thread that long.
+/// The most bytes that one request scans. It bounds how long a selective program occupies a thread.
 pub const VISITED_BYTES_MAX: usize = 1 << 20;
 
-/// A read, and the span it is going to look at.
+/// A read with the span that it will actually visit.
 pub struct Narrowed<'r> {
     pub op: &'r ReadOp,
     pub span: Span,
 }
 
-/// An answer that is being filled.
+/// A response being filled.
 pub struct Page<'p> {
     request: &'p Evaluation<'p>,
     read: &'p ReadRequest,
@@ -211,7 +211,7 @@ pub fn direction(scan: &ScanOp) -> Direction {
     if scan.reverse { Direction::Reverse } else { Direction::Forward }
 }
 
-/// An error out of a scan: the engine's, or ours.
+/// An error from a scan, of the engine or of the visitor.
 pub struct Failure(pub KvError);
 
 impl From<storage::Error> for Failure {
@@ -220,7 +220,7 @@ impl From<storage::Error> for Failure {
     }
 }
 
-/// What remains of a scan: what the limits left of the narrowed span, and all that was narrowed away.
+/// The resume span of a scan: the unvisited part of the narrowed span, and everything beyond it.
 fn rest_of(scan: &ScanOp, narrowed: &Span, rest: Option<Span>) -> Option<Span> {
     let rest = match (rest, scan.reverse) {
         (Some(rest), false) => Span::new(rest.start, scan.span.end.clone()),
@@ -235,8 +235,8 @@ fn row_bytes(row: &KeyValue) -> usize {
     row.key.len() + row.value.len() + ROW_OVERHEAD
 }
 
-/// SKIP LOCKED decides row by row, before the row counts: the lock is taken here or the row is passed over.
-/// An intent of somebody else is a lock, too (rule 23).
+/// For SKIP LOCKED: locks the row, or returns true if it must be skipped. Another transaction's intent counts as a lock
+/// (rule 23).
 fn skips(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> Result<bool, Failure> {
     let (Some(LockSpec { mode, wait: LockWait::SkipLocked, .. }), Some(txn)) = (read.lock, read.txn) else {
         return Ok(false);
@@ -247,7 +247,7 @@ fn skips(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> Result<bool
     Ok(!request.lock_unless_busy(txn, key, mode).map_err(Failure)?.is_ok())
 }
 
-/// The program of one read, if it has one.
+/// The push-down program of one read, if it has one.
 pub struct Sieve {
     runner: Option<Runner>,
 }
@@ -273,7 +273,7 @@ impl Sieve {
         self.runner.is_some()
     }
 
-    /// What is to be sent of a row; `None` if it does not pass.
+    /// The value to return for a row, or `None` if the program filters it out.
     pub fn pass(&mut self, key: &[u8], value: &[u8]) -> KvResult<Option<Bytes>> {
         let Some(runner) = &mut self.runner else { return Ok(Some(Bytes::copy_from_slice(value))) };
         let mut tuple = Vec::new();

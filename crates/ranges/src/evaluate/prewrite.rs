@@ -1,4 +1,4 @@
-//! One range's part of a transaction over several: intents, and at the anchor the staged record with them.
+//! One range's part of a multi-range commit: its intents, and at the anchor also the Staging record.
 
 use env::{hesitate, probe};
 use keyspace::{Key, Timestamp, TxnId};
@@ -13,8 +13,7 @@ use crate::replica::intents::IntentHead;
 use crate::replica::leadership::Ticket;
 use crate::replica::locks::OwnLocks;
 
-/// Cut into pieces that fit a log entry; each is a prewrite of its own. Locks are validated, and the record is
-/// staged, with the last.
+/// Splits the prewrite into pieces that each fit a log entry. The last piece validates the locks and stages the record.
 pub async fn prewrite(request: &Evaluation<'_>, prewrite: PrewriteRequest) -> KvResult<()> {
     let PrewriteRequest { writes, anchor, stage } = prewrite;
     let Writes { txn, at, snapshot, mutations, locked, attempt } = writes;
@@ -43,7 +42,7 @@ fn pieces(mutations: Vec<Mutation>, bytes_max: usize) -> Vec<Vec<Mutation>> {
     pieces
 }
 
-/// What an intent takes beside its key and value: ids, number, anchor.
+/// The size of an intent besides its key and value: ids, timestamp and anchor.
 const INTENT_OVERHEAD: usize = 96;
 
 struct Piece<'p> {
@@ -53,12 +52,12 @@ struct Piece<'p> {
     stage: Option<StageRecord>,
 }
 
-/// What is known of a key before any other check.
+/// What an earlier copy or another attempt of the prewrite has left at a key.
 enum Before {
     Nothing,
-    /// Its own intent at this very number: done (rule 4).
+    /// Its own intent at this timestamp (rule 4).
     Done,
-    /// Its own intent of a later attempt: this request is an old one.
+    /// Its own intent of a later attempt, so this request is stale.
     Overtaken(Timestamp),
 }
 
@@ -79,7 +78,7 @@ impl Piece<'_> {
             let patience = if env::sabotage("wait_for_older_commits") { Patience::Wait } else { Patience::WaitDie };
             let cleared = match request.clear_the_way(writes, patience, &mut own).await {
                 Err(KvError::TxnAborted) => return Err(self.why_it_ended()?),
-                // The table went elsewhere while this waited, and the lock with it.
+                // The lock table was replaced during the wait, so the lock is lost.
                 Err(KvError::LockLost { .. }) if !request.replica.leadership.holds(&ticket) => continue,
                 outcome => outcome?,
             };
@@ -110,14 +109,14 @@ impl Piece<'_> {
             request.check_room(&writes.mutations)?;
             let held = Held { announced: Some(announced), latch, ..Held::default() };
             request.propose(&ticket, batch, held).await?;
-            // With the intents they stay until those are resolved.
+            // The locks stay until the intents are resolved.
             own.keep();
             return Ok(());
         }
     }
 
-    /// A repetition finds everything as it wants it and answers before any other check (rule 4): a number must
-    /// not be given up because of a read that came after it was accepted.
+    /// True if this is a retry of a completed prewrite. That is checked first (rule 4), because an accepted timestamp
+    /// must not be rejected for a read that came later.
     async fn is_done(&self, ticket: &Ticket) -> KvResult<bool> {
         let keys_done = self.writes.mutations.iter().all(|mutation| matches!(self.before(&mutation.key), Before::Done));
         let locks_validated = self.writes.locked.is_empty();
@@ -152,7 +151,7 @@ impl Piece<'_> {
         self.request.replica.intents.get(key).filter(|intent| intent.txn == self.writes.txn)
     }
 
-    /// The keys are announced, and the record is ours if it is here.
+    /// Requires that the keys are registered as in flight, and that the record is latched if it is in this range.
     fn evaluate(&self, is_anchored_here: bool, own: &mut OwnLocks<'_>) -> KvResult<Batch> {
         let Writes { txn, at, ref mutations, attempt, .. } = self.writes;
         let mut batch = Batch::new();
@@ -185,7 +184,7 @@ impl Piece<'_> {
         Ok(batch)
     }
 
-    /// A transaction that is decided takes no intents; one that is to be staged is, unless a later attempt was.
+    /// Rejects the intents of a decided transaction. Stages the record if requested, unless a later attempt has.
     fn check_record(&self, batch: &mut Batch) -> KvResult<()> {
         let Writes { txn, at, attempt, .. } = self.writes;
         match record::read(self.request, txn, self.anchor)? {
@@ -210,7 +209,7 @@ impl Piece<'_> {
         Ok(())
     }
 
-    /// Its locks ended here: it is committed, or it is not any more.
+    /// The transaction's locks have ended here. Finds out whether it committed or aborted.
     fn why_it_ended(&self) -> KvResult<KvError> {
         let txn: TxnId = self.writes.txn;
         let snapshot = self.request.shared.engine.snapshot();
@@ -224,7 +223,7 @@ impl Piece<'_> {
         {
             return Ok(KvError::TxnCommitted { at });
         }
-        // What would say that it was committed may have been collected (rule 7).
+        // The evidence of a commit may have been garbage-collected (rule 7).
         self.request.replica.check_floor(txn.start())?;
         Ok(KvError::TxnAborted)
     }

@@ -1,10 +1,10 @@
-//! Gets and scans at one number, with or without locks (rules 12, 17, 20, 23).
+//! Gets and scans at one timestamp, with or without locks (rules 12, 17, 20 and 23).
 //!
-//! The order is the guarantee: raise the cache over everything that is read, look at announced writers and
-//! intents, take the snapshot, read, look at the garbage floor, and ask whether the ticket still holds.
+//! Correctness depends on the order: raise the timestamp cache over the spans, check for in-flight writes and intents,
+//! take the engine's snapshot, read, check the GC threshold, and confirm the ticket.
 //!
-//! One more look comes before all that, and is no part of the guarantee: a reader that has to wait does so without having raised
-//! the cache. It would refuse the next number of the very writer that it waits for (rule 11).
+//! An additional check for writers comes first, only for liveness. A reader that raised the cache and then waited would
+//! push the next timestamp of the writer that it waits for (rule 11).
 
 use env::{Mono, probe};
 use keyspace::{Span, Timestamp, TxnId};
@@ -24,15 +24,15 @@ use crate::replica::empty_spans::View;
 use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
 
-/// Rows that a scan may ask for at most to be narrowed: a longer one is a page of a scan that goes on.
+/// A scan with a row limit up to this is narrowed. A larger limit is just the page size of a long scan.
 const NARROWED_ROWS_MAX: u64 = 256;
 /// Intents in the span of one page. The work for a page then does not grow with the size of an unresolved transaction.
 const PAGE_INTENTS_MAX: usize = 4000;
-/// The same for a look ahead, which is done again.
+/// The most bytes that narrowing visits, since they are then read again.
 const AHEAD_BYTES_MAX: usize = 64 << 10;
 
-/// One plain get at a sole voter, or under a lease, with nothing in its way: no wait, no hop, one seek. `None`: it takes
-/// more.
+/// The fast path: one uncontended get at a sole voter or under a lease, with one seek and no wait. `None` means that
+/// the general path is needed.
 pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> Option<KvResult<ReadReply>> {
     let [ReadOp::Get { key, program: None }] = &read.reads[..] else { return None };
     if read.lock.is_some() {
@@ -54,7 +54,7 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> Option<KvResult<
     if may_have_to_wait() {
         return None;
     }
-    // The state is taken here, after the look at announcements and intents: it has whatever they had become.
+    // Read after the check for in-flight writes and intents, so it includes their results.
     let version = match mvcc::get_now(&*request.shared.engine, key, read.at) {
         Ok(version) => version,
         Err(error) => return Some(Err(engine_error(error))),
@@ -86,7 +86,7 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
     loop {
         let ticket = request.admit().await?;
         let reads = within_range(request, &ticket, &read, &mut programs)?;
-        // Before the first lock is taken: should the table be lost meanwhile, the transaction finds out.
+        // Taken before the first lock, so that the commit notices if the table is lost meanwhile.
         let lock_table = read.lock.map_or(LockTableId::NONE, |_| request.replica.locks.table());
         match attempt(request, &ticket, &read, &reads, &mut programs, &passed_over)? {
             Attempt::Obstacle(obstacle) => {
@@ -112,8 +112,8 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
     }
 }
 
-/// Until the obstacle is gone. Who does not wait for locks does not wait long for a commit either, whose coordinator may have
-/// died: NOWAIT learns that it is in the way, and for SKIP LOCKED the answer is a transaction whose rows are passed over.
+/// Waits until the obstacle is gone. A non-blocking lock request waits only until `until` for an intent, whose
+/// coordinator may have died. NOWAIT then fails, and SKIP LOCKED returns the transaction whose rows are to be skipped.
 async fn wait_out(
     request: &Evaluation<'_>,
     read: &ReadRequest,
@@ -143,8 +143,8 @@ async fn finish(request: &Evaluation<'_>, ticket: &Ticket, at: Timestamp) -> KvR
     Ok(request.confirm(ticket).await)
 }
 
-/// The reads, checked to lie in the range; scans with a limit on rows narrowed to where they will end, so
-/// that the cache is not raised over what nobody reads.
+/// Checks that the reads are within the range. A scan with a row limit is narrowed to where it will end, so that it
+/// does not raise the timestamp cache over keys that it never reads.
 fn within_range<'r>(
     request: &Evaluation<'_>,
     ticket: &Ticket,
@@ -187,7 +187,7 @@ fn span_of(op: &ReadOp) -> Span {
     }
 }
 
-/// A look ahead without any guarantee: what is read for the answer is read again, within these bounds.
+/// Estimates where a scan will end. The rows are read again for the response, within these bounds.
 fn narrow(
     request: &Evaluation<'_>,
     ticket: &Ticket,
@@ -207,7 +207,7 @@ fn narrow(
             return Ok(Visit::StopBefore);
         }
         visited += row.key.len() + row.value.len() + ROW_OVERHEAD;
-        // An error is reported where the row is read for the answer, if it is.
+        // An error is reported when the row is read for the response.
         match program.pass(row.key, row.value) {
             Ok(Some(value)) => Ok(Visit::Take { bytes: row.key.len() + value.len() + ROW_OVERHEAD }),
             Ok(None) | Err(_) => Ok(Visit::Drop),
@@ -287,7 +287,7 @@ fn look(
     Ok(known)
 }
 
-/// Reads at a number at which nothing changes any more (`follower.rs`): nobody has to be told, or waited for.
+/// Reads at a closed timestamp (`follower.rs`), which needs neither the timestamp cache nor any wait.
 pub fn read_final(request: &Evaluation<'_>, read: &ReadRequest, snapshot: &dyn Snapshot) -> KvResult<ReadReply> {
     let mut programs = read.reads.iter().map(Sieve::of).collect::<KvResult<Vec<Sieve>>>()?;
     let reads: Vec<Narrowed<'_>> = read.reads.iter().map(|op| Narrowed { op, span: span_of(op) }).collect();

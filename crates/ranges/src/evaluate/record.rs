@@ -33,7 +33,7 @@ pub async fn record(request: &Evaluation<'_>, record: RecordRequest) -> KvResult
                 {
                     Verdict::Write(Record::Committed { at, resolved: false })
                 }
-                // Its coordinator has gone on to two rounds: the staged number is dead (rule 4).
+                // The coordinator has switched to two rounds, so the staged timestamp is abandoned (rule 4).
                 Some(Record::Staging { attempt: staged, .. }) if *staged < attempt => {
                     probe!("a_record_was_committed_above_its_staging");
                     Verdict::Write(Record::Committed { at, resolved: false })
@@ -77,7 +77,7 @@ enum Verdict {
     Write(Record),
 }
 
-/// Reads the record, decides, and writes it, with nobody in between; answers with the record as it then is.
+/// Reads, changes and writes the record under its latch. Returns the resulting record.
 async fn change(
     request: &Evaluation<'_>,
     txn: TxnId,
@@ -96,7 +96,8 @@ async fn change(
                 }
             }
             Verdict::Write(changed) => {
-                // A record that may have been collected is not made up again: its fate is not known here.
+                // A record that may have been garbage-collected is not created again, because its outcome is unknown
+                // here.
                 if record.is_none() {
                     request.replica.check_floor(txn.start())?;
                     if let (Record::Aborted, Some(at)) = (&changed, committed_without_a_record(request, txn, anchor)?) {
@@ -115,12 +116,11 @@ async fn change(
     }
 }
 
-/// For a decision that is one entry away.
+/// How long to wait for a decision that needs only one more log entry.
 const STAGED_WAIT: Duration = Duration::from_millis(50);
 
-/// Waits for a decision while the transaction is alive. One that is not is aborted where that can be done
-/// without asking anybody; a staging one is handed to the asker for recovery. While a staging one is alive
-/// the answer is "pending".
+/// Waits for a decision while the transaction is alive, and returns "pending" if none comes. An expired transaction is
+/// aborted, unless it is staging: that record is returned to the caller for recovery.
 async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duration) -> KvResult<TxnRecord> {
     let env = &request.shared.env;
     let began = env.now();
@@ -151,7 +151,7 @@ async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duratio
             probe!("aborted_an_expired_transaction");
             return abort_expired(request, &ticket, txn, anchor).await;
         }
-        // A staged one is committed in nearly all cases, and its client may have been told: the record says so in a moment.
+        // A staged transaction has almost always committed, and its client may know that. The record follows shortly.
         let is_staged = matches!(record, Some(Record::Staging { .. }));
         let wait = if is_staged { wait.max(STAGED_WAIT) } else { wait };
         let left = (began + wait).since(env.now());
@@ -163,10 +163,10 @@ async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duratio
     }
 }
 
-/// Whoever asks has an intent of a transaction that is older than the garbage floor and has no record. Nothing below the floor is
-/// accepted any more, and a record that says Committed is collected only when no intent is left (rule 16): it is not committed,
-/// and never will be. But what was accepted before the floor came may still be on its way into the log: it holds the latch until it
-/// is applied. `false`: something has changed, look again.
+/// Handles an intent of a transaction that is below the GC threshold and has no record. No write below the threshold is
+/// accepted, and a Committed record is collected only when no intent is left (rule 16), so the transaction never
+/// commits. A write that was accepted before the threshold rose holds the latch until it is applied. Returns false if
+/// the record must be read again.
 async fn is_lost(request: &Evaluation<'_>, ticket: &Ticket, txn: TxnId, anchor: &Key) -> KvResult<bool> {
     let latch = request.replica.records.latch(txn).await;
     let is_missing = read(request, txn, anchor)?.is_none();
@@ -174,15 +174,15 @@ async fn is_lost(request: &Evaluation<'_>, ticket: &Ticket, txn: TxnId, anchor: 
     Ok(is_missing && request.confirm(ticket).await)
 }
 
-/// Written first, so that a late prewrite or staging finds it.
+/// Writes the abort first, so that a late prewrite or staging finds it.
 async fn abort_expired(request: &Evaluation<'_>, ticket: &Ticket, txn: TxnId, anchor: &Key) -> KvResult<TxnRecord> {
     let latch = request.replica.records.latch(txn).await;
     let record = read(request, txn, anchor)?;
     match record {
         None | Some(Record::Pending) => {}
-        // A decision is for ever, whoever reads it.
+        // A decision is final, so leadership need not be confirmed.
         Some(Record::Committed { .. } | Record::Aborted) => return Ok(to_rpc(record)),
-        // Staged just now: it lives.
+        // It was just staged, so it is alive.
         Some(Record::Staging { .. }) => return Ok(TxnRecord { state: TxnState::Pending }),
     }
     let mut batch = Batch::new();
@@ -192,7 +192,8 @@ async fn abort_expired(request: &Evaluation<'_>, ticket: &Ticket, txn: TxnId, an
     Ok(TxnRecord { state: TxnState::Aborted })
 }
 
-/// A transaction may have committed while all its keys were in one range, and its client not have heard of it (rule 7).
+/// Checks whether the transaction committed in one range, without a record, and its client missed the response (rule
+/// 7).
 fn committed_without_a_record(request: &Evaluation<'_>, txn: TxnId, anchor: &Key) -> KvResult<Option<Timestamp>> {
     let snapshot = request.shared.engine.snapshot();
     Ok(mvcc::version_by_writer(&*snapshot, anchor, txn).map_err(engine_error)?.map(|version| version.at))

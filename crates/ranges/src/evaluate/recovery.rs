@@ -1,5 +1,5 @@
-//! What to do about somebody else's intent: ask its anchor, wait, finish or abort the transaction, and
-//! resolve the intent. Nobody is ever blocked by a dead coordinator.
+//! Handling another transaction's intent: query its record, wait for or recover the transaction, and resolve the
+//! intent. A dead coordinator never blocks a request permanently.
 //!
 //! ```text
 //!   Query at the anchor ──► committed / aborted ──► resolve here, go on
@@ -23,9 +23,9 @@ use super::{Evaluation, Obstacle, Patience};
 use crate::replica::intents::IntentHead;
 use crate::replica::locks::Wait;
 
-/// How long the anchor may wait with its answer.
+/// How long one query may wait at the record for a decision.
 const QUERY_WAIT: Duration = Duration::from_secs(1);
-/// Keys of one transaction that are resolved together when somebody meets one of them.
+/// The most intents that are resolved together when a request meets one of them.
 const TOGETHER_MAX: usize = 4000;
 
 impl Evaluation<'_> {
@@ -45,12 +45,11 @@ impl Evaluation<'_> {
     }
 }
 
-/// Returns when `key` has no intent of that transaction any more. Others of it below `until`, which the asker is going to
-/// meet next, are resolved with it.
+/// Returns when `key` no longer has an intent of that transaction. Its other intents below `until` are resolved too.
 ///
 /// # Errors
-/// `GaveWay` when patience does not allow to wait, `Deadlock` when the wait was chosen as a victim, or that
-/// the anchor cannot be reached.
+/// `GaveWay` if the wait policy forbids waiting, `Deadlock` if the wait is chosen as a victim, or an error from
+/// reaching the record.
 pub fn settle<'r>(
     request: &'r Evaluation<'_>,
     key: &'r Key,
@@ -62,11 +61,11 @@ pub fn settle<'r>(
     Box::pin(async move {
         let gives_way = match patience {
             Patience::Wait => false,
-            // The older one waits, the younger one dies: no circle of waits can close.
+            // Wait-die: only the older transaction waits, so no cycle can form.
             Patience::WaitDie => waiter.is_some_and(|waiter| waiter > intent.txn),
             Patience::None => true,
         };
-        // Mostly it is decided, and only its intents are left: nobody waits for it then.
+        // Usually the transaction is already decided, so the first query adds no waits-for edge.
         let (mut wait, mut edge): (_, Option<Wait>) = (Duration::ZERO, None);
         loop {
             if request.replica.intents.get(key).is_none_or(|now| now.txn != intent.txn) {
@@ -105,7 +104,7 @@ enum Fate {
     Undecided,
 }
 
-/// What the anchor says, after recovery if that was needed.
+/// The transaction's outcome according to its record, after recovery if necessary.
 async fn fate(request: &Evaluation<'_>, intent: &IntentHead, wait: Duration) -> KvResult<Fate> {
     if let Some(at) = request.shared.committed.at(intent.txn) {
         return Ok(Fate::Committed(at));
@@ -131,7 +130,7 @@ async fn fate(request: &Evaluation<'_>, intent: &IntentHead, wait: Duration) -> 
                 }
                 record = ask_record(request, intent, RecordOp::Recover { commit, at, attempt }).await?;
                 if matches!(record.state, TxnState::Staging { attempt: now, .. } if now != attempt) {
-                    // It was staged again meanwhile: its coordinator lives.
+                    // It was staged again meanwhile, so its coordinator is alive.
                     return Ok(Fate::Undecided);
                 }
             }
@@ -147,16 +146,16 @@ async fn ask_record(request: &Evaluation<'_>, intent: &IntentHead, op: RecordOp)
     }
 }
 
-/// Rule 1: each absent key is fenced by its range before the answer.
+/// True if all staged intents exist. Each range fences an absent key before it responds (rule 1).
 async fn all_present(request: &Evaluation<'_>, txn: TxnId, at: Timestamp, keys: &[Key]) -> KvResult<bool> {
     let checks = keys.iter().map(|key| async move {
         let check = CheckKeysRequest { txn, at, keys: vec![key.clone()] };
         match ask(request, key, RangeBody::CheckKeys(check)).await {
             Ok(RangeReply::Checked(CheckKeysReply::AllPresent | CheckKeysReply::Committed { .. })) => Ok(true),
             Ok(RangeReply::Checked(CheckKeysReply::Absent { .. })) => Ok(false),
-            // Its leader has nothing of the transaction, and collects garbage of that age. What it could have collected is
-            // a version, and there is none before the record says Committed (rule 2): then the verdict, which counts
-            // only while the record is Staging, changes nothing. Nor can a write that is still on its way land.
+            // The leader has no trace of the transaction, and may have collected a version. A version exists only after
+            // the record says Committed (rule 2), and then our verdict has no effect, since it requires a Staging
+            // record. A delayed write cannot land below the threshold either.
             Err(KvError::BelowGarbageFloor { .. }) => {
                 probe!("recovered_below_the_garbage_floor");
                 Ok(false)
@@ -166,7 +165,7 @@ async fn all_present(request: &Evaluation<'_>, txn: TxnId, at: Timestamp, keys: 
         }
     });
     let answers: Vec<KvResult<bool>> = join_all(checks).await;
-    // One absent key settles it, whatever became of the other questions.
+    // One absent key decides, whatever the other results are.
     if answers.iter().any(|answer| matches!(answer, Ok(false))) {
         return Ok(false);
     }
@@ -182,13 +181,14 @@ async fn ask(request: &Evaluation<'_>, key: &Key, body: RangeBody) -> KvResult<R
     };
     let range = request.replica.range;
     outside.ask(key.clone(), body).await.map_err(|error| match error {
-        // Not of this range: its replica here is as good as before.
+        // The damage is in another range, so this replica must not be quarantined.
         KvError::Corrupt { what } => KvError::Unavailable { range, why: what },
         other => other,
     })
 }
 
-/// Resolves what the transaction has from `key` on. What lies elsewhere is its coordinator's work, or another reader's.
+/// Resolves the transaction's intents from `key` to `until`. The others are left to its coordinator or to other
+/// readers.
 async fn clean(
     request: &Evaluation<'_>,
     key: &Key,

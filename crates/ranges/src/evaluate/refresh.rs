@@ -1,4 +1,4 @@
-//! Refreshing: is what was read at one number still what one would read at a later one?
+//! Read refreshes, which check that a read would have the same result at a later timestamp.
 
 use std::time::Duration;
 
@@ -11,13 +11,12 @@ use super::{Evaluation, Obstacle, Patience, engine_error, recovery};
 use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
 
-/// How long a refresh waits for a younger commit in what it has read, which will most likely fail it anyway. That one may be waiting in
-/// turn, for longer: READ COMMITTED does not give way at once.
+/// How long a refresh waits for a younger transaction's intent, which will probably fail it anyway. That transaction
+/// may in turn be waiting for us, for longer under READ COMMITTED.
 const WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// Rule 14: the cache is raised first, so that nobody commits into the spans behind our back; then whoever is
-/// about to, or has left an intent, is waited for; then versions are looked at. As a reader does, it waits for
-/// what it sees coming before it raises anything (rule 11).
+/// Raises the timestamp cache, waits for in-flight writes and intents, and then looks for newer versions (rule 14).
+/// Like a reader, it also waits for known writers before it raises the cache (rule 11).
 pub async fn refresh(request: &Evaluation<'_>, refresh: RefreshRequest) -> KvResult<()> {
     let RefreshRequest { txn, spans, from, to } = refresh;
     loop {
@@ -67,8 +66,8 @@ fn find_change(
     parts.find_map(|part| mvcc::changed_in(&*snapshot, &part, from, to).transpose()).transpose().map_err(engine_error)
 }
 
-/// The refresher may hold intents that others wait for: it waits only for younger transactions (rule 10), and not for long. What
-/// the other one is about to write counts as changed otherwise.
+/// Waits briefly, and only for younger transactions, because the refresher may have intents that others wait for (rule
+/// 10). Otherwise the intent counts as a change.
 async fn wait_or_die(request: &Evaluation<'_>, obstacle: Obstacle, txn: TxnId) -> KvResult<()> {
     let (key, intent, until) = match obstacle {
         Obstacle::Announced(waiting) => {

@@ -1,11 +1,11 @@
-//! Giving up locks, and places as a writer that was refused.
+//! Releasing a transaction's locks, and its reservations as a rejected writer.
 
 use rpc::KvResult;
 use rpc::range::{KeepLocksRequest, ReleaseLocksRequest};
 
 use super::Evaluation;
 
-/// Needs no epoch: a lock that moved to another range in a split ends there when the router asks there too.
+/// Ignores the epoch. A lock that a split has moved is released when the router reaches the other range too.
 pub async fn release(request: &Evaluation<'_>, release: ReleaseLocksRequest) -> KvResult<()> {
     request.admit().await?;
     match release.keys {

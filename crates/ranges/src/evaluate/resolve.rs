@@ -1,4 +1,4 @@
-//! Turning the intents of a decided transaction into versions, or removing them.
+//! Intent resolution: turning the intents of a decided transaction into versions, or removing them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::{Evaluation, engine_error};
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
 
-/// Within this the index has what the engine has.
+/// The time within which the intent index catches up with the engine.
 const INDEX_FOLLOWS: Duration = Duration::from_millis(1);
 
 /// How long readers leave the intents of a committed transaction to its coordinator.
@@ -45,7 +45,7 @@ pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest) -> KvRes
         },
     }
     moment!(&request.shared.env, "intents_resolved");
-    // It is decided: whatever it had locked here is free, also where no intent was left to resolve.
+    // The transaction is decided, so its locks are released even if it had no intent left here.
     request.replica.locks.end(txn);
     request.replica.announcements.withdraw_refused(txn, request.shared.env.now());
     Ok(())
@@ -72,7 +72,7 @@ pub fn resolve_in_background(request: &Evaluation<'_>, txn: TxnId, commit_at: Ti
     });
 }
 
-/// Keys whose intent is gone are skipped; what is left takes as many entries as it needs.
+/// Resolves the keys that still have an intent, with as many log entries as needed.
 async fn resolve_keys(
     request: &Evaluation<'_>,
     txn: TxnId,
@@ -85,7 +85,7 @@ async fn resolve_keys(
         let left = keys.iter().filter(|key| request.replica.intents.get(key).is_some_and(|intent| intent.txn == txn));
         let left: Vec<Key> = left.cloned().collect();
         if left.is_empty() {
-            // Another leader may have put some there that this one does not know of.
+            // A newer leader may have written intents that this one does not know.
             if request.confirm(&ticket).await {
                 return Ok(());
             }
@@ -123,12 +123,12 @@ async fn resolve_some(
     }
     drop(snapshot);
     if batch.is_empty() {
-        // The index follows the engine: what it still names is gone there already.
+        // The index lags behind the engine, where these intents are already gone.
         drop(announced);
         request.shared.env.sleep(INDEX_FOLLOWS).await;
         return Ok(());
     }
-    // It is decided, so its locks go with the first of its intents; before this leader hands its locks over, should it.
+    // The locks are released with the first resolved intents, so that a leader transfer does not carry them along.
     let ends = Some((request.replica.clone(), txn));
     let held = Held { announced: Some(announced), ends, ..Held::default() };
     request.propose(ticket, batch, held).await

@@ -40,7 +40,7 @@ pub fn counted_under(engine: &dyn storage::Engine, range: RangeId) -> KvResult<u
     Ok(counted.map_or(0, |counted| counted.span))
 }
 
-/// Values that a collection removed: their keys are in the log, their length is not.
+/// Subtracts the bytes of removed values from the range's size. The log has only their keys.
 pub async fn note_removed(request: &Evaluation<'_>, ticket: &Ticket, value_bytes: u64) -> KvResult<()> {
     let span = counted_under(&*request.shared.engine, request.replica.range)?;
     put(request, ticket, Counted { span, bytes: -value_bytes.cast_signed(), versions: 0 }).await

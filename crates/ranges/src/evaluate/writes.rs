@@ -1,5 +1,5 @@
-//! What prewrites and one-range commits have in common: becoming the only writer of their keys, and the
-//! rules under which a number is good for all of them.
+//! The steps that prewrites and one-range commits share: becoming the only writer of their keys, and validating the
+//! commit timestamp.
 //!
 //! ```text
 //!   lock the keys, settle foreign intents     waits happen here, nothing is announced; many keys that nobody has
@@ -24,27 +24,27 @@ use crate::replica::in_flight::Announced;
 use crate::replica::locks::{OwnLocks, Taken};
 use crate::replica::timestamp_cache::Read;
 
-/// How long a refused writer keeps readers above its bound waiting.
+/// How long a rejected writer blocks readers above its bound.
 const REFUSED_HOLD: Duration = Duration::from_millis(100);
 
-/// What is true of a key's newest version with regard to a writer.
+/// What a writer finds as the newest version of a key.
 enum Known {
-    /// The writer's own version is there: it is committed.
+    /// Its own version, so it has committed.
     Own(Timestamp),
     Newest(Option<mvcc::VersionHead>),
 }
 
-/// How things stood when a writer began to lock its keys.
+/// The state of the lock table when a writer began to lock its keys.
 pub struct Cleared {
     revocations: u64,
-    /// It has locked none.
+    /// True if the writer took no locks.
     is_unlocked: bool,
 }
 
 impl Evaluation<'_> {
-    /// Are there many keys to write, and nobody has locked one of them or a key between them, or left an intent in the
-    /// range? Then they need not be locked for a write that is done with one entry: who takes a lock afterwards looks for
-    /// announcements, and who has taken one before these are made is seen by [`Evaluation::announce`].
+    /// The fast path for a write of many keys in one entry: it needs no locks if their span has none and the range has
+    /// no intents. A later locker checks for in-flight writes, and [`Evaluation::announce`] detects a lock that is
+    /// taken in between.
     pub fn is_way_clear(&self, writes: &Writes) -> Option<Cleared> {
         let relies_on_locks = !writes.locked.is_empty()
             || writes.mutations.iter().any(|mutation| mutation.lock_table != LockTableId::NONE);
@@ -59,14 +59,13 @@ impl Evaluation<'_> {
         hull(writes).is_none_or(|(first, last)| self.replica.locks.are_none_within(first, last))
     }
 
-    /// Keys from which on it is worth it to look at all of them together: a bulk load writes where nothing is.
+    /// The count of keys from which one check of their whole span pays off, as in a bulk load into an empty span.
     fn many(&self) -> usize {
         if buggify!(&self.shared.env, "few_keys_are_many", 0.3) { 1 } else { MANY_KEYS }
     }
 
-    /// Locks all keys that are written, waiting as patience allows, and settles foreign intents on them and on
-    /// the keys that were locked. What it locks is noted in `own`. To be handed to [`Evaluation::announce`], which makes sure
-    /// that the way is clear still.
+    /// Locks the written keys, and settles foreign intents on them and on the keys to validate. New locks are recorded
+    /// in `own`. The result goes to [`Evaluation::announce`], which checks that it is still valid.
     pub async fn clear_the_way(
         &self,
         writes: &Writes,
@@ -74,7 +73,7 @@ impl Evaluation<'_> {
         own: &mut OwnLocks<'_>,
     ) -> KvResult<Cleared> {
         let cleared = Cleared { revocations: self.replica.locks.revocations(), is_unlocked: false };
-        // What is in the way of one key of many is in the way of others, too.
+        // A transaction with an intent on one of the keys probably has more.
         let last = writes.mutations.iter().map(|mutation| &mutation.key).max();
         let until = last.map_or(Key::MIN, Key::successor);
         for mutation in &writes.mutations {
@@ -119,7 +118,7 @@ impl Evaluation<'_> {
                     own.add(key);
                     return Ok(());
                 }
-                // Another one had waited for it.
+                // The lock has passed to the next waiter.
                 Taken::Busy { holder: next } if is_decided && next != holder => holder = next,
                 Taken::Busy { holder } => return Err(KvError::GaveWay { key: key.clone(), holder }),
             }
@@ -142,8 +141,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Is the holder of a lock committed, or aborted? Its client may have been told; the lock stays with its intents until they are
-    /// resolved, which this does.
+    /// True if the lock's holder has committed or aborted. Its client may know that while the lock is still held for
+    /// its intents, which this resolves.
     async fn is_decided(&self, txn: TxnId, key: &Key, mode: LockMode, holder: TxnId, patience: Patience) -> bool {
         if self.shared.committed.at(holder).is_some() {
             self.replica.locks.end(holder);
@@ -155,8 +154,8 @@ impl Evaluation<'_> {
         matches!(self.shared.env.timeout(AT_ONCE, settled).await, Some(Ok(())))
     }
 
-    /// A lock that a statement relied on and that was lost in between guarded nothing meanwhile: who held it then may have read,
-    /// and left no trace of it (rule 19).
+    /// Fails if a lock that a statement relied on was lost. Another holder may have read the row in between without
+    /// leaving a trace (rule 19).
     fn must_be_held_still(&self, writes: &Writes, key: &Key, table: LockTableId, taken: Taken) -> KvResult<()> {
         if table == LockTableId::NONE || env::sabotage("take_lost_locks_again") {
             return Ok(());
@@ -167,12 +166,12 @@ impl Evaluation<'_> {
             Taken::New => false,
             Taken::Busy { .. } => locks.holds(writes.txn, key, LockMode::KeyShare),
         };
-        // From the first prewrite on the intent keeps others away.
+        // After the first prewrite, the intent blocks other writers.
         let is_prewritten = || self.replica.intents.get(key).is_some_and(|intent| intent.txn == writes.txn);
         if (is_there && locks.table() == table) || is_prewritten() {
             return Ok(());
         }
-        // The locks of a transaction that is committed are gone, too.
+        // A committed transaction has released its locks too.
         if let Some(at) = self.committed_before(&*self.shared.engine.snapshot(), writes)? {
             return Err(KvError::TxnCommitted { at });
         }
@@ -195,7 +194,8 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    /// KEY SHARE stands beside writes that leave the key as it is (rule 20).
+    /// Another transaction's intent that conflicts with `mode`. KEY SHARE does not conflict with a write that keeps the
+    /// row's keys (rule 20).
     pub(super) fn foreign_intent(
         &self,
         key: &Key,
@@ -206,10 +206,11 @@ impl Evaluation<'_> {
         (mode != LockMode::KeyShare || intent.changes_key).then_some(intent)
     }
 
-    /// Announces the keys. `None`: somebody was active on one of them, or has left an intent since; again.
+    /// Registers the keys as an in-flight write. `None` means that another writer got there first, and the caller must
+    /// start over.
     ///
     /// # Errors
-    /// `TxnAborted`: the transaction was declared over while it cleared the way.
+    /// `TxnAborted` if the transaction's session ended while it was taking its locks.
     pub async fn announce(&self, writes: &Writes, cleared: Cleared) -> KvResult<Option<Announced>> {
         let key = |mutation: &Mutation| (mutation.key.clone(), mutation.changes_key || mutation.value.is_none());
         let keys = writes.mutations.iter().map(key).collect();
@@ -220,8 +221,8 @@ impl Evaluation<'_> {
             }
             Ok(announced) => announced,
         };
-        // Locks may have been taken from us, and given to somebody who looked for announcements before these were made: either he
-        // sees ours, or we see that things have changed.
+        // Our locks may have been revoked and granted to a transaction that checked for in-flight writes before ours
+        // was registered. Either it sees our write, or we see the revocation.
         if self.replica.locks.is_over(writes.txn, self.from) {
             return Err(KvError::TxnAborted);
         }
@@ -232,7 +233,7 @@ impl Evaluation<'_> {
             probe!("locked_while_many_keys_were_announced");
             return Ok(None);
         }
-        // The other half of that: who had such a lock before may have a write under way.
+        // Conversely, a previous holder of such a lock may have a write in flight.
         let late = writes.locked.iter().find_map(|locked| {
             self.replica.announcements.active_of_others(&locked.key, writes.txn, locked.mode == LockMode::KeyShare)
         });
@@ -251,7 +252,7 @@ impl Evaluation<'_> {
             && writes.locked.iter().all(|locked| is_free(&locked.key, locked.mode))
     }
 
-    /// Has this very transaction committed one of these keys? (rule 7)
+    /// The commit timestamp, if this transaction has already committed one of these keys (rule 7).
     pub fn committed_before(&self, snapshot: &dyn Snapshot, writes: &Writes) -> KvResult<Option<Timestamp>> {
         for mutation in &writes.mutations {
             if let Known::Own(at) = known(snapshot, &mutation.key, writes.txn)? {
@@ -261,11 +262,11 @@ impl Evaluation<'_> {
         Ok(None)
     }
 
-    /// Checks the number against versions, locks and reads. The keys are announced.
+    /// Validates the commit timestamp against versions, locks and reads. The keys must be registered as in flight.
     ///
     /// # Errors
-    /// `TxnCommitted` where a version of the transaction itself is found; the conflicts of [`KvError`].
-    /// Locks that had been lost and are taken again are noted in `own`.
+    /// `TxnCommitted` if the transaction's own version is found, or a conflict. Lost locks that are reacquired are
+    /// recorded in `own`.
     pub fn check_writes(
         &self,
         snapshot: &dyn Snapshot,
@@ -274,7 +275,8 @@ impl Evaluation<'_> {
         own: &mut OwnLocks<'_>,
     ) -> KvResult<()> {
         if let Err(below) = self.replica.check_floor(writes.txn.start()) {
-            // What is found of an earlier copy of the request is true; what is not may have been collected (rule 7).
+            // A version from an earlier copy of the request is reliable. Its absence is not, below the GC threshold
+            // (rule 7).
             let committed = self.committed_before(snapshot, writes)?;
             return Err(committed.map_or(below, |at| KvError::TxnCommitted { at }));
         }
@@ -318,7 +320,7 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Are there many keys to write, and no version of any of them or of a key between them?
+    /// True if there are many keys to write and their span has no versions.
     fn is_vacant(&self, snapshot: &dyn Snapshot, writes: &Writes) -> KvResult<bool> {
         match hull(writes) {
             Some((first, last)) if writes.mutations.len() >= self.many() => {
@@ -330,7 +332,7 @@ impl Evaluation<'_> {
 
     fn check_version(&self, writes: &Writes, mutation: &Mutation, newest: mvcc::VersionHead) -> KvResult<()> {
         let key = &mutation.key;
-        // A lock may have gone and come back in one table: a late copy of what gave it up once.
+        // A delayed release may have let another writer in, although the lock is held again in the same table.
         if mutation.seen.is_some_and(|seen| newest.at > seen) && !env::sabotage("write_over_newer_versions") {
             probe!("a_lock_was_lost_before_commit");
             return Err(KvError::LockLost { key: key.clone(), by: newest.writer });
@@ -339,15 +341,15 @@ impl Evaluation<'_> {
             return Err(KvError::WriteTooOld { key: key.clone(), newest: newest.at, by: newest.writer });
         }
         if mutation.must_be_absent && !newest.deleted {
-            // That it exists is something the transaction has read: nobody may take it back below its number.
+            // The transaction has now read that the key exists, so no deletion may commit below its timestamp.
             self.replica.cache.raise_point(key, Read { at: writes.at, reader: Some(writes.txn) });
             return Err(KvError::KeyExists { key: key.clone() });
         }
         Ok(())
     }
 
-    /// Rule 19: the lock is held or can be had at once, nothing was committed since it was granted, and nothing
-    /// will be below the number.
+    /// Checks that the lock is held or free and that the key has not changed since the grant, and prevents commits
+    /// below our timestamp (rule 19).
     fn validate_lock(
         &self,
         snapshot: &dyn Snapshot,
@@ -360,7 +362,7 @@ impl Evaluation<'_> {
         let taken = self.replica.locks.acquire_now(writes.txn, self.from, key, *mode)?;
         match taken {
             Taken::Held => {}
-            // The request may be a late copy, and the transaction long over.
+            // The request may be a delayed copy from a transaction that has ended.
             Taken::New => own.add(key),
             Taken::Busy { holder } => return Err(lost(holder)),
         }
@@ -377,7 +379,7 @@ impl Evaluation<'_> {
         Ok(())
     }
 
-    /// After a refusal: a writer that only needs a fresh number stays announced until it comes back with one.
+    /// After a rejection, a writer that only needs a fresh timestamp keeps a reservation until it retries.
     pub fn refuse(&self, announced: Announced, error: KvError) -> KvError {
         if let KvError::Pushed { above, .. } = &error
             && !env::sabotage("forget_refused_writers")
@@ -402,7 +404,7 @@ fn hull(writes: &Writes) -> Option<(&Key, &Key)> {
     keys().min().zip(keys().max())
 }
 
-/// The newest version of a key; where it is not older than the writer, versions are searched for its own.
+/// The newest version of a key. If that is not older than the writer, the writer's own version is looked for.
 fn known(snapshot: &dyn Snapshot, key: &Key, writer: TxnId) -> KvResult<Known> {
     let newest = mvcc::newest(snapshot, key).map_err(engine_error)?;
     if newest.is_some_and(|head| head.at >= writer.start())

@@ -1,12 +1,12 @@
-//! Reading and writing of the bytes that this crate puts into the log, the engine and messages. Reading
-//! takes slices of one shared buffer and never panics: what does not fit is [`Malformed`].
+//! Primitives for the encodings of log entries, replica state and peer messages. Decoding slices one shared buffer and
+//! never panics: invalid input is [`Malformed`].
 
 use bytes::Bytes;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use thiserror::Error;
 
-/// Bytes that are not what they should be.
+/// Input that cannot be decoded.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("{what} {problem}")]
 pub struct Malformed {
@@ -138,7 +138,7 @@ impl Reader {
         Ok(RangeDescriptor { id, epoch, span, replicas })
     }
 
-    /// The version byte each format begins with.
+    /// Checks the version byte that each format begins with.
     pub fn version(&mut self, version: u8) -> Result<()> {
         if self.u8()? == version { Ok(()) } else { Err(self.malformed("has an unknown version")) }
     }

@@ -1,15 +1,13 @@
-//! What one entry of a range's log says.
+//! The command in one entry of a range's log.
 //!
 //! ```text
 //!   version 1 │ term 8 │ epoch 8+8 │ sequence 8 │ kind 1 │ body
 //!   writes:  (family and delete bit 1, key, value)*
 //! ```
 //!
-//! A command is evaluated by the leader and carries the effects alone, so that every replica applies the
-//! same. It also carries the term and epoch under which it was evaluated: an entry whose own raft term is
-//! another one, or which meets another epoch, is a no-op with an answer, on every replica alike (protocol.md,
-//! rule 6). `sequence` rises with each command of a term: one that is not above the last applied is a
-//! repetition, and a no-op too.
+//! The leader evaluates a request and replicates only its effects. A command also carries the term and epoch of its
+//! evaluation. If either differs at apply, the entry is a no-op on every replica (protocol.md, rule 6). `sequence`
+//! increases with each command of a term, so that a duplicate is a no-op too.
 
 use bytes::Bytes;
 use keyspace::{Epoch, Key, RangeId, ReplicaId, Timestamp};
@@ -35,24 +33,25 @@ pub struct Command {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body {
-    /// Writes to the families of the range's state.
+    /// Writes to the range's replicated column families.
     Writes(Batch),
-    /// A register of the range: a small value beside the data, applied without evaluation.
+    /// Sets a range-local metadata key, which has no versions.
     Register {
         name: Bytes,
         change: RegisterChange,
     },
-    /// Everything from `at` on becomes the range `right`. `right_replicas` in the order of the replicas.
+    /// The keys from `at` on become the range `right`. `right_replicas` is in the order of the descriptor's replicas.
     Split {
         at: Key,
         right: RangeId,
         right_replicas: Vec<ReplicaId>,
     },
-    /// Nothing at or below this number is read or written any more: what nobody above it can see may go.
+    /// Raises the GC threshold, at or below which nothing may be read or written.
     GarbageFloor(Timestamp),
-    /// A part of the locks of a leader that goes, for the next one; nothing if it stays after all. Changes no state.
+    /// A part of the lock table, for the next leader. Empty if the transfer was abandoned. It changes no replicated
+    /// state.
     Locks(Bytes),
-    /// The replicas the range has from now on; the entry is a configuration change of raft, too.
+    /// The new descriptor, in an entry that is also a raft configuration change.
     Members {
         descriptor: RangeDescriptor,
     },
@@ -62,7 +61,7 @@ pub enum Body {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegisterChange {
     Put(Bytes),
-    /// A number that never falls: a late entry does no harm (the oracle's window).
+    /// Raises an integer to at least this value, so that a late entry is harmless. The oracle's bound uses it.
     Maximum(u64),
 }
 
@@ -136,13 +135,13 @@ impl Body {
     }
 }
 
-/// Numbers an encoded command; the loop does so in the order in which it proposes.
+/// Sets the sequence number of an encoded command. The log loop assigns them in proposal order.
 pub fn set_sequence(encoded: &mut [u8], sequence: u64) {
     assert!(encoded.len() >= HEADER_LEN, "an encoded command has a header");
     encoded[SEQUENCE_AT..SEQUENCE_AT + 8].copy_from_slice(&sequence.to_be_bytes());
 }
 
-/// The term under which an encoded command was evaluated, without a look at what it says.
+/// The evaluation term of an encoded command, without decoding its body.
 pub fn term_of(encoded: &[u8]) -> Option<u64> {
     match encoded.split_first_chunk::<9>() {
         Some(([VERSION, term @ ..], _)) => Some(u64::from_be_bytes(*term)),
@@ -150,7 +149,7 @@ pub fn term_of(encoded: &[u8]) -> Option<u64> {
     }
 }
 
-/// Does an encoded command set this register?
+/// True if the encoded command sets this metadata key.
 pub fn sets_register(encoded: &[u8], name: &[u8]) -> bool {
     let Some((head, body)) = encoded.split_at_checked(HEADER_LEN) else { return false };
     head[HEADER_LEN - 1] == REGISTER

@@ -1,4 +1,4 @@
-//! Two neighbours become one range: the left one takes the right one in.
+//! Range merges: a range subsumes its right-hand neighbour.
 //!
 //! ```text
 //!   who asks (node/merges.rs)         the left range                 the right range
@@ -9,41 +9,39 @@
 //!                                     range has there belongs to the left one
 //! ```
 //!
-//! Both ranges have their replicas on the same nodes, so no data moves. Each step is an entry of a log, and what the ranges
-//! remember of it ([`Merging`]) is part of their replicated state. protocol.md, rule 29:
+//! Both ranges have their replicas on the same nodes, so no data moves. Each step is a log entry, and the progress
+//! ([`Merging`]) is part of the replicated state. The merge requires (protocol.md, rule 29):
 //!
-//! * **Frozen and applied everywhere**: an entry of the left log must mean the same on every node. It does because the right
-//!   range was at the same point on all of them before it was proposed, and durably so: its log, which could bring a replica
-//!   there again, goes.
-//! * **Its leases are over**: the leader that proposes the freeze answers nothing from then on, and an earlier one had lost
-//!   its lease.
-//! * **A fresh number**: nothing is written below what the right range let be read. Every later leader begins with one
-//!   anyway.
-//! * **Nobody holds a lock there**: else it is not frozen.
+//! * **The freeze is durably applied on every replica.** The merge entry must have the same effect on every node, and
+//!   the right range's log, which could replay a lagging replica, is erased.
+//! * **The right range's leases are over.** The leader that proposes the freeze serves nothing afterwards, and earlier
+//!   leaders have lost their leases.
+//! * **The low-water mark is a fresh timestamp**, so that nothing is written below a read that the right range served.
+//! * **The right range has no locks.** Otherwise it is not frozen.
 //!
-//! If whoever asks is gone in the middle, others end the attempt. It is canceled in the *left* log, where `TakeIn` is
-//! refused from then on; only then may the right range go on; and only then the left one forgets. So where the left range
-//! knows nothing of an attempt under which the right one is frozen, it has succeeded. Requests may come again when all of
-//! that is long over: both ranges have gone on to another epoch by then, and refuse them.
+//! If the coordinating node dies, another node ends the attempt. It first cancels it in the *left* log, which rejects
+//! `TakeIn` from then on, then unfreezes the right range, and last clears the left range's state. So if the right range
+//! is frozen by an attempt that the left range does not know, the merge has succeeded. Late requests are rejected,
+//! because both epochs have changed.
 
 use keyspace::{Epoch, Key, NodeId, RangeId, Timestamp};
 use rpc::range::{RangeDescriptor, ReplicaRole};
 
 use crate::format::codec::{Reader, Result, put_bytes, put_descriptor, put_u64, put_varint};
 
-/// The register of a range that was cut off on purpose.
+/// The metadata key that marks a manual split as sticky.
 pub const KEPT_APART: &[u8] = b"kept apart";
 
-/// What a range knows of a merge that it takes part in.
+/// A range's state in a merge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Merging {
-    /// It may take in the range that begins at `right`, whose epoch was `right_epoch`.
+    /// It may subsume the range that starts at `right`, whose epoch was `right_epoch`.
     Left { right: Key, right_epoch: Epoch, attempt: u64, canceled: bool },
-    /// It is frozen, for `left`, which begins at `left_start` as long as there is one.
+    /// It is frozen for the range `left`, which starts at `left_start`.
     Right { left: RangeId, left_start: Key, attempt: u64 },
 }
 
-/// An entry of the log of either range.
+/// A log entry of either range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     Begin {
@@ -62,7 +60,7 @@ pub enum Step {
         left_start: Key,
         attempt: u64,
     },
-    /// Also if it is not frozen: then a freeze that is still on its way comes too late, as the epoch has changed.
+    /// Unfreezes the range. If it is not frozen, the new epoch still invalidates a freeze that is in flight.
     Thaw {
         attempt: u64,
     },
@@ -78,14 +76,14 @@ impl Merging {
         matches!(self, Merging::Right { .. })
     }
 
-    /// May the left range take this one in, as it was frozen by that attempt?
+    /// True if the left range may subsume this range, which that attempt has frozen.
     pub fn allows(&self, frozen: &RangeDescriptor, wanted: u64) -> bool {
         let Merging::Left { right, right_epoch, .. } = self else { return false };
         let epoch = Epoch { span: right_epoch.span + 1, ..*right_epoch };
         self.is_open(wanted) && frozen.span.start == *right && frozen.epoch == epoch
     }
 
-    /// Is it the attempt that the left range has noted and may still carry out?
+    /// True if this is the left range's current attempt, and it is not cancelled.
     pub fn is_open(&self, wanted: u64) -> bool {
         matches!(self, Merging::Left { attempt, canceled: false, .. } if *attempt == wanted)
     }
@@ -127,8 +125,7 @@ impl Merging {
 }
 
 impl Step {
-    /// What a range that knows `now` knows after this entry; `None` if the entry has no effect. `TakeIn` has more, and is
-    /// not asked here.
+    /// The merge state after this entry, or `None` if the entry has no effect. `TakeIn` is handled by the caller.
     pub fn applied_to(&self, now: Option<&Merging>) -> Option<Option<Merging>> {
         match (self, now) {
             (Step::Begin { right, right_epoch, attempt }, None) => Some(Some(Merging::Left {
@@ -206,7 +203,7 @@ impl Step {
     }
 }
 
-/// The nodes of a range, if all its replicas vote.
+/// The nodes of a range, if all its replicas are voters.
 pub fn voting_nodes(descriptor: &RangeDescriptor) -> Option<Vec<NodeId>> {
     let all_vote = descriptor.replicas.iter().all(|replica| replica.role == ReplicaRole::Voter);
     let mut nodes: Vec<NodeId> = descriptor.replicas.iter().map(|replica| replica.node).collect();

@@ -1,36 +1,34 @@
-//! How large ranges are: counted as they grow, and counted again where that can no longer be right.
+//! The size of a range, which is maintained incrementally and corrected when it drifts.
 //!
-//! Every replica adds up what it applies ([`Applied::bytes`](crate::format::state::Applied)), all of them alike. Two things it
-//! cannot see: how a split divides the sum (each side begins with half of it), and how long the values were that a
-//! collection of garbage removes (the log names their keys). Whoever leads knows both, and puts the difference through
-//! the log, as a register of the range:
+//! Every replica sums what it applies ([`Applied::bytes`](crate::format::state::Applied)). It cannot know how a split
+//! divides the sum, so each side starts with half. Nor does it know the length of garbage-collected values, since the
+//! log has only their keys. The leader computes both corrections and replicates them as a metadata key:
 //!
 //! ```text
 //!   "counted"    version 1 │ span version of the descriptor under which it was counted │ bytes 8 │ versions 8
 //!                                                                    what to add, as signed numbers
 //! ```
 //!
-//! A difference is what a snapshot of the engine has, less the sum in the same snapshot; entries in between change both
-//! alike. So it is exact whenever it is applied, as long as no other difference is on its way: they are made one at a
-//! time, and go with their term. A replica of a version that does not know the register keeps it as any other, and
-//! is wrong about its size as it was before.
+//! A correction is the measured size of an engine snapshot minus the sum in the same snapshot. Later entries change
+//! both equally, so it stays exact as long as only one correction is in flight. A replica of a release without
+//! corrections stores the key and ignores it.
 //!
-//! A range whose register is missing, or speaks of an older span, has not been counted since it was last split.
+//! If the key is missing or names an older span, the range has not been measured since its last split.
 
 use bytes::Bytes;
 
 use crate::format::codec::{self, Reader, put_u64, put_varint};
 use crate::format::state::Applied;
 
-/// The register of a difference.
+/// The metadata key of a correction.
 pub const COUNTED: &[u8] = b"counted";
 
 const VERSION: u8 = 1;
 
-/// What is to be added to a range's size.
+/// A correction of a range's size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counted {
-    /// The span version of the range's epoch when all of it was last counted; zero if it never was.
+    /// The span version of the epoch at which the range was last measured, or zero.
     pub span: u64,
     pub bytes: i64,
     pub versions: i64,

@@ -1,4 +1,4 @@
-//! What a replica keeps beside the data of its range, in [`Family::Local`]:
+//! The state of a replica besides the range's data, in [`Family::Local`]:
 //!
 //! ```text
 //!   'r' ++ range ++ 01           who it is: replica id, descriptor, raft's configuration
@@ -12,8 +12,7 @@
 //!   "given up"                   the nodes that this one was recovered without
 //! ```
 //!
-//! The applied index is written together with the applied data and never apart from it: after a crash the
-//! two agree, whatever the engine lost (reliability.md, D7).
+//! The applied index is always written in one batch with the applied data, so the two agree after a crash.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +25,8 @@ use crate::format::codec::{Reader, put_bytes, put_descriptor, put_list, put_u64,
 use crate::format::merging::Merging;
 
 const VERSION: u8 = 1;
-/// Of an identity with a merge in it. Written only where there is one: the cluster knows such ranges then.
+/// The encoding of an identity with a merge state. It is written only during a merge, which needs a cluster version
+/// that supports it.
 const VERSION_MERGING: u8 = 2;
 const IDENTITY: u8 = 1;
 const APPLIED: u8 = 2;
@@ -38,24 +38,23 @@ const DEFECT: u8 = 7;
 const TAKEN_IN: u8 = 8;
 const GIVEN_UP: &[u8] = b"given up";
 
-/// Log position before the first entry of a range. Above zero, so that a replica which starts with nothing
-/// is told apart: it needs a snapshot.
+/// The log index before a range's first entry. It is above zero, so that an empty replica always needs a snapshot.
 pub const INITIAL_INDEX: u64 = 10;
 pub const INITIAL_TERM: u64 = 5;
 
-/// Who a replica is. Changes with its range's descriptor only.
+/// A replica's id and its range's descriptor, which change rarely.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     pub replica: ReplicaId,
-    /// A replica that has not received its first snapshot knows only which range it is for.
+    /// Before its first snapshot, a replica can rely only on the range id in it.
     pub descriptor: RangeDescriptor,
     pub members: Members,
-    /// Nothing may be read or written at or below it (rule 16).
+    /// The GC threshold. Nothing may be read or written at or below it (rule 16).
     pub garbage_floor: Timestamp,
     pub merging: Option<Merging>,
 }
 
-/// Raft's configuration, as replica ids. `outgoing` is not empty while one gives way to another.
+/// Raft's configuration, as replica ids. `outgoing` is not empty in a joint configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
     pub voters: Vec<u64>,
@@ -65,20 +64,20 @@ pub struct Members {
     pub auto_leave: bool,
 }
 
-/// How far a replica is, and what it counts on the way.
+/// A replica's applied position and size statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
     pub index: u64,
     pub term: u64,
-    /// Of the last command of that term.
+    /// The sequence number of the last command of that term.
     pub sequence: u64,
     pub sequence_term: u64,
-    /// Bytes and versions written, less what was removed: about the size of the range.
+    /// The approximate size of the range: bytes and versions written, minus those removed.
     pub bytes: u64,
     pub versions: u64,
 }
 
-/// A snapshot whose chunks are all here and which is being put in place.
+/// A snapshot that has been received completely and is being installed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Installing {
     pub index: u64,
@@ -98,7 +97,7 @@ fn key(range: RangeId, kind: u8) -> Vec<u8> {
 }
 
 impl Identity {
-    /// Does it have a state, or does it still wait for its first snapshot?
+    /// False while the replica waits for its first snapshot.
     pub fn has_state(&self) -> bool {
         !self.members.voters.is_empty()
     }
@@ -213,7 +212,7 @@ pub fn identities(engine: &dyn Engine) -> storage::Result<Vec<Identity>> {
             let bytes = Bytes::copy_from_slice(iter.value());
             found.push(Identity::decode(&mut Reader::new("an identity", bytes))?);
         }
-        // On to the next range: registers and chunks in between are of no interest.
+        // Skip to the next range, past this one's metadata and chunks.
         let mut next = iter.key()[..9].to_vec();
         next.push(if iter.key()[9] < IDENTITY { IDENTITY } else { 0xff });
         iter.seek(&next)?;
@@ -255,7 +254,7 @@ pub fn installing(engine: &dyn Engine, range: RangeId) -> storage::Result<Option
     Ok(bytes.map(Installing::decode).transpose()?)
 }
 
-/// Is what is here of the range being replaced by a snapshot?
+/// True if a snapshot of the range is being installed.
 pub fn is_installing(snapshot: &dyn Snapshot, range: RangeId) -> storage::Result<bool> {
     Ok(snapshot.get(Family::Local, &key(range, INSTALLING))?.is_some())
 }
@@ -272,7 +271,7 @@ pub fn chunk(engine: &dyn Engine, range: RangeId, number: u64) -> storage::Resul
     engine.get(Family::Local, &key)
 }
 
-/// Is there anything of a snapshot that has not been put in place?
+/// True if chunks of an uninstalled snapshot exist.
 pub fn has_chunks(snapshot: &dyn Snapshot, range: RangeId) -> storage::Result<bool> {
     let (start, end) = (key(range, CHUNK), key(range, CHUNK + 1));
     let mut iter = snapshot.iter(Family::Local, &start, &end);
@@ -290,7 +289,7 @@ pub fn clear_chunks(batch: &mut Batch, range: RangeId) {
     batch.delete_range(Family::Local, key(range, CHUNK), key(range, CHUNK + 1));
 }
 
-/// Removes all state of a replica but the note that it was here.
+/// Removes all state of a replica, except for a tombstone.
 pub fn destroy(batch: &mut Batch, range: RangeId, replica: ReplicaId) {
     batch.delete_range(Family::Local, key(range, 0), key(range, GONE));
     forget_defect(batch, range);
@@ -299,8 +298,8 @@ pub fn destroy(batch: &mut Batch, range: RangeId, replica: ReplicaId) {
     batch.put(Family::Local, key(range, GONE), value);
 }
 
-/// The range is part of another one now; what it held stays where it is. The note, a [`gone_descriptor`], tells replicas of it
-/// that were left behind.
+/// Records that the range was subsumed, and keeps its data. The stored [`gone_descriptor`] is sent to replicas that
+/// missed the merge.
 pub fn take_in(batch: &mut Batch, replica: ReplicaId, gone: &RangeDescriptor) {
     destroy(batch, gone.id, replica);
     let mut value = vec![VERSION];
@@ -308,13 +307,13 @@ pub fn take_in(batch: &mut Batch, replica: ReplicaId, gone: &RangeDescriptor) {
     batch.put(Family::Local, key(gone.id, TAKEN_IN), value);
 }
 
-/// Says to whom it reaches that its range has no replicas: it is part of one that has come to this version of its span.
+/// A descriptor without replicas. It means that the range was subsumed by one whose span has reached `version`.
 pub fn gone_descriptor(descriptor: &RangeDescriptor, version: u64) -> RangeDescriptor {
     let epoch = Epoch { span: version, ..descriptor.epoch };
     RangeDescriptor { id: descriptor.id, epoch, span: descriptor.span.clone(), replicas: Vec::new() }
 }
 
-/// The ranges that became part of others on this node.
+/// The ranges that were subsumed on this node.
 pub fn taken_in(engine: &dyn Engine) -> storage::Result<Vec<RangeDescriptor>> {
     let snapshot = engine.snapshot();
     let mut found = Vec::new();
@@ -334,7 +333,7 @@ pub fn taken_in(engine: &dyn Engine) -> storage::Result<Vec<RangeDescriptor>> {
     Ok(found)
 }
 
-/// The ranges that had a replica here and have none.
+/// The ranges whose replica was removed from this node.
 pub fn left(engine: &dyn Engine) -> storage::Result<Vec<RangeId>> {
     let snapshot = engine.snapshot();
     let mut found = Vec::new();
@@ -355,7 +354,7 @@ pub fn left(engine: &dyn Engine) -> storage::Result<Vec<RangeId>> {
     Ok(found)
 }
 
-/// All nodes that are not listened to.
+/// Stores the nodes whose messages are ignored after an offline recovery.
 pub fn put_given_up(batch: &mut Batch, nodes: &BTreeSet<NodeId>) {
     let mut value = vec![VERSION];
     let nodes: Vec<NodeId> = nodes.iter().copied().collect();
@@ -370,7 +369,7 @@ pub fn given_up(engine: &dyn Engine) -> storage::Result<BTreeSet<NodeId>> {
     Ok(reader.list(|reader| Ok(NodeId(reader.varint()?)))?.into_iter().collect())
 }
 
-/// The replica must not take part in anything again.
+/// Stores the marker that quarantines the replica permanently.
 pub fn put_defect(batch: &mut Batch, range: RangeId, why: &str) {
     batch.put(Family::Local, key(range, DEFECT), why.as_bytes().to_vec());
 }
@@ -384,7 +383,7 @@ pub fn defect(engine: &dyn Engine, range: RangeId) -> storage::Result<Option<Str
     Ok(why.map(|why| String::from_utf8_lossy(&why).into_owned()))
 }
 
-/// The highest number among the replicas of this range that left.
+/// The highest id among the removed replicas of this range.
 pub fn gone(engine: &dyn Engine, range: RangeId) -> storage::Result<Option<ReplicaId>> {
     let Some(bytes) = engine.get(Family::Local, &key(range, GONE))? else { return Ok(None) };
     let mut reader = Reader::new("a note of a replica that left", bytes);
@@ -398,7 +397,7 @@ pub fn register(engine: &dyn Engine, range: RangeId, name: &[u8]) -> storage::Re
     engine.get(Family::Local, &key)
 }
 
-/// The register as a batch that is not written yet will set it.
+/// The value that an unwritten batch gives the metadata key.
 pub fn register_in(batch: &Batch, range: RangeId, name: &[u8]) -> Option<Bytes> {
     let mut wanted = key(range, REGISTER);
     wanted.extend_from_slice(name);
@@ -408,7 +407,7 @@ pub fn register_in(batch: &Batch, range: RangeId, name: &[u8]) -> Option<Bytes> 
     })
 }
 
-/// Exactly these registers, whatever there was.
+/// Replaces all metadata keys of the range.
 pub fn replace_registers(batch: &mut Batch, range: RangeId, registers: &[(Bytes, Bytes)]) {
     batch.delete_range(Family::Local, key(range, REGISTER), key(range, REGISTER + 1));
     for (name, value) in registers {

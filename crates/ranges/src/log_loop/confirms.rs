@@ -1,5 +1,5 @@
-//! What a leader asks its voters: "do I still lead?" One question per turn for all who want to know, and each answer
-//! makes a lease (protocol.md, rules 24 to 27; docs/internals/decisions/0008-leases.md).
+//! Leadership confirmations and the leases that they grant (protocol.md, rules 24 to 27;
+//! docs/internals/decisions/0008-leases.md). All requests of one turn share one read-index round.
 //!
 //! ```text
 //!            asked, at this moment ──────┬──────── lease ────────┬──►  this node's clock
@@ -8,15 +8,15 @@
 //!     voters ─────────────────────────────heard────────── silence: no vote ─────────┬──
 //! ```
 //!
-//! Each of a quorum has heard the question after it was asked, and votes for nobody for one election timeout from then
-//! on (`consensus/refusal.rs`). Whoever is elected next needs one of them. So nobody is, before the lease is over, which is
-//! shorter than that by more than clocks may differ in their rates.
+//! Each member of the confirming quorum received the request after it was sent, and then refuses to vote for one
+//! election timeout (`consensus/refusal.rs`). Any new leader needs one of those votes. The lease is shorter than that
+//! timeout by more than the maximum clock drift, so no leader is elected during it.
 //!
-//! * It counts from the moment at which the question was *asked*, not from its answer.
-//! * A question that was asked under another configuration of voters makes no lease: [`Confirms::forget_questions`].
-//! * A leader that told somebody to stand for election has none for the rest of its term: [`Confirms::forfeit`].
-//! * Questions are asked by those who find no valid lease, and while somebody relies on it once per heartbeat. A range that
-//!   nobody reads asks nothing.
+//! * A lease starts when the request was *sent*, not when it was confirmed.
+//! * A request from before a change of the voters grants no lease: [`Confirms::forget_questions`].
+//! * A leader that has sent TimeoutNow has no lease for the rest of its term: [`Confirms::forfeit`].
+//! * A confirmation is requested by a read that finds no valid lease, and once per heartbeat while the lease is in use.
+//!   An idle range requests none.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -25,15 +25,15 @@ use env::{Mono, probe};
 use tokio::sync::oneshot;
 
 pub struct Confirms {
-    /// How long an answer is good for; `None`: for nothing but the question.
+    /// The duration of a lease. `None` if leases are off.
     lease: Option<Duration>,
-    /// Of the last question.
+    /// The context of the last request.
     context: u64,
     waiting: Vec<oneshot::Sender<bool>>,
-    /// To be asked although nobody waits.
+    /// True if a request is due although no caller waits for it.
     renews: bool,
     asked: VecDeque<Question>,
-    /// Questions up to this one make no lease.
+    /// Requests up to this context grant no lease.
     forgotten: u64,
     forfeited_in: Option<u64>,
 }
@@ -57,17 +57,17 @@ impl Confirms {
         }
     }
 
-    /// Somebody wants to know.
+    /// Queues a caller for the next confirmation.
     pub fn wait(&mut self, reply: oneshot::Sender<bool>) {
         self.waiting.push(reply);
     }
 
-    /// Somebody relies on the lease of `term`.
+    /// Requests a renewal of the lease of `term`.
     pub fn renew(&mut self, term: u64) {
         self.renews = self.lease.is_some() && self.forfeited_in != Some(term);
     }
 
-    /// The question to be asked now, if there is one. Nothing of it has been sent before `now`.
+    /// The request to send now, if one is due. It must not be sent before `now`.
     pub fn ask(&mut self, now: Mono) -> Option<u64> {
         if self.waiting.is_empty() && !self.renews {
             return None;
@@ -82,7 +82,8 @@ impl Confirms {
         Some(self.context)
     }
 
-    /// A quorum has answered this question of `term`, and with it all before. Returns the end of the lease that follows.
+    /// Records that a quorum has confirmed this request of `term` and all earlier ones. Returns the end of the
+    /// resulting lease.
     pub fn answered(&mut self, context: u64, term: u64, now: Mono) -> Option<Mono> {
         let mut asked = None;
         while self.asked.front().is_some_and(|question| question.context <= context) {
@@ -99,12 +100,12 @@ impl Confirms {
         Some(from? + self.lease?)
     }
 
-    /// What was asked so far makes no lease any more. Those who wait are told all the same.
+    /// Prevents the outstanding requests from granting a lease. Their callers still get a result.
     pub fn forget_questions(&mut self) {
         self.forgotten = self.context;
     }
 
-    /// No lease in `term` from now on.
+    /// Gives up leases for the rest of `term`.
     pub fn forfeit(&mut self, term: u64) {
         self.forfeited_in = Some(term);
         self.renews = false;
@@ -115,7 +116,7 @@ impl Confirms {
         self.lease.is_some() && self.forfeited_in == Some(term)
     }
 
-    /// Leadership is over: whoever waits must ask again.
+    /// Fails all waiting callers, because the leadership has ended.
     pub fn clear(&mut self) {
         *self = Confirms { context: self.context, forfeited_in: self.forfeited_in, ..Confirms::new(self.lease) };
     }
@@ -138,7 +139,7 @@ mod tests {
         let mut confirms = Confirms::new(Some(LEASE));
         let (first, mut told_first) = asked_by_somebody(&mut confirms, 10);
         let (second, mut told_second) = asked_by_somebody(&mut confirms, 20);
-        // An answer to the second one is an answer to the first, too.
+        // Confirming the second request also confirms the first.
         assert_eq!(confirms.answered(second, 6, Mono(70)), Some(Mono(120)));
         assert_eq!((told_first.try_recv(), told_second.try_recv()), (Ok(true), Ok(true)));
         assert_eq!(confirms.answered(first, 6, Mono(80)), None);

@@ -1,8 +1,8 @@
 //! Messages for a range whose split this node has not applied yet.
 //!
-//! The leader of a range applies a split first and stands for election in the right-hand side at once; its
-//! requests for votes overtake the news, here, that the split is committed. Dropping them would leave the new range
-//! without a leader until an election timeout has passed. They wait a moment instead.
+//! The leader applies a split first and campaigns in the right-hand side at once. Its vote requests can arrive before
+//! this node learns that the split is committed. Dropping them would leave the new range without a leader for an
+//! election timeout, so they are buffered briefly.
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,7 @@ use keyspace::{RangeId, ReplicaId};
 
 use crate::consensus::RaftMessage;
 
-/// More are dropped, oldest first; raft sends again what is dropped.
+/// Beyond this the oldest messages are dropped. Raft retransmits them.
 const WAITING_MAX: usize = 1024;
 
 #[derive(Default)]
@@ -33,7 +33,7 @@ impl Early {
         self.waiting.push_back(Message { tick, range, from, message });
     }
 
-    /// What has come for `range`, in order of arrival. Whether it is meant for this replica the receiver checks.
+    /// Takes the messages for `range` in order of arrival. The caller checks their replica ids.
     pub fn take(&mut self, range: RangeId) -> Vec<(ReplicaId, RaftMessage)> {
         let (now, later) = self.waiting.drain(..).partition(|held| held.range == range);
         self.waiting = later;
@@ -41,7 +41,7 @@ impl Early {
         now.into_iter().map(|held| (held.from, held.message)).collect()
     }
 
-    /// Forgets what has waited since before `tick`: those who sent it have stood for election again.
+    /// Drops the messages that arrived before `tick`. Their senders have campaigned again by now.
     pub fn forget_before(&mut self, tick: u64) {
         while self.waiting.front().is_some_and(|held| held.tick < tick) {
             self.waiting.pop_front();

@@ -9,7 +9,7 @@ use super::LogLoop;
 use crate::consensus::{Role, Standing};
 use crate::input::Input;
 
-/// Time between two tries to get a fresh number for a new leader.
+/// The pause between a new leader's attempts to fetch a timestamp.
 const FRESH_RETRY: Duration = Duration::from_millis(20);
 
 impl LogLoop {
@@ -40,8 +40,8 @@ impl LogLoop {
         }
     }
 
-    /// An entry of this leader's own term is applied: it knows everything committed before. It may serve once
-    /// nothing can be written below what earlier leaders let be read (rule 15).
+    /// Called when the leader has applied an entry of its own term, and so all earlier ones. It serves once its
+    /// low-water mark is above all reads of earlier leaders (rule 15).
     pub(super) fn own_entry_applied(&mut self, range: RangeId, term: u64, index: u64) {
         let Some(peer) = self.peers.get_mut(&range) else { return };
         assert!(peer.consensus.is_leader() && peer.consensus.term() == term, "only the leader of a term serves it");
@@ -69,7 +69,7 @@ impl LogLoop {
         });
     }
 
-    /// The loop ends: whoever waits for something learns that it will not come from here.
+    /// Fails all waiting requests when the loop ends.
     pub(super) fn abandon(&mut self) {
         for peer in self.peers.values_mut() {
             peer.lose_leadership();

@@ -1,5 +1,5 @@
-//! A leader that goes on purpose hands its locks over (protocol.md, rule 22: only the loss of a leader nobody planned may cost
-//! a transaction its locks).
+//! A planned leader transfer, which passes the lock table to the next leader. Only the unplanned loss of a leader may
+//! cost a transaction its locks (protocol.md, rule 22).
 //!
 //! ```text
 //!   wait       it serves on until the other one's log is close behind, and stays if that takes an election timeout
@@ -10,8 +10,8 @@
 //!   adopt      a leader whose own first entry follows directly on the table takes it over: nobody has served in between
 //! ```
 //!
-//! Where nothing is locked there is nothing to log. If nobody else is elected this leader goes on, but not before it has written
-//! that into the log: the table there is no longer true, and the next leader must not find it at the end.
+//! An empty lock table is not logged. If the transfer fails, the leader first logs that it continues, so that a later
+//! leader does not adopt the stale table at the end of the log.
 //!
 //! A leader that has sent TimeoutNow has no lease for the rest of its term (rule 25). If the transfer fails, it therefore
 //! hands over to itself, which gives it a new term and keeps the locks.
@@ -26,7 +26,7 @@ use keyspace::ReplicaId;
 use super::peer::Peer;
 use crate::format::command::{self, Body};
 
-/// Ticks after which a transfer that was asked for is under way, or has failed.
+/// The ticks after which a requested transfer has either begun or failed.
 const TRANSFER_TICKS: u64 = 2;
 /// Election timeouts without an applied entry after which a leader whose lock table is in the log steps down.
 const LOGGED_TIMEOUTS: u64 = 5;
@@ -62,10 +62,10 @@ pub enum HandOver {
     },
 }
 
-/// What the last leader that went on purpose had locked.
+/// The lock table that the previous leader logged for a transfer.
 pub struct LeftLocks {
     parts: Vec<Bytes>,
-    /// The entry of the last of them.
+    /// The index of the table's last entry.
     index: u64,
 }
 
@@ -75,19 +75,19 @@ impl Peer {
             return;
         }
         if !self.may_take_over(to) {
-            // Nothing could be written until raft gives it up, after an election timeout.
+            // Raft would block writes until it abandons the transfer, after an election timeout.
             probe!("did_not_hand_over_to_who_would_not_hear");
             return;
         }
         self.hand_over = Some(HandOver::Waiting { to, since_tick: self.ticks() });
     }
 
-    /// Is the range paused for it?
+    /// True while the range is paused for a transfer.
     pub fn is_handing_over(&self) -> bool {
         !matches!(self.hand_over, None | Some(HandOver::Waiting { .. } | HandOver::Blocked { .. }))
     }
 
-    /// One step further, if its time has come.
+    /// Advances the transfer by one step, if that is due.
     pub fn advance_hand_over(&mut self, knobs: &Knobs, cluster_version: u32) {
         let (now, timeout) = (self.ticks(), knobs.election_ticks);
         if let Some(to) = self.ready_successor(timeout) {
@@ -121,7 +121,7 @@ impl Peer {
                 match logged.then(|| self.log_table(vec![Bytes::new()])) {
                     None => None,
                     Some(Some(from)) => Some(HandOver::GoingOn { from, since_tick: now }),
-                    // It cannot be said now: again at the next tick.
+                    // The proposal failed, and is retried at the next tick.
                     Some(None) => Some(step),
                 }
             }
@@ -149,7 +149,7 @@ impl Peer {
             }
             _ => return None,
         };
-        // Until it leads, it has not taken over the locks that may have been left to itself.
+        // Until it serves as the leader, it has not adopted the locks that may have been left to it.
         self.replica.leadership.view().leads.then_some(to)
     }
 
@@ -164,7 +164,7 @@ impl Peer {
         }
     }
 
-    /// The index of the last entry.
+    /// Logs the lock table. Returns the index of the last entry.
     fn log_table(&mut self, parts: Vec<Bytes>) -> Option<u64> {
         let (term, epoch) = (self.consensus.term(), self.descriptor().epoch);
         let mut commands: Vec<_> = parts.into_iter().map(|part| Body::Locks(part).encode(term, epoch)).collect();
@@ -181,7 +181,7 @@ impl Peer {
         HandOver::Transferring { since_tick: self.ticks(), logged }
     }
 
-    /// A part of a table is applied; an empty one takes the table back.
+    /// Records an applied part of a lock table. An empty part retracts the table.
     pub fn note_left_locks(&mut self, index: u64, part: Bytes) {
         let mut parts = self.locks_left_before(index).unwrap_or_default();
         if !part.is_empty() {
@@ -190,7 +190,7 @@ impl Peer {
         }
     }
 
-    /// A table is of use to the entry right behind it only, and it may be large.
+    /// Frees a logged table once it is not at the end of the log, since only the next entry can adopt it.
     pub fn forget_left_locks(&mut self) {
         self.left_locks.take_if(|left| left.index < self.applied.index);
     }
@@ -199,13 +199,13 @@ impl Peer {
         self.left_locks.take().filter(|left| left.index + 1 == index).map(|left| left.parts)
     }
 
-    /// The first entry of this leader is applied, at `index`: whoever led before may have left it the locks.
+    /// Adopts the locks of the previous leader, if they directly precede this leader's first entry at `index`.
     pub fn adopt_locks(&mut self, index: u64) {
         let Some(parts) = self.locks_left_before(index) else { return };
         match self.replica.locks.adopt(parts) {
             Ok(true) => probe!("locks_were_handed_over"),
             Ok(false) => tracing::debug!(range = %self.replica.range, "a crash has cut a hand-over of locks short"),
-            // By a version that writes them otherwise: they are lost, and who held them finds out.
+            // Another release wrote them in an unknown format. They are lost, which their holders detect at commit.
             Err(error) => {
                 tracing::warn!(range = %self.replica.range, %error, "locks that were handed over cannot be read")
             }

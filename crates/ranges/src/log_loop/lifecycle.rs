@@ -1,4 +1,4 @@
-//! Replicas come (created by hand, introduced by their leader, split off) and go (removed from their range).
+//! Opening, creating, splitting, quarantining and removing replicas.
 
 use env::probe;
 use keyspace::{RangeId, ReplicaId};
@@ -16,7 +16,7 @@ impl LogLoop {
     /// Opens the replicas that are on disk.
     pub(super) fn load(&mut self) -> storage::Result<()> {
         for descriptor in state::taken_in(&*self.shared.engine)? {
-            // The process may have ended before its log went.
+            // The process may have stopped before the range's log was erased.
             self.taken_in.insert(descriptor.id, descriptor);
         }
         for range in state::left(&*self.shared.engine)? {
@@ -31,7 +31,7 @@ impl LogLoop {
             let identity = match installing.filter(|_| !env::sabotage("forget_an_interrupted_snapshot")) {
                 None => {
                     if state::has_chunks(&*before, range)? {
-                        // Whoever was sending them begins anew.
+                        // The sender will start the snapshot over.
                         let mut batch = Batch::new();
                         state::clear_chunks(&mut batch, range);
                         self.shared.engine.write(&batch, Durability::Logged)?;
@@ -40,7 +40,7 @@ impl LogLoop {
                 }
                 Some(installing) => {
                     probe!("snapshot_put_in_place_again_after_a_crash");
-                    // What a replica that waited was once told of its range may be other ranges' by now.
+                    // The span in an uninitialized replica's descriptor may belong to other ranges by now.
                     let old_span = identity.has_state().then_some(&identity.descriptor.span);
                     super::snapshot::put_in_place(&*self.shared.engine, &installing, old_span)?;
                     installing.identity
@@ -70,7 +70,7 @@ impl LogLoop {
         }
         let peer = self.peers.get_mut(&range).expect("it was just added");
         if let Some(why) = state::defect(&*self.shared.engine, range)? {
-            // Where nobody else has the range it may as well be looked at again.
+            // Without other replicas, retrying this one is the only option.
             if peer.replica.can_be_spared() {
                 peer.quarantine(&Defect::Damaged(why));
                 return Ok(());
@@ -89,7 +89,7 @@ impl LogLoop {
         Ok(())
     }
 
-    /// A replica whose log and state are on disk, or are being put there.
+    /// Starts driving a replica whose log and state are on disk or are being written.
     pub(super) fn add_peer(&mut self, identity: Identity, applied: Applied, log: RaftLog) -> Result<(), Defect> {
         let env = self.shared.env.clone();
         let replica = self.shared.add_replica(&identity);
@@ -122,7 +122,7 @@ impl LogLoop {
         }
     }
 
-    /// Out of use from now on, and after the next start: what it has may be wrong, and so may its vote.
+    /// Takes a replica out of service, also across restarts. Its data may be wrong, and so may its vote.
     pub(super) fn quarantine(&mut self, range: RangeId, defect: &Defect) {
         let Some(peer) = self.peers.get_mut(&range) else { return };
         peer.quarantine(defect);
@@ -135,7 +135,7 @@ impl LogLoop {
         }
     }
 
-    /// A sole voter has nobody to wait for.
+    /// A sole voter campaigns at once.
     pub(super) fn campaign_if_alone(&mut self, range: RangeId) {
         let now = self.shared.env.now();
         let Some(peer) = self.touch(range) else { return };
@@ -146,7 +146,7 @@ impl LogLoop {
         }
     }
 
-    /// A replica of a new range (`applied` says that it has a state) or of one that is elsewhere.
+    /// Creates a replica of a new range, if `applied` has a state, or an uninitialized replica of an existing range.
     pub(super) fn create(&mut self, identity: Identity, applied: Applied) -> KvResult<()> {
         let (range, replica) = (identity.descriptor.id, identity.replica);
         if let Some(peer) = self.peers.get(&range) {
@@ -169,7 +169,7 @@ impl LogLoop {
         {
             return Err(refused(range, "this replica was here and left"));
         }
-        // Whoever waits may do so beside what the first snapshot is going to replace.
+        // An uninitialized replica may overlap ranges that its first snapshot will replace.
         let in_its_place = self.outlived_by(&identity.descriptor);
         if in_its_place.is_none_or(|ranges| identity.has_state() && !ranges.is_empty()) {
             return Err(refused(range, "its keys still belong to another range on this node"));
@@ -181,7 +181,7 @@ impl LogLoop {
         }
         state::put_identity(&mut batch, &identity);
         state::put_applied(&mut batch, range, &applied);
-        // Logged: whatever this replica says later is written behind it.
+        // Written to the WAL, so that it precedes all later writes of this replica.
         let written = engine.write(&batch, Durability::Logged).and_then(|()| engine.sync());
         written.map_err(|error| self.cannot_create(range, error))?;
         self.add_peer(identity, applied, log).map_err(|defect| refused(range, &defect.to_string()))?;
@@ -189,8 +189,8 @@ impl LogLoop {
         Ok(())
     }
 
-    /// Ends the node. A bad block outlasts the replica that it held, and is in the way of each next one: the range would
-    /// wait for this node for ever, a voter short.
+    /// Stops the node. A corrupt block outlives its replica and would fail every replacement, so the range would
+    /// permanently lack a voter.
     fn cannot_create(&mut self, range: RangeId, error: storage::Error) -> KvError {
         let why = error.to_string();
         self.fatal = Some(match error {
@@ -202,7 +202,7 @@ impl LogLoop {
         KvError::Stopping { why }
     }
 
-    /// The leader of a range says that `replica` of it should be here.
+    /// Handles a leader's message that `replica` of its range belongs on this node.
     pub(super) fn introduced(&mut self, descriptor: &RangeDescriptor, replica: ReplicaId) {
         let names_us =
             descriptor.replicas.iter().any(|known| known.replica == replica && known.node == self.shared.node);
@@ -210,7 +210,7 @@ impl LogLoop {
         if !names_us || here.is_some_and(|here| here >= replica) {
             return;
         }
-        // Replicas get higher and higher ids: an older one here has been removed, or never came to be a member.
+        // Replica ids increase, so an older replica here has been removed or never became a member.
         if here.is_some() {
             probe!("replica_replaced_by_introduction");
             self.destroy(descriptor.id);
@@ -224,7 +224,7 @@ impl LogLoop {
         }
     }
 
-    /// A descriptor changed: what requests see changes with it, while nobody holds a ticket.
+    /// Publishes a changed descriptor to requests. All tickets are revoked first.
     pub(super) fn described(&mut self, range: RangeId, index: u64) {
         let silence = self.shared.env.knobs().election_ticks;
         let Some(peer) = self.peers.get_mut(&range) else { return };
@@ -246,13 +246,13 @@ impl LogLoop {
         } else if env::sabotage("leave_at_once") {
             self.destroy(range);
         } else {
-            // It leads no more, but votes until it is released.
+            // It steps down, but keeps voting until it is released.
             peer.consensus.step_down();
             self.mark_dirty(range);
         }
     }
 
-    /// The right-hand side of a split is in the engine; it begins to work.
+    /// Starts the right-hand side of a split, whose state is in the engine.
     pub(super) fn split(
         &mut self,
         left: RangeId,
@@ -264,7 +264,7 @@ impl LogLoop {
         let range = right.id;
         self.drop_parts(range);
         if let Some(waiting) = self.peers.remove(&range) {
-            // Introduced before this side of the split had anything here: it now has its state.
+            // An uninitialized replica was created before the split was applied here. It now has its state.
             assert!(
                 waiting.replica.id == right_replica && !waiting.is_initialized(),
                 "the right-hand side begins here and now"
@@ -292,8 +292,8 @@ impl LogLoop {
         if !led_here {
             probe!("split_applied_by_a_follower");
         }
-        // Locks go along where the leader stays; elsewhere they are validated at commit. Reads of the past are
-        // covered by the fresh low-water mark that each new leader starts with.
+        // Locks move along if the leader stays the same, and otherwise fail validation at commit. Earlier reads are
+        // covered by the new leader's low-water mark.
         left_replica.locks.split_into(&at, &peer.replica.locks);
         if !peer.replica.locks.is_empty() {
             probe!("locks_moved_with_a_split");
@@ -309,15 +309,14 @@ impl LogLoop {
         Ok(())
     }
 
-    /// A replica here, also one that is out of use.
+    /// The identity of a local replica, including a quarantined one.
     pub(super) fn identity(&self, range: RangeId) -> Option<&Identity> {
         self.peers.get(&range).map(|peer| &peer.identity).or_else(|| self.broken.get(&range))
     }
 
-    /// Replicas that were removed stay until they are released ([`Peer::release`]), and ask for that. Those that are out
-    /// of use hear nothing of their ranges: they ask whether they still belong to them. So do those that cannot stand for
-    /// election, by which the others find out, and know of no leader; and those that sleep, now and then: they may have
-    /// slept through their removal.
+    /// Asks peers whether local replicas are still members. That is needed by removed replicas, which stay until they
+    /// are released ([`Peer::release`]), by quarantined ones, by non-voters without a leader, and occasionally by
+    /// sleeping ones, which may have missed their removal.
     pub(super) fn ask_whether_wanted(&mut self) {
         let sleepers_ask = self.ticks.is_multiple_of(SLEEPERS_ASK_TICKS);
         let asks = |peer: &&Peer| {
@@ -341,14 +340,14 @@ impl LogLoop {
         }
     }
 
-    /// Somebody answers with a descriptor that this replica is not in.
+    /// Handles a peer's descriptor that does not list this replica.
     pub(super) fn retire(&mut self, range: RangeId, replica: ReplicaId, from: ReplicaId, descriptor: &RangeDescriptor) {
         let Some(identity) = self.identity(range).filter(|identity| identity.replica == replica) else { return };
-        // At the same epoch, too: this replica applied the change that removes it and missed the end of the joint
+        // The same epoch counts too: this replica may have applied its removal and missed the end of the joint
         // configuration.
         let is_current = descriptor.id == range && descriptor.epoch.config >= identity.descriptor.epoch.config;
         let is_in = descriptor.replicas.iter().any(|member| member.replica == replica);
-        // A range without replicas is part of another one. What is here of it may still have to become so.
+        // A descriptor without replicas means that the range was subsumed. The local merge may still need this replica.
         let is_needed = descriptor.replicas.is_empty() && self.heir(range, descriptor.epoch.span).is_some();
         if !is_current || is_in || is_needed || env::sabotage("stay_when_removed") {
             return;
@@ -360,10 +359,10 @@ impl LogLoop {
         }
     }
 
-    /// This replica is no longer one: it goes, with everything it has.
+    /// Deletes a removed replica with all its data.
     fn destroy(&mut self, range: RangeId) {
         if self.peers.get(&range).is_some_and(|peer| matches!(peer.halted, Some(Halt::Installing))) {
-            // The snapshot is being written by another task; once it is in place the question comes again.
+            // Another task is installing a snapshot. The replica asks again afterwards.
             return;
         }
         if self.broken.contains_key(&range) {
@@ -373,8 +372,8 @@ impl LogLoop {
         tracing::info!(%range, replica = %peer.replica.id, "a replica was removed from its range and goes");
         let mut batch = Batch::new();
         let durability = if peer.is_initialized() {
-            // Ranges that were cut off from this one begin with its log again after a crash, until they are flushed. So the log
-            // stays until then, and the rest goes with that very flush: else what comes back would not fit together.
+            // After a crash, ranges split from this one are recreated from its log until they are flushed. So the log
+            // stays until the next flush, and the state is deleted atomically with that flush.
             mvcc::clear_span(&peer.identity.descriptor.span, &mut batch);
             self.flushes.erase_after_flush(range);
             Durability::Unlogged
@@ -388,7 +387,7 @@ impl LogLoop {
         }
     }
 
-    /// The loop has nothing to do with a replica any more. What it has on disk stays.
+    /// Stops driving a replica, and leaves its state on disk.
     pub(super) fn let_go(&mut self, range: RangeId) -> Option<Peer> {
         self.shared.remove_replica(range);
         self.broken.remove(&range);
@@ -417,10 +416,10 @@ impl LogLoop {
     }
 }
 
-/// Ten minutes, between two questions of replicas that sleep.
+/// The interval at which sleeping replicas check their membership: ten minutes.
 const SLEEPERS_ASK_TICKS: u64 = 6_000;
 
-/// A replica that knows its range and nothing of its state.
+/// The identity of an uninitialized replica.
 pub fn waiting_identity(descriptor: &RangeDescriptor, replica: ReplicaId) -> Identity {
     Identity {
         replica,

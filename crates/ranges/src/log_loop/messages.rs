@@ -10,7 +10,7 @@ use crate::consensus::{Outgoing, RaftMessage, is_from_a_leader, withhold_commit}
 use crate::peer_message::PeerMessage;
 
 impl LogLoop {
-    /// Must have been read from the network: nothing in it is believed before it was checked.
+    /// Handles a message from the network, which is validated before it is used.
     pub(super) fn receive(&mut self, envelope: RaftEnvelope, now: Mono) {
         let RaftEnvelope { range, from, to, message, lane: _ } = envelope;
         if to.0 != self.shared.node || self.shared.given_up.contains(&from.0) {
@@ -46,7 +46,7 @@ impl LogLoop {
     ) {
         let Some(peer) = self.peers.get_mut(&range) else {
             if let Some(descriptor) = self.taken_in.get(&range) {
-                // Someone was left behind when the range became part of another one.
+                // The sender has missed the merge of its range.
                 return self.outbox.push(range, to.1, from, &PeerMessage::Retire(descriptor.clone()));
             }
             if let PeerMessage::Raft(message) = message
@@ -56,12 +56,12 @@ impl LogLoop {
             }
             return;
         };
-        // Replica numbers are never reused: a message of or for an earlier life is told by them.
+        // Replica ids are never reused, so they identify messages for an earlier replica.
         if peer.replica.id != to.1 || matches!(peer.halted, Some(Halt::Defect)) {
             return;
         }
         match &message {
-            // Who is out of use says so, too.
+            // A quarantined replica sends this too, so it is no sign of health.
             PeerMessage::Introduce(_) => peer.learn_address(from.1, from.0),
             _ => peer.heard_of(from.1, from.0),
         }
@@ -73,7 +73,7 @@ impl LogLoop {
             return;
         }
         match message {
-            // A snapshot comes with its state or not at all.
+            // A snapshot message is accepted only together with its data.
             PeerMessage::Raft(message) if message.snapshot.is_some() => {}
             PeerMessage::Raft(message) => self.step(range, from.1, message, now),
             PeerMessage::Introduce(_) => {
@@ -107,7 +107,7 @@ impl LogLoop {
         self.wake_for(range, &message);
         let hears = |peer: &Peer| peer.consensus.may_take_over(now) && !self.is_leaving;
         if is_from_a_leader(&message) && !self.peers.get(&range).is_some_and(hears) {
-            // Before the answer, by which the leader knows that we are here.
+            // Sent before the response from which the leader learns that we are up.
             self.enqueue(range, from, &PeerMessage::Unready);
         }
         let Some(peer) = self.touch(range) else { return };
@@ -136,7 +136,7 @@ impl LogLoop {
         }
     }
 
-    /// Leaders that sleep send no heartbeat, with whose answer they would hear of it.
+    /// Tells sleeping leaders that this node is leaving. They send no heartbeat whose response could carry that.
     pub(super) fn announce_leaving(&mut self) {
         self.is_leaving = true;
         let sleepers = self.peers.iter().filter(|(_, peer)| peer.is_asleep() && !peer.consensus.is_leader());
@@ -146,8 +146,8 @@ impl LogLoop {
         }
     }
 
-    /// Who asks and is no member left, or has just come and we do not know yet: its own descriptor tells it which. It is told when this replica
-    /// will not forget it; until then its vote may be needed.
+    /// Sends our descriptor to a sender that is not a member. From the epoch it can tell whether it was removed or is
+    /// newer than our state. This waits until our membership is durable, since its vote may be needed until then.
     fn tell_if_stranger(&mut self, range: RangeId, from: ReplicaId) {
         let Some(peer) = self.peers.get_mut(&range) else { return };
         let is_known = peer.descriptor().replicas.iter().any(|known| known.replica == from);

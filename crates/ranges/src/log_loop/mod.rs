@@ -10,17 +10,15 @@
 //!      └─ one write with what a quorum has, then the answers to the proposers
 //! ```
 //!
-//! * **Group commit is the shape of the loop.** While a sync is under way the loop goes on: it steps,
-//!   appends and applies; all that was appended meanwhile shares the next sync.
-//! * **A sole voter's commit** is one hop to this loop and one wake-up: with few entries the loop syncs by
-//!   itself instead of handing the sync to another thread. It applies first, so that no committed entry waits for the
-//!   sync of later ones.
+//! * **Group commit.** While a sync runs, the loop keeps stepping, appending and applying. Everything appended
+//!   meanwhile shares the next sync.
+//! * **A sole voter's commit** costs one hop to this loop and one wake-up, because the loop syncs a few entries on its
+//!   own thread. It applies first, so that no committed entry waits for the sync of later ones.
 //! * **Missed ticks are dropped**, never delivered in a burst.
 //! * The first error of the engine ends the loop and, through a callback, the node. Nothing is retried.
-//! * The clock is read before what it is compared with: leases count from before their question left, silence from after
-//!   the leader's message had arrived (`confirms.rs`, `consensus/refusal.rs`).
-//! * A stalled disk: a leader among several voters whose sync takes longer than an election timeout steps
-//!   down by itself.
+//! * Clocks are read conservatively: a lease starts before its request is sent, and a vote refusal after the leader's
+//!   message has arrived (`lease_renewal.rs`, `consensus/refusal.rs`).
+//! * A leader among several voters steps down if a sync takes longer than an election timeout.
 
 mod apply;
 mod catch_up;
@@ -113,7 +111,7 @@ enum Event {
     Input(Option<Input>),
 }
 
-/// Inputs taken in one turn at most, so that ticks and syncs get their turn too.
+/// The most inputs in one turn, so that ticks and syncs are not starved.
 const INPUTS_PER_TURN: usize = 1024;
 impl LogLoop {
     pub fn new(shared: Arc<Shared>, inbox: mpsc::UnboundedReceiver<Input>) -> LogLoop {
@@ -182,7 +180,8 @@ impl LogLoop {
             self.fatal.take().map_or(Ok(()), Err)?;
             self.turn()?;
             if ticks {
-                // From the end of its work: where thousands are awake, each turn would else begin with another tick.
+                // Measured from the end of the tick's work. Otherwise, with thousands of awake replicas, every turn
+                // would start with a tick.
                 next_tick = self.shared.env.sleep(tick);
             }
             if self.stopping.is_some() && self.dirty.is_empty() && self.syncs.running_since().is_none() {
@@ -201,7 +200,7 @@ impl LogLoop {
         }
     }
 
-    /// An event that need not be waited for.
+    /// Returns an event if one is ready.
     async fn ready_event(&mut self, next_tick: &mut BoxFuture<'static, ()>) -> Option<Event> {
         let Self { syncs, .. } = self;
         tokio::select! {
@@ -215,8 +214,8 @@ impl LogLoop {
     fn take_event(&mut self, event: Event) -> storage::Result<()> {
         match event {
             Event::Tick => {
-                // A failure that a reader or a flush met need not come back from anything the loop does: replicas
-                // that could not read their log are out of use and write nothing.
+                // The loop may never hit an error that a reader or a flush has met, because quarantined replicas write
+                // nothing.
                 self.shared.engine.health()?;
                 self.tick();
             }
@@ -225,7 +224,7 @@ impl LogLoop {
                 self.synced(since, group);
             }
             Event::Input(Some(input)) => self.take(input),
-            // Nobody is left who could ask for anything.
+            // All senders are gone.
             Event::Input(None) => self.stopping = self.stopping.take().or_else(|| Some(oneshot::channel().0)),
         }
         Ok(())
@@ -310,7 +309,7 @@ impl LogLoop {
         }
     }
 
-    /// A replica that will have something to do.
+    /// Returns a replica and schedules it for the next turn.
     fn touch(&mut self, range: RangeId) -> Option<&mut Peer> {
         let peer = self.peers.get_mut(&range)?;
         self.dirty.insert(range);
@@ -322,7 +321,7 @@ impl LogLoop {
     }
 }
 
-/// An impossible state in the loop is the end of the node: without it nothing is acknowledged any more.
+/// Stops the node if the loop panics, since no write could be acknowledged any more.
 struct StopOnPanic(Arc<Shared>);
 
 impl Drop for StopOnPanic {

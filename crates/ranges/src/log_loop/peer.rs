@@ -1,4 +1,4 @@
-//! One replica as the log loop sees it: its consensus, what it proposed, and what it owes to whom.
+//! One replica as the log loop sees it: its consensus state, its pending proposals and what it knows of its peers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -29,44 +29,44 @@ pub struct Peer {
     pub applied_at_tick: u64,
     pub consensus: Consensus,
     pub log_size: LogSize,
-    /// Applied up to here, and flushed: the log below is not needed for this replica's own sake.
+    /// The applied index that is flushed. This replica does not need the log below it.
     pub durable: u64,
     pub incoming: Option<Incoming>,
-    /// Replicas that were sent a snapshot by this leader, and its index.
+    /// The replicas that this leader has sent a snapshot, each with its index.
     pub snapshots_sent: BTreeMap<ReplicaId, u64>,
-    /// Why the replica is not driven now.
+    /// Why the replica is not being driven.
     pub halted: Option<Halt>,
-    /// Set when it must not answer for its range: until the entry at this index is applied (rule 26).
+    /// The range serves nothing until the entry at this index is applied (rule 26).
     paused_until: Option<u64>,
-    /// The term in which the range may be served from here: its low-water mark is set.
+    /// The term for which the low-water mark is set, so that the range may be served.
     pub may_serve: Option<u64>,
-    /// The term in which the locks that a split moved here are the leader's own.
+    /// The term in which the leader may use the locks that a split has moved here.
     pub inherits_locks_in: Option<u64>,
-    /// Leadership is on its way to another replica.
+    /// The leader transfer in progress.
     pub hand_over: Option<HandOver>,
     pub sleep: Sleep,
     pub left_locks: Option<LeftLocks>,
-    /// Nodes of replicas, of those that are about to leave too.
+    /// The node of each replica, including those that are being removed.
     addresses: BTreeMap<ReplicaId, NodeId>,
-    /// Ticks of this replica, and at which of them each other one was heard of last. (raft forgets whom it has
-    /// heard of whenever it checks its quorum.)
+    /// This replica's tick count, and the tick at which each peer was last heard. Raft resets its own record at every
+    /// quorum check.
     ticks: u64,
     heard: BTreeMap<ReplicaId, u64>,
-    /// When each last said that it may not take over.
+    /// The tick at which each peer last reported that it cannot take over.
     unready: BTreeMap<ReplicaId, u64>,
-    /// Who has said that this replica is no member any more, and the latest descriptor that came with it.
+    /// The peers that have confirmed this replica's removal, and the latest descriptor that they sent.
     released: (BTreeSet<ReplicaId>, Option<RangeDescriptor>),
     sequence: u64,
-    /// Came in during this turn.
+    /// The proposals that arrived during this turn.
     queue: Vec<Proposal>,
     in_flight: VecDeque<InFlight>,
     confirms: Confirms,
 }
 
 pub enum Halt {
-    /// Kept for inspection; takes part in nothing.
+    /// Quarantined, and kept for inspection.
     Defect,
-    /// A snapshot is being put in place.
+    /// A snapshot is being installed.
     Installing,
 }
 
@@ -76,20 +76,20 @@ struct InFlight {
     completion: Completion,
 }
 
-/// A snapshot that is arriving.
+/// A snapshot that is being received.
 pub struct Incoming {
     pub id: u64,
     pub next: u64,
-    /// When something of it arrived last.
+    /// When its last message arrived.
     pub heard_at: Mono,
-    /// Complete: raft is asked whether it wants it.
+    /// Set once all chunks have arrived.
     pub head: Option<Installing>,
-    /// It may be put in place.
+    /// True after the flush that must precede the installation.
     pub is_ready: bool,
 }
 
 impl Peer {
-    /// `lease`: how long a quorum's word is good for (`confirms.rs`).
+    /// `lease` is the duration of a lease (`lease_renewal.rs`).
     pub fn new(
         replica: Arc<Replica>,
         identity: Identity,
@@ -133,14 +133,14 @@ impl Peer {
         &self.identity.descriptor
     }
 
-    /// Has this replica a state of its range, or does it still wait for its first snapshot?
+    /// False while the replica waits for its first snapshot.
     pub fn is_initialized(&self) -> bool {
         self.applied.index > 0
     }
 
-    /// Whose keys this replica has here, as the range was or will be, and whether a snapshot is changing that now. A
-    /// replica's first snapshot counts from when raft has taken it: two that hold the same keys must not be put in
-    /// place side by side.
+    /// The descriptors whose keys this replica holds or is about to hold, each with whether a snapshot is being
+    /// installed. A first snapshot counts from when raft accepts it, so that two overlapping snapshots are never
+    /// installed concurrently.
     pub fn holdings(&self) -> impl Iterator<Item = (&RangeDescriptor, bool)> {
         let is_busy = matches!(self.halted, Some(Halt::Installing)) || self.consensus.holds_snapshot();
         let arriving = self.incoming.as_ref().filter(|_| is_busy).and_then(|incoming| incoming.head.as_ref());
@@ -167,12 +167,12 @@ impl Peer {
         self.consensus.tick(now, draw)
     }
 
-    /// Has the replica been heard of within that many ticks?
+    /// True if the replica was heard within that many ticks.
     fn is_heard(&self, replica: ReplicaId, within: u64) -> bool {
         self.heard.get(&replica).is_some_and(|tick| self.ticks <= tick + within)
     }
 
-    /// Is this replica one of its range, as far as it has applied the log?
+    /// True if this replica is a member according to the applied log.
     pub fn is_member(&self) -> bool {
         let members = &self.identity.members;
         let mut all =
@@ -180,8 +180,9 @@ impl Peer {
         all.any(|member| *member == self.replica.id.0)
     }
 
-    /// Somebody will not forget that this replica was removed. May it go? Only if most of those who have stayed say so: whoever of them
-    /// forgets it in a crash, or has not heard it yet, goes by the joint configuration, and needs a majority of the old members to be elected.
+    /// Records that a peer durably knows of this replica's removal. Returns true once a majority of the remaining
+    /// voters does. Any other voter may still use the joint configuration, and need a majority of the old members to be
+    /// elected.
     pub fn release(&mut self, by: ReplicaId, descriptor: &RangeDescriptor) -> bool {
         let (released_by, latest) = &mut self.released;
         released_by.insert(by);
@@ -191,32 +192,32 @@ impl Peer {
         let voters = descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
         let voters: Vec<ReplicaId> = voters.map(|voter| voter.replica).collect();
         let know = voters.iter().filter(|voter| released_by.contains(voter)).count();
-        // Who is out of use has no vote to give. No voters: the range is part of another one.
+        // A quarantined replica does not vote anyway. A descriptor without voters means that the range was subsumed.
         self.halted.is_some() || voters.is_empty() || 2 * know > voters.len()
     }
 
-    /// Has somebody said that it is no member any more, but not enough of them yet?
+    /// True if some peers, but not yet enough, have confirmed this replica's removal.
     pub fn is_told_to_go(&self) -> bool {
         self.released.1.is_some()
     }
 
-    /// Those who know whether this replica is wanted.
+    /// The descriptor that lists the peers to ask about this replica's membership.
     pub fn others(&self) -> &RangeDescriptor {
         self.released.1.as_ref().unwrap_or(&self.identity.descriptor)
     }
 
-    /// The replica has just come back, and would not hear that it is to lead; or it is about to go.
+    /// Records that a peer cannot take over, because it has just restarted or is about to stop.
     pub fn note_unready(&mut self, replica: ReplicaId, silence: u64) {
         self.unready.insert(replica, self.ticks);
         self.note_caught_up(silence);
     }
 
-    /// Could the replica take over now, as far as is known?
+    /// True if the replica could take over now, as far as we know.
     pub fn may_take_over(&self, replica: ReplicaId) -> bool {
         !self.is_unready(replica) && self.is_heard(replica, LATELY_TICKS)
     }
 
-    /// Until it answers the next heartbeat without saying so: who has said it and falls silent is gone.
+    /// True until the replica responds to a heartbeat without repeating it. If it falls silent instead, it has stopped.
     fn is_unready(&self, replica: ReplicaId) -> bool {
         self.unready.get(&replica).is_some_and(|tick| self.heard.get(&replica).is_none_or(|heard| *heard <= tick + 1))
     }
@@ -225,7 +226,7 @@ impl Peer {
         self.ticks
     }
 
-    /// Is everything that was proposed here decided?
+    /// True if no proposal of this replica is pending.
     pub fn has_nothing_in_flight(&self) -> bool {
         self.in_flight.is_empty() && self.queue.is_empty()
     }
@@ -236,12 +237,12 @@ impl Peer {
 
     // ---- proposals ----
 
-    /// Takes in what was evaluated; proposed with all others of this turn.
+    /// Queues an evaluated command, to be proposed with the others of this turn.
     pub fn propose(&mut self, proposal: Proposal) {
         self.queue.push(proposal);
     }
 
-    /// Proposes what has come in, in one step, where nothing has changed since its evaluation.
+    /// Proposes the queued commands in one step, except for those whose term or epoch has changed.
     pub fn propose_queued(&mut self) {
         if self.queue.is_empty() {
             return;
@@ -286,7 +287,7 @@ impl Peer {
         self.in_flight.push_back(InFlight { index, term, completion });
     }
 
-    /// Proposes a change of the range itself: nobody is answered until it is applied.
+    /// Proposes a change of the range itself, and serves no request until it is applied.
     pub fn propose_and_pause(&mut self, proposal: Proposal) {
         self.propose_queued();
         let before = self.consensus.last_index();
@@ -298,9 +299,9 @@ impl Peer {
         }
     }
 
-    /// Proposes that the range answers nothing any more. Who holds a lock there counts on it.
+    /// Proposes to freeze the range for a merge. It fails if the range has locks.
     pub fn propose_freeze(&mut self, proposal: Proposal) {
-        // From here on nobody learns of a lock that is granted.
+        // From here on, no granted lock reaches its client.
         self.replica.leadership.pause();
         if self.replica.locks.is_empty() {
             self.propose_and_pause(proposal);
@@ -350,8 +351,8 @@ impl Peer {
         self.sequence
     }
 
-    /// Hands out the completion of the entry that is being applied, if it was proposed here. What was
-    /// proposed at this place under another term has been replaced.
+    /// Takes the completion of the entry being applied, if it was proposed here. A proposal at this index from another
+    /// term has been replaced.
     pub fn take_completion(&mut self, index: u64, term: u64) -> Option<Completion> {
         while let Some(first) = self.in_flight.front() {
             if first.index > index {
@@ -373,14 +374,14 @@ impl Peer {
         self.replica.leadership.pause();
     }
 
-    /// The entry at `index` is applied; may the range be served again?
+    /// Ends a pause that waited for the entry at `index`.
     pub fn unpause(&mut self, index: u64) {
         if self.paused_until.is_some_and(|until| until <= index) {
             self.paused_until = None;
         }
     }
 
-    /// Gives out tickets if all that is needed is there. Called after every change of the standing.
+    /// Starts to issue tickets if all conditions hold. Called after every change of the standing.
     pub fn serve_if_possible(&self) {
         let term = self.consensus.term();
         let may = self.consensus.is_leader()
@@ -394,7 +395,7 @@ impl Peer {
         }
     }
 
-    /// Someone else leads, or may. Whoever waits for this replica must ask again.
+    /// Fails all waiting requests, because another replica is or may be the leader.
     pub fn lose_leadership(&mut self) {
         if !self.in_flight.is_empty() {
             probe!("leadership_lost_with_proposals_under_way");
@@ -418,7 +419,7 @@ impl Peer {
     }
 
     pub fn win_leadership(&mut self) {
-        // Whoever led in between has ended transactions whose locks a split had moved here.
+        // A leader in between may have ended transactions whose locks a split had moved here.
         if self.inherits_locks_in.take() != Some(self.consensus.term()) {
             self.replica.locks.clear();
         }
@@ -426,7 +427,7 @@ impl Peer {
         self.sequence = 0;
     }
 
-    /// Stops driving this replica for good.
+    /// Stops driving this replica permanently.
     pub fn quarantine(&mut self, defect: &Defect) {
         tracing::error!(range = %self.replica.range, replica = %self.replica.id, %defect, "a replica is out of use");
         self.replica.set_defect(defect.to_string());
@@ -447,7 +448,7 @@ impl Peer {
         }
     }
 
-    /// Asks a quorum once for all who came since the last turn. `now` is from before.
+    /// Starts one read-index round for all requests since the last turn. `now` was read before.
     pub fn ask_for_confirmation(&mut self, now: Mono) {
         if let Some(context) = self.confirms.ask(now) {
             self.consensus.read_index(context);
@@ -456,7 +457,7 @@ impl Peer {
 
     pub fn confirmed(&mut self, context: u64, now: Mono) {
         let term = self.consensus.term();
-        // A leader that has stepped down in this very turn is told so before it comes here.
+        // A leader that stepped down in this turn has already failed its requests.
         let leads = self.consensus.is_leader() && self.replica.leadership.view().leads;
         if let Some(until) = self.confirms.answered(context, term, now).filter(|_| leads) {
             probe!("a_lease_was_renewed");
@@ -466,7 +467,7 @@ impl Peer {
 
     // ---- the lease ----
 
-    /// Once per heartbeat, where somebody relies on the lease and others vote.
+    /// Renews the lease once per heartbeat, if it is in use and there are other voters.
     pub fn renew_lease_if_used(&mut self, heartbeat_ticks: u64) {
         let is_due = self.ticks.is_multiple_of(heartbeat_ticks.max(1));
         if is_due && self.replica.leadership.take_lease_use() && self.replica.leadership.view().leads {
@@ -475,14 +476,14 @@ impl Peer {
         }
     }
 
-    /// Other voters count from now on, or this replica will not lead for long: no lease until a question that is asked
-    /// after this was answered.
+    /// Drops the lease, because the voters have changed or this replica is stepping down. Only a later request can
+    /// grant a new one.
     pub fn void_lease(&mut self) {
         self.confirms.forget_questions();
         self.replica.leadership.void_lease();
     }
 
-    /// Somebody was told to stand for election, whatever the others have promised.
+    /// Gives up leases for the term, because a TimeoutNow overrides the followers' promises.
     pub fn forfeit_lease(&mut self, term: u64) {
         self.confirms.forfeit(term);
         if !env::sabotage("lease_after_a_hand_over") {
@@ -508,8 +509,8 @@ impl Peer {
         followers.find(|(id, peer)| peer.matched < last && self.node_of(*id) == Some(node)).map(|(id, _)| id)
     }
 
-    /// Messages to replicas that have not been heard of: perhaps their nodes do not have them. From a candidate, too:
-    /// a node that was sent a snapshot from beyond a split knows nothing of the right side, and its vote may be needed.
+    /// Messages for replicas that have not been heard, whose nodes may not have them yet. A candidate sends them too: a
+    /// node that received a snapshot from beyond a split does not know the right-hand side, and its vote may be needed.
     pub fn introductions(&self, silence: u64) -> Vec<(ReplicaId, PeerMessage)> {
         let mut others: Vec<ReplicaId> = self.consensus.peers().into_keys().collect();
         if self.consensus.standing().role == Role::Candidate
@@ -524,7 +525,7 @@ impl Peer {
         silent.map(|id| (id, PeerMessage::Introduce(self.descriptor().clone()))).collect()
     }
 
-    /// The entry behind which the slowest of those who are catching up goes on: they answer, or are busy with a snapshot.
+    /// The log position of the slowest follower that is catching up, which means responding or receiving a snapshot.
     pub fn slowest_to_catch_up(&self, silence: u64) -> Option<u64> {
         let place = |id: ReplicaId, matched: u64| match self.snapshots_sent.get(&id) {
             Some(index) if *index > matched => Some(*index),
@@ -534,15 +535,15 @@ impl Peer {
         places.filter(|place| place + 1 >= self.consensus.first_index()).min()
     }
 
-    /// Tells the registry whose log is close behind.
+    /// Publishes which followers have caught up.
     pub fn note_caught_up(&self, silence: u64) {
         self.replica.set_caught_up(self.close(silence).collect());
     }
 
-    /// Others whose log is close behind, and who have been heard of lately.
+    /// The followers that are close behind and were heard recently.
     pub fn close(&self, silence: u64) -> impl Iterator<Item = ReplicaId> {
         let last = self.consensus.committed_index();
-        // Zero: it has not answered this leader yet.
+        // Zero means that it has not responded to this leader yet.
         let is_close = move |id: ReplicaId, matched: u64| {
             matched > 0 && matched + CLOSE_ENTRIES >= last && self.is_heard(id, silence) && !self.is_unready(id)
         };
@@ -551,13 +552,13 @@ impl Peer {
     }
 }
 
-/// Ticks in which a replica that is there answers at least twice.
+/// The ticks within which a healthy replica responds at least twice.
 const LATELY_TICKS: u64 = 5;
 
-/// Entries behind which a replica still counts as caught up.
+/// The most entries that a replica may lag and still count as caught up.
 const CLOSE_ENTRIES: u64 = 256;
 
-/// What kind of entry an applied one was, by its size.
+/// The size of an entry's content.
 pub fn content_bytes(content: &Content) -> usize {
     match content {
         Content::Empty => 0,
@@ -566,7 +567,7 @@ pub fn content_bytes(content: &Content) -> usize {
     }
 }
 
-/// About how many bytes of log there are from some index on, from marks every now and then.
+/// Estimates the size of the log from occasional marks.
 pub struct LogSize {
     total: u64,
     marks: VecDeque<(u64, u64)>,

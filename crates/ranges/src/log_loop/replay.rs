@@ -1,4 +1,4 @@
-//! A store that nobody uses is brought to where its own logs are, as by every start: without a word to anybody.
+//! Offline replay: applies the logs of a stopped store, without any network traffic.
 
 use std::collections::BTreeSet;
 
@@ -7,13 +7,14 @@ use keyspace::RangeId;
 use super::LogLoop;
 
 impl LogLoop {
-    /// Applies everything that is known to be committed, and makes it durable. `kept`: ranges whose replica here stays,
-    /// even if its log says that it left.
+    /// Applies all entries that are known to be committed, and flushes. The replicas of the ranges in `kept` stay even
+    /// if their logs remove them.
     pub(crate) fn replay(mut self, kept: BTreeSet<RangeId>) -> storage::Result<()> {
         self.kept = Some(kept);
         self.load()?;
         self.work_off()?;
-        // Who had much to apply has not stood for election yet, and a sole voter commits the end of its log by that.
+        // A replica with an apply backlog has not campaigned yet. A sole voter commits the end of its log by
+        // campaigning.
         let left = self.peers.iter().filter(|(_, peer)| peer.halted.is_none() && !peer.consensus.is_leader());
         let left: Vec<RangeId> = left.map(|(range, _)| *range).collect();
         left.into_iter().for_each(|range| self.campaign_if_alone(range));

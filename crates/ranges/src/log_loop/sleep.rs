@@ -1,4 +1,4 @@
-//! Ranges that nobody uses sleep: neither they nor their followers tick, and there are no heartbeats.
+//! Idle ranges sleep (CockroachDB's quiescence): their replicas do not tick and exchange no heartbeats.
 //!
 //! ```text
 //!   leader                                      followers
@@ -10,13 +10,14 @@
 //!   node ── Beat { life } ──► node              as long as they share a range that sleeps
 //! ```
 //!
-//! * Whatever is asked of a sleeping leader wakes it, and its first message wakes the followers. Its lease is long over by
-//!   then, so the first read asks a quorum.
-//! * All followers have to answer before the next heartbeat, which waits a little for them; else it wakes those that sleep.
-//! * Followers of a node that is silent for an election timeout, or that lives another life, wake and elect another leader; leaders
-//!   wake when a follower's node does. Nothing else may wake a follower without its leader: it would stand for election, which does no harm but costs the range a
-//!   moment.
-//! * It is never a question of safety who sleeps: leases and votes count time by clocks (`confirms.rs`).
+//! * Any request wakes a sleeping leader, and its first message wakes the followers. Its lease has expired by then, so
+//!   the first read asks a quorum.
+//! * All followers must respond before the next heartbeat, which is delayed briefly. Otherwise that heartbeat wakes
+//!   them again.
+//! * If a node is silent for an election timeout or restarts, the followers of its leaders wake and hold an election,
+//!   and leaders with a follower on it wake too. Nothing else may wake a follower alone, because its campaign would
+//!   briefly disrupt the range.
+//! * Sleeping never affects safety, because leases and vote refusals use clocks instead of ticks (`lease_renewal.rs`).
 //! * The system range does not sleep: its leader is the oracle.
 
 use std::collections::BTreeSet;
@@ -29,29 +30,29 @@ use super::peer::Peer;
 use crate::consensus::RaftMessage;
 use crate::peer_message::PeerMessage;
 
-/// Of one replica.
+/// The sleep state of one replica.
 #[derive(Debug, Default)]
 pub struct Sleep {
     is_asleep: bool,
-    /// The tick of the replica at which it was last of use to anybody.
+    /// The replica's tick at which it was last used.
     stirred_at: u64,
     round: Option<Round>,
 }
 
-/// What a leader has asked for, and who sleeps for it.
+/// A leader's offer to sleep, and the followers that have accepted it.
 #[derive(Debug)]
 struct Round {
     number: u64,
     sleeping: BTreeSet<ReplicaId>,
-    /// Which it leaves out for the others.
+    /// The ticks that the leader may still skip while it waits for the other followers.
     ticks_left: u64,
 }
 
-/// Ticks between two looks at all sleepers, for nodes that need no beats any more.
+/// The interval at which the set of nodes that need heartbeats is recomputed.
 const PEER_REFRESH_TICKS: u64 = 100;
 
 impl LogLoop {
-    /// Somebody uses the range.
+    /// Wakes the range and records that it is in use.
     pub(super) fn stir(&mut self, range: RangeId) {
         if let Some(peer) = self.peers.get_mut(&range) {
             peer.stir();
@@ -59,7 +60,7 @@ impl LogLoop {
         }
     }
 
-    /// A message of raft arrives. What followers say late does not wake a leader that they sleep under.
+    /// Wakes a replica for a raft message. A late acknowledgement does not wake a leader.
     pub(super) fn wake_for(&mut self, range: RangeId, message: &RaftMessage) {
         let Some(peer) = self.peers.get_mut(&range).filter(|peer| peer.sleep.is_asleep) else { return };
         if !(peer.consensus.is_leader() && crate::consensus::is_answer(message)) {
@@ -68,7 +69,7 @@ impl LogLoop {
         }
     }
 
-    /// A leader that is out of use says so to those who sleep under it.
+    /// Wakes a follower whose leader reports that it is quarantined.
     pub(super) fn wake_if_led_by(&mut self, range: RangeId, from: ReplicaId) {
         let Some(peer) = self.peers.get_mut(&range).filter(|peer| peer.sleep.is_asleep) else { return };
         if peer.consensus.standing().leader == Some(from) {
@@ -86,7 +87,7 @@ impl LogLoop {
         }
     }
 
-    /// Once a second for a leader that is awake.
+    /// Offers the followers to sleep if the range is idle. Called about once a second.
     pub(super) fn offer_sleep(&mut self, range: RangeId) {
         let knobs = self.shared.env.knobs();
         let Some(peer) = self.peers.get_mut(&range) else { return };
@@ -103,7 +104,7 @@ impl LogLoop {
         }
     }
 
-    /// The leader would like to.
+    /// Handles the leader's offer to sleep.
     pub(super) fn fall_asleep(&mut self, range: RangeId, leader: ReplicaId, round: u64, term: u64, index: u64) {
         let Some(peer) = self.peers.get_mut(&range) else { return };
         let standing = peer.consensus.standing();
@@ -169,7 +170,7 @@ impl LogLoop {
         let env = self.shared.env.clone();
         for (range, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.sleep.is_asleep) {
             if peer.consensus.is_leader() {
-                // It may need what only a leader gives: a snapshot, or the news that it is a member no more.
+                // The follower may need a snapshot, or the news of its removal.
                 if peer.descriptor().replicas.iter().any(|replica| replica.node == node) {
                     peer.sleep.is_asleep = false;
                     self.awake.insert(*range);
@@ -198,7 +199,7 @@ impl Peer {
         self.sleep.stirred_at = self.ticks();
     }
 
-    /// Is this tick left out? If not, a heartbeat may be on its way, and whoever sleeps wakes.
+    /// True if this tick is skipped to wait for followers. Otherwise a heartbeat may be sent, which wakes them.
     pub fn awaits_sleepers(&mut self) -> bool {
         self.sleep.round.take_if(|round| round.ticks_left == 0);
         let Some(round) = &mut self.sleep.round else { return false };
@@ -206,7 +207,7 @@ impl Peer {
         true
     }
 
-    /// Does this leader do nothing, and has nobody anything left to do? `silence`: see [`Peer::close`].
+    /// True if this leader is idle and all followers have caught up. For `silence` see [`Peer::close`].
     fn may_sleep(&self, patience: u64, silence: u64) -> bool {
         let (consensus, replica) = (&self.consensus, &self.replica);
         let last = consensus.last_index();

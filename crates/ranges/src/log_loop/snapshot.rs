@@ -1,4 +1,4 @@
-//! Snapshots: the whole state of a range for a replica that starts, or lags behind the log.
+//! Raft snapshots, which bring the whole state of a range to a new or lagging replica.
 //!
 //! ```text
 //!   leader                                     replica
@@ -11,13 +11,13 @@
 //!     ◄─────────────────────── Received ∞ ──  clear the span, copy the chunks, flush   (not on the loop)
 //! ```
 //!
-//! * The old state is valid until everything has arrived. After an interruption the transfer goes on with the part that is
-//!   missing; it starts anew after ten seconds without an answer, a restart or an election.
-//! * What has arrived of one that comes to nothing goes: when the snapshot is declined, when nothing more arrives, or at
-//!   the next start.
-//! * Putting it in place is several steps; the durable marker has them redone on start (rule 28).
-//! * The flush before it: a range that gave up these keys by a split must not do so again after a crash, over the snapshot.
-//! * Few snapshots are on their way at a time, together no faster than `Knobs::snapshot_rate`, and neither side's loop waits for one.
+//! * The old state stays valid until all chunks have arrived. An interrupted transfer resumes at the missing chunk. It
+//!   starts over after ten seconds without a response, a restart or an election.
+//! * Received chunks are deleted when the snapshot is declined or abandoned, or at the next start.
+//! * Installation takes several steps. A durable marker makes a restart redo them (rule 28).
+//! * The engine is flushed first, so that a crash cannot replay an earlier split over the snapshot's data.
+//! * Only a few snapshots are sent at a time, together at `Knobs::snapshot_rate` at most. Neither side's log loop waits
+//!   for one.
 
 use std::sync::Arc;
 
@@ -34,10 +34,10 @@ use crate::format::state::{self, Identity, Installing};
 use crate::input::Input;
 use crate::peer_message::PeerMessage;
 
-/// Times the patience of a sender with one answer after which it is certain that it sends no more.
+/// After this many RPC timeouts without a message, the sender has certainly given up.
 const ABANDONED_AFTER: u32 = 2 * TRIES_MAX;
 impl LogLoop {
-    /// raft has made up its mind to send a snapshot; `state` is the range at that point.
+    /// Starts sending the snapshot that raft has requested. `state` is the range at that point.
     pub(super) fn send_snapshot(
         &mut self,
         range: RangeId,
@@ -82,7 +82,7 @@ impl LogLoop {
         }
     }
 
-    /// A part of a snapshot arrives. Parts come in order; what does not fit is answered with what is wanted.
+    /// Stores a chunk. Chunks must arrive in order, and the response names the next one expected.
     pub(super) fn chunk(&mut self, range: RangeId, from: ReplicaId, id: u64, number: u64, data: Bytes) {
         let heard_at = self.shared.env.now();
         self.stir(range);
@@ -91,7 +91,7 @@ impl LogLoop {
             probe!("no_room_for_a_snapshot");
             return self.decline(range, from, id);
         }
-        // What raft has accepted is looked for when it is polled next: an older leader's must not take its place.
+        // A snapshot that raft has accepted is needed at the next poll, so an older leader's must not replace it.
         if peer.halted.is_some() || peer.consensus.is_leader() || peer.consensus.holds_snapshot() {
             return self.decline(range, from, id);
         }
@@ -110,7 +110,7 @@ impl LogLoop {
             state::put_chunk(&mut batch, range, number, data);
         }
         let next = incoming.next;
-        // Logged, like the marker that will rely on them: synced together with it.
+        // Written to the WAL, so that the chunks are durable no later than the marker that needs them.
         if let Err(error) = self.shared.engine.write(&batch, Durability::Logged) {
             tracing::error!(%range, %error, "a part of a snapshot could not be kept");
             return self.enqueue(range, from, &PeerMessage::Declined { id });
@@ -118,7 +118,7 @@ impl LogLoop {
         self.enqueue(range, from, &PeerMessage::Received { id, next });
     }
 
-    /// All parts are here. Whether the snapshot is wanted is raft's decision.
+    /// Handles the end of a transfer. Raft decides whether the snapshot is wanted.
     pub(super) fn finish(
         &mut self,
         range: RangeId,
@@ -177,13 +177,13 @@ impl LogLoop {
             return self.decline(range, from, id);
         }
         self.step(range, from, accept, self.shared.env.now());
-        // raft may know all that it says by now.
+        // Raft may have ignored the snapshot because the log has caught up.
         self.drop_parts(range);
         self.enqueue(range, from, &PeerMessage::Received { id, next: ALL });
     }
 
-    /// A frozen range changes no more, and the one beside it may take it in at any moment: it must not be in the middle of
-    /// something then.
+    /// False for a snapshot of an already frozen range, which may be subsumed at any moment and must not be half
+    /// installed then.
     fn is_of_use(&self, range: RangeId, head: &Installing) -> bool {
         let merging = self.peers.get(&range).and_then(|peer| peer.identity.merging.as_ref());
         !merging.is_some_and(|merging| merging.is_frozen() && head.identity.merging.as_ref() == Some(merging))
@@ -197,8 +197,8 @@ impl LogLoop {
         self.enqueue(range, from, &PeerMessage::Declined { id });
     }
 
-    /// What has arrived of a snapshot goes, unless raft has accepted it: then it is needed until it is in place, also by
-    /// the next start.
+    /// Deletes the received chunks, unless raft has accepted the snapshot. They are then needed until it is installed,
+    /// even across a restart.
     pub(super) fn drop_parts(&mut self, range: RangeId) {
         let Some(peer) = self.peers.get_mut(&range) else { return };
         if peer.halted.is_some() || peer.consensus.holds_snapshot() || peer.incoming.take().is_none() {
@@ -211,7 +211,7 @@ impl LogLoop {
         }
     }
 
-    /// Whoever was sending a snapshot may be gone, or have given up.
+    /// Deletes the chunks of transfers whose sender has died or given up.
     pub(super) fn drop_abandoned_parts(&mut self, now: Mono) {
         let patience = self.shared.env.knobs().rpc_timeout * ABANDONED_AFTER;
         let is_abandoned =
@@ -222,14 +222,15 @@ impl LogLoop {
         }
     }
 
-    /// No other range here may hold keys of the snapshot: one whose split is still to be applied, say. Those that it has outlived go.
+    /// True if no other local range overlaps the snapshot, as one with an unapplied split would. Ranges that it has
+    /// subsumed do not count.
     fn has_room_for(&self, range: RangeId, head: &Installing) -> bool {
         let is_us = head.identity.descriptor.id == range
             && self.peers.get(&range).is_some_and(|peer| peer.replica.id == head.identity.replica);
         is_us && (self.outlived_by(&head.identity.descriptor).is_some() || env::sabotage("snapshot_over_other_ranges"))
     }
 
-    /// raft accepted: the marker goes into the batch that resets the log.
+    /// Adds the installation marker to the batch that resets the log, once raft has accepted the snapshot.
     pub(super) fn accept_snapshot(
         &mut self,
         range: RangeId,
@@ -250,7 +251,7 @@ impl LogLoop {
         Some(Box::new(installing))
     }
 
-    /// The marker is durable: the rest is done beside the loop.
+    /// Installs the snapshot in the background, once the marker is durable.
     pub(super) fn install(&mut self, range: RangeId, installing: Box<Installing>) {
         let old_span =
             self.peers.get(&range).filter(|peer| peer.is_initialized()).map(|peer| peer.descriptor().span.clone());
@@ -304,11 +305,11 @@ impl LogLoop {
     }
 }
 
-/// What the parts of a snapshot make up, for replica `to`.
+/// The header of a snapshot for replica `to`.
 fn head_of(state: &dyn storage::Snapshot, peer: &Peer, to: ReplicaId, index: u64) -> storage::Result<Installing> {
     let applied = state::applied(state, peer.replica.range)?;
     assert!(applied.index == index, "the engine's state and its applied index are one");
-    // As it was then: later entries may have changed it since.
+    // Read from the snapshot, because later entries may have changed it.
     let identity = state::identity(state, peer.replica.range)?;
     let missing = || storage::Error::Corrupt(format!("{} has no identity", peer.replica.range));
     let identity = Identity { replica: to, ..identity.ok_or_else(missing)? };
@@ -323,7 +324,7 @@ fn clear(engine: &dyn Engine, span: Option<&keyspace::Span>) -> storage::Result<
     engine.write(&batch, Durability::Unlogged)
 }
 
-/// Clears what was there and is to be there, and copies the chunks into place. Done again from the start if it is interrupted.
+/// Clears the old and the new span, and copies the chunks into place. It starts over if it is interrupted.
 pub fn put_in_place(
     engine: &dyn Engine,
     installing: &Installing,

@@ -15,20 +15,20 @@ use crate::input::Input;
 use crate::peer_message::PeerMessage;
 use crate::shared::Shared;
 
-/// Snapshots that a node sends at a time.
+/// The most snapshots that a node sends at a time.
 const TRANSFERS_MAX: usize = 2;
 
-/// Times that a part is sent before the transfer is given up.
+/// How often a chunk is sent before the transfer fails.
 pub const TRIES_MAX: u32 = 5;
 
-/// What acknowledges the whole.
+/// The acknowledgement of the whole snapshot.
 pub const ALL: u64 = u64::MAX;
 
-/// Snapshots on their way from here: where to send acknowledgements. `None` is a refusal.
+/// The outgoing snapshots, each with a channel for its acknowledgements. `None` declines the snapshot.
 #[derive(Default)]
 pub struct Transfers {
     next_id: u64,
-    /// When the next part of any of them may leave.
+    /// When the rate limit allows the next chunk of any snapshot.
     next_turn: Arc<Mutex<Mono>>,
     under_way: BTreeMap<u64, mpsc::UnboundedSender<Option<u64>>>,
 }
@@ -73,7 +73,7 @@ impl Transfers {
     }
 }
 
-/// One snapshot on its way to one replica.
+/// One outgoing snapshot.
 struct Transfer {
     shared: Arc<Shared>,
     range: RangeId,
@@ -116,7 +116,7 @@ impl Transfer {
         usize::try_from(self.shared.env.knobs().snapshot_rate.get()).unwrap_or(usize::MAX)
     }
 
-    /// Waits until what has left before has had its time; not so long that the receiver gives up, whatever a row's size.
+    /// Waits for the rate limit. The wait is capped, so that a huge row does not make the receiver time out.
     async fn take_turn(&self, bytes: usize) {
         let (env, now) = (&self.shared.env, self.shared.env.now());
         let takes = Duration::from_secs_f64(bytes as f64 / self.bytes_a_second() as f64).min(env.knobs().rpc_timeout);
@@ -132,7 +132,7 @@ impl Transfer {
         }
     }
 
-    /// Sends a part until everything below `wanted` is acknowledged.
+    /// Sends a message until all chunks below `wanted` are acknowledged.
     async fn send(&mut self, message: &PeerMessage, wanted: u64) -> bool {
         let envelope = message.envelope(self.range, (self.shared.node, self.from), self.to);
         let patience = self.shared.env.knobs().rpc_timeout;

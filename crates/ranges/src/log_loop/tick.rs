@@ -8,7 +8,7 @@ use keyspace::RangeId;
 use super::LogLoop;
 use crate::shared::HOUSEKEEPING_TICKS;
 
-/// How long signs of life of transactions are remembered.
+/// How long the heartbeats of transactions are remembered.
 const RECORD_SIGNS_KEPT: Duration = Duration::from_secs(600);
 
 impl LogLoop {
@@ -18,7 +18,7 @@ impl LogLoop {
         let oldest_work = self.syncs.running_since().unwrap_or(now);
         *self.shared.moved_at.lock() = Some(oldest_work);
         if now.since(std::mem::replace(&mut self.ticked_at, now)) > self.shared.env.knobs().election_timeout() / 2 {
-            // This node was silent, and others may have missed it.
+            // This node was stalled, so its peers may have started elections.
             self.wake_leaders();
         }
         let stalled = now.since(oldest_work) > self.shared.env.knobs().election_timeout();

@@ -1,5 +1,5 @@
-//! Cutting off the log. Only what a flush has made durable in the applied state may go: the log is the
-//! write-ahead log of everything else. Followers that lag are given some rope before they need a snapshot.
+//! Log truncation. The log is the write-ahead log of the applied state, so only flushed entries may be removed. Some
+//! more are kept for lagging followers, to avoid snapshots.
 
 use env::{Knobs, probe};
 use keyspace::RangeId;
@@ -29,7 +29,7 @@ impl LogLoop {
     pub(super) fn flushed(&mut self, applied: Vec<(RangeId, u64)>, outcome: storage::Result<()>) {
         self.flushes.finish(outcome.is_ok());
         if let Err(error) = outcome {
-            // The engine answers everything with this error from now on; the next tick ends the loop.
+            // The engine fails all calls from now on, and the next tick ends the loop.
             tracing::error!(%error, "a flush failed");
             return;
         }
@@ -40,7 +40,7 @@ impl LogLoop {
         }
     }
 
-    /// Cuts what is durable elsewhere, in the batch of this turn.
+    /// Truncates and erases logs after a flush, in the batch of this turn.
     pub(super) fn truncate_logs(&mut self, batch: &mut Batch) -> storage::Result<()> {
         let Some(erasable) = self.flushes.take_erasable() else { return Ok(()) };
         for range in erasable {
@@ -59,19 +59,19 @@ impl LogLoop {
     }
 }
 
-/// The last entry that may go.
+/// The last entry that may be removed.
 fn cut_point(peer: &Peer, knobs: &Knobs, rooms: &Rooms) -> u64 {
     let mut durable = peer.durable.min(peer.applied.index);
     if env::sabotage("cut_the_unflushed_log") {
         durable = peer.applied.index;
     }
-    // Those who have not been heard of may come back, too.
+    // This includes unresponsive followers, which may return.
     let slowest = peer.consensus.peers().values().map(|peer| peer.matched).min();
-    // A node with a full disk answers and does not catch up: it must not fill the others.
+    // A node with a full disk responds but does not catch up. It must not fill the other disks.
     let all_have_room = || !peer.descriptor().replicas.iter().any(|replica| rooms.is_low(replica.node));
     let needed = match peer.log_size.bytes().saturating_sub(knobs.log_keep_bytes) {
         0 => slowest,
-        // The log is still cheaper than a snapshot, and under a steady load each of those would come too late.
+        // The log is still cheaper than a snapshot, which under a steady load would be outdated on arrival.
         excess if excess <= knobs.flush_bytes.saturating_add(peer.applied.bytes) && all_have_room() => {
             peer.slowest_to_catch_up(knobs.election_ticks)
         }

@@ -12,7 +12,7 @@ impl LogLoop {
     pub(super) fn turn(&mut self) -> storage::Result<()> {
         let mut log = Batch::new();
         let mut committed = Vec::new();
-        // Before any message of this turn leaves: leases count from here.
+        // Read before any message of this turn is sent, because leases start here.
         let now = self.shared.env.now();
         for range in std::mem::take(&mut self.dirty) {
             self.poll(range, now, &mut log, &mut committed);
@@ -44,7 +44,7 @@ impl LogLoop {
         match peer.consensus.poll(log) {
             Ok(None) => {}
             Ok(Some(output)) => {
-                // There may be more: it is looked for in the next turn, after what has arrived meanwhile.
+                // Poll it again in the next turn, after the new inputs.
                 self.dirty.insert(range);
                 self.take_output(range, now, output, log, committed);
             }
@@ -91,7 +91,7 @@ impl LogLoop {
         let installing = snapshot.map(|at| self.accept_snapshot(range, at, log));
         let waits = must_sync || self.syncs.holds(range);
         if !waits {
-            // Nothing of this needs a sync, and nothing before it waits for one.
+            // Neither this output nor an earlier one waits for a sync.
             self.persisted(range, replica, number);
             return self.enqueue_raft(range, after_sync, Vec::new());
         }

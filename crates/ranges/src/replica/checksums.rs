@@ -4,34 +4,34 @@ use keyspace::ReplicaId;
 use parking_lot::Mutex;
 use rpc::KvResult;
 
-/// The register that asks for checksums; its value is the number of the comparison.
+/// The metadata key that requests checksums. Its value is the id of the check.
 pub const COMPARED: &[u8] = b"compared";
 
-/// Comparisons whose outcome is kept for those who asked.
+/// The most results that are kept for callers to fetch.
 const OUTCOMES_MAX: usize = 16;
 
-/// What a comparison found.
+/// The result of a consistency check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Comparison {
-    /// Replicas that have what a majority of the voters has.
+    /// Replicas that agree with a majority of the voters.
     pub agree: Vec<ReplicaId>,
-    /// Those that have something else: out of use from now on.
+    /// Replicas that differ, and are quarantined.
     pub differ: Vec<ReplicaId>,
-    /// They did not answer, or are not that far.
+    /// Replicas that did not respond or have not applied the check yet.
     pub silent: Vec<ReplicaId>,
 }
 
-/// The comparisons of a range that others asked for.
+/// The requested consistency checks of a range.
 #[derive(Debug, Default)]
 pub struct Comparisons {
-    /// By number; `None`: it is under way.
+    /// By id. `None` while the check is running.
     asked_for: Mutex<Vec<(u64, Option<KvResult<Comparison>>)>>,
-    /// A replica keeps one checksum: one comparison after the other.
+    /// Serializes the checks, because a replica keeps only one checksum.
     pub turn: tokio::sync::Mutex<()>,
 }
 
 impl Comparisons {
-    /// `None`: nobody asked for it before, and whoever asks now has to begin it.
+    /// The state of a check. `None` if it is new, in which case the caller must start it.
     pub fn look(&self, id: u64) -> Option<Option<KvResult<Comparison>>> {
         let mut asked_for = self.asked_for.lock();
         if let Some((_, outcome)) = asked_for.iter().find(|(known, _)| *known == id) {
@@ -52,7 +52,7 @@ impl Comparisons {
     }
 }
 
-/// The checksum that a replica took last, and for which comparison.
+/// A replica's last checksum, with the id of its check.
 #[derive(Debug, Default)]
 pub struct LastChecksum(Mutex<Option<(u64, Checksum)>>);
 
@@ -63,7 +63,7 @@ pub enum Checksum {
 }
 
 impl LastChecksum {
-    /// `None`: this replica has not got so far, or was not there.
+    /// `None` if this replica has not applied that check.
     pub fn of(&self, comparison: u64) -> Option<Checksum> {
         self.0.lock().filter(|(id, _)| *id == comparison).map(|(_, checksum)| checksum)
     }

@@ -1,5 +1,5 @@
-//! Up to which number the past of a range is closed: nobody commits there at or below it any more, for ever
-//! (protocol.md, rule 17). A replica that has all of such a past reads in it without asking anybody.
+//! The closed timestamp of a range: no transaction will ever commit at or below it (protocol.md, rule 17). A replica
+//! that has applied everything up to it serves such reads locally.
 //!
 //! ```text
 //!   follower                                       leader
@@ -11,39 +11,37 @@
 //!   applied up to index: from now on x is closed here
 //! ```
 //!
-//! Why for ever: a leader's low-water mark never falls; the next leader, and the first one of the right-hand side of a
-//! split, begin with a number that is issued after all that was closed before ([`read_cache`](crate::replica::timestamp_cache)); and
-//! what was in the log before the index is applied at the index. docs/internals/decisions/0014-follower-reads.md goes through it
-//! case by case.
+//! It is permanent because a leader's low-water mark never decreases, every new leader starts with a later timestamp
+//! ([`timestamp_cache`](crate::replica::timestamp_cache)), and the follower waits for the log index at which it was
+//! closed. docs/internals/decisions/0014-follower-reads.md covers each case.
 
 use env::Mono;
 use keyspace::Timestamp;
 use parking_lot::Mutex;
 
-/// What a replica knows of it as a follower. In memory only: after a restart the leader is asked again.
+/// The closed timestamp that a follower knows. It is only in memory, and is requested again after a restart.
 #[derive(Debug, Default)]
 pub struct ClosedPast {
     known: Mutex<Closed>,
-    /// Held by the one who asks the leader. Nobody is to ask it again before this moment.
+    /// Held while the leader is being asked. The value is the earliest time for the next request.
     pub asking: tokio::sync::Mutex<Mono>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Closed {
-    /// The span version of the range's epoch. Of the range with another span nothing is known: it may have got keys
-    /// whose past is open.
+    /// The span version for which it holds. After a merge the range may have keys that are not closed.
     span: u64,
     at: Timestamp,
 }
 
 impl ClosedPast {
-    /// Is everything at or below `at` final and here, in the range as it is in this version of its span?
+    /// True if all data at or below `at` is final and applied here, for this version of the range's span.
     pub fn covers(&self, at: Timestamp, span: u64) -> bool {
         let known = *self.known.lock();
         known.span == span && at <= known.at
     }
 
-    /// The leader has closed the range up to `at`, and what was committed there is applied here.
+    /// Records that the leader has closed `at`, and that the entries up to then are applied here.
     pub fn learn(&self, at: Timestamp, span: u64) {
         let mut known = self.known.lock();
         *known = (*known).max(Closed { span, at });

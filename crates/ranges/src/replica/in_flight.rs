@@ -1,20 +1,18 @@
-//! Who is about to write which key, and from which number on: the writers' half of the handshake without
-//! a latch (protocol.md, rules 11 and 12).
+//! In-flight writes: the keys that are about to be written, each with its lowest possible timestamp. This is the
+//! writers' half of the latch-free handshake with readers (protocol.md, rules 11 and 12).
 //!
-//! A writer announces all its keys at once, then reads the read-timestamp cache, proposes, and withdraws
-//! when its entry is applied (or known never to be). A reader raises the cache first and then looks here:
-//! it waits for every announced writer that may commit at or below its number.
+//! A writer registers all its keys at once, checks the timestamp cache, proposes, and unregisters when its entry is
+//! applied or has failed. A reader raises the cache first, and then waits for every registered writer that may commit
+//! at or below its timestamp.
 //!
-//! An *active* announcement is also exclusive among writers: between the evaluation of a write and its
-//! application no other writer (nor a repetition of the same one) evaluates against the key. Since all keys
-//! are announced in one step and nobody waits while holding some, this cannot deadlock.
+//! An *active* write also excludes other writers of its keys, including its own retries, from evaluation until apply.
+//! This cannot deadlock, because all keys are registered in one step and a waiting writer holds none.
 //!
-//! A *refused* writer stays announced with its refusal as lower bound until it comes back with a fresh
-//! number or its time is up: readers above the bound wait. Without this a key that is read all the time
-//! could not be written (rule 11). It does not exclude other writers.
+//! A *rejected* writer keeps a reservation until it retries with a fresh timestamp or the reservation expires. Readers
+//! above its lower bound wait. Otherwise a key that is read constantly could never be written (rule 11). A reservation
+//! does not exclude other writers.
 //!
-//! Who writes many keys in their order announces them as one *run*: a bulk load would spend more on the map than on all
-//! the rest.
+//! A write of many ordered keys is registered as one *run*, because map insertions would dominate a bulk load.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -29,7 +27,7 @@ use tokio::sync::oneshot;
 
 #[derive(Debug, Default)]
 pub struct Announcements {
-    /// Announced keys, each run being one; readers look no further when it is zero.
+    /// The count of registered keys and runs. Readers skip the mutex when it is zero.
     count: AtomicUsize,
     announced: Mutex<State>,
 }
@@ -37,20 +35,20 @@ pub struct Announcements {
 #[derive(Debug, Default)]
 struct State {
     keys: BTreeMap<Key, SmallVec<[Entry; 1]>>,
-    /// Active ones only.
+    /// Runs are always active.
     runs: Vec<Run>,
-    /// No refused one counts from then on.
+    /// The time at which the last reservation expires.
     refused_until: Option<Mono>,
 }
 
 #[derive(Debug)]
 struct Entry {
     txn: TxnId,
-    /// The row goes, or a column of one of its keys changes (rule 20).
+    /// True if the row is deleted or a column of one of its keys changes (rule 20).
     changes_key: bool,
-    /// The lowest number at which it may commit.
+    /// The lowest timestamp at which it may commit.
     lowest: Timestamp,
-    /// `None` while active; when a refused one ceases to count.
+    /// The expiry of a reservation. `None` for an active write.
     until: Option<Mono>,
     waiters: Waiters,
 }
@@ -65,13 +63,13 @@ struct Run {
     waiters: Waiters,
 }
 
-/// With each key: does the write change a key of the row?
+/// Each key with its `changes_key` flag.
 type Keys = Arc<[(Key, bool)]>;
 
-/// Those who wait for one writer, shared by all its keys.
+/// The waiters for one writer, shared by all its keys.
 type Waiters = Arc<Mutex<Vec<oneshot::Sender<()>>>>;
 
-/// Resolves when the writer withdrew or was refused, or at the latest, for a refused one, at `until`.
+/// A wait that ends when the write is unregistered or rejected. For a reservation it ends at `until` at the latest.
 #[derive(Debug)]
 pub struct Waiting {
     pub writer: TxnId,
@@ -79,7 +77,7 @@ pub struct Waiting {
     pub changed: oneshot::Receiver<()>,
 }
 
-/// Keys announced by one writer; withdrawn when dropped.
+/// The keys that one writer has registered. Dropping it unregisters them.
 #[derive(Debug)]
 pub struct Announced {
     home: Arc<Announcements>,
@@ -89,9 +87,8 @@ pub struct Announced {
 }
 
 impl Announcements {
-    /// Announces a write of `keys` at `lowest` or above, replacing what a refused try of the same
-    /// transaction left. Says whom to wait for if another writer is active on one of them. With each key: does the write
-    /// change a key of the row? They are announced as a run if there are `run_min` of them or more.
+    /// Registers a write of `keys` at `lowest` or above, and replaces the transaction's own reservations. If another
+    /// write is active on one of the keys, returns the wait for it. `run_min` or more keys are registered as a run.
     pub fn announce(
         self: &Arc<Self>,
         txn: TxnId,
@@ -147,7 +144,7 @@ impl Announcements {
         in_the_way(state.keys.get(key)?, at, reader, &now, &|_| false).map(Entry::wait)
     }
 
-    /// The same for every key of `span`.
+    /// Like `below`, for all keys of `span`.
     pub fn below_in(
         &self,
         span: &Span,
@@ -158,8 +155,8 @@ impl Announcements {
         self.below_besides(span, at, reader, now, |_| false)
     }
 
-    /// The same for a transaction that looks at `span` again because its own write was refused. Where two have read what the other
-    /// one writes, each would wait until the other's time is up: the older one passes by.
+    /// Like `below_in`, for the refresh of a rejected writer. If two such writers have each read what the other writes,
+    /// the older one does not wait, or both would block until they expire.
     pub fn below_refresh(&self, span: &Span, at: Timestamp, txn: TxnId, now: impl Fn() -> Mono) -> Option<Waiting> {
         self.below_besides(span, at, Some(txn), now, |refused| txn < refused)
     }
@@ -183,7 +180,7 @@ impl Announcements {
         keys.find_map(|(_, entries)| in_the_way(entries, at, reader, &now, &passes_by)).map(Entry::wait)
     }
 
-    /// Waits for this very transaction's write of `key`, if one is under way.
+    /// The wait for this transaction's own active write of `key`, if there is one.
     pub fn active(&self, key: &Key) -> Option<Waiting> {
         if self.is_empty() {
             return None;
@@ -191,7 +188,7 @@ impl Announcements {
         self.announced.lock().active(key, |_, _| true)
     }
 
-    /// Somebody else's write of `key` that is under way; one that leaves the row's keys as they are may not count.
+    /// The wait for another transaction's active write of `key`, optionally only for one that changes the row's keys.
     pub fn active_of_others(&self, key: &Key, txn: TxnId, only_if_key_changes: bool) -> Option<Waiting> {
         if self.is_empty() {
             return None;
@@ -200,7 +197,7 @@ impl Announcements {
         self.announced.lock().active(key, counts)
     }
 
-    /// The transaction is over, and does not come back where it was refused.
+    /// Drops the reservations of a transaction that has ended.
     pub fn withdraw_refused(&self, txn: TxnId, now: Mono) {
         if self.is_empty() {
             return;
@@ -222,7 +219,7 @@ impl Announcements {
         self.count.store(state.len(), Ordering::SeqCst);
     }
 
-    /// Drops what refused writers left behind. Cheap when there is nothing.
+    /// Drops expired reservations. It is cheap when there are none.
     pub fn expire(&self, now: Mono) {
         if self.is_empty() {
             return;
@@ -241,7 +238,7 @@ impl State {
         self.keys.len() + self.runs.len()
     }
 
-    /// An active writer of `key` that counts: by its transaction, and whether it changes a key of the row.
+    /// An active write of `key` that passes a filter on its transaction and its `changes_key` flag.
     fn active(&self, key: &Key, counts: impl Fn(TxnId, bool) -> bool) -> Option<Waiting> {
         let is_meant = |run: &&Run| run.find(key).is_some_and(|changes_key| counts(run.txn, changes_key));
         if let Some(run) = self.runs.iter().find(is_meant) {
@@ -251,7 +248,7 @@ impl State {
         self.keys.get(key)?.iter().find(is_meant).map(Entry::wait)
     }
 
-    /// An active writer of one of the keys of a run that is about to be announced.
+    /// An active write of any key of a run that is about to be registered.
     fn active_within(&self, new: &Run) -> Option<Waiting> {
         if let Some(run) = self.runs.iter().find(|run| run.shares_a_key_with(new)) {
             return Some(run.wait());
@@ -260,7 +257,7 @@ impl State {
         near.find_map(|(_, entries)| entries.iter().find(|entry| entry.until.is_none())).map(Entry::wait)
     }
 
-    /// What refused tries of the same transaction left on the keys of a new run goes.
+    /// Drops the transaction's reservations on the keys of a new run.
     fn replace_refused(&mut self, new: &Run) {
         let mut emptied = Vec::new();
         for (key, entries) in self.keys.range_mut::<Key, _>(new.bounds()).filter(|(key, _)| new.find(key).is_some()) {
@@ -302,8 +299,8 @@ fn wait_for(writer: TxnId, until: Option<Mono>, waiters: &Waiters) -> Waiting {
     Waiting { writer, until, changed }
 }
 
-/// The first writer of a key that a reader has to wait for, unless it `passes_by` that one if it was refused. Of two refused
-/// writers of one key that each read it, the one that was refused first goes on and the other waits for it.
+/// The first writer of a key that a reader must wait for, except for reservations that it `passes_by`. If two rejected
+/// writers of a key both read it, the one that was rejected first goes ahead.
 fn in_the_way<'e>(
     entries: &'e [Entry],
     at: Timestamp,
@@ -338,7 +335,7 @@ impl Run {
         wait_for(self.txn, None, &self.waiters)
     }
 
-    /// Does its write of `key`, if there is one, change a key of the row?
+    /// The `changes_key` flag for `key`, if the run contains it.
     fn find(&self, key: &Key) -> Option<bool> {
         let place = self.keys.binary_search_by(|(announced, _)| announced.cmp(key)).ok()?;
         Some(self.keys[place].1)
@@ -356,7 +353,7 @@ impl Run {
     }
 
     fn shares_a_key_with(&self, other: &Run) -> bool {
-        // Mostly one lies wholly before the other.
+        // Usually the two runs do not overlap at all.
         let from = self.keys.partition_point(|(key, _)| *key < other.keys[0].0);
         let last = &other.keys[other.keys.len() - 1].0;
         self.keys[from..].iter().take_while(|(key, _)| key <= last).any(|(key, _)| other.find(key).is_some())
@@ -364,12 +361,12 @@ impl Run {
 }
 
 impl Announced {
-    /// In the order in which they were announced.
+    /// The keys in the order of their registration.
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
         self.keys.iter().map(|(key, _)| key)
     }
 
-    /// The range refused the write for now: a number above `bound` is needed. Stays announced until `until`.
+    /// Turns the write into a reservation that lasts until `until`. The retry needs a timestamp above `bound`.
     pub fn refuse(mut self, bound: Timestamp, until: Mono) {
         let keys = std::mem::take(&mut self.keys);
         let (lowest, until) = (Timestamp(bound.0.saturating_add(1)), Some(until));
@@ -396,7 +393,7 @@ impl Announced {
 
 impl Drop for Announced {
     fn drop(&mut self) {
-        // It was refused, and stays for a while.
+        // It has become a reservation.
         if self.keys.is_empty() {
             return;
         }
@@ -554,7 +551,7 @@ mod tests {
         Key::from(vec![b'k', number])
     }
 
-    /// What everybody may ask.
+    /// The results of all queries.
     fn answers(home: &Announcements) -> Vec<bool> {
         let mut answers = vec![home.is_empty()];
         for number in 0..8 {

@@ -1,9 +1,8 @@
-//! The intents of one range in memory: which keys have one, of whom, at which number. A read then touches
-//! the intents in the engine only where there are some.
+//! The in-memory index of a range's intents. It lets reads skip the engine's intents except at keys that have one.
 //!
-//! Kept by every replica as it applies, in this order: an intent is in the engine, then here, and only then
-//! its announcement is withdrawn; it leaves the engine first and then this index. Whoever looks at
-//! announcements, then here, then at the engine misses none.
+//! Every replica maintains it during apply. A new intent reaches the engine, then this index, and only then is its
+//! in-flight write removed. A resolved intent leaves the engine first. So a reader that checks in-flight writes, the
+//! index and the engine, in that order, misses none.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -12,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use parking_lot::RwLock;
 
-/// All of an intent but its value.
+/// An intent without its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IntentHead {
     pub txn: TxnId,
@@ -42,7 +41,7 @@ impl IntentIndex {
         self.intents.read().get(key).cloned()
     }
 
-    /// An intent of somebody else in `span` at or below `at`, but for those of `besides`.
+    /// The first intent in `span` at or below `at` that belongs neither to `reader` nor to one of `besides`.
     pub fn foreign_in(
         &self,
         span: &Span,
@@ -113,7 +112,7 @@ impl IntentIndex {
         self.count.store(intents.len(), Ordering::SeqCst);
     }
 
-    /// Those of a range that was taken in.
+    /// Adds the intents of a subsumed range.
     pub fn extend(&self, more: BTreeMap<Key, IntentHead>) {
         let mut intents = self.intents.write();
         intents.extend(more);

@@ -1,4 +1,4 @@
-//! May this replica answer for its range now? Set by the log loop, read by every request.
+//! Whether a replica may serve its range. The log loop sets this state, and every request reads it.
 //!
 //! ```text
 //!   follower ──elected──► elected ──own entry applied──► leads ──low-water mark is fresh──► serves
@@ -6,10 +6,10 @@
 //!                                    serves ──split or removal proposed──► paused ──applied──► serves
 //! ```
 //!
-//! A request takes a [`Ticket`] first, does its work, and asks at the end whether the ticket still holds.
-//! Every change of the range (its leader, its span, its voters) makes a new generation of tickets, so one
-//! comparison at the end covers them all (protocol.md, rules 12 and 26). A sole voter needs no more than
-//! that. A leader among several voters needs its *lease* besides, or a quorum's word: see [`Leadership::is_leased`].
+//! A request takes a [`Ticket`], does its work, and then checks that the ticket is still valid. Every change of the
+//! leader, span or voters starts a new generation of tickets, so one comparison covers them all (protocol.md, rules 12
+//! and 26). A leader among several voters also needs its *lease* or a quorum's confirmation: see
+//! [`Leadership::is_leased`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
@@ -18,32 +18,32 @@ use env::{Mono, probe};
 use keyspace::{Epoch, NodeId};
 use tokio::sync::watch;
 
-/// What a request was admitted under.
+/// The state under which a request was admitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ticket {
     generation: u64,
     pub term: u64,
     pub epoch: Epoch,
-    /// Nobody else can lead without this replica's consent.
+    /// True if no other replica can be elected without this one's vote.
     pub sole_voter: bool,
 }
 
-/// The range's leadership as this replica sees it; what subscribers are told.
+/// The range's leadership as this replica sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaderView {
     pub term: u64,
-    /// Where the leader is, if that is known.
+    /// The leader's node, if it is known.
     pub leader: Option<NodeId>,
     /// This replica was elected in this term.
     pub elected: bool,
-    /// It has applied an entry of its term: it knows all that was committed before.
+    /// It has applied an entry of its term, and so all earlier entries.
     pub leads: bool,
-    /// It answers requests.
+    /// It serves requests.
     pub serves: bool,
 }
 
 impl LeaderView {
-    /// The term in which this replica leads and knows all that was committed before.
+    /// The term in which this replica is the leader and has applied all earlier entries.
     pub fn leading_term(&self) -> Option<u64> {
         self.leads.then_some(self.term)
     }
@@ -51,25 +51,25 @@ impl LeaderView {
 
 #[derive(Debug)]
 pub struct Leadership {
-    /// Zero while the replica does not serve; else the generation of valid tickets.
+    /// The generation of valid tickets, or zero while the replica does not serve.
     generation: AtomicU64,
     generations_made: AtomicU64,
     term: AtomicU64,
     epoch_config: AtomicU64,
     epoch_span: AtomicU64,
     sole_voter: AtomicBool,
-    /// Nobody else can be elected before this moment on this node's clock; zero if that is not known.
+    /// The end of the lease on this node's clock, or zero without a lease.
     lease_until: AtomicU64,
-    /// The term in which `lease_until` holds; changes only while that is zero.
+    /// The term of `lease_until`. It changes only while that is zero.
     lease_term: AtomicU64,
-    /// Somebody relied on the lease since it was renewed last.
+    /// True if a request has used the lease since its last renewal.
     lease_used: AtomicBool,
     view: watch::Sender<LeaderView>,
     leading: Arc<watch::Sender<Option<u64>>>,
 }
 
 impl Leadership {
-    /// `leading` is told the term in which the replica leads, and that it does no more.
+    /// `leading` receives the term in which the replica is the leader, or `None`.
     pub fn new(leading: Arc<watch::Sender<Option<u64>>>) -> Leadership {
         Leadership {
             generation: AtomicU64::new(0),
@@ -101,20 +101,19 @@ impl Leadership {
             },
             sole_voter: self.sole_voter.load(Ordering::Relaxed),
         };
-        // The numbers may have been read in the middle of a change: then the generation is another one.
+        // The fields may have been read during a change, which the generation then shows.
         fence(Ordering::SeqCst);
         (self.generation.load(Ordering::SeqCst) == generation).then_some(ticket)
     }
 
-    /// Has nothing changed since the ticket was taken? To be asked after the work.
+    /// True if nothing has changed since the ticket was taken. Call it after the work.
     pub fn holds(&self, ticket: &Ticket) -> bool {
         fence(Ordering::SeqCst);
         self.generation.load(Ordering::SeqCst) == ticket.generation
     }
 
-    /// Is it certain that nobody else leads, at the instant at which the clock is read here? To be asked *after* the work, and
-    /// before [`Leadership::holds`], which says that the lease was one and the same term's all the time. (After, because a
-    /// process may stand still for any time between two instructions.)
+    /// True if the lease is valid when the clock is read here. Call it *after* the work, because a process can be
+    /// paused between any two instructions. Then call [`Leadership::holds`], which shows that the term has not changed.
     pub fn is_leased(&self, clock: impl FnOnce() -> Mono) -> bool {
         fence(Ordering::SeqCst);
         let is_valid = match self.lease_until.load(Ordering::SeqCst) {
@@ -131,18 +130,19 @@ impl Leadership {
         is_valid
     }
 
-    /// The same for whoever holds no ticket: is it certain that this replica leads in `term`, and nobody else in a later one?
+    /// Like [`Leadership::is_leased`] without a ticket: true if this replica leads in `term` and no later leader
+    /// exists.
     pub fn is_leased_in(&self, term: u64, clock: impl FnOnce() -> Mono) -> bool {
         let same = || self.lease_term.load(Ordering::SeqCst) == term;
         same() && self.is_leased(clock) && same()
     }
 
-    /// Has this replica a lease at all, valid or not? If not there is no point in working before asking a quorum.
+    /// True if this replica has a lease, which may have expired. Without one, a read must ask a quorum anyway.
     pub fn may_be_leased(&self) -> bool {
         self.lease_until.load(Ordering::Relaxed) != 0
     }
 
-    /// The lease as it stands, for those who watch: its term and its end.
+    /// The term and the end of the lease, for monitoring.
     pub fn lease(&self) -> Option<(u64, Mono)> {
         let until = self.lease_until.load(Ordering::SeqCst);
         (until != 0).then(|| (self.lease_term.load(Ordering::SeqCst), Mono(until)))
@@ -158,14 +158,14 @@ impl Leadership {
 
     // ---- for the log loop alone ----
 
-    /// From now on no ticket holds, and none is given out.
+    /// Invalidates all tickets and issues no new ones.
     pub(crate) fn pause(&self) {
         self.generation.store(0, Ordering::SeqCst);
         fence(Ordering::SeqCst);
         self.change_view(|view| view.serves = false);
     }
 
-    /// Gives out tickets of a new generation.
+    /// Starts to issue tickets of a new generation.
     pub(crate) fn serve(&self, term: u64, epoch: Epoch, sole_voter: bool) {
         self.generation.store(0, Ordering::SeqCst);
         fence(Ordering::SeqCst);
@@ -178,7 +178,7 @@ impl Leadership {
         self.change_view(|view| view.serves = true);
     }
 
-    /// A quorum has acknowledged this leader of `term`: nobody else is elected before `until`.
+    /// Extends the lease of `term` to `until`, after a quorum's confirmation.
     pub(crate) fn renew_lease(&self, term: u64, until: Mono) {
         let before = self.lease_until.load(Ordering::SeqCst);
         assert!(before == 0 || self.lease_term.load(Ordering::SeqCst) == term, "a lease is void when its term is over");
@@ -187,7 +187,7 @@ impl Leadership {
         self.lease_until.store(until.0, Ordering::SeqCst);
     }
 
-    /// It is not certain any more that nobody else leads.
+    /// Drops the lease.
     pub(crate) fn void_lease(&self) {
         if self.lease_until.swap(0, Ordering::SeqCst) != 0 {
             probe!("a_lease_was_given_up");
@@ -195,7 +195,7 @@ impl Leadership {
         fence(Ordering::SeqCst);
     }
 
-    /// Did anybody rely on the lease since the last call?
+    /// True if a request has used the lease since the last call.
     pub(crate) fn take_lease_use(&self) -> bool {
         self.lease_used.load(Ordering::Relaxed) && self.lease_used.swap(false, Ordering::Relaxed)
     }

@@ -1,10 +1,10 @@
-//! How much a range is asked for, and where: what a split by load is decided on.
+//! The request rate of a range and a sample of its keys, for load-based splitting.
 //!
-//! Every key and span that a request names is counted; now and then one is kept, so that of each second there are
-//! about [`SAMPLES`] however many there were. A request in front of the sample costs one addition.
+//! Every key and span in a request is counted, and about [`SAMPLES`] per second are kept. An unsampled request costs
+//! one addition.
 //!
-//! A cut is worth making if it really halves the load: a range that is busy with one key, or with scans over all of
-//! it, would be two ranges that are no less busy, and its transactions would have to commit over both.
+//! A split must really halve the load. If the load is on one key, or consists of full scans, both halves would stay as
+//! busy, and transactions would have to commit across both.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,15 +13,15 @@ use env::{Env, Mono};
 use keyspace::{Key, Span};
 use parking_lot::Mutex;
 
-/// Of one second, about.
+/// The target count of samples per second.
 const SAMPLES: u64 = 64;
 const SAMPLES_MAX: usize = 256;
-/// A judgement on fewer is none.
+/// The fewest samples that a split decision needs.
 const SAMPLES_MIN: usize = 32;
-/// Of the load, either side may be left with this much at most, in percent: of what was asked for before.
+/// The largest share of the load, in percent, that either side of a split may keep.
 const SIDE_MAX_PERCENT: usize = 66;
 
-/// What a range was asked for since it was last looked at.
+/// The load of a range since the last measurement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Window {
     pub requests: u64,
@@ -31,16 +31,16 @@ pub struct Window {
 #[derive(Debug, Default)]
 pub struct Load {
     requests: AtomicU64,
-    /// The request to be kept next.
+    /// The count at which the next request is sampled.
     next: AtomicU64,
     window: Mutex<Sampling>,
-    /// Since when every window was empty; zero if the last one was not.
+    /// Since when all windows have been empty, or zero if the last one was not.
     quiet_since: AtomicU64,
 }
 
 #[derive(Debug, Default)]
 struct Sampling {
-    /// One of so many is kept, as the last window was.
+    /// The sampling interval, derived from the last window.
     stride: u64,
     samples: Vec<Span>,
 }
@@ -61,11 +61,11 @@ impl Load {
         }
         let mut sampling = self.window.lock();
         if number >= self.requests.load(Ordering::Relaxed) {
-            // Of the window before, which was taken meanwhile.
+            // The request belongs to the previous window, which was taken meanwhile.
             return;
         }
         if sampling.samples.len() == SAMPLES_MAX {
-            // More comes than in the last window: every other one is enough, of those that are here too.
+            // The load has grown, so halve the sampling rate and drop every other sample.
             let mut place = 0;
             sampling.samples.retain(|_| {
                 place += 1;
@@ -73,13 +73,13 @@ impl Load {
             });
             sampling.stride = 2 * sampling.stride + 1;
         }
-        // Not at even distances: what is asked for in turns would be seen in part.
+        // Random intervals avoid aliasing with periodic access patterns.
         let skipped = env.random_below(2 * sampling.stride + 1);
         self.next.store(number + 1 + skipped, Ordering::Relaxed);
         sampling.samples.push(what());
     }
 
-    /// For how long nobody has asked for anything, as far as that was looked at.
+    /// How long the range has been idle, according to the measurements.
     pub fn quiet_for(&self, now: Mono) -> Duration {
         match self.quiet_since.load(Ordering::Relaxed) {
             0 => Duration::ZERO,
@@ -98,7 +98,7 @@ impl Load {
         self.quiet_since.store(0, Ordering::Relaxed);
     }
 
-    /// What came since the last call, and begins anew.
+    /// Returns the load since the last call, and starts a new window.
     pub fn take(&self) -> Window {
         let mut sampling = self.window.lock();
         let requests = self.requests.swap(0, Ordering::Relaxed);
@@ -108,8 +108,8 @@ impl Load {
     }
 }
 
-/// The key at which a cut leaves each side with about half of the load, if there is one. What lies on both sides of it
-/// counts for both.
+/// The split key that leaves each side with about half of the load, if there is one. A span across it counts for both
+/// sides.
 pub fn halving_key(samples: &[Span]) -> Option<Key> {
     if samples.len() < SAMPLES_MIN {
         return None;
@@ -121,7 +121,7 @@ pub fn halving_key(samples: &[Span]) -> Option<Key> {
     sides.are_even(best).then(|| best.clone())
 }
 
-/// Whether that cut would leave each side with about half of these, too.
+/// True if that split key also halves these samples.
 pub fn halves(samples: &[Span], cut: &Key) -> bool {
     Sides::new(samples).are_even(cut)
 }
@@ -140,7 +140,7 @@ impl<'a> Sides<'a> {
         Sides { starts, ends }
     }
 
-    /// What the side with more has.
+    /// The load of the busier side.
     fn busier(&self, cut: &Key) -> usize {
         let left = self.starts.partition_point(|start| *start < cut);
         let right = self.ends.len() - self.ends.partition_point(|end| *end <= cut);

@@ -1,5 +1,4 @@
-//! One replica as requests see it: what the leader keeps in memory beside the engine, shared between the
-//! request path (many tasks) and the log loop (one).
+//! The in-memory state of one replica, shared between the request tasks and the log loop.
 
 pub mod checksums;
 pub mod closed;
@@ -46,7 +45,7 @@ use crate::format::state::{Applied, Identity};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatusMark {
     replica: ReplicaId,
-    /// Another one whenever something in the descriptor is.
+    /// Changes with every change of the descriptor.
     epoch: Epoch,
     term: u64,
     pub(crate) leads: bool,
@@ -79,14 +78,14 @@ pub struct Replica {
     applied_more: Notify,
     bytes: AtomicU64,
     versions: AtomicU64,
-    /// Other replicas whose log is close behind, where this one leads.
+    /// At the leader: the followers that have caught up.
     caught_up: RwLock<Vec<ReplicaId>>,
     defect: RwLock<Option<String>>,
     merging: RwLock<Option<Merging>>,
 }
 
 impl Replica {
-    /// `leading` is told in which term the replica leads.
+    /// `leading` receives the term in which the replica is the leader.
     pub(crate) fn new(
         env: &Env,
         identity: &Identity,
@@ -127,7 +126,7 @@ impl Replica {
         self.descriptor.read().clone()
     }
 
-    /// Is `key` in the range's span?
+    /// True if `key` is in the range's span.
     pub fn contains(&self, key: &Key) -> bool {
         self.descriptor.read().span.contains(key)
     }
@@ -136,7 +135,7 @@ impl Replica {
         Timestamp(self.garbage_floor.load(Ordering::SeqCst))
     }
 
-    /// Fails if garbage collection may have touched what is visible at `at` (rule 16). Asked after reading.
+    /// Fails if `at` is at or below the GC threshold (rule 16). Call it after reading.
     pub fn check_floor(&self, at: Timestamp) -> Result<(), KvError> {
         let floor = self.garbage_floor();
         if at > floor || env::sabotage("read_below_the_floor") {
@@ -183,7 +182,7 @@ impl Replica {
         }
     }
 
-    /// Where this replica believes the leader to be.
+    /// The leader's node, as far as this replica knows.
     pub fn leader(&self) -> Option<NodeId> {
         self.leadership.view().leader
     }
@@ -192,7 +191,7 @@ impl Replica {
         KvError::NotLeader { range: self.range, leader: self.leader() }
     }
 
-    /// Is there a quorum without it, as far as it knows?
+    /// True if the range probably has a quorum without this replica.
     pub fn can_be_spared(&self) -> bool {
         let (descriptor, leads) = (self.descriptor(), self.leadership.view().leads);
         let caught_up = self.caught_up.read();
@@ -202,7 +201,7 @@ impl Replica {
         others.count() > voters().count() / 2
     }
 
-    /// Returns when the log is applied up to `index`: then the engine has it.
+    /// Waits until the log is applied up to `index`.
     pub async fn until_applied(&self, index: u64) {
         loop {
             let mut more = pin!(self.applied_more.notified());
@@ -214,7 +213,7 @@ impl Replica {
         }
     }
 
-    /// Why the replica takes part in nothing any more, if so.
+    /// Why the replica is quarantined, if it is.
     pub fn defect(&self) -> Option<String> {
         self.defect.read().clone()
     }
@@ -230,7 +229,7 @@ impl Replica {
 
     // ---- for the log loop alone ----
 
-    /// Tickets must have been called in before: a span never changes under a request.
+    /// All tickets must be revoked first, so that the span never changes during a request.
     pub(crate) fn set_descriptor(&self, descriptor: RangeDescriptor) {
         assert!(self.leadership.ticket().is_none(), "the range does not change while it is served");
         *self.descriptor.write() = Arc::new(descriptor);
@@ -268,7 +267,7 @@ impl Replica {
         self.stale_flag.set();
     }
 
-    /// Leadership is gone, and with it what only a leader keeps.
+    /// Drops the state that only a leader keeps.
     pub(crate) fn forget_leadership(&self) {
         self.leadership.void_lease();
         self.leadership.pause();

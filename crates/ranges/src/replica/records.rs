@@ -1,8 +1,7 @@
-//! Transaction records at the leader of their anchor's range: one writer at a time per record, those who
-//! wait for a decision, and when a transaction last showed a sign of life.
+//! The in-memory state of transaction records at their leader: latches, waiters for a decision, and heartbeats.
 //!
-//! Signs of life are in memory only. A leader that knows nothing about a transaction counts from the
-//! moment somebody first asks for it, so a change of leaders can only make a transaction live longer.
+//! Heartbeats are only in memory. A leader that has none for a transaction counts from the first query, so a change of
+//! leader can only delay an expiry.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,16 +16,16 @@ use tokio::sync::oneshot;
 
 #[derive(Debug, Default)]
 pub struct Records {
-    /// Records that are being changed, with those who wait for their turn.
+    /// The records that are being changed, with the waiters for each.
     latches: Mutex<HashMap<TxnId, VecDeque<oneshot::Sender<Latch>>, FixedState>>,
     watchers: Mutex<HashMap<TxnId, Vec<oneshot::Sender<()>>, FixedState>>,
     signs: Mutex<HashMap<TxnId, Mono, FixedState>>,
 }
 
-/// The right to evaluate a change of one record; held until the change is applied.
+/// The exclusive right to change one record. It is held until the change is applied.
 #[derive(Debug)]
 pub struct Latch {
-    /// `None` for one that was handed on in vain and must not be handed on again.
+    /// `None` if the waiter that it was passed to is gone, so that it is not passed on twice.
     home: Option<Arc<Records>>,
     txn: TxnId,
 }
@@ -50,7 +49,7 @@ impl Records {
         turn.await.expect("a latch is handed on before its queue is dropped")
     }
 
-    /// Resolves when the record of `txn` has changed, or this replica ceased to lead.
+    /// Resolves when the record of `txn` changes, or this replica loses its leadership.
     pub fn watch(&self, txn: TxnId) -> oneshot::Receiver<()> {
         let (tell, told) = oneshot::channel();
         let mut watchers = self.watchers.lock();
@@ -60,7 +59,7 @@ impl Records {
         told
     }
 
-    /// The record of `txn` was applied.
+    /// Reports that a change of the record of `txn` was applied.
     pub fn changed(&self, txn: TxnId, is_decided: bool) {
         if is_decided {
             self.signs.lock().remove(&txn);
@@ -70,22 +69,22 @@ impl Records {
         }
     }
 
-    /// The transaction is alive.
+    /// Records a heartbeat.
     pub fn sign_of_life(&self, txn: TxnId, now: Mono) {
         self.signs.lock().insert(txn, now);
     }
 
-    /// For how long it has been silent. The first question about an unknown one starts its clock.
+    /// The time since the last heartbeat. For an unknown transaction the first call starts the clock.
     pub fn silence(&self, txn: TxnId, now: Mono) -> Duration {
         now.since(*self.signs.lock().entry(txn).or_insert(now))
     }
 
-    /// Forgets transactions that nobody asks about any more.
+    /// Forgets the transactions that have been inactive for this long.
     pub fn forget_older_than(&self, age: Duration, now: Mono) {
         self.signs.lock().retain(|_, sign| now.since(*sign) < age);
     }
 
-    /// This replica no longer leads: whoever waits looks elsewhere.
+    /// Wakes all waiters, because this replica is no longer the leader.
     pub fn clear(&self) {
         self.signs.lock().clear();
         self.watchers.lock().clear();

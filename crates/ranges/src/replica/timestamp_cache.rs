@@ -1,15 +1,13 @@
-//! The read-timestamp cache of one range: for each key the highest number at which it was read. A write
-//! may not commit at or below a read of its key by somebody else.
+//! The timestamp cache of one range: the highest timestamp at which each key was read. A write must not commit at or
+//! below another transaction's read of its key.
 //!
-//! * **Raise before reading.** A reader raises the cache, then looks for announced writers, then takes its
-//!   snapshot; a writer announces itself, then reads the cache (protocol.md, rule 12). There is no latch.
-//! * **Ties.** At the very number of a read only its own transaction may write. The reader is kept with the
-//!   number, also when the cache coarsens (rule 13).
-//! * **Bounded.** Points and spans live in two generations. When the young one is full the old one is
-//!   forgotten: its highest number becomes the low-water mark, which holds for every key. Forgetting never
-//!   lowers an answer.
-//! * **A new leader** knows no earlier reads and starts with a fresh oracle number as its low-water mark
-//!   (rule 15).
+//! * **Raise before reading.** A reader raises the cache, checks for in-flight writes, and then takes its snapshot. A
+//!   writer registers as in flight and then checks the cache (protocol.md, rule 12). There is no latch.
+//! * **Ties.** Only the reading transaction may write at exactly the read's timestamp. The reader's id is kept with the
+//!   timestamp, also on eviction (rule 13).
+//! * **Bounded size.** Entries are kept in two generations. When the young one is full, the old one is evicted and its
+//!   highest timestamp becomes the low-water mark for all keys. Eviction never lowers a result.
+//! * **A new leader** does not know earlier reads, and starts with a fresh timestamp as its low-water mark (rule 15).
 //!
 //! Points are the hot path: a hash map per shard, one short lock. Keys that are kept are copied, because the
 //! caller's may be slices of a large receive buffer.
@@ -26,7 +24,7 @@ use parking_lot::Mutex;
 
 const SHARDS: usize = 16;
 
-/// A read: at which number, and by which transaction if it was one alone.
+/// The timestamp of a read, and its transaction if there was only one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Read {
     pub at: Timestamp,
@@ -34,7 +32,7 @@ pub struct Read {
 }
 
 impl Read {
-    /// The later of two; at the same number by two readers, nobody's own.
+    /// The later of two reads. Two readers at the same timestamp leave no owner.
     fn merge(self, other: Read) -> Read {
         match self.at.cmp(&other.at) {
             std::cmp::Ordering::Less => other,
@@ -44,7 +42,7 @@ impl Read {
         }
     }
 
-    /// Does this read forbid `writer` to commit at `at`?
+    /// True if this read forbids `writer` to commit at `at`.
     fn forbids(self, at: Timestamp, writer: TxnId) -> bool {
         self.at > at || (self.at == at && self.reader != Some(writer))
     }
@@ -68,13 +66,13 @@ impl ReadCache {
         }
     }
 
-    /// `key` is about to be read. Ends with the fence that orders it before the look at announcements.
+    /// Records a read of `key`. It ends with the fence that orders it before the check for in-flight writes.
     pub fn raise_point(&self, key: &Key, read: Read) {
         self.shard(key).lock().raise(|points| points.raise(key, read), read);
         fence(Ordering::SeqCst);
     }
 
-    /// `span` is about to be read.
+    /// Records a read of `span`.
     pub fn raise(&self, span: &Span, read: Read) {
         match span.as_point() {
             Some(key) => self.raise_point(key, read),
@@ -87,8 +85,8 @@ impl ReadCache {
         }
     }
 
-    /// The read that forbids `writer` to commit `key` at `at`, if there is one. The writer has announced
-    /// itself before; begins with the fence that orders the two.
+    /// The read that forbids `writer` to commit `key` at `at`, if there is one. The write must be registered as in
+    /// flight. It begins with the fence that orders the two.
     pub fn obstacle(&self, key: &Key, at: Timestamp, writer: TxnId) -> Option<Timestamp> {
         if env::sabotage("write_under_reads") {
             return None;
@@ -100,14 +98,14 @@ impl ReadCache {
         obstacle(point).max(obstacle(span))
     }
 
-    /// Were all reads, of whatever key, at numbers below `at`? Asked by a writer that has announced itself; begins with the
-    /// fence, too.
+    /// True if all reads were below `at`. Like [`ReadCache::obstacle`], it is for a registered writer and begins with a
+    /// fence.
     pub fn is_below(&self, at: Timestamp) -> bool {
         fence(Ordering::SeqCst);
         self.points.iter().all(|shard| shard.lock().is_below(at)) && self.spans.lock().is_below(at)
     }
 
-    /// Nothing in the range may be written at or below `at` any more. Ends with the fence, too.
+    /// Forbids all writes at or below `at`. It ends with a fence.
     pub fn raise_low_water(&self, at: Timestamp) {
         let read = Read { at, reader: None };
         for shard in &self.points {
@@ -130,7 +128,7 @@ impl ReadCache {
     }
 }
 
-/// What can hold reads exactly.
+/// One generation of exact entries.
 trait Entries: Default {
     fn len(&self) -> usize;
 }
@@ -160,7 +158,7 @@ impl<E: Entries> Generations<E> {
     }
 
     fn raise(&mut self, insert: impl FnOnce(&mut E), read: Read) {
-        // The pending raise lands before anything is folded away: it is in no generation yet.
+        // The pending read is in no generation yet, so this eviction does not affect it.
         insert(&mut self.young);
         self.young_max = self.young_max.merge(read);
         if self.young.len() >= self.entries_max {
@@ -215,7 +213,7 @@ impl Entries for Points {
     }
 }
 
-/// Spans cut into segments that do not overlap, by their first key.
+/// Disjoint segments, by their start key.
 #[derive(Debug, Default)]
 struct Segments(BTreeMap<Key, Segment>);
 
@@ -234,7 +232,7 @@ impl Segments {
     fn raise(&mut self, span: &Span, read: Read) {
         self.cut(&span.start);
         self.cut(&span.end);
-        // Now every segment lies wholly within the span or outside of it.
+        // Now every segment is either inside the span or outside it.
         let mut gaps = Vec::new();
         let mut covered = span.start.clone();
         let inside = self.0.range_mut::<Key, _>((Bound::Included(&span.start), Bound::Excluded(&span.end)));
@@ -266,7 +264,7 @@ impl Segments {
         }
     }
 
-    /// Neighbours within `span` that tell the same become one: repeated scans do not grow the map.
+    /// Joins equal adjacent segments within `span`, so that repeated scans do not grow the map.
     fn join(&mut self, span: &Span) {
         let starts: Vec<Key> = self
             .0
@@ -293,8 +291,8 @@ impl Entries for Segments {
 
 #[cfg(test)]
 mod tests {
-    //! The language: `read SPAN at=N [by=T]`, `write KEY at=N by=T` (prints `ok` or the number that stands
-    //! in the way), `lowwater N`. A span is `a` for the point or `a-c` for `[a, c)`.
+    //! The commands: `read SPAN at=N [by=T]`, `write KEY at=N by=T` (prints `ok` or the conflicting timestamp) and
+    //! `lowwater N`. A span is `a` for a point, or `a-c` for `[a, c)`.
 
     use std::error::Error;
 
@@ -371,8 +369,7 @@ mod tests {
         assert!(buffer.is_unique());
     }
 
-    /// Against the obvious implementation, a list of everything ever read: the cache may forbid more (it
-    /// coarsens), never less; and without coarsening exactly as much.
+    /// Compares with a list of all reads. The cache may forbid more after an eviction, but never less.
     #[test]
     fn never_forbids_less_than_a_list_of_all_reads() {
         use rand::{Rng, SeedableRng};

@@ -42,7 +42,7 @@ impl Store {
         size::measure(&Evaluation::local(&self.shared, range)?).await
     }
 
-    /// What a range was asked for since the last call.
+    /// The load of a range since the last call.
     pub fn take_load(&self, range: RangeId) -> Window {
         let Some(replica) = self.shared.replica(range) else { return Window::default() };
         let window = replica.load.take();
@@ -50,7 +50,7 @@ impl Store {
         window
     }
 
-    /// The first row at or above `at` of a range that is here, where it can be cut; `None` if that is no cut.
+    /// The first row at or above `at` in a local range, if it is a valid split key.
     pub fn row_at(&self, range: RangeId, at: &Key) -> KvResult<Option<Key>> {
         let replica = self.shared.replica(range).ok_or(KvError::RangeNotFound { range })?;
         let snapshot = self.shared.engine.snapshot();

@@ -1,8 +1,7 @@
-//! The face of the crate: all replicas of one node.
+//! The public interface to all replicas of one node.
 //!
-//! A [`Store`] opens what is on disk, runs the log loop and answers requests. The rest of the node reaches
-//! its replicas through it, and it reaches the rest of the cluster through two seams: [`rpc::Network`] for
-//! messages between replicas, and [`Outside`] for what only a client of the whole cluster can do.
+//! A [`Store`] opens the replicas on disk, runs the log loop and serves requests. It reaches the rest of the cluster
+//! through [`rpc::Network`] for messages between replicas, and through [`Outside`] for routed requests and timestamps.
 
 mod maintenance;
 mod registers;
@@ -32,13 +31,13 @@ use crate::shared::{Outside, Shared, StoreConfig, stopping};
 use crate::status_index::StatusEntry;
 pub use registers::KeyView;
 
-/// What a replica holds of its range's leadership.
+/// A replica's leadership and lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaseView {
     pub range: RangeId,
     /// The term in which it was elected and, as far as it knows, leads.
     pub elected_in: Option<u64>,
-    /// The term of its lease, and its end.
+    /// The term and the end of its lease.
     pub lease: Option<(u64, Mono)>,
 }
 
@@ -48,15 +47,14 @@ pub struct Store {
     shared: Arc<Shared>,
 }
 
-/// Messages that may wait for the loop; raft sends again what is dropped.
+/// The most messages in the loop's inbox. Raft retransmits those that are dropped.
 const MESSAGES_WAITING_MAX: usize = 100_000;
 
 impl Store {
     /// Opens the replicas on disk and starts the loop that drives them.
     ///
     /// # Errors
-    /// The disk fails or cannot be read. A single replica that is damaged does not keep the others from
-    /// working: see [`Store::defects`].
+    /// The disk fails or is unreadable. A single damaged replica does not fail the store: see [`Store::defects`].
     pub fn open(config: StoreConfig) -> storage::Result<Store> {
         let (shared, inputs) = Shared::new(config)?;
         let mut log_loop = LogLoop::new(shared.clone(), inputs);
@@ -67,7 +65,7 @@ impl Store {
         Ok(Store { shared })
     }
 
-    /// Gives the store its way to the rest of the cluster. No range is served before.
+    /// Connects the store to the rest of the cluster. No range is served before that.
     pub fn connect(&self, outside: Arc<dyn Outside>) {
         let first = self.shared.outside.set(outside).is_ok();
         assert!(first, "a store is connected once");
@@ -75,12 +73,12 @@ impl Store {
 
     // ---- requests ----
 
-    /// Answers a request of a transaction or an operator, sent by `from`.
+    /// Serves a request from the node `from`.
     pub async fn handle(&self, from: NodeId, request: RangeRequest) -> RangeResponse {
         crate::evaluate::handle(&self.shared, from, request).await
     }
 
-    /// Takes messages of other replicas. Does not block.
+    /// Queues messages from other replicas. Does not block.
     pub fn raft(&self, envelopes: Vec<RaftEnvelope>) {
         let count = envelopes.len();
         if self.shared.messages_waiting.load(Ordering::Relaxed) + count > MESSAGES_WAITING_MAX {
@@ -106,29 +104,29 @@ impl Store {
         self.shared.replicas_catching_up.load(Ordering::Relaxed)
     }
 
-    /// The bytes that are free on this node's disk, if they are too few to take much more in.
+    /// The free bytes on this node's disk, if it is low.
     pub fn low_disk(&self) -> Option<u64> {
         self.shared.room.low()
     }
 
-    /// All nodes whose disks are nearly full, as the leader of the system range knows them.
+    /// Sets the nodes whose disks are low, as reported by the leader of the system range.
     pub fn learn_low_disks(&self, nodes: BTreeSet<NodeId>) {
         self.shared.room.learn(nodes);
     }
 
-    /// All nodes that have not been heard of for a while, as the leader of the system range knows them.
+    /// Sets the nodes that are unresponsive, as reported by the leader of the system range.
     pub fn learn_silent(&self, nodes: BTreeSet<NodeId>) {
         self.shared.room.learn_silent(nodes);
     }
 
-    /// Nodes that this one was recovered without, and does not listen to.
+    /// The nodes that an offline recovery has excluded, whose messages are ignored.
     pub fn given_up(&self) -> &BTreeSet<NodeId> {
         &self.shared.given_up
     }
 
     // ---- replicas ----
 
-    /// Has this store never held a replica?
+    /// True if the store has no replica.
     pub fn is_empty(&self) -> bool {
         self.shared.all_replicas().is_empty()
     }
@@ -160,10 +158,10 @@ impl Store {
         Ok(())
     }
 
-    /// Creates a replica that waits for its first snapshot. Repeating it is harmless.
+    /// Creates an uninitialized replica. It is idempotent.
     ///
     /// # Errors
-    /// `Refused` if `range` does not name it: it would believe peers who have not heard of it yet that it was removed.
+    /// `Refused` if `range` does not list the replica, which would then conclude from its peers that it was removed.
     pub async fn create_replica(&self, range: RangeDescriptor, replica: ReplicaId) -> KvResult<()> {
         if !range.replicas.iter().any(|known| known.replica == replica) {
             return Err(KvError::Refused { why: format!("{replica} is no replica of {}", range.id) });
@@ -182,7 +180,7 @@ impl Store {
         self.replicas(|_| true).iter().map(|replica| replica.status()).collect()
     }
 
-    /// Those that lead.
+    /// The replicas that are leaders.
     pub fn leading(&self) -> Vec<ReplicaStatus> {
         self.replicas(|entry| entry.mark.leads).iter().map(|replica| replica.status()).collect()
     }
@@ -191,12 +189,12 @@ impl Store {
         Some(self.shared.replica(range)?.status())
     }
 
-    /// The log of the range is applied here up to this index.
+    /// The applied index of the local replica.
     pub fn applied(&self, range: RangeId) -> Option<u64> {
         Some(self.shared.replica(range)?.applied())
     }
 
-    /// What is another one when a replica's status has changed: thousands of these cost little.
+    /// A cheap fingerprint of each replica's status, which changes whenever the status does.
     pub fn marks(&self) -> Vec<(RangeId, StatusMark)> {
         let entries = self.shared.statuses.entries(|range| self.shared.replica(range));
         entries.iter().map(|(range, entry)| (*range, entry.mark.clone())).collect()
@@ -207,7 +205,7 @@ impl Store {
         entries.iter().filter(|(_, entry)| counts(entry)).filter_map(|(range, _)| self.shared.replica(*range)).collect()
     }
 
-    /// Replicas that are out of use, and why.
+    /// The quarantined replicas, each with the reason.
     pub fn defects(&self) -> Vec<(RangeId, ReplicaId, String)> {
         let replicas = self.replicas(|entry| entry.has_defect);
         replicas.iter().filter_map(|replica| Some((replica.range, replica.id, replica.defect()?))).collect()
@@ -222,12 +220,12 @@ impl Store {
     /// The range here that holds `key`, and its leader as far as it is known.
     pub fn lookup(&self, key: &Key) -> Option<(Arc<RangeDescriptor>, Option<NodeId>)> {
         let replica = self.shared.replica_of(key)?;
-        // A frozen one may have become part of another range elsewhere.
+        // A frozen range may have been subsumed on other nodes.
         let leader = if replica.is_frozen() { None } else { replica.leader() };
         Some((replica.descriptor(), leader))
     }
 
-    /// Merges that ranges which are led from here take part in.
+    /// The merges in progress of ranges that are led here.
     pub fn merging(&self) -> Vec<(RangeDescriptor, Merging)> {
         let replicas = self.shared.all_replicas();
         let merging = replicas.iter().filter_map(|replica| Some((replica, replica.merging()?)));
@@ -235,7 +233,7 @@ impl Store {
         led.map(|(replica, merging)| ((*replica.descriptor()).clone(), merging)).collect()
     }
 
-    /// For how long a range that is led from here was not used.
+    /// How long a range that is led here has been idle.
     pub fn quiet_for(&self, range: RangeId) -> Duration {
         let now = self.shared.env.now();
         self.shared.replica(range).map_or(Duration::ZERO, |replica| replica.load.quiet_for(now))
@@ -243,25 +241,24 @@ impl Store {
 
     // ---- leadership ----
 
-    /// Who leads a range, as its replica here sees it; `None` if there is none here.
+    /// The leadership of a range as its local replica sees it. `None` without a local replica.
     pub fn leader_view(&self, range: RangeId) -> Option<LeaderView> {
         Some(self.shared.replica(range)?.leadership.view())
     }
 
-    /// The same, whenever it changes.
+    /// Subscribes to [`Store::leader_view`].
     pub fn watch_leadership(&self, range: RangeId) -> Option<watch::Receiver<LeaderView>> {
         Some(self.shared.replica(range)?.leadership.subscribe())
     }
 
-    /// Is it certain, at this very moment, that this node leads `range` in `term` and nobody else in a later one? It is its
-    /// only voter, or it has a lease.
+    /// True if this node leads `range` in `term` right now, as its sole voter or under a lease.
     pub fn leads_for_certain(&self, range: RangeId, term: u64) -> bool {
         let Some(replica) = self.shared.replica(range) else { return false };
         let is_sole = replica.leadership.ticket().is_some_and(|ticket| ticket.term == term && ticket.sole_voter);
         is_sole || replica.leadership.is_leased_in(term, || self.shared.env.now())
     }
 
-    /// The leases of the replicas here, valid or not any more, for those who watch. Ends are on this node's clock.
+    /// The leases of all local replicas, including expired ones, for monitoring. They end on this node's clock.
     pub fn leases(&self) -> Vec<LeaseView> {
         let replicas = self.shared.all_replicas();
         let mut leases: Vec<LeaseView> = replicas
@@ -276,8 +273,8 @@ impl Store {
         leases
     }
 
-    /// Is this node the leader of `range` in `term` at some moment after this call began? A quorum is asked
-    /// where there are several voters and there is no lease. What the oracle needs before it gives out a batch.
+    /// True if this node leads `range` in `term` at some moment after this call began. Without a lease a quorum is
+    /// asked. The oracle calls this before it issues a batch of timestamps.
     pub async fn confirm_leadership(&self, range: RangeId, term: u64) -> bool {
         if self.leads_for_certain(range, term) {
             return true;
@@ -306,14 +303,14 @@ impl Store {
         self.shared.deadlocks.edges()
     }
 
-    /// Those of `edges`, reported earlier, whose very wait still stands and still has that holder before it.
+    /// Those of the earlier reported `edges` that still exist.
     pub fn standing_waits(&self, edges: &[WaitEdge]) -> Vec<WaitEdge> {
         let now: BTreeSet<WaitEdge> = self.wait_edges().into_iter().collect();
         edges.iter().filter(|edge| now.contains(edge)).cloned().collect()
     }
 
-    /// A wait that no range knows of: `waiter` cannot go on before `holder` does, because one session is behind both. It lasts
-    /// as long as what is returned, which says the circle if this wait is chosen as the victim of a deadlock.
+    /// Adds a waits-for edge between two transactions of one session. It exists as long as the returned future, which
+    /// resolves to the cycle if this wait is chosen as a deadlock victim.
     pub fn link(&self, waiter: TxnId, holder: TxnId) -> BoxFuture<'static, Vec<TxnId>> {
         let wait = self.shared.deadlocks.wait_for(keyspace::SYSTEM_RANGE, waiter, holder, None);
         Box::pin(async move {
@@ -328,13 +325,13 @@ impl Store {
         })
     }
 
-    /// Makes `txn` the victim of a deadlock if this very wait of it still stands here.
+    /// Aborts this wait of `txn` as a deadlock victim, if it still exists.
     pub fn break_wait(&self, txn: TxnId, wait: u64, cycle: Vec<TxnId>) -> bool {
         self.shared.deadlocks.break_wait(txn, wait, cycle)
     }
 
-    /// The sessions on `node` that began before `before` are over (the node was declared dead, or it began
-    /// another life): their locks are given up. Their transactions fail their validation if they still live.
+    /// Releases the locks of the sessions on `node` that began before `before`, after the node died or restarted. A
+    /// transaction that is still running then fails validation.
     pub fn end_sessions(&self, node: NodeId, before: Timestamp) {
         for replica in self.shared.all_replicas() {
             replica.locks.end_session(node, before);
@@ -343,9 +340,9 @@ impl Store {
 
     // ---- the end ----
 
-    /// Hands the ranges that are led from here to other voters, where there are some whose logs are close
-    /// behind, so that nobody has to wait for an election when this node goes. Returns when that is done, or
-    /// when `limit` has passed; says how many ranges are still led from here although others vote.
+    /// Transfers the leadership of all ranges to other voters that have caught up, so that stopping this node causes no
+    /// election. It returns when that is done or `limit` has passed, with the count of replicated ranges that are still
+    /// led here.
     pub async fn hand_over(&self, limit: Duration) -> usize {
         let env = self.shared.env.clone();
         let deadline = env.now() + limit;
@@ -353,7 +350,8 @@ impl Store {
         let led: Vec<Arc<Replica>> = led.collect();
         join_all(led.iter().map(|replica| write_back_all(&self.shared, replica))).await;
         let _stopped = self.shared.send(Input::Leave);
-        // Other leaders hear of it with the answer to their next heartbeat; until then they may hand over to this node.
+        // Other leaders learn of it from the response to their next heartbeat. Until then they may transfer leadership
+        // to this node.
         let is_alone = self.replicas(|_| true).iter().all(|replica| replica.descriptor().replicas.len() <= 1);
         let ticks = if is_alone { 0 } else { env.knobs().heartbeat_ticks as u32 + 1 };
         let known_at = env.now() + env.knobs().raft_tick * ticks;
@@ -384,7 +382,7 @@ impl Store {
         left
     }
 
-    /// Makes all durable and ends the loop. Requests under way fail.
+    /// Flushes everything and ends the log loop. Requests in progress fail.
     pub async fn stop(&self) {
         let (reply, stopped) = oneshot::channel();
         if self.shared.inbox.send(Input::Stop(reply)).is_ok() {

@@ -1,9 +1,8 @@
-//! Registers: named values of a range beside its data, changed through its log without a timestamp. The
-//! oracle keeps its bound in one, the registry of nodes and the counters of ids live in others.
+//! Range-local metadata keys: unversioned values that are changed through the range's log. They hold the oracle's
+//! bound, the node registry and the id counters.
 //!
-//! A change names the term in which it was decided: a leader that does not know yet that it was deposed
-//! changes nothing. Registers are changed and read by whoever *leads*, before the range is served: the
-//! oracle cannot need a timestamp to start.
+//! A change names the term in which it was decided, so a deposed leader changes nothing. A leader can use them before
+//! it serves the range, because the oracle must be able to start without a timestamp.
 
 use bytes::Bytes;
 use keyspace::{Key, RangeId, SYSTEM_RANGE, Timestamp, TxnId};
@@ -19,13 +18,13 @@ use crate::proposal::{Completion, Held, Proposal};
 use crate::replica::timestamp_cache::Read;
 use crate::shared::stopping;
 
-/// What a key shows at the leader of its range right now.
+/// The current state of a key at its leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyView {
     /// The newest version, deletions included.
     pub newest: Timestamp,
     pub writer: TxnId,
-    /// Whose write is under way: an announcement, or an intent.
+    /// The transaction that has an in-flight write or an intent on the key.
     pub pending: Option<TxnId>,
 }
 
@@ -35,19 +34,19 @@ impl Store {
         self.shared.system_term.subscribe()
     }
 
-    /// A register as it is applied here. A leader has applied all that was ever acknowledged.
+    /// The applied value of a metadata key. At a leader it includes every acknowledged change.
     pub fn register(&self, range: RangeId, name: &[u8]) -> KvResult<Option<Bytes>> {
         state::register(&*self.shared.engine, range, name).map_err(engine_error)
     }
 
-    /// All registers of a range whose names begin with `prefix`, in order.
+    /// The metadata entries of a range whose names begin with `prefix`, in order.
     pub fn registers(&self, range: RangeId, prefix: &[u8]) -> KvResult<Vec<(Bytes, Bytes)>> {
         let snapshot = self.shared.engine.snapshot();
         let all = state::registers(&*snapshot, range).map_err(engine_error)?;
         Ok(all.into_iter().filter(|(name, _)| name.starts_with(prefix)).collect())
     }
 
-    /// The number in a register that [`Store::raise_register`] wrote; 0 if there is none.
+    /// The integer that [`Store::raise_register`] has stored, or 0.
     pub fn register_number(&self, range: RangeId, name: &[u8]) -> KvResult<u64> {
         let value = self.register(range, name)?;
         Ok(value.and_then(|value| value[..].try_into().ok()).map_or(0, u64::from_be_bytes))
@@ -58,7 +57,7 @@ impl Store {
         self.change_register(range, term, name, RegisterChange::Put(value)).await
     }
 
-    /// Raises a number to at least `value`: a late entry does no harm.
+    /// Raises an integer to at least `value`, so that a late entry is harmless.
     pub async fn raise_register(&self, range: RangeId, term: u64, name: Bytes, value: u64) -> KvResult<()> {
         self.change_register(range, term, name, RegisterChange::Maximum(value)).await
     }
@@ -76,9 +75,9 @@ impl Store {
         applied.await.unwrap_or_else(|_| Err(stopping()))
     }
 
-    /// Looks at one key of the system range, which this node leads. With `raise_to` the key is first marked as
-    /// read at that number, as by any reader (rule 12): nothing can commit at or below it any more, unless it
-    /// shows as pending.
+    /// Inspects a key of the system range, which this node must lead. With `raise_to` it first raises the timestamp
+    /// cache like any reader (rule 12), so that only a write that shows as pending can still commit at or below that
+    /// timestamp.
     pub fn system_key(&self, key: &Key, raise_to: Option<Timestamp>) -> KvResult<KeyView> {
         let replica = self.shared.replica(SYSTEM_RANGE).ok_or(KvError::RangeNotFound { range: SYSTEM_RANGE })?;
         if !replica.leadership.view().leads {

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use crate::shared::Shared;
 
-/// A disk that hangs gives no error, and a node that waits for it looks alive to others: its replicas would not be replaced.
+/// Stops the node if its disk hangs. Otherwise it would look alive to its peers, and its replicas would not be
+/// replaced.
 pub async fn detect_stalls(shared: Weak<Shared>) {
     let (mut last, mut silence) = (None, Duration::ZERO);
     loop {
         let Some(env) = shared.upgrade().map(|shared| shared.env.clone()) else { return };
-        // Counted, not measured: the process may have been paused as a whole.
+        // The time is counted in sleeps instead of being measured, because the whole process may have been paused.
         let pause = Duration::from_secs(1);
         env.sleep(pause).await;
         let Some(shared) = shared.upgrade() else { return };
@@ -24,7 +25,7 @@ pub async fn detect_stalls(shared: Weak<Shared>) {
     }
 }
 
-/// Looks at the disk as long as the store is there. Engines without one have no room to speak of.
+/// Measures the free disk space every second. It ends at once for an engine without a disk.
 pub async fn track_free_space(shared: Weak<Shared>) {
     loop {
         let Some(env) = shared.upgrade().map(|shared| shared.env.clone()) else { return };

@@ -1,4 +1,4 @@
-//! Requests to the system range's leader and to nodes. The numbers below are the format: add, never change.
+//! The encoding of cluster requests. The tags below are the format: add new ones, and never change one.
 
 use super::wire::{wire_enum, wire_struct};
 use crate::cluster::*;

@@ -1,4 +1,4 @@
-//! Typed errors travel as what they are. The numbers below are the format: add, never change.
+//! The encoding of errors. The tags below are the format: add new ones, and never change one.
 
 use super::wire::wire_enum;
 use crate::KvError;

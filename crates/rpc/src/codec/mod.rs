@@ -1,4 +1,4 @@
-//! # The form of a message on the wire
+//! The wire encoding of messages.
 //!
 //! A message is one version byte and then its fields in order, without names or padding:
 //!
@@ -13,16 +13,16 @@
 //! enum                  one byte for the variant, then its fields
 //! ```
 //!
-//! Messages of this kind are a few dozen bytes and there are very many of them; protobuf would need a
-//! mirror of each type and a copy of each key. Here byte strings are slices of the frame they came in.
+//! These messages are small and very frequent. Protobuf would need a mirror of each type and a copy of each key, while
+//! here byte strings are slices of the received frame.
 //!
-//! **Decoding trusts nothing**: it never panics, never takes more memory than a small multiple of what
-//! arrived, and wants every byte accounted for.
+//! **Decoding validates everything.** It never panics, allocates at most a small multiple of the input, and rejects
+//! trailing bytes.
 //!
-//! **How a message grows**: a new variant takes the next free number; who does not know it answers with a
-//! typed refusal ([`DecodeError::UnknownVariant`]) and the sender does without. A new field goes to the end of its
-//! struct, raises [`VERSION`], and is written and read only when [`Output::version`] and [`Input::version`]
-//! (the highest that both peers speak, settled when they connect) have it. Numbers are never reused.
+//! **Extending a message.** A new variant takes the next free tag. An older receiver rejects it
+//! ([`DecodeError::UnknownVariant`]), and the sender must fall back. A new field goes at the end of its struct and
+//! raises [`VERSION`]. It is written and read only if [`Output::version`] and [`Input::version`], which the peers
+//! negotiate when they connect, include it. Tags are never reused.
 
 mod cluster;
 mod error;
@@ -53,7 +53,7 @@ const RECORD_VERSION_MIN: u8 = 1;
 /// be persisted needs a row here as well.
 const RECORD_VERSIONS: &[(u8, u32)] = &[(2, 0)];
 
-/// Why bytes are not a message.
+/// Why a message cannot be decoded.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum DecodeError {
     #[error("the message ends too early")]
@@ -134,9 +134,8 @@ pub fn decode_raft(bytes: Bytes) -> Result<RaftEnvelope, DecodeError> {
     decode(bytes)
 }
 
-/// Any of this crate's types, and lists and pairs of them, in the form they have on the wire: also how
-/// `placement` and `node` keep them on disk. Every build that can work at `cluster_version` reads the result; pass 0 if
-/// the cluster version is not known yet.
+/// Encodes a value of this crate's types for storage, as `placement` and `node` do. Every build that supports
+/// `cluster_version` can read the result. Pass 0 if the cluster version is not known yet.
 pub fn encode_record(record: &impl Wire, cluster_version: u32) -> Bytes {
     let version = record_version(RECORD_VERSIONS, cluster_version);
     let mut bytes = vec![version];
@@ -149,7 +148,7 @@ fn record_version(versions: &[(u8, u32)], cluster_version: u32) -> u8 {
     allowed.unwrap_or(&versions[0]).0
 }
 
-/// Records outlive the builds that wrote them: what is kept has not changed since [`RECORD_VERSION_MIN`].
+/// Decodes a stored record of any version since [`RECORD_VERSION_MIN`].
 pub fn decode_record<T: Wire>(bytes: Bytes) -> Result<T, DecodeError> {
     decode_within(RECORD_VERSION_MIN..=record_version(RECORD_VERSIONS, u32::MAX), bytes)
 }
@@ -196,7 +195,7 @@ mod tests {
     fn round_trip<T: Wire + Debug>(message: &T) {
         let bytes = encode(message, VERSION);
         let back: T = decode(bytes.clone()).expect("what was encoded can be decoded");
-        // Not every message can be compared; every one can be printed in full.
+        // Not all messages implement `PartialEq`, so their debug output is compared.
         assert_eq!(format!("{back:?}"), format!("{message:?}"));
         for cut in 0..bytes.len() {
             assert!(decode::<T>(bytes.slice(..cut)).is_err(), "a cut message is refused: {message:?}");

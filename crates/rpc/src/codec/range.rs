@@ -1,4 +1,4 @@
-//! Requests to ranges. The numbers below are the format: add, never change.
+//! The encoding of range requests. The tags below are the format: add new ones, and never change one.
 
 use super::wire::{wire_enum, wire_struct};
 use crate::range::*;

@@ -1,4 +1,4 @@
-//! How plain values are written and read, and the two macros that string them together.
+//! The encoding of primitive values, and the macros that encode structs and enums.
 
 use std::time::Duration;
 
@@ -11,23 +11,23 @@ use keyspace::{
 
 use super::DecodeError;
 
-/// A value that has a form on the wire.
+/// A value that has a wire encoding.
 pub trait Wire: Sized {
     fn put(&self, out: &mut Output<'_>);
     fn take(input: &mut Input) -> Result<Self, DecodeError>;
 }
 
-/// Where a message is written.
+/// A message being written.
 pub struct Output<'a> {
     pub(super) bytes: &'a mut Vec<u8>,
-    /// What the reader understands.
+    /// The version that the receiver understands.
     pub version: u8,
 }
 
-/// What is left of a message that is being read.
+/// The unread part of a message.
 pub struct Input {
     bytes: Bytes,
-    /// What the writer wrote.
+    /// The version that the sender wrote.
     pub version: u8,
 }
 
@@ -119,8 +119,7 @@ macro_rules! wire_struct {
     };
 }
 
-/// An enum is the number of its variant and the variant's fields. Numbers are never used again for
-/// something else.
+/// An enum is the tag of its variant, followed by the variant's fields. Tags are never reused.
 macro_rules! wire_enum {
     ($name:ident { $($tag:literal => $variant:ident $(( $($item:ident),+ ))? $({ $($field:ident),+ })? ),+ $(,)? }) => {
         impl $crate::codec::Wire for $name {
@@ -163,7 +162,7 @@ macro_rules! wire_enum {
     };
 }
 
-/// A type around one number of 64 bits.
+/// A newtype around a `u64`.
 macro_rules! wire_number {
     ($($name:ident: $put:ident $take:ident),+ $(,)?) => { $(
         impl Wire for $name {
@@ -353,8 +352,7 @@ impl<T: Wire> Wire for Vec<T> {
 
     fn take(input: &mut Input) -> Result<Self, DecodeError> {
         let len = input.take_varint()?;
-        // Every item takes a byte at least, so a longer list cannot follow. The list grows as items are
-        // really there.
+        // Every item takes at least one byte, which bounds the length. Memory is allocated only as items are decoded.
         let len = usize::try_from(len).ok().filter(|len| *len <= input.remaining()).ok_or(DecodeError::Truncated)?;
         let mut items = Vec::with_capacity(len.min(64));
         for _ in 0..len {
@@ -401,8 +399,7 @@ impl<T: Wire, E: Wire> Wire for Result<T, E> {
 #[cfg(test)]
 pub(crate) use sample::{Choices, Sample};
 
-/// Values of every shape out of a string of choices, so that a test reaches each variant of each message
-/// without a list that somebody would have to keep.
+/// Generates arbitrary values from a byte string, so that tests reach every variant without a hand-written list.
 #[cfg(test)]
 mod sample {
     use super::*;

@@ -1,4 +1,4 @@
-//! The answering side of every connection.
+//! The server side of a connection.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -21,10 +21,10 @@ use crate::codec::DecodeError;
 use crate::network::is_open_to_strangers;
 use crate::{Request, Response, codec};
 
-/// Bytes of a question from someone we do not know.
+/// The size limit of a request from an unknown sender.
 const QUESTION_BYTES_MAX: usize = 64 << 10;
 
-/// A peer that connects has this long to say who it is.
+/// The time within which a connecting peer must send its greeting.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Acceptor {
@@ -66,7 +66,7 @@ impl Peer for Acceptor {
                     break;
                 }
             }
-            // Requests that are still at work push into a closed outbox: their caller is gone.
+            // Requests that are still running will find the outbox closed, since their caller is gone.
             outbox.close();
         });
         Ok(tonic::Response::new(answers))
@@ -120,7 +120,7 @@ impl Acceptor {
             return Err(Status::failed_precondition("it did not greet"));
         };
         let known = self.shared.identity().accept_node(&greeting).map_err(|why| {
-            // It tries again every second, and has the reason in its own log.
+            // The peer retries every second, and logs the reason itself.
             tracing::debug!(peer = greeting.node, why, "refused a peer");
             Status::failed_precondition(why)
         })?;
@@ -135,7 +135,7 @@ impl Acceptor {
     }
 }
 
-/// `None` when the connection or the network has ended, or what came is no batch.
+/// `None` if the connection or the network has closed, or the frame is not a batch.
 async fn next_batch(shared: &Shared, incoming: &mut Streaming<Frame>) -> Option<Bytes> {
     let frame = tokio::select! {
         biased;
@@ -168,8 +168,8 @@ fn answer_batch(
     Ok(())
 }
 
-/// What the oracle and the registry answer from memory is answered in place; everything else gets a task of
-/// its own, so that a slow request does not hold up those behind it.
+/// Serves in-memory requests of the oracle and the registry inline. Every other request gets a task, so that a slow one
+/// does not block the connection.
 fn answer(shared: &Shared, peer: Acquaintance, outbox: &Arc<Outbox>, id: u64, request: Request) {
     let Some(service) = shared.service() else {
         let _peer_is_gone = outbox.push_refusal(id, "the node is not ready");

@@ -1,4 +1,4 @@
-//! Who is there, and may we talk?
+//! The handshake, in which peers identify themselves and negotiate a version.
 
 use keyspace::NodeId;
 
@@ -12,7 +12,7 @@ pub struct Identity {
     pub node: NodeId,
 }
 
-/// What a greeting settled.
+/// The result of a handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acquaintance {
     pub peer: NodeId,
@@ -31,7 +31,7 @@ impl Identity {
         }
     }
 
-    /// Does `greeting` come from someone who may talk to us? If not, a sentence for its operator.
+    /// Checks that the sender of `greeting` may connect. The error is a message for its operator.
     pub fn accept(self, greeting: &proto::Greeting) -> Result<Acquaintance, String> {
         let (low, high) = (u32::from(codec::VERSION_MIN), u32::from(codec::VERSION));
         let version = high.min(greeting.protocol_max);

@@ -1,4 +1,4 @@
-//! The asking side of one class of traffic to one peer.
+//! The client side of one traffic class to one peer.
 //!
 //! ```text
 //!   Idle ──call──► Connecting ──greeted──► Up ──connection ends──► Resting ──after a while──► Idle
@@ -40,7 +40,7 @@ pub struct Link {
     class: Class,
     state: watch::Sender<State>,
     next_rest: Mutex<Duration>,
-    /// Why the peer refused us last. Where a node was replaced, it is the same for ever.
+    /// The peer's last reason for rejecting us. It is permanent if the node was replaced.
     refusal: Mutex<Option<String>>,
     /// Locked while the state leaves `Connecting`, so that no message is stranded here or overtaken.
     queued: Mutex<Queued>,
@@ -70,7 +70,7 @@ struct Connection {
     ids: AtomicU64,
     /// Raft resends an oversized message with every heartbeat; it is logged once.
     has_logged_too_large: AtomicBool,
-    /// Who waits for which answer. `None` when the connection has ended: nobody may begin to wait.
+    /// The callers that wait for responses, by request id. `None` once the connection has ended.
     waiting: Mutex<Option<BTreeMap<u64, oneshot::Sender<Answer>>>>,
 }
 
@@ -162,7 +162,7 @@ impl Link {
         NetworkError::Refused { node: self.peer, why }
     }
 
-    /// The state now, after an idle link has begun to connect.
+    /// Starts to connect if the link is idle, and returns its state.
     fn start(self: &Arc<Self>) -> State {
         let now = self.state.borrow().clone();
         let State::Idle = now else {
@@ -195,7 +195,7 @@ impl Link {
         }
     }
 
-    /// Connects, serves the connection to its end, rests. The rest is longer after each failure in a row.
+    /// Connects, serves the connection until it ends, and backs off. The backoff grows with consecutive failures.
     async fn run(self: Arc<Self>) {
         let connected = self.connect().await;
         let was_up = connected.is_ok();
@@ -293,7 +293,7 @@ impl Link {
         Ok((Arc::new(connection), incoming))
     }
 
-    /// Hands answers out until the connection ends or the network is closed.
+    /// Dispatches responses until the connection ends or the network is closed.
     async fn serve(&self, connection: &Connection, mut incoming: Streaming<Frame>) {
         let Some(closed) = self.shared.upgrade().map(|shared| shared.closed()) else { return };
         let read = async {
@@ -335,14 +335,14 @@ impl Connection {
         Ok(())
     }
 
-    /// Everyone who waits learns that no answer will come.
+    /// Fails all waiting callers.
     fn end(&self) {
         self.outbox.close();
         drop(self.waiting.lock().take());
     }
 }
 
-/// Takes a caller off the list when it gives up.
+/// Unregisters a caller that is cancelled.
 struct Forget<'a> {
     connection: &'a Connection,
     id: u64,

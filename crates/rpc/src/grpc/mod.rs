@@ -1,4 +1,4 @@
-//! # The network between processes
+//! The gRPC transport between processes.
 //!
 //! ```text
 //!   node 1                                         node 2
@@ -7,11 +7,11 @@
 //!   Acceptor ◄══ the same the other way round                 ══  Link(1, …)
 //! ```
 //!
-//! * [`link`](mod@link) is the side that asks: it connects when there is something to say, greets, sends
-//!   batches, hands each answer to its caller. When the connection ends, every caller that waits
-//!   learns it at once; connecting again is held off for a growing while, during which calls fail at once.
-//! * [`acceptor`] is the side that answers.
-//! * [`greeting`]: both sides say who they are and which versions they speak, and refuse what does not fit.
+//! * [`link`](mod@link) is the client side. It connects on demand, sends batches and dispatches the responses. When the
+//!   connection ends, all waiting callers fail at once. Reconnecting backs off, and calls fail at once during the
+//!   backoff.
+//! * [`acceptor`] is the server side.
+//! * [`greeting`] is the handshake, in which both sides exchange identities and versions.
 //!
 //! Each [`Lane`] of raft messages has its own connection, so that rows, log entries and snapshots never delay a heartbeat.
 
@@ -50,14 +50,14 @@ mod proto {
 }
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// An open connection that is silent for this long is asked for a sign of life …
+/// The idle time after which a connection is pinged.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
-/// … and given up when none comes.
+/// The time to wait for the ping's response before the connection is closed.
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 
-/// What travels on a connection.
+/// The class of traffic on a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
     Requests,
@@ -84,7 +84,7 @@ impl std::fmt::Debug for Shared {
     }
 }
 
-/// Answers peers until the network is closed.
+/// A future that serves peers until the network is closed.
 pub type Listening = BoxFuture<'static, Result<(), io::Error>>;
 
 impl GrpcNetwork {
@@ -100,8 +100,7 @@ impl GrpcNetwork {
         }))
     }
 
-    /// Answers peers on the connections that `incoming` accepts; the returned future does the work. Sockets
-    /// should have `TCP_NODELAY` set.
+    /// Returns a future that serves the connections from `incoming`. Sockets should have `TCP_NODELAY` set.
     pub fn listen<S, IO>(&self, incoming: S) -> Listening
     where
         S: Stream<Item = io::Result<IO>> + Send + 'static,
@@ -163,7 +162,7 @@ impl Shared {
     }
 }
 
-/// A connection to `address` that is not yet made.
+/// The configuration of a connection to `address`.
 fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
     Ok(Endpoint::from_shared(format!("http://{address}"))?
         .connect_timeout(CONNECT_TIMEOUT)
@@ -261,7 +260,7 @@ async fn ask(identity: Identity, address: String, request: Request) -> Result<Cl
     }
 }
 
-/// The innermost cause, which says what happened; the outer ones say "transport error".
+/// The innermost cause of an error. The outer ones only say "transport error".
 fn reason(error: &dyn std::error::Error) -> String {
     let mut innermost = error;
     while let Some(source) = innermost.source() {

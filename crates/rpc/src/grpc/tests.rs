@@ -166,7 +166,7 @@ async fn strangers_may_ask_by_address() {
     assert!(answer.unwrap().is_ok());
     let nobody = stranger.network.ask("127.0.0.1:1", ClusterRequest::Survey).await.unwrap_err();
     assert!(matches!(nobody, AskError::NoAnswer { .. }), "{nobody}");
-    // Known by number, but not a member of any cluster itself.
+    // It has a node id, but belongs to no cluster.
     introduce(&[&one, &stranger]);
     let error = Echo::ask(&stranger.network, NodeId(1), 1).await.unwrap_err();
     assert!(matches!(error, NetworkError::Refused { .. }), "{error}");

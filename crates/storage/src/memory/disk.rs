@@ -1,4 +1,4 @@
-//! What survives a crash: the base, the tail of batches, and the faults that were ordered.
+//! The state that survives a crash: the base, the tail of batches, and the scheduled faults.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,8 +21,7 @@ pub struct MemoryDisk {
     state: Arc<Mutex<DiskState>>,
 }
 
-/// Faults to come. Counters count down; the call that brings one to zero fails, and the engine is dead
-/// from then on, as the contract wants it.
+/// Scheduled faults. The call that counts one down to zero fails, and the engine is dead from then on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
     /// The n-th sync or flush from now fails (1 is the next).
@@ -31,7 +30,7 @@ pub struct Faults {
     pub full_at_write: Option<u64>,
     /// The n-th point read or cursor step from now meets a bad checksum. Not fatal by itself.
     pub corrupt_read: Option<u64>,
-    /// Deliberate breakage: `sync` says it is done and does nothing.
+    /// A mutation: `sync` reports success and does nothing.
     pub lie_about_sync: bool,
 }
 
@@ -39,7 +38,7 @@ pub struct Faults {
 struct DiskState {
     base: Entries,
     tail: Vec<TailBatch>,
-    /// How many batches of the tail are surely in the log: all logged ones among the first `synced`.
+    /// The count of batches at the start of the tail whose logged ones are durable.
     synced: usize,
     /// Raised by each crash and each opening: older handles are dead.
     generation: u64,
@@ -57,14 +56,14 @@ struct TailBatch {
 /// What an onlooker has not seen yet.
 #[derive(Default)]
 struct Watch {
-    /// Nothing of what it knows is sure: a crash has come between.
+    /// True if a crash has invalidated everything that the observer has seen.
     all: bool,
     written: Vec<Arc<Batch>>,
 }
 
-/// What has become of a disk since its onlooker looked last ([`MemoryDisk::look`]).
+/// The changes of a disk since the last call of [`MemoryDisk::look`].
 pub enum Changes {
-    /// All there is. Something that was there may be gone.
+    /// The complete contents. Earlier entries may be gone.
     Everything(BTreeMap<Bytes, Bytes>),
     Written(Vec<Arc<Batch>>),
 }
@@ -74,12 +73,11 @@ impl MemoryDisk {
         MemoryDisk::default()
     }
 
-    /// The machine loses power. `random_below(n)` gives a number in `0..n`; the same numbers give the same
-    /// outcome.
+    /// Simulates a power loss. `random_below(n)` returns an integer in `0..n`, and determines the outcome.
     pub fn crash(&self, random_below: &mut dyn FnMut(u64) -> u64) {
         let mut state = self.state.lock();
         let len = state.tail.len();
-        // Half of the time nothing was flushed by itself: else losing unlogged batches would be rare.
+        // In half of the crashes no background flush has happened. Otherwise unlogged batches would rarely be lost.
         let flush_cut = if random_below(2) == 0 { 0 } else { between(0, len, random_below) };
         let log_cut = between(flush_cut.max(state.synced), len, random_below);
         assert!(flush_cut <= log_cut && log_cut <= len, "the log reaches at least as far as the flush");
@@ -104,15 +102,15 @@ impl MemoryDisk {
         state.forget_what_was_seen();
     }
 
-    /// Another disk with what a running process sees on this one now: to look at without disturbing.
+    /// A copy of the disk as a running process sees it now, for inspection.
     pub fn fork(&self) -> MemoryDisk {
         let state = self.state.lock();
         let base = Family::ALL.map(|family| state.seen_by_a_process(family));
         MemoryDisk { state: Arc::new(Mutex::new(DiskState { base, ..DiskState::default() })) }
     }
 
-    /// What a running process sees in `family` now and the onlooker (there is one) has not seen yet: everything at
-    /// first, later mostly what was written since, in any family. For those who look again and again.
+    /// The entries of `family` that the single observer has not seen yet: everything at first, and later mostly the
+    /// writes since the last call, in any family.
     pub fn look(&self, family: Family) -> Changes {
         let mut state = self.state.lock();
         match state.watch.replace(Watch::default()) {
@@ -121,7 +119,7 @@ impl MemoryDisk {
         }
     }
 
-    /// What it says of its room, which has no end until then. It takes in what it is given all the same.
+    /// Sets the free space that the disk reports, which is unlimited by default. Writes succeed regardless.
     pub fn set_room(&self, room: Room) {
         self.state.lock().room = Some(room);
     }
@@ -134,8 +132,8 @@ impl MemoryDisk {
         self.state.lock().faults = faults;
     }
 
-    /// Flips a bit of a stored value in the base, as a bad sector would; `false` if the key is not there.
-    /// An open engine does not notice: open again.
+    /// Flips a bit of a value in the base, like a bad sector. Returns false if the key does not exist. It takes effect
+    /// when the disk is opened again.
     pub fn damage(&self, family: Family, key: &[u8], bit: usize) -> bool {
         let mut state = self.state.lock();
         let Some(value) = state.base[family_index(family)].get_mut(key) else { return false };
@@ -155,7 +153,7 @@ impl MemoryDisk {
         self.state.lock().syncs
     }
 
-    /// Takes the disk over: older handles are dead from now on. Gives the generation and the state.
+    /// Opens the disk, which invalidates older handles. Returns the generation and the state.
     pub(super) fn open(&self) -> (u64, Entries) {
         let mut state = self.state.lock();
         state.fold_tail(); // an orderly end: nothing was lost

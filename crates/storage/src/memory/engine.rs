@@ -20,7 +20,7 @@ struct Inner {
     disk: MemoryDisk,
     generation: u64,
     live: RwLock<Versioned>,
-    /// The fatal error that was met; every later call answers with it.
+    /// The first fatal error, which every later call returns.
     poison: Mutex<Option<Error>>,
 }
 
@@ -165,7 +165,7 @@ fn seek_suffix(
 /// Entries read in one go at most.
 const PAGE_MAX: usize = 64;
 
-/// Reads ahead, further the further it gets: what its snapshot shows does not change.
+/// An iterator that prefetches from its snapshot in growing batches.
 struct MemoryIter<'s> {
     snapshot: &'s MemorySnapshot,
     family: Family,

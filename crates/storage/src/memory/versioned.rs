@@ -1,6 +1,5 @@
-//! The live state of a [`MemoryEngine`](super::MemoryEngine): each key with its values by sequence number,
-//! so that a snapshot is a number. What no snapshot can see goes: at once where there is none, which is mostly so,
-//! else as soon as it is closed.
+//! The live state of a [`MemoryEngine`](super::MemoryEngine): each key with its values by sequence number, so that a
+//! snapshot is just a sequence number. A value is dropped as soon as no snapshot can see it.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -17,8 +16,8 @@ pub(super) struct Versioned {
     sequence: u64,
     /// Open snapshots, ascending: how many at each sequence number.
     snapshots: VecDeque<(u64, usize)>,
-    /// Keys that were overwritten or deleted at a sequence number, and had to be kept as they were for a snapshot: to
-    /// be looked at once no open snapshot is older.
+    /// Keys whose old values are kept for a snapshot, each with the sequence number of its overwrite. They are pruned
+    /// once no open snapshot is older.
     garbage: VecDeque<(u64, Family, Bytes)>,
 }
 

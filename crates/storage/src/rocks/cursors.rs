@@ -1,9 +1,8 @@
-//! Cursors for look-ups of versions, and some of them kept ready.
+//! Iterators for point lookups of versions, and a pool of them.
 //!
-//! To make a cursor costs as much as to seek with it: RocksDB builds an iterator over every memtable, file and level.
-//! A cursor that is refreshed instead sees the newest state and builds nothing, unless a flush or compaction has changed what
-//! there is. A cursor at rest holds on to the memtables and files of its time, so they are given back
-//! [once a second](Cursors::clear).
+//! Creating an iterator costs as much as a seek, because RocksDB builds one for every memtable, file and level.
+//! Refreshing a pooled iterator is cheap unless a flush or compaction has happened. An idle iterator pins memtables and
+//! files, so the pool is emptied [once a second](Cursors::clear).
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -12,7 +11,7 @@ use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
 use super::engine::Inner;
 use crate::{Family, Result, SUFFIX_LEN};
 
-/// As many as threads that look something up at the same moment, about.
+/// The size of the pool: about the count of threads that look up keys concurrently.
 const KEPT_MAX: usize = 16;
 
 /// A prefix cursor on [`Family::Data`].
@@ -57,7 +56,7 @@ impl VersionCursor {
     }
 }
 
-/// Cursors at rest. The engine drops them before its database.
+/// The idle iterators. The engine drops them before its database.
 #[derive(Default)]
 pub(super) struct Cursors {
     kept: Mutex<Vec<VersionCursor>>,

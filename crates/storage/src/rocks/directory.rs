@@ -1,4 +1,4 @@
-//! The directory of a store: who may use it, and whose it is.
+//! The directory of a store: its lock and its identity.
 //!
 //! ```text
 //!   DIR/LOCK     held while a process uses the store
@@ -6,9 +6,8 @@
 //!   DIR/data/    RocksDB's files, and how far they were synced
 //! ```
 //!
-//! A directory is one life of one node. One that is empty is a node yet to be named; one that is not empty and has no
-//! `STORE` belongs to somebody else and is left alone. So its name is written before its data, and a node that has a
-//! place in a cluster and no data does not start.
+//! A directory belongs to one node id. An empty one becomes a new node. A non-empty one without `STORE` is not ours,
+//! and is left alone. So the identity is written before any data, and a cluster member without data does not start.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -21,7 +20,7 @@ use crate::{DiskUsage, Error, Result, Room};
 const FORMAT: u32 = 1;
 const TITLE: &str = "cairn store";
 
-/// Whose directory it is. Cluster and node are not known until the node has joined a cluster.
+/// The owner of a directory. The cluster and the node are unknown until it has joined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// Drawn at random by the process that found the directory empty.
@@ -79,7 +78,7 @@ impl StoreDirectory {
         self.identity
     }
 
-    /// Writes down whose directory this is; durable when it returns. Token, cluster and node are given once.
+    /// Durably writes the identity. The token, cluster and node can each be set only once.
     pub fn set_identity(&mut self, identity: Identity) -> Result<()> {
         if let Some(old) = self.identity {
             let keeps = old.token == identity.token && (old.member.is_none() || old.member == identity.member);
@@ -114,8 +113,8 @@ impl StoreDirectory {
         self.data().join("CURRENT").exists()
     }
 
-    /// A node that has lost what it had promised would promise something else under the same name: vote once more in a
-    /// term, for one.
+    /// Fails if a member has lost its data. Under the same id it could break its promises, for example by voting twice
+    /// in a term.
     pub(super) fn check_data(&self) -> Result<()> {
         let is_member = self.identity.is_some_and(|identity| identity.member.is_some());
         if is_member && !self.has_data() {
@@ -192,7 +191,7 @@ fn decode(path: &Path, text: &str) -> Result<Identity> {
     Ok(Identity { token, member })
 }
 
-/// Files come and go meanwhile; what cannot be read counts as nothing.
+/// The total size of the files below a directory. Files that vanish meanwhile count as zero.
 fn bytes_below(path: &Path) -> u64 {
     let Ok(entries) = fs::read_dir(path) else { return 0 };
     let bytes = |entry: fs::DirEntry| match entry.metadata() {

@@ -42,8 +42,8 @@ impl RocksEngine {
     /// Opens the store in a directory, or makes one in it, and recovers it to the last batch that survived.
     ///
     /// # Errors
-    /// Beside those of the disk: the directory is that of a member of a cluster, and has no store; or the store lacks
-    /// what was synced ([`Error::Corrupt`]).
+    /// Those of the disk. Also if the directory belongs to a cluster member and has no store, or if the store has lost
+    /// synced writes ([`Error::Corrupt`]).
     pub fn open(directory: StoreDirectory, options: &RocksOptions) -> Result<RocksEngine> {
         directory.check_data()?;
         synced::check(&directory, options, false)?;
@@ -54,9 +54,8 @@ impl RocksEngine {
         Ok(engine)
     }
 
-    /// The last resort for a store that [`RocksEngine::open`] refuses because it lacks what was synced: from now on
-    /// what is left is all there was. `heed` sees it first, and says what is to be written before that. `false`:
-    /// nothing is missing, and nothing was done.
+    /// Accepts the loss of synced writes, for a store that [`RocksEngine::open`] rejects. `heed` inspects the store
+    /// first and returns a batch to write. Returns false if nothing is missing.
     pub fn accept_loss(
         directory: StoreDirectory,
         options: &RocksOptions,
@@ -69,7 +68,7 @@ impl RocksEngine {
             return Ok(false);
         }
         let first = heed(&engine)?;
-        // Not through the log: its numbers may not go up before they count again.
+        // This bypasses the WAL, whose batch numbers must not rise before they are valid again.
         engine.write(&first, Durability::Unlogged)?;
         engine.flush()?;
         engine.inner.synced.accept_loss().map_err(|error| disk_error(&error.to_string()))?;
@@ -199,11 +198,11 @@ impl Engine for RocksEngine {
     }
 }
 
-/// A flush that is waited for is looked after this often.
+/// The polling interval while waiting for a flush.
 const FLUSH_POLL: Duration = Duration::from_micros(300);
 
-/// With fewer bytes free than this, a write that failed has failed for want of space: RocksDB wants to write a file of
-/// the size of a memtable, and what it had begun of it is deleted again.
+/// With fewer free bytes, a failed write is attributed to a full disk. RocksDB needs room for a memtable's file, and
+/// deletes it again after a failure.
 const FULL_BELOW: u64 = 64 << 20;
 
 impl Inner {
@@ -245,9 +244,9 @@ impl Inner {
 
     /// Waits until everything that was in memtables of the family when this was called is in files.
     ///
-    /// RocksDB's own waiting cannot be relied upon for several families: it compares each of them with the number of the
-    /// last memtable of any of them (`DBImpl::AtomicFlushMemTables` pairs a list with an unordered map, as of 11.8), and
-    /// comes back while a flush is under way. The log would be cut off at what a crash can still lose.
+    /// RocksDB's own wait is unreliable for several families, and can return while a flush is running:
+    /// `DBImpl::AtomicFlushMemTables` pairs a list with an unordered map (as of 11.8). The log would then be truncated
+    /// at entries that a crash can still lose.
     fn wait_for_flushes(&self, family: &ColumnFamily) -> Result<()> {
         loop {
             let waiting = self.db.property_int_value_cf(family, rocksdb::properties::NUM_IMMUTABLE_MEM_TABLE);
@@ -264,12 +263,12 @@ impl Inner {
         }
     }
 
-    /// A flush or compaction that failed behind our back is as fatal as one that we waited for.
+    /// A failed background flush or compaction is as fatal as a failed write.
     fn check_background(&self) -> Result<()> {
         match self.db.property_int_value(rocksdb::properties::BACKGROUND_ERRORS) {
             Ok(None | Some(0)) => Ok(()),
             Ok(Some(errors)) => {
-                // RocksDB counts them and keeps the reason to itself: a full disk is looked for.
+                // RocksDB reports only a count, so check for a full disk.
                 let what = format!("{errors} background jobs of RocksDB failed; its line in the log above says why");
                 let free = self.directory.lock().disk_usage().map(|usage| usage.free_bytes);
                 Err(self.poison.end(match free {

@@ -1,8 +1,8 @@
-//! RocksDB's write-ahead log, read as far as it is whole.
+//! A reader of RocksDB's write-ahead log that stops at the first damaged record.
 //!
-//! RocksDB reads it, too, and better not where it is damaged. It takes zeros for an unused end of a block and goes on
-//! behind them; and one flipped bit in the kind of a record has it look at that record for ever, because
-//! `ReadPhysicalRecord` returns without moving on (`db/log_reader.cc`, as of 11.8).
+//! RocksDB's own reader mishandles damage. It takes zeros for block padding and continues behind them. And one flipped
+//! bit in a record's type makes it loop endlessly, because `ReadPhysicalRecord` returns without advancing
+//! (`db/log_reader.cc`, as of 11.8).
 //!
 //! ```text
 //!   file       blocks of 32 KiB; where less than a head has room at their end, zeros
@@ -24,10 +24,10 @@ const FIRST: u8 = 2;
 const MIDDLE: u8 = 3;
 const LAST: u8 = 4;
 
-/// A head that says of a record that it is longer than a block. RocksDB, too, goes no further than that.
+/// A record header with a length above the block size, at which RocksDB stops too.
 const NO_RECORD: [u8; HEAD] = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, WHOLE];
 
-/// Where the first record begins that is not whole.
+/// The position of the first damaged record.
 pub struct Damage {
     file: PathBuf,
     at: u64,
@@ -42,8 +42,8 @@ impl fmt::Display for Damage {
 }
 
 impl Damage {
-    /// What is torn goes, with all behind it. If there is a later file RocksDB has to see that this one is torn, as it
-    /// must not go on there; and it wants older files to be as long as it knows them.
+    /// Removes the torn record and everything behind it. If a later file exists, RocksDB must still see that this one
+    /// is torn, so that it stops here. It also requires older files to keep their recorded length.
     pub fn cut_off(&self) -> io::Result<()> {
         tracing::info!(at = self.at, "the end of {} is torn, and is cut off", self.file.display());
         let file = File::options().write(true).open(&self.file)?;
@@ -55,7 +55,7 @@ impl Damage {
     }
 }
 
-/// Shows all records up to the first that is not whole; says where that is.
+/// Visits the records up to the first damaged one, and returns its position.
 pub fn read(folder: &Path, see: &mut dyn FnMut(&[u8])) -> io::Result<Option<Damage>> {
     let files = files(folder)?;
     for (place, file) in files.iter().enumerate() {

@@ -15,9 +15,9 @@
 //! RocksDB tries to recover from failed background jobs by itself, and its Rust binding has no switch against that. So the
 //! engine asks for the count of background errors at each sync and flush, and ends when there is one.
 //!
-//! Reads of the newest version of a key are the hot path ([`Snapshot::seek_suffix`](crate::Snapshot::seek_suffix)): the key without its suffix
-//! is RocksDB's prefix, with bloom filters over prefixes in files and memtables, and a snapshot keeps one
-//! prefix cursor for all its look-ups. Scans use cursors of their own with exact bounds and total order.
+//! Reading the newest version of a key is the hot path ([`Snapshot::seek_suffix`](crate::Snapshot::seek_suffix)). The
+//! key without its suffix is RocksDB's prefix, with prefix Bloom filters in files and memtables, and a snapshot keeps
+//! one prefix iterator for all its lookups. Scans use separate iterators with exact bounds and total order.
 
 mod cursors;
 mod directory;

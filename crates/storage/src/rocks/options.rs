@@ -19,7 +19,7 @@ pub struct RocksOptions {
 }
 
 impl RocksOptions {
-    /// Who has little memory for the cache has little for memtables.
+    /// Scales the memtables with the cache size.
     pub fn with_cache(cache_bytes: usize) -> RocksOptions {
         let defaults = RocksOptions::default();
         RocksOptions {
@@ -36,15 +36,15 @@ impl Default for RocksOptions {
     }
 }
 
-/// Full memtables of a family, and its files in level 0, from which on large writes are held back. RocksDB itself slows all
-/// writers down at one less than [`MEMTABLES_MAX`] and at 20 files.
+/// The counts of full memtables and of level-0 files at which large writes are delayed. RocksDB itself slows all
+/// writers at one less than [`MEMTABLES_MAX`] and at 20 files.
 pub const BEHIND_MEMTABLES: u64 = 2;
 pub const BEHIND_FILES: u64 = 12;
 
 /// The same for all families: they are flushed together, and the first that has too many stops all writes.
 const MEMTABLES_MAX: i32 = 6;
 
-/// Entries of the log from this size on are kept beside its sorted files, where compaction does not copy them.
+/// Log entries of at least this size go to blob files, which compaction does not copy.
 const BLOB_BYTES_MIN: u64 = 32 << 10;
 
 pub const fn family_name(family: Family) -> &'static str {
@@ -107,8 +107,8 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
     table.set_bloom_filter(10.0, false);
     table.set_cache_index_and_filter_blocks(true);
     table.set_cache_index_and_filter_blocks_with_high_priority(true);
-    // In pieces: a filter of a whole file is a megabyte, and a cache that has to give one up reads and checks all of it
-    // again for the next key.
+    // Partitioned, because a whole file's filter is a megabyte, which would be read and verified again after each
+    // eviction.
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
     table.set_metadata_block_size(8 << 10);
@@ -141,8 +141,8 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
         Family::Local => {}
     }
     if matches!(family, Family::Data | Family::Intents) {
-        // What a dropped table or the intents of a large commit took is free only when compaction has carried the deletions down
-        // to it, and where nobody writes any more none would come by itself.
+        // The space of a dropped table or of resolved intents is freed only when compaction reaches it. In a span
+        // without writes, no compaction would run otherwise.
         cf.add_compact_on_deletion_collector_factory(DELETIONS_WINDOW, DELETIONS_IN_WINDOW, 0.0);
     }
     cf.set_block_based_table_factory(&table);
@@ -167,7 +167,7 @@ fn forward_log(level: LogLevel, message: &str) {
     match level {
         LogLevel::Error | LogLevel::Fatal => tracing::error!(target: "rocksdb", "{message}"),
         LogLevel::Warn => tracing::warn!(target: "rocksdb", "{message}"),
-        // Options and versions, hundreds of lines at each start: RocksDB tells them whatever level is asked for.
+        // At each start RocksDB prints hundreds of lines of options, whatever the log level.
         LogLevel::Info | LogLevel::Debug | LogLevel::Header => tracing::debug!(target: "rocksdb", "{message}"),
     }
 }

@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use crate::{Error, Result};
 
-/// Holds the fatal error that was met; every later call answers with it.
+/// Holds the first fatal error, which every later call returns.
 #[derive(Default)]
 pub struct Poison {
     error: OnceLock<Error>,
@@ -23,8 +23,8 @@ impl Poison {
         self.end(disk_error(error.as_ref()))
     }
 
-    /// A read failed. A bad block is the caller's to judge (another replica has the data); a disk that does
-    /// not answer is fatal.
+    /// Classifies a failed read. A corrupt block is left to the caller, since another replica has the data. An I/O
+    /// error is fatal.
     pub fn read_failed(&self, error: &rocksdb::Error) -> Error {
         match error.kind() {
             rocksdb::ErrorKind::Corruption => Error::Corrupt(error.to_string()),

@@ -12,9 +12,8 @@ use crate::{Family, Iter, Result, SUFFIX_LEN, Snapshot};
 
 type Cursor<'a> = DBRawIteratorWithThreadMode<'a, DB>;
 
-// The `'static` is a lie that the struct keeps from everyone else: cursor and snapshot borrow from the
-// database that `inner` keeps alive. Fields are dropped in the order in which they
-// stand: cursor, snapshot, database.
+// The `'static` lifetimes never leave this struct: the iterator and the snapshot borrow from the database that `inner`
+// keeps alive. The fields are dropped in order: iterator, snapshot, database.
 pub(super) struct RocksSnapshot {
     /// The cursor of all look-ups in [`Family::Data`], made with the first.
     versions: Mutex<Option<VersionCursor>>,
@@ -74,7 +73,7 @@ impl Snapshot for RocksSnapshot {
 struct RocksIter<'s> {
     snapshot: &'s RocksSnapshot,
     cursor: Cursor<'s>,
-    /// Bounds the wrong way round: nothing lies between them, and RocksDB is not asked.
+    /// True if the bounds are empty or inverted. RocksDB is not called then.
     is_empty: bool,
 }
 

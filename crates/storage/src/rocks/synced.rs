@@ -1,21 +1,19 @@
 //! # Is everything there that was synced?
 //!
-//! After a crash RocksDB plays its log back up to the first record that is not whole, and is content with that. It is
-//! right where a power failure has torn the last writes, which nobody had been promised. It is wrong where a record
-//! was damaged after it had been synced: all that was acknowledged behind it would be missing without a word. No mode
-//! of its recovery tells the two apart, so we count:
+//! After a crash RocksDB replays its WAL up to the first damaged record. That is right if a power failure has torn
+//! unacknowledged writes. But if a record was damaged after its sync, all later acknowledged writes are silently lost.
+//! No recovery mode distinguishes the two, so we number the batches:
 //!
 //! ```text
 //!   each logged batch    has its number with it, in the default family, which holds nothing else
 //!   each sync            writes the number of the last batch that it covers into data/SYNCED
 //! ```
 //!
-//! What can be read of the log is a beginning of it. If that ends before the number in the file, and tables do not have
-//! the rest, the store is not opened, and stays as it is.
+//! The readable part of the WAL is a prefix. If it ends before the batch number in the file, and the SST files do not
+//! have the rest, the store does not open and is left unchanged.
 //!
-//! The file is written with each sync of the log, and on its way to the disk within about a second; nobody waits for
-//! that. So what a killed process leaves is judged exactly; after a power failure nothing is known here of the last
-//! second.
+//! The file is written with each sync of the WAL, and reaches the disk asynchronously within about a second. So the
+//! check is exact after a killed process, and misses the last second after a power failure.
 
 use std::fs::{self, File};
 use std::io;
@@ -41,8 +39,8 @@ const BEFORE_NUMBER: &[u8] = &[1, 1, b'n', 8];
 /// What a write batch begins with: its sequence number, and how many entries follow.
 const BATCH_HEAD: usize = 12;
 
-/// Fails if the log lacks something that was synced, unless that `is_accepted`. Where it is torn it is cut off, so that
-/// RocksDB need not judge that.
+/// Fails if the WAL lacks synced batches, unless the loss `is_accepted`. A torn tail is removed before RocksDB reads
+/// it.
 pub(super) fn check(directory: &StoreDirectory, options: &RocksOptions, is_accepted: bool) -> Result<()> {
     let data = directory.data();
     let failed = |error: io::Error| disk_error(&format!("{}: {error}", data.display()));
@@ -52,9 +50,9 @@ pub(super) fn check(directory: &StoreDirectory, options: &RocksOptions, is_accep
     let is_complete = match (last, &damage) {
         _ if is_accepted => true,
         (Some(last), _) if last >= synced => true,
-        // All is in tables, or should be: that shows when the store is open.
+        // Everything should be in SST files, which is checked once the store is open.
         (None, None) => true,
-        // They may have more than can be read of the log: a new one begins with each flush, and the old one goes.
+        // The SST files may be ahead of the WAL, since each flush starts a new one and deletes the old.
         _ => last_number_in_tables(directory, options)? >= synced,
     };
     match damage {
@@ -74,7 +72,7 @@ pub(super) fn incomplete(directory: &StoreDirectory, why: &str) -> Error {
 
 /// Numbers logged batches, and keeps the file.
 pub(super) struct Synced {
-    /// Held while a batch is written: the log has them in the order of their numbers.
+    /// Held while a batch is written, so that the WAL has the batches in numerical order.
     writing: Mutex<()>,
     written: AtomicU64,
     mark: Mutex<Mark>,
@@ -106,7 +104,7 @@ impl Synced {
         self.written() < self.mark.lock().number
     }
 
-    /// What is there is all there was. Durable when it returns.
+    /// Durably accepts the current contents as complete.
     pub fn accept_loss(&self) -> io::Result<()> {
         let mut mark = self.mark.lock();
         mark.set(self.written())?;
@@ -164,7 +162,7 @@ impl Mark {
         Ok(mark)
     }
 
-    /// In place, and so little that a disk writes all of it or nothing.
+    /// Overwrites the value in place. It is small enough for the write to be atomic.
     fn set(&mut self, number: u64) -> io::Result<()> {
         let mut bytes = [0; 12];
         bytes[..8].copy_from_slice(&number.to_be_bytes());
@@ -176,14 +174,14 @@ impl Mark {
     }
 }
 
-/// Has the system begin to write the file, and waits for nothing: the disk keeps it with the next sync of the log. For
-/// a sync of its own a commit would have to wait.
+/// Starts the writeback of the file without waiting, so that the next sync of the WAL makes it durable. A separate sync
+/// would delay commits.
 fn write_back(file: &File) {
     // SAFETY: a system call about an open file, which is handed no memory.
     let _comes_later_then = unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
 }
 
-/// A file that is damaged is no reason to refuse data that are likely to be whole.
+/// Reads the mark. A damaged file is ignored, since the data is probably intact.
 fn read_mark(data: &Path) -> Option<u64> {
     let file = data.join(FILE);
     let why = match fs::read(&file) {
@@ -202,8 +200,8 @@ fn read_mark(data: &Path) -> Option<u64> {
 
 /// Of a batch in the log; RocksDB writes empty ones, too, which have none.
 ///
-/// Earlier builds gave them no numbers. One that was at work here had put all that there was into tables before it
-/// wrote: of what was synced before that the log cannot lack anything.
+/// The number of a batch. Earlier releases wrote none, and flushed everything before they wrote, so nothing synced
+/// before such a batch can be missing.
 fn number_of(batch: &[u8]) -> Option<u64> {
     let entries = batch.get(BATCH_HEAD..).filter(|entries| !entries.is_empty())?;
     match entries.split_last_chunk::<8>() {
@@ -217,11 +215,11 @@ fn last_number(db: &DB) -> std::result::Result<u64, rocksdb::Error> {
     Ok(number.map_or(0, u64::from_be_bytes))
 }
 
-/// Of the batches that are in tables. Changes nothing.
+/// The highest batch number in the SST files. It changes nothing on disk.
 fn last_number_in_tables(directory: &StoreDirectory, options: &RocksOptions) -> Result<u64> {
     let data = directory.data();
     let mut options = database_options(options);
-    // Of a damaged log RocksDB may read too much, or never come to an end: it looks for one where none is.
+    // RocksDB may misread a damaged WAL or loop on it, so it is pointed at a directory without one.
     options.set_wal_dir(directory.path());
     // Of the other families nothing is read.
     let db = DB::open_cf_for_read_only(&options, &data, [DEFAULT_COLUMN_FAMILY_NAME], false);

@@ -42,7 +42,7 @@ impl<'a> Merge<'a> {
         Ok(Merge { buffer, span: span.clone(), reverse, runs, memory })
     }
 
-    /// The next key that has versions which count.
+    /// The next key that has a version that was not rolled back.
     pub fn next(&mut self) -> TxnResult<Option<Entry>> {
         loop {
             let Some(key) = self.next_key()? else { return Ok(None) };

@@ -24,7 +24,7 @@ use crate::scratch::Scratch;
 use crate::snapshot::Boundaries;
 use crate::{CommandId, TxnError, TxnResult};
 
-/// What is written to a key.
+/// A buffered write to one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Write {
     /// `None` deletes.
@@ -34,7 +34,7 @@ pub(crate) struct Write {
 }
 
 impl Write {
-    /// This write on top of an earlier one of the same transaction: one write that stands for both.
+    /// Combines this write with an earlier one to the same key.
     fn over(mut self, earlier: &Write) -> Write {
         self.changes_key |= earlier.changes_key;
         self.must_be_absent = earlier.must_be_absent;
@@ -55,13 +55,13 @@ struct Version {
 /// Oldest first; command ids ascend.
 type Versions = SmallVec<[Version; 1]>;
 
-/// Memory of one version besides its key and value: map node, version, journal entry, the heap's own.
+/// The memory overhead of one version: map node, version, journal entry and allocator metadata.
 const VERSION_BYTES: usize = 200;
 
 /// The journal is rebuilt when it has this many entries for discarded versions, and more of those than of others.
 const STALE_ENTRIES_MIN: usize = 1024;
 
-/// What is taken from the shared budget at once.
+/// The unit in which memory is reserved from the shared budget.
 const RESERVE_BYTES: usize = 64 << 10;
 
 /// What a buffer may hold without charging the shared budget. When others have used the budget up, small transactions
@@ -70,7 +70,7 @@ const UNCHARGED_BYTES: usize = 1 << 20;
 
 pub(crate) struct Buffer {
     keys: BTreeMap<Key, Versions>,
-    /// Every write in `keys` in order, to find quickly what a savepoint undoes.
+    /// Every write in `keys` in order, so that a rollback visits only the keys that it affects.
     journal: Vec<(CommandId, Key)>,
     /// The entries of `journal` whose versions have been discarded.
     stale_entries: usize,
@@ -85,11 +85,11 @@ pub(crate) struct Buffer {
     undone: Vec<(CommandId, CommandId)>,
 }
 
-/// A stretch of own writes, in the order of the scan.
+/// A page of own writes, in scan order.
 #[derive(Debug, Default)]
 pub(crate) struct OwnPage {
     pub entries: Vec<(Key, Option<Bytes>)>,
-    /// What of the span the entries do not cover.
+    /// The part of the span that the entries do not cover.
     pub rest: Option<Span>,
 }
 
@@ -112,7 +112,7 @@ impl Buffer {
         self.keys.is_empty() && self.runs.is_empty()
     }
 
-    /// Memory taken.
+    /// The memory in use, in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes + self.runs.iter().map(Run::index_bytes).sum::<usize>()
     }
@@ -176,7 +176,7 @@ impl Buffer {
         self.stale_entries = 0;
     }
 
-    /// Takes over what is to be written at once, in key order, into a buffer that is empty: without a search for each key.
+    /// Fills an empty buffer from writes in key order, without a search for each key.
     pub fn fill(&mut self, writes: Vec<(Key, Write)>, command: CommandId) -> TxnResult<()> {
         assert!(self.is_empty(), "only an empty buffer is filled");
         let bytes = writes.iter().map(|(key, write)| version_bytes(key, write)).sum();
@@ -188,7 +188,7 @@ impl Buffer {
         Ok(())
     }
 
-    /// Spills if `bytes` more are too many.
+    /// Spills the buffer if `bytes` more would exceed its limit.
     fn make_room(&mut self, bytes: usize) -> TxnResult<()> {
         let wanted = self.bytes + bytes;
         let fits = wanted <= self.limit_bytes && self.reserve(wanted).is_ok();
@@ -252,8 +252,7 @@ impl Buffer {
 
     // ---- reading ----
 
-    /// Could a read of `span` below `below` see an own write? Answers `true` also where only newer ones are there, or
-    /// only nearby.
+    /// True if a read of `span` below the command `below` may see an own write. False positives are possible.
     pub fn may_show(&self, span: &Span, below: CommandId) -> bool {
         if span.is_empty() || !self.shows_anything(below) {
             return false;
@@ -262,8 +261,8 @@ impl Buffer {
         in_runs || self.keys.range::<Key, _>(&span.start..&span.end).next().is_some()
     }
 
-    /// Is there a write below `below` at all? Costs nothing: the running statement's own writes are not to make
-    /// its scans slower.
+    /// True if any write has a command below `below`. It is cheap, so that a statement's own writes do not slow its
+    /// scans.
     pub fn shows_anything(&self, below: CommandId) -> bool {
         self.journal.first().is_some_and(|(command, _)| *command < below)
             || self.runs.iter().any(|run| run.first_command < below)
@@ -275,7 +274,7 @@ impl Buffer {
 
     /// The newest own write of `key` below `below`: `Some(None)` is a delete.
     pub fn get(&self, key: &[u8], below: CommandId) -> TxnResult<Option<Option<Bytes>>> {
-        // What is loaded comes mostly in key order: to look at the last key is cheaper than a search.
+        // Bulk loads mostly write in key order, and a comparison with the last key is cheaper than a search.
         let is_after_all = self.keys.last_key_value().is_none_or(|(last, _)| *key > **last);
         let versions = if is_after_all { None } else { self.keys.get(key) };
         let in_memory = versions.and_then(|versions| visible(versions, below));
@@ -327,8 +326,8 @@ impl Buffer {
         Ok(page)
     }
 
-    /// Adds the newest write of each key in `span` to the batch, in key order, until it is full; answers with where to
-    /// go on.
+    /// Adds the newest write of each key in `span` to the batch, in key order, until it is full. Returns the key to
+    /// resume at.
     pub fn fill_batch<T>(
         &self,
         span: &Span,
@@ -358,7 +357,7 @@ impl Buffer {
     }
 }
 
-/// Writes that go into one request. The first one goes in whatever its size.
+/// The writes of one request. The first write is accepted whatever its size.
 pub(crate) struct Batch<T> {
     pub writes: Vec<T>,
     bytes_left: usize,
@@ -381,7 +380,7 @@ fn visible(versions: &Versions, below: CommandId) -> Option<&Write> {
     versions.iter().rev().find(|version| version.command < below).map(|version| &version.write)
 }
 
-/// One write for all that a transaction did to a key.
+/// Combines all versions of a key into one write.
 fn standing_for_all(versions: Versions) -> Option<Write> {
     versions.into_iter().map(|version| version.write).reduce(|earlier, later| later.over(&earlier))
 }

@@ -1,7 +1,7 @@
-//! # A part of a write buffer that was written out
+//! A sorted run: a spilled part of the write buffer.
 //!
-//! A sorted run: keys in order, each with all its versions, in blocks of about [`BLOCK_BYTES`] that end at a key. What
-//! stays in memory is the first key of each block and a Bloom filter, about two bytes per key.
+//! Keys are stored in order, each with all its versions, in blocks of about [`BLOCK_BYTES`]. Only the first key of each
+//! block and a Bloom filter stay in memory, about two bytes per key.
 //!
 //! ```text
 //! block:    entry* checksum 4
@@ -29,7 +29,7 @@ pub(super) struct Run {
     blocks: Vec<Block>,
     last_key: Key,
     filter: Filter,
-    /// The block that [`Run::get`] read last: keys are mostly asked for in order, and a block holds hundreds.
+    /// The block that [`Run::get`] read last. Lookups mostly come in key order, and a block holds hundreds of keys.
     last_read: RefCell<Option<(usize, Vec<Entry>)>>,
     pub first_command: CommandId,
     pub last_command: CommandId,
@@ -124,7 +124,7 @@ impl Run {
         Ok(at.map(|at| entries[at].1.clone()))
     }
 
-    /// The block in which `key` is, if it is anywhere; the first for a key before all.
+    /// The only block that can contain `key`.
     fn block_of(&self, key: &[u8]) -> usize {
         self.blocks.partition_point(|block| *block.first_key <= *key).saturating_sub(1)
     }
@@ -136,13 +136,13 @@ impl Run {
     }
 }
 
-/// Goes through a run from some key, in either direction.
+/// Iterates over a run in either direction.
 pub(super) struct RunCursor<'a> {
     run: &'a Run,
     reverse: bool,
-    /// The block to be read next; for `reverse` one more than its number.
+    /// The index of the next block to read, plus one if `reverse`.
     next_block: usize,
-    /// What is left of the block that was read, the next entry last.
+    /// The remaining entries of the current block. The next one is last.
     entries: Vec<Entry>,
 }
 
@@ -247,7 +247,7 @@ fn take(block: &mut Bytes, len: usize) -> Option<Bytes> {
     (block.len() >= len).then(|| block.split_to(len))
 }
 
-/// The key in memory of its own: not a slice that keeps something larger alive.
+/// Copies the key, so that it does not keep a larger buffer alive.
 fn detached(key: &Key) -> Key {
     Key(Bytes::copy_from_slice(key))
 }
@@ -262,7 +262,7 @@ fn corrupt(why: &str) -> TxnError {
 
 // ---- the filter ----
 
-/// A Bloom filter with ten bits and four probes per key: about one look-up in a hundred is in vain.
+/// A Bloom filter with ten bits and four probes per key, for about 1% false positives.
 struct Filter {
     bits: Vec<u64>,
 }

@@ -121,7 +121,7 @@ fn write(value: Option<&'static str>, changes_key: bool, must_be_absent: bool) -
     Write { value: value.map(Bytes::from), changes_key, must_be_absent }
 }
 
-/// What an earlier write asked of the commit is not forgotten when a later one hides it, in memory or in a run.
+/// The flags of an earlier write survive when a later write replaces it, in memory or in a run.
 #[test]
 fn one_write_stands_for_all() {
     for limit in [1 << 20, 1] {

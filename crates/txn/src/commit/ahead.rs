@@ -1,9 +1,8 @@
-//! # Much, into places that nobody knows
+//! Writing large, newly created spans ahead of the commit.
 //!
-//! A commit over several requests writes each row three times: into the log, as an intent, as a version. What goes into a
-//! span that the transaction [owns](crate::Transaction::own) needs no intent: whether others ever look there is decided
-//! by a row elsewhere, the catalog's, which the transaction commits afterwards. So it is written ahead, request by
-//! request, as transactions of their own, each of one range and one round.
+//! A large commit writes each row three times: to the log, as an intent and as a version. A span that the transaction
+//! [owns](crate::Transaction::own) needs no intents, because it becomes reachable only through the catalog row that the
+//! transaction commits afterwards. Its rows are therefore written first, as separate one-range transactions.
 //!
 //! ```text
 //! notes committed          which spans are about to be written
@@ -11,7 +10,7 @@
 //! the commit itself        writes the catalog, and claims the spans
 //! ```
 //!
-//! Should it fail anywhere, a note without a claim says where the rows lie that nobody will ever see.
+//! After a failure, a note without a claim identifies the unreachable rows for cleanup.
 
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -22,7 +21,7 @@ use crate::buffer::{Batch, Write};
 use crate::owned::AheadRows;
 use crate::{Isolation, TxnClient, TxnError, TxnOptions, TxnResult};
 
-/// Requests under way at once. A range takes one after the other, and builds the next while the last is synced.
+/// The most concurrent requests. A range evaluates the next request while the previous one is synced.
 const PARALLEL_MAX: usize = 4;
 
 type Row = (Key, Write);
@@ -32,7 +31,7 @@ fn put(value: Option<Bytes>) -> Write {
 }
 
 impl Commit<'_> {
-    /// Writes what can be written ahead, if it is more than fits into one request.
+    /// Writes the owned spans that exceed one request.
     pub(super) async fn write_ahead(&mut self) -> TxnResult<()> {
         let spans = self.choose()?;
         if spans.is_empty() {
@@ -56,7 +55,7 @@ impl Commit<'_> {
         Ok(())
     }
 
-    /// The spans to write ahead. Those that the transaction has itself given up again are not written at all.
+    /// The spans to write ahead. Spans that the transaction has dropped again are not written at all.
     fn choose(&mut self) -> TxnResult<Vec<(Span, AheadRows)>> {
         let core = self.core;
         let state = core.state.lock();
@@ -90,16 +89,16 @@ impl Commit<'_> {
         }
     }
 
-    /// Commits rows in a transaction of their own.
+    /// Commits rows in a separate transaction.
     async fn alone(&self, rows: Vec<Row>) -> TxnResult<()> {
         let client = TxnClient::of(self.core.client.clone());
         let txn = client.begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() }).await?;
-        // (A delete would be of a row that this transaction has written itself.)
+        // A delete can only concern a row that this transaction wrote, so it is skipped.
         let rows = rows.into_iter().filter(|(_, write)| write.value.is_some());
         txn.put_all(rows.map(|(key, write)| (key, put(write.value))).collect())?;
         match Box::pin(txn.commit()).await {
             Ok(_) => Ok(()),
-            // Whether it happened or not, nobody will see it.
+            // The rows are unreachable whether or not they were written.
             Err(TxnError::OutcomeUnknown { why }) => Err(TxnError::Unavailable { why, range: None }),
             Err(error) => Err(error),
         }

@@ -1,4 +1,4 @@
-//! All keys in one range: one request, one round of consensus, final versions.
+//! The one-range commit: one request, one round of consensus, no intents.
 
 use keyspace::{Key, Timestamp};
 use rpc::KvError;
@@ -11,7 +11,8 @@ use crate::route::Sent;
 use crate::{TxnError, TxnResult};
 
 impl Commit<'_> {
-    /// `None`: the keys lie in several ranges, or are refused again and again, and nothing of this has happened or will.
+    /// Returns `None` if the keys span several ranges or were rejected too often. Nothing has been or will be written
+    /// then.
     pub(super) async fn in_one_range(&mut self, mut mutations: Vec<Mutation>) -> TxnResult<Option<Timestamp>> {
         let router = &self.core.client.router;
         let mut backoff = Backoff::new();
@@ -19,7 +20,7 @@ impl Commit<'_> {
             let (first, last) = (mutations[0].key.clone(), &mutations[mutations.len() - 1].key);
             let route = match router.route(&first, &mut backoff).await {
                 Ok(route) => route,
-                // A copy of the request went to where the range was, and may have been carried out.
+                // An earlier copy of the request may have been executed.
                 Err(error) if backoff.failures() > 0 => {
                     return Err(TxnError::OutcomeUnknown { why: error.to_string() });
                 }
@@ -42,8 +43,8 @@ impl Commit<'_> {
                 }
                 Err(KvError::TxnCommitted { at }) => return Ok(Some(at)),
                 Ok(Sent::Answer(other)) => return Err(unexpected(&other)),
-                // Should an earlier copy of the request have committed under the old descriptor, every key has a version
-                // of this transaction, and whatever is sent next finds it (rule 7).
+                // If an earlier copy committed under the old descriptor, every key has a version of this transaction,
+                // and the next request finds it (rule 7).
                 Ok(Sent::Rerouted) => {}
                 Err(refused @ (KvError::Pushed { .. } | KvError::WriteTooOld { .. })) => {
                     if !self.is_hopeful() {
@@ -52,7 +53,7 @@ impl Commit<'_> {
                     self.move_on(Some(refused)).await?;
                     mutations = self.batch(&Key::MIN)?.0;
                 }
-                // An earlier copy of the request may have committed before the floor passed it (rule 7).
+                // An earlier copy of the request may have committed before the GC threshold passed it (rule 7).
                 Err(error @ KvError::BelowGarbageFloor { .. }) if backoff.failures() > 0 => {
                     env::probe!("an_outcome_below_the_garbage_floor");
                     return Err(TxnError::OutcomeUnknown { why: error.to_string() });
@@ -62,13 +63,13 @@ impl Commit<'_> {
         }
     }
 
-    /// The number may still live: it is killed before anybody is told (rule 3).
+    /// A delayed copy could still commit, so a key is fenced before the failure is reported (rule 3).
     async fn after_failure(&self, key: &Key, error: KvError) -> TxnResult<Timestamp> {
         match error {
             KvError::BelowGarbageFloor { .. } | KvError::TooLarge { .. } | KvError::NotSupported { .. } => {
                 return Err(error.into());
             }
-            // It has been asked for as long as anybody is asked.
+            // The router has already retried until its deadline.
             KvError::Unavailable { .. } => return Err(TxnError::OutcomeUnknown { why: error.to_string() }),
             _ => {}
         }

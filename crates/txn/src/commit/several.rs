@@ -1,24 +1,23 @@
-//! # Commit over several ranges, or of very much
+//! The commit of a transaction that spans several ranges or several requests.
 //!
-//! **Two rounds.** All ranges lay down intents in parallel ("prewrite"), then the record at the anchor, the first key that is
-//! written, becomes Committed. That instant decides; the client is told, and the intents become versions in the
-//! background, request by request, and then the record may go.
+//! **Two rounds.** All ranges write intents in parallel (the prewrites). Then the record at the anchor, the first
+//! written key, becomes Committed, which is the commit point. The client is acknowledged. In the background the intents
+//! are resolved and the record is released for garbage collection.
 //!
-//! **One round** (parallel commit), for few keys and nothing to validate but at the anchor: the anchor's prewrite also
-//! writes the record, `Staging { at, keys }`. The transaction is committed as soon as the record and every listed intent
-//! are there at that number; nobody has to write that down first. The client is told, then the record becomes Committed,
-//! and only then are intents resolved (rule 2). Whoever finds the record Staging and the coordinator silent looks for the
-//! listed intents, forbids those that are absent, and decides.
+//! **One round** (parallel commit) is for few keys, with no locks to validate outside the anchor's range. The anchor's
+//! prewrite also writes the record as `Staging { at, keys }`. The transaction is implicitly committed once the record
+//! and every listed intent exist at that timestamp. The client is acknowledged, then the record becomes Committed, and
+//! only then are the intents resolved (rule 2). A reader that finds an expired Staging record checks the listed
+//! intents, fences the missing ones, and decides.
 //!
-//! **A refused number.** One round is staged anew at the next number, with all its intents. Two rounds keep the intents that they
-//! have: whoever reads at or above an intent waits for it, so it may become a version at any later number. Only what was refused, or
-//! not sent yet, is prewritten at the next one. Reads are refreshed and locks validated once, at the last number, before the decision.
-//! So a commit that takes longer than a number stays good still gets on. One round that is refused again and again goes on in
-//! this way, too.
+//! **A rejected timestamp.** A one-round commit is staged again at the next timestamp, with all its intents. A
+//! two-round commit keeps its intents: readers at or above an intent wait for it, so it may be resolved at any later
+//! timestamp. Only the rejected and unsent writes are prewritten again. Reads are refreshed and locks validated once,
+//! at the final timestamp. A slow commit therefore still makes progress. A one-round commit that is rejected repeatedly
+//! continues in this way too.
 //!
-//! Between the first prewrite and the decision the transaction shows signs of life at its record. Whoever meets an intent
-//! and finds that they have stopped aborts the transaction at its record first, or recovers it; a later attempt to
-//! commit it finds that.
+//! Between the first prewrite and the decision, the coordinator heartbeats the record. A reader that meets an intent
+//! and finds the record expired aborts or recovers the transaction there, and a later attempt to commit sees that.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,24 +39,24 @@ use crate::route::{Route, Sent};
 use crate::transaction::Core;
 use crate::{Conflict, Isolation, TxnError, TxnResult};
 
-/// Prewrites that one commit has under way at once: with [`super::REQUEST_BYTES_MAX`] this bounds its memory.
+/// The most concurrent prewrites of one commit. With [`super::REQUEST_BYTES_MAX`] this bounds its memory.
 const PARALLEL_MAX: usize = 16;
 
 /// Keys that a Staging record lists at most.
 const STAGED_KEYS_MAX: usize = 128;
 
-/// How long a READ COMMITTED commit asks again before it gives way to an older one (rule 10), and how often. Mostly that one is about to be
-/// decided; if it waits for this one in turn, both stand still for so long.
+/// How long a READ COMMITTED commit retries before it yields to an older transaction (rule 10), and the pause between
+/// retries. Usually the older one is about to finish. If it waits for this one in turn, both are blocked for this long.
 const GIVE_WAY_AFTER: Duration = Duration::from_secs(2);
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
-/// What lies about, or may, while a commit is not decided.
+/// What must be cleaned up, or finished, if a commit is left undecided.
 #[derive(Clone, Debug)]
 pub(super) struct Doubt {
     anchor: Key,
     /// The keys of every batch that was sent or is about to be. Batches are the same in each attempt.
     written: Vec<Written>,
-    /// Others may find the transaction committed, or did the coordinator ask for it?
+    /// True if the record was staged or asked to commit, so that the transaction may be committed.
     may_be_committed: bool,
 }
 
@@ -65,11 +64,11 @@ pub(super) struct Doubt {
 #[derive(Clone, Debug)]
 pub(crate) enum Written {
     Keys(Vec<Key>),
-    /// All that the transaction wrote in here.
+    /// All keys that the transaction wrote in the span.
     Within(Span),
 }
 
-/// Keys that are remembered one by one.
+/// A batch with more keys is remembered as a span.
 const LISTED_KEYS_MAX: usize = 1024;
 
 const IN_DOUBT: &str = "a commit over several ranges is in doubt until it is decided";
@@ -84,25 +83,25 @@ struct Share {
 
 type Routed = (Arc<Route>, Share, Backoff);
 
-/// What is not prewritten yet.
+/// The writes that are not prewritten yet.
 #[derive(Default)]
 struct Work {
     shares: Vec<Routed>,
-    /// Where in the buffer the next batch begins.
+    /// The key in the write buffer at which the next batch begins.
     rest: Option<Key>,
     /// Batches that were taken from the buffer.
     batches: usize,
-    /// The anchor's share stages the record: one round.
+    /// True if the anchor's share stages the record, for a commit in one round.
     is_staged: bool,
-    /// A range has taken intents in the last round.
+    /// True if a range accepted intents in the last round.
     has_got_on: bool,
 }
 
-/// How the prewrites of one number ended.
+/// The result of the prewrites at one timestamp.
 enum Round {
     Done,
     Committed(Timestamp),
-    /// A range refused the number for good.
+    /// A range rejected the timestamp permanently.
     Refused(KvError),
     Failed(TxnError),
     Aborted,
@@ -139,7 +138,7 @@ impl Commit<'_> {
                     hesitate!(env, "hesitated_before_the_decision", 0.005);
                     return self.decide().await;
                 }
-                // A range may have refused it for its session's sake, and its record not say so yet (rule 3).
+                // A range may have rejected it because its session ended, while its record is not aborted yet (rule 3).
                 Round::Aborted => Err(KvError::TxnAborted.into()),
                 Round::Refused(refused) if work.is_staged && self.is_hopeful() => {
                     self.move_on(Some(refused)).await.map(|()| None)
@@ -156,7 +155,7 @@ impl Commit<'_> {
 
     // ---- prewrites ----
 
-    /// Prewrites `work` at the number as it is now. What is refused stays in it.
+    /// Prewrites `work` at the current timestamp. Rejected shares stay in it.
     async fn round(&self, anchor: &Key, work: &mut Work, beat_due: &mut Mono) -> Round {
         let env = &self.core.client.env;
         let mut signs_of_life = SignsOfLife::new(self.core, anchor, beat_due);
@@ -218,7 +217,7 @@ impl Commit<'_> {
         }
     }
 
-    /// Everything from the first key on, with all validations, and the record if one round will do.
+    /// All writes and lock validations, with the Staging record if one round is enough.
     async fn all_work(&self, anchor: &Key) -> TxnResult<Work> {
         let mut work = Work::default();
         let locked = if self.is_behind { Vec::new() } else { self.locked()? };
@@ -242,7 +241,8 @@ impl Commit<'_> {
         Ok(())
     }
 
-    /// After a refusal: the next number, and what has no intent yet. No lock is validated and nothing staged with it.
+    /// After a rejection: fetches the next timestamp and returns the writes that have no intent yet, without
+    /// validations or staging.
     async fn what_is_left(&mut self, mut work: Work, refused: KvError) -> TxnResult<Work> {
         probe!("a_commit_kept_its_intents");
         if std::mem::take(&mut work.has_got_on) {
@@ -255,7 +255,7 @@ impl Commit<'_> {
             (share.locked, share.stage, *backoff) = (Vec::new(), None, Backoff::new());
         }
         work.shares.retain(|(_, share, _)| !share.mutations.is_empty());
-        // The version key says the number, so it is written with each one.
+        // The version key's value is the timestamp, so each attempt writes it again.
         if let Some(key) = self.version_key.as_ref().filter(|key| work.rest.as_ref().is_none_or(|rest| *key < rest)) {
             let mut version = self.batch(key)?.0;
             version.truncate(1);
@@ -264,7 +264,7 @@ impl Commit<'_> {
         Ok(work)
     }
 
-    /// All intents are there, at this number or below: refreshes the reads, and gives the locks to validate.
+    /// Once all intents exist, refreshes the reads and returns the locks to validate.
     async fn last_validations(&mut self) -> TxnResult<Work> {
         self.catch_up().await?;
         Ok(Work { shares: self.divide(Vec::new(), self.locked()?, Backoff::new()).await?, ..Work::default() })
@@ -306,7 +306,7 @@ impl Commit<'_> {
         }
     }
 
-    /// One share per range.
+    /// Divides the work into one share per range.
     async fn divide(
         &self,
         mutations: Vec<Mutation>,
@@ -327,7 +327,7 @@ impl Commit<'_> {
         Ok(shares.into_iter().map(|(route, share)| (route, share, backoff.clone())).collect())
     }
 
-    /// A share whose range is another one now. The record stays with its anchor, or is not staged any more.
+    /// Divides a share again after its range has changed. The record stays with its anchor, or is no longer staged.
     async fn divide_again(&self, anchor: &Key, share: Routed, work: &mut Work) -> TxnResult<()> {
         probe!("a_share_was_divided_again");
         let (_, share, backoff) = share;
@@ -335,7 +335,8 @@ impl Commit<'_> {
         if let Some(record) = share.stage
             && !stage(&mut shares, anchor, record)
         {
-            // A copy that was staged before the split has validated everything, and the decision finds its number.
+            // A copy that was staged before the split has validated everything, and the commit request finds its
+            // timestamp.
             probe!("a_split_made_two_rounds_of_one");
             work.is_staged = false;
         }
@@ -345,7 +346,7 @@ impl Commit<'_> {
 
     // ---- the decision ----
 
-    /// Two rounds: asks the anchor to commit.
+    /// The second round: commits the record.
     async fn decide(&mut self) -> TxnResult<Timestamp> {
         let doubt = self.doubt.get_mut().as_mut().expect(IN_DOUBT);
         doubt.may_be_committed = true;
@@ -359,7 +360,7 @@ impl Commit<'_> {
                 Ok(self.is_committed(at))
             }
             Ok(TxnState::Aborted) | Err(KvError::TxnAborted) => Err(self.is_aborted(KvError::TxnAborted.into())),
-            // A leader of an older version commits a staged record at its own number only.
+            // A leader of an older release commits a staged record only at the staged timestamp.
             Ok(TxnState::Staging { .. }) => self.kill(TxnError::serialization(Conflict::Attempts, None, None)).await,
             Ok(other) => {
                 let what = format!("the record of {} is {other:?} after its commit", self.core.id);
@@ -369,7 +370,7 @@ impl Commit<'_> {
         }
     }
 
-    /// Makes sure that the transaction will never commit, then tells why; unless it is committed.
+    /// Aborts the transaction and returns `failure`, unless it turns out to be committed.
     async fn kill(&mut self, failure: TxnError) -> TxnResult<Timestamp> {
         if env::sabotage("tell_failure_at_once") {
             self.doubt.get_mut().take();
@@ -386,7 +387,7 @@ impl Commit<'_> {
                 probe!("a_commit_was_killed");
                 Err(self.is_aborted(failure))
             }
-            // Nothing was sent that could make anybody commit it, and it is not sent any more.
+            // No request was sent that could commit it, and none will be.
             Ok(_) | Err(_) if !may_be_committed => {
                 self.leave_to_background();
                 Err(failure)
@@ -399,12 +400,12 @@ impl Commit<'_> {
         }
     }
 
-    /// What has to hold before the record is staged is looked at before, and not here (rule 5).
+    /// A mutation point only: the real protocol refreshes before it stages the record (rule 5).
     async fn refresh_late(&self) -> TxnResult<()> {
         if env::sabotage("refresh_after_staging") { self.core.refresh(self.stamp.at).await } else { Ok(()) }
     }
 
-    /// One round: everything that the record lists is there, so it is committed.
+    /// Finishes a one-round commit, which is implicitly committed because all listed intents exist.
     fn is_staged(&mut self) -> Timestamp {
         moment!(&self.core.client.env, "staged");
         self.core.client.metrics.commits_one_round.inc();
@@ -455,8 +456,8 @@ impl Commit<'_> {
     }
 }
 
-/// Has the anchor's share stage the record, unless locks are to be validated elsewhere: what recovery cannot see has to be in the
-/// command that stages (rule 5).
+/// Adds the Staging record to the anchor's share, unless locks must be validated in other ranges. Recovery cannot see
+/// validations, so they must be part of the staging command (rule 5).
 fn stage(shares: &mut [Routed], anchor: &Key, record: StageRecord) -> bool {
     if shares.iter().any(|(route, share, _)| !share.locked.is_empty() && !route.contains(anchor)) {
         return false;
@@ -478,7 +479,7 @@ impl Written {
 }
 
 impl Doubt {
-    /// Nobody waits for the outcome any more: abort unless it is committed.
+    /// Aborts the transaction unless it is committed, and resolves its intents.
     pub(super) fn decide_in_background(self, core: &Arc<Core>) {
         probe!("outcome_decided_in_the_background");
         let (client, txn) = (core.client.clone(), core.id);
@@ -486,7 +487,7 @@ impl Doubt {
             let outcome = match record(&client, txn, &self.anchor, RecordOp::Abort).await {
                 Ok(TxnState::Committed { at }) | Err(KvError::TxnCommitted { at }) => Some(at),
                 Ok(TxnState::Aborted) | Err(KvError::TxnAborted) => None,
-                // Whoever meets the intents will ask again.
+                // Readers that meet the intents will query the record again.
                 Ok(_) | Err(_) => return,
             };
             resolve::finish(&client, txn, &self.anchor, self.written, outcome).await;
@@ -516,12 +517,12 @@ pub(crate) async fn record(client: &Client, txn: TxnId, anchor: &Key, op: Record
     }
 }
 
-/// Heartbeats of the record while prewrites are under way. It must not outlive the loop that polls it: a heartbeat at a leader on this
-/// node runs within it, and may hold the record's latch.
+/// Heartbeats the record during the prewrites. It must not outlive the loop that polls it, because a heartbeat to a
+/// local leader runs inside it and may hold the record's latch.
 struct SignsOfLife<'a> {
     core: &'a Core,
     anchor: &'a Key,
-    /// When the next one is to be sent; of the whole commit, whose rounds may each be shorter than a pause.
+    /// When the next heartbeat is due. It is shared by all rounds, each of which may be shorter than the interval.
     due: &'a mut Mono,
     /// A pause and a heartbeat, kept across polls.
     beat: Option<env::BoxFuture<'a, KvResult<TxnState>>>,
@@ -532,7 +533,7 @@ impl<'a> SignsOfLife<'a> {
         SignsOfLife { core, anchor, due, beat: None }
     }
 
-    /// For as long as `work` takes.
+    /// Sends heartbeats until `work` completes.
     async fn beside<T>(mut self, work: impl Future<Output = TxnResult<T>>) -> TxnResult<T> {
         let mut work = std::pin::pin!(work);
         loop {
@@ -544,7 +545,7 @@ impl<'a> SignsOfLife<'a> {
         }
     }
 
-    /// Dropping the future loses nothing: the next call goes on where this one was.
+    /// Sends the next heartbeat when it is due. It is cancel-safe.
     async fn next(&mut self) -> KvResult<()> {
         let (client, txn, anchor, due) = (&self.core.client, self.core.id, self.anchor, *self.due);
         let beat = self.beat.get_or_insert_with(|| {
@@ -565,7 +566,7 @@ impl<'a> SignsOfLife<'a> {
     }
 }
 
-/// Of two refusals the one that says more: a newer version may end the transaction, a read never does.
+/// The more serious of two rejections: a newer version may fail the transaction, a push never does.
 fn worse(a: Option<KvError>, b: KvError) -> KvError {
     match a {
         Some(a @ KvError::WriteTooOld { .. }) => a,

@@ -1,17 +1,14 @@
-//! # Where a key's range is, and who leads it
+//! The router: finds the range of a key and sends requests to its leader.
 //!
-//! A cache from spans to range descriptors, each with the node that led it last. It is filled from the
-//! [`Directory`] and corrected by the ranges themselves: a range refuses what is addressed under an old epoch
-//! or to a follower, and says what is right. An entry may thus be wrong, never harmful.
+//! The range cache maps spans to descriptors and their last known leaders. It is filled from the [`Directory`] and
+//! corrected by the ranges, which reject a request with an old epoch or to a follower and return the current state. A
+//! stale entry therefore only costs a retry.
 //!
-//! [`Router::send`] gets one request to the leader of one range. What it can cure by asking again it cures
-//! itself, with pauses that grow, until [`env::Knobs::range_unavailable`] has passed without an answer: every
-//! request is idempotent. When the *range* turns out to be another one (a split, a move), it answers
-//! [`Sent::Rerouted`]: its caller divides the work anew under the cache as it is now. [`Router::scatter`] does
-//! that for lists of keys or spans.
+//! [`Router::send`] sends one request to one range, and retries for up to [`env::Knobs::range_unavailable`]. If the
+//! range has split or moved, it returns [`Sent::Rerouted`] and the caller divides the work again. [`Router::scatter`]
+//! does that for lists of keys or spans.
 //!
-//! The leader on this very node is called through the same [`Network`]: a plain function call. So is a replica that
-//! does not lead, for reads that lie far in the past ([`Router::read_here`]).
+//! A request to a replica on this node goes through the same [`Network`], as a plain function call.
 
 mod search;
 
@@ -32,18 +29,17 @@ use crate::TxnResult;
 use crate::metrics::Metrics;
 use search::RangeSearch;
 
-/// Where ranges are (`placement`'s directory, handed in by `node`). Answers may be old: ranges refuse
-/// what is addressed wrongly and say what is right.
+/// The source of range descriptors. `node` supplies `placement`'s directory. Results may be stale.
 pub trait Directory: Send + Sync + 'static {
     fn locate(&self, key: &Key) -> BoxFuture<'_, TxnResult<(RangeDescriptor, Option<NodeId>)>>;
 
-    /// Who leads the range, as a replica on this node has heard by itself.
+    /// The leader of the range according to a replica on this node.
     fn leader_here(&self, _range: RangeId) -> Option<NodeId> {
         None
     }
 }
 
-/// A range as the cache knows it.
+/// An entry of the range cache.
 #[derive(Debug)]
 pub(crate) struct Route {
     pub descriptor: RangeDescriptor,
@@ -81,8 +77,8 @@ impl Route {
 /// How a request to one range ended.
 pub(crate) enum Sent {
     Answer(RangeReply),
-    /// The range is another one now; the cache has learned it. Nothing of this request has happened under the
-    /// new descriptor; an earlier copy of it may have happened under the old one.
+    /// The range has changed and the cache is updated. The request was not executed under the new descriptor, but an
+    /// earlier copy may have been under the old one.
     Rerouted,
 }
 
@@ -153,7 +149,8 @@ impl Router {
                     if self.cached(key).is_some() {
                         return Ok(());
                     }
-                    // We know a newer state of that range, without this key; where the key is now has not got there yet.
+                    // The cache has a newer descriptor of that range without this key, and the directory does not know
+                    // the key's new range yet.
                     format!("the directory has not heard of a split and answers epoch {epoch} for {key}")
                 }
                 Ok((descriptor, _)) => format!("the directory answered {} for {key}", descriptor.span),
@@ -165,8 +162,8 @@ impl Router {
         }
     }
 
-    /// Takes a descriptor over, unless a newer one of the same range is known, or one of a range that has taken it in: that one
-    /// holds its first key, which no range gives away, under a later epoch.
+    /// Caches a descriptor, unless the cache has a newer one of the same range or of a range that has subsumed it. A
+    /// range never loses its start key except in a merge, so the latter contains that key under a later epoch.
     pub fn learn(&self, descriptor: RangeDescriptor, leader: Option<NodeId>) {
         let mut routes = self.routes.write();
         let before = routes.range::<Key, _>(..&descriptor.span.start).next_back().map(|(start, _)| start.clone());
@@ -195,7 +192,7 @@ impl Router {
             }
             return;
         }
-        // A range that was just cut off is led where the whole was.
+        // The right-hand side of a split starts with the same leader.
         let leader = leader.or_else(|| overlapping.iter().find_map(|route| route.leader()));
         let leader = leader.filter(|node| descriptor.replicas.iter().any(|replica| replica.node == *node));
         for route in overlapping {
@@ -204,7 +201,7 @@ impl Router {
         routes.insert(descriptor.span.start.clone(), Arc::new(Route::new(descriptor, leader)));
     }
 
-    /// Takes over the descriptors that an answer to an administrative request carries.
+    /// Caches the descriptors in the response to an administrative request.
     pub fn learn_reply(&self, reply: &RangeReply) {
         if let RangeReply::Admin(AdminReply::Descriptors(descriptors)) = reply {
             for descriptor in descriptors {
@@ -235,12 +232,12 @@ impl Router {
         Ok(reply.map_or(Sent::Rerouted, Sent::Answer))
     }
 
-    /// Is there a replica on this node that does not lead, as far as that is known?
+    /// True if this node has a replica that is not known to be the leader.
     pub fn follows(&self, route: &Route) -> bool {
         route.descriptor.replicas.iter().any(|replica| replica.node == self.node) && route.leader() != Some(self.node)
     }
 
-    /// Asks the replica on this node. `None`: it has no answer, and the leader has.
+    /// Tries a follower read on this node. `None` means that the caller must ask the leader.
     pub async fn read_here(&self, route: &Route, read: FollowerReadRequest) -> Option<ReadReply> {
         let descriptor = &route.descriptor;
         let body = RangeBody::FollowerRead(read);
@@ -251,7 +248,7 @@ impl Router {
         }
     }
 
-    /// The keys of a range that this client has had to do with.
+    /// The span of a range, if it is cached.
     pub fn span_of(&self, range: RangeId) -> Option<Span> {
         let routes = self.routes.read();
         routes.values().find(|route| route.descriptor.id == range).map(|route| route.span().clone())
@@ -263,8 +260,8 @@ impl Router {
 
     // ---- one request to many ranges ----
 
-    /// One request per range for its share of `items`, ranges in parallel. Items must be in key order. Answers come with
-    /// what they answer, in no order; work that ranges no longer hold as it was divided is divided anew.
+    /// Sends each range one request for its share of `items`, in parallel. `items` must be in key order. Returns each
+    /// response with its share, in any order. A share whose range has changed is divided again.
     pub async fn scatter<T: Shardable>(
         &self,
         items: Vec<T>,
@@ -296,7 +293,7 @@ impl Router {
         }
     }
 
-    /// Cuts ordered `items` at range boundaries.
+    /// Divides ordered `items` at range boundaries.
     pub async fn divide<T: Shardable>(
         &self,
         items: Vec<T>,
@@ -325,10 +322,10 @@ impl Router {
     }
 }
 
-/// What can be divided among ranges.
+/// A request item that can be divided among ranges.
 pub(crate) trait Shardable: Sized + Send + Sync {
     fn start(&self) -> &Key;
-    /// What lies before `end`, and the rest. `start` is before `end`.
+    /// Splits the item into the part before `end` and the rest. `start` must be before `end`.
     fn cut(self, end: &Key) -> (Self, Option<Self>);
 }
 
@@ -356,7 +353,7 @@ impl Shardable for Span {
     }
 }
 
-/// A key below `end` with hardly any room between the two.
+/// A key just below `end`. Few keys, if any, sort between the two.
 fn just_below(end: &Key) -> Key {
     let mut bytes = end.to_vec();
     match bytes.last_mut() {
@@ -397,7 +394,7 @@ mod tests {
         }
     }
 
-    /// Node 1 stands still, and node 2 leads: a replica on this node knows that.
+    /// Node 1 is stalled. A replica on this node knows that node 2 is the leader.
     struct OneStandsStill;
 
     impl Network for OneStandsStill {
@@ -438,7 +435,7 @@ mod tests {
         assert!(env.now().since(began) < env.knobs().rpc_timeout / 2);
     }
 
-    /// Node 1 believes that it leads, under an epoch that is over.
+    /// Node 1 believes that it is the leader, under a stale epoch.
     struct OneIsDeposed;
 
     impl Network for OneIsDeposed {
@@ -477,7 +474,7 @@ mod tests {
         }
     }
 
-    /// Somebody who has not heard of the merge goes on telling of the range that is gone.
+    /// A node that has missed the merge still reports the subsumed range.
     #[test]
     fn a_range_that_was_taken_in_does_not_come_back() {
         let env = crate::fake::env();
@@ -489,7 +486,7 @@ mod tests {
         router.learn(descriptor(2, 4, ("a", "z")), None);
         router.learn(descriptor(5, 3, ("m", "z")), None);
         assert_eq!((at("b"), at("n")), (Some(2), Some(2)));
-        // What is cut off there later is another range.
+        // A later split at the same key creates a new range.
         router.learn(descriptor(6, 5, ("m", "z")), None);
         assert_eq!((at("b"), at("n")), (None, Some(6)));
         router.learn(descriptor(2, 5, ("a", "m")), None);

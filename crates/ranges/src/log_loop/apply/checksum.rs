@@ -7,7 +7,7 @@ use crate::replica::Replica;
 use crate::replica::checksums::Checksum;
 use crate::shared::Shared;
 
-/// Takes the checksum of a replica as it is in the engine at this moment, beside the log loop.
+/// Takes a snapshot of the engine now, and computes the replica's checksum in the background.
 pub fn take_checksum(shared: &Arc<Shared>, replica: &Arc<Replica>, identity: &Identity, comparison: u64) {
     let snapshot = shared.engine.snapshot();
     let (span, floor) = (identity.descriptor.span.clone(), identity.garbage_floor);
@@ -17,7 +17,7 @@ pub fn take_checksum(shared: &Arc<Shared>, replica: &Arc<Replica>, identity: &Id
         let hash = shared.env.blocking(move || mvcc::checksum(&*snapshot, &span, floor)).await;
         match hash {
             Ok(hash) => replica.checksum.set(comparison, Checksum::Is(hash)),
-            // Whether others can read it the comparison tells: it differs from whatever they have.
+            // A random checksum makes this replica differ from the others.
             Err(storage::Error::Corrupt(what)) => {
                 tracing::error!(range = %replica.range, what, "data that cannot be read");
                 replica.checksum.set(comparison, Checksum::Is(shared.env.random_u64()));

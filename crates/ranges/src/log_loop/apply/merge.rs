@@ -1,4 +1,4 @@
-//! The steps of a merge, as both logs have them (`merging.rs`).
+//! Applying the steps of a merge in either range (`format/merging.rs`).
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub(super) fn apply_step(
     }
     let Some(merging) = step.applied_to(peer.identity.merging.as_ref()) else { return Ok(too_late()) };
     peer.replica.leadership.pause();
-    // What was asked for in the course of an attempt may arrive once more when that is over, and must not begin it again.
+    // A delayed request of a finished attempt must not start it again.
     if matches!(step, Step::Freeze { .. } | Step::Thaw { .. } | Step::Forget { .. }) {
         peer.identity.descriptor.epoch.span += 1;
     }
@@ -36,7 +36,7 @@ pub(super) fn apply_step(
     Ok(Answer::Applied)
 }
 
-/// What the replica of the right range has on this node belongs to this one.
+/// Subsumes the right range's replica on this node.
 fn take_in(
     engine: &Arc<dyn Engine>,
     peer: &mut Peer,
@@ -50,12 +50,12 @@ fn take_in(
     let is_allowed = peer.identity.merging.as_ref().is_some_and(|merging| merging.allows(&right, attempt));
     let nodes = voting_nodes(left);
     let fits = left.span.end == right.span.start && nodes.is_some() && nodes == voting_nodes(&right);
-    // A replica that an earlier entry of this turn has removed goes in a moment, with no more than it had.
+    // An earlier entry of this turn has removed this replica, so it must not grow.
     let is_member = left.replicas.iter().any(|replica| replica.replica == peer.replica.id);
     if !is_allowed || !fits || !is_member || peer.consensus.is_joint() {
         return Ok(too_late());
     }
-    // As it was before this turn: nothing has changed there since it was frozen.
+    // The state from before this turn is current, because the range is frozen.
     let snapshot = engine.snapshot();
     let unreadable = |error: storage::Error| Defect::Unreadable(error.to_string());
     let beside = state::identity(&*snapshot, right.id).map_err(unreadable)?;
@@ -77,7 +77,7 @@ fn take_in(
     peer.identity.merging = None;
     let descriptor = &mut peer.identity.descriptor;
     descriptor.span.end = right.span.end.clone();
-    // Of two ranges that have held a key the later one has the higher epoch.
+    // Of two ranges that have held a key, the later one has the higher epoch.
     descriptor.epoch.span = descriptor.epoch.span.max(right.epoch.span) + 1;
     let gone = state::gone_descriptor(&right, descriptor.epoch.span);
     changes.taken_in.push((beside.replica, gone.clone()));
@@ -96,7 +96,7 @@ fn too_late() -> Answer {
 }
 
 impl LogLoop {
-    /// The data of `right` is in the engine as part of `left`; now for what is in memory.
+    /// Updates the in-memory state after the engine has merged `right` into `left`.
     pub(super) fn taken_in(
         &mut self,
         left: RangeId,
@@ -105,7 +105,7 @@ impl LogLoop {
     ) -> storage::Result<()> {
         self.let_go(right.id);
         self.taken_in.insert(right.id, right.clone());
-        // Its log could still be needed: what was written here is not flushed.
+        // Its log is needed until the merge is flushed.
         self.flushes.erase_after_flush(right.id);
         let Some(peer) = self.peers.get(&left) else { return Ok(()) };
         let snapshot = self.shared.engine.snapshot();
@@ -124,9 +124,8 @@ impl LogLoop {
         Ok(())
     }
 
-    /// The ranges here that hold keys of `descriptor` because nobody here knows yet that it, or another one before it, has
-    /// taken them in: it holds their first key, which no range gives away, under a later epoch. `None`: others hold some of
-    /// its keys.
+    /// The local ranges that overlap `descriptor` only because this node has missed their merge: it contains their
+    /// start key under a later epoch. `None` if any other range overlaps it.
     pub(in crate::log_loop) fn outlived_by(&self, descriptor: &RangeDescriptor) -> Option<Vec<RangeId>> {
         let peers = self.peers.values().flat_map(Peer::holdings);
         let broken = self.broken.values().filter(|identity| identity.has_state());
@@ -135,7 +134,7 @@ impl LogLoop {
             peers.chain(broken).filter(|(other, _)| other.id != descriptor.id && other.span.overlaps(&descriptor.span));
         let is_outlived = |other: &RangeDescriptor| {
             let heir = self.heir(other.id, descriptor.epoch.span);
-            // One that is about to go with it needs nothing any more.
+            // An heir that is also replaced no longer needs it.
             let is_needed =
                 heir.is_some_and(|heir| heir.id != descriptor.id && !descriptor.span.contains(&heir.span.start));
             descriptor.span.contains(&other.span.start) && other.epoch.span < descriptor.epoch.span && !is_needed
@@ -143,9 +142,9 @@ impl LogLoop {
         in_the_way.map(|(other, is_busy)| (is_outlived(other) && !is_busy).then_some(other.id)).collect()
     }
 
-    /// The range here that may still need what a frozen one has: when its log gets to where it takes that in, or when one is
-    /// cut off it that does. It holds the key that the left range began with, and has not come to `version` of its span, at
-    /// which, or before, that was done elsewhere.
+    /// The local range that may still need a frozen range's data, because it or a range split from it has yet to apply
+    /// the merge. It contains the left range's start key, and its span has not reached `version`, by which the merge
+    /// was applied elsewhere.
     pub(in crate::log_loop) fn heir(&self, frozen: RangeId, version: u64) -> Option<&RangeDescriptor> {
         let Some(Merging::Right { left_start, .. }) = &self.identity(frozen)?.merging else { return None };
         let identities = self.peers.values().map(|peer| &peer.identity).chain(self.broken.values());
@@ -153,8 +152,8 @@ impl LogLoop {
         others.find(|other| other.span.contains(left_start) && other.epoch.span < version)
     }
 
-    /// A snapshot has come that contains them, of a range in this version of its span; `log` is synced before anything is done
-    /// with it.
+    /// Removes ranges that an incoming snapshot covers, whose span has this `version`. `log` must be synced before the
+    /// snapshot is installed.
     pub(in crate::log_loop) fn bury(&mut self, ranges: Vec<RangeId>, version: u64, log: &mut Batch) {
         for range in ranges {
             let Some(identity) = self.identity(range).cloned() else { continue };

@@ -1,11 +1,10 @@
-//! Applying what a quorum has: one batch for all replicas of a turn, then what follows from it in memory.
+//! Applying committed entries: one batch for all replicas of a turn, followed by the effects in memory.
 //!
-//! Application is the same on every replica and never skipped: an entry that cannot be understood stops the
-//! replica. Whether an entry counts is decided here once more (protocol.md, rule 6): its own term must be
-//! the one under which it was evaluated, the epoch must still hold, and its sequence must be new.
+//! Apply is deterministic and never skips an entry, so an undecodable entry stops the replica. A command takes effect
+//! only if its term and epoch are those of its evaluation and its sequence number is new (protocol.md, rule 6).
 //!
-//! In the engine first, then in the indexes, and only then are announcements withdrawn and answers given:
-//! that order is half of the readers' guarantee (`intents.rs`).
+//! The engine is updated first, then the indexes, and only then are in-flight writes removed and proposers notified.
+//! Readers rely on that order (`replica/intents.rs`).
 
 mod checksum;
 mod merge;
@@ -27,9 +26,9 @@ use crate::proposal::Completion;
 use crate::replica::checksums::COMPARED;
 use crate::replica::intents::IntentHead;
 
-/// What application brings about outside the engine, in the order of the entries.
+/// An effect of an entry outside the engine. Effects are processed in log order.
 pub enum Effect {
-    /// An intent was written or, as `None`, removed.
+    /// An intent was written, or removed if `head` is `None`.
     Intent {
         range: RangeId,
         key: Key,
@@ -40,7 +39,7 @@ pub enum Effect {
         key: Bytes,
         value: Option<Bytes>,
     },
-    /// A change of the descriptor.
+    /// The descriptor has changed.
     Described {
         range: RangeId,
         index: u64,
@@ -50,13 +49,13 @@ pub enum Effect {
         right: RangeDescriptor,
         right_replica: ReplicaId,
     },
-    /// `right` is a range no more.
+    /// `left` has subsumed `right`.
     TakenIn {
         left: RangeId,
         right: RangeDescriptor,
         low_water: Timestamp,
     },
-    /// The replicas are compared, as they are now.
+    /// A consistency check wants the checksum of the current state.
     Compare {
         range: RangeId,
         id: u64,
@@ -65,7 +64,7 @@ pub enum Effect {
     BroadcastCommit {
         range: RangeId,
     },
-    /// The entry at this index is done with.
+    /// The entry at this index is completely applied.
     Done {
         range: RangeId,
         index: u64,
@@ -74,39 +73,39 @@ pub enum Effect {
     },
 }
 
-/// What the entries of a turn add up to.
+/// The combined changes of one turn.
 #[derive(Default)]
 struct Changes {
     batch: Batch,
-    /// Begins of the logs of ranges that splits create.
+    /// The initial log state of ranges that splits create.
     logs: Batch,
     effects: Vec<Effect>,
-    /// Replicas whose ranges became part of others, and what is left to say of those.
+    /// The replicas of subsumed ranges, each with the descriptor to store for it.
     taken_in: Vec<(ReplicaId, RangeDescriptor)>,
-    /// Values of which only the deletion is written.
+    /// The bytes of values that the batch deletes.
     freed_bytes: u64,
 }
 
-/// What the proposer is told.
+/// The result for the proposer.
 pub enum Answer {
     Applied,
     /// The entry had no effect, and never will.
     NoOp(KvError),
 }
 
-/// The disk gets back what was removed when the deletions are flushed, and the log with them: that is to come soon, also
-/// where little else is written.
+/// The weight of freed bytes towards the next flush. Disk space is reclaimed only after the deletions are flushed,
+/// which should happen soon even if little else is written.
 const FREED_WEIGHT: u64 = 4;
 
 impl LogLoop {
-    /// Applies entries that were handed out by consensus, of many ranges, with one write.
+    /// Applies the committed entries of many ranges with one write.
     pub(super) fn apply(&mut self, committed: Vec<(RangeId, Vec<Committed>)>) -> storage::Result<()> {
         let mut changes = Changes::default();
         let mut applied = Vec::with_capacity(committed.len());
         let (mut defects, mut later) = (Vec::new(), Vec::new());
         for (range, mut entries) in committed {
             let Some(peer) = self.peers.get_mut(&range).filter(|peer| peer.halted.is_none()) else { continue };
-            // What is compared is the state at this very entry.
+            // A checksum must be taken at exactly this entry.
             if let Some(at) = entries.iter().position(asks_for_checksum).filter(|at| at + 1 < entries.len()) {
                 later.push((range, entries.split_off(at + 1)));
             }
@@ -121,10 +120,10 @@ impl LogLoop {
             self.quarantine(range, &defect);
         }
         let Changes { mut batch, logs, effects, taken_in, freed_bytes } = changes;
-        // At the end: whatever else they had in this turn goes, too.
+        // Last, so that it also removes what those replicas wrote in this turn.
         taken_in.iter().for_each(|(replica, gone)| state::take_in(&mut batch, *replica, gone));
         if !logs.is_empty() {
-            // First: a flush that takes in the new side of a split takes in the begin of its log, too.
+            // First, so that a flush that includes the right-hand side of a split also includes the start of its log.
             self.shared.engine.write(&logs, Durability::Logged)?;
         }
         if !batch.is_empty() {
@@ -247,7 +246,7 @@ fn apply_entry(
     changes: &mut Changes,
 ) -> Result<Answer, Defect> {
     let (change, bytes) = match &entry.content {
-        // raft's own entry, or one that it emptied because it could not be proposed.
+        // A new leader's empty entry, or a proposal that raft dropped.
         Content::Empty => return Ok(Answer::NoOp(peer.replica.not_leader())),
         Content::Command(bytes) => (None, bytes),
         Content::Members { change, command } => (Some(change), command),
@@ -275,7 +274,7 @@ fn apply_entry(
             return apply_split(engine, peer, entry, at, right, &right_replicas, changes);
         }
         Body::GarbageFloor(floor) => {
-            // In memory before anything is collected: who reads below it finds out, after reading.
+            // Set in memory before any version is removed. Readers check it after reading.
             peer.identity.garbage_floor = peer.identity.garbage_floor.max(floor);
             peer.replica.set_garbage_floor(floor);
             state::put_identity(&mut changes.batch, &peer.identity);
@@ -288,7 +287,7 @@ fn apply_entry(
     Ok(Answer::Applied)
 }
 
-/// Why this command has no effect, on any replica.
+/// The reason why this command is a no-op on every replica, if there is one.
 fn refusal(peer: &mut Peer, entry: &Committed, command: &Command) -> Option<KvError> {
     if command.term != entry.term && !env::sabotage("forward_proposals") {
         return Some(peer.replica.not_leader());
@@ -310,7 +309,7 @@ fn refusal(peer: &mut Peer, entry: &Committed, command: &Command) -> Option<KvEr
 fn apply_writes(peer: &mut Peer, writes: Batch, changes: &mut Changes) -> Result<(), Defect> {
     let range = peer.replica.range;
     for operation in writes.operations() {
-        // Whatever was evaluated under another span was told so by its epoch.
+        // A command that was evaluated under another span has been rejected by its epoch.
         if !peer.identity.descriptor.span.contains(written_key(operation)?) {
             return Err(Defect::Unreadable("a command writes outside of its range".to_owned()));
         }
@@ -349,7 +348,7 @@ fn apply_writes(peer: &mut Peer, writes: Batch, changes: &mut Changes) -> Result
     Ok(())
 }
 
-/// The key that an operation writes to, without the eight bytes that tell versions, or records, of one key apart.
+/// The key that an operation writes, without the eight-byte suffix of a version or record.
 fn written_key(operation: &Operation) -> Result<&[u8], Defect> {
     let (family, key) = match operation {
         Operation::Put { family, key, .. } | Operation::Delete { family, key } => (*family, key),
@@ -388,7 +387,7 @@ fn apply_register(
         RegisterChange::Put(value) => value,
         RegisterChange::Maximum(value) => {
             let unreadable = |error: storage::Error| Defect::Unreadable(error.to_string());
-            // The one command that looks at what was there: earlier entries of this batch count.
+            // The only command that reads existing state, including earlier entries of this batch.
             let known = match state::register_in(batch, range, name) {
                 Some(known) => Some(known),
                 None => state::register(&**engine, range, name).map_err(unreadable)?,
@@ -401,8 +400,7 @@ fn apply_register(
     Ok(())
 }
 
-/// raft's configuration and the descriptor change together. Where the command does not count any more raft's
-/// configuration must not change either: every replica decides so alike.
+/// Changes raft's configuration and the descriptor together. If the command is a no-op, neither changes.
 fn apply_members(
     peer: &mut Peer,
     entry: &Committed,
@@ -434,8 +432,8 @@ fn apply_members(
     Ok(Answer::Applied)
 }
 
-/// The left side keeps the range's log; the right side begins one of its own with the state as it is here,
-/// which is the same on every replica.
+/// The left-hand side keeps the log. The right-hand side starts a new one from the current state, which is the same on
+/// every replica.
 fn apply_split(
     engine: &std::sync::Arc<dyn storage::Engine>,
     peer: &mut Peer,
@@ -465,7 +463,7 @@ fn apply_split(
     let place = left.replicas.iter().position(|replica| replica.replica == peer.replica.id);
     peer.identity.descriptor.span.end = at;
     peer.identity.descriptor.epoch.span += 1;
-    // Half of the size each, until whoever leads them has counted (`size.rs`).
+    // Each side gets half of the size until its leader measures it (`format/size.rs`).
     peer.applied.bytes /= 2;
     peer.applied.versions /= 2;
     state::put_identity(&mut changes.batch, &peer.identity);
@@ -483,8 +481,8 @@ fn apply_split(
     Ok(Answer::Applied)
 }
 
-/// The state with which the new range starts here. Its log may be there already: when this entry is applied
-/// again after a crash, what the new range has logged and voted since must not be lost.
+/// Writes the initial state of the right-hand side. If the split is replayed after a crash, its log and vote already
+/// exist and must be kept.
 fn begin_right_side(
     engine: &std::sync::Arc<dyn storage::Engine>,
     left: &Peer,
@@ -526,8 +524,7 @@ fn begin_right_side(
     Ok(())
 }
 
-/// Is that replica not wanted here any more? It left, or a later one of its range is here: that one waits, as its keys
-/// still belong to the range that is being split.
+/// True if that replica was removed, or a later replica of its range is here and waits for this split to free its keys.
 fn has_left(engine: &std::sync::Arc<dyn storage::Engine>, range: RangeId, replica: ReplicaId) -> Result<bool, Defect> {
     let unreadable = |error: storage::Error| Defect::Unreadable(error.to_string());
     let gone = state::gone(&**engine, range).map_err(unreadable)?;

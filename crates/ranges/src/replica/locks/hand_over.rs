@@ -1,4 +1,4 @@
-//! A table of locks on its way to the next leader. Those who wait are not in it: they ask again there.
+//! The encoding of a lock table for the next leader. Waiters are not included, since they retry there.
 
 use bytes::Bytes;
 use keyspace::{Key, NodeId, TxnId};
@@ -7,19 +7,19 @@ use rpc::range::{LockMode, LockTableId};
 
 use super::{LockTable, Locks, Outcome};
 
-/// One lock: who holds it, from which node, and how.
+/// One lock: its holder, the holder's node, and the mode.
 pub(super) type Held = (TxnId, (NodeId, LockMode));
 
 type Holders = Vec<(Key, Vec<Held>)>;
 
-/// Of which table, which has how many parts.
+/// The header of a part: the table's id and its count of parts.
 type Part = ((LockTableId, u64), Holders);
 
-/// What one lock takes beside its key, at most.
+/// An upper bound of the size of a lock besides its key.
 const HELD_BYTES: usize = 24;
 
 impl Locks {
-    /// In parts of about `part_bytes`; one at least.
+    /// Encodes the table in one or more parts of about `part_bytes`.
     pub fn encode(&self, part_bytes: usize, cluster_version: u32) -> Vec<Bytes> {
         let state = self.state.lock();
         let (mut parts, mut part, mut bytes) = (Vec::new(), Holders::new(), 0);
@@ -36,10 +36,10 @@ impl Locks {
         parts.into_iter().map(|holders| encode_record(&(head, holders), cluster_version)).collect()
     }
 
-    /// Continues the table, under its number: whoever has a lock in it has held it all along.
+    /// Continues the table under its old id, so that its locks count as held continuously.
     ///
-    /// `false`, and nothing is done, if a part is missing: a lock of that could be taken by somebody else and then again by its
-    /// holder, and would look held.
+    /// Returns false and adopts nothing if a part is missing. A missing lock could pass to another transaction and
+    /// back, and would then look continuously held.
     pub fn adopt(&self, parts: Vec<Bytes>) -> Result<bool, DecodeError> {
         let parts: Vec<Part> = parts.into_iter().map(decode_record).collect::<Result<_, _>>()?;
         let Some(&((id, count), _)) = parts.first() else { return Ok(false) };
@@ -55,7 +55,7 @@ impl Locks {
                 }
             }
         }
-        // Who came too early to find anything here asks again.
+        // Requests that arrived before the adoption retry.
         let waits = state.table.clear();
         (state.id, state.table) = (id, table);
         drop(state);

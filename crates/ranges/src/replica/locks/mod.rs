@@ -1,11 +1,9 @@
-//! Locks as the request path sees them: take one, perhaps after a wait; give them up.
+//! Row locks for the request path: acquiring, waiting and releasing.
 //!
-//! A [`LockTable`] per range under a short mutex, one [`WaitsFor`] graph for all ranges of the node. The
-//! graph is touched only when somebody has to wait, so two sessions that do not meet share no lock of ours.
+//! Each range has a [`LockTable`] under a mutex, and the node has one [`WaitsFor`] graph. The graph is touched only
+//! when a request waits, so sessions without conflicts share no mutex.
 //!
-//! Whoever asks under the id of a transaction that has ended, or of a session that is over, is refused: a lock
-//! request that was delayed on its way, or waited elsewhere, must not leave a lock behind that nobody will ever
-//! give up.
+//! Requests of an ended transaction or session are rejected. Otherwise a delayed request would leave an orphaned lock.
 
 mod hand_over;
 mod table;
@@ -29,10 +27,10 @@ use tokio::sync::oneshot;
 pub use table::{Acquired, Changes, LockTable, WaitId};
 pub use waits_for::{WaitsFor, Wanted};
 
-/// Ended transactions a range remembers at least, to refuse their late lock requests.
+/// The least count of ended transactions that a range remembers, to reject their late lock requests.
 const ENDED_MIN: usize = 16_384;
 
-/// Holders that a range remembers to have looked at.
+/// The most holders whose last check a range remembers.
 const LOOKED_AT_MAX: usize = 4096;
 
 /// How a wait ended.
@@ -42,7 +40,7 @@ enum Outcome {
     Deadlock(Vec<TxnId>),
     /// The transaction ended while it waited.
     Ended,
-    /// The range is no longer led from here, or the key moved to another range.
+    /// This replica is no longer the leader, or the key has moved to another range.
     Gone,
 }
 
@@ -51,13 +49,13 @@ enum Outcome {
 pub struct Deadlocks {
     next_id: AtomicU64,
     graph: Mutex<WaitsFor>,
-    /// Whom to tell when a wait is broken from outside.
+    /// The channels that abort waits from outside.
     breakers: Mutex<HashMap<WaitId, oneshot::Sender<Outcome>, FixedState>>,
-    /// What the ranges of this node were told of sessions: a range that comes later starts with it.
+    /// The ended sessions, which a new replica starts with.
     sessions_over: Mutex<SessionsOver>,
 }
 
-/// Sessions that are over: those on a node that began before a number.
+/// For each node, the timestamp before which its sessions have ended.
 type SessionsOver = BTreeMap<NodeId, Timestamp>;
 
 impl Deadlocks {
@@ -65,7 +63,7 @@ impl Deadlocks {
         self.graph.lock().edges()
     }
 
-    /// Ends a wait as the victim of `cycle`, if it still stands. Its queue place goes as its waiter wakes.
+    /// Aborts a wait as the victim of `cycle`, if it still exists. The waiter leaves the queue when it wakes.
     pub fn break_wait(&self, txn: TxnId, wait: u64, cycle: Vec<TxnId>) -> bool {
         let id = WaitId(wait);
         if self.graph.lock().stands(txn, id).is_none() {
@@ -74,7 +72,7 @@ impl Deadlocks {
         self.end(id, Outcome::Deadlock(cycle))
     }
 
-    /// Registers a wait that is not for a lock of a table (an intent, say); it ends when dropped.
+    /// Registers a wait for something other than a lock, such as an intent. It ends when it is dropped.
     pub fn wait_for(
         self: &Arc<Self>,
         range: RangeId,
@@ -104,7 +102,7 @@ impl Deadlocks {
     }
 }
 
-/// A wait registered in the graph; dropping it takes it out.
+/// A wait in the graph. Dropping it removes it.
 #[derive(Debug)]
 pub struct Wait {
     deadlocks: Arc<Deadlocks>,
@@ -113,7 +111,7 @@ pub struct Wait {
 }
 
 impl Wait {
-    /// Returns when the wait was chosen as the victim of a deadlock; never otherwise.
+    /// Returns only if the wait is chosen as a deadlock victim.
     pub async fn broken(&mut self) -> KvError {
         match (&mut self.broken).await {
             Ok(Outcome::Deadlock(cycle)) => KvError::Deadlock { cycle },
@@ -128,11 +126,11 @@ impl Drop for Wait {
     }
 }
 
-/// What became of a request that does not wait.
+/// The result of a non-blocking lock request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
     New,
-    /// The transaction had the key before, in this mode or a weaker one.
+    /// The transaction already held the key, in this mode or a weaker one.
     Held,
     Busy {
         holder: TxnId,
@@ -145,8 +143,8 @@ impl Taken {
     }
 }
 
-/// Locks that a request took by itself, beside those of the transaction's statements. Given up when dropped
-/// unless the request succeeded: its client does not know of them.
+/// The locks that a commit request has taken itself. They are released on drop unless the request succeeds, because the
+/// client does not know of them.
 pub struct OwnLocks<'l> {
     locks: &'l Locks,
     txn: TxnId,
@@ -158,7 +156,7 @@ impl OwnLocks<'_> {
         self.keys.push(key.clone());
     }
 
-    /// From now on they belong to the transaction.
+    /// Leaves the locks to the transaction.
     pub fn keep(mut self) {
         self.keys.clear();
     }
@@ -183,7 +181,8 @@ pub struct Locks {
     range: RangeId,
     deadlocks: Arc<Deadlocks>,
     state: Mutex<State>,
-    /// How often locks were taken from transactions that go on, or may: raised before they go.
+    /// Counts the revocations of locks from transactions that may still be running. It is incremented before the locks
+    /// are removed.
     revocations: AtomicU64,
 }
 
@@ -193,20 +192,20 @@ struct State {
     id: LockTableId,
     ended: Ended,
     sessions_over: SessionsOver,
-    /// Of transactions that gave locks up without knowing which.
+    /// The last round of [`Locks::keep_only`] for each transaction.
     rounds: HashMap<TxnId, u64, FixedState>,
-    /// When holders that are in somebody's way were first seen there, or looked at last.
+    /// When each blocking holder was first seen or last checked.
     looked_at: HashMap<TxnId, Mono, FixedState>,
 }
 
 impl State {
-    /// Nobody will give up what this transaction takes.
+    /// True if the transaction has ended, so that its new locks would never be released.
     fn is_over(&self, txn: TxnId, node: NodeId) -> bool {
         self.ended.contains(txn) || self.sessions_over.get(&node).is_some_and(|before| txn.start() < *before)
     }
 }
 
-/// Transactions that ended lately, in two generations so that forgetting costs nothing.
+/// Recently ended transactions, in two generations so that eviction is cheap.
 #[derive(Clone, Debug, Default)]
 struct Ended {
     young: HashSet<TxnId, FixedState>,
@@ -234,21 +233,21 @@ impl Locks {
         Locks { env, range, deadlocks, state, revocations: AtomicU64::new(0) }
     }
 
-    /// Whoever finds this as it was has the locks that it had, unless its transaction is over.
+    /// If this count is unchanged, a running transaction still has all its locks.
     pub fn revocations(&self) -> u64 {
         self.revocations.load(Ordering::SeqCst)
     }
 
-    /// Whoever was granted a lock under this number, and finds it again, has held it all the time.
+    /// The table's id. A lock that is found in the table that granted it has been held continuously.
     pub fn table(&self) -> LockTableId {
         self.state.lock().id
     }
 
-    /// Locks `key` for `txn`. Says whether it had to wait.
+    /// Locks `key` for `txn`. Returns true if it had to wait.
     ///
     /// # Errors
-    /// `LockNotAvailable` (NOWAIT, SKIP LOCKED, or the time is up), `Deadlock`, `TxnAborted` for a
-    /// transaction that ended here, `NotLeader` when the range went away meanwhile.
+    /// `LockNotAvailable` (NOWAIT, SKIP LOCKED or a timeout), `Deadlock`, `TxnAborted` if the transaction has ended
+    /// here, and `NotLeader` if the leadership or the key has moved.
     pub async fn acquire(
         &self,
         txn: TxnId,
@@ -278,7 +277,7 @@ impl Locks {
         queued.finished(outcome.unwrap_or(Outcome::Gone))
     }
 
-    /// Locks `key` if nobody is in the way.
+    /// Locks `key` if that needs no wait.
     pub fn acquire_now(&self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode) -> Result<Taken, KvError> {
         let mut state = self.state.lock();
         if state.is_over(txn, node) {
@@ -298,28 +297,28 @@ impl Locks {
         }
     }
 
-    /// Keeps book of what a request of `txn` takes by itself.
+    /// Starts tracking the locks that a commit request of `txn` takes.
     pub fn own(&self, txn: TxnId) -> OwnLocks<'_> {
         OwnLocks { locks: self, txn, keys: Vec::new() }
     }
 
-    /// Is `txn` over, as far as is known here? What it locked may be somebody else's by now.
+    /// True if `txn` is known to have ended. Its locks may belong to others by now.
     pub fn is_over(&self, txn: TxnId, node: NodeId) -> bool {
         self.state.lock().is_over(txn, node)
     }
 
-    /// Does `txn` hold `key` in `mode` or one that includes it?
+    /// True if `txn` holds `key` in `mode` or a stronger one.
     pub fn holds(&self, txn: TxnId, key: &[u8], mode: LockMode) -> bool {
         self.state.lock().table.held(txn, key).is_some_and(|held| held.includes(mode))
     }
 
-    /// Who holds `key` in a mode that `txn` has to wait for, with the nodes of their sessions.
+    /// The holders of `key` that conflict with `txn`, each with its node.
     pub fn holders_in_the_way(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Vec<(TxnId, NodeId)> {
         self.state.lock().table.holders_in_the_way(txn, key, mode)
     }
 
-    /// Is it time to find out whether this holder, which is in somebody's way, is still there? An `interval` after it was
-    /// first seen, and then once per interval.
+    /// True if this blocking holder is due for a liveness check: one `interval` after it was first seen, and then once
+    /// per interval.
     pub fn is_to_be_looked_at(&self, holder: TxnId, now: Mono, interval: Duration) -> bool {
         let mut state = self.state.lock();
         if state.looked_at.len() >= LOOKED_AT_MAX {
@@ -333,7 +332,7 @@ impl Locks {
         is_due
     }
 
-    /// Gives up these keys (a savepoint was rolled back).
+    /// Releases these keys, after a rollback to a savepoint.
     pub fn release(&self, txn: TxnId, keys: &[Key]) {
         self.revocations.fetch_add(1, Ordering::SeqCst);
         let mut state = self.state.lock();
@@ -341,7 +340,7 @@ impl Locks {
         self.publish(&mut state, changes);
     }
 
-    /// Keeps these keys in these modes only (a savepoint was rolled back behind which they were strengthened).
+    /// Downgrades these locks, after a rollback to a savepoint.
     pub fn weaken(&self, txn: TxnId, keys: &[(Key, LockMode)]) {
         if keys.is_empty() {
             return;
@@ -352,7 +351,7 @@ impl Locks {
         self.publish(&mut state, changes);
     }
 
-    /// Gives up all that `txn` has or waits for in `within`, but for `kept`, which it holds in these modes only.
+    /// Releases all locks and waits of `txn` in `within`, except for `kept`, which are downgraded to the given modes.
     pub fn keep_only(&self, txn: TxnId, round: u64, within: &[Span], kept: &[(Key, LockMode)]) {
         let mut state = self.state.lock();
         let last = state.rounds.entry(txn).or_default();
@@ -365,7 +364,7 @@ impl Locks {
         self.publish(&mut state, changes);
     }
 
-    /// The transaction is over: everything goes, and what it still asks for is refused.
+    /// Releases all locks of an ended transaction, and rejects its later requests.
     pub fn end(&self, txn: TxnId) {
         let mut state = self.state.lock();
         state.ended.insert(txn);
@@ -376,7 +375,7 @@ impl Locks {
         self.publish(&mut state, changes);
     }
 
-    /// Ends the transactions of earlier lives of a node, here and for whatever they ask later.
+    /// Ends the transactions of a node's earlier sessions, and rejects their later requests.
     pub fn end_session(&self, node: NodeId, before: Timestamp) {
         raise(&mut self.deadlocks.sessions_over.lock(), node, before);
         let mut state = self.state.lock();
@@ -390,7 +389,7 @@ impl Locks {
         }
     }
 
-    /// Leadership is lost, and the locks with it.
+    /// Drops all locks, because the leadership is lost.
     pub fn clear(&self) {
         self.revocations.fetch_add(1, Ordering::SeqCst);
         let waits = {
@@ -404,7 +403,7 @@ impl Locks {
         }
     }
 
-    /// Moves the locks at and above `at` to `right`; who waits there asks again at the new range.
+    /// Moves the locks at and above `at` to `right`. Their waiters retry at the new range.
     pub fn split_into(&self, at: &Key, right: &Locks) {
         let (waits, table, id, ended) = {
             let mut state = self.state.lock();
@@ -419,7 +418,7 @@ impl Locks {
         }
     }
 
-    /// Is there no lock and no wait from `first` to `last`?
+    /// True if no key from `first` to `last` has a lock or a waiter.
     pub fn are_none_within(&self, first: &Key, last: &Key) -> bool {
         self.state.lock().table.is_empty_within(first, last)
     }
@@ -433,7 +432,7 @@ impl Locks {
         self.len() == 0
     }
 
-    /// Joins the queue, unless the lock came free meanwhile.
+    /// Joins the queue, unless the lock has become free.
     fn enqueue(&self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode) -> Result<Option<Queued<'_>>, KvError> {
         let (id, told) = self.deadlocks.begin();
         let queued = Queued { locks: self, id, told };
@@ -468,7 +467,7 @@ impl Locks {
         }
     }
 
-    /// Wakes those whose turn has come; keeps the graph exact for the others.
+    /// Wakes the waiters that were granted, and updates the graph for the others.
     fn publish(&self, state: &mut State, changes: Changes) {
         let mut todo = vec![changes];
         while let Some(changes) = todo.pop() {
@@ -494,7 +493,7 @@ fn raise(over: &mut SessionsOver, node: NodeId, before: Timestamp) {
     *known = before.max(*known);
 }
 
-/// A place in a queue; given up when dropped (the statement was cancelled, or its time is up).
+/// A position in a queue. Dropping it, on a cancellation or timeout, leaves the queue.
 struct Queued<'a> {
     locks: &'a Locks,
     id: WaitId,
@@ -511,7 +510,7 @@ impl Queued<'_> {
         }
     }
 
-    /// The grant may have crossed the time limit on its way.
+    /// Handles a timeout, which may have raced with the grant.
     fn timed_out(mut self, key: &Key, holder: TxnId) -> Result<bool, KvError> {
         match self.told.try_recv() {
             Ok(outcome) => self.finished(outcome),

@@ -1,23 +1,22 @@
-//! The lock table of one range: who holds which key in which mode, and who waits in which order.
+//! The lock table of one range: the holders and the queue of each key.
 //!
-//! A plain synchronous struct: calls in, changes out. [`super::Locks`] puts a mutex around it and turns
-//! the changes into wake-ups; `testscripts/lock_table/` tells its behaviour as stories.
+//! It is synchronous and returns its changes. [`super::Locks`] adds a mutex and turns the changes into wake-ups. The
+//! scripts in `testscripts/lock_table/` specify its behaviour.
 //!
 //! ```text
 //!   key ──► holders  T1:NoKeyUpdate  T4:KeyShare          held together only if compatible
 //!       └─► queue    T7:NoKeyUpdate  T2:Update  T9:Share  first come, first served
 //! ```
 //!
-//! * A request is granted at once when it is compatible with every other holder, as in PostgreSQL: who shares a row
-//!   does not wait for somebody who waits to have it alone. (A queue that he had to join could only be left in
-//!   deadlocks that PostgreSQL does not have: a transaction that shares a row already, and wants more, would
-//!   wait for one that waits for it.) Those who have to wait are served in their order.
-//! * A transaction that already holds the key in a weaker mode *upgrades*: it queues before all who hold
-//!   nothing (whoever waits for it cannot go first anyway), behind earlier upgraders.
-//! * A wait is blocked by the incompatible holders and by the incompatible ones before it in the queue:
-//!   its edges in the waits-for graph, but for those that another edge implies. A change of either is reported so that the graph stays exact.
-//! * Locks live in memory only. A leader that crashes takes them along; each locked key is therefore
-//!   validated at commit (protocol.md, rule 19).
+//! * A request that is compatible with all other holders is granted at once, even past a waiting exclusive request, as
+//!   in PostgreSQL. Queueing it would cause deadlocks that PostgreSQL does not have. Requests that must wait are served
+//!   in order.
+//! * A transaction that holds the key in a weaker mode *upgrades*: it queues behind earlier upgraders and ahead of all
+//!   others, which have to wait for it anyway.
+//! * A wait is blocked by incompatible holders and by incompatible waiters ahead of it. These are its edges in the
+//!   waits-for graph, except for edges that others imply. Every change is reported, so that the graph stays exact.
+//! * Locks are only in memory and are lost when the leader crashes. Each locked key is therefore validated at commit
+//!   (protocol.md, rule 19).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -34,25 +33,25 @@ pub struct WaitId(pub u64);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Acquired {
     Granted,
-    /// Granted while others wait: [`LockTable::overtaken`] says what they wait for now.
+    /// Granted ahead of waiters, whose new blockers [`LockTable::overtaken`] returns.
     GrantedBeforeOthers,
     /// In the queue; a later [`Changes::granted`] names it.
     Waiting {
         blockers: Vec<TxnId>,
     },
-    /// Not available and not to be waited for.
+    /// Unavailable, and the request does not wait.
     Busy {
         holder: TxnId,
     },
 }
 
-/// What a release or a cancelled wait brought about.
+/// The effects of a release or a cancelled wait.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     pub granted: Vec<WaitId>,
-    /// Waits of a transaction that gave up everything.
+    /// The waits of a transaction that has released everything.
     pub withdrawn: Vec<WaitId>,
-    /// Waits that go on, with the transactions that block them now.
+    /// The remaining waits, with their current blockers.
     pub blocked: Vec<(WaitId, Vec<TxnId>)>,
 }
 
@@ -86,9 +85,9 @@ struct Waiter {
 
 #[derive(Debug)]
 struct Owner {
-    /// Whose session the transaction belongs to.
+    /// The node of the transaction's session.
     node: NodeId,
-    /// Keys it holds; one that was given up singly may still be listed.
+    /// The keys that it holds. A key that was released individually may still be listed.
     keys: Vec<Key>,
     waits: SmallVec<[WaitId; 1]>,
 }
@@ -100,8 +99,7 @@ impl Owner {
 }
 
 impl LockTable {
-    /// Asks for `key`. With `wait` the request queues under that id, else it is refused when it cannot be
-    /// granted at once.
+    /// Requests `key`. If it is unavailable, the request queues under the id `wait`, or fails without one.
     pub fn acquire(&mut self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode, wait: Option<WaitId>) -> Acquired {
         // The table keeps a copy: the key may be a slice of a large network buffer.
         let key = &Key::from(&key[..]);
@@ -130,14 +128,14 @@ impl LockTable {
         Acquired::Waiting { blockers }
     }
 
-    /// What those wait for now whom somebody has gone before.
+    /// The new blockers of the waiters that a grant has overtaken.
     pub fn overtaken(&mut self, key: &Key) -> Changes {
         let mut changes = Changes::default();
         self.settle(key, &mut changes);
         changes
     }
 
-    /// Gives up `keys`, or everything, and the places in their queues.
+    /// Releases `keys`, or all keys, and cancels the waits for them.
     pub fn release(&mut self, txn: TxnId, keys: Option<&[Key]>) -> Changes {
         let mut changes = Changes::default();
         match keys {
@@ -160,7 +158,7 @@ impl LockTable {
         changes
     }
 
-    /// Holds `keys` in these modes only, where it holds them in stronger ones.
+    /// Downgrades the locks on `keys` to these modes.
     pub fn weaken(&mut self, txn: TxnId, keys: &[(Key, LockMode)]) -> Changes {
         let mut changes = Changes::default();
         for (key, mode) in keys {
@@ -174,7 +172,8 @@ impl LockTable {
         changes
     }
 
-    /// Gives up all that `txn` has or waits for in `within`, but for `kept` (in key order), which it holds in these modes only.
+    /// Releases all locks and waits of `txn` in `within`, except for `kept` (in key order), which are downgraded to the
+    /// given modes.
     pub fn keep_only(&mut self, txn: TxnId, within: &[Span], kept: &[(Key, LockMode)]) -> Changes {
         let mut changes = self.weaken(txn, kept);
         let Some(owner) = self.owners.get(&txn) else { return changes };
@@ -193,7 +192,7 @@ impl LockTable {
         changes
     }
 
-    /// Takes a wait out of its queue; nothing happens if it was granted meanwhile.
+    /// Cancels a wait. It has no effect if the lock was granted meanwhile.
     pub fn cancel(&mut self, id: WaitId) -> Changes {
         let mut changes = Changes::default();
         self.cancel_into(id, &mut changes);
@@ -205,7 +204,7 @@ impl LockTable {
         self.keys.get(key)?.mode_of(txn)
     }
 
-    /// Who stands in the way of `txn` if it asked for `key` now.
+    /// The transaction that would block a request of `txn` for `key`.
     pub fn blocker(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Option<TxnId> {
         let locks = self.keys.get(key)?;
         let held = locks.mode_of(txn);
@@ -215,14 +214,14 @@ impl LockTable {
         locks.blockers(txn, mode, 0).first().copied()
     }
 
-    /// Who holds `key` in a mode that `txn` has to wait for, with the nodes of their sessions.
+    /// The holders of `key` that conflict with `txn`, each with its node.
     pub fn holders_in_the_way(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Vec<(TxnId, NodeId)> {
         let Some(locks) = self.keys.get(key) else { return Vec::new() };
         let holders = locks.blockers(txn, mode, 0).into_iter();
         holders.filter_map(|holder| Some((holder, self.owners.get(&holder)?.node))).collect()
     }
 
-    /// Transactions of sessions on `node` that began before `before`: that node's earlier lives.
+    /// The transactions of `node` that began before `before`.
     pub fn owned_by_session(&self, node: NodeId, before: Timestamp) -> Vec<TxnId> {
         let mut txns: Vec<TxnId> = self
             .owners
@@ -234,7 +233,7 @@ impl LockTable {
         txns
     }
 
-    /// Who holds what, in key order.
+    /// All holders, in key order.
     pub fn holders(&self) -> Vec<(Key, Vec<super::hand_over::Held>)> {
         let with_node = |holder: &Holder| {
             let node = self.owners.get(&holder.txn).map_or(NodeId(0), |owner| owner.node);
@@ -244,7 +243,7 @@ impl LockTable {
         held.map(|(key, locks)| (key.clone(), locks.holders.iter().map(with_node).collect())).collect()
     }
 
-    /// Every wait, forgotten together with every lock: this replica no longer leads.
+    /// Drops all locks and returns all waits, because this replica is no longer the leader.
     pub fn clear(&mut self) -> Vec<WaitId> {
         let mut waits: Vec<WaitId> = self.waits.keys().copied().collect();
         waits.sort_unstable();
@@ -252,8 +251,7 @@ impl LockTable {
         waits
     }
 
-    /// Cuts off the locks at and above `at`: they move to the right-hand side of a split. Waits there are
-    /// not moved but returned, to ask again at the new range.
+    /// Splits off the locks at and above `at`. The waits for those keys are returned, and retry at the new range.
     pub fn split_off(&mut self, at: &Key) -> (LockTable, Vec<WaitId>) {
         let mut right = LockTable::default();
         let mut waits = Vec::new();
@@ -295,7 +293,7 @@ impl LockTable {
         self.owners.entry(txn).or_insert_with(|| Owner::new(node)).keys.push(key.clone());
     }
 
-    /// The wait is over, one way or the other.
+    /// Removes a wait that was granted or cancelled.
     fn forget_wait(&mut self, id: WaitId, txn: TxnId) {
         self.waits.remove(&id);
         if let Some(owner) = self.owners.get_mut(&txn) {
@@ -325,7 +323,7 @@ impl LockTable {
         self.settle(&key, changes);
     }
 
-    /// Grants what can be granted now, in order, and reports the rest.
+    /// Grants the waits that can be granted now, in order, and reports the others.
     fn settle(&mut self, key: &Key, changes: &mut Changes) {
         let Some(locks) = self.keys.get_mut(key) else { return };
         let mut granted: SmallVec<[(WaitId, TxnId, bool); 2]> = SmallVec::new();
@@ -368,8 +366,8 @@ impl KeyLocks {
         }
     }
 
-    /// A transaction that waits for the key already asks again: its request was sent twice. To go to the end would make it wait for
-    /// those who wait for it.
+    /// The queue position for a new wait. A duplicate request of a waiting transaction keeps its position, since at the
+    /// end it would wait for its own waiters.
     fn place_of_newcomer(&self, txn: TxnId, upgrades: bool) -> usize {
         if let Some(own) = self.queue.iter().rposition(|waiter| waiter.txn == txn) {
             return own + 1;
@@ -377,9 +375,8 @@ impl KeyLocks {
         if upgrades { self.queue.iter().take_while(|waiter| waiter.upgrades).count() } else { self.queue.len() }
     }
 
-    /// Waiters before `place`, and holders, that `txn` would have to wait for, each once. Who stands before a waiter that waits for
-    /// the same and more is left out: there is a way to him through that one. So the thousandth in a queue has one
-    /// blocker, which stays the same until it is his turn.
+    /// The holders, and the waiters ahead of `place`, that block `txn`. A blocker is omitted if it is reachable through
+    /// a later waiter. So each waiter in a long queue has one edge, which does not change until its turn.
     fn blockers(&self, txn: TxnId, mode: LockMode, place: usize) -> Vec<TxnId> {
         let is_in_the_way = |other: TxnId, other_mode| other != txn && !mode.is_compatible_with(other_mode);
         let mut blockers = Vec::new();

@@ -1,9 +1,10 @@
-//! The lock table's stories. The language:
+//! Scripted tests of the lock table. The commands:
 //!
-//! * `lock TXN KEY MODE [nowait]`: asks; prints `granted`, `waits #N for …`, or `busy`. A wait that closes
-//!   a cycle prints the cycle and is withdrawn.
-//! * `release TXN [KEY…]`, `weaken TXN KEY MODE`, `cancel #N`: prints who was granted and who is blocked by whom.
-//! * `table`: nothing to print beyond what is held; used to see that nothing is left over.
+//! * `lock TXN KEY MODE [nowait]` prints `granted`, `waits #N for …` or `busy`. A wait that closes a cycle prints the
+//!   cycle and is cancelled.
+//! * `release TXN [KEY…]`, `weaken TXN KEY MODE` and `cancel #N` print the granted waits and the blockers of the
+//!   others.
+//! * `table` prints the held locks, to show that nothing is left over.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -130,7 +131,7 @@ fn stories() {
     }
 }
 
-/// A cancelled wait and a granted one that nobody came back for leave nothing behind.
+/// A cancelled wait leaves nothing behind, and neither does a grant whose waiter is gone.
 #[tokio::test]
 async fn a_dropped_wait_leaves_its_queue() {
     let deadlocks = Arc::new(Deadlocks::default());
@@ -175,7 +176,7 @@ async fn a_timeout_and_a_broken_wait_are_told_apart() {
     assert_eq!(third.await, Err(KvError::Deadlock { cycle: vec![TxnId(3), TxnId(1)] }));
 }
 
-/// A request that was on its way when its node died finds its session over, also in ranges that came later.
+/// A request that was in flight when its node died is rejected, also by ranges that were created later.
 #[tokio::test]
 async fn a_session_that_is_over_takes_no_lock() {
     let deadlocks = Arc::new(Deadlocks::default());
@@ -204,7 +205,7 @@ async fn a_table_is_adopted_whole_or_not_at_all() {
         old.acquire_now(TxnId(7), NodeId(1), &key.into(), LockMode::Update).unwrap();
     }
     let parts = old.encode(0, 0);
-    // The old leader has crashed in the middle, or the new one has restarted there.
+    // The old leader crashed while logging the table, or the new one restarted in the middle of it.
     for some in [&parts[..2], &parts[1..]] {
         assert!(!new.adopt(some.to_vec()).unwrap());
         assert!(new.is_empty() && new.table() != old.table());

@@ -1,9 +1,8 @@
 //! The waits-for graph of one node: which transaction waits for which, over all its ranges.
 //!
-//! A cycle among the waits of this node is found at the moment its last edge is added, and the wait that
-//! closed it is the victim. Cycles that run over several nodes are found by the leader of the system
-//! range, which collects everybody's [`WaitsFor::edges`], asks the node where the victim waits to confirm
-//! that this very wait (by its id) still stands, and has it broken (protocol.md, rule 10).
+//! A local cycle is found when its last edge is added, and that wait is the victim. The leader of the system range
+//! finds cycles across nodes. It collects the [`WaitsFor::edges`] of all nodes, confirms that the waits still exist,
+//! and aborts the victim's wait (protocol.md, rule 10).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +45,7 @@ impl WaitsFor {
         self.cycle_through(id)
     }
 
-    /// New blockers of a wait that is in the graph; nothing happens for one that is not.
+    /// Updates the blockers of a wait, if it is in the graph.
     pub fn update(&mut self, id: WaitId, blockers: Vec<TxnId>) -> Option<Vec<TxnId>> {
         let wait = self.waits.get_mut(&id)?;
         if wait.blockers == blockers {
@@ -65,7 +64,7 @@ impl WaitsFor {
         }
     }
 
-    /// Does this wait of this transaction still stand, and where?
+    /// The range of this wait, if it still exists.
     pub fn stands(&self, txn: TxnId, id: WaitId) -> Option<RangeId> {
         self.waits.get(&id).filter(|wait| wait.txn == txn).map(|wait| wait.range)
     }
@@ -84,7 +83,7 @@ impl WaitsFor {
         edges
     }
 
-    /// A way from the waiter through those who block it back to itself. Depth first, each transaction once.
+    /// A path from the waiter back to itself, by depth-first search.
     fn cycle_through(&self, id: WaitId) -> Option<Vec<TxnId>> {
         let wait = self.waits.get(&id)?;
         let start = wait.txn;
