@@ -1,11 +1,11 @@
-//! PostgreSQL's key words and what each may still name (`kwlist.h`, version 15).
+//! PostgreSQL's keywords and their categories (`kwlist.h`, version 15).
 
 use std::sync::LazyLock;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-/// Where a key word may stand for itself, without quotes.
+/// Where a keyword may be used as an identifier without quotes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Category {
     /// Everywhere a name may.
@@ -165,7 +165,7 @@ static BY_TEXT: LazyLock<HashMap<&'static str, Kw, FixedState>> = LazyLock::new(
     map
 });
 
-/// The key word that `word` is, in whatever case.
+/// The keyword that `word` is, in whatever case.
 pub fn lookup(word: &str) -> Option<Kw> {
     const LONGEST: usize = 17;
     if word.len() > LONGEST {

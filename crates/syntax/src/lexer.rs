@@ -1,8 +1,13 @@
 //! Tokens, by the rules of PostgreSQL's `scan.l` with `standard_conforming_strings = on`.
 //!
-//! The whole source is cut at once into small tokens that say where they stand; what a literal or a quoted name
-//! contains is worked out when the parser takes it ([`Token::string`], [`Token::name`]).
+//! A token holds only its kind and position. The value of a literal or identifier is decoded when the parser
+//! consumes it ([`Token::string`], [`Token::name`]).
 
+mod escapes;
+
+use std::borrow::Cow;
+
+use self::escapes::{unescape, unicode_parts, unicode_unescape};
 use super::keyword::{self, Kw};
 use crate::SyntaxError;
 use crate::SyntaxResult;
@@ -16,7 +21,7 @@ pub struct Token {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenKind {
-    /// An unquoted identifier that is no key word.
+    /// An unquoted identifier that is not a keyword.
     Word,
     Keyword(Kw),
     /// `"name"`
@@ -63,10 +68,10 @@ const NAME_BYTES_MAX: usize = 63;
 
 /// The tokens of `source`, `End` last.
 pub fn tokens(source: &str) -> SyntaxResult<Vec<Token>> {
-    let mut lexer = Lexer { source, bytes: source.as_bytes(), at: 0 };
+    let mut lexer = Lexer::new(source);
     let mut tokens = Vec::with_capacity(source.len() / 4 + 2);
     loop {
-        let token = lexer.next()?;
+        let token = lexer.next_token()?;
         tokens.push(token);
         if token.kind == TokenKind::End {
             return Ok(tokens);
@@ -83,7 +88,7 @@ impl Token {
         matches!(self.kind, TokenKind::Text | TokenKind::EscapeText | TokenKind::UnicodeText | TokenKind::DollarText)
     }
 
-    /// What an identifier token says, folded unless quoted. `None` for other tokens.
+    /// The name of an identifier token, folded unless quoted. `None` for other tokens.
     pub fn name(&self, source: &str) -> SyntaxResult<Option<String>> {
         let text = self.text(source);
         let name = match self.kind {
@@ -100,23 +105,21 @@ impl Token {
     }
 
     /// The value of a string literal. `None` for other tokens.
-    pub fn string(&self, source: &str) -> SyntaxResult<Option<String>> {
+    pub fn string<'a>(&self, source: &'a str) -> SyntaxResult<Option<Cow<'a, str>>> {
         let text = self.text(source);
         Ok(Some(match self.kind {
-            TokenKind::Text => match text.find('\n') {
-                None if !text[1..text.len() - 1].contains('\'') => text[1..text.len() - 1].to_owned(),
-                _ => pieces(text, false).collect::<Vec<_>>().concat().replace("''", "'"),
-            },
+            TokenKind::Text if !text[1..text.len() - 1].contains('\'') => text[1..text.len() - 1].into(),
+            TokenKind::Text => pieces(text, false).collect::<String>().replace("''", "'").into(),
             TokenKind::EscapeText => {
-                unescape(&pieces(&text[1..], true).collect::<Vec<_>>().concat(), self.start, source)?
+                unescape(&pieces(&text[1..], true).collect::<String>(), self.start, source)?.into()
             }
             TokenKind::UnicodeText => {
                 let (text, escape) = unicode_parts(text, '\'');
-                unicode_unescape(&text.replace("''", "'"), escape, self.start, source)?
+                unicode_unescape(&text.replace("''", "'"), escape, self.start, source)?.into()
             }
             TokenKind::DollarText => {
                 let tag = text[1..].find('$').unwrap_or(0) + 2;
-                text[tag..text.len() - tag].to_owned()
+                text[tag..text.len() - tag].into()
             }
             _ => return Ok(None),
         }))
@@ -167,7 +170,7 @@ fn quoted_end(bytes: &[u8], mut at: usize, quote: u8, backslash: bool) -> Option
     }
 }
 
-struct Lexer<'a> {
+pub struct Lexer<'a> {
     source: &'a str,
     bytes: &'a [u8],
     at: usize,
@@ -207,12 +210,17 @@ fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | 0x0c | 0x0b)
 }
 
-impl Lexer<'_> {
+impl<'a> Lexer<'a> {
+    pub fn new(source: &'a str) -> Lexer<'a> {
+        Lexer { source, bytes: source.as_bytes(), at: 0 }
+    }
+
     fn peek(&self, ahead: usize) -> Option<u8> {
         self.bytes.get(self.at + ahead).copied()
     }
 
-    fn next(&mut self) -> SyntaxResult<Token> {
+    /// The next token, or `End`.
+    pub fn next_token(&mut self) -> SyntaxResult<Token> {
         self.skip_space()?;
         let start = self.at;
         let Some(byte) = self.peek(0) else {
@@ -309,7 +317,7 @@ impl Lexer<'_> {
         syntax_error(format!("unterminated {what} at or near \"{text}\""), start as u32, self.source)
     }
 
-    /// A literal in single quotes after a prefix of some letters; goes on after a line break (`'a' newline 'b'`).
+    /// A literal in single quotes after a prefix of some letters; continues after a line break (`'a' newline 'b'`).
     fn quoted(&mut self, start: usize, prefix: usize, kind: TokenKind) -> SyntaxResult<TokenKind> {
         let backslash = kind == TokenKind::EscapeText;
         let mut open = start + prefix;
@@ -469,145 +477,6 @@ impl Lexer<'_> {
     }
 }
 
-/// Backslash escapes of `E'…'`.
-fn unescape(text: &str, at: u32, source: &str) -> SyntaxResult<String> {
-    let mut out = Vec::with_capacity(text.len());
-    let mut chars = text.chars().peekable();
-    let mut high: Option<u32> = None;
-    while let Some(c) = chars.next() {
-        if c == '\'' {
-            chars.next_if_eq(&'\'');
-            out.push(b'\'');
-            continue;
-        }
-        if c != '\\' {
-            push_char(&mut out, c);
-            continue;
-        }
-        match chars.next() {
-            Some('b') => out.push(8),
-            Some('f') => out.push(12),
-            Some('n') => out.push(b'\n'),
-            Some('r') => out.push(b'\r'),
-            Some('t') => out.push(b'\t'),
-            Some('v') => out.push(11),
-            Some(digit @ '0'..='7') => {
-                let mut value = digit as u32 - '0' as u32;
-                for _ in 0..2 {
-                    let Some(next) = chars.next_if(|c| ('0'..='7').contains(c)) else { break };
-                    value = value * 8 + (next as u32 - '0' as u32);
-                }
-                out.push(value as u8);
-            }
-            Some('x') if chars.peek().is_some_and(char::is_ascii_hexdigit) => {
-                out.push(hex_digits(&mut chars, 2).1 as u8);
-            }
-            Some(letter @ ('u' | 'U')) => {
-                let wanted = if letter == 'u' { 4 } else { 8 };
-                let (found, value) = hex_digits(&mut chars, wanted);
-                if found < wanted {
-                    let mut error = SyntaxError::new(sqlstate::INVALID_ESCAPE_SEQUENCE, "invalid Unicode escape")
-                        .at(Some(super::position(source, at)));
-                    error = error.with_hint("Unicode escapes must be \\uXXXX or \\UXXXXXXXX.");
-                    return Err(error);
-                }
-                push_code_point(&mut out, &mut high, value, at, source)?;
-            }
-            Some(other) => push_char(&mut out, other),
-            None => {}
-        }
-    }
-    finish(out, high, at, source)
-}
-
-fn hex_digits(chars: &mut std::iter::Peekable<std::str::Chars<'_>>, wanted: usize) -> (usize, u32) {
-    let (mut found, mut value) = (0, 0u32);
-    while found < wanted {
-        let Some(digit) = chars.next_if(char::is_ascii_hexdigit) else { break };
-        value = value << 4 | digit.to_digit(16).unwrap_or(0);
-        found += 1;
-    }
-    (found, value)
-}
-
-fn push_char(out: &mut Vec<u8>, c: char) {
-    out.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
-}
-
-/// Joins surrogate pairs, as PostgreSQL does.
-fn push_code_point(out: &mut Vec<u8>, high: &mut Option<u32>, value: u32, at: u32, source: &str) -> SyntaxResult<()> {
-    match (high.take(), value) {
-        (None, 0xd800..=0xdbff) => *high = Some(value),
-        (Some(first), 0xdc00..=0xdfff) => {
-            let value = 0x10000 + ((first & 0x3ff) << 10) + (value & 0x3ff);
-            push_char(out, char::from_u32(value).unwrap_or(char::REPLACEMENT_CHARACTER));
-        }
-        (None, value) if value != 0 && char::from_u32(value).is_some() => {
-            push_char(out, char::from_u32(value).unwrap_or(char::REPLACEMENT_CHARACTER));
-        }
-        (Some(_), _) | (None, 0xdc00..=0xdfff) => {
-            return Err(syntax_error("invalid Unicode surrogate pair", at, source));
-        }
-        _ => return Err(syntax_error("invalid Unicode escape value", at, source)),
-    }
-    Ok(())
-}
-
-fn finish(out: Vec<u8>, high: Option<u32>, at: u32, source: &str) -> SyntaxResult<String> {
-    if high.is_some() {
-        return Err(syntax_error("invalid Unicode surrogate pair", at, source));
-    }
-    if out.contains(&0) {
-        return Err(SyntaxError::new(
-            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
-            "invalid byte sequence for encoding \"UTF8\": 0x00",
-        ));
-    }
-    String::from_utf8(out).map_err(|error| {
-        let bad = error.as_bytes().get(error.utf8_error().valid_up_to()).copied().unwrap_or(0);
-        SyntaxError::new(
-            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
-            format!("invalid byte sequence for encoding \"UTF8\": 0x{bad:02x}"),
-        )
-    })
-}
-
-/// The inside of `U&'…' UESCAPE 'c'` and its escape character.
-fn unicode_parts(text: &str, quote: char) -> (String, char) {
-    let body = &text[2..];
-    let end = quoted_end(body.as_bytes(), 1, quote as u8, false).unwrap_or(body.len());
-    let tail = body[end..].trim_end();
-    let escape = match tail.strip_suffix('\'').and_then(|rest| rest.chars().last()) {
-        Some(escape) if tail.to_ascii_lowercase().contains("uescape") => escape,
-        _ => '\\',
-    };
-    (body[1..end - 1].to_owned(), escape)
-}
-
-fn unicode_unescape(text: &str, escape: char, at: u32, source: &str) -> SyntaxResult<String> {
-    let mut out = Vec::with_capacity(text.len());
-    let mut chars = text.chars().peekable();
-    let mut high = None;
-    while let Some(c) = chars.next() {
-        if c != escape {
-            push_char(&mut out, c);
-            continue;
-        }
-        if chars.next_if_eq(&escape).is_some() {
-            push_char(&mut out, escape);
-            continue;
-        }
-        let wanted = if chars.next_if_eq(&'+').is_some() { 6 } else { 4 };
-        let (found, value) = hex_digits(&mut chars, wanted);
-        if found < wanted {
-            return Err(syntax_error("invalid Unicode escape", at, source)
-                .with_hint("Unicode escapes must be \\XXXX or \\+XXXXXX."));
-        }
-        push_code_point(&mut out, &mut high, value, at, source)?;
-    }
-    finish(out, high, at, source)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -618,7 +487,7 @@ mod tests {
     }
 
     fn string(source: &str) -> String {
-        tokens(source).unwrap()[0].string(source).unwrap().unwrap()
+        tokens(source).unwrap()[0].string(source).unwrap().unwrap().into_owned()
     }
 
     fn error(source: &str) -> String {
@@ -627,7 +496,7 @@ mod tests {
     }
 
     #[test]
-    fn operators_are_cut_as_postgresql_cuts_them() {
+    fn operators_are_split_as_in_postgresql() {
         assert_eq!(texts("a>=-1"), ["a", ">=", "-", "1"]);
         assert_eq!(texts("a@-1"), ["a", "@-", "1"]);
         assert_eq!(texts("1--2\n+3"), ["1", "+", "3"]);
@@ -640,7 +509,7 @@ mod tests {
     }
 
     #[test]
-    fn literals_say_what_they_contain() {
+    fn literals_are_decoded() {
         assert_eq!(string("'it''s'"), "it's");
         assert_eq!(string("'a'\n  'b'''"), "ab'");
         assert_eq!(string(r"E'a\n\x41\u00e9\'' "), "a\nAé'");
@@ -658,7 +527,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_end_says_so() {
+    fn malformed_tokens_are_reported() {
         assert_eq!(error("select 'abc"), "unterminated quoted string at or near \"'abc\"");
         assert_eq!(error("/* a /* b */"), "unterminated /* comment at or near \"/* a /* b */\"");
         assert_eq!(error("$a$ b"), "unterminated dollar-quoted string at or near \"$a$ b\"");

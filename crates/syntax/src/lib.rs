@@ -1,36 +1,28 @@
-//! The grammar: from text to syntax trees.
+//! The lexer, the SQL and PL/pgSQL grammars, and their syntax trees.
 //!
-//! A recursive-descent parser of PostgreSQL's own grammar (`gram.y` of version 15): the same tokens, keyword
-//! categories and operator precedence, so that `-2 ^ 2` is 4 and `a ~ b || c` is `(a ~ b) || c`, and errors
-//! point where PostgreSQL's do. Statements that PostgreSQL knows and we do not run are recognised by their first
-//! words and become [`ast::Statement::NotSupported`].
+//! The SQL parser is a recursive-descent version of PostgreSQL 15's `gram.y`. It has the same tokens, keyword
+//! categories and operator precedence, so `-2 ^ 2` is 4 and `a ~ b || c` is `(a ~ b) || c`, and its errors have the
+//! same positions. Unsupported statements are recognised by their first words and become
+//! [`ast::Statement::NotSupported`].
 //!
-//! **Depth.** Trees are at most [`DEPTH_MAX`] high, whatever the text: deeper ones are refused with 54001, so that
-//! whoever walks, copies or drops a tree may recurse. Chains of AND and OR are flat lists and have no such bound.
+//! **Depth.** A tree deeper than [`DEPTH_MAX`] is rejected with 54001, so code that walks, clones or drops a tree
+//! may recurse. Chains of AND and OR are flat lists and have no such limit.
 
 pub mod ast;
-mod cursor;
-mod ddl;
-mod ddl_alter;
-mod dml;
 mod error;
-mod expression;
+mod fingerprint;
+mod grammar;
 pub mod keyword;
 mod lexer;
-mod objects;
-mod query;
 #[cfg(test)]
 mod tests;
-mod types;
-mod utility;
-mod utility_copy;
-mod window;
 
 use std::ops::Range;
 
 use self::ast::{At, Expr, Statement, TypeName};
-use self::cursor::Parser;
 pub use self::error::{SyntaxError, SyntaxFailure, SyntaxResult};
+pub use self::fingerprint::{Fingerprint, Literal, LiteralKind, fingerprint};
+use self::grammar::Parser;
 
 /// How high a syntax tree may be, counted in nested expressions and queries.
 pub const DEPTH_MAX: u32 = 1000;
@@ -41,7 +33,7 @@ pub struct ParsedStatement {
     pub statement: Statement,
     /// Its bytes in the source, without the semicolon. Positions (`at`) count from the start of the source.
     pub range: Range<usize>,
-    /// The first parameter that it names (`$1`), with its number.
+    /// The first parameter that it names (`$1`), with its position.
     pub parameter: Option<(u32, At)>,
 }
 
@@ -67,6 +59,12 @@ pub fn parse_type(source: &str) -> SyntaxResult<TypeName> {
     let ty = parser.type_name()?;
     parser.expect_end()?;
     Ok(ty)
+}
+
+/// The statements of a [`ast::RoutineBody::Standard`], as SQL texts. `RETURN x` becomes `SELECT x`.
+pub fn standard_body_statements(body: &str) -> SyntaxResult<Vec<String>> {
+    let tokens = lexer::tokens(body)?;
+    Parser::new(body, &tokens).standard_body()
 }
 
 /// The 1-based character that PostgreSQL's errors count in, for a byte offset.

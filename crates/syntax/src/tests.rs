@@ -1,4 +1,4 @@
-//! Gates: what PostgreSQL's grammar says, and what clients send.
+//! Tests of the SQL grammar against PostgreSQL's, and against statements that clients send.
 
 use super::ast::*;
 use super::*;
@@ -295,12 +295,16 @@ fn select_into_creates_a_table() {
 }
 
 #[test]
-fn what_is_not_run_is_skipped_whole() {
+fn statements_end_at_their_own_semicolon() {
     for source in [
-        "with x as (merge into t using s on true when matched then delete) select 1",
+        "merge into t using s on true when matched and a then delete when not matched then insert (a) values (1)",
         "drop owned by a, b cascade",
-        "create trigger x before insert on t for each row execute function f()",
-        "create function f(a int) returns int language sql as $$ select 1; $$",
+        "create trigger x before insert or update of a, b on t for each row when (a) execute function f(1, 'a', b)",
+        "create function f(a int, out double precision, variadic b text[] = '{}') language sql as $$ select 1; $$",
+        "create function f(int) returns table (a int) set a.b from current begin atomic select 1; return $1; end",
+        "create aggregate a (basetype = int, sfunc = f, stype = int[], initcond = '{}')",
+        "create table p partition of t (a not null) for values from (minvalue) to (1) partition by hash (a)",
+        "drop operator if exists s.=== (none, int), + (a, b)",
         "alter publication p add table t",
     ] {
         assert_eq!(parse(&format!("{source}; select 1")).map(|list| list.len()).ok(), Some(2), "{source}");

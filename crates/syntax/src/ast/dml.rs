@@ -1,4 +1,4 @@
-//! INSERT, UPDATE, DELETE.
+//! INSERT, UPDATE, DELETE and MERGE.
 
 use super::{At, Expr, Name, ObjectName, OrderItem, Query, Subscript, TableRef, Target, With};
 
@@ -82,4 +82,37 @@ pub struct Delete {
     pub using: Vec<TableRef>,
     pub filter: Option<Expr>,
     pub returning: Vec<Target>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Merge {
+    pub with: Option<With>,
+    pub table: ObjectName,
+    pub only: bool,
+    pub alias: Option<Name>,
+    pub source: TableRef,
+    pub condition: Expr,
+    pub clauses: Vec<MergeClause>,
+}
+
+/// `WHEN [NOT] MATCHED [AND condition] THEN action`
+#[derive(Clone, Debug)]
+pub struct MergeClause {
+    pub matched: bool,
+    pub condition: Option<Expr>,
+    pub action: MergeAction,
+    pub at: At,
+}
+
+#[derive(Clone, Debug)]
+pub enum MergeAction {
+    Update(Vec<Assignment>),
+    Delete,
+    /// `values` is `None` for DEFAULT VALUES.
+    Insert {
+        columns: Vec<AssignTarget>,
+        overriding: Option<Overriding>,
+        values: Option<Vec<Expr>>,
+    },
+    DoNothing,
 }

@@ -1,20 +1,38 @@
 //! Syntax trees: PostgreSQL's grammar as types.
 //!
-//! They say what was written, not what it means: names are not resolved (identifiers are folded to lower case
+//! They record what was written, not what it means: names are not resolved (identifiers are folded to lower case
 //! unless quoted), types are names, and syntax that PostgreSQL defines as a function call (`EXTRACT`, `AT TIME
 //! ZONE`, `OVERLAY`, …) already is one. Everything an error may point at carries `at`, a byte offset into the
 //! statement's source.
 
+mod alter_table;
 mod ddl;
 mod dml;
 mod expression;
+mod index;
+mod object;
+mod partition;
 mod query;
+mod role;
+mod routine;
+mod table;
+mod trigger;
+mod user_type;
 mod utility;
 
+pub use alter_table::*;
 pub use ddl::*;
 pub use dml::*;
 pub use expression::*;
+pub use index::*;
+pub use object::*;
+pub use partition::*;
 pub use query::*;
+pub use role::*;
+pub use routine::*;
+pub use table::*;
+pub use trigger::*;
+pub use user_type::*;
 pub use utility::*;
 
 /// A byte offset into the source text.
@@ -26,10 +44,11 @@ pub enum Statement {
     Insert(Box<Insert>),
     Update(Box<Update>),
     Delete(Box<Delete>),
+    Merge(Box<Merge>),
     Explain(Box<Explain>),
     Ddl(Box<Ddl>),
     Utility(Box<Utility>),
-    /// The grammar knows it, the database does not: 0A000 when it runs.
+    /// A PostgreSQL statement that is recognised but not supported. Running it fails with 0A000.
     NotSupported {
         what: String,
     },
@@ -63,7 +82,7 @@ impl Name {
 }
 
 impl PartialEq for Name {
-    /// Names are compared by what they say, not by where they stand.
+    /// Names are compared by their text, not their position.
     fn eq(&self, other: &Name) -> bool {
         self.text == other.text
     }
@@ -90,6 +109,10 @@ pub struct ObjectName {
 }
 
 impl ObjectName {
+    pub fn unqualified(name: Name) -> ObjectName {
+        ObjectName { database: None, schema: None, name }
+    }
+
     /// Where the name begins.
     pub fn at(&self) -> At {
         self.database.as_ref().or(self.schema.as_ref()).unwrap_or(&self.name).at
@@ -119,6 +142,17 @@ pub struct TypeName {
     pub at: At,
 }
 
+impl TypeName {
+    pub fn named(at: At, names: Vec<Name>) -> TypeName {
+        TypeName { names, modifiers: Vec::new(), dimensions: 0, setof: false, of_column: false, at }
+    }
+
+    /// The type `pg_catalog.name`.
+    pub fn builtin(name: &str, at: At) -> TypeName {
+        TypeName::named(at, vec![Name::new("pg_catalog", at), Name::new(name, at)])
+    }
+}
+
 /// An operator, perhaps qualified: `OPERATOR(pg_catalog.~)`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OperatorName {
@@ -132,14 +166,14 @@ impl OperatorName {
     }
 }
 
-/// An expression that the catalog keeps as text: `text` is what stood in the source.
+/// An expression together with its source text.
 #[derive(Clone, Debug)]
 pub struct SourceExpr {
     pub expr: Expr,
     pub text: String,
 }
 
-/// A query that the catalog keeps as text.
+/// A query together with its source text.
 #[derive(Clone, Debug)]
 pub struct SourceQuery {
     pub query: Query,
@@ -152,6 +186,16 @@ pub struct Setting {
     pub namespace: Option<Name>,
     pub name: Name,
     pub value: Option<SettingValue>,
+}
+
+impl Setting {
+    /// The value of a Boolean option. An option without a value is on.
+    pub fn is_on(&self) -> bool {
+        match &self.value {
+            None => true,
+            Some(value) => !matches!(value.to_text().to_ascii_lowercase().as_str(), "false" | "off" | "0" | "no"),
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]

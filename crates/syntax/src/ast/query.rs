@@ -48,7 +48,7 @@ pub enum QueryBody {
 }
 
 impl QueryBody {
-    /// What the statement says of its time, if this is all of it but for its subqueries.
+    /// The `AS OF SYSTEM TIME` clause of a top-level query.
     pub fn system_time(&self) -> Option<&SourceExpr> {
         match self {
             QueryBody::Select(select) => select.system_time.as_ref(),
@@ -73,8 +73,8 @@ pub struct Cte {
     pub materialized: Option<bool>,
     /// A query, or a statement that changes rows.
     pub statement: Statement,
-    /// `SEARCH …` or `CYCLE …` follows, which is not supported.
-    pub search_or_cycle: Option<At>,
+    pub search: Option<Search>,
+    pub cycle: Option<Box<Cycle>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -83,8 +83,9 @@ pub struct Select {
     pub targets: Vec<Target>,
     /// `SELECT … INTO`.
     pub into: Option<ObjectName>,
+    pub into_persistence: super::Persistence,
     pub from: Vec<TableRef>,
-    /// `AS OF SYSTEM TIME …`: CockroachDB's, and the whole statement's.
+    /// `AS OF SYSTEM TIME …`: as in CockroachDB, it applies to the whole statement.
     pub system_time: Option<SourceExpr>,
     pub filter: Option<Expr>,
     pub group_by: Vec<GroupItem>,
@@ -168,7 +169,7 @@ pub struct Alias {
 
 #[derive(Clone, Debug)]
 pub enum TableRef {
-    Relation { name: ObjectName, only: bool, alias: Option<Alias>, sampled: Option<At> },
+    Relation { name: ObjectName, only: bool, alias: Option<Alias>, sampled: Option<Box<TableSample>> },
     Query { query: Box<Query>, lateral: bool, alias: Option<Alias>, at: At },
     Functions(Box<FunctionsRef>),
     Join(Box<JoinRef>),
@@ -233,4 +234,35 @@ pub enum LockWait {
     Block,
     NoWait,
     SkipLocked,
+}
+
+/// `SEARCH {DEPTH | BREADTH} FIRST BY columns SET sequence_column`
+#[derive(Clone, Debug)]
+pub struct Search {
+    pub breadth_first: bool,
+    pub columns: Vec<Name>,
+    pub sequence_column: Name,
+    pub at: At,
+}
+
+/// `CYCLE columns SET mark_column [TO value DEFAULT default] USING path_column`
+#[derive(Clone, Debug)]
+pub struct Cycle {
+    pub columns: Vec<Name>,
+    pub mark_column: Name,
+    /// TRUE unless written.
+    pub mark_value: Expr,
+    /// FALSE unless written.
+    pub mark_default: Expr,
+    pub path_column: Name,
+    pub at: At,
+}
+
+/// `TABLESAMPLE method (args) [REPEATABLE (seed)]`
+#[derive(Clone, Debug)]
+pub struct TableSample {
+    pub method: Vec<Name>,
+    pub args: Vec<Expr>,
+    pub seed: Option<Expr>,
+    pub at: At,
 }

@@ -5,7 +5,7 @@ use super::{
 };
 
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "there is one for each statement")]
+#[expect(clippy::large_enum_variant, reason = "only one is allocated per statement")]
 pub enum Utility {
     /// `is_start`: START TRANSACTION, which says so in its tag.
     Begin {
@@ -96,10 +96,7 @@ pub enum Utility {
         language: Option<Name>,
         body: String,
     },
-    Call {
-        name: Vec<Name>,
-        args: Vec<Expr>,
-    },
+    Call(super::Call),
     Load(String),
     /// `ALTER RANGE range MOVE LEADER TO node`
     MoveLeader {
@@ -205,7 +202,7 @@ pub enum CopyTarget {
     Program(String),
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct CopyOptions {
     pub format: CopyFormat,
     pub freeze: bool,
@@ -241,7 +238,7 @@ pub struct Explain {
     pub settings: bool,
     pub wal: bool,
     pub format: ExplainFormat,
-    /// Options we do not know, for their error.
+    /// An unrecognised option, which fails when the statement runs.
     pub unknown: Option<Setting>,
     pub statement: Statement,
 }
@@ -281,8 +278,9 @@ pub enum TableLockMode {
     AccessExclusive,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CopyFormat {
+    #[default]
     Text,
     Csv,
     Binary,

@@ -1,33 +1,25 @@
-//! SELECT, VALUES, TABLE, set operations, FROM.
+//! Grammar of SELECT, VALUES, TABLE and set operations.
 
-use crate::ast::LockWait;
-
-use super::ast::*;
-use super::cursor::Parser;
 use super::expression::Parenthesized;
-use super::keyword::Kw;
-use super::lexer::TokenKind;
-use crate::SyntaxResult;
-
-/// What `(…)` in FROM turned out to be.
-enum TableParentheses {
-    Query(Query),
-    Table(TableRef),
-}
+use crate::ast::*;
+use crate::grammar::Parser;
+use crate::keyword::Kw;
+use crate::lexer::TokenKind;
+use crate::{SyntaxError, SyntaxResult};
 
 impl Parser<'_> {
-    pub(super) fn begins_query(&self) -> bool {
+    pub(crate) fn begins_query(&self) -> bool {
         self.is_one_of(&[Kw::Select, Kw::With, Kw::Table])
             || self.is(Kw::Values) && self.peek_at(1) == TokenKind::LeftParen
     }
 
     /// A query in parentheses may go on with these.
-    pub(super) fn continues_query(&self) -> bool {
+    pub(crate) fn continues_query(&self) -> bool {
         self.is_one_of(&[Kw::Union, Kw::Intersect, Kw::Except, Kw::Order, Kw::Limit, Kw::Offset, Kw::Fetch, Kw::For])
     }
 
     /// `SelectStmt`
-    pub(super) fn query(&mut self) -> SyntaxResult<Query> {
+    pub(crate) fn query(&mut self) -> SyntaxResult<Query> {
         self.nested(|parser| {
             let at = parser.at();
             let with = parser.with_clause()?;
@@ -35,14 +27,14 @@ impl Parser<'_> {
         })
     }
 
-    pub(super) fn query_after_with(&mut self, with: Option<With>, at: At) -> SyntaxResult<Query> {
+    pub(crate) fn query_after_with(&mut self, with: Option<With>, at: At) -> SyntaxResult<Query> {
         let first = self.query_operand()?;
         let body = self.set_operations(first, 0)?;
         self.query_clauses(with, body, at)
     }
 
-    /// Goes on after a query in parentheses that may be the first operand of a set operation.
-    pub(super) fn query_from(&mut self, first: Query, at: At) -> SyntaxResult<Query> {
+    /// Continues after a query in parentheses that may be the first operand of a set operation.
+    pub(crate) fn query_from(&mut self, first: Query, at: At) -> SyntaxResult<Query> {
         let body = self.set_operations(unwrapped(first), 0)?;
         self.query_clauses(None, body, at)
     }
@@ -148,7 +140,7 @@ impl Parser<'_> {
             return Err(self.error_at("WITH TIES cannot be specified without ORDER BY clause", query.at));
         }
         if query.with_ties && query.limit.as_ref().is_some_and(|limit| matches!(limit.kind, ExprKind::Null)) {
-            return Err(crate::SyntaxError::new(
+            return Err(SyntaxError::new(
                 sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE,
                 "row count cannot be null in FETCH FIRST ... WITH TIES clause",
             ));
@@ -214,7 +206,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    pub(super) fn order_by(&mut self) -> SyntaxResult<Vec<OrderItem>> {
+    pub(crate) fn order_by(&mut self) -> SyntaxResult<Vec<OrderItem>> {
         self.expect_kws(&[Kw::Order, Kw::By])?;
         self.list(Self::order_item)
     }
@@ -225,7 +217,7 @@ impl Parser<'_> {
         Ok(OrderItem { expr, direction, nulls_first: self.nulls_order()? })
     }
 
-    pub(super) fn direction(&mut self) -> Direction {
+    pub(crate) fn direction(&mut self) -> Direction {
         if self.take_kw(Kw::Asc) {
             Direction::Ascending
         } else if self.take_kw(Kw::Desc) {
@@ -235,7 +227,7 @@ impl Parser<'_> {
         }
     }
 
-    pub(super) fn nulls_order(&mut self) -> SyntaxResult<Option<bool>> {
+    pub(crate) fn nulls_order(&mut self) -> SyntaxResult<Option<bool>> {
         if !self.take_kw(Kw::Nulls) {
             return Ok(None);
         }
@@ -245,66 +237,6 @@ impl Parser<'_> {
         self.expect_kw(Kw::Last)?;
         Ok(Some(false))
     }
-
-    // WITH.
-
-    pub(super) fn with_clause(&mut self) -> SyntaxResult<Option<With>> {
-        let at = self.at();
-        if !self.take_kw(Kw::With) {
-            return Ok(None);
-        }
-        let recursive = self.take_kw(Kw::Recursive);
-        let ctes = self.list(Self::cte)?;
-        Ok(Some(With { recursive, ctes, at }))
-    }
-
-    fn cte(&mut self) -> SyntaxResult<Cte> {
-        let name = self.name()?;
-        let columns = if self.peek() == TokenKind::LeftParen { self.parenthesized_names()? } else { Vec::new() };
-        self.expect_kw(Kw::As)?;
-        let materialized = if self.take_kw(Kw::Materialized) {
-            Some(true)
-        } else if self.take_kws(&[Kw::Not, Kw::Materialized]) {
-            Some(false)
-        } else {
-            None
-        };
-        self.expect(TokenKind::LeftParen)?;
-        let statement = self.nested(Self::preparable)?;
-        self.expect(TokenKind::RightParen)?;
-        let search_or_cycle = self.is_one_of(&[Kw::Search, Kw::Cycle]).then(|| self.at());
-        if search_or_cycle.is_some() {
-            self.skip_search_and_cycle()?;
-        }
-        Ok(Cte { name, columns, materialized, statement, search_or_cycle })
-    }
-
-    fn skip_search_and_cycle(&mut self) -> SyntaxResult<()> {
-        if self.take_kw(Kw::Search) {
-            if !self.take_kw(Kw::Depth) {
-                self.expect_kw(Kw::Breadth)?;
-            }
-            self.expect_kws(&[Kw::First, Kw::By])?;
-            self.name_list()?;
-            self.expect_kw(Kw::Set)?;
-            self.name()?;
-        }
-        if self.take_kw(Kw::Cycle) {
-            self.name_list()?;
-            self.expect_kw(Kw::Set)?;
-            self.name()?;
-            if self.take_kw(Kw::To) {
-                self.expression()?;
-                self.expect_kw(Kw::Default)?;
-                self.expression()?;
-            }
-            self.expect_kw(Kw::Using)?;
-            self.name()?;
-        }
-        Ok(())
-    }
-
-    // SELECT.
 
     fn select(&mut self) -> SyntaxResult<QueryBody> {
         self.expect_kw(Kw::Select)?;
@@ -316,11 +248,9 @@ impl Parser<'_> {
             select.targets = self.targets()?;
         }
         if self.take_kw(Kw::Into) {
-            if self.is_one_of(&[Kw::Temporary, Kw::Temp, Kw::Local, Kw::Global]) {
-                let at = Some(super::position(self.source, self.at()));
-                return Err(crate::SyntaxError::not_supported("SELECT INTO TEMPORARY").at(at));
+            if self.could_be_name_at(1) || self.is_at(1, Kw::Table) {
+                select.into_persistence = self.persistence();
             }
-            self.take_kw(Kw::Unlogged);
             self.take_kw(Kw::Table);
             select.into = Some(self.object_name()?);
         }
@@ -349,13 +279,13 @@ impl Parser<'_> {
         Ok(QueryBody::Select(Box::new(select)))
     }
 
-    /// `FROM t AS of` gives a table a name; only what follows tells that from this.
-    fn begins_system_time(&self) -> bool {
+    /// `FROM t AS of` is an alias, so all four keywords are needed to recognise the clause.
+    pub(crate) fn begins_system_time(&self) -> bool {
         [Kw::As, Kw::Of, Kw::System, Kw::Time].into_iter().enumerate().all(|(ahead, word)| self.is_at(ahead, word))
     }
 
     /// `AS OF SYSTEM TIME …`
-    pub(super) fn system_time(&mut self) -> SyntaxResult<Option<SourceExpr>> {
+    pub(crate) fn system_time(&mut self) -> SyntaxResult<Option<SourceExpr>> {
         if !self.begins_system_time() {
             return Ok(None);
         }
@@ -375,7 +305,7 @@ impl Parser<'_> {
     }
 
     /// `target_list`
-    pub(super) fn targets(&mut self) -> SyntaxResult<Vec<Target>> {
+    pub(crate) fn targets(&mut self) -> SyntaxResult<Vec<Target>> {
         self.list(|parser| {
             let at = parser.at();
             if parser.take_operator("*") {
@@ -388,7 +318,7 @@ impl Parser<'_> {
         })
     }
 
-    pub(super) fn where_clause(&mut self) -> SyntaxResult<Option<Expr>> {
+    pub(crate) fn where_clause(&mut self) -> SyntaxResult<Option<Expr>> {
         if self.take_kw(Kw::Where) { self.expression().map(Some) } else { Ok(None) }
     }
 
@@ -414,231 +344,10 @@ impl Parser<'_> {
         Ok(GroupItem::Expr(self.expression()?))
     }
 
-    // FROM.
-
-    pub(super) fn table_ref(&mut self) -> SyntaxResult<TableRef> {
-        self.nested(|parser| {
-            let left = parser.table_primary()?;
-            parser.joins(left)
-        })
-    }
-
-    fn begins_join(&self) -> bool {
-        self.is_one_of(&[Kw::Join, Kw::Inner, Kw::Left, Kw::Right, Kw::Full, Kw::Cross, Kw::Natural])
-    }
-
-    fn joins(&mut self, mut left: TableRef) -> SyntaxResult<TableRef> {
-        while self.begins_join() {
-            left = self.join(left)?;
-            self.grow()?;
-        }
-        Ok(left)
-    }
-
-    fn join(&mut self, left: TableRef) -> SyntaxResult<TableRef> {
-        let at = self.at();
-        let natural = self.take_kw(Kw::Natural);
-        let join = match self.peek() {
-            TokenKind::Keyword(Kw::Cross) if !natural => JoinType::Cross,
-            TokenKind::Keyword(Kw::Left) => JoinType::Left,
-            TokenKind::Keyword(Kw::Right) => JoinType::Right,
-            TokenKind::Keyword(Kw::Full) => JoinType::Full,
-            _ => JoinType::Inner,
-        };
-        if join == JoinType::Inner {
-            self.take_kw(Kw::Inner);
-        } else {
-            self.advance();
-            if join != JoinType::Cross {
-                self.take_kw(Kw::Outer);
-            }
-        }
-        self.expect_kw(Kw::Join)?;
-        let mut right = self.table_primary()?;
-        if natural || join == JoinType::Cross {
-            let constraint = if natural { JoinConstraint::Natural } else { JoinConstraint::None };
-            return Ok(TableRef::Join(Box::new(JoinRef { join, left, right, constraint, alias: None, at })));
-        }
-        // `a JOIN b JOIN c ON … ON …`: the condition of the outer join comes last.
-        while self.begins_join() {
-            right = self.nested(|parser| parser.join(right))?;
-        }
-        let constraint = if self.take_kw(Kw::On) {
-            JoinConstraint::On(self.expression()?)
-        } else {
-            self.expect_kw(Kw::Using)?;
-            let columns = self.parenthesized_names()?;
-            let alias = if self.take_kw(Kw::As) { Some(self.name()?) } else { None };
-            JoinConstraint::Using { columns, alias }
-        };
-        Ok(TableRef::Join(Box::new(JoinRef { join, left, right, constraint, alias: None, at })))
-    }
-
-    fn table_primary(&mut self) -> SyntaxResult<TableRef> {
-        let at = self.at();
-        let lateral = self.take_kw(Kw::Lateral);
-        if self.peek() == TokenKind::LeftParen {
-            let inside = self.table_parentheses()?;
-            return self.after_table_parentheses(inside, lateral, at);
-        }
-        if self.is(Kw::Rows) && self.is_at(1, Kw::From) && self.peek_at(2) == TokenKind::LeftParen {
-            self.expect_kws(&[Kw::Rows, Kw::From])?;
-            let calls = self.parenthesized(|parser| {
-                let (at, name) = (parser.at(), parser.function_name()?);
-                let call = parser.plain_call(name)?;
-                let columns = if parser.take_kw(Kw::As) { parser.column_definitions()? } else { Vec::new() };
-                Ok(FunctionRef { call, columns, at })
-            })?;
-            return self.functions(calls, lateral, at);
-        }
-        if self.begins_function() {
-            let name = self.function_name()?;
-            let call = self.plain_call(name)?;
-            return self.functions(vec![FunctionRef { call, columns: Vec::new(), at }], lateral, at);
-        }
-        if lateral {
-            return Err(self.unexpected());
-        }
-        self.relation(true)
-    }
-
-    fn begins_function(&self) -> bool {
-        let mut ahead = 0;
-        loop {
-            let word = match self.peek_at(ahead) {
-                TokenKind::Word | TokenKind::Quoted | TokenKind::UnicodeQuoted => true,
-                TokenKind::Keyword(keyword) => ahead > 0 || keyword.category() != super::keyword::Category::Reserved,
-                _ => false,
-            };
-            match self.peek_at(ahead + 1) {
-                TokenKind::Dot if word => ahead += 2,
-                TokenKind::LeftParen => return word && !self.is(Kw::Only),
-                _ => return false,
-            }
-        }
-    }
-
-    fn function_name(&mut self) -> SyntaxResult<Vec<Name>> {
-        let first = self.non_reserved()?;
-        self.attributes(first)
-    }
-
-    fn functions(&mut self, calls: Vec<FunctionRef>, lateral: bool, at: At) -> SyntaxResult<TableRef> {
-        let mut functions = FunctionsRef { lateral, calls, ordinality: false, alias: None, at };
-        functions.ordinality = self.take_kws(&[Kw::With, Kw::Ordinality]);
-        let with_as = self.take_kw(Kw::As);
-        if with_as && self.peek() == TokenKind::LeftParen {
-            self.define_columns(&mut functions)?;
-        } else if with_as || self.could_be_name() {
-            let name = self.name()?;
-            let mut columns = Vec::new();
-            if self.peek() == TokenKind::LeftParen {
-                let is_definition = !matches!(self.peek_at(2), TokenKind::Comma | TokenKind::RightParen);
-                if is_definition {
-                    self.define_columns(&mut functions)?;
-                } else {
-                    columns = self.parenthesized_names()?;
-                }
-            }
-            functions.alias = Some(Alias { name, columns });
-        }
-        Ok(TableRef::Functions(Box::new(functions)))
-    }
-
-    fn define_columns(&mut self, functions: &mut FunctionsRef) -> SyntaxResult<()> {
-        let columns = self.column_definitions()?;
-        if let Some(call) = functions.calls.first_mut() {
-            call.columns = columns;
-        }
-        Ok(())
-    }
-
-    fn column_definitions(&mut self) -> SyntaxResult<Vec<ColumnDefinition>> {
-        self.parenthesized(|parser| {
-            let name = parser.name()?;
-            let ty = parser.type_name()?;
-            let collation = if parser.take_kw(Kw::Collate) { Some(parser.any_name()?) } else { None };
-            Ok(ColumnDefinition { name, ty, collation, constraints: Vec::new() })
-        })
-    }
-
-    fn table_parentheses(&mut self) -> SyntaxResult<TableParentheses> {
-        self.nested(|parser| {
-            parser.expect(TokenKind::LeftParen)?;
-            let inside = if parser.begins_query() {
-                TableParentheses::Query(parser.query()?)
-            } else if parser.peek() == TokenKind::LeftParen {
-                let at = parser.at();
-                match parser.table_parentheses()? {
-                    TableParentheses::Query(query)
-                        if parser.peek() == TokenKind::RightParen || parser.continues_query() =>
-                    {
-                        TableParentheses::Query(parser.query_from(query, at)?)
-                    }
-                    inner => {
-                        let left = parser.after_table_parentheses(inner, false, at)?;
-                        TableParentheses::Table(parser.joins(left)?)
-                    }
-                }
-            } else {
-                TableParentheses::Table(parser.table_ref()?)
-            };
-            parser.expect(TokenKind::RightParen)?;
-            Ok(inside)
-        })
-    }
-
-    fn after_table_parentheses(&mut self, inside: TableParentheses, lateral: bool, at: At) -> SyntaxResult<TableRef> {
-        let alias = self.alias()?;
-        match inside {
-            TableParentheses::Query(query) => Ok(TableRef::Query { query: Box::new(query), lateral, alias, at }),
-            TableParentheses::Table(TableRef::Join(mut join)) if !lateral => {
-                if alias.is_some() {
-                    join.alias = alias;
-                }
-                Ok(TableRef::Join(join))
-            }
-            TableParentheses::Table(_) => Err(self.unexpected()),
-        }
-    }
-
-    fn alias(&mut self) -> SyntaxResult<Option<Alias>> {
-        if self.begins_system_time() || !self.take_kw(Kw::As) && !self.could_be_name() {
-            return Ok(None);
-        }
-        let name = self.name()?;
-        let columns = if self.peek() == TokenKind::LeftParen { self.parenthesized_names()? } else { Vec::new() };
-        Ok(Some(Alias { name, columns }))
-    }
-
-    /// `relation_expr`, with alias and TABLESAMPLE where they may follow.
-    fn relation(&mut self, with_alias: bool) -> SyntaxResult<TableRef> {
-        let (name, only) = self.relation_name()?;
-        let alias = if with_alias { self.alias()? } else { None };
-        let sampled = self.is(Kw::Tablesample).then(|| self.at());
-        if self.take_kw(Kw::Tablesample) {
-            self.function_name()?;
-            self.parenthesized(Self::expression)?;
-            if self.take_kw(Kw::Repeatable) {
-                self.parenthesized(Self::expression)?;
-            }
-        }
-        Ok(TableRef::Relation { name, only, alias, sampled })
-    }
-
-    /// `name`, `name *`, `ONLY name`, `ONLY (name)`
-    pub(super) fn relation_name(&mut self) -> SyntaxResult<(ObjectName, bool)> {
-        if self.take_kw(Kw::Only) {
-            let parenthesis = self.take(TokenKind::LeftParen);
-            let name = self.object_name()?;
-            if parenthesis {
-                self.expect(TokenKind::RightParen)?;
-            }
-            return Ok((name, true));
-        }
-        let name = self.object_name()?;
-        self.take_operator("*");
-        Ok((name, false))
+    pub(crate) fn source_query(&mut self) -> SyntaxResult<SourceQuery> {
+        let start = self.at();
+        let query = self.query()?;
+        Ok(SourceQuery { query, text: self.text_from(start).to_owned() })
     }
 }
 

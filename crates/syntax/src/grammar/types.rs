@@ -1,10 +1,10 @@
-//! Type names.
+//! Grammar of type names.
 
-use super::ast::{Expr, ExprKind, Name, TypeName};
-use super::cursor::Parser;
-use super::keyword::Kw;
-use super::lexer::TokenKind;
-use crate::SyntaxResult;
+use crate::ast::*;
+use crate::grammar::Parser;
+use crate::keyword::Kw;
+use crate::lexer::TokenKind;
+use crate::{SyntaxError, SyntaxResult};
 
 /// Masks of interval fields, as PostgreSQL's `INTERVAL_MASK` has them.
 mod interval {
@@ -19,7 +19,7 @@ mod interval {
 
 impl Parser<'_> {
     /// `Typename`
-    pub(super) fn type_name(&mut self) -> SyntaxResult<TypeName> {
+    pub(crate) fn type_name(&mut self) -> SyntaxResult<TypeName> {
         let setof = self.take_kw(Kw::Setof);
         let mut ty = self.simple_type()?;
         ty.setof = setof;
@@ -42,7 +42,7 @@ impl Parser<'_> {
     }
 
     /// `SimpleTypename`
-    pub(super) fn simple_type(&mut self) -> SyntaxResult<TypeName> {
+    pub(crate) fn simple_type(&mut self) -> SyntaxResult<TypeName> {
         if let Some(ty) = self.sql_type()? {
             return Ok(ty);
         }
@@ -74,8 +74,8 @@ impl Parser<'_> {
         if self.peek() == TokenKind::LeftParen { self.type_modifiers() } else { Ok(Vec::new()) }
     }
 
-    /// The types that SQL spells with key words; `None` when the token at hand begins none.
-    pub(super) fn sql_type(&mut self) -> SyntaxResult<Option<TypeName>> {
+    /// The types that SQL spells with keywords; `None` when the current token begins none.
+    pub(crate) fn sql_type(&mut self) -> SyntaxResult<Option<TypeName>> {
         let at = self.at();
         let TokenKind::Keyword(keyword) = self.peek() else { return Ok(None) };
         let (name, modifiers) = match keyword {
@@ -195,7 +195,7 @@ impl Parser<'_> {
     }
 
     /// `opt_interval`: as modifiers.
-    pub(super) fn interval_fields(&mut self) -> SyntaxResult<Vec<Expr>> {
+    pub(crate) fn interval_fields(&mut self) -> SyntaxResult<Vec<Expr>> {
         let at = self.at();
         let Some(first) = self.interval_field() else { return Ok(Vec::new()) };
         let mut mask = first;
@@ -238,6 +238,6 @@ fn number(value: i32, at: u32) -> Expr {
     Expr::new(ExprKind::Number(value.to_string()), at)
 }
 
-fn invalid(message: &str, at: u32, source: &str) -> crate::SyntaxError {
-    crate::SyntaxError::new(sqlstate::INVALID_PARAMETER_VALUE, message).at(Some(super::position(source, at)))
+fn invalid(message: &str, at: u32, source: &str) -> SyntaxError {
+    SyntaxError::new(sqlstate::INVALID_PARAMETER_VALUE, message).at(Some(crate::position(source, at)))
 }

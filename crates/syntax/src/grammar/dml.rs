@@ -1,24 +1,21 @@
-//! INSERT, UPDATE, DELETE.
+//! Grammar of INSERT, UPDATE and DELETE.
 
-use super::ast::*;
-use super::cursor::Parser;
-use super::keyword::Kw;
-use super::lexer::TokenKind;
 use crate::SyntaxResult;
+use crate::ast::*;
+use crate::grammar::Parser;
+use crate::keyword::Kw;
+use crate::lexer::TokenKind;
 
 impl Parser<'_> {
     /// `PreparableStmt`: a query or a statement that changes rows.
-    pub(super) fn preparable(&mut self) -> SyntaxResult<Statement> {
+    pub(crate) fn preparable(&mut self) -> SyntaxResult<Statement> {
         let at = self.at();
         let with = self.with_clause()?;
         match self.peek() {
             TokenKind::Keyword(Kw::Insert) => Ok(Statement::Insert(Box::new(self.insert(with)?))),
             TokenKind::Keyword(Kw::Update) => Ok(Statement::Update(Box::new(self.update(with)?))),
             TokenKind::Keyword(Kw::Delete) => Ok(Statement::Delete(Box::new(self.delete(with)?))),
-            TokenKind::Keyword(Kw::Merge) => {
-                self.skip_statement();
-                Ok(Statement::NotSupported { what: "MERGE".into() })
-            }
+            TokenKind::Keyword(Kw::Merge) => Ok(Statement::Merge(Box::new(self.merge(with)?))),
             _ => {
                 let query = self.nested(|parser| parser.query_after_with(with, at))?;
                 Ok(Statement::Query(Box::new(query)))
@@ -44,15 +41,7 @@ impl Parser<'_> {
         if self.peek() == TokenKind::LeftParen && self.could_be_name_at(1) && !begins_values {
             insert.columns = self.parenthesized(Self::assign_target)?;
         }
-        if self.take_kw(Kw::Overriding) {
-            insert.overriding = Some(if self.take_kw(Kw::User) {
-                Overriding::UserValue
-            } else {
-                self.expect_kw(Kw::System)?;
-                Overriding::SystemValue
-            });
-            self.expect_kw(Kw::Value)?;
-        }
+        insert.overriding = self.overriding()?;
         if insert.columns.is_empty() && insert.overriding.is_none() && self.take_kws(&[Kw::Default, Kw::Values]) {
             insert.source = None;
         } else {
@@ -65,7 +54,7 @@ impl Parser<'_> {
         Ok(insert)
     }
 
-    fn assign_target(&mut self) -> SyntaxResult<AssignTarget> {
+    pub(crate) fn assign_target(&mut self) -> SyntaxResult<AssignTarget> {
         let column = self.name()?;
         let mut indirection = Vec::new();
         loop {
@@ -114,7 +103,7 @@ impl Parser<'_> {
         Ok(OrderItem { expr, direction: element.direction, nulls_first: element.nulls_first })
     }
 
-    pub(super) fn assignment(&mut self) -> SyntaxResult<Assignment> {
+    pub(crate) fn assignment(&mut self) -> SyntaxResult<Assignment> {
         if self.peek() == TokenKind::LeftParen {
             let targets = self.parenthesized(Self::assign_target)?;
             self.expect_operator("=")?;
@@ -130,7 +119,7 @@ impl Parser<'_> {
     }
 
     /// The alias of an UPDATE's or DELETE's table; SET is none.
-    fn target_alias(&mut self) -> SyntaxResult<Option<Name>> {
+    pub(crate) fn target_alias(&mut self) -> SyntaxResult<Option<Name>> {
         if self.take_kw(Kw::As) || self.could_be_name() && !self.is(Kw::Set) {
             return self.name().map(Some);
         }
@@ -163,5 +152,14 @@ impl Parser<'_> {
             return Ok(Some(Expr::new(ExprKind::CurrentOf(self.name()?), at)));
         }
         self.where_clause()
+    }
+
+    pub(crate) fn overriding(&mut self) -> SyntaxResult<Option<Overriding>> {
+        if !self.take_kw(Kw::Overriding) {
+            return Ok(None);
+        }
+        let is_user = self.either(Kw::User, Kw::System)?;
+        self.expect_kw(Kw::Value)?;
+        Ok(Some(if is_user { Overriding::UserValue } else { Overriding::SystemValue }))
     }
 }

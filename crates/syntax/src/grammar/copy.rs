@@ -1,15 +1,13 @@
-//! COPY, with today's option list and the forms of older versions.
+//! Grammar of COPY, with both the option list and the older keyword syntax.
 
-use super::ast::*;
-use super::cursor::Parser;
-use super::keyword::Kw;
-use super::lexer::TokenKind;
-use crate::SyntaxError;
-use crate::SyntaxResult;
-use crate::ast::CopyFormat;
+use crate::ast::*;
+use crate::grammar::Parser;
+use crate::keyword::Kw;
+use crate::lexer::TokenKind;
+use crate::{SyntaxError, SyntaxResult};
 
 impl Parser<'_> {
-    pub(super) fn copy(&mut self) -> SyntaxResult<Utility> {
+    pub(crate) fn copy(&mut self) -> SyntaxResult<Utility> {
         self.expect_kw(Kw::Copy)?;
         let mut options = CopyOptions::default();
         if self.take_kw(Kw::Binary) {
@@ -48,7 +46,7 @@ impl Parser<'_> {
             return Ok(CopySource::Statement(Box::new(statement)));
         }
         let (name, _) = self.relation_name()?;
-        let columns = if self.peek() == TokenKind::LeftParen { self.parenthesized_names()? } else { Vec::new() };
+        let columns = self.optional_names()?;
         Ok(CopySource::Table { name, columns })
     }
 
@@ -93,7 +91,7 @@ impl Parser<'_> {
                     _ => {
                         let message = format!("COPY format \"{format}\" not recognized");
                         return Err(SyntaxError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
-                            .at(Some(super::position(self.source, at))));
+                            .at(Some(crate::position(self.source, at))));
                     }
                 };
             }
@@ -187,24 +185,5 @@ impl Parser<'_> {
             }
         }
         Ok(())
-    }
-}
-
-impl Default for CopyOptions {
-    fn default() -> CopyOptions {
-        CopyOptions {
-            format: CopyFormat::Text,
-            freeze: false,
-            delimiter: None,
-            null: None,
-            header: CopyHeader::No,
-            quote: None,
-            escape: None,
-            force_quote: None,
-            force_not_null: None,
-            force_null: None,
-            encoding: None,
-            default: None,
-        }
     }
 }

@@ -1,14 +1,13 @@
-//! Window definitions: OVER, WINDOW, frames.
+//! Grammar of window definitions and frames.
 
-use super::ast::*;
-use super::cursor::Parser;
-use super::keyword::Kw;
-use super::lexer::TokenKind;
-use crate::SyntaxResult;
-use crate::ast::{FrameExclude, FrameUnit};
+use crate::ast::*;
+use crate::grammar::Parser;
+use crate::keyword::Kw;
+use crate::lexer::TokenKind;
+use crate::{SyntaxError, SyntaxResult};
 
 impl Parser<'_> {
-    pub(super) fn over(&mut self) -> SyntaxResult<WindowSpec> {
+    pub(crate) fn over(&mut self) -> SyntaxResult<WindowSpec> {
         if self.peek() == TokenKind::LeftParen {
             return self.window_specification();
         }
@@ -25,7 +24,7 @@ impl Parser<'_> {
     }
 
     /// `( [base] [PARTITION BY …] [ORDER BY …] [frame] )`
-    pub(super) fn window_specification(&mut self) -> SyntaxResult<WindowSpec> {
+    pub(crate) fn window_specification(&mut self) -> SyntaxResult<WindowSpec> {
         let at = self.at();
         self.expect(TokenKind::LeftParen)?;
         let begins_clause = self.is_one_of(&[Kw::Partition, Kw::Order, Kw::Range, Kw::Rows, Kw::Groups]);
@@ -37,7 +36,7 @@ impl Parser<'_> {
         Ok(WindowSpec { base, is_reference: false, partition_by, order_by, frame, at })
     }
 
-    pub(super) fn frame(&mut self) -> SyntaxResult<Option<Frame>> {
+    fn frame(&mut self) -> SyntaxResult<Option<Frame>> {
         let at = self.at();
         let unit = match self.peek() {
             TokenKind::Keyword(Kw::Rows) => FrameUnit::Rows,
@@ -54,7 +53,7 @@ impl Parser<'_> {
             (self.frame_bound()?, None)
         };
         let windowing = |message: &str| {
-            crate::SyntaxError::new(sqlstate::WINDOWING_ERROR, message).at(Some(super::position(self.source, at)))
+            SyntaxError::new(sqlstate::WINDOWING_ERROR, message).at(Some(crate::position(self.source, at)))
         };
         match (&start, &end) {
             (Bound::UnboundedFollowing, _) => return Err(windowing("frame start cannot be UNBOUNDED FOLLOWING")),
@@ -74,7 +73,7 @@ impl Parser<'_> {
         Ok(Some(Frame { unit, start, end, exclude, at }))
     }
 
-    pub(super) fn frame_bound(&mut self) -> SyntaxResult<Bound> {
+    fn frame_bound(&mut self) -> SyntaxResult<Bound> {
         if self.take_kws(&[Kw::Unbounded, Kw::Preceding]) {
             return Ok(Bound::UnboundedPreceding);
         }
@@ -92,7 +91,7 @@ impl Parser<'_> {
         Ok(Bound::Following(value))
     }
 
-    pub(super) fn frame_exclusion(&mut self) -> SyntaxResult<FrameExclude> {
+    fn frame_exclusion(&mut self) -> SyntaxResult<FrameExclude> {
         if !self.take_kw(Kw::Exclude) {
             return Ok(FrameExclude::NoOthers);
         }

@@ -1,0 +1,116 @@
+//! ALTER TABLE, which also alters views and indexes.
+
+use super::*;
+
+#[derive(Clone, Debug)]
+pub struct AlterTable {
+    pub kind: ObjectKind,
+    pub name: ObjectName,
+    pub if_exists: bool,
+    pub only: bool,
+    pub actions: Vec<AlterTableAction>,
+}
+
+#[derive(Clone, Debug)]
+pub enum AlterTableAction {
+    AddColumn {
+        if_not_exists: bool,
+        column: ColumnDefinition,
+    },
+    DropColumn {
+        name: Name,
+        if_exists: bool,
+        behavior: DropBehavior,
+    },
+    AlterColumn {
+        name: Name,
+        change: ColumnChange,
+    },
+    AddConstraint(TableConstraint),
+    DropConstraint {
+        name: Name,
+        if_exists: bool,
+        behavior: DropBehavior,
+    },
+    ValidateConstraint {
+        name: Name,
+    },
+    AlterConstraint {
+        name: Name,
+        deferral: Deferral,
+    },
+    SetOptions(Vec<Setting>),
+    ResetOptions(Vec<Setting>),
+    OwnerTo(RoleName),
+    SetTablespace(Name),
+    SetLogged(bool),
+    SetAccessMethod(Name),
+    ClusterOn(Name),
+    /// `SET WITHOUT CLUSTER` and `SET WITHOUT OIDS`, which hold for every table.
+    SetWithout,
+    ReplicaIdentity(ReplicaIdentityClause),
+    SetTriggerState {
+        triggers: TriggerSelection,
+        state: TriggerState,
+    },
+    AttachPartition {
+        partition: ObjectName,
+        bound: PartitionBound,
+    },
+    DetachPartition {
+        partition: ObjectName,
+        concurrently: bool,
+    },
+    /// `ALTER INDEX … ATTACH PARTITION index`
+    AttachIndex(ObjectName),
+    NotSupported(&'static str),
+    /// `SPLIT AT VALUES (…), (…)`: splits the table's range at these keys.
+    SplitAt(Vec<Vec<Expr>>),
+}
+
+#[derive(Clone, Debug)]
+pub enum ColumnChange {
+    SetDefault(SourceExpr),
+    DropDefault,
+    SetNotNull,
+    DropNotNull,
+    SetType {
+        ty: TypeName,
+        collation: Option<Vec<Name>>,
+        using: Option<SourceExpr>,
+    },
+    AddIdentity {
+        always: bool,
+        options: Vec<SequenceOption>,
+    },
+    /// `SET GENERATED …` and sequence options.
+    SetIdentity {
+        always: Option<bool>,
+        options: Vec<SequenceOption>,
+    },
+    DropIdentity {
+        if_exists: bool,
+    },
+    DropExpression {
+        if_exists: bool,
+    },
+    Hint(ColumnHint),
+}
+
+/// Advice on how to store or analyze a column.
+#[derive(Clone, Debug)]
+pub enum ColumnHint {
+    Statistics(i64),
+    Storage(Name),
+    Compression(Name),
+    Options(Vec<Setting>),
+    ResetOptions,
+}
+
+#[derive(Clone, Debug)]
+pub enum ReplicaIdentityClause {
+    Default,
+    Full,
+    Nothing,
+    Index(Name),
+}

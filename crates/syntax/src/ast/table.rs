@@ -1,0 +1,152 @@
+//! CREATE TABLE, with its columns and constraints.
+
+use super::*;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Persistence {
+    #[default]
+    Permanent,
+    Temporary,
+    Unlogged,
+}
+
+#[derive(Clone, Debug)]
+pub struct CreateTable {
+    pub name: ObjectName,
+    pub if_not_exists: bool,
+    pub persistence: Persistence,
+    pub elements: Vec<TableElement>,
+    pub inherits: Vec<ObjectName>,
+    pub partition_by: Option<PartitionBy>,
+    pub partition_of: Option<PartitionOf>,
+    pub storage: TableStorage,
+}
+
+/// The clauses that follow the columns of a new table.
+#[derive(Clone, Debug, Default)]
+pub struct TableStorage {
+    pub access_method: Option<Name>,
+    /// `WITH (…)`
+    pub options: Vec<Setting>,
+    pub on_commit: Option<OnCommit>,
+    pub tablespace: Option<Name>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnCommit {
+    PreserveRows,
+    DeleteRows,
+    Drop,
+}
+
+#[derive(Clone, Debug)]
+pub enum TableElement {
+    Column(ColumnDefinition),
+    Constraint(TableConstraint),
+    Like { table: ObjectName, options: Vec<LikeOption> },
+}
+
+/// `INCLUDING property` or `EXCLUDING property`.
+#[derive(Clone, Debug)]
+pub struct LikeOption {
+    pub including: bool,
+    pub property: String,
+}
+
+#[derive(Clone, Debug)]
+pub struct ColumnDefinition {
+    pub name: Name,
+    pub ty: TypeName,
+    pub collation: Option<Vec<Name>>,
+    pub constraints: Vec<ColumnConstraint>,
+}
+
+#[derive(Clone, Debug)]
+pub struct ColumnConstraint {
+    pub name: Option<Name>,
+    pub kind: ColumnConstraintKind,
+    /// `USING INDEX TABLESPACE`
+    pub tablespace: Option<Name>,
+    pub deferral: Deferral,
+    pub at: At,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Deferral {
+    pub deferrable: bool,
+    pub initially_deferred: bool,
+}
+
+#[derive(Clone, Debug)]
+pub enum ColumnConstraintKind {
+    NotNull,
+    Null,
+    Default(SourceExpr),
+    GeneratedStored(SourceExpr),
+    Identity { always: bool, options: Vec<SequenceOption> },
+    Check { condition: SourceExpr, no_inherit: bool },
+    PrimaryKey { options: Vec<Setting> },
+    Unique { nulls_not_distinct: bool, options: Vec<Setting> },
+    References(References),
+}
+
+#[derive(Clone, Debug)]
+pub struct References {
+    pub table: ObjectName,
+    pub columns: Vec<Name>,
+    pub match_full: bool,
+    pub on_delete: ReferentialAction,
+    pub on_update: ReferentialAction,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReferentialAction {
+    NoAction,
+    Restrict,
+    Cascade,
+    SetNull,
+    SetDefault,
+}
+
+#[derive(Clone, Debug)]
+pub struct TableConstraint {
+    pub name: Option<Name>,
+    pub kind: TableConstraintKind,
+    /// `USING INDEX TABLESPACE`
+    pub tablespace: Option<Name>,
+    pub deferral: Deferral,
+    pub not_valid: bool,
+    pub at: At,
+}
+
+#[derive(Clone, Debug)]
+pub enum TableConstraintKind {
+    Check { condition: SourceExpr, no_inherit: bool },
+    PrimaryKey { columns: Vec<Name>, include: Vec<Name>, options: Vec<Setting> },
+    Unique { columns: Vec<Name>, include: Vec<Name>, nulls_not_distinct: bool, options: Vec<Setting> },
+    UsingIndex { primary: bool, index: Name },
+    ForeignKey { columns: Vec<Name>, references: References },
+    Exclude(Box<Exclusion>),
+}
+
+/// `EXCLUDE [USING method] (element WITH operator, …)`
+#[derive(Clone, Debug)]
+pub struct Exclusion {
+    pub method: Option<Name>,
+    pub elements: Vec<(IndexElement, OperatorName)>,
+    pub include: Vec<Name>,
+    pub options: Vec<Setting>,
+    pub filter: Option<SourceExpr>,
+}
+
+#[derive(Clone, Debug)]
+pub struct CreateTableAs {
+    pub name: ObjectName,
+    pub if_not_exists: bool,
+    pub persistence: Persistence,
+    pub materialized: bool,
+    pub columns: Vec<Name>,
+    pub storage: TableStorage,
+    pub query: SourceQuery,
+    pub with_data: bool,
+}

@@ -1,0 +1,138 @@
+//! Statement fingerprints: a cache key that is equal for statements that differ only in their literals.
+//!
+//! Only the lexer runs. Two texts with the same key have the same tokens apart from the values of their literals.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use crate::keyword::Kw;
+use crate::lexer::{Lexer, Token, TokenKind};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fingerprint<'a> {
+    /// The tokens without comments, with each literal replaced by a placeholder for its [`LiteralKind`].
+    pub key: String,
+    /// In source order.
+    pub literals: Vec<Literal<'a>>,
+    /// Whether the text contains a `$n`.
+    pub has_parameters: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Literal<'a> {
+    pub kind: LiteralKind,
+    /// The digits of a number, or the contents of a string. A sign is a separate token and stays in the key.
+    pub value: Cow<'a, str>,
+    /// The bytes of the token in the source.
+    pub range: Range<usize>,
+}
+
+/// The type that PostgreSQL gives a literal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LiteralKind {
+    Int4,
+    Int8,
+    /// A number with a point or an exponent, or an integer too large for `int8`.
+    Numeric,
+    String,
+}
+
+impl LiteralKind {
+    /// No sequence of tokens contains a backslash outside quotes, so these cannot be confused with source text.
+    fn placeholder(self) -> &'static str {
+        match self {
+            LiteralKind::Int4 => "\\i",
+            LiteralKind::Int8 => "\\l",
+            LiteralKind::Numeric => "\\n",
+            LiteralKind::String => "\\s",
+        }
+    }
+}
+
+/// Fingerprints a text that holds exactly one query, INSERT, UPDATE or DELETE.
+///
+/// Returns `None` for any other text, including `SELECT … INTO` and text with a lexical error. The text may still
+/// have a syntax error.
+pub fn fingerprint(source: &str) -> Option<Fingerprint<'_>> {
+    let mut lexer = Lexer::new(source);
+    let mut token = lexer.next_token().ok()?;
+    let TokenKind::Keyword(Kw::Select | Kw::With | Kw::Values | Kw::Insert | Kw::Update | Kw::Delete) = token.kind
+    else {
+        return None;
+    };
+    let key = String::with_capacity(source.len() + source.len() / 2);
+    let mut fingerprint = Fingerprint { key, literals: Vec::new(), has_parameters: false };
+    while !matches!(token.kind, TokenKind::Semicolon | TokenKind::End) {
+        fingerprint.push(token, source)?;
+        let next = lexer.next_token().ok()?;
+        if next.kind == TokenKind::Keyword(Kw::Into) && token.kind != TokenKind::Keyword(Kw::Insert) {
+            return None;
+        }
+        token = next;
+    }
+    while token.kind == TokenKind::Semicolon {
+        token = lexer.next_token().ok()?;
+    }
+    (token.kind == TokenKind::End).then_some(fingerprint)
+}
+
+impl<'a> Fingerprint<'a> {
+    fn push(&mut self, token: Token, source: &'a str) -> Option<()> {
+        let text = token.text(source);
+        let (kind, value) = match token.kind {
+            TokenKind::Integer => (integer_kind(text), Cow::Borrowed(text)),
+            TokenKind::Decimal => (LiteralKind::Numeric, Cow::Borrowed(text)),
+            _ if token.is_string() => (LiteralKind::String, token.string(source).ok()??),
+            other => {
+                self.has_parameters |= other == TokenKind::Param;
+                self.key.extend([text, " "]);
+                return Some(());
+            }
+        };
+        self.key.push_str(kind.placeholder());
+        self.literals.push(Literal { kind, value, range: token.start as usize..token.end as usize });
+        Some(())
+    }
+}
+
+fn integer_kind(digits: &str) -> LiteralKind {
+    match digits.parse::<i64>() {
+        Ok(value) if i32::try_from(value).is_ok() => LiteralKind::Int4,
+        Ok(_) => LiteralKind::Int8,
+        Err(_) => LiteralKind::Numeric,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(source: &str) -> Option<String> {
+        fingerprint(source).map(|fingerprint| fingerprint.key)
+    }
+
+    #[test]
+    fn key_ignores_literal_values_and_comments() {
+        let first = key("select a from t where b = 1 and c = 'x'");
+        assert_eq!(first, key("select a /* id */ from t where b=27 and c = E'y\\n';"));
+        assert_ne!(first, key("select a from t where b = 3000000000 and c = 'x'"));
+        assert_ne!(first, key("select a from t where b = '1' and c = 'x'"));
+    }
+
+    #[test]
+    fn literals_are_listed_in_order() {
+        let literals = fingerprint("insert into t values (-7, 1.5, 'it''s')").unwrap().literals;
+        let found: Vec<_> = literals.iter().map(|one| (one.kind, &*one.value, one.range.start)).collect();
+        assert_eq!(
+            found,
+            [(LiteralKind::Int4, "7", 23), (LiteralKind::Numeric, "1.5", 26), (LiteralKind::String, "it's", 31)]
+        );
+    }
+
+    #[test]
+    fn other_statements_have_no_fingerprint() {
+        for source in ["", "begin", "select 1; select 2", "select 1 into t", "select 'a", "explain select 1"] {
+            assert_eq!(key(source), None, "{source}");
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! Grammar of ALTER TABLE.
+
+use super::ddl;
+use crate::SyntaxResult;
+use crate::ast::*;
+use crate::grammar::Parser;
+use crate::keyword::Kw;
+use crate::lexer::TokenKind;
+
+impl Parser<'_> {
+    pub(crate) fn alter_relation(&mut self) -> SyntaxResult<Statement> {
+        let kind = self.object_kind()?;
+        if self.take_kws(&[Kw::All, Kw::In]) {
+            return Ok(self.skip_unsupported("ALTER … ALL IN TABLESPACE"));
+        }
+        let if_exists = self.if_exists();
+        let (name, only) = self.relation_name()?;
+        if self.take_kw(Kw::Rename) {
+            return self.rename_relation(kind, name, if_exists);
+        }
+        if self.take_kws(&[Kw::Set, Kw::Schema]) {
+            let object = ObjectReference::new(kind, name);
+            return Ok(ddl(Ddl::SetSchema { object, if_exists, schema: self.name()? }));
+        }
+        let actions = self.list(|parser| parser.alter_table_action(kind))?;
+        Ok(ddl(Ddl::AlterTable(AlterTable { kind, name, if_exists, only, actions })))
+    }
+
+    fn rename_relation(&mut self, kind: ObjectKind, name: ObjectName, if_exists: bool) -> SyntaxResult<Statement> {
+        if self.take_kw(Kw::To) {
+            let object = ObjectReference::new(kind, name);
+            return Ok(ddl(Ddl::Rename(Rename { object, if_exists, to: self.name()? })));
+        }
+        if self.take_kw(Kw::Constraint) {
+            return self.rename_member(ObjectKind::Constraint, name, if_exists);
+        }
+        self.take_kw(Kw::Column);
+        self.rename_member(ObjectKind::Column, name, if_exists)
+    }
+
+    fn alter_table_action(&mut self, kind: ObjectKind) -> SyntaxResult<AlterTableAction> {
+        if let Some(action) = self.set_trigger_state()? {
+            return Ok(action);
+        }
+        let TokenKind::Keyword(keyword) = self.peek() else {
+            if self.is_word("split") {
+                return self.split_at();
+            }
+            return Err(self.unexpected());
+        };
+        match keyword {
+            Kw::Add => {
+                self.advance();
+                if self.begins_table_constraint() {
+                    return self.table_constraint().map(AlterTableAction::AddConstraint);
+                }
+                self.take_kw(Kw::Column);
+                let if_not_exists = self.if_not_exists();
+                Ok(AlterTableAction::AddColumn { if_not_exists, column: self.column_definition()? })
+            }
+            Kw::Drop => self.alter_table_drop(),
+            Kw::Alter => self.alter_column_or_constraint(),
+            Kw::Validate => {
+                self.expect_kws(&[Kw::Validate, Kw::Constraint])?;
+                Ok(AlterTableAction::ValidateConstraint { name: self.name()? })
+            }
+            Kw::Owner => {
+                self.expect_kws(&[Kw::Owner, Kw::To])?;
+                Ok(AlterTableAction::OwnerTo(self.role()?))
+            }
+            Kw::Set => self.alter_table_set(),
+            Kw::Reset => {
+                self.advance();
+                Ok(AlterTableAction::ResetOptions(self.settings()?))
+            }
+            Kw::Cluster => {
+                self.expect_kws(&[Kw::Cluster, Kw::On])?;
+                Ok(AlterTableAction::ClusterOn(self.name()?))
+            }
+            Kw::Attach => self.attach_partition(kind),
+            Kw::Detach => self.detach_partition(),
+            Kw::Replica => self.replica_identity().map(AlterTableAction::ReplicaIdentity),
+            _ => self.alter_table_unsupported(keyword),
+        }
+    }
+
+    fn replica_identity(&mut self) -> SyntaxResult<ReplicaIdentityClause> {
+        self.expect_kws(&[Kw::Replica, Kw::Identity])?;
+        if self.take_kw(Kw::Default) {
+            return Ok(ReplicaIdentityClause::Default);
+        }
+        if self.take_kw(Kw::Full) {
+            return Ok(ReplicaIdentityClause::Full);
+        }
+        if self.take_kw(Kw::Nothing) {
+            return Ok(ReplicaIdentityClause::Nothing);
+        }
+        self.expect_kws(&[Kw::Using, Kw::Index])?;
+        self.name().map(ReplicaIdentityClause::Index)
+    }
+
+    fn alter_table_unsupported(&mut self, keyword: Kw) -> SyntaxResult<AlterTableAction> {
+        let what = match keyword {
+            Kw::Inherit => "INHERIT",
+            Kw::No => "NO INHERIT",
+            Kw::Enable => "ENABLE",
+            Kw::Disable => "DISABLE",
+            Kw::Force => "FORCE ROW LEVEL SECURITY",
+            Kw::Of => "OF",
+            Kw::Not => "NOT OF",
+            Kw::Options => "OPTIONS",
+            Kw::Depends => "DEPENDS ON EXTENSION",
+            _ => return Err(self.unexpected()),
+        };
+        let mut open = 0;
+        loop {
+            match self.peek() {
+                TokenKind::End | TokenKind::Semicolon => break,
+                TokenKind::Comma if open == 0 => break,
+                TokenKind::LeftParen => open += 1,
+                TokenKind::RightParen => open -= 1,
+                _ => {}
+            }
+            self.advance();
+        }
+        Ok(AlterTableAction::NotSupported(what))
+    }
+
+    fn split_at(&mut self) -> SyntaxResult<AlterTableAction> {
+        self.advance();
+        if !self.take_kw(Kw::At) {
+            return Err(self.unexpected());
+        }
+        self.expect_kw(Kw::Values)?;
+        let mut rows = vec![self.parenthesized(Self::expression)?];
+        while self.peek() == TokenKind::Comma && self.peek_at(1) == TokenKind::LeftParen {
+            self.advance();
+            rows.push(self.parenthesized(Self::expression)?);
+        }
+        Ok(AlterTableAction::SplitAt(rows))
+    }
+
+    fn alter_table_drop(&mut self) -> SyntaxResult<AlterTableAction> {
+        self.expect_kw(Kw::Drop)?;
+        if self.take_kw(Kw::Constraint) {
+            let if_exists = self.if_exists();
+            let name = self.name()?;
+            return Ok(AlterTableAction::DropConstraint { name, if_exists, behavior: self.drop_behavior() });
+        }
+        self.take_kw(Kw::Column);
+        let if_exists = self.if_exists();
+        let name = self.name()?;
+        Ok(AlterTableAction::DropColumn { name, if_exists, behavior: self.drop_behavior() })
+    }
+
+    fn alter_column_or_constraint(&mut self) -> SyntaxResult<AlterTableAction> {
+        self.expect_kw(Kw::Alter)?;
+        if self.take_kw(Kw::Constraint) {
+            let name = self.name()?;
+            return Ok(AlterTableAction::AlterConstraint { name, deferral: self.deferral()? });
+        }
+        self.take_kw(Kw::Column);
+        if self.peek() == TokenKind::Integer {
+            // ALTER INDEX … ALTER COLUMN 1 SET STATISTICS n
+            let at = self.at();
+            let name = Name::new(self.number_text()?, at);
+            return Ok(AlterTableAction::AlterColumn { name, change: self.column_change()? });
+        }
+        let name = self.name()?;
+        Ok(AlterTableAction::AlterColumn { name, change: self.column_change()? })
+    }
+
+    fn column_change(&mut self) -> SyntaxResult<ColumnChange> {
+        if self.is(Kw::Type) || self.is(Kw::Set) && self.is_at(1, Kw::Data) {
+            if self.take_kw(Kw::Set) {
+                self.advance();
+            }
+            self.expect_kw(Kw::Type)?;
+            let ty = self.type_name()?;
+            let collation = self.collate_clause()?;
+            let using = if self.take_kw(Kw::Using) { Some(self.source_expression()?) } else { None };
+            return Ok(ColumnChange::SetType { ty, collation, using });
+        }
+        if self.take_kws(&[Kw::Add]) {
+            self.expect_kw(Kw::Generated)?;
+            let always = self.generated_when()?;
+            self.expect_kws(&[Kw::As, Kw::Identity])?;
+            return Ok(ColumnChange::AddIdentity { always, options: self.parenthesized_sequence_options()? });
+        }
+        if self.take_kw(Kw::Drop) {
+            return self.column_drop();
+        }
+        if self.is(Kw::Restart) {
+            return self.identity_changes();
+        }
+        if self.take_kw(Kw::Reset) {
+            self.settings()?;
+            return Ok(ColumnChange::Hint(ColumnHint::ResetOptions));
+        }
+        if self.is(Kw::Set)
+            && self.is_one_of_at(
+                1,
+                &[
+                    Kw::Generated,
+                    Kw::Increment,
+                    Kw::Minvalue,
+                    Kw::Maxvalue,
+                    Kw::No,
+                    Kw::Start,
+                    Kw::Restart,
+                    Kw::Cache,
+                    Kw::Cycle,
+                ],
+            )
+        {
+            return self.identity_changes();
+        }
+        self.expect_kw(Kw::Set)?;
+        if self.take_kw(Kw::Default) {
+            return self.source_expression().map(ColumnChange::SetDefault);
+        }
+        if self.take_kws(&[Kw::Not, Kw::Null]) {
+            return Ok(ColumnChange::SetNotNull);
+        }
+        Ok(ColumnChange::Hint(if self.take_kw(Kw::Statistics) {
+            ColumnHint::Statistics(self.signed_integer()?)
+        } else if self.take_kw(Kw::Storage) {
+            ColumnHint::Storage(self.label()?)
+        } else if self.take_kw(Kw::Compression) {
+            ColumnHint::Compression(self.label()?)
+        } else {
+            ColumnHint::Options(self.settings()?)
+        }))
+    }
+
+    fn column_drop(&mut self) -> SyntaxResult<ColumnChange> {
+        if self.take_kw(Kw::Default) {
+            return Ok(ColumnChange::DropDefault);
+        }
+        if self.take_kw(Kw::Identity) {
+            return Ok(ColumnChange::DropIdentity { if_exists: self.if_exists() });
+        }
+        if self.take_kw(Kw::Expression) {
+            return Ok(ColumnChange::DropExpression { if_exists: self.if_exists() });
+        }
+        self.expect_kws(&[Kw::Not, Kw::Null])?;
+        Ok(ColumnChange::DropNotNull)
+    }
+
+    /// `SET GENERATED …`, `SET increment …`, `RESTART …`, any number of them.
+    fn identity_changes(&mut self) -> SyntaxResult<ColumnChange> {
+        let (mut always, mut options) = (None, Vec::new());
+        loop {
+            if self.is(Kw::Restart) {
+                options.extend(self.sequence_option()?);
+            } else if self.take_kw(Kw::Set) {
+                if self.take_kw(Kw::Generated) {
+                    always = Some(self.generated_when()?);
+                } else {
+                    options.push(self.sequence_option()?.ok_or_else(|| self.unexpected())?);
+                }
+            } else {
+                return Ok(ColumnChange::SetIdentity { always, options });
+            }
+        }
+    }
+
+    fn alter_table_set(&mut self) -> SyntaxResult<AlterTableAction> {
+        self.expect_kw(Kw::Set)?;
+        if self.peek() == TokenKind::LeftParen {
+            return Ok(AlterTableAction::SetOptions(self.settings()?));
+        }
+        if self.take_kw(Kw::Tablespace) {
+            return Ok(AlterTableAction::SetTablespace(self.name()?));
+        }
+        if self.take_kw(Kw::Logged) {
+            return Ok(AlterTableAction::SetLogged(true));
+        }
+        if self.take_kw(Kw::Unlogged) {
+            return Ok(AlterTableAction::SetLogged(false));
+        }
+        if self.take_kws(&[Kw::Access, Kw::Method]) {
+            return Ok(AlterTableAction::SetAccessMethod(self.name()?));
+        }
+        self.expect_kw(Kw::Without)?;
+        if !self.take_kw(Kw::Cluster) {
+            self.expect_kw(Kw::Oids)?;
+        }
+        Ok(AlterTableAction::SetWithout)
+    }
+}

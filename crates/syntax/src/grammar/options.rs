@@ -1,0 +1,53 @@
+//! Grammar of option lists.
+
+use crate::SyntaxResult;
+use crate::ast::*;
+use crate::grammar::Parser;
+use crate::keyword::Kw;
+use crate::lexer::TokenKind;
+
+impl Parser<'_> {
+    /// `WITH (name = value, …)`, or nothing.
+    pub(crate) fn with_options(&mut self) -> SyntaxResult<Vec<Setting>> {
+        if self.is(Kw::With) && self.peek_at(1) == TokenKind::LeftParen {
+            self.advance();
+            return self.settings();
+        }
+        Ok(Vec::new())
+    }
+
+    /// `(name [= value], …)`
+    pub(crate) fn settings(&mut self) -> SyntaxResult<Vec<Setting>> {
+        self.parenthesized(|parser| {
+            let mut name = parser.label()?;
+            let mut namespace = None;
+            if parser.take(TokenKind::Dot) {
+                namespace = Some(name);
+                name = parser.label()?;
+            }
+            let value = if parser.take_operator("=") { Some(parser.setting_value()?) } else { None };
+            Ok(Setting { namespace, name, value })
+        })
+    }
+
+    pub(crate) fn setting_value(&mut self) -> SyntaxResult<SettingValue> {
+        if self.token().is_string() {
+            return self.string().map(SettingValue::Text);
+        }
+        if self.is_operator("-") || self.is_operator("+") {
+            let sign = if self.advance().text(self.source) == "-" { "-" } else { "" };
+            return self.number_text().map(|digits| SettingValue::Number(format!("{sign}{digits}")));
+        }
+        if matches!(self.peek(), TokenKind::Integer | TokenKind::Decimal) {
+            return self.number_text().map(SettingValue::Number);
+        }
+        self.label().map(|name| SettingValue::Word(name.text))
+    }
+
+    pub(crate) fn explain_option(&mut self) -> SyntaxResult<Setting> {
+        let name = self.label()?;
+        let ends = matches!(self.peek(), TokenKind::Comma | TokenKind::RightParen);
+        let value = if ends { None } else { Some(self.setting_value()?) };
+        Ok(Setting { namespace: None, name, value })
+    }
+}
