@@ -14,6 +14,7 @@ mod fingerprint;
 mod grammar;
 pub mod keyword;
 mod lexer;
+pub mod plpgsql;
 #[cfg(test)]
 mod tests;
 
