@@ -1,8 +1,8 @@
 //! Aggregate calls, and the query that each belongs to.
 //!
-//! An aggregate is computed over the rows of the query that the innermost columns in it are from, wherever it is
-//! written: in `SELECT (SELECT max(t.a)) FROM t` over those of `t`. There it waits for its stage like any other; the
-//! subquery gets its value as it gets an outer column, through a parameter slot.
+//! An aggregate belongs to the innermost query level whose columns it uses, wherever it is written: in `SELECT (SELECT
+//! max(t.a)) FROM t` it aggregates the rows of `t`. The subquery then receives its value through a parameter slot, like
+//! an outer column.
 
 use expr::functions::{self, FunctionKind};
 use expr::resolve::{self, CallShape};
@@ -90,7 +90,7 @@ impl Binder<'_> {
         Ok(Aggregate { function, ty: result_type(&found, &args), args, distinct: call.distinct, filter, order_by })
     }
 
-    /// `clause`: what is being bound of the query that the aggregate belongs to.
+    /// `clause` is the current clause of the query that the aggregate belongs to.
     fn check_clause(&self, clause: Clause, at: ast::At) -> SqlResult<()> {
         if clause.is_over_groups() {
             return Ok(());
@@ -102,7 +102,7 @@ impl Binder<'_> {
         Err(self.error_at(at, sqlstate::GROUPING_ERROR, message))
     }
 
-    /// How deep the innermost level is that an expression, bound in the innermost of all, takes columns from.
+    /// The deepest level whose columns an expression of the innermost level uses.
     pub(super) fn depth_of(&self, expr: &Expr) -> Option<usize> {
         let own = self.levels.len() - 1;
         let mut depth: Option<usize> = None;
@@ -142,13 +142,13 @@ impl Binder<'_> {
         self.levels.iter().position(|level| level.bindings.iter().any(|(known, _)| *known == slot))
     }
 
-    /// For each level, how many of its columns subqueries have asked for.
+    /// The number of correlated columns of each level.
     pub(super) fn known_slots(&self) -> Vec<usize> {
         self.levels.iter().map(|level| level.bindings.len()).collect()
     }
 
-    /// Finds the level that a call with these arguments belongs to, and puts them over that level's own columns.
-    /// `known_slots` is from before they were bound.
+    /// Finds the level that a call with these arguments belongs to, and rewrites them over that level's columns.
+    /// `known_slots` must have been taken before they were bound.
     pub(super) fn move_to_own_level(
         &mut self,
         mut args: Vec<&mut Expr>,
@@ -166,7 +166,7 @@ impl Binder<'_> {
         }
         let bindings = &mut self.levels[depth].bindings;
         args.iter_mut().for_each(|arg| fill_slots(arg, bindings));
-        // The others were for the arguments alone.
+        // The remaining slots served only the arguments.
         bindings.truncate(known_slots[depth]);
         if any_mark(&args, |mark| matches!(mark, Mark::Aggregate(_) | Mark::Grouping(_))) {
             return Err(self.error_at(at, sqlstate::GROUPING_ERROR, "aggregate function calls cannot be nested"));
@@ -174,7 +174,7 @@ impl Binder<'_> {
         Ok(depth)
     }
 
-    /// Does an expression of the innermost level need its aggregates, be it for a subquery?
+    /// Whether an expression of the innermost level uses that level's aggregates, directly or in a subquery.
     pub(super) fn holds_aggregate(&self, expr: &Expr) -> bool {
         let own = self.levels.len() - 1;
         any_column(expr, &mut |index| match Mark::of(index) {
@@ -196,7 +196,7 @@ fn any_mark(exprs: &[&mut Expr], wanted: fn(Mark) -> bool) -> bool {
     exprs.iter().any(|expr| any_column(expr, &mut |index| Mark::of(index).is_some_and(wanted)))
 }
 
-/// Puts the columns that slots stand for in their place.
+/// Replaces parameter slots by the columns that fill them.
 fn fill_slots(expr: &mut Expr, bindings: &[(usize, Expr)]) {
     if let Expr::Param { index, .. } = expr {
         if let Some((_, column)) = bindings.iter().find(|(slot, _)| slot == index) {

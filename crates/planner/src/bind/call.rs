@@ -6,7 +6,7 @@ use expr::resolve::{self, ArgSource, CallShape, ResolvedFunction};
 use expr::{Expr, SqlType};
 
 use super::marks::Mark;
-use super::row::{holds_records, named_field};
+use super::row::holds_records;
 use super::scope::Clause;
 use super::{Binder, literal, type_of};
 use crate::plan::SetCall;
@@ -33,7 +33,7 @@ impl Binder<'_> {
         let args = self.exprs(&call.args)?;
         // `name(row)` is another way to write `(row).name`.
         if let ([row], [_], []) = (&args[..], &call.name[..], functions::by_name(name))
-            && let Some(field) = named_field(row, name)
+            && let Some(field) = self.named_field(row, name)
         {
             self.refuse_aggregate_syntax(call, name, at)?;
             return Ok(field);
@@ -144,7 +144,11 @@ impl Binder<'_> {
                 ArgSource::Default(position) => match found.function.default_of(*position) {
                     Some((text, ty)) => literal::typed(expr::Datum::text(text), ty, false).map_err(self.placed(at))?,
                     None => {
-                        return Err(self.error_at(at, sqlstate::INTERNAL_ERROR, "a default argument without a default"));
+                        return Err(self.error_at(
+                            at,
+                            sqlstate::INTERNAL_ERROR,
+                            "a default argument without a default",
+                        ));
                     }
                 },
             };

@@ -141,6 +141,11 @@ impl Binder<'_> {
         if type_of(&expr) == SqlType::UNKNOWN { self.implicit(expr, SqlType::TEXT, at) } else { Ok(expr) }
     }
 
+    /// The name of a type in messages, without its modifier.
+    pub(super) fn type_text(&self, ty: SqlType) -> String {
+        types::format_type_be(ty.oid)
+    }
+
     pub(super) fn type_name(&self, name: &ast::TypeName) -> SqlResult<SqlType> {
         resolve_type(name, self.environment.source)
     }

@@ -7,7 +7,7 @@ use expr::casts::CastContext;
 use expr::{Expr, SqlType, resolve, types};
 
 use super::row::{anonymous_row, field_of, is_record};
-use super::{Binder, type_of};
+use super::{Binder, lift, type_of};
 use crate::plan::expression::{is_row_free, is_volatile};
 use catalog::SqlError;
 use catalog::SqlResult;
@@ -74,7 +74,9 @@ impl Binder<'_> {
             }
             _ => self.operand(&binary.right)?,
         };
-        self.compare(symbol, left, right, at)
+        let mut bound = self.compare(symbol, left, right, at)?;
+        self.lift_operands(&mut bound, symbol, &binary.left, &binary.right);
+        Ok(bound)
     }
 
     fn compare(&mut self, symbol: &str, left: Operand, right: Operand, at: ast::At) -> SqlResult<Expr> {
@@ -202,10 +204,15 @@ impl Binder<'_> {
     pub(super) fn between(&mut self, between: &ast::Between, at: ast::At) -> SqlResult<Expr> {
         let arg = self.operand(&between.arg)?;
         let (low, high) = (self.operand(&between.low)?, self.operand(&between.high)?);
-        let within = |binder: &mut Self, low: &Operand, high: &Operand| {
-            let above = binder.compare(if between.negated { "<" } else { ">=" }, arg.clone(), low.clone(), at)?;
-            let below = binder.compare(if between.negated { ">" } else { "<=" }, arg.clone(), high.clone(), at)?;
-            let both = vec![above, below];
+        let (low, high) = ((low, &between.low), (high, &between.high));
+        let symbols = if between.negated { ["<", ">"] } else { [">=", "<="] };
+        let within = |binder: &mut Self, low: &(Operand, &ast::Expr), high: &(Operand, &ast::Expr)| {
+            let mut both = Vec::with_capacity(2);
+            for (symbol, (limit, written)) in symbols.into_iter().zip([low, high]) {
+                let mut test = binder.compare(symbol, arg.clone(), limit.clone(), at)?;
+                binder.lift_operands(&mut test, symbol, &between.arg, written);
+                both.push(test);
+            }
             Ok::<Expr, SqlError>(if between.negated { Expr::Or(both) } else { Expr::And(both) })
         };
         let straight = within(self, &low, &high)?;
@@ -224,13 +231,13 @@ impl Binder<'_> {
         negated: bool,
         at: ast::At,
     ) -> SqlResult<Expr> {
-        let left = self.operand(left)?;
+        let (written_left, left) = (left, self.operand(left)?);
         let mut constants = Vec::with_capacity(list.len());
         let mut others = Vec::new();
         for written in list {
             match self.operand(written)? {
-                Operand::Value(item) if is_row_free(&item) => constants.push((item, written.at)),
-                item => others.push(item),
+                Operand::Value(item) if is_row_free(&item) => constants.push((item, written)),
+                item => others.push((item, written)),
             }
         }
         let mut terms = Vec::new();
@@ -238,10 +245,16 @@ impl Binder<'_> {
             (Some(common), Operand::Value(value)) => {
                 terms.push(self.in_constants(value.clone(), constants, common, negated, at)?);
             }
-            _ => others = constants.into_iter().map(|(item, _)| Operand::Value(item)).chain(others).collect(),
+            _ => {
+                others =
+                    constants.into_iter().map(|(item, written)| (Operand::Value(item), written)).chain(others).collect()
+            }
         }
-        for item in others {
-            terms.push(self.compare(if negated { "<>" } else { "=" }, left.clone(), item, at)?);
+        let symbol = if negated { "<>" } else { "=" };
+        for (item, written) in others {
+            let mut test = self.compare(symbol, left.clone(), item, at)?;
+            self.lift_operands(&mut test, symbol, written_left, written);
+            terms.push(test);
         }
         Ok(match terms.len() {
             1 => terms.remove(0),
@@ -253,7 +266,7 @@ impl Binder<'_> {
     fn in_constants(
         &mut self,
         left: Expr,
-        items: Vec<(Expr, ast::At)>,
+        items: Vec<(Expr, &ast::Expr)>,
         common: SqlType,
         negated: bool,
         at: ast::At,
@@ -266,17 +279,23 @@ impl Binder<'_> {
         let found = resolve::operator("=", Some(compared.oid), compared.oid).map_err(self.placed(at))?;
         let left = self.implicit(left, found.left.map_or(common, SqlType::from), at)?;
         let mut list = Vec::with_capacity(items.len());
-        for (item, at) in items {
+        let is_short = items.len() <= lift::IN_LIST_MAX;
+        for (item, written) in items {
+            let at = written.at;
             // A literal such as 'pg_class' must be read as the common type, not as the type of the operator.
             let item = if common.is_string() { item } else { self.implicit(item, common, at)? };
-            list.push(self.implicit(item, SqlType::from(found.right), at)?);
+            let mut item = self.implicit(item, SqlType::from(found.right), at)?;
+            if is_short {
+                self.lift_beside(&mut item, written, &left);
+            }
+            list.push(item);
         }
         Ok(Expr::InList { left: Box::new(left), list, equals: found.operator.function, negated })
     }
 }
 
 /// The type in which the operand of IN can be compared with all the items at once.
-fn list_type(left: &Operand, items: &[(Expr, ast::At)]) -> Option<SqlType> {
+fn list_type(left: &Operand, items: &[(Expr, &ast::Expr)]) -> Option<SqlType> {
     let Operand::Value(left) = left else { return None };
     let values = std::iter::once(left).chain(items.iter().map(|(item, _)| item));
     let mut oids: Vec<_> = values.map(|value| type_of(value).oid).collect();

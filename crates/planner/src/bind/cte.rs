@@ -1,8 +1,9 @@
 //! WITH: common table expressions, and the rules for recursive ones.
 //!
-//! Under WITH RECURSIVE every CTE sees all the others. One that is named before its turn is bound at that moment, so the
-//! plan lists each CTE after those that it reads.
+//! Under WITH RECURSIVE every CTE sees all the others. A forward reference binds its target at once, so the plan lists
+//! each CTE after those that it reads.
 
+use std::borrow::Cow;
 use std::rc::Rc;
 
 use expr::{SqlType, resolve};
@@ -11,11 +12,13 @@ use super::Binder;
 use super::coerce::with_common_modifier;
 use super::query::column_place;
 use super::row::holds_records;
+use super::search_cycle::term_is_no_select;
+use super::stage::new_field;
 use crate::plan::{Apply, ApplyKind, Cte, Field, JoinKind, Node, Plan, SetKind};
 use catalog::SqlResult;
 use syntax::ast::{self, QueryBody, Statement};
 
-/// A name that WITH brought in.
+/// A CTE that is in scope.
 pub(super) struct CteInScope {
     name: String,
     id: usize,
@@ -23,15 +26,16 @@ pub(super) struct CteInScope {
 }
 
 enum State {
-    /// A CTE of WITH RECURSIVE before its turn.
+    /// A CTE of WITH RECURSIVE that has not been bound yet.
     Unbound(Rc<RecursiveWith>),
     /// A part of it is being bound in which it cannot refer to itself.
     Binding(Part),
-    /// Its recursive term is being bound. There its name means the rows of the previous iteration.
-    RecursiveTerm { fields: Vec<Field>, references: Vec<ast::At> },
+    /// Its recursive term is being bound, where its name means the rows of the previous iteration. SEARCH and CYCLE have
+    /// added the last `added` fields.
+    RecursiveTerm { fields: Vec<Field>, added: usize, references: Vec<ast::At> },
     /// It waits for another CTE of its clause, to which it refers.
     Waiting,
-    /// `order`: how many CTEs of the statement were bound before it.
+    /// `order` is the number of CTEs of the statement that were bound before it.
     Bound { plan: Box<Plan>, order: usize, returns_rows: bool },
 }
 
@@ -43,13 +47,22 @@ enum Part {
     Subquery,
 }
 
-/// A WITH RECURSIVE clause, and what is in scope where it stands.
+/// A WITH RECURSIVE clause, and the scope at its position.
 struct RecursiveWith {
     ctes: Vec<ast::Cte>,
     /// The position of its first CTE in `Binder::ctes`.
     first: usize,
     /// The number of enclosing levels.
     levels: usize,
+}
+
+/// The query of a CTE that has the form `left UNION right`.
+struct Union<'q> {
+    query: &'q ast::Query,
+    all: bool,
+    left: &'q ast::Query,
+    right: &'q ast::Query,
+    at: ast::At,
 }
 
 impl Binder<'_> {
@@ -85,13 +98,7 @@ impl Binder<'_> {
                 let message = format!("WITH query name \"{}\" specified more than once", cte.name);
                 return Err(self.error_at(cte.name.at, sqlstate::DUPLICATE_ALIAS, message));
             }
-            if let Some(at) = cte.search_or_cycle {
-                return Err(self.error_at(
-                    at,
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    "SEARCH and CYCLE clauses are not supported",
-                ));
-            }
+
             if self.nesting > 1 && !matches!(cte.statement, Statement::Query(_)) {
                 let message = "WITH clause containing a data-modifying statement must be at the top level";
                 return Err(self.error_at(cte.name.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
@@ -112,12 +119,15 @@ impl Binder<'_> {
 
     fn bound_state(&mut self, cte: &ast::Cte, mut plan: Plan) -> SqlResult<State> {
         self.rename(&mut plan.fields, cte)?;
+        if has_traversal(cte) && !is_recursion(&plan) {
+            return Err(self.error_at(cte.name.at, sqlstate::SYNTAX_ERROR, "WITH query is not recursive"));
+        }
         let returns_rows = matches!(cte.statement, Statement::Query(_)) || plan.width() > 0;
         self.bound_ctes += 1;
         Ok(State::Bound { plan: Box::new(plan), order: self.bound_ctes - 1, returns_rows })
     }
 
-    /// Gives a CTE's columns the names in its parentheses.
+    /// Applies a CTE's column name list.
     fn rename(&self, fields: &mut [Field], cte: &ast::Cte) -> SqlResult<()> {
         let (available, specified) = (fields.len(), cte.columns.len());
         if specified > available {
@@ -142,7 +152,7 @@ impl Binder<'_> {
             State::Bound { plan, returns_rows: true, .. } => {
                 return Ok(Some(Plan::new(Node::CteScan { id: *id }, plan.fields.clone())));
             }
-            State::RecursiveTerm { fields, references } => {
+            State::RecursiveTerm { fields, references, .. } => {
                 references.push(name.at);
                 return Ok(Some(Plan::new(Node::WorkingTable { id: *id }, fields.clone())));
             }
@@ -166,6 +176,14 @@ impl Binder<'_> {
             State::Binding(Part::Subquery) => (sqlstate::INVALID_RECURSION, misplaced(name, "within a subquery")),
         };
         Err(self.error_at(name.at, code, message))
+    }
+
+    /// The number of trailing columns of the CTE `name` that `*` leaves out.
+    pub(super) fn unexpanded_columns(&self, name: &ast::Name) -> usize {
+        match self.ctes.iter().rfind(|cte| cte.name == name.text) {
+            Some(CteInScope { state: State::RecursiveTerm { added, .. }, .. }) => *added,
+            _ => 0,
+        }
     }
 
     fn recursive_with(&mut self, with: &ast::With) -> SqlResult<()> {
@@ -217,46 +235,78 @@ impl Binder<'_> {
             return self.query(query);
         };
         self.set_state(position, State::Binding(Part::Subquery));
-        self.in_with(query.with.as_ref(), |binder| {
-            binder.set_state(position, State::Binding(Part::NonRecursiveTerm));
-            let base = binder.open_query(left)?;
-            let mut fields = base.fields.clone();
-            binder.rename(&mut fields, cte)?;
-            fields.iter_mut().filter(|field| field.ty == SqlType::UNKNOWN).for_each(|field| field.ty = SqlType::TEXT);
-            binder.set_state(position, State::RecursiveTerm { fields, references: Vec::new() });
-            let step = binder.open_query(right)?;
-            let (mut fields, references) = match binder.set_state(position, State::Binding(Part::Subquery)) {
-                State::RecursiveTerm { fields, references } if !references.is_empty() => (fields, references),
-                _ => {
-                    let union = binder.set_operation(SetKind::Union, *all, (base, step), right, *at)?;
-                    return binder.sorted_and_limited(union, query);
-                }
-            };
-            let id = binder.ctes[position].id;
-            binder.check_recursive_term(&cte.name, id, &step, &references)?;
-            if !query.order_by.is_empty()
-                || query.limit.is_some()
-                || query.offset.is_some()
-                || !query.locking.is_empty()
-            {
-                let message = "ORDER BY, OFFSET, LIMIT and FOR UPDATE in a recursive query are not implemented";
-                return Err(binder.error_at(*at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+        let union = Union { query, all: *all, left, right, at: *at };
+        self.in_with(query.with.as_ref(), |binder| binder.recursive_union(position, cte, &union))
+    }
+
+    fn recursive_union(&mut self, position: usize, cte: &ast::Cte, union: &Union<'_>) -> SqlResult<Plan> {
+        self.set_state(position, State::Binding(Part::NonRecursiveTerm));
+        let base = self.open_query(union.left)?;
+        let mut fields = base.fields.clone();
+        self.rename(&mut fields, cte)?;
+        for field in &mut fields {
+            *field = new_field(&field.name, if field.ty == SqlType::UNKNOWN { SqlType::TEXT } else { field.ty });
+        }
+        let traversal = has_traversal(cte).then(|| self.traversal(cte, &fields)).transpose()?;
+        let mut right = Cow::Borrowed(union.right);
+        if let Some(traversal) = &traversal {
+            if matches!(union.left.body, QueryBody::SetOperation { .. }) {
+                return Err(term_is_no_select("left"));
             }
-            if step.width() != base.width() {
-                let message = "each UNION query must have the same number of columns";
-                return Err(binder.error_at(column_place(right, 0), sqlstate::SYNTAX_ERROR, message));
+            right = Cow::Owned(traversal.passing_on(&cte.name, union.right)?);
+            fields.extend(traversal.fields.iter().cloned());
+        }
+        let added = fields.len() - base.width();
+        self.set_state(position, State::RecursiveTerm { fields, added, references: Vec::new() });
+        let step = self.open_query(&right)?;
+        let (fields, references) = match self.set_state(position, State::Binding(Part::Subquery)) {
+            State::RecursiveTerm { fields, references, .. } if !references.is_empty() => (fields, references),
+            _ => {
+                let plan = self.set_operation(SetKind::Union, union.all, (base, step), union.right, union.at)?;
+                return self.sorted_and_limited(plan, union.query);
             }
-            for (column, (field, given)) in fields.iter_mut().zip(&step.fields).enumerate() {
-                binder.check_recursive_type(&cte.name, column, field.ty, given.ty, column_place(left, column))?;
-                field.origin = None;
-                if !all {
-                    binder.require_equality(field.ty, *at)?;
-                }
+        };
+        let id = self.ctes[position].id;
+        self.check_recursive_term(&cte.name, id, &step, &references)?;
+        self.check_recursive_union(&cte.name, union, &fields, &step)?;
+        let types: Vec<SqlType> = fields.iter().map(|field| field.ty).collect();
+        let mut base = self.convert(base, &types[..types.len() - added], union.at)?;
+        let mut step = self.convert(step, &types, union.at)?;
+        if let Some(traversal) = &traversal {
+            (base, step) = (traversal.start(base), self.extend_traversal(traversal, step)?);
+        }
+        Ok(Plan::new(Node::Recursive { id, base: Box::new(base), step: Box::new(step), distinct: !union.all }, fields))
+    }
+
+    fn check_recursive_union(
+        &self,
+        name: &ast::Name,
+        union: &Union<'_>,
+        fields: &[Field],
+        step: &Plan,
+    ) -> SqlResult<()> {
+        let query = union.query;
+        let clauses = [
+            (!query.order_by.is_empty(), "ORDER BY"),
+            (query.offset.is_some(), "OFFSET"),
+            (query.limit.is_some(), "LIMIT"),
+            (!query.locking.is_empty(), "FOR UPDATE/SHARE"),
+        ];
+        if let Some((_, clause)) = clauses.into_iter().find(|(is_written, _)| *is_written) {
+            let message = format!("{clause} in a recursive query is not implemented");
+            return Err(self.error_at(union.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        if step.width() != fields.len() {
+            let message = "each UNION query must have the same number of columns";
+            return Err(self.error_at(column_place(union.right, 0), sqlstate::SYNTAX_ERROR, message));
+        }
+        for (column, (field, given)) in fields.iter().zip(&step.fields).enumerate() {
+            self.check_recursive_type(name, column, field.ty, given.ty, column_place(union.left, column))?;
+            if !union.all {
+                self.require_equality(field.ty, union.at)?;
             }
-            let types: Vec<SqlType> = fields.iter().map(|field| field.ty).collect();
-            let (base, step) = (binder.convert(base, &types, *at)?, binder.convert(step, &types, *at)?);
-            Ok(Plan::new(Node::Recursive { id, base: Box::new(base), step: Box::new(step), distinct: !all }, fields))
-        })
+        }
+        Ok(())
     }
 
     fn check_recursive_term(&self, name: &ast::Name, id: usize, step: &Plan, references: &[ast::At]) -> SqlResult<()> {
@@ -294,6 +344,17 @@ impl Binder<'_> {
         Err(self
             .error_at(at, sqlstate::DATATYPE_MISMATCH, message)
             .with_hint("Cast the output of the non-recursive term to the correct type."))
+    }
+}
+
+fn has_traversal(cte: &ast::Cte) -> bool {
+    cte.search.is_some() || cte.cycle.is_some()
+}
+
+fn is_recursion(plan: &Plan) -> bool {
+    match &plan.node {
+        Node::With { body, .. } => is_recursion(body),
+        node => matches!(node, Node::Recursive { .. }),
     }
 }
 

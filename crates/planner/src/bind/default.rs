@@ -43,7 +43,7 @@ fn bind_text(
     ty: Option<SqlType>,
 ) -> SqlResult<Expr> {
     let written = syntax::parse_expression(text)?;
-    let mut binder = Binder::new(Environment { catalog, path, source: text, param_types: &[], may_be_historic: false });
+    let mut binder = Binder::new(Environment::new(catalog, path, text));
     let bound = binder.in_level(scope, clause, |binder| {
         let bound = binder.expr(&written)?;
         match ty {

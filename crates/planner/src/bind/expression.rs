@@ -30,7 +30,7 @@ impl Binder<'_> {
                 Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "bit strings are not supported"))
             }
             ExprKind::Param(number) => self.param(*number, at),
-            ExprKind::Column(names) => self.column(names, at),
+            ExprKind::Column(names) => self.name_reference(names, at),
             // A table's row as a value: `t.* = u.*`.
             ExprKind::Star(table) if !table.is_empty() => self.whole_row_of(table, at),
             ExprKind::Star(_) | ExprKind::FieldStar(_) => {
@@ -119,18 +119,7 @@ impl Binder<'_> {
         }
     }
 
-    fn param(&mut self, number: u32, at: ast::At) -> SqlResult<Expr> {
-        if number == 0 || number > 65_535 {
-            return Err(self.error_at(at, sqlstate::UNDEFINED_PARAMETER, format!("there is no parameter ${number}")));
-        }
-        let index = number as usize - 1;
-        if self.params.len() <= index {
-            self.params.resize(index + 1, None);
-        }
-        Ok(Expr::Param { index, ty: self.params[index].unwrap_or(SqlType::UNKNOWN) })
-    }
-
-    /// Binds what may be evaluated only for some rows: a set there would have no meaning.
+    /// Binds a conditionally evaluated expression, in which set-returning functions are not allowed.
     fn without_sets<T>(&mut self, what: &str, bind: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
         let before = self.level().pending.last_set;
         let bound = bind(self)?;
@@ -180,8 +169,7 @@ impl Binder<'_> {
         if !is_volatile(&value) {
             return build(self, value);
         }
-        let slot = self.let_slot.unwrap_or_else(|| self.new_slot());
-        self.let_slot = Some(slot);
+        let slot = self.slots.for_let();
         let body = build(self, Expr::Param { index: slot, ty: type_of(&value) })?;
         Ok(Expr::Let { slot, value: Box::new(value), body: Box::new(body) })
     }
@@ -206,7 +194,7 @@ impl Binder<'_> {
         Ok(Expr::Case { whens: conditions.into_iter().zip(results).collect(), otherwise, ty })
     }
 
-    /// `ARRAY[…]`; `element` where the surroundings say what it holds.
+    /// Binds `ARRAY[…]`. `element` is set if an enclosing cast gives the element type.
     fn array(&mut self, elements: &[ast::Expr], element: Option<SqlType>, at: ast::At) -> SqlResult<Expr> {
         let mut bound = Vec::with_capacity(elements.len());
         for written in elements {
@@ -244,7 +232,7 @@ impl Binder<'_> {
         Ok(Expr::Array { elements, ty })
     }
 
-    /// `CURRENT_DATE` and its relatives: the transaction's start in various types, and the session's names.
+    /// `CURRENT_DATE`, `CURRENT_USER` and the like.
     fn special(&mut self, value: SpecialValue, precision: Option<i32>, at: ast::At) -> SqlResult<Expr> {
         let (ty, is_time) = match value {
             SpecialValue::CurrentDate => (SqlType::DATE, true),

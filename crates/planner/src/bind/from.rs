@@ -78,7 +78,7 @@ impl Binder<'_> {
         match item {
             TableRef::Relation { name, alias, sampled, .. } => {
                 if let Some(at) = sampled {
-                    return Err(self.error_at(*at, sqlstate::FEATURE_NOT_SUPPORTED, "TABLESAMPLE is not supported"));
+                    return Err(self.error_at(at.at, sqlstate::FEATURE_NOT_SUPPORTED, "TABLESAMPLE is not supported"));
                 }
                 self.relation(name, alias.as_ref())
             }
@@ -111,13 +111,26 @@ impl Binder<'_> {
 
     fn relation(&mut self, name: &ast::ObjectName, alias: Option<&ast::Alias>) -> SqlResult<Item> {
         if name.schema.is_none()
-            && let Some(plan) = self.cte(&name.name)?
+            && let Some(plan) = self.cte(&name.name)?.or_else(|| self.supplied_relation(&name.name))
         {
             let alias_or_name = alias.cloned().unwrap_or(ast::Alias { name: name.name.clone(), columns: Vec::new() });
-            let scope = self.named_scope(&plan, Some(&alias_or_name), name.at())?;
+            let mut scope = self.named_scope(&plan, Some(&alias_or_name), name.at())?;
+            for columns in [&mut scope.visible, &mut scope.relations[0].columns] {
+                let added = columns.iter_mut().rev().take(self.unexpanded_columns(&name.name));
+                added.for_each(|column| column.unexpanded = true);
+            }
             return Ok(Item { plan, scope, bindings: Vec::new() });
         }
         self.catalog_relation(name, alias)
+    }
+
+    /// The rows of a [`super::NamedRelation`].
+    fn supplied_relation(&self, name: &ast::Name) -> Option<Plan> {
+        let mut relations = self.environment.relations.iter().enumerate();
+        let (id, relation) = relations.find(|(_, relation)| relation.name == name.text)?;
+        let columns = relation.table.visible_columns();
+        let fields = columns.map(|column| Field { name: column.name.clone(), ty: column.ty, origin: None });
+        Some(Plan::new(Node::WorkingTable { id }, fields.collect()))
     }
 
     /// A table or view, whatever CTEs are in scope.
@@ -201,7 +214,10 @@ impl Binder<'_> {
         self.views.push(table.oid);
         let levels = std::mem::take(&mut self.levels);
         let ctes = std::mem::take(&mut self.ctes);
+        let inner = super::Environment::new(self.catalog(), self.environment.path, "");
+        let environment = std::mem::replace(&mut self.environment, inner);
         let plan = self.query(query);
+        self.environment = environment;
         self.levels = levels;
         self.ctes = ctes;
         self.views.pop();
@@ -371,6 +387,7 @@ impl Binder<'_> {
                 index,
                 origin: Some((table.oid, column.attnum)),
                 hidden: column.hidden,
+                unexpanded: false,
                 computed: None,
             })
             .collect();

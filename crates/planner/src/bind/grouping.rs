@@ -1,4 +1,4 @@
-//! GROUP BY: what is grouped, and what may be said about a group.
+//! GROUP BY: grouping keys and sets, and the rewriting of expressions that are evaluated after grouping.
 
 use std::collections::BTreeSet;
 
@@ -21,18 +21,18 @@ const SETS_MAX: usize = 4096;
 /// The grouping of one SELECT.
 #[derive(Default)]
 pub(super) struct Grouping {
-    /// Over the row below the aggregation.
+    /// Expressions over the input of the aggregation.
     pub keys: Vec<Expr>,
-    /// Positions in `keys`, one list per set; `None` is all keys at once.
+    /// The grouping sets, as positions in `keys`. `None` is a plain GROUP BY.
     pub sets: Option<Vec<Vec<usize>>>,
-    /// For each key, the select list entry that it is. Equal entries that are named separately are separate keys.
+    /// The select list entry that each key refers to. Equal entries that are referenced separately are separate keys.
     targets: Vec<Option<usize>>,
-    /// Marks of the subqueries and set-returning calls whose arguments are already over groups.
+    /// The placeholders of the subqueries and set-returning calls whose arguments have been regrouped.
     regrouped: BTreeSet<usize>,
 }
 
 impl Grouping {
-    /// The column of the aggregation that a select list entry is, if GROUP BY names it.
+    /// The output column of the aggregation for a select list entry that GROUP BY refers to.
     pub fn column_of_target(&self, target: usize) -> Option<Expr> {
         self.targets.iter().position(|known| *known == Some(target)).map(|key| self.column(key))
     }
@@ -51,7 +51,7 @@ impl Grouping {
         self.keys.len() - 1
     }
 
-    /// Adds a key that splits no group to the sets that have the key `beside`, or to all sets. Returns its column.
+    /// Adds a functionally dependent key to the sets that contain the key `beside`, or to all sets. Returns its column.
     fn add_dependent(&mut self, expr: Expr, beside: Option<usize>) -> Expr {
         let key = self.push(expr, None);
         for set in self.sets.iter_mut().flatten().filter(|set| beside.is_none_or(|beside| set.contains(&beside))) {
@@ -133,7 +133,7 @@ impl Binder<'_> {
         })
     }
 
-    /// A key as written; a row in parentheses is several.
+    /// Binds one grouping expression. A parenthesized list gives several keys.
     fn group_keys(
         &mut self,
         written: &ast::Expr,
@@ -169,7 +169,7 @@ impl Binder<'_> {
         Ok(vec![known.unwrap_or_else(|| grouping.push(bound, target))])
     }
 
-    /// `GROUPING(…)`, as a mark.
+    /// Binds `GROUPING(…)` to a placeholder.
     pub(super) fn grouping(&mut self, args: &[ast::Expr], at: ast::At) -> SqlResult<Expr> {
         if args.len() > 31 {
             return Err(self.error_at(at, sqlstate::TOO_MANY_ARGUMENTS, "GROUPING must have fewer than 32 arguments"));
@@ -209,8 +209,8 @@ impl Binder<'_> {
         Ok(bits)
     }
 
-    /// Turns an expression over the row below into one over groups, and with it the arguments of the subqueries and
-    /// set-returning calls that it needs. `start`: where its text begins, if that is known.
+    /// Rewrites an expression over the aggregation's input to one over its output, including the arguments of its
+    /// subqueries and set-returning calls. `start` is the position of its text, or 0.
     pub(super) fn regroup(
         &mut self,
         expr: &mut Expr,
@@ -230,7 +230,7 @@ impl Binder<'_> {
             return children(expr).into_iter().try_for_each(|child| self.regroup(child, grouping, pending, start));
         };
         match Mark::of(index) {
-            // Aggregates are numbered once it is known how many keys there are.
+            // Aggregates get their columns once the number of keys is final.
             Some(Mark::Aggregate(_) | Mark::Window(_)) => {}
             Some(Mark::Subquery(_) | Mark::Set(_)) if !grouping.regrouped.insert(index) => {}
             Some(Mark::Subquery(number)) => {
@@ -252,7 +252,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Does the column follow from the keys, because they hold its table's whole primary key?
+    /// Whether the column is functionally dependent on the keys, because they include its table's primary key.
     fn depends_on_keys(&mut self, column: usize, keys: &[&Expr]) -> bool {
         let catalog = self.catalog();
         let scope = &self.level().scope;
@@ -277,7 +277,7 @@ impl Binder<'_> {
         })
     }
 
-    /// Points at the first mention of the column in the expression that begins at `start`.
+    /// The error for an ungrouped column. It points at the first reference in the expression that begins at `start`.
     fn ungrouped(&mut self, column: usize, start: ast::At) -> SqlError {
         let Level { scope, mentions, .. } = self.level();
         let places: Vec<ast::At> = mentions.iter().filter(|(index, _)| *index == column).map(|(_, at)| *at).collect();

@@ -26,7 +26,7 @@ impl Binder<'_> {
             JoinType::Right => JoinKind::Right,
             JoinType::Full => JoinKind::Full,
         };
-        // What the right side needs of the left one is numbered after what lies further out.
+        // In the right side's scope, the left side's columns follow those of the FROM items before the join.
         let (own, further): (Vec<_>, Vec<_>) = right
             .bindings
             .into_iter()
@@ -77,7 +77,7 @@ impl Binder<'_> {
         Item { plan: item.plan.project(exprs), ..item }
     }
 
-    /// Two items side by side; `right.bindings` make it an Apply.
+    /// Joins two items. A right side with lateral references makes the join an `Apply`.
     pub(super) fn joined(
         &mut self,
         left: Item,
@@ -124,8 +124,8 @@ impl Binder<'_> {
         Ok((bound, subqueries))
     }
 
-    /// ON with subqueries. An inner join is filtered by it afterwards; an outer join runs its inner side, with the
-    /// subqueries on it and filtered, for each row of the side that is kept.
+    /// A join whose condition contains subqueries. An inner join is filtered afterwards. An outer join scans and
+    /// filters its nullable side for each row of the preserved side.
     fn join_with_subqueries(
         &mut self,
         left: Plan,
@@ -152,7 +152,7 @@ impl Binder<'_> {
                 ));
             }
         };
-        // Of the pair's columns: which are the kept side's, and where the other side's stand in its own row.
+        // The positions of the preserved side's columns in the joined row, and where the other side's columns start.
         let (kept_range, other_start) = if kind == JoinKind::Left {
             (0..left_width, left_width)
         } else {
@@ -219,7 +219,7 @@ impl Binder<'_> {
         Ok(Plan::new(node, fields))
     }
 
-    /// USING and NATURAL: equal columns appear once, first.
+    /// USING and NATURAL: each join column appears once, before the other columns.
     fn merged(
         &mut self,
         left: Item,
@@ -253,8 +253,8 @@ impl Binder<'_> {
         Ok(Item { plan, scope, bindings: left.bindings })
     }
 
-    /// The column that stands for both `left` and `right`, in their common type. It remains an expression over them, so
-    /// that grouping by them also groups by it.
+    /// The column that merges `left` and `right`, in their common type. It remains an expression over them, so that
+    /// grouping by them also groups by it.
     fn merged_column(&mut self, left: &Column, right: &Column, kind: JoinKind, at: ast::At) -> SqlResult<Column> {
         let (mut values, ty) = self.unify(vec![(left.expr(), at), (right.expr(), at)], "JOIN/USING")?;
         let takes_right = kind == JoinKind::Right || kind == JoinKind::Inner && left.ty != ty && right.ty == ty;

@@ -1,6 +1,6 @@
-//! LIMIT and OFFSET: numbers that are known before the first row comes.
+//! LIMIT and OFFSET, which are evaluated before the first row is read.
 //!
-//! Subqueries among them run first, in a row of their own, which the query's rows are joined to:
+//! Their subqueries run first and produce one row, to which the query's rows are joined:
 //!
 //! ```text
 //! Apply LATERAL ┬ Project limit, offset ─ Apply (SELECT …) ─ one row
@@ -21,7 +21,7 @@ use catalog::SqlResult;
 use syntax::ast;
 
 impl Binder<'_> {
-    /// `of_select`: the innermost level is that of the SELECT whose rows are counted, and its columns mean nothing here.
+    /// If `of_select` is set, the innermost level is the limited SELECT, whose columns the counts must not use.
     pub(super) fn limited(
         &mut self,
         plan: Plan,
@@ -64,7 +64,7 @@ impl Binder<'_> {
         Ok(Plan::new(Node::Apply(apply), fields).project(columns))
     }
 
-    /// The count as it was written, and the subqueries in it.
+    /// Binds a count, and returns it with its subqueries.
     fn row_count(
         &mut self,
         written: Option<&ast::Expr>,

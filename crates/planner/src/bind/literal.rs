@@ -40,8 +40,7 @@ pub(super) fn boolean(value: bool) -> Expr {
 /// A constant of unknown type as a value of `to`. A text whose meaning depends on settings or on the catalog is read by
 /// a cast when the plan runs; any other is read here, so that its error points at it.
 pub(super) fn typed(value: Datum, to: SqlType, explicit: bool) -> EvalResult<Expr> {
-    let is_text = to == SqlType::TEXT || to == SqlType::VARCHAR;
-    if value.is_null() || is_text {
+    if value.is_null() || is_read_verbatim(to) {
         return Ok(Expr::Const { value, ty: to });
     }
     match &value {
@@ -54,6 +53,30 @@ pub(super) fn typed(value: Datum, to: SqlType, explicit: bool) -> EvalResult<Exp
         }
         _ => Ok(from_text(value, to, explicit)),
     }
+}
+
+/// Whether a literal is already a value of the type, without an input function.
+pub(super) fn is_read_verbatim(ty: SqlType) -> bool {
+    matches!(ty, SqlType::TEXT | SqlType::VARCHAR | SqlType::UNKNOWN)
+}
+
+/// Whether the text form of the type, or of its elements, is the name of a catalog object: `regclass` and the like.
+pub(super) fn names_objects(ty: SqlType) -> bool {
+    use SqlType as T;
+    matches!(
+        ty.element().unwrap_or(ty).base(),
+        T::REGPROC
+            | T::REGPROCEDURE
+            | T::REGOPER
+            | T::REGOPERATOR
+            | T::REGCLASS
+            | T::REGTYPE
+            | T::REGNAMESPACE
+            | T::REGROLE
+            | T::REGCONFIG
+            | T::REGDICTIONARY
+            | T::REGCOLLATION
+    )
 }
 
 /// The settings that decide whether a text is a date.

@@ -1,9 +1,9 @@
-//! Columns that do not exist yet.
+//! Placeholder columns, for values that a later stage of a SELECT computes.
 //!
-//! While the clauses of a SELECT are bound, what a later stage will compute is written as a column with a number above
-//! [`FIRST`]: the kind in the upper part, a running number in the lower. Stages replace them; none is left in a plan.
+//! A placeholder is a column whose index is at least [`FIRST`]: the high bits hold its kind and the low bits a counter.
+//! Each stage replaces its own placeholders, so a finished plan has none.
 
-/// Numbers of real columns are below this.
+/// The indexes of real columns are below this.
 pub(super) const FIRST: usize = 1 << 40;
 
 const KIND: u32 = 40;

@@ -1,8 +1,8 @@
-//! From syntax trees to plans: names are resolved, overloads chosen, conversions made explicit.
+//! The binder: resolves names, chooses overloads and makes conversions explicit, which turns a syntax tree into a plan.
 //!
-//! The rules are PostgreSQL's, and so are the errors (SQLSTATE, wording, position). What comes out is correct and
-//! naive: a `Scan` reads its whole table, conditions stand in `Filter`s, each subquery is an `Apply`. Making it fast is
-//! the optimiser's work.
+//! The rules are PostgreSQL's, and so are the errors (SQLSTATE, wording, position). The resulting plan is correct but
+//! naive: a `Scan` reads its whole table, conditions are `Filter`s, and each subquery is an `Apply`. The optimiser makes
+//! it fast.
 //!
 //! ## How a SELECT is bound
 //!
@@ -10,12 +10,12 @@
 //! FROM ─ WHERE ─ Aggregate ─ HAVING ─ Window ─ select list ─ DISTINCT ─ ORDER BY ─ LIMIT
 //! ```
 //!
-//! Expressions of all clauses are first bound over the columns of FROM. What a later stage computes (an aggregate, a window
-//! call, a subquery, a set-returning function) is meanwhile a *mark*: a column whose number lies above
-//! [`marks`]. Each stage then puts its operator on the plan and replaces its marks, and what it has grouped, by
-//! the columns it makes ([`stage`]).
+//! The expressions of all clauses are first bound over the columns of FROM. A value that a later stage computes (an
+//! aggregate, a window function, a subquery, a set-returning function) is represented by a placeholder column
+//! ([`marks`]). Each stage then adds its operator to the plan and replaces its placeholders, and any grouped
+//! expressions, by the operator's output columns ([`stage`]).
 //!
-//! A column of an enclosing query becomes a parameter slot; the `Apply` over that query's rows fills it.
+//! A column of an enclosing query becomes a parameter slot, which the `Apply` over that query's rows fills.
 
 mod aggregate;
 mod call;
@@ -24,11 +24,13 @@ mod collation;
 mod comparison;
 mod cte;
 mod default;
+mod environment;
 mod expression;
 mod from;
 mod grouping;
 mod insert;
 mod join;
+mod lift;
 mod limit;
 mod literal;
 mod marks;
@@ -39,140 +41,147 @@ mod query;
 mod returning;
 mod row;
 mod scope;
+mod search_cycle;
 mod select;
 mod sets;
+mod slots;
 mod stage;
+mod standalone;
 mod subquery;
 mod subscript;
 mod target;
 #[cfg(test)]
 mod tests;
+mod variables;
 mod window;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use expr::{EvalError, Oid, SqlType};
+use catalog::{Catalog, SqlError, SqlResult, SystemColumn, Table, TableUse};
+use expr::{Oid, SqlType};
+use syntax::{ast, position};
 
+pub use self::coerce::resolve_type;
+pub use self::default::{bind_alone, bind_column_default, bind_over_row};
+pub use self::environment::{Environment, NamedRelation};
+pub use self::lift::Lifted;
+use self::slots::Slots;
+pub use self::standalone::{BoundExpr, bind_conversion, bind_expression};
+pub use self::variables::{Variable, VariableConflict, Variables};
 use crate::plan::Plan;
 pub use crate::plan::expression::type_of;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{Catalog, SearchPath, SystemColumn, Table, TableUse};
-use syntax::ast;
-use syntax::position;
 
-pub use coerce::resolve_type;
-pub use default::{bind_alone, bind_column_default, bind_over_row};
-
-/// What a statement is bound against.
-#[derive(Clone, Copy)]
-pub struct Environment<'a> {
-    pub catalog: &'a Catalog,
-    pub path: &'a SearchPath,
-    /// The statement's source text, for positions.
-    pub source: &'a str,
-    /// Types that the client gave for `$1`, `$2` …; OID 0 leaves a type to us.
-    pub param_types: &'a [Oid],
-    /// Whoever runs the statement looks after its AS OF SYSTEM TIME; else the clause is refused.
-    pub may_be_historic: bool,
-}
-
-/// A query or a statement that changes rows, bound.
+/// A bound query or data-modifying statement.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Bound {
     pub plan: Plan,
-    /// Types of `$1`, `$2` …
+    /// The types of `$1`, `$2` …. Empty if the environment has variables.
     pub params: Vec<SqlType>,
-    /// How many parameter slots the plan needs in all: the statement's own, then those of correlated subqueries.
+    /// The total number of parameter slots: parameters or variables first, then the binder's own.
     pub slots: usize,
-    /// Tables it uses, for locks, privileges and the schema guard.
+    /// The relations that it uses, for locks, privileges and the check against concurrent DDL.
     pub tables: Vec<(Table, TableUse)>,
+    /// The slots of the variables that it reads, in ascending order.
+    pub variables: Vec<usize>,
+    /// The literals that became parameters. The caller must fill their slots, on the first execution too.
+    pub lifted: Vec<Lifted>,
+    /// Whether it calls a volatile user-defined function, which may write.
+    pub calls_volatile_routine: bool,
 }
 
-/// SELECT, VALUES, INSERT, UPDATE, DELETE.
+/// Binds SELECT, VALUES, INSERT, UPDATE or DELETE.
 pub fn bind(statement: &ast::Statement, environment: Environment<'_>) -> SqlResult<Bound> {
-    let (binder, plan) = bound(statement, environment)?;
+    let (binder, plan) = bind_statement(statement, environment)?;
     binder.finish(plan)
 }
 
-/// Where `*` or `t.*` stands in a query, and the columns that it stands for now, as they would be written.
+/// The position of each `*` or `t.*` in a query, and the column list that it expands to.
 pub fn stars(query: &ast::Statement, environment: Environment<'_>) -> SqlResult<Vec<(ast::At, String)>> {
-    bound(query, environment).map(|(binder, _)| binder.stars)
+    bind_statement(query, environment).map(|(binder, _)| binder.stars)
 }
 
-fn bound<'a>(statement: &ast::Statement, environment: Environment<'a>) -> SqlResult<(Binder<'a>, Plan)> {
-    // System columns and row witnesses are rarely needed. A statement that turns out to need them is bound again.
-    let mut system_columns = Vec::new();
-    let mut adds_witnesses = false;
+fn bind_statement<'a>(statement: &ast::Statement, environment: Environment<'a>) -> SqlResult<(Binder<'a>, Plan)> {
+    let system_time = statement.system_time().filter(|_| environment.allows_system_time);
+    bind_until_stable(environment, |binder| {
+        binder.system_time = system_time.map(|written| written.text.clone());
+        binder.statement(statement)
+    })
+}
+
+/// Runs `bind`, and repeats it if it discovers a need that had to be known from the start: a system column, a witness
+/// column, or a parameter whose slot was taken. These are rare, so the first attempt assumes none.
+fn bind_until_stable<'a, T>(
+    environment: Environment<'a>,
+    bind: impl Fn(&mut Binder<'a>) -> SqlResult<T>,
+) -> SqlResult<(Binder<'a>, T)> {
+    let mut binder = Binder::new(environment);
     loop {
-        let mut binder = Binder::new(environment);
-        binder.system_columns = system_columns;
-        binder.adds_witnesses = adds_witnesses;
-        if environment.may_be_historic {
-            binder.system_time = statement.system_time().map(|written| written.text.clone());
-        }
-        let plan = binder.statement(statement);
-        if binder.missed.is_empty() && (adds_witnesses || !binder.missed_witness) {
-            // First: any other error may come from a definition that this build does not understand.
+        let bound = bind(&mut binder);
+        let lacks_witnesses = binder.missed_witness && !binder.adds_witnesses;
+        if binder.missed.is_empty() && !lacks_witnesses && !binder.slots.collided() {
+            // This error comes first: any other may be caused by a descriptor that this release does not understand.
             binder.tables.iter().try_for_each(|(table, _)| table.check_supported())?;
-            return Ok((binder, plan?));
+            return Ok((binder, bound?));
         }
-        adds_witnesses |= binder.missed_witness;
-        system_columns = std::mem::take(&mut binder.system_columns);
-        system_columns.append(&mut binder.missed);
+        binder = Binder {
+            slots: Slots::new(binder.slots.reserved()),
+            system_columns: [binder.system_columns, binder.missed].concat(),
+            adds_witnesses: binder.adds_witnesses || binder.missed_witness,
+            ..Binder::new(environment)
+        };
     }
 }
 
 /// The state of binding one statement.
 struct Binder<'a> {
     environment: Environment<'a>,
-    /// By number: `None` while nothing has said what type it has.
+    /// The type of each `$n`; `None` until it is inferred.
     params: Vec<Option<SqlType>>,
-    /// The next parameter slot for a correlated column.
-    next_slot: usize,
-    /// The slot that all `Let` expressions share: the body of one never refers to the value of another.
-    let_slot: Option<usize>,
-    /// Enclosing queries, outermost first; the last one is being bound.
+    slots: Slots,
+    /// The enclosing queries, outermost first. The last one is being bound.
     levels: Vec<scope::Level>,
-    /// CTEs in scope, innermost last.
+    /// The CTEs in scope, innermost last.
     ctes: Vec<cte::CteInScope>,
     next_cte: usize,
-    /// How many CTEs have been bound completely.
+    /// The number of CTEs that have been bound completely.
     bound_ctes: usize,
-    /// How many queries and data-modifying statements enclose what is being bound.
+    /// The number of queries and data-modifying statements around the current position.
     nesting: usize,
-    /// Views being expanded, against those that contain themselves.
+    /// The views being expanded, to detect recursion.
     views: Vec<Oid>,
     tables: Vec<(Table, TableUse)>,
-    /// What the statement says of its time; what its subqueries say must be the same.
+    /// The statement's AS OF SYSTEM TIME clause. Subqueries may only repeat it.
     system_time: Option<String>,
-    /// Scans have these besides the table's own columns.
+    /// The system columns that every scan produces.
     system_columns: Vec<SystemColumn>,
-    /// The statement names these, which scans do not have.
+    /// System columns that the statement names but that are not in `system_columns`.
     missed: Vec<SystemColumn>,
     /// Subqueries on the nullable side of an outer join get a [`scope::Relation::witness`].
     adds_witnesses: bool,
     /// The statement uses the whole row of such a subquery, which has no witness.
     missed_witness: bool,
-    /// Where text literals stand.
+    /// String literals and their positions, for errors in their conversion.
     literals: Vec<(Arc<str>, ast::At)>,
-    /// [`stars`]
+    /// The result of [`stars`].
     stars: Vec<(ast::At, String)>,
+    variables_read: BTreeSet<usize>,
+    lifted: Vec<Lifted>,
+    calls_volatile_routine: bool,
 }
 
 impl<'a> Binder<'a> {
     fn new(environment: Environment<'a>) -> Binder<'a> {
-        let given = environment.param_types.iter();
-        let params: Vec<Option<SqlType>> = given.map(|oid| (oid.0 != 0).then_some(SqlType::from(*oid))).collect();
+        let declared = environment.param_types.iter();
+        let params: Vec<_> = declared.map(|oid| (oid.0 != 0).then_some(SqlType::from(*oid))).collect();
         Binder {
             environment,
-            // Slots come after the statement's own parameters, whose number is not known before its end.
-            next_slot: largest_param(environment.source).max(params.len()),
+            slots: Slots::new(environment.variables.map_or(params.len(), |variables| variables.slots())),
             params,
-            let_slot: None,
             levels: Vec::new(),
             ctes: Vec::new(),
-            next_cte: 0,
+            next_cte: environment.relations.len(),
             bound_ctes: 0,
             nesting: 0,
             views: Vec::new(),
@@ -184,6 +193,9 @@ impl<'a> Binder<'a> {
             missed_witness: false,
             literals: Vec::new(),
             stars: Vec::new(),
+            variables_read: BTreeSet::new(),
+            lifted: Vec::new(),
+            calls_volatile_routine: false,
         }
     }
 
@@ -193,10 +205,9 @@ impl<'a> Binder<'a> {
             ast::Statement::Insert(insert) => self.insert(insert),
             ast::Statement::Update(update) => self.update(update),
             ast::Statement::Delete(delete) => self.delete(delete),
+            ast::Statement::Merge(_) => Err(SqlError::not_supported("MERGE")),
             ast::Statement::NotSupported { what } => Err(SqlError::not_supported(what)),
-            ast::Statement::Explain(_) | ast::Statement::Ddl(_) | ast::Statement::Utility(_) => {
-                Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a statement without a plan was given to the binder"))
-            }
+            _ => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a statement without a plan was given to the binder")),
         }
     }
 
@@ -212,21 +223,30 @@ impl<'a> Binder<'a> {
                 }
             }
         }
-        Ok(Bound { plan, params, slots: self.next_slot, tables: self.tables })
+        Ok(Bound {
+            plan,
+            params,
+            slots: self.slots.count(),
+            tables: self.tables,
+            variables: self.variables_read.into_iter().collect(),
+            lifted: self.lifted,
+            calls_volatile_routine: self.calls_volatile_routine,
+        })
     }
 
     fn catalog(&self) -> &'a Catalog {
         self.environment.catalog
     }
 
-    /// An error that points at a place in the source.
+    /// An error that points at a position in the source.
     fn error_at(&self, at: ast::At, state: &'static str, message: impl Into<String>) -> SqlError {
         SqlError::new(state, message).at(Some(position(self.environment.source, at)))
     }
 
-    fn placed(&self, at: ast::At) -> impl Fn(EvalError) -> SqlError + use<'a> {
+    /// A function that gives an error a position in the source.
+    fn placed<E: Into<SqlError>>(&self, at: ast::At) -> impl Fn(E) -> SqlError + use<'a, E> {
         let source = self.environment.source;
-        move |error| SqlError::from(error).at(Some(position(source, at)))
+        move |error| error.into().at(Some(position(source, at)))
     }
 
     fn uses(&mut self, table: &Table, how: TableUse) {
@@ -236,24 +256,13 @@ impl<'a> Binder<'a> {
         }
     }
 
-    /// For a CTE, or for rows that a part of the plan is given.
+    /// Allocates the id of a CTE or of a working table.
     fn new_cte(&mut self) -> usize {
         self.next_cte += 1;
         self.next_cte - 1
     }
 
     fn new_slot(&mut self) -> usize {
-        self.next_slot += 1;
-        self.next_slot - 1
+        self.slots.allocate()
     }
-}
-
-/// The largest `n` of any `$n` in the text, also of one that is no parameter (in a string, say): it only decides where
-/// slots begin.
-fn largest_param(source: &str) -> usize {
-    let numbers = source.split('$').skip(1).map(|rest| {
-        let digits = rest.bytes().take_while(u8::is_ascii_digit).take(5);
-        digits.fold(0, |number, digit| number * 10 + usize::from(digit - b'0'))
-    });
-    numbers.max().unwrap_or(0)
 }

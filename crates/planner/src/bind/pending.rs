@@ -1,7 +1,8 @@
 //! Aggregates, window calls, subqueries and set-returning calls that wait for their stage of a SELECT.
 //!
-//! A call that is written twice gets one mark, so that ORDER BY, DISTINCT ON and GROUP BY can match it with the select
-//! list. Subqueries keep marks of their own, because the two may run at different stages; [`same_value`] matches them.
+//! A call that is written twice gets one placeholder, so that ORDER BY, DISTINCT ON and GROUP BY can match it with the
+//! select list. Equal subqueries get separate placeholders, because they may run at different stages; [`same_value`]
+//! matches them.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -32,6 +33,10 @@ pub(super) struct Pending {
 }
 
 impl Pending {
+    pub fn is_empty(&self) -> bool {
+        self.subqueries.is_empty() && !self.is_more_than_subqueries()
+    }
+
     pub fn is_more_than_subqueries(&self) -> bool {
         let others = [self.aggregates.len(), self.windows.len(), self.sets.len(), self.groupings.len()];
         others.iter().any(|count| *count > 0)
@@ -86,7 +91,7 @@ pub(super) fn same_value(a: &Expr, b: &Expr, subqueries: &[PendingSubquery]) -> 
     same(a, b) || !subqueries.is_empty() && has_subquery() && same(&canonical(a), &canonical(b))
 }
 
-/// Replaces the mark of each subquery by that of the first one that is written alike.
+/// Replaces the placeholder of each subquery by that of the first equal one.
 fn canonicalize(expr: &mut Expr, subqueries: &[PendingSubquery]) {
     map_columns(expr, &mut |index| match Mark::of(index) {
         Some(Mark::Subquery(number)) => Mark::Subquery(subqueries[number].first_alike).column(),

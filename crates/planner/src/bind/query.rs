@@ -1,4 +1,4 @@
-//! Queries around their SELECTs: set operations, VALUES, ORDER BY and LIMIT.
+//! Queries: set operations, VALUES, and their ORDER BY and LIMIT.
 
 use expr::{Expr, SortKey, SqlType, resolve};
 
@@ -14,7 +14,7 @@ use catalog::SqlResult;
 use syntax::ast::{self, QueryBody};
 
 impl Binder<'_> {
-    /// A query whose columns all have a type.
+    /// Binds a query. Output columns of unknown type become text.
     pub(super) fn query(&mut self, query: &ast::Query) -> SqlResult<Plan> {
         let plan = self.open_query(query)?;
         let types: Vec<SqlType> = plan
@@ -25,7 +25,7 @@ impl Binder<'_> {
         self.convert(plan, &types, query.at)
     }
 
-    /// A query whose literals may still be of unknown type: what surrounds it decides.
+    /// Binds a query and leaves literals in its output of unknown type, for the caller to resolve.
     pub(super) fn open_query(&mut self, query: &ast::Query) -> SqlResult<Plan> {
         stacker::maybe_grow(128 << 10, 2 << 20, || self.in_with(query.with.as_ref(), |binder| binder.body(query)))
     }
@@ -43,7 +43,7 @@ impl Binder<'_> {
         self.sorted_and_limited(plan, query)
     }
 
-    /// Applies the clauses that follow the body of a query which is no SELECT.
+    /// Applies ORDER BY and LIMIT to a query body other than a SELECT.
     pub(super) fn sorted_and_limited(&mut self, plan: Plan, query: &ast::Query) -> SqlResult<Plan> {
         if let Some(locking) = query.locking.first() {
             let what = match &query.body {
@@ -107,7 +107,7 @@ impl Binder<'_> {
         together.ok_or_else(|| SqlError::new(sqlstate::SYNTAX_ERROR, "VALUES without rows"))
     }
 
-    /// `written`: the right operand, for the positions of errors.
+    /// `written` is the right operand, for error positions.
     pub(super) fn set_operation(
         &mut self,
         kind: SetKind,
@@ -158,7 +158,7 @@ impl Binder<'_> {
         Ok(plan.project(exprs))
     }
 
-    /// Gives a column of unknown type the type `ty` where its literals and parameters are, so that a parameter learns it.
+    /// Gives the literals and parameters behind a column of unknown type the type `ty`.
     fn type_literals(&mut self, plan: &mut Plan, column: usize, ty: SqlType, at: ast::At) -> SqlResult<()> {
         if plan.fields[column].ty != SqlType::UNKNOWN {
             return Ok(());
@@ -186,7 +186,8 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// ORDER BY over a query's output columns. The keys may add columns: `width` is what is to be kept.
+    /// Applies ORDER BY to a query's output. Returns the plan, the keys and the original width, since keys may add
+    /// columns.
     fn sort_output(
         &mut self,
         plan: Plan,
@@ -254,7 +255,7 @@ impl Binder<'_> {
     }
 }
 
-/// Where a column of a query is written; what `*` stands for is where the star is.
+/// The position of an output column in the source. For a column that may come from `*`, it is that of the star.
 pub(super) fn column_place(query: &ast::Query, column: usize) -> ast::At {
     let exprs: Vec<&ast::Expr> = match &query.body {
         QueryBody::Select(select) => select.targets.iter().map(|target| &target.expr).collect(),

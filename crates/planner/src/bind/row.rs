@@ -52,6 +52,9 @@ impl Binder<'_> {
 
     /// `t` or `t.*` as one value. It is NULL where an outer join found no row of `t`.
     pub(super) fn whole_row_of(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
+        if let Some(record) = self.star_variable(names, at)? {
+            return Ok(record);
+        }
         let (depth, relation) = self.named_relation(names, at)?;
         if relation.is_scalar {
             return Ok(self.reach(depth, relation.columns[0].expr(), at));
@@ -90,7 +93,7 @@ impl Binder<'_> {
     pub(super) fn field(&mut self, row: &ast::Expr, name: &ast::Name, at: ast::At) -> SqlResult<Expr> {
         if let Some(relation) = self.row_relation(row) {
             let column: Vec<ast::Name> = relation.iter().chain([name]).cloned().collect();
-            return self.column(&column, at);
+            return self.name_reference(&column, at);
         }
         let row = self.expr(row)?;
         let ty = type_of(&row);
@@ -99,7 +102,7 @@ impl Binder<'_> {
             let message = format!("column notation .{name} applied to type {ty}, which is not a composite type");
             return Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message));
         }
-        named_field(&row, name.as_str()).ok_or_else(|| {
+        self.named_field(&row, name.as_str()).ok_or_else(|| {
             self.error_at(
                 at,
                 sqlstate::UNDEFINED_COLUMN,
@@ -114,19 +117,40 @@ impl Binder<'_> {
             return Ok(self.star(relation, at)?.into_iter().map(|(name, expr, _)| (name, expr)).collect());
         }
         let bound = self.expr(row)?;
-        let ty = type_of(&bound);
-        let Some(columns) = ty.record_columns() else {
+        self.fields_of(&bound, row.at)
+    }
+
+    /// The names and values of the fields of a row value.
+    pub(super) fn fields_of(&self, row: &Expr, at: ast::At) -> SqlResult<Vec<(String, Expr)>> {
+        let ty = row.ty();
+        let Some(columns) = self.row_columns_of(ty) else {
             let message = match is_record(ty) {
                 true => "record type has not been registered".to_owned(),
                 false => format!("type {} is not composite", types::format_type_be(ty.oid)),
             };
-            return Err(self.error_at(row.at, sqlstate::WRONG_OBJECT_TYPE, message));
+            return Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message));
         };
         Ok(columns
             .iter()
             .enumerate()
-            .map(|(index, (name, ty))| (name.to_string(), field_of(&bound, index, *ty)))
+            .map(|(index, (name, ty))| (name.to_string(), field_of(row, index, *ty)))
             .collect())
+    }
+
+    /// The columns of a composite type, or of a record whose columns are known.
+    pub(super) fn row_columns_of(&self, ty: SqlType) -> Option<types::RecordColumns> {
+        ty.record_columns()
+    }
+
+    pub(super) fn has_field(&self, ty: SqlType, name: &str) -> bool {
+        self.row_columns_of(ty).is_some_and(|columns| columns.iter().any(|(column, _)| **column == *name))
+    }
+
+    /// Selects a field of a row value by name.
+    pub(super) fn named_field(&self, row: &Expr, name: &str) -> Option<Expr> {
+        let columns = self.row_columns_of(row.ty())?;
+        let index = columns.iter().position(|(column, _)| **column == *name)?;
+        Some(field_of(row, index, columns[index].1))
     }
 
     /// Prepares two records for an operator that compares them as values. The types of their fields must agree; a
@@ -161,13 +185,6 @@ impl Binder<'_> {
         }
         Ok(())
     }
-}
-
-/// The field of a record with this name, if its columns are known and it has one.
-pub(super) fn named_field(row: &Expr, name: &str) -> Option<Expr> {
-    let columns = type_of(row).record_columns()?;
-    let index = columns.iter().position(|(column, _)| **column == *name)?;
-    Some(field_of(row, index, columns[index].1))
 }
 
 pub(super) fn field_of(row: &Expr, index: usize, ty: SqlType) -> Expr {

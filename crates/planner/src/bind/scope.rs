@@ -1,4 +1,4 @@
-//! Which names mean which columns.
+//! Name resolution: the relations and columns that are in scope at each query level.
 
 use expr::{Expr, Oid, SqlType};
 
@@ -14,24 +14,24 @@ use catalog::SystemColumn;
 use catalog::quote::quote_ident;
 use syntax::ast;
 
-/// One query being bound: its names, and what of it enclosed queries refer to.
+/// The state of one query level.
 #[derive(Default)]
 pub(super) struct Level {
     pub scope: Scope,
-    /// Parameter slot ← column of this level, asked for by subqueries since the last Apply took them.
+    /// The columns of this level that the current subquery refers to, with their parameter slots.
     pub bindings: Vec<(usize, Expr)>,
-    /// Aggregates, window calls, subqueries and set-returning calls met so far.
+    /// The aggregates, window calls, subqueries and set-returning calls found so far.
     pub pending: Pending,
-    /// What the clause being bound may hold.
+    /// The clause being bound.
     pub clause: Clause,
-    /// Columns that are named where only groups may be spoken of, if there are any, and where: errors point there.
+    /// Column references in clauses that are evaluated after grouping, for the position of a grouping error.
     pub mentions: Vec<(usize, ast::At)>,
     /// For each expression being bound, outermost first: the explicit collations of its operands so far.
     pub collations: Vec<Vec<(Collation, ast::At)>>,
 }
 
-/// The clause an expression stands in: decides whether aggregates, window and set-returning functions are allowed,
-/// and how the error names it.
+/// The clause that contains an expression. It decides whether aggregates, window functions and set-returning functions
+/// are allowed, and appears in error messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Clause {
     #[default]
@@ -62,7 +62,7 @@ pub(super) enum Clause {
 }
 
 impl Clause {
-    /// Is it computed after grouping, and so may hold aggregates?
+    /// Whether the clause is evaluated after grouping, and so may contain aggregates.
     pub fn is_over_groups(self) -> bool {
         matches!(
             self,
@@ -84,7 +84,7 @@ impl Clause {
             Clause::Having => "HAVING",
             Clause::Where => "WHERE",
             Clause::JoinCondition => "JOIN conditions",
-            // Of the query that a LATERAL subquery stands in: its aggregates come later.
+            // The clause of the query that contains a LATERAL subquery. That query's aggregates are computed later.
             Clause::FromQuery => "FROM clause of their own query level",
             Clause::FromFunction => "functions in FROM",
             Clause::AggregateArguments => "aggregate function calls",
@@ -104,13 +104,13 @@ impl Clause {
     }
 }
 
-/// The names that FROM brings in.
+/// The names that a FROM clause defines.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Scope {
     pub relations: Vec<Relation>,
-    /// What unqualified names and `*` see, in order: a column merged by USING stands here once.
+    /// The columns that unqualified names and `*` see, in order. A column merged by USING appears once.
     pub visible: Vec<Column>,
-    /// Columns of the row that names refer to.
+    /// The number of columns in the underlying row.
     pub width: usize,
 }
 
@@ -118,22 +118,22 @@ pub(super) struct Scope {
 pub(super) struct Relation {
     pub name: String,
     pub schema: Option<String>,
-    /// Addressable by `name.column`; a relation to the left of LATERAL in a RIGHT or FULL join is not.
+    /// The columns that `name.column` can refer to.
     pub columns: Vec<Column>,
-    /// `tableoid` and the like have a table to speak of.
+    /// The catalog relation, unless this is a subquery, a function or a join.
     pub table: Option<Oid>,
-    /// An unnamed subquery has columns but no name to qualify them by.
+    /// Its columns cannot be qualified.
     pub anonymous: bool,
-    /// A function that returns a scalar: the relation's name stands for that value, not for a row.
+    /// It is a function that returns a scalar, so its name means that value and not a row.
     pub is_scalar: bool,
     /// It is on the nullable side of an outer join.
     pub nullable: bool,
-    /// A column that is NULL only where an outer join found no row. It tells a missing row from a row of NULLs.
+    /// A column that is NULL only where an outer join found no row. It distinguishes a missing row from a row of NULLs.
     pub witness: Option<usize>,
 }
 
 impl Relation {
-    /// A relation that is no table.
+    /// A relation that is not in the catalog.
     pub fn derived(name: &str, columns: Vec<Column>) -> Relation {
         Relation {
             name: name.to_owned(),
@@ -154,8 +154,10 @@ pub(super) struct Column {
     pub ty: SqlType,
     pub index: usize,
     pub origin: Option<(Oid, i16)>,
-    /// Not shown by `*` (the hidden row id).
+    /// Left out of `*` and of ordinary name lookup: the hidden row id and system columns.
     pub hidden: bool,
+    /// Can be named, but `*` leaves it out: the columns that SEARCH and CYCLE add, within the recursive term.
+    pub unexpanded: bool,
     /// The value of a column that USING merges, where it is not simply the column at `index`.
     pub computed: Option<Expr>,
 }
@@ -193,7 +195,15 @@ impl Scope {
 
 impl Column {
     pub fn of_field(index: usize, field: &Field) -> Column {
-        Column { name: field.name.clone(), ty: field.ty, index, origin: field.origin, hidden: false, computed: None }
+        Column {
+            name: field.name.clone(),
+            ty: field.ty,
+            index,
+            origin: field.origin,
+            hidden: false,
+            unexpanded: false,
+            computed: None,
+        }
     }
 
     pub fn expr(&self) -> Expr {
@@ -264,7 +274,7 @@ impl Binder<'_> {
         Err(self.missing_column(names, at))
     }
 
-    /// Whether a bare name stands for a relation. A column of any level takes precedence.
+    /// Whether an unqualified name refers to a relation. A column of any level takes precedence.
     pub(super) fn names_relation(&self, name: &ast::Name) -> bool {
         let mut scopes = self.levels.iter().map(|level| &level.scope);
         let is_column = |column: &Column| !column.hidden && column.name == name.text;
@@ -273,7 +283,7 @@ impl Binder<'_> {
     }
 
     /// The innermost relation called `t` or `s.t`, and its level.
-    fn find_relation(&self, names: &[ast::Name], at: ast::At) -> SqlResult<Option<(usize, &Relation)>> {
+    pub(super) fn find_relation(&self, names: &[ast::Name], at: ast::At) -> SqlResult<Option<(usize, &Relation)>> {
         let Some((name, qualifiers)) = names.split_last() else { return Ok(None) };
         for depth in (0..self.levels.len()).rev() {
             if let Some(relation) = self.relation_at(depth, qualifiers.last(), name, at)? {
@@ -283,7 +293,7 @@ impl Binder<'_> {
         Ok(None)
     }
 
-    /// The same, for a relation that must exist.
+    /// Like [`Binder::find_relation`], but fails if there is none.
     pub(super) fn named_relation(&self, names: &[ast::Name], at: ast::At) -> SqlResult<(usize, Relation)> {
         match self.find_relation(names, at)? {
             Some((depth, relation)) => Ok((depth, relation.clone())),
@@ -353,7 +363,7 @@ impl Binder<'_> {
         }
     }
 
-    /// The column, if the relation is of a kind that has it.
+    /// The system column, if the relation has system columns.
     fn system_column<'r>(
         &self,
         relation: &'r Relation,
@@ -371,7 +381,7 @@ impl Binder<'_> {
         Ok(found)
     }
 
-    /// An expression over the columns of level `depth`, as the innermost level sees it: the columns of an enclosing
+    /// Makes an expression over the columns of level `depth` usable in the innermost level. The columns of an enclosing
     /// query become parameter slots, which that query fills.
     pub(super) fn reach(&mut self, depth: usize, mut expr: Expr, at: ast::At) -> Expr {
         substitute_typed(&mut expr, &mut |index, ty| {
@@ -428,7 +438,7 @@ impl Binder<'_> {
         }
     }
 
-    /// `table.column` whose name differs little from the one that was not found.
+    /// The qualified name of the column most similar to `name`, for a hint.
     fn similar_column(&self, name: &str) -> Option<String> {
         let scope = &self.levels.last()?.scope;
         let columns = scope.relations.iter().flat_map(|relation| {
@@ -458,12 +468,15 @@ impl Binder<'_> {
         self.stars.extend(written.map(|written| (at, written)));
     }
 
-    /// The columns that `*` or `t.*` stands for.
+    /// The columns that `*` or `t.*` expands to.
     pub(super) fn star(
         &mut self,
         qualifier: &[ast::Name],
         at: ast::At,
     ) -> SqlResult<Vec<(String, Expr, Option<(Oid, i16)>)>> {
+        if let Some(record) = self.star_variable(qualifier, at)? {
+            return Ok(self.fields_of(&record, at)?.into_iter().map(|(name, expr)| (name, expr, None)).collect());
+        }
         let (depth, columns) = if qualifier.is_empty() {
             if self.level().scope.relations.is_empty() {
                 return Err(self.error_at(
@@ -477,7 +490,7 @@ impl Binder<'_> {
             let (depth, relation) = self.named_relation(qualifier, at)?;
             (depth, relation.columns)
         };
-        let shown = columns.into_iter().filter(|column| !column.hidden);
+        let shown = columns.into_iter().filter(|column| !column.hidden && !column.unexpanded);
         Ok(shown.map(|column| (column.name.clone(), self.reach(depth, column.expr(), at), column.origin)).collect())
     }
 
@@ -487,7 +500,7 @@ impl Binder<'_> {
     }
 }
 
-/// Levenshtein's distance.
+/// The Levenshtein distance.
 fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();

@@ -1,4 +1,4 @@
-//! One SELECT, stage by stage.
+//! Binds one SELECT, stage by stage.
 
 mod locking;
 
@@ -19,7 +19,7 @@ use catalog::SqlError;
 use catalog::SqlResult;
 use syntax::ast::{self, Distinctness, OrderItem};
 
-/// What stands around a SELECT in its query.
+/// The clauses of a query that follow its SELECT.
 pub(super) struct Around<'q> {
     pub order_by: &'q [OrderItem],
     pub limit: Option<&'q ast::Expr>,
@@ -40,11 +40,11 @@ impl Around<'_> {
     }
 }
 
-/// Everything above FROM and WHERE, bound over the columns of FROM.
+/// The clauses evaluated after FROM and WHERE, bound over the columns of FROM.
 struct Upper {
     targets: Vec<BoundTarget>,
     having: Option<Expr>,
-    /// Sort expressions; those that are select list entries by their position.
+    /// Each sort key, with its position in the select list if it has one.
     order_by: Vec<(SortKey, Option<usize>)>,
     distinct_on: Vec<(Expr, Option<usize>)>,
 }
@@ -58,7 +58,7 @@ impl Upper {
         targets.chain(order_by).chain(distinct)
     }
 
-    /// The same and HAVING, each with where its text begins.
+    /// Those expressions and HAVING, each with the position of its text.
     fn written(&mut self, select: &ast::Select, around: &Around<'_>) -> Vec<(&mut Expr, ast::At)> {
         let on: &[ast::Expr] = if let Distinctness::On(list) = &select.distinct { list } else { &[] };
         let targets = self.targets.iter_mut().map(|target| (&mut target.expr, target.at));
@@ -84,7 +84,7 @@ impl Binder<'_> {
         plan
     }
 
-    /// One statement reads at one number.
+    /// A statement reads at a single timestamp.
     fn check_system_time(&self, written: &ast::SourceExpr) -> SqlResult<()> {
         let message = match &self.system_time {
             Some(text) if *text == written.text => return Ok(()),
@@ -129,7 +129,7 @@ impl Binder<'_> {
         self.output(plan, select, around, upper, locks)
     }
 
-    /// WHERE, and the WHERE of UPDATE and DELETE: subqueries are put on the plan below the filter.
+    /// Adds a WHERE clause to the plan. Its subqueries are evaluated below the filter.
     pub(super) fn filtered(&mut self, plan: Plan, written: &ast::Expr, clause: Clause) -> SqlResult<Plan> {
         let bound = self.in_clause(clause, |binder| binder.expr(written))?;
         let mut condition = self.condition(bound, clause.name(), written.at)?;
@@ -177,7 +177,8 @@ impl Binder<'_> {
         Ok(Upper { targets, having, order_by, distinct_on })
     }
 
-    /// Turns all that is computed after the aggregation into expressions over groups. `exprs` begin with the select list.
+    /// Rewrites everything that is evaluated after the aggregation over its output. `exprs` starts with the select
+    /// list.
     fn regroup_all(
         &mut self,
         exprs: Vec<(&mut Expr, ast::At)>,
@@ -198,7 +199,8 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// With ORDER BY, DISTINCT ON chooses its rows before set-returning functions multiply them, unless a key is one.
+    /// With ORDER BY, DISTINCT ON chooses its rows before set-returning functions multiply them, unless a key contains
+    /// such a function.
     fn distinct_before_sets(
         &self,
         plan: Plan,
@@ -227,7 +229,8 @@ impl Binder<'_> {
         self.first_of_each(plan.project(exprs), distinct_on.drain(..).map(|(expr, _)| expr).collect(), keys)
     }
 
-    /// Select list, DISTINCT, ORDER BY, locks, LIMIT; what was only sorted or locked by is dropped at the end.
+    /// Adds the select list, DISTINCT, ORDER BY, row locks and LIMIT. Columns needed only for sorting or locking are
+    /// dropped at the end.
     fn output(
         &mut self,
         plan: Plan,
@@ -312,7 +315,7 @@ impl Binder<'_> {
     }
 }
 
-/// The position of `expr` in a projection, unless that is `known`. It is added if it is missing.
+/// The position of `expr` in a projection, unless it is `known`. Appends `expr` if it is missing.
 fn place(exprs: &mut Vec<Expr>, expr: Expr, known: Option<usize>) -> usize {
     known.or_else(|| exprs.iter().position(|other| same(other, &expr))).unwrap_or_else(|| {
         exprs.push(expr);
@@ -320,8 +323,8 @@ fn place(exprs: &mut Vec<Expr>, expr: Expr, known: Option<usize>) -> usize {
     })
 }
 
-/// What may do something in the select list (draw a number, take a lock) is computed when the rows are in order, for
-/// those that are taken. It leaves the projection below the sort for one above it, which this gives if there is any.
+/// Moves volatile select list entries above the sort, so that they run in output order and only for rows that are
+/// fetched. Returns the upper projection, if one is needed.
 fn postponed(
     input: &Plan,
     exprs: &mut Vec<Expr>,
@@ -345,7 +348,7 @@ fn postponed(
     Some(above)
 }
 
-/// Where a projection gives this column of its input. It does so from now on if it did not.
+/// The position of an input column in a projection. Appends the column if it is missing.
 fn pass_on(column: usize, input: &Plan, exprs: &mut Vec<Expr>, fields: &mut Vec<Field>) -> usize {
     let known = exprs.iter().position(|expr| matches!(expr, Expr::Column { index, .. } if *index == column));
     known.unwrap_or_else(|| {
@@ -368,7 +371,7 @@ fn key_field(plan: &Plan, key: &Expr) -> Field {
     }
 }
 
-/// Puts on the plan what the keys and the arguments of aggregates need for each row.
+/// Adds the subqueries and set-returning calls that grouping keys and aggregate arguments need.
 fn below_groups(
     mut plan: Plan,
     grouping: &mut Grouping,
@@ -382,7 +385,7 @@ fn below_groups(
     apply_subqueries(plan, exprs, &subqueries, &mut applied)
 }
 
-/// The aggregation: its keys, then its aggregates.
+/// Adds the aggregation, whose output is the keys followed by the aggregates.
 fn aggregated(plan: Plan, grouping: Grouping, upper: &mut Upper, pending: &mut Pending) -> Plan {
     let aggregates = std::mem::take(&mut pending.aggregates);
     let first = grouping.keys.len();
@@ -398,7 +401,7 @@ fn aggregated(plan: Plan, grouping: Grouping, upper: &mut Upper, pending: &mut P
     Plan::new(Node::Aggregate { input: Box::new(plan), keys, grouping_sets, aggregates, ordered: false }, fields)
 }
 
-/// Replaces the marks of a stage in all that later stages compute.
+/// Replaces the placeholders of one stage in the expressions of all later stages.
 fn replace_marks(upper: &mut Upper, pending: &mut Pending, column: impl Fn(Mark) -> Option<Expr>) {
     let mut replace = |expr: &mut Expr| substitute(expr, &mut |index| column(Mark::of(index)?));
     upper.exprs().for_each(&mut replace);
@@ -408,7 +411,7 @@ fn replace_marks(upper: &mut Upper, pending: &mut Pending, column: impl Fn(Mark)
     pending.subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs).for_each(&mut replace);
 }
 
-/// Window calls: their results follow the columns they are computed from.
+/// Adds the window calls, whose results follow the input columns.
 fn windows(mut plan: Plan, upper: &mut Upper, pending: &mut Pending, applied: &mut Applied) -> Plan {
     if pending.windows.is_empty() {
         return plan;

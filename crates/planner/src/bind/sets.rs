@@ -10,11 +10,11 @@ use super::subquery::PendingSubquery;
 use crate::plan::expression::columns;
 use crate::plan::{Field, Node, Plan, SetCall, SetExpr};
 
-/// By the number of a call: its first column in the row, and the types of its columns.
+/// For each call: the position of its first column, and the types of its columns.
 type Outputs = BTreeMap<usize, (usize, Vec<SqlType>)>;
 
-/// Puts the calls that `exprs` need on the plan, and replaces their marks. Calls that stand side by side share a
-/// `ProjectSet`; those in the arguments of others are in one further down.
+/// Adds the calls that `exprs` need to the plan, and replaces their placeholders. Calls at the same nesting depth share
+/// a `ProjectSet`; calls in the arguments of others go into a lower one.
 pub(super) fn project_sets(
     mut plan: Plan,
     mut exprs: Vec<&mut Expr>,
@@ -54,7 +54,8 @@ pub(super) fn needs_sets(expr: &Expr, calls: &[SetCall], subqueries: &[PendingSu
     count_layers(expr, calls, subqueries, &mut BTreeMap::new()) > 0
 }
 
-/// How many layers of calls the expression needs. Notes the layer of each call in `layers`, counted from the bottom.
+/// The number of `ProjectSet` layers that the expression needs. Records the layer of each call, counted from the
+/// bottom.
 fn count_layers(
     expr: &Expr,
     calls: &[SetCall],

@@ -1,4 +1,4 @@
-//! Putting operators on a plan, stage by stage, and replacing the marks of what they compute.
+//! Helpers for adding operators to a plan and for replacing placeholder columns.
 
 mod apply;
 
@@ -97,7 +97,7 @@ pub(super) fn children(expr: &mut Expr) -> Vec<&mut Expr> {
     }
 }
 
-/// Replaces every column and mark by what `map` says; `None` leaves it.
+/// Replaces each column for which `map` returns an expression.
 pub(super) fn substitute(expr: &mut Expr, map: &mut dyn FnMut(usize) -> Option<Expr>) {
     if let Expr::Column { index, .. } = expr {
         if let Some(replacement) = map(*index) {
@@ -110,7 +110,7 @@ pub(super) fn substitute(expr: &mut Expr, map: &mut dyn FnMut(usize) -> Option<E
     }
 }
 
-/// The same, with the column's type.
+/// Like [`substitute`], but `map` also gets the column's type.
 pub(super) fn substitute_typed(expr: &mut Expr, map: &mut dyn FnMut(usize, SqlType) -> Option<Expr>) {
     if let Expr::Column { index, ty } = expr {
         if let Some(replacement) = map(*index, *ty) {
@@ -123,7 +123,12 @@ pub(super) fn substitute_typed(expr: &mut Expr, map: &mut dyn FnMut(usize, SqlTy
     }
 }
 
-/// Is there a column or mark for which `test` holds?
+/// Whether `test` holds for any column or placeholder.
 pub(super) fn any_column(expr: &Expr, test: &mut dyn FnMut(usize) -> bool) -> bool {
     contains(expr, &mut |part| matches!(part, Expr::Column { index, .. } if test(*index)))
+}
+
+/// A computed output column.
+pub(super) fn new_field(name: &str, ty: SqlType) -> Field {
+    Field { name: name.to_owned(), ty, origin: None }
 }

@@ -1,4 +1,4 @@
-//! Subqueries inside expressions: each becomes a mark, and an `Apply` when its stage comes.
+//! Subqueries in expressions. Each is a placeholder column until its stage adds an `Apply`.
 
 use expr::{Expr, SqlType, resolve};
 
@@ -15,7 +15,7 @@ use syntax::ast::{self, OperatorName};
 #[derive(Clone, Debug)]
 pub(super) struct PendingSubquery {
     pub inner: Plan,
-    /// Parameter slot ← column of the level that the subquery stands in.
+    /// The correlated columns, with their parameter slots.
     pub bindings: Vec<(usize, Expr)>,
     pub kind: ApplyKind,
     pub ty: SqlType,
@@ -25,7 +25,7 @@ pub(super) struct PendingSubquery {
 }
 
 impl PendingSubquery {
-    /// Its expressions over the row of the level that it stands in.
+    /// Its expressions over the row of the enclosing level.
     pub fn outer_exprs(&mut self) -> impl Iterator<Item = &mut Expr> {
         let operands: &mut [Expr] = match &mut self.kind {
             ApplyKind::Compare { left, .. } => left,
@@ -56,7 +56,7 @@ impl PendingSubquery {
 }
 
 impl Binder<'_> {
-    /// Binds a query below the current level; gives its plan and what it needs of this level.
+    /// Binds a subquery, and returns its plan and the columns of the current level that it refers to.
     fn inner_query(&mut self, query: &ast::Query) -> SqlResult<(Plan, Vec<(usize, Expr)>)> {
         let outside = std::mem::take(&mut self.level().bindings);
         let inner = self.query(query)?;
@@ -152,7 +152,7 @@ impl Binder<'_> {
         self.compare_query(left, symbol, query, all, at)
     }
 
-    /// `left op ANY|ALL (query)`. A row on the left is compared field by field; only = and <> mean something then.
+    /// `left op ANY|ALL (query)`. A row on the left is compared field by field.
     fn compare_query(
         &mut self,
         left: &ast::Expr,

@@ -1,4 +1,4 @@
-//! Select lists and RETURNING: expressions and the names their columns get; ORDER BY and its references to them.
+//! Select lists and RETURNING: their expressions and column names, and the references to them in ORDER BY and GROUP BY.
 
 use expr::{Expr, Oid, SortKey};
 
@@ -18,7 +18,7 @@ pub(super) struct BoundTarget {
     pub name: String,
     pub expr: Expr,
     pub origin: Option<(Oid, i16)>,
-    /// Where its text begins.
+    /// The position of its first character.
     pub at: ast::At,
 }
 
@@ -72,8 +72,8 @@ impl Binder<'_> {
         relations.iter().flat_map(|relation| &relation.columns).find(|column| column.index == *index)?.origin
     }
 
-    /// An item of ORDER BY, DISTINCT ON or GROUP BY, and the entry of the select list that it stands for or repeats.
-    /// Such an entry gets its type here if it had none.
+    /// Binds an item of ORDER BY, DISTINCT ON or GROUP BY, and finds the select list entry that it refers to or
+    /// repeats. An entry of unknown type becomes text.
     pub(super) fn clause_item(
         &mut self,
         written: &ast::Expr,
@@ -96,8 +96,8 @@ impl Binder<'_> {
         Ok((target.expr.clone(), Some(position)))
     }
 
-    /// The select list entry that a number or (for ORDER BY always, for GROUP BY where FROM has no such column) a bare name
-    /// stands for.
+    /// The select list entry that an ordinal or an unqualified name refers to. In GROUP BY, a column of FROM takes
+    /// precedence.
     pub(super) fn target_reference(
         &mut self,
         written: &ast::Expr,
@@ -177,7 +177,7 @@ fn column_name(kind: &ExprKind) -> Option<String> {
     weighted_name(kind).map(|(name, _)| name)
 }
 
-/// With how strongly the name is meant: a cast's type gives way to a name from inside.
+/// The name and its strength, as in PostgreSQL's `FigureColname`: a name from inside a cast wins over the cast's type.
 fn weighted_name(kind: &ExprKind) -> Option<(String, u8)> {
     let strong = |name: &str| Some((name.to_owned(), 2));
     match kind {

@@ -16,7 +16,7 @@ fn bound(source: &str) -> SqlResult<Bound> {
     let catalog = testing::catalog(DATABASE, &[(PUBLIC, "public")], vec![table]);
     let path = catalog.search_path(DATABASE, "root", &["public"]);
     let parsed = syntax::parse(source)?;
-    let environment = Environment { catalog: &catalog, path: &path, source, param_types: &[], may_be_historic: false };
+    let environment = Environment::new(&catalog, &path, source);
     bind(&parsed[0].statement, environment)
 }
 

@@ -186,16 +186,16 @@ impl Binder<'_> {
             let message = "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column";
             return Err(self.error_at(frame.at, sqlstate::WINDOWING_ERROR, message));
         }
-        let start = self.frame_bound(&frame.start, frame.unit)?;
+        let start = self.frame_bound(&frame.start, frame.unit, order_by)?;
         let end = match &frame.end {
-            Some(end) => self.frame_bound(end, frame.unit)?,
+            Some(end) => self.frame_bound(end, frame.unit, order_by)?,
             None => FrameBound::CurrentRow,
         };
         Ok(WindowFrame { unit: frame.unit, start, end, exclude: frame.exclude })
     }
 
     /// An offset is the same for all rows, so it cannot refer to their columns.
-    fn frame_offset(&mut self, written: &ast::Expr, unit: FrameUnit) -> SqlResult<Expr> {
+    fn frame_offset(&mut self, written: &ast::Expr, unit: FrameUnit, order_by: &[SortKey]) -> SqlResult<Expr> {
         let offset = self.in_clause(Clause::WindowFrame, |binder| binder.expr(written))?;
         let word = format!("{unit:?}").to_uppercase();
         if self.depth_of(&offset) == Some(self.levels.len() - 1) {
@@ -205,8 +205,8 @@ impl Binder<'_> {
                 format!("argument of {word} must not contain variables"),
             ));
         }
-        if unit == FrameUnit::Range {
-            return Ok(offset);
+        if let (FrameUnit::Range, [key]) = (unit, order_by) {
+            return self.range_offset(offset, key.expr.ty(), written.at);
         }
         self.try_coerce(offset, SqlType::INT8, CastContext::Assignment, written.at)?.map_err(|other| {
             let ty = types::format_type_be(type_of(&other).oid);
@@ -218,8 +218,33 @@ impl Binder<'_> {
         })
     }
 
-    fn frame_bound(&mut self, bound: &Bound, unit: FrameUnit) -> SqlResult<FrameBound> {
-        let mut offset = |written: &ast::Expr| self.frame_offset(written, unit);
+    /// Converts the offset of a RANGE frame to the type that PostgreSQL's `in_range` function for the key takes.
+    fn range_offset(&mut self, offset: Expr, key: SqlType, at: ast::At) -> SqlResult<Expr> {
+        use SqlType as T;
+        let candidates: &[SqlType] = match key.base() {
+            T::INT2 => &[T::INT2, T::INT4, T::INT8],
+            T::INT4 => &[T::INT4, T::INT2, T::INT8],
+            T::INT8 => &[T::INT8],
+            T::FLOAT4 | T::FLOAT8 => &[T::FLOAT8],
+            T::NUMERIC => &[T::NUMERIC],
+            T::DATE | T::TIME | T::TIMETZ | T::TIMESTAMP | T::TIMESTAMPTZ | T::INTERVAL => &[T::INTERVAL],
+            _ => &[],
+        };
+        let given = offset.ty().base();
+        let unsupported =
+            format!("RANGE with offset PRECEDING/FOLLOWING is not supported for column type {}", self.type_text(key));
+        let Some(to) = candidates.iter().find(|ty| **ty == given).or(candidates.first()) else {
+            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, unsupported));
+        };
+        self.try_coerce(offset, *to, CastContext::Implicit, at)?.map_err(|_| {
+            let message = format!("{unsupported} and offset type {}", self.type_text(given));
+            self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message)
+                .with_hint("Cast the offset value to an appropriate type.")
+        })
+    }
+
+    fn frame_bound(&mut self, bound: &Bound, unit: FrameUnit, order_by: &[SortKey]) -> SqlResult<FrameBound> {
+        let mut offset = |written: &ast::Expr| self.frame_offset(written, unit, order_by);
         Ok(match bound {
             Bound::UnboundedPreceding => FrameBound::UnboundedPreceding,
             Bound::Preceding(written) => FrameBound::Preceding(offset(written)?),

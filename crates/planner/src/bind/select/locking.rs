@@ -1,7 +1,7 @@
-//! Which tables FOR UPDATE and its relatives lock: those in FROM, and those in its subqueries and views.
+//! FOR UPDATE and the other locking clauses. They apply to the tables in FROM, including those in subqueries and views.
 //!
-//! Rows are locked when all else about them is decided (`Node::LockRows`), so the columns of their primary keys have to
-//! come up to there. A subquery with a LIMIT decides by itself which rows it gives, and locks them itself.
+//! `Node::LockRows` locks rows after all filters and joins, so primary key columns must be passed up to it. A subquery
+//! with a LIMIT locks its own rows.
 
 use expr::Expr;
 
@@ -14,7 +14,7 @@ use catalog::SqlResult;
 use catalog::TableUse;
 use syntax::ast::{self, Distinctness, LockStrength, Locking};
 
-/// Which of a plan's columns belong to the relation that OF names; `None`: all that is below is meant.
+/// Which columns of a plan belong to the relation that OF names. `None` means every table below the plan.
 type Named = Option<Vec<bool>>;
 
 /// Only rows that come from one row of each table can be locked.
@@ -43,8 +43,8 @@ fn not_applicable(locking: &Locking, what: &str) -> SqlError {
 }
 
 impl Binder<'_> {
-    /// The tables that the clause is about, with their keys in the row of FROM. Columns may be added to it for them;
-    /// those that it has stay where they are.
+    /// The tables that the clause locks, with the positions of their keys in the row of FROM. Key columns may be
+    /// appended to that row.
     pub(super) fn locked_tables(&mut self, from: &mut Plan, locking: &Locking) -> SqlResult<Vec<LockTarget>> {
         if locking.of.is_empty() {
             return self.locked_below(from, None, locking);
@@ -80,7 +80,7 @@ impl Binder<'_> {
     fn locked_here(&mut self, plan: &mut Plan, named: Named, locking: &Locking) -> SqlResult<Vec<LockTarget>> {
         let named = match named {
             Some(named) if !named.contains(&true) => return Ok(Vec::new()),
-            // It is somewhere below, or it is a join.
+            // The relation is further down, or it is a join.
             Some(named) if named.contains(&false) || matches!(plan.node, Node::Join(_) | Node::Apply(_)) => Some(named),
             Some(_) => {
                 check_named(&plan.node, locking)?;
@@ -137,7 +137,7 @@ impl Binder<'_> {
                 put_back(plan, before..after, width, &mut targets);
                 Ok(targets)
             }
-            // Subqueries in conditions: their tables are not locked, what they give is the last column.
+            // The tables of a subquery in a condition are not locked. Its result is the last column.
             Node::Apply(Apply { outer, .. }) => {
                 let before = outer.width();
                 let named = named.map(|named| named[..before].to_vec());
@@ -200,7 +200,7 @@ fn check_named(node: &Node, locking: &Locking) -> SqlResult<()> {
     }
 }
 
-/// Which columns of a projection's input it gives as columns that are named.
+/// Maps `named` from a projection's output to its input.
 fn named_below(named: &[bool], exprs: &[Expr], width: usize) -> Vec<bool> {
     let mut below = vec![false; width];
     for (expr, is_named) in exprs.iter().zip(named) {
@@ -211,7 +211,8 @@ fn named_below(named: &[bool], exprs: &[Expr], width: usize) -> Vec<bool> {
     below
 }
 
-/// The columns `new` have come between the two sides of a row: they go behind the `width` columns that follow them.
+/// Moves the columns `new`, which were appended to the left side of a row, behind the `width` columns of the right
+/// side.
 fn put_back(plan: &mut Plan, new: std::ops::Range<usize>, width: usize, targets: &mut [LockTarget]) {
     if new.is_empty() {
         return;

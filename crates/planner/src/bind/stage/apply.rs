@@ -23,7 +23,7 @@ struct Output {
     guard: Vec<Expr>,
 }
 
-/// Puts an `Apply` on the plan for each subquery that is marked in `exprs`, and replaces the marks by columns.
+/// Adds an `Apply` for each subquery in `exprs`, and replaces the placeholders by its output column.
 pub(in crate::bind) fn apply_subqueries<'e>(
     mut plan: Plan,
     exprs: impl IntoIterator<Item = &'e mut Expr>,
@@ -127,7 +127,7 @@ impl Planner<'_> {
         plan.project(exprs)
     }
 
-    /// Sets `column` to where the value of subquery `number` is.
+    /// Sets `column` to the position of the value of subquery `number`.
     fn apply(&mut self, mut plan: Plan, number: usize, column: &mut usize) -> Plan {
         if let Some(output) = self.applied.0.get(&number)
             && output.guard.len() <= self.guard.len()

@@ -1,0 +1,71 @@
+//! The input of the binder besides the syntax tree.
+
+use catalog::{Catalog, SearchPath, Table};
+use expr::Oid;
+
+use super::variables::Variables;
+
+/// What a statement is bound against. Start from [`Environment::new`].
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct Environment<'a> {
+    pub catalog: &'a Catalog,
+    pub path: &'a SearchPath,
+    /// The statement's source text, for error positions.
+    pub source: &'a str,
+    pub(super) param_types: &'a [Oid],
+    pub(super) allows_system_time: bool,
+    pub(super) variables: Option<&'a dyn Variables>,
+    pub(super) relations: &'a [NamedRelation],
+    pub(super) lifts_literals: bool,
+}
+
+/// Rows that the caller supplies under a name, such as a trigger's transition table.
+///
+/// The name hides relations of the catalog, and is hidden by CTEs. The plan reads the relation at position `n` of
+/// [`Environment::with_relations`] as `Node::WorkingTable { id: n }`.
+#[derive(Clone, Debug)]
+pub struct NamedRelation {
+    pub name: String,
+    /// Each row holds the visible columns of this table, in order.
+    pub table: Table,
+}
+
+impl<'a> Environment<'a> {
+    pub fn new(catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a> {
+        Environment {
+            catalog,
+            path,
+            source,
+            param_types: &[],
+            allows_system_time: false,
+            variables: None,
+            relations: &[],
+            lifts_literals: false,
+        }
+    }
+
+    /// Declares the types of `$1`, `$2` …. The binder infers the type of a parameter whose OID is 0 or missing.
+    pub fn with_param_types(self, param_types: &'a [Oid]) -> Environment<'a> {
+        Environment { param_types, ..self }
+    }
+
+    /// Accepts AS OF SYSTEM TIME. The caller must run the statement at that timestamp.
+    pub fn allow_system_time(self) -> Environment<'a> {
+        Environment { allows_system_time: true, ..self }
+    }
+
+    /// Lets names and `$n` refer to the arguments and variables of a routine.
+    pub fn with_variables(self, variables: &'a dyn Variables) -> Environment<'a> {
+        Environment { variables: Some(variables), ..self }
+    }
+
+    pub fn with_relations(self, relations: &'a [NamedRelation]) -> Environment<'a> {
+        Environment { relations, ..self }
+    }
+
+    /// Turns literals into parameters where one plan serves every value. [`super::Bound::lifted`] lists them.
+    pub fn lift_literals(self) -> Environment<'a> {
+        Environment { lifts_literals: true, ..self }
+    }
+}

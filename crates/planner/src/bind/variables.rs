@@ -1,0 +1,134 @@
+//! Parameters, and names that refer to the arguments and variables of a routine.
+//!
+//! The precedence rules are those of PostgreSQL's parser hooks for SQL functions and for PL/pgSQL.
+
+use catalog::SqlResult;
+use expr::{Expr, SqlType};
+use syntax::ast;
+
+use super::Binder;
+
+/// The highest parameter number that the wire protocol can carry.
+const PARAMS_MAX: u32 = 65_535;
+
+/// The variables in scope of a statement inside a routine. Each has a parameter slot, which the caller fills.
+pub trait Variables {
+    /// The number of slots reserved for variables. The binder allocates its own slots after them.
+    fn slots(&self) -> usize;
+
+    /// Finds the variable that a dotted name starts with, and returns it with the number of parts that name it: 1 for
+    /// `v` and `v.field`, 2 for `label.v` and `label.v.field`. The binder selects the field.
+    ///
+    /// An error, such as an unassigned record, is reported at the name.
+    fn named(&self, parts: &[&str]) -> SqlResult<Option<(Variable, usize)>>;
+
+    /// The variable that `$number` refers to. Numbers start at 1.
+    fn numbered(&self, number: u32) -> SqlResult<Option<Variable>>;
+
+    fn conflict(&self) -> VariableConflict;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Variable {
+    pub slot: usize,
+    /// For a PL/pgSQL `record`, the type of its current value ([`SqlType::record_of`] or a row type).
+    pub ty: SqlType,
+}
+
+/// How to resolve a name that matches both a variable and a column: `plpgsql.variable_conflict`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum VariableConflict {
+    #[default]
+    Error,
+    UseVariable,
+    /// The rule of SQL functions.
+    UseColumn,
+}
+
+impl Binder<'_> {
+    /// Binds `$number`.
+    pub(super) fn param(&mut self, number: u32, at: ast::At) -> SqlResult<Expr> {
+        let missing = |binder: &Self| {
+            binder.error_at(at, sqlstate::UNDEFINED_PARAMETER, format!("there is no parameter ${number}"))
+        };
+        if number == 0 || number > PARAMS_MAX {
+            return Err(missing(self));
+        }
+        if let Some(variables) = self.environment.variables {
+            let variable = variables.numbered(number).map_err(self.placed(at))?.ok_or_else(|| missing(self))?;
+            return Ok(self.read_variable(variable));
+        }
+        let index = number as usize - 1;
+        if self.params.len() <= index {
+            self.params.resize(index + 1, None);
+            self.slots.reserve(index + 1);
+        }
+        Ok(Expr::Param { index, ty: self.params[index].unwrap_or(SqlType::UNKNOWN) })
+    }
+
+    /// Binds a possibly qualified name: a column, a whole row, a variable or a field of a variable.
+    pub(super) fn name_reference(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
+        let Some(variables) = self.environment.variables else { return self.column(names, at) };
+        let conflict = variables.conflict();
+        if conflict == VariableConflict::UseVariable
+            && let Ok(Some(variable)) = self.variable(names, at)
+        {
+            return Ok(variable);
+        }
+        match self.column(names, at) {
+            Ok(_) if conflict == VariableConflict::Error && self.is_variable(names) => {
+                let name = names.iter().map(ast::Name::as_str).collect::<Vec<_>>().join(".");
+                Err(self
+                    .error_at(at, sqlstate::AMBIGUOUS_COLUMN, format!("column reference \"{name}\" is ambiguous"))
+                    .with_detail("It could refer to either a PL/pgSQL variable or a table column."))
+            }
+            Err(error) if [sqlstate::UNDEFINED_COLUMN, sqlstate::UNDEFINED_TABLE].contains(&error.state()) => {
+                self.variable(names, at)?.ok_or(error)
+            }
+            column => column,
+        }
+    }
+
+    /// The variable that the qualifier of `name.*` refers to. A relation of that name takes precedence.
+    pub(super) fn star_variable(&mut self, qualifier: &[ast::Name], at: ast::At) -> SqlResult<Option<Expr>> {
+        if qualifier.is_empty() || self.find_relation(qualifier, at)?.is_some() {
+            return Ok(None);
+        }
+        self.variable(qualifier, at)
+    }
+
+    fn is_variable(&self, names: &[ast::Name]) -> bool {
+        match self.find_variable(names) {
+            Ok(Some((_, []))) => true,
+            Ok(Some((variable, [field]))) => self.has_field(variable.ty, field.as_str()),
+            _ => false,
+        }
+    }
+
+    /// The variable that `names` starts with, and the remaining parts.
+    fn find_variable<'n>(&self, names: &'n [ast::Name]) -> SqlResult<Option<(Variable, &'n [ast::Name])>> {
+        let Some(variables) = self.environment.variables else { return Ok(None) };
+        let parts: Vec<&str> = names.iter().map(ast::Name::as_str).collect();
+        Ok(variables.named(&parts)?.map(|(variable, used)| (variable, &names[used..])))
+    }
+
+    fn variable(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Option<Expr>> {
+        match self.find_variable(names).map_err(self.placed(at))? {
+            Some((variable, [])) => Ok(Some(self.read_variable(variable))),
+            Some((variable, [field])) if self.row_columns_of(variable.ty).is_some() => {
+                let record = self.read_variable(variable);
+                let value = self.named_field(&record, field.as_str()).ok_or_else(|| {
+                    let message = format!("record \"{}\" has no field \"{field}\"", names[names.len() - 2]);
+                    self.error_at(at, sqlstate::UNDEFINED_COLUMN, message)
+                });
+                value.map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn read_variable(&mut self, variable: Variable) -> Expr {
+        self.variables_read.insert(variable.slot);
+        Expr::Param { index: variable.slot, ty: variable.ty }
+    }
+}
