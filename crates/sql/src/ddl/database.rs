@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use expr::Oid;
 
-use super::schema::{check_database_free, database_named};
-use super::{Editor, drop, role};
-use crate::session::parse_bool;
+use crate::ddl::Editor;
+use crate::ddl::object::drop;
+use crate::ddl::options::boolean;
+use crate::ddl::role;
+use crate::ddl::schema::{check_database_free, database_named};
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::bootstrap::public_schema;
@@ -16,7 +18,7 @@ use catalog::locale::Locale;
 use catalog::{DatabaseDescriptor, Descriptor, DescriptorKind, builtin};
 use syntax::ast::{CreateDatabase, DatabaseChange, DropObjects, Name, SetVariable, SettingValueOrDefault};
 
-pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
+pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
     let mut database = DatabaseDescriptor::new(editor.oid().await?, &create.name.text, editor.cx.user);
     let (mut locale, mut collate, mut ctype) = (None, None, None);
     for (option, value) in options(&create.options)? {
@@ -64,7 +66,7 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> 
     Ok(())
 }
 
-pub(super) async fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
+pub async fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
     let given = match change {
         DatabaseChange::Set(variable) => return set_variable(editor, name, None, variable).await,
         DatabaseChange::Options(given) => given,
@@ -87,7 +89,7 @@ pub(super) async fn alter(editor: &mut Editor<'_>, name: &Name, change: &Databas
 }
 
 /// `ALTER DATABASE … SET`, or with a role `ALTER ROLE … IN DATABASE … SET`.
-pub(super) async fn set_variable(
+pub async fn set_variable(
     editor: &mut Editor<'_>,
     name: &Name,
     of_role: Option<Oid>,
@@ -135,7 +137,7 @@ fn set_access_option(database: &mut DatabaseDescriptor, option: &str, value: Opt
     let requires = |what: &str| {
         SqlError::new(sqlstate::SYNTAX_ERROR, format!("{} requires {what} value", option.replace(' ', "_")))
     };
-    let flag = |default: bool| value.map_or(Some(default), parse_bool).ok_or_else(|| requires("a Boolean"));
+    let flag = |default: bool| value.map_or(Some(default), boolean).ok_or_else(|| requires("a Boolean"));
     match option {
         "is_template" => database.is_template = flag(false)?,
         "allow_connections" => database.refuses_connections = !flag(true)?,
@@ -220,7 +222,7 @@ fn check_encoding(encoding: &str) -> SqlResult<()> {
     }
 }
 
-pub(super) fn drop_databases(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
+pub fn drop_databases(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
     for name in &drop.names {
         let name = &name.name.text;
         let Some(database) = editor.catalog.database(name).cloned() else {

@@ -9,7 +9,7 @@ const NAME_MAX: usize = 63;
 
 /// `first_second_label`, shortened where it is too long: the longer of the first two loses characters until both
 /// fit, so that the label is always there.
-pub(super) fn make(first: &str, second: Option<&str>, label: &str) -> String {
+pub fn make(first: &str, second: Option<&str>, label: &str) -> String {
     let label_len = if label.is_empty() { 0 } else { label.len() + 1 };
     let available = NAME_MAX - label_len - usize::from(second.is_some());
     let (mut a, mut b) = (first.len(), second.map_or(0, str::len));
@@ -29,7 +29,7 @@ pub(super) fn make(first: &str, second: Option<&str>, label: &str) -> String {
 }
 
 /// At most `bytes` of the text, without cutting a character.
-pub(super) fn clip(text: &str, bytes: usize) -> &str {
+pub fn clip(text: &str, bytes: usize) -> &str {
     let mut end = bytes.min(text.len());
     while !text.is_char_boundary(end) {
         end -= 1;
@@ -39,7 +39,7 @@ pub(super) fn clip(text: &str, bytes: usize) -> &str {
 
 /// Like [`make`], with the first number behind the label that makes a name nobody has (PostgreSQL's
 /// ChooseRelationName and ChooseConstraintName).
-pub(super) fn choose(first: &str, second: Option<&str>, label: &str, taken: impl Fn(&str) -> bool) -> String {
+pub fn choose(first: &str, second: Option<&str>, label: &str, taken: impl Fn(&str) -> bool) -> String {
     let mut name = make(first, second, label);
     let mut pass = 0;
     while taken(&name) {
@@ -50,7 +50,7 @@ pub(super) fn choose(first: &str, second: Option<&str>, label: &str, taken: impl
 }
 
 /// The columns' names strung together, as they stand in names of indexes and foreign keys.
-pub(super) fn join_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> String {
+pub fn join_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> String {
     let mut joined = String::new();
     for column in columns {
         if !joined.is_empty() {
@@ -65,7 +65,7 @@ pub(super) fn join_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> St
 }
 
 /// [`join_columns`] for the key and INCLUDE columns of an index, where a repeated column gets a number.
-pub(super) fn join_index_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> String {
+pub fn join_index_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> String {
     let mut names: Vec<String> = Vec::new();
     for column in columns {
         let mut candidates =
@@ -78,7 +78,7 @@ pub(super) fn join_index_columns<'a>(columns: impl IntoIterator<Item = &'a str>)
 
 /// A name for a relation or index that the schema does not have; constraint names of its tables are avoided too, as an
 /// index and its constraint have one name.
-pub(super) fn choose_relation(
+pub fn choose_relation(
     catalog: &Catalog,
     schema: Oid,
     first: &str,
@@ -89,7 +89,7 @@ pub(super) fn choose_relation(
     choose(first, second, label, |name| catalog.name_in(schema, name).is_some() || also_taken(name))
 }
 
-pub(super) fn has_constraint(table: &TableDescriptor, name: &str) -> bool {
+pub fn has_constraint(table: &TableDescriptor, name: &str) -> bool {
     table.indexes.iter().any(|index| index.constraint.is_some() && index.name == name)
         || table.checks.iter().any(|check| check.name == name)
         || table.foreign_keys.iter().any(|key| key.name == name)

@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use expr::{Datum, EvalContext, Oid, SqlType};
 
-use super::drop;
-use super::editor::no_relation;
-use super::{Editor, database, schema};
-use crate::session::stored_text;
+use crate::ddl::Editor;
+use crate::ddl::database;
+use crate::ddl::editor::no_relation;
+use crate::ddl::object::drop;
+use crate::ddl::schema;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{DatabaseDescriptor, Descriptor, DescriptorKind, Membership, RoleDescriptor, StoredSettings, builtin};
@@ -20,12 +21,12 @@ use syntax::ast::{
 
 type Role = Arc<RoleDescriptor>;
 
-pub(super) fn named(editor: &Editor<'_>, name: &str) -> SqlResult<Role> {
+pub fn named(editor: &Editor<'_>, name: &str) -> SqlResult<Role> {
     let role = editor.catalog.role(name).cloned();
     role.ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist")))
 }
 
-pub(super) fn find(editor: &Editor<'_>, name: &RoleName) -> SqlResult<Role> {
+pub fn find(editor: &Editor<'_>, name: &RoleName) -> SqlResult<Role> {
     match name {
         RoleName::Named(name) => named(editor, &name.text),
         RoleName::CurrentUser | RoleName::SessionUser => {
@@ -38,7 +39,7 @@ pub(super) fn find(editor: &Editor<'_>, name: &RoleName) -> SqlResult<Role> {
     }
 }
 
-pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateRole) -> SqlResult<()> {
+pub async fn create(editor: &mut Editor<'_>, create: &CreateRole) -> SqlResult<()> {
     let name = &create.name.text;
     check_name(name)?;
     if editor.catalog.role(name).is_some() {
@@ -65,7 +66,7 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateRole) -> SqlR
     Ok(())
 }
 
-pub(super) fn check_name(name: &str) -> SqlResult<()> {
+pub fn check_name(name: &str) -> SqlResult<()> {
     if name.starts_with("pg_") {
         return Err(SqlError::new(sqlstate::RESERVED_NAME, format!("role name \"{name}\" is reserved"))
             .with_detail("Role names starting with \"pg_\" are reserved."));
@@ -142,7 +143,7 @@ fn add_member(editor: &Editor<'_>, member: &mut RoleDescriptor, group: &RoleDesc
     Ok(())
 }
 
-pub(super) async fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> {
+pub async fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> {
     let is_all =
         matches!(&alter.name, RoleName::Named(name) if name.text == "all") && editor.catalog.role("all").is_none();
     let mut role = match &alter.change {
@@ -164,9 +165,10 @@ pub(super) async fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResu
 }
 
 /// Applies a SET or RESET to the stored settings of a role or database.
-pub(super) fn assign(editor: &Editor<'_>, settings: &mut StoredSettings, variable: &SetVariable) -> SqlResult<()> {
+pub fn assign(editor: &Editor<'_>, settings: &mut StoredSettings, variable: &SetVariable) -> SqlResult<()> {
     let position = settings.iter().position(|(name, _)| name.eq_ignore_ascii_case(&variable.name));
-    let assignment = variable.value.as_ref().map(|values| stored_text(&editor.catalog, &variable.name, values));
+    let assignment =
+        variable.value.as_ref().map(|values| editor.cx.host.stored_setting(&editor.catalog, &variable.name, values));
     match (assignment.transpose()?, position) {
         (Some(assignment), Some(position)) => settings[position] = assignment,
         (Some(assignment), None) => settings.push(assignment),
@@ -176,7 +178,7 @@ pub(super) fn assign(editor: &Editor<'_>, settings: &mut StoredSettings, variabl
     Ok(())
 }
 
-pub(super) fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
+pub fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
     for name in &drop.names {
         let name = &name.name.text;
         let Some(role) = editor.catalog.role(name).cloned() else {
@@ -218,7 +220,7 @@ fn check_owns_nothing(editor: &Editor<'_>, role: &RoleDescriptor) -> SqlResult<(
         lines.extend(schemas.map(|schema| format!("owner of schema {}", schema.name)));
         for table in editor.catalog.relations(database.oid) {
             if table.owner == role.oid {
-                lines.push(format!("owner of {} {}", super::dependencies::kind_word(table), table.name));
+                lines.push(format!("owner of {} {}", crate::ddl::object::dependencies::kind_word(table), table.name));
             }
         }
     }
@@ -245,7 +247,7 @@ fn forget_settings_of(editor: &mut Editor<'_>, role: Oid) {
 }
 
 /// Everybody's and everything's existence is checked; memberships are kept.
-pub(super) fn grant(editor: &mut Editor<'_>, grant: &Grant) -> SqlResult<()> {
+pub fn grant(editor: &mut Editor<'_>, grant: &Grant) -> SqlResult<()> {
     for grantee in &grant.grantees {
         if !matches!(grantee, RoleName::Public) {
             find(editor, grantee)?;
@@ -276,7 +278,7 @@ pub(super) fn grant(editor: &mut Editor<'_>, grant: &Grant) -> SqlResult<()> {
             }
             Ok(())
         }
-        Some(GrantObjects::Default(_)) => Ok(()),
+        Some(GrantObjects::Default(_) | GrantObjects::Routines(..)) => Ok(()),
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use super::{Editor, role};
+use crate::ddl::Editor;
+use crate::ddl::role;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{DatabaseDescriptor, Descriptor, DescriptorKind, ExtensionDescriptor, SchemaDescriptor};
 use syntax::ast::{CreateSchema, DropObjects, Name};
 
-pub(super) async fn create_schema(editor: &mut Editor<'_>, create: &CreateSchema) -> SqlResult<()> {
+pub async fn create_schema(editor: &mut Editor<'_>, create: &CreateSchema) -> SqlResult<()> {
     let owner = match &create.owner {
         Some(owner) => role::find(editor, owner)?.oid,
         None => editor.cx.user,
@@ -35,7 +36,7 @@ pub(super) async fn create_schema(editor: &mut Editor<'_>, create: &CreateSchema
     Ok(())
 }
 
-pub(super) fn check_schema_name(name: &str) -> SqlResult<()> {
+pub fn check_schema_name(name: &str) -> SqlResult<()> {
     if name.starts_with("pg_") {
         return Err(SqlError::new(sqlstate::RESERVED_NAME, format!("unacceptable schema name \"{name}\""))
             .with_detail("The prefix \"pg_\" is reserved for system schemas."));
@@ -43,22 +44,22 @@ pub(super) fn check_schema_name(name: &str) -> SqlResult<()> {
     Ok(())
 }
 
-pub(super) fn check_database_free(editor: &Editor<'_>, name: &str) -> SqlResult<()> {
+pub fn check_database_free(editor: &Editor<'_>, name: &str) -> SqlResult<()> {
     if editor.catalog.database(name).is_some() || matches!(name, "template0" | "template1") {
         return Err(SqlError::new(sqlstate::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
     }
     Ok(())
 }
 
-pub(super) fn database_named(editor: &Editor<'_>, name: &str) -> SqlResult<Arc<DatabaseDescriptor>> {
+pub fn database_named(editor: &Editor<'_>, name: &str) -> SqlResult<Arc<DatabaseDescriptor>> {
     let database = editor.catalog.database(name).cloned();
     database.ok_or_else(|| SqlError::new(sqlstate::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist")))
 }
 
 /// What these extensions offer is built in, as far as it is there at all.
-pub(crate) const EXTENSIONS: [(&str, &str); 3] = [("plpgsql", "1.0"), ("uuid-ossp", "1.1"), ("pgcrypto", "1.3")];
+pub const EXTENSIONS: [(&str, &str); 3] = [("plpgsql", "1.0"), ("uuid-ossp", "1.1"), ("pgcrypto", "1.3")];
 
-pub(super) async fn create_extension(
+pub async fn create_extension(
     editor: &mut Editor<'_>,
     name: &Name,
     if_not_exists: bool,
@@ -91,7 +92,7 @@ pub(super) async fn create_extension(
     Ok(())
 }
 
-pub(super) fn drop_extensions(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
+pub fn drop_extensions(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
     for name in &drop.names {
         let name = &name.name.text;
         let found = editor.catalog.extensions(editor.database()).into_iter().find(|e| e.name == *name).map(|e| e.oid);

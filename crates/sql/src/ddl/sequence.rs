@@ -5,8 +5,9 @@ use expr::{Oid, SqlType};
 use keyspace::TableId;
 use txn::{Isolation, Transaction, TxnError, TxnOptions};
 
-use super::editor::{no_relation, shown};
-use super::{Editor, columns};
+use crate::ddl::Editor;
+use crate::ddl::editor::{no_relation, shown};
+use crate::ddl::table::columns;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::cluster_version::V3;
@@ -14,7 +15,7 @@ use catalog::sequence::{SequenceState, value_key};
 use catalog::{ColumnId, DescriptorKind, RelationKind, SequenceDescriptor, Table, TableDescriptor, rows};
 use syntax::ast::{CreateSequence, Name, ObjectName, Persistence, SequenceOption};
 
-pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResult<()> {
+pub async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResult<()> {
     if create.persistence == Persistence::Temporary {
         return Err(SqlError::not_supported("a temporary sequence"));
     }
@@ -53,7 +54,7 @@ fn spec(editor: &Editor<'_>, base: SequenceSpec, options: &[SequenceOption]) -> 
 }
 
 /// A new sequence with PostgreSQL's three columns, or a changed one.
-pub(super) fn save(editor: &mut Editor<'_>, mut relation: TableDescriptor) -> Table {
+pub fn save(editor: &mut Editor<'_>, mut relation: TableDescriptor) -> Table {
     if relation.columns.is_empty() {
         for (name, ty) in [("last_value", SqlType::INT8), ("log_cnt", SqlType::INT8), ("is_called", SqlType::BOOL)] {
             relation.add_column(name, ty).not_null = true;
@@ -62,7 +63,7 @@ pub(super) fn save(editor: &mut Editor<'_>, mut relation: TableDescriptor) -> Ta
     editor.save_table(relation)
 }
 
-pub(super) async fn alter(
+pub async fn alter(
     editor: &mut Editor<'_>,
     name: &ObjectName,
     if_exists: bool,
@@ -86,7 +87,7 @@ pub(super) async fn alter(
 
 /// Applies options to an existing sequence. What moves its value gives it a new storage id: like everything in DDL, a
 /// RESTART is undone by a rollback.
-pub(super) async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceOption]) -> SqlResult<()> {
+pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceOption]) -> SqlResult<()> {
     let RelationKind::Sequence(old) = &table.kind else { unreachable!("the caller looked") };
     let mut sequence = spec(editor, SequenceSpec::of(old), options)?;
     let owner = sequence.take_owner();
@@ -113,7 +114,7 @@ pub(super) async fn change(editor: &mut Editor<'_>, table: &Table, options: &[Se
 }
 
 /// The next value is `at`: under a new storage id, which others learn with the commit.
-pub(super) async fn restart_at(editor: &mut Editor<'_>, descriptor: &mut SequenceDescriptor, at: i64) -> SqlResult<()> {
+pub async fn restart_at(editor: &mut Editor<'_>, descriptor: &mut SequenceDescriptor, at: i64) -> SqlResult<()> {
     editor.drop_storage(descriptor.storage);
     descriptor.storage = editor.storage().await?;
     // Where nothing is written a sequence begins at its start.
@@ -188,7 +189,7 @@ fn find_owner(editor: &mut Editor<'_>, owner: &Owner, schema: Oid) -> SqlResult<
 }
 
 /// The sequence that a text names: a name as SQL writes it, perhaps qualified, or an OID.
-pub(super) fn by_text(editor: &Editor<'_>, text: &str) -> SqlResult<Oid> {
+pub fn by_text(editor: &Editor<'_>, text: &str) -> SqlResult<Oid> {
     let table = match text.parse() {
         Ok(oid) => editor.catalog.table(Oid(oid)).cloned(),
         Err(_) => {
@@ -210,7 +211,7 @@ pub(super) fn by_text(editor: &Editor<'_>, text: &str) -> SqlResult<Oid> {
 }
 
 /// A sequence while its options are being read: what was said, and what was not.
-pub(super) struct SequenceSpec {
+pub struct SequenceSpec {
     ty: SqlType,
     increment: i64,
     min: Option<i64>,
@@ -363,7 +364,7 @@ fn bounds(ty: SqlType) -> (i64, i64) {
 }
 
 /// The sequence of an identity column. The column may own others, such as the one that it had as a serial column.
-pub(super) fn of_identity(editor: &Editor<'_>, table: Oid, column: ColumnId) -> Option<Table> {
+pub fn of_identity(editor: &Editor<'_>, table: Oid, column: ColumnId) -> Option<Table> {
     let mut relations = editor.catalog.relations(editor.database()).into_iter();
     relations.find(|relation| columns::identity_owner(&editor.catalog, relation) == Some((table, column))).cloned()
 }

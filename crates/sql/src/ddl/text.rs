@@ -1,13 +1,13 @@
 //! Changing names within SQL text that the catalog keeps: the text stays as its author wrote it, except for the names.
 
-use super::walk::{self, Part};
+use crate::ddl::walk::{self, Part};
 use catalog::SqlResult;
 use catalog::quote::{quote_ident, quote_literal};
 use syntax::ast::{At, Expr, ExprKind, Name, ObjectName, Query};
 use syntax::parse_expression;
 
 /// A place in the text of a query that names a relation.
-pub(super) enum RelationName<'a> {
+pub enum RelationName<'a> {
     From {
         name: &'a ObjectName,
         has_alias: bool,
@@ -24,7 +24,7 @@ struct Edit {
 }
 
 /// Replaces each reference to the column `from` in the text of an expression over its table.
-pub(super) fn rename_column(text: &str, expr: &Expr, from: &str, to: &str) -> String {
+pub fn rename_column(text: &str, expr: &Expr, from: &str, to: &str) -> String {
     let mut edits = Vec::new();
     walk::column_names(expr, &mut |name: &Name| {
         if name.text == from {
@@ -35,17 +35,14 @@ pub(super) fn rename_column(text: &str, expr: &Expr, from: &str, to: &str) -> St
 }
 
 /// The text of an expression over one table without the table's name before its columns, so that it can be renamed.
-pub(super) fn unqualify_columns(text: &str) -> SqlResult<String> {
+pub fn unqualify_columns(text: &str) -> SqlResult<String> {
     let mut edits = Vec::new();
     walk::expressions(&parse_expression(text)?, &mut |expr| edits.extend(without_qualifier(expr)));
     Ok(apply(text, edits))
 }
 
 /// Replaces the `regclass` literals in the text of an expression. `change` gets and returns the text between the quotes.
-pub(super) fn change_relation_literals(
-    text: &str,
-    mut change: impl FnMut(&str) -> Option<String>,
-) -> SqlResult<String> {
+pub fn change_relation_literals(text: &str, mut change: impl FnMut(&str) -> Option<String>) -> SqlResult<String> {
     let mut edits = Vec::new();
     walk::expressions(&parse_expression(text)?, &mut |expr| {
         if let Some((name, at)) = walk::relation_literal(expr) {
@@ -56,7 +53,7 @@ pub(super) fn change_relation_literals(
 }
 
 /// A quoted literal and its position.
-pub(super) struct Literal {
+pub struct Literal {
     pub text: String,
     at: At,
 }
@@ -68,13 +65,13 @@ impl Literal {
     }
 }
 
-pub(super) fn expression_literals(text: &str) -> SqlResult<Vec<Literal>> {
+pub fn expression_literals(text: &str) -> SqlResult<Vec<Literal>> {
     let mut literals = Vec::new();
     walk::expressions(&parse_expression(text)?, &mut |expr| literals.extend(Literal::of(expr)));
     Ok(literals)
 }
 
-pub(super) fn query_literals(query: &Query) -> Vec<Literal> {
+pub fn query_literals(query: &Query) -> Vec<Literal> {
     let mut literals = Vec::new();
     walk::query_parts(query, &mut |part| {
         if let Part::Expr(expr) = part {
@@ -85,22 +82,18 @@ pub(super) fn query_literals(query: &Query) -> Vec<Literal> {
 }
 
 /// Replaces quoted literals. `change` gets and returns the text between the quotes.
-pub(super) fn change_literals(text: &str, literals: &[Literal], change: impl Fn(&str) -> Option<String>) -> String {
+pub fn change_literals(text: &str, literals: &[Literal], change: impl Fn(&str) -> Option<String>) -> String {
     let edit = |literal: &Literal| literal_edit(text, &literal.text, literal.at, &change(&literal.text)?);
     apply(text, literals.iter().filter_map(edit).collect())
 }
 
 /// Replaces names of relations in the text of a query with what `change` returns.
-pub(super) fn change_relations(
-    text: &str,
-    query: &Query,
-    change: impl FnMut(RelationName<'_>) -> Option<String>,
-) -> String {
+pub fn change_relations(text: &str, query: &Query, change: impl FnMut(RelationName<'_>) -> Option<String>) -> String {
     apply(text, relation_edits(text, query, change))
 }
 
 /// The same, and in the place of each `*` or `t.*` what it stands for: `stars` has where they begin.
-pub(super) fn settle(
+pub fn settle(
     text: &str,
     query: &Query,
     stars: Vec<(At, String)>,

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use expr::{Datum, Expr, SqlType};
 
-use super::{Editor, text};
+use crate::ddl::Editor;
+use crate::ddl::text;
 use catalog::SqlResult;
 use planner::plan::expression::walk;
 
@@ -15,12 +16,7 @@ use planner::plan::expression::walk;
 ///
 /// Bound expressions have no positions, so literals are matched by their text. One that is also used as another type is
 /// left as it is.
-pub(super) fn freeze(
-    editor: &Editor<'_>,
-    source: &str,
-    literals: &[text::Literal],
-    bound: &[&Expr],
-) -> SqlResult<String> {
+pub fn freeze(editor: &Editor<'_>, source: &str, literals: &[text::Literal], bound: &[&Expr]) -> SqlResult<String> {
     let mut uses: BTreeMap<&str, usize> = BTreeMap::new();
     let mut casts: BTreeMap<&str, Vec<&Expr>> = BTreeMap::new();
     for expr in bound {
@@ -51,7 +47,7 @@ pub(super) fn freeze(
 }
 
 /// [`freeze`] for the text of one expression.
-pub(super) fn freeze_expression(editor: &Editor<'_>, source: &str, bound: &Expr) -> SqlResult<String> {
+pub fn freeze_expression(editor: &Editor<'_>, source: &str, bound: &Expr) -> SqlResult<String> {
     freeze(editor, source, &text::expression_literals(source)?, &[bound])
 }
 

@@ -7,13 +7,13 @@ use syntax::ast::{
 
 /// Calls `found` with an expression and all that it contains. Queries inside are not entered: the expressions that the
 /// catalog keeps for a table may not have any.
-pub(super) fn expressions(expr: &Expr, found: &mut dyn FnMut(&Expr)) {
+pub fn expressions(expr: &Expr, found: &mut dyn FnMut(&Expr)) {
     found(expr);
     each_child(expr, &mut |child| expressions(child, found));
 }
 
 /// Calls `found` with the column of each column reference.
-pub(super) fn column_names(expr: &Expr, found: &mut dyn FnMut(&Name)) {
+pub fn column_names(expr: &Expr, found: &mut dyn FnMut(&Name)) {
     expressions(expr, &mut |expr| {
         if let ExprKind::Column(names) = &expr.kind
             && let Some(name) = names.last()
@@ -24,7 +24,7 @@ pub(super) fn column_names(expr: &Expr, found: &mut dyn FnMut(&Name)) {
 }
 
 /// The text and position of the literal in `'name'::regclass`, `nextval('name')`, `currval('name')` and `setval('name', …)`.
-pub(super) fn relation_literal(expr: &Expr) -> Option<(&str, At)> {
+pub fn relation_literal(expr: &Expr) -> Option<(&str, At)> {
     let literal: &Expr = match &expr.kind {
         ExprKind::Cast(arg, ty) if ty.dimensions == 0 && ty.names.last()?.as_str() == "regclass" => arg,
         ExprKind::Call(call) if matches!(call.name.last()?.as_str(), "nextval" | "currval" | "setval") => {
@@ -39,7 +39,7 @@ pub(super) fn relation_literal(expr: &Expr) -> Option<(&str, At)> {
 }
 
 /// A node of a query's syntax tree.
-pub(super) enum Part<'a> {
+pub enum Part<'a> {
     /// A name in FROM that is not that of a WITH query.
     Relation {
         name: &'a ObjectName,
@@ -50,7 +50,7 @@ pub(super) enum Part<'a> {
 }
 
 /// Calls `found` with the parts of a query and of its subqueries.
-pub(super) fn query_parts(query: &Query, found: &mut dyn FnMut(Part<'_>)) {
+pub fn query_parts(query: &Query, found: &mut dyn FnMut(Part<'_>)) {
     Walker { ctes: Vec::new(), found }.query(query);
 }
 

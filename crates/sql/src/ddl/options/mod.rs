@@ -3,14 +3,16 @@
 //! PostgreSQL's own parameters tune a heap that Cairn does not have. They are validated as PostgreSQL validates them, so
 //! that a dump restores there, and have no effect.
 
-use super::{index_options, placement};
+pub mod index;
+mod placement;
+
 use catalog::SqlError;
 use catalog::SqlResult;
 use syntax::ast::{ColumnHint, Name, Setting, SettingValue};
 
 /// The values that a parameter takes.
 #[derive(Clone, Copy)]
-pub(super) enum Values {
+pub enum Values {
     Boolean,
     BooleanOrAuto,
     /// Both bounds are inclusive.
@@ -50,7 +52,7 @@ fn table_parameter(name: &str) -> Option<Values> {
 }
 
 /// The parameters of a table as its descriptor stores them. Cairn's own say where replicas are.
-pub(super) fn of_table(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
+pub fn of_table(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
     check_distinct(settings)?;
     let mut options = Vec::new();
     for setting in settings {
@@ -71,7 +73,7 @@ pub(super) fn of_table(settings: &[Setting]) -> SqlResult<Vec<(String, String)>>
         }
         if !placement::check(name, &value)? {
             let checked = check_value(name, &value, table_parameter(name));
-            checked.map_err(|error| index_options::hint_for_table(error, name))?;
+            checked.map_err(|error| index::hint_for_table(error, name))?;
         }
         options.push((name.to_owned(), value));
     }
@@ -79,7 +81,7 @@ pub(super) fn of_table(settings: &[Setting]) -> SqlResult<Vec<(String, String)>>
 }
 
 /// The options of a view as its descriptor stores them.
-pub(super) fn of_view(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
+pub fn of_view(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
     check_distinct(settings)?;
     let mut options = Vec::new();
     for setting in settings {
@@ -99,7 +101,7 @@ pub(super) fn of_view(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> 
     Ok(options)
 }
 
-pub(super) fn check_column_hint(hint: &ColumnHint) -> SqlResult<()> {
+pub fn check_column_hint(hint: &ColumnHint) -> SqlResult<()> {
     match hint {
         ColumnHint::Statistics(target) if *target < -1 => {
             Err(invalid(format!("statistics target {target} is too low")))
@@ -120,7 +122,7 @@ pub(super) fn check_column_hint(hint: &ColumnHint) -> SqlResult<()> {
 }
 
 /// `pg_default` is the only tablespace for user relations.
-pub(super) fn check_tablespace(name: Option<&Name>) -> SqlResult<()> {
+pub fn check_tablespace(name: Option<&Name>) -> SqlResult<()> {
     match name.map(Name::as_str) {
         None | Some("pg_default") => Ok(()),
         Some("pg_global") => Err(invalid("only shared relations can be placed in pg_global tablespace".to_owned())),
@@ -128,7 +130,7 @@ pub(super) fn check_tablespace(name: Option<&Name>) -> SqlResult<()> {
     }
 }
 
-pub(super) fn check_table_access_method(name: Option<&Name>) -> SqlResult<()> {
+pub fn check_table_access_method(name: Option<&Name>) -> SqlResult<()> {
     match name.map(Name::as_str) {
         None | Some("heap") => Ok(()),
         Some(name @ ("btree" | "hash" | "gin" | "gist" | "brin" | "spgist")) => Err(SqlError::new(
@@ -142,18 +144,18 @@ pub(super) fn check_table_access_method(name: Option<&Name>) -> SqlResult<()> {
 }
 
 /// A parameter without a value is a boolean that is true.
-pub(super) fn value_of(setting: &Setting) -> String {
+pub fn value_of(setting: &Setting) -> String {
     setting.value.as_ref().map_or_else(|| "true".to_owned(), SettingValue::to_text)
 }
 
-pub(super) fn check_no_namespace(setting: &Setting) -> SqlResult<()> {
+pub fn check_no_namespace(setting: &Setting) -> SqlResult<()> {
     match &setting.namespace {
         Some(namespace) => Err(invalid(format!("unrecognized parameter namespace \"{namespace}\""))),
         None => Ok(()),
     }
 }
 
-pub(super) fn check_distinct(settings: &[Setting]) -> SqlResult<()> {
+pub fn check_distinct(settings: &[Setting]) -> SqlResult<()> {
     let mut seen = std::collections::BTreeSet::new();
     for setting in settings {
         if !seen.insert((setting.namespace.as_ref().map(Name::as_str), setting.name.as_str())) {
@@ -164,7 +166,7 @@ pub(super) fn check_distinct(settings: &[Setting]) -> SqlResult<()> {
 }
 
 /// 22023 for a value that the parameter does not take, or if there is no such parameter (`values` is `None`).
-pub(super) fn check_value(name: &str, text: &str, values: Option<Values>) -> SqlResult<()> {
+pub fn check_value(name: &str, text: &str, values: Option<Values>) -> SqlResult<()> {
     let malformed = |kind: &str| invalid(format!("invalid value for {kind} option \"{name}\": {text}"));
     let number = text.trim().parse::<f64>().ok().filter(|number| number.is_finite());
     let (number, min, max) = match values {
@@ -184,13 +186,13 @@ pub(super) fn check_value(name: &str, text: &str, values: Option<Values>) -> Sql
         .with_detail(format!("Valid values are between \"{min}\" and \"{max}\".")))
 }
 
-fn boolean(text: &str) -> Option<bool> {
+pub fn boolean(text: &str) -> Option<bool> {
     match expr::Datum::parse(text, expr::SqlType::BOOL, &expr::EvalContext::detached()) {
         Ok(expr::Datum::Bool(value)) => Some(value),
         _ => None,
     }
 }
 
-pub(super) fn invalid(message: String) -> SqlError {
+pub fn invalid(message: String) -> SqlError {
     SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }

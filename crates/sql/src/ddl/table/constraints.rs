@@ -6,9 +6,16 @@ use expr::casts::CastContext;
 use expr::{Oid, SqlType, types};
 use keyspace::IndexId;
 
-use super::dependencies::unique_index_on;
-use super::editor::no_relation;
-use super::{Editor, columns, index_options, names, parameters, text, time_literals, walk};
+use crate::ddl::Editor;
+use crate::ddl::editor::no_relation;
+use crate::ddl::names;
+use crate::ddl::object::dependencies::unique_index_on;
+use crate::ddl::options;
+use crate::ddl::options::index as index_options;
+use crate::ddl::table::columns;
+use crate::ddl::text;
+use crate::ddl::time_literals;
+use crate::ddl::walk;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{
@@ -18,7 +25,7 @@ use catalog::{
 use syntax::ast::{self, Deferral, Name, ObjectName, References, Setting, SourceExpr};
 
 /// A PRIMARY KEY or UNIQUE constraint as written.
-pub(super) struct KeySpec<'a> {
+pub struct KeySpec<'a> {
     pub name: Option<&'a Name>,
     pub primary: bool,
     pub columns: Vec<&'a str>,
@@ -49,7 +56,7 @@ impl<'a> KeySpec<'a> {
 /// PostgreSQL's limit on the columns of an index or a foreign key.
 const KEY_COLUMNS_MAX: usize = 32;
 
-pub(super) fn check_index_width(columns: usize) -> SqlResult<()> {
+pub fn check_index_width(columns: usize) -> SqlResult<()> {
     if columns > KEY_COLUMNS_MAX {
         return Err(SqlError::new(
             sqlstate::TOO_MANY_COLUMNS,
@@ -59,7 +66,7 @@ pub(super) fn check_index_width(columns: usize) -> SqlResult<()> {
     Ok(())
 }
 
-pub(super) fn check_not_system_column(name: &str) -> SqlResult<()> {
+pub fn check_not_system_column(name: &str) -> SqlResult<()> {
     match SystemColumn::named(name) {
         Some(_) => {
             Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "index creation on system columns is not supported"))
@@ -70,7 +77,7 @@ pub(super) fn check_not_system_column(name: &str) -> SqlResult<()> {
 
 /// Adds the constraint with its index. A primary key becomes the index that holds the rows, in place of the one on the
 /// hidden row id; if rows exist, the caller moves them, or builds the index.
-pub(super) async fn add_key(
+pub async fn add_key(
     editor: &Editor<'_>,
     table: &mut TableDescriptor,
     spec: KeySpec<'_>,
@@ -86,7 +93,7 @@ pub(super) async fn add_key(
         let message = format!("multiple primary keys for table \"{}\" are not allowed", table.name);
         return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
-    parameters::check_tablespace(spec.tablespace)?;
+    options::check_tablespace(spec.tablespace)?;
     check_index_width(spec.columns.len() + spec.include.len())?;
     let shards = index_options::shards(editor, spec.options).await?;
     let what = if spec.primary { "primary key constraint" } else { "unique constraint" };
@@ -134,7 +141,7 @@ fn set_primary(table: &mut TableDescriptor, index: IndexDescriptor) {
 
 /// The id of a new index. Where rows exist it is one that no other index, not even one whose CREATE INDEX failed, ever
 /// has: entries are then written ahead of the commit. Otherwise a small number will do, and makes short keys.
-pub(super) async fn index_id(editor: &Editor<'_>, table: &mut TableDescriptor, has_rows: bool) -> SqlResult<IndexId> {
+pub async fn index_id(editor: &Editor<'_>, table: &mut TableDescriptor, has_rows: bool) -> SqlResult<IndexId> {
     let id = table.next_index.max(IndexId(IndexId::PRIMARY.0 + 1));
     // The two kinds do not meet: storage ids begin there.
     if has_rows || id.0 >= keyspace::FIRST_USER_TABLE.0 {
@@ -166,7 +173,7 @@ fn key_columns(table: &TableDescriptor, names: &[&str], what: &str) -> SqlResult
     Ok(keys)
 }
 
-pub(super) fn included_columns(table: &TableDescriptor, names: &[&str]) -> SqlResult<Vec<ColumnId>> {
+pub fn included_columns(table: &TableDescriptor, names: &[&str]) -> SqlResult<Vec<ColumnId>> {
     let find = |name: &&str| {
         let column = table.column_named(name);
         column.map(|column| column.id).ok_or_else(|| {
@@ -177,7 +184,7 @@ pub(super) fn included_columns(table: &TableDescriptor, names: &[&str]) -> SqlRe
 }
 
 /// Types without an order cannot be in an index.
-pub(super) fn check_indexable(ty: SqlType) -> SqlResult<()> {
+pub fn check_indexable(ty: SqlType) -> SqlResult<()> {
     if expr::resolve::operator("<", Some(ty.oid), ty.oid).is_ok() {
         return Ok(());
     }
@@ -206,11 +213,11 @@ fn key_name(editor: &Editor<'_>, table: &TableDescriptor, spec: &KeySpec<'_>) ->
     Ok(names::choose_relation(&editor.catalog, table.schema, &table.name, second, label, taken))
 }
 
-pub(super) fn has_index(table: &TableDescriptor, name: &str) -> bool {
+pub fn has_index(table: &TableDescriptor, name: &str) -> bool {
     table.named_indexes().any(|index| index.name == name)
 }
 
-pub(super) fn check_constraint_name(table: &TableDescriptor, name: &str) -> SqlResult<()> {
+pub fn check_constraint_name(table: &TableDescriptor, name: &str) -> SqlResult<()> {
     if names::has_constraint(table, name) {
         let message = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
         return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
@@ -218,7 +225,7 @@ pub(super) fn check_constraint_name(table: &TableDescriptor, name: &str) -> SqlR
     Ok(())
 }
 
-pub(super) async fn add_check(
+pub async fn add_check(
     editor: &Editor<'_>,
     table: &mut TableDescriptor,
     name: Option<&Name>,
@@ -254,7 +261,7 @@ pub(super) async fn add_check(
 }
 
 /// The table's columns that an expression names, each once.
-pub(super) fn columns_in(table: &TableDescriptor, expr: &ast::Expr) -> Vec<ColumnId> {
+pub fn columns_in(table: &TableDescriptor, expr: &ast::Expr) -> Vec<ColumnId> {
     let mut names = BTreeSet::new();
     walk::column_names(expr, &mut |name| {
         names.insert(name.text.clone());
@@ -264,7 +271,7 @@ pub(super) fn columns_in(table: &TableDescriptor, expr: &ast::Expr) -> Vec<Colum
 }
 
 /// Adds a reference of `table` to another table, or to itself; the other one's descriptor learns of it.
-pub(super) async fn add_foreign_key(
+pub async fn add_foreign_key(
     editor: &mut Editor<'_>,
     table: &mut TableDescriptor,
     name: Option<&Name>,
@@ -403,7 +410,7 @@ fn can_reference(own: SqlType, referenced: SqlType) -> bool {
 }
 
 /// 42804 unless each column can reference its counterpart.
-pub(super) fn check_comparable(
+pub fn check_comparable(
     table: &TableDescriptor,
     own: &[ColumnId],
     target: &TableDescriptor,

@@ -6,15 +6,22 @@
 use expr::casts::{self, CastContext};
 use expr::{CastMethod, Oid, SqlType, types};
 
-use super::dependencies::Object;
-use super::editor::no_relation;
-use super::{Editor, constraints, drop, index_options, names, parameters, rename, rewrite};
+use crate::ddl::Editor;
+use crate::ddl::editor::no_relation;
+use crate::ddl::names;
+use crate::ddl::object::dependencies::Object;
+use crate::ddl::object::drop;
+use crate::ddl::object::rename;
+use crate::ddl::options;
+use crate::ddl::options::index as index_options;
+use crate::ddl::table::constraints;
+use crate::ddl::table::rewrite;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{DescriptorKind, IndexColumn, IndexDescriptor, IndexState, RelationKind, TableDescriptor};
 use syntax::ast::{AlterTableAction, CreateIndex, Direction, DropBehavior, IndexElement, IndexExpr, Name};
 
-pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateIndex) -> SqlResult<()> {
+pub async fn create(editor: &mut Editor<'_>, create: &CreateIndex) -> SqlResult<()> {
     check_supported(create)?;
     let Some(old) = rename::find_or_skip(editor, &create.table, false)? else { return Err(no_relation(&create.table)) };
     if !matches!(old.kind, RelationKind::Table { .. }) {
@@ -52,7 +59,7 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateIndex) -> Sql
     if is_empty || create.concurrently { Ok(()) } else { rewrite::build_index(editor, &table, id).await }
 }
 
-pub(super) fn end_build(editor: &mut Editor<'_>, oid: Oid, succeeded: bool) -> SqlResult<()> {
+pub fn end_build(editor: &mut Editor<'_>, oid: Oid, succeeded: bool) -> SqlResult<()> {
     let Some((table, _)) = editor.catalog.index(oid) else {
         return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, "the index was dropped while it was being built"));
     };
@@ -76,10 +83,13 @@ fn check_supported(create: &CreateIndex) -> SqlResult<()> {
             return Err(SqlError::not_supported(format!("access method \"{method}\"")).with_hint("Use btree."));
         }
         Some(method) => {
-            return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("access method \"{method}\" does not exist")));
+            return Err(SqlError::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("access method \"{method}\" does not exist"),
+            ));
         }
     }
-    parameters::check_tablespace(create.tablespace.as_ref())?;
+    options::check_tablespace(create.tablespace.as_ref())?;
     constraints::check_index_width(create.columns.len() + create.include.len())?;
     if create.filter.is_some() {
         return Err(SqlError::not_supported("a partial index"));
@@ -109,7 +119,7 @@ fn check_hash_index(create: &CreateIndex) -> SqlResult<()> {
 }
 
 /// The index of `table` with this name.
-pub(super) fn of_table<'t>(table: &'t TableDescriptor, name: &Name) -> SqlResult<&'t IndexDescriptor> {
+pub fn of_table<'t>(table: &'t TableDescriptor, name: &Name) -> SqlResult<&'t IndexDescriptor> {
     let missing = || {
         SqlError::new(
             sqlstate::UNDEFINED_OBJECT,
@@ -120,14 +130,14 @@ pub(super) fn of_table<'t>(table: &'t TableDescriptor, name: &Name) -> SqlResult
 }
 
 /// A subcommand of ALTER INDEX. Only physical hints apply to an index.
-pub(super) async fn alter(editor: &Editor<'_>, name: &Name, action: &AlterTableAction) -> SqlResult<()> {
+pub async fn alter(editor: &Editor<'_>, name: &Name, action: &AlterTableAction) -> SqlResult<()> {
     match action {
         AlterTableAction::SetOptions(settings) => {
             index_options::check_alterable(settings)?;
             index_options::shards(editor, settings).await.map(drop)
         }
         AlterTableAction::ResetOptions(settings) => index_options::check_alterable(settings),
-        AlterTableAction::SetTablespace(tablespace) => parameters::check_tablespace(Some(tablespace)),
+        AlterTableAction::SetTablespace(tablespace) => options::check_tablespace(Some(tablespace)),
         AlterTableAction::NotSupported(what) => Err(SqlError::not_supported(what)),
         _ => Err(SqlError::new(
             sqlstate::WRONG_OBJECT_TYPE,
@@ -180,7 +190,7 @@ fn key(table: &TableDescriptor, element: &IndexElement) -> SqlResult<IndexColumn
         return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist")));
     };
     constraints::check_indexable(column.ty)?;
-    super::columns::check_collation(column.ty, element.collation.as_deref())?;
+    crate::ddl::table::columns::check_collation(column.ty, element.collation.as_deref())?;
     check_operator_class(element, column.ty)?;
     let descending = element.direction == Direction::Descending;
     Ok(IndexColumn { column: column.id, descending, nulls_first: element.nulls_first.unwrap_or(descending) })

@@ -4,8 +4,14 @@ use std::sync::Arc;
 
 use expr::Oid;
 
-use super::editor::{no_relation, shown};
-use super::{Editor, columns, names, role, schema, text, view};
+use crate::ddl::Editor;
+use crate::ddl::editor::{no_relation, shown};
+use crate::ddl::names;
+use crate::ddl::role;
+use crate::ddl::schema;
+use crate::ddl::table::columns;
+use crate::ddl::text;
+use crate::ddl::view::create as view;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{
@@ -14,7 +20,7 @@ use catalog::{
 };
 use syntax::ast::{Name, ObjectKind, ObjectName, ObjectReference, Rename, RoleName};
 
-pub(super) fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
+pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
     let (object, to) = (&rename.object, &rename.to.text);
     match object.kind {
         ObjectKind::Database => rename_database(editor, &object.name.name, to),
@@ -80,7 +86,7 @@ fn rename_role(editor: &mut Editor<'_>, name: &Name, to: &str) -> SqlResult<()> 
 }
 
 /// The table, or a notice that there is none where that is allowed.
-pub(super) fn find_or_skip(editor: &Editor<'_>, name: &ObjectName, if_exists: bool) -> SqlResult<Option<Table>> {
+pub fn find_or_skip(editor: &Editor<'_>, name: &ObjectName, if_exists: bool) -> SqlResult<Option<Table>> {
     editor.check_database(name)?;
     match editor.find_relation(name) {
         Some(table) => {
@@ -139,7 +145,7 @@ fn rename_index(editor: &mut Editor<'_>, table: &Table, index: Oid, to: &str) ->
     let mut renamed = TableDescriptor::clone(table);
     let index = renamed.indexes.iter_mut().find(|i| i.oid == index).expect("it was found by name");
     if index.constraint.is_some() {
-        super::constraints::check_constraint_name(table, to)?;
+        crate::ddl::table::constraints::check_constraint_name(table, to)?;
     }
     index.name = to.to_owned();
     editor.save_table(renamed);
@@ -195,12 +201,7 @@ fn rename_column(editor: &mut Editor<'_>, table: &Table, name: &str, to: &str) -
     Ok(())
 }
 
-pub(super) fn set_schema(
-    editor: &mut Editor<'_>,
-    object: &ObjectReference,
-    if_exists: bool,
-    to: &Name,
-) -> SqlResult<()> {
+pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: bool, to: &Name) -> SqlResult<()> {
     if !matches!(object.kind, ObjectKind::Table | ObjectKind::View | ObjectKind::Sequence) {
         return Err(SqlError::not_supported("SET SCHEMA of this kind of object"));
     }
@@ -243,7 +244,7 @@ fn move_relation(editor: &mut Editor<'_>, table: &Table, schema: Oid) -> SqlResu
     view::follow(editor, table, &moved)
 }
 
-pub(super) fn set_owner(editor: &mut Editor<'_>, object: &ObjectReference, owner: &RoleName) -> SqlResult<()> {
+pub fn set_owner(editor: &mut Editor<'_>, object: &ObjectReference, owner: &RoleName) -> SqlResult<()> {
     let owner = role::find(editor, owner)?.oid;
     editor.rely_on((DescriptorKind::Role, owner));
     match object.kind {
@@ -270,7 +271,7 @@ pub(super) fn set_owner(editor: &mut Editor<'_>, object: &ObjectReference, owner
 }
 
 /// Its own sequences go along.
-pub(super) fn set_table_owner(editor: &mut Editor<'_>, table: &Table, owner: Oid) -> SqlResult<()> {
+pub fn set_table_owner(editor: &mut Editor<'_>, table: &Table, owner: Oid) -> SqlResult<()> {
     check_not_builtin(table)?;
     let owned = editor.catalog.relations(editor.database()).into_iter().filter(|relation| {
         relation.oid == table.oid

@@ -2,21 +2,22 @@
 
 use expr::SqlType;
 
-use super::{Editor, columns, create_table};
+use crate::ddl::Editor;
+use crate::ddl::table::columns;
+use crate::ddl::table::create as create_table;
 use catalog::SqlError;
 use catalog::SqlResult;
 use planner::optimise::{Planning, optimise};
 use planner::plan::{Insert, Node, Plan};
 use syntax::ast::{CreateTableAs, Name};
 
-/// The command tag: it counts the rows, if there were to be any.
-pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResult<String> {
+pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResult<()> {
     if create.materialized {
         return Err(SqlError::not_supported("a materialized view"));
     }
     let started =
         create_table::start(editor, &create.name, create.if_not_exists, create.persistence, &create.storage).await?;
-    let Some(mut table) = started else { return Ok("CREATE TABLE AS".into()) };
+    let Some(mut table) = started else { return Ok(()) };
     let bound = editor.bind_query(&create.query.query)?;
     for (source, how) in &bound.tables {
         editor.cx.used.record(source, *how);
@@ -33,7 +34,7 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> S
     let columns = table.columns.iter().map(|column| column.id).collect();
     let table = create_table::finish(editor, table);
     if !create.with_data {
-        return Ok("CREATE TABLE AS".into());
+        return Ok(());
     }
     editor.flush().await?;
     let insert = Insert {
@@ -49,5 +50,6 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> S
     let plan =
         optimise(plan, &mut Planning { slots: bound.slots, cancellation: &|| editor.cx.host.check_cancellation() })?;
     let count = editor.cx.host.run(&editor.snapshot(), &plan, &mut |_| Ok(())).await?;
-    Ok(format!("SELECT {count}"))
+    editor.selected = Some(count);
+    Ok(())
 }

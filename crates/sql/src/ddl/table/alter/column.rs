@@ -4,15 +4,20 @@ use expr::casts::CastContext;
 use expr::resolve::can_coerce;
 use expr::{SqlType, types};
 
-use super::alter_table::Alteration;
-use super::{Editor, columns, constraints, parameters, sequence, view};
+use crate::ddl::Editor;
+use crate::ddl::options;
+use crate::ddl::sequence;
+use crate::ddl::table::alter::Alteration;
+use crate::ddl::table::columns;
+use crate::ddl::table::constraints;
+use crate::ddl::view::create as view;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::quote::quote_ident;
 use catalog::{ColumnDescriptor, ColumnId, Identity, SystemColumn, TableDescriptor};
 use syntax::ast::{self, ColumnChange, ExprKind, Name, SequenceOption, SourceExpr};
 
-pub(super) async fn apply(
+pub async fn apply(
     alteration: &mut Alteration,
     editor: &mut Editor<'_>,
     name: &Name,
@@ -107,9 +112,9 @@ pub(super) async fn apply(
             clear_default(&mut table, id);
             columns::column_mut(&mut table, id).identity = None;
             if let Some(sequence) = sequence::of_identity(editor, table.oid, id) {
-                let object = super::dependencies::Object::Relation(sequence.oid);
+                let object = crate::ddl::object::dependencies::Object::Relation(sequence.oid);
                 editor.save_table(table.clone());
-                super::drop::drop_all(editor, &[object], ast::DropBehavior::Restrict)?;
+                crate::ddl::object::drop::drop_all(editor, &[object], ast::DropBehavior::Restrict)?;
             }
         }
         ColumnChange::DropExpression { if_exists } => {
@@ -119,7 +124,7 @@ pub(super) async fn apply(
             }
             editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("{message}, skipping"));
         }
-        ColumnChange::Hint(hint) => parameters::check_column_hint(hint)?,
+        ColumnChange::Hint(hint) => options::check_column_hint(hint)?,
     }
     editor.save_table(table);
     Ok(())

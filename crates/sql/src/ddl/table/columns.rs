@@ -2,9 +2,11 @@
 
 use expr::{Oid, SqlType, TypeCategory, types};
 
-use super::Editor;
-use super::sequence::{self, SequenceSpec};
-use super::{names, text, time_literals};
+use crate::ddl::Editor;
+use crate::ddl::names;
+use crate::ddl::sequence::{self, SequenceSpec};
+use crate::ddl::text;
+use crate::ddl::time_literals;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{
@@ -17,7 +19,7 @@ const COLUMNS_MAX: usize = 1600;
 
 /// Adds the column of a definition, with its default but without its keys, checks and references. A serial or identity
 /// column brings its sequence along.
-pub(super) async fn add(
+pub async fn add(
     editor: &mut Editor<'_>,
     table: &mut TableDescriptor,
     definition: &ColumnDefinition,
@@ -43,7 +45,7 @@ pub(super) async fn add(
 }
 
 /// Appends a nullable column without a default.
-pub(super) fn define(table: &mut TableDescriptor, name: &str, ty: SqlType) -> SqlResult<ColumnId> {
+pub fn define(table: &mut TableDescriptor, name: &str, ty: SqlType) -> SqlResult<ColumnId> {
     check_name(table, name)?;
     if table.columns.iter().filter(|column| !column.hidden).count() >= COLUMNS_MAX {
         return Err(SqlError::new(
@@ -54,7 +56,7 @@ pub(super) fn define(table: &mut TableDescriptor, name: &str, ty: SqlType) -> Sq
     Ok(table.add_column(name, ty).id)
 }
 
-pub(super) fn check_name(table: &TableDescriptor, name: &str) -> SqlResult<()> {
+pub fn check_name(table: &TableDescriptor, name: &str) -> SqlResult<()> {
     if table.column_named(name).is_some() {
         return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
     }
@@ -67,7 +69,7 @@ pub(super) fn check_name(table: &TableDescriptor, name: &str) -> SqlResult<()> {
     Ok(())
 }
 
-pub(super) fn column_mut(table: &mut TableDescriptor, id: ColumnId) -> &mut ColumnDescriptor {
+pub fn column_mut(table: &mut TableDescriptor, id: ColumnId) -> &mut ColumnDescriptor {
     table.columns.iter_mut().find(|column| column.id == id).expect("the column is one of the table's")
 }
 
@@ -85,12 +87,12 @@ fn serial_type(ty: &ast::TypeName) -> Option<SqlType> {
     })
 }
 
-pub(super) fn bind_type(editor: &Editor<'_>, ty: &ast::TypeName, column: &str) -> SqlResult<SqlType> {
+pub fn bind_type(editor: &Editor<'_>, ty: &ast::TypeName, column: &str) -> SqlResult<SqlType> {
     check_storable(editor.bind_type(ty)?, column)
 }
 
 /// 42P16 for a pseudo-type.
-pub(super) fn check_storable(bound: SqlType, column: &str) -> SqlResult<SqlType> {
+pub fn check_storable(bound: SqlType, column: &str) -> SqlResult<SqlType> {
     let category = bound.entry().map_or(TypeCategory::User, |entry| entry.category);
     if category == TypeCategory::Pseudo || bound == SqlType::UNKNOWN {
         let name = types::format_type(bound.oid, None);
@@ -104,7 +106,7 @@ pub(super) fn check_storable(bound: SqlType, column: &str) -> SqlResult<SqlType>
 
 /// Text is compared byte by byte: the collations that do so are the ones there are. Returns the OID in `pg_collation`, or
 /// `None` for the default.
-pub(super) fn check_collation(ty: SqlType, collation: Option<&[ast::Name]>) -> SqlResult<Option<Oid>> {
+pub fn check_collation(ty: SqlType, collation: Option<&[ast::Name]>) -> SqlResult<Option<Oid>> {
     let Some([.., name]) = collation else { return Ok(None) };
     let is_collatable = ty.entry().is_some_and(|entry| entry.collation != Oid(0));
     if !is_collatable {
@@ -187,7 +189,7 @@ async fn apply(
     Ok(())
 }
 
-pub(super) fn check_identity_type(ty: SqlType) -> SqlResult<()> {
+pub fn check_identity_type(ty: SqlType) -> SqlResult<()> {
     match ty {
         SqlType::INT2 | SqlType::INT4 | SqlType::INT8 => Ok(()),
         _ => Err(SqlError::new(
@@ -198,7 +200,7 @@ pub(super) fn check_identity_type(ty: SqlType) -> SqlResult<()> {
 }
 
 /// Gives the column a sequence that it owns, and the default that draws from it.
-pub(super) async fn own_sequence(
+pub async fn own_sequence(
     editor: &mut Editor<'_>,
     table: &mut TableDescriptor,
     id: ColumnId,
@@ -240,7 +242,7 @@ pub(super) async fn own_sequence(
 }
 
 /// The table and column of which `relation` is the identity sequence.
-pub(super) fn identity_owner(catalog: &Catalog, relation: &TableDescriptor) -> Option<(Oid, ColumnId)> {
+pub fn identity_owner(catalog: &Catalog, relation: &TableDescriptor) -> Option<(Oid, ColumnId)> {
     let RelationKind::Sequence(sequence) = &relation.kind else { return None };
     sequence.owned_by.filter(|(table, column)| {
         let column = catalog.table(*table).and_then(|table| table.column(*column));
@@ -253,7 +255,7 @@ fn nextval(sequence: Oid) -> String {
     format!("nextval('{sequence}'::regclass)")
 }
 
-pub(super) fn set_default(
+pub fn set_default(
     editor: &mut Editor<'_>,
     table: &mut TableDescriptor,
     id: ColumnId,

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use expr::Oid;
 use keyspace::IndexId;
 
-use super::columns;
-use super::dependencies::{Dependents, Kind, Object, describe};
-use super::editor::{Editor, shown};
+use crate::ddl::editor::{Editor, shown};
+use crate::ddl::object::dependencies::{Dependents, Kind, Object, describe};
+use crate::ddl::table::columns;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{CommentDescriptor, Descriptor, DescriptorKind, RelationKind, Table, TableDescriptor, builtin};
@@ -17,7 +17,7 @@ use syntax::ast::{DropBehavior, DropObjects, ObjectKind, ObjectName};
 /// DETAIL lines that the client is shown.
 const REPORTED_MAX: usize = 100;
 
-pub(super) fn drop_objects(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
+pub fn drop_objects(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
     if drop.concurrently && drop.names.len() > 1 {
         return Err(SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
@@ -139,7 +139,7 @@ fn find_relation(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> Sq
 }
 
 /// DROP TYPE and DROP DOMAIN fail for the only types that exist: built-in ones, and the row types of tables and views.
-pub(super) fn check_type_is_absent(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlResult<()> {
+pub fn check_type_is_absent(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlResult<()> {
     let may_be_builtin = name.schema.as_ref().is_none_or(|schema| schema.as_str() == "pg_catalog");
     let is_builtin = may_be_builtin && expr::types::by_name(name.name.as_str()).is_some();
     let relation = editor.find_relation(name).filter(|relation| !matches!(relation.kind, RelationKind::Sequence(_)));
@@ -179,7 +179,7 @@ fn wrong_kind(table: &Table, wanted: ObjectKind) -> SqlError {
 }
 
 /// Drops these and all that depends on them, or fails with the list of it.
-pub(super) fn drop_all(editor: &mut Editor<'_>, roots: &[Object], behavior: DropBehavior) -> SqlResult<()> {
+pub fn drop_all(editor: &mut Editor<'_>, roots: &[Object], behavior: DropBehavior) -> SqlResult<()> {
     let closure = Closure::of(editor, roots);
     report(editor, &closure, roots, behavior)?;
     remove(editor, &closure);
@@ -426,7 +426,7 @@ fn forget_reference(editor: &mut Editor<'_>, target: Oid, from: Oid, child: &Tab
 }
 
 /// The comments on an object, or on one of its columns.
-pub(super) fn remove_comment(editor: &mut Editor<'_>, object: Oid, sub: Option<i16>) {
+pub fn remove_comment(editor: &mut Editor<'_>, object: Oid, sub: Option<i16>) {
     let Some(old) = editor.catalog.comments_on(object).cloned() else { return };
     let texts: Vec<_> = old.texts.iter().filter(|(at, _)| sub.is_some_and(|sub| *at != sub)).cloned().collect();
     if texts.is_empty() {

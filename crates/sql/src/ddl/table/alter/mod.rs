@@ -1,20 +1,31 @@
 //! ALTER TABLE: its actions on the descriptor, in PostgreSQL's order, then what they ask of the rows, once.
 
+mod column;
+mod order;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use expr::{Expr, Oid};
 use keyspace::IndexId;
 
-use super::alter_order::{self, Step};
-use super::constraints::{self, KeySpec};
-use super::create_table::{self, table_key};
-use super::dependencies::{Object, foreign_keys_on};
-use super::drop::drop_all;
-use super::{
-    AfterCommit, Editor, alter_column, columns, index, index_options, parameters, rename, replica_identity, rewrite,
-    role, split, view,
-};
+use crate::ddl::AfterCommit;
+use crate::ddl::Editor;
+use crate::ddl::index::create as index;
+use crate::ddl::object::dependencies::{Object, foreign_keys_on};
+use crate::ddl::object::drop::drop_all;
+use crate::ddl::object::rename;
+use crate::ddl::options;
+use crate::ddl::options::index as index_options;
+use crate::ddl::role;
+use crate::ddl::table::alter::order::Step;
+use crate::ddl::table::columns;
+use crate::ddl::table::constraints::{self, KeySpec};
+use crate::ddl::table::create::{self as create_table, table_key};
+use crate::ddl::table::replica_identity;
+use crate::ddl::table::rewrite;
+use crate::ddl::table::split;
+use crate::ddl::view::create as view;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{
@@ -27,7 +38,7 @@ use syntax::ast::{
     Setting, TableConstraint, TableConstraintKind,
 };
 
-pub(super) async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()> {
+pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()> {
     if matches!(alter.kind, ObjectKind::Index | ObjectKind::Table)
         && editor.find_relation(&alter.name).is_none()
         && editor.find_index(&alter.name)?.is_some()
@@ -47,7 +58,7 @@ pub(super) async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlRes
     let mut alteration = Alteration::new(table, is_empty);
     // The positions of ADD COLUMN IF NOT EXISTS subcommands whose column exists: their constraints are skipped too.
     let mut skipped = BTreeSet::new();
-    for (position, step) in alter_order::steps(&alter.actions) {
+    for (position, step) in order::steps(&alter.actions) {
         match step {
             _ if skipped.contains(&position) => {}
             Step::Action(AlterTableAction::AddColumn { if_not_exists: true, column })
@@ -99,7 +110,7 @@ fn check_kind(table: &TableDescriptor, kind: ObjectKind) -> SqlResult<()> {
 }
 
 /// One ALTER TABLE under way.
-pub(super) struct Alteration {
+pub struct Alteration {
     /// As it was before the statement.
     original: Table,
     is_empty: bool,
@@ -162,7 +173,7 @@ impl Alteration {
             AlterTableAction::DropColumn { name, if_exists, behavior } => {
                 self.drop_column(editor, name, *if_exists, *behavior)
             }
-            AlterTableAction::AlterColumn { name, change } => alter_column::apply(self, editor, name, change).await,
+            AlterTableAction::AlterColumn { name, change } => column::apply(self, editor, name, change).await,
             AlterTableAction::AddConstraint(constraint) => self.add_constraint(editor, constraint).await,
             AlterTableAction::DropConstraint { name, if_exists, behavior } => {
                 self.drop_constraint(editor, name, *if_exists, *behavior)
@@ -192,10 +203,14 @@ impl Alteration {
                 editor.save_table(table);
                 Ok(())
             }
-            AlterTableAction::SetTablespace(name) => parameters::check_tablespace(Some(name)),
-            AlterTableAction::SetAccessMethod(name) => parameters::check_table_access_method(Some(name)),
+            AlterTableAction::SetTablespace(name) => options::check_tablespace(Some(name)),
+            AlterTableAction::SetAccessMethod(name) => options::check_table_access_method(Some(name)),
             AlterTableAction::ClusterOn(name) => index::of_table(&self.table(editor), name).map(drop),
             AlterTableAction::SetLogged(_) | AlterTableAction::SetWithout => Ok(()),
+            AlterTableAction::SetTriggerState { .. }
+            | AlterTableAction::AttachPartition { .. }
+            | AlterTableAction::DetachPartition { .. }
+            | AlterTableAction::AttachIndex(_) => Err(SqlError::not_supported("this ALTER TABLE action")),
             AlterTableAction::OwnerTo(_) | AlterTableAction::NotSupported(_) => {
                 self.apply_to_other(editor, action).await
             }
@@ -219,7 +234,7 @@ impl Alteration {
             AlterTableAction::AlterColumn {
                 name,
                 change: change @ (ColumnChange::SetDefault(_) | ColumnChange::DropDefault),
-            } if is_view => alter_column::apply(self, editor, name, change).await,
+            } if is_view => column::apply(self, editor, name, change).await,
             _ => Err(not_on_this_kind(&self.original, action)),
         }
     }
@@ -227,8 +242,8 @@ impl Alteration {
     fn set_options(&self, editor: &mut Editor<'_>, settings: &[Setting]) -> SqlResult<()> {
         let mut table = self.table(editor);
         let options = match table.kind {
-            RelationKind::View { .. } => parameters::of_view(settings)?,
-            _ => parameters::of_table(settings)?,
+            RelationKind::View { .. } => options::of_view(settings)?,
+            _ => options::of_table(settings)?,
         };
         for (name, value) in options {
             table.options.retain(|(known, _)| *known != name);
@@ -369,7 +384,7 @@ impl Alteration {
                     self.unchecked.insert(oid);
                 }
             }
-            TableConstraintKind::Exclude => return Err(SqlError::not_supported("an exclusion constraint")),
+            TableConstraintKind::Exclude(_) => return Err(SqlError::not_supported("an exclusion constraint")),
         }
         editor.save_table(table);
         Ok(())
@@ -614,7 +629,7 @@ fn column_exists(table: &TableDescriptor, name: &Name) -> String {
 
 /// The error for a constraint that does not exist, or is not of the kind `wanted`.
 fn wrong_constraint(table: &TableDescriptor, name: &Name, wanted: &str) -> SqlError {
-    if !super::names::has_constraint(table, name.as_str()) {
+    if !crate::ddl::names::has_constraint(table, name.as_str()) {
         return no_constraint(table, name.as_str());
     }
     SqlError::new(

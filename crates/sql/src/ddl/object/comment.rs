@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use expr::Oid;
 
-use super::editor::no_relation;
-use super::{Editor, role, schema};
+use crate::ddl::Editor;
+use crate::ddl::editor::no_relation;
+use crate::ddl::role;
+use crate::ddl::schema;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{CommentDescriptor, Descriptor, DescriptorKind, RelationKind};
 use syntax::ast::{ObjectKind, ObjectName, ObjectReference};
 
-pub(super) fn set(editor: &mut Editor<'_>, object: &ObjectReference, text: Option<&str>) -> SqlResult<()> {
+pub fn set(editor: &mut Editor<'_>, object: &ObjectReference, text: Option<&str>) -> SqlResult<()> {
     let (object, sub) = resolve(editor, object)?;
     let mut texts = editor.catalog.comments_on(object).map_or_else(Vec::new, |old| old.texts.clone());
     texts.retain(|(at, _)| *at != sub);

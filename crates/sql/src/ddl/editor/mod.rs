@@ -9,8 +9,11 @@ use expr::{Datum, Expr, Oid, SqlType, types};
 use keyspace::{IndexId, Key, TableId, catalog_version_key, index_span, table_span};
 use txn::{LockMode, LockSpec, LockWait, Visible};
 
-use super::dependencies::Dependents;
-use super::{AfterCommit, DdlContext, DdlOutcome, walk};
+use crate::ddl::AfterCommit;
+use crate::ddl::DdlContext;
+use crate::ddl::DdlOutcome;
+use crate::ddl::object::dependencies::Dependents;
+use crate::ddl::walk;
 use catalog::Notice;
 use catalog::Retry;
 use catalog::SqlError;
@@ -21,7 +24,7 @@ use catalog::{SCHEMA_CHANGED, TRY_AGAIN};
 use planner::bind::{self, Bound, Environment};
 use syntax::ast::{At, ObjectName, Query, Statement, TypeName};
 
-pub(super) struct Editor<'a> {
+pub struct Editor<'a> {
     pub cx: DdlContext<'a>,
     /// As the statement has made it so far.
     pub catalog: Catalog,
@@ -32,6 +35,8 @@ pub(super) struct Editor<'a> {
     after_commit: Vec<AfterCommit>,
     /// [`DdlOutcome::unfinished`]
     pub unfinished: Option<Oid>,
+    /// The number of rows that the statement stored from a query, for its command tag.
+    pub selected: Option<u64>,
     has_changed: bool,
 }
 
@@ -49,6 +54,7 @@ impl<'a> Editor<'a> {
             exclusive: BTreeSet::new(),
             after_commit: Vec::new(),
             unfinished: None,
+            selected: None,
             has_changed: false,
         }
     }
@@ -127,7 +133,7 @@ impl<'a> Editor<'a> {
         table.record_min_version();
         let table = Arc::new(table);
         let before = self.catalog.table(table.oid).cloned();
-        super::split::spread(self, &table, before.as_ref());
+        crate::ddl::table::split::spread(self, &table, before.as_ref());
         self.save(Descriptor::Relation(table.clone()));
         table
     }
@@ -254,13 +260,7 @@ impl<'a> Editor<'a> {
 
     pub fn bind_query(&self, query: &Query) -> SqlResult<Bound> {
         let statement = Statement::Query(Box::new(query.clone()));
-        let environment = Environment {
-            catalog: &self.catalog,
-            path: self.cx.path,
-            source: self.cx.source,
-            param_types: &[],
-            may_be_historic: false,
-        };
+        let environment = Environment::new(&self.catalog, self.cx.path, self.cx.source);
         bind::bind(&statement, environment)
     }
 
@@ -268,7 +268,7 @@ impl<'a> Editor<'a> {
     pub fn stars(&self, source: &str, query: &Query) -> SqlResult<Vec<(At, String)>> {
         let statement = Statement::Query(Box::new(query.clone()));
         let (catalog, path) = (&self.catalog, self.cx.path);
-        bind::stars(&statement, Environment { catalog, path, source, param_types: &[], may_be_historic: false })
+        bind::stars(&statement, Environment::new(catalog, path, source))
     }
 
     // ---- names ----
@@ -418,12 +418,12 @@ impl<'a> Editor<'a> {
     }
 }
 
-pub(super) fn no_relation(name: &ObjectName) -> SqlError {
+pub fn no_relation(name: &ObjectName) -> SqlError {
     SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", shown(name)))
 }
 
 /// As PostgreSQL's messages show a name: with its schema if that was written.
-pub(super) fn shown(name: &ObjectName) -> String {
+pub fn shown(name: &ObjectName) -> String {
     match &name.schema {
         Some(schema) => format!("{schema}.{}", name.name),
         None => name.name.text.clone(),

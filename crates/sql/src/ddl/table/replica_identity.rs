@@ -5,7 +5,7 @@ use catalog::SqlResult;
 use catalog::{IndexState, ReplicaIdentity, TableDescriptor};
 use syntax::ast::{Name, ReplicaIdentityClause};
 
-pub(super) fn set(table: &mut TableDescriptor, clause: &ReplicaIdentityClause) -> SqlResult<()> {
+pub fn set(table: &mut TableDescriptor, clause: &ReplicaIdentityClause) -> SqlResult<()> {
     (table.replica_identity, table.replica_index) = match clause {
         ReplicaIdentityClause::Default => (None, None),
         ReplicaIdentityClause::Full => (Some(ReplicaIdentity::Full), None),
@@ -16,7 +16,7 @@ pub(super) fn set(table: &mut TableDescriptor, clause: &ReplicaIdentityClause) -
 }
 
 fn usable_index(table: &TableDescriptor, name: &Name) -> SqlResult<expr::Oid> {
-    let index = super::index::of_table(table, name)?;
+    let index = crate::ddl::index::create::of_table(table, name)?;
     if !index.unique {
         return Err(SqlError::new(
             sqlstate::WRONG_OBJECT_TYPE,

@@ -11,7 +11,7 @@ use expr::{Expr, SqlType};
 use keyspace::{IndexId, index_span};
 use txn::{ScanSpec, Visible};
 
-use super::Editor;
+use crate::ddl::Editor;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{ColumnDescriptor, ColumnId, RelationKind, Table, TableDescriptor};
@@ -19,14 +19,14 @@ use planner::plan::{Check, Field, Insert, KeyRanges, Node, Plan, Scan};
 
 /// Nobody adds or changes rows until the transaction ends, or it fails: so statements begin that look at rows to change what
 /// holds for all of them.
-pub(super) fn keep_rows(editor: &Editor<'_>, table: &TableDescriptor) {
+pub fn keep_rows(editor: &Editor<'_>, table: &TableDescriptor) {
     if let RelationKind::Table { storage } = table.kind {
         editor.cx.txn.pin(index_span(storage, IndexId::PRIMARY));
     }
 }
 
 /// Is there no row that this transaction sees?
-pub(super) async fn is_empty(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<bool> {
+pub async fn is_empty(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<bool> {
     let RelationKind::Table { storage } = table.kind else { return Ok(true) };
     let mut scan = editor.cx.txn.scan(ScanSpec {
         span: index_span(storage, IndexId::PRIMARY),
@@ -43,7 +43,7 @@ pub(super) async fn is_empty(editor: &Editor<'_>, table: &TableDescriptor) -> Sq
 /// Writes the rows of `old` under the new storage id of `new`. A column that is in `values` gets that (over the visible
 /// columns of `old`), another one what it had. Both descriptors are the same relation; `new` is saved already. The new rows
 /// must satisfy `checks` and NOT NULL.
-pub(super) async fn copy_rows(
+pub async fn copy_rows(
     editor: &mut Editor<'_>,
     old: &Table,
     new: &Table,
@@ -70,7 +70,7 @@ pub(super) async fn copy_rows(
 }
 
 /// Gives every row of `table` its entry in the index, which is among its indexes already, and new.
-pub(super) async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId) -> SqlResult<()> {
+pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId) -> SqlResult<()> {
     let storage = table.storage().expect("an index is built on a table");
     editor.own_index(storage, index);
     let columns: Vec<&ColumnDescriptor> = table.visible_columns().chain(table.row_id()).collect();
@@ -99,7 +99,7 @@ async fn insert(
 }
 
 /// What INSERT says of a duplicate, as building an index says it.
-pub(crate) fn as_build_error(mut error: SqlError, table: &TableDescriptor) -> SqlError {
+pub fn as_build_error(mut error: SqlError, table: &TableDescriptor) -> SqlError {
     if error.state() != sqlstate::UNIQUE_VIOLATION {
         return error;
     }
@@ -111,12 +111,7 @@ pub(crate) fn as_build_error(mut error: SqlError, table: &TableDescriptor) -> Sq
 }
 
 /// 23514 if a row violates the condition, which is over the table's visible columns.
-pub(super) async fn check_condition(
-    editor: &Editor<'_>,
-    table: &Table,
-    constraint: &str,
-    condition: Expr,
-) -> SqlResult<()> {
+pub async fn check_condition(editor: &Editor<'_>, table: &Table, constraint: &str, condition: Expr) -> SqlResult<()> {
     let violated = Expr::Not(Box::new(condition));
     if !any_row(editor, scan(table, Some(violated))).await? {
         return Ok(());
@@ -132,7 +127,7 @@ fn check_violation(editor: &Editor<'_>, table: &Table, constraint: &str) -> SqlE
 }
 
 /// 23502 if the column has a NULL.
-pub(super) async fn check_not_null(editor: &Editor<'_>, table: &Table, column: ColumnId) -> SqlResult<()> {
+pub async fn check_not_null(editor: &Editor<'_>, table: &Table, column: ColumnId) -> SqlResult<()> {
     let Some(index) = table.visible_columns().position(|visible| visible.id == column) else { return Ok(()) };
     let column = table.column(column).expect("it is a visible one");
     let arg = Box::new(Expr::Column { index, ty: column.ty });

@@ -9,7 +9,7 @@ use catalog::{Catalog, ColumnId, ForeignKeyDescriptor, IndexState, RelationKind,
 
 /// Something that can be dropped, or that goes when something else does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Object {
+pub enum Object {
     Schema(Oid),
     /// A table, view or sequence.
     Relation(Oid),
@@ -45,7 +45,7 @@ impl Object {
 
 /// How it depends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
+pub enum Kind {
     /// DROP … RESTRICT fails because of it.
     Normal,
     /// It goes silently: a column's own sequence, a table's constraint.
@@ -54,7 +54,7 @@ pub(super) enum Kind {
 
 /// Who depends on whom, in one database.
 #[derive(Default)]
-pub(super) struct Dependents {
+pub struct Dependents {
     by_object: BTreeMap<Object, BTreeSet<(Kind, Object)>>,
 }
 
@@ -167,7 +167,7 @@ fn part(table: Oid, column: Option<ColumnId>) -> Object {
 }
 
 /// The unique index on exactly these columns that a foreign key relies on, the primary key first.
-pub(crate) fn unique_index_on(table: &TableDescriptor, columns: &[ColumnId]) -> Option<Oid> {
+pub fn unique_index_on(table: &TableDescriptor, columns: &[ColumnId]) -> Option<Oid> {
     let wanted: BTreeSet<ColumnId> = columns.iter().copied().collect();
     let mut candidates: Vec<_> =
         table.named_indexes().filter(|index| index.unique && index.state == IndexState::Public).collect();
@@ -179,7 +179,7 @@ pub(crate) fn unique_index_on(table: &TableDescriptor, columns: &[ColumnId]) -> 
 }
 
 /// The foreign keys that have this column on either side, each with its referencing table.
-pub(crate) fn foreign_keys_on<'c>(
+pub fn foreign_keys_on<'c>(
     catalog: &'c Catalog,
     table: &TableDescriptor,
     column: ColumnId,
@@ -195,7 +195,7 @@ pub(crate) fn foreign_keys_on<'c>(
 }
 
 /// As PostgreSQL's messages name an object: with its schema where the search path would not find it.
-pub(super) fn describe(catalog: &Catalog, path: &SearchPath, object: Object) -> String {
+pub fn describe(catalog: &Catalog, path: &SearchPath, object: Object) -> String {
     let relation = |oid: Oid| match catalog.table(oid) {
         Some(table) => format!("{} {}", kind_word(table), qualified(catalog, path, table.schema, &table.name)),
         None => format!("relation {oid}"),
@@ -224,7 +224,7 @@ pub(super) fn describe(catalog: &Catalog, path: &SearchPath, object: Object) -> 
     }
 }
 
-pub(super) fn kind_word(table: &TableDescriptor) -> &'static str {
+pub fn kind_word(table: &TableDescriptor) -> &'static str {
     match table.kind {
         RelationKind::Table { .. } | RelationKind::Virtual => "table",
         RelationKind::View { .. } => "view",
@@ -232,7 +232,7 @@ pub(super) fn kind_word(table: &TableDescriptor) -> &'static str {
     }
 }
 
-pub(crate) fn qualified(catalog: &Catalog, path: &SearchPath, schema: Oid, name: &str) -> String {
+pub fn qualified(catalog: &Catalog, path: &SearchPath, schema: Oid, name: &str) -> String {
     if catalog.is_visible(path, schema, name) {
         return quote_ident(name);
     }

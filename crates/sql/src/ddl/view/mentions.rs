@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use super::walk::{self, Part};
+use crate::ddl::walk::{self, Part};
 use syntax::ast::{ExprKind, JoinConstraint, ObjectName, Query};
 
 #[derive(Default)]
-pub(super) struct Mentions {
+pub struct Mentions {
     /// Each relation in a FROM clause, with the name that qualifies its columns.
     pub relations: Vec<(ObjectName, String)>,
     /// Relations named in `regclass` literals, as written.

@@ -8,7 +8,7 @@ use catalog::SqlError;
 use catalog::SqlResult;
 
 /// False if it is none of them.
-pub(super) fn check(name: &str, value: &str) -> SqlResult<bool> {
+pub fn check(name: &str, value: &str) -> SqlResult<bool> {
     match name {
         "replicas" => check_replicas(value)?,
         "constraints" | "leader_preference" => check_constraints(name, value)?,

@@ -18,7 +18,7 @@ enum Pass {
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Step<'a> {
+pub enum Step<'a> {
     Action(&'a AlterTableAction),
     /// The PRIMARY KEY and UNIQUE constraints in the definition of an added column.
     ColumnKeys(&'a ColumnDefinition),
@@ -27,7 +27,7 @@ pub(super) enum Step<'a> {
 }
 
 /// The steps in execution order, each with the position of its subcommand.
-pub(super) fn steps(actions: &[AlterTableAction]) -> Vec<(usize, Step<'_>)> {
+pub fn steps(actions: &[AlterTableAction]) -> Vec<(usize, Step<'_>)> {
     let mut steps = Vec::with_capacity(actions.len());
     for (position, action) in actions.iter().enumerate() {
         steps.push((pass_of(action), position, Step::Action(action)));

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 
 use expr::Oid;
 
-use super::editor::no_relation;
-use super::{Editor, sequence};
+use crate::ddl::Editor;
+use crate::ddl::editor::no_relation;
+use crate::ddl::sequence;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{DescriptorKind, RelationKind, Table, TableDescriptor};
 use syntax::ast::{DropBehavior, Truncate};
 
-pub(super) async fn truncate(editor: &mut Editor<'_>, truncate: &Truncate) -> SqlResult<()> {
+pub async fn truncate(editor: &mut Editor<'_>, truncate: &Truncate) -> SqlResult<()> {
     let tables = targets(editor, truncate)?;
     for table in &tables {
         editor.lock_with_dependents((DescriptorKind::Relation, table.oid));

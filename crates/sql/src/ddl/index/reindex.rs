@@ -5,14 +5,16 @@
 use expr::Oid;
 use keyspace::IndexId;
 
-use super::editor::no_relation;
-use super::{Editor, constraints, rewrite};
+use crate::ddl::Editor;
+use crate::ddl::editor::no_relation;
+use crate::ddl::table::constraints;
+use crate::ddl::table::rewrite;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{IndexState, RelationKind, Table, TableDescriptor};
 use syntax::ast::{ObjectName, Reindex, ReindexKind};
 
-pub(super) async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()> {
+pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()> {
     let name = &reindex.name;
     let tables: Vec<Table> = match reindex.kind {
         ReindexKind::Index => {

@@ -3,7 +3,8 @@
 use expr::{Datum, SqlType};
 use keyspace::{IndexId, Key};
 
-use super::{AfterCommit, Editor};
+use crate::ddl::AfterCommit;
+use crate::ddl::Editor;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::Table;
@@ -13,7 +14,7 @@ use syntax::ast::{self, ExprKind, Name, Query, QueryBody, TypeName};
 
 /// `SPLIT AT VALUES (…), (…)`: each row gives the leading columns of the primary key. A sharded one is cut there in each
 /// shard.
-pub(super) fn points(editor: &Editor<'_>, table: &Table, rows: &[Vec<ast::Expr>]) -> SqlResult<Vec<Key>> {
+pub fn points(editor: &Editor<'_>, table: &Table, rows: &[Vec<ast::Expr>]) -> SqlResult<Vec<Key>> {
     let Some(primary) = table.primary() else {
         return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", table.name)));
     };
@@ -69,7 +70,7 @@ fn bind_row(
 /// A table whose rows lie under a new storage id is cut into as many ranges as the test setting
 /// `Knobs::split_new_tables` says: through its rows; entries of its secondary indexes lie in the last range. `before` is
 /// what the table was, if it was.
-pub(super) fn spread(editor: &mut Editor<'_>, table: &Table, before: Option<&Table>) {
+pub fn spread(editor: &mut Editor<'_>, table: &Table, before: Option<&Table>) {
     let Some(storage) = table.storage() else { return };
     let stays = before.filter(|before| before.storage() == Some(storage));
     for index in table.indexes.iter().filter(|index| index.shards.is_some()) {

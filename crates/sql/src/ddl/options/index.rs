@@ -1,7 +1,7 @@
 //! `WITH (…)` of an index.
 
-use super::Editor;
-use super::parameters::{self, Values, invalid};
+use crate::ddl::Editor;
+use crate::ddl::options::{self, Values, invalid};
 use catalog::IndexDescriptor;
 use catalog::SqlError;
 use catalog::SqlResult;
@@ -13,16 +13,16 @@ const SHARDS_MIN: u32 = 2;
 const SHARDS_MAX: u32 = 256;
 
 /// In how many shards the index is to lie, if in several. Parameters that PostgreSQL has are accepted, without effect.
-pub(super) async fn shards(editor: &Editor<'_>, settings: &[Setting]) -> SqlResult<Option<u32>> {
-    parameters::check_distinct(settings)?;
+pub async fn shards(editor: &Editor<'_>, settings: &[Setting]) -> SqlResult<Option<u32>> {
+    options::check_distinct(settings)?;
     let mut shards = None;
     for setting in settings {
-        parameters::check_no_namespace(setting)?;
-        let (name, value) = (setting.name.as_str(), parameters::value_of(setting));
+        options::check_no_namespace(setting)?;
+        let (name, value) = (setting.name.as_str(), options::value_of(setting));
         match name {
             HASH_SHARDS => shards = Some(count(&value)?),
-            "fillfactor" => parameters::check_value(name, &value, Some(Values::Integer(10, 100)))?,
-            _ => parameters::check_value(name, &value, (name == "deduplicate_items").then_some(Values::Boolean))?,
+            "fillfactor" => options::check_value(name, &value, Some(Values::Integer(10, 100)))?,
+            _ => options::check_value(name, &value, (name == "deduplicate_items").then_some(Values::Boolean))?,
         }
     }
     if shards.is_some() && !editor.cx.host.works_at(SHARDED_SINCE).await {
@@ -44,7 +44,7 @@ fn count(text: &str) -> SqlResult<u32> {
 }
 
 /// ALTER INDEX … SET and RESET. The number of shards is part of every key, and stays as it is.
-pub(super) fn check_alterable(settings: &[Setting]) -> SqlResult<()> {
+pub fn check_alterable(settings: &[Setting]) -> SqlResult<()> {
     if settings.iter().any(|setting| setting.name.as_str() == HASH_SHARDS) {
         return Err(SqlError::not_supported("changing hash_shards of an index").with_hint("Create a new index."));
     }
@@ -52,7 +52,7 @@ pub(super) fn check_alterable(settings: &[Setting]) -> SqlResult<()> {
 }
 
 /// With what an index like this one is made.
-pub(super) fn of(index: &IndexDescriptor) -> Vec<Setting> {
+pub fn of(index: &IndexDescriptor) -> Vec<Setting> {
     let setting = |shards: u32| {
         let value = Some(SettingValue::Number(shards.to_string()));
         Setting { namespace: None, name: Name::new(HASH_SHARDS, 0), value }
@@ -61,7 +61,7 @@ pub(super) fn of(index: &IndexDescriptor) -> Vec<Setting> {
 }
 
 /// 22023: a table does not have what is said of one of its indexes.
-pub(super) fn hint_for_table(error: SqlError, parameter: &str) -> SqlError {
+pub fn hint_for_table(error: SqlError, parameter: &str) -> SqlError {
     match parameter {
         HASH_SHARDS => error.with_hint("Say it of an index: PRIMARY KEY WITH (hash_shards = 8)."),
         _ => error,

@@ -7,10 +7,13 @@ use std::collections::BTreeSet;
 
 use expr::Oid;
 
-use super::dependencies::Object;
-use super::mentions::Mentions;
-use super::text::{self, RelationName};
-use super::{Editor, drop, parameters, time_literals};
+use crate::ddl::Editor;
+use crate::ddl::object::dependencies::Object;
+use crate::ddl::object::drop;
+use crate::ddl::options;
+use crate::ddl::text::{self, RelationName};
+use crate::ddl::time_literals;
+use crate::ddl::view::mentions::Mentions;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::quote::{quote_ident, split_name};
@@ -18,7 +21,7 @@ use catalog::{ColumnDescriptor, ColumnId, Dependency, DescriptorKind, RelationKi
 use planner::plan::{Field, Plan};
 use syntax::ast::{CreateView, DropBehavior, Name, ObjectName, Persistence, Query, Statement};
 
-pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlResult<()> {
+pub async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlResult<()> {
     if create.persistence == Persistence::Temporary {
         return Err(SqlError::not_supported("a temporary view"));
     }
@@ -27,7 +30,7 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlR
             SqlError::not_supported("CREATE RECURSIVE VIEW").with_hint("Use WITH RECURSIVE in the view's query.")
         );
     }
-    if create.check_option {
+    if create.check_option.is_some() {
         return Err(SqlError::not_supported("WITH CHECK OPTION"));
     }
     let (schema, name) = (editor.creation_schema(&create.name)?, &create.name.name.text);
@@ -54,7 +57,7 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlR
             view
         }
     };
-    view.options = parameters::of_view(&create.options)?;
+    view.options = options::of_view(&create.options)?;
     editor.save_table(view);
     Ok(())
 }
@@ -202,13 +205,13 @@ fn users_of(editor: &Editor<'_>, relation: Oid) -> Vec<Table> {
 }
 
 /// A relation has a new name or schema: the views that name it follow.
-pub(super) fn follow(editor: &mut Editor<'_>, before: &Table, after: &Table) -> SqlResult<()> {
+pub fn follow(editor: &mut Editor<'_>, before: &Table, after: &Table) -> SqlResult<()> {
     let old_schema = editor.schema_name(before.schema).to_owned();
     rewrite_users(editor, after, &old_schema, &before.name)
 }
 
 /// The relation's schema had another name.
-pub(super) fn follow_schema(editor: &mut Editor<'_>, table: &Table, old_schema: &str) -> SqlResult<()> {
+pub fn follow_schema(editor: &mut Editor<'_>, table: &Table, old_schema: &str) -> SqlResult<()> {
     rewrite_users(editor, table, old_schema, &table.name)
 }
 
@@ -245,7 +248,7 @@ fn user_of_column(editor: &Editor<'_>, table: Oid, column: ColumnId) -> Option<T
 }
 
 /// The text of a view cannot follow the renaming of a column, and must not come to mean that column by its new name.
-pub(super) fn check_column_rename(editor: &Editor<'_>, table: &Table, column: ColumnId, to: &str) -> SqlResult<()> {
+pub fn check_column_rename(editor: &Editor<'_>, table: &Table, column: ColumnId, to: &str) -> SqlResult<()> {
     let refusal = |detail: String| {
         SqlError::not_supported("renaming a column that a view uses")
             .with_detail(detail)
@@ -264,7 +267,7 @@ pub(super) fn check_column_rename(editor: &Editor<'_>, table: &Table, column: Co
 
 /// Keeps a column that is about to be added from changing what views mean. Where its name could, the view reads the table
 /// through a subquery that lists the columns it has used so far.
-pub(super) fn hide_new_column(editor: &mut Editor<'_>, table: &TableDescriptor, column: &str) -> SqlResult<()> {
+pub fn hide_new_column(editor: &mut Editor<'_>, table: &TableDescriptor, column: &str) -> SqlResult<()> {
     for view in users_of(editor, table.oid) {
         let query = query_of(&view)?;
         if !Mentions::of(&query).is_captured_by(column) {
@@ -290,7 +293,7 @@ pub(super) fn hide_new_column(editor: &mut Editor<'_>, table: &TableDescriptor, 
 }
 
 /// Drops, or refuses to leave behind, the views that group by a primary key which has just been dropped.
-pub(super) fn drop_users_of_primary_key(
+pub fn drop_users_of_primary_key(
     editor: &mut Editor<'_>,
     table: &TableDescriptor,
     constraint: &Name,
@@ -316,7 +319,7 @@ pub(super) fn drop_users_of_primary_key(
     drop::drop_all(editor, &roots, behavior)
 }
 
-pub(super) fn check_type_is_free(editor: &Editor<'_>, table: &Table, column: &ColumnDescriptor) -> SqlResult<()> {
+pub fn check_type_is_free(editor: &Editor<'_>, table: &Table, column: &ColumnDescriptor) -> SqlResult<()> {
     match user_of_column(editor, table.oid, column.id) {
         Some(view) => {
             let detail = format!("rule _RETURN on view {} depends on column \"{}\"", view.name, column.name);

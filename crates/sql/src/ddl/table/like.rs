@@ -4,8 +4,13 @@ use std::sync::Arc;
 
 use expr::Oid;
 
-use super::constraints::{self, KeySpec};
-use super::{Editor, columns, index_options, names, sequence, text};
+use crate::ddl::Editor;
+use crate::ddl::names;
+use crate::ddl::options::index as index_options;
+use crate::ddl::sequence;
+use crate::ddl::table::columns;
+use crate::ddl::table::constraints::{self, KeySpec};
+use crate::ddl::text;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{
@@ -14,7 +19,7 @@ use catalog::{
 use syntax::ast::{LikeOption, ObjectName, SequenceOption};
 
 /// Adds the columns of `source` to `table`, and whatever else the options include.
-pub(super) async fn copy(
+pub async fn copy(
     editor: &mut Editor<'_>,
     table: &mut TableDescriptor,
     source: &ObjectName,

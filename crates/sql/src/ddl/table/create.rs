@@ -1,7 +1,10 @@
 //! CREATE TABLE.
 
-use super::constraints::{self, KeySpec};
-use super::{Editor, columns, like, parameters};
+use crate::ddl::Editor;
+use crate::ddl::options;
+use crate::ddl::table::columns;
+use crate::ddl::table::constraints::{self, KeySpec};
+use crate::ddl::table::like;
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::{DescriptorKind, RelationKind, Table, TableDescriptor};
@@ -10,9 +13,9 @@ use syntax::ast::{
     TableConstraintKind, TableElement, TableStorage,
 };
 
-pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<()> {
-    if let Some(what) = create.unsupported {
-        return Err(SqlError::not_supported(what));
+pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<()> {
+    if create.partition_by.is_some() || create.partition_of.is_some() {
+        return Err(SqlError::not_supported("partitioning"));
     }
     if !create.inherits.is_empty() {
         return Err(SqlError::not_supported("INHERITS"));
@@ -40,13 +43,13 @@ pub(super) async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> Sql
 
 /// Validates the storage clauses of a new table, and returns the parameters that its descriptor keeps.
 fn storage_options(storage: &TableStorage) -> SqlResult<Vec<(String, String)>> {
-    parameters::check_table_access_method(storage.access_method.as_ref())?;
-    parameters::check_tablespace(storage.tablespace.as_ref())?;
-    parameters::of_table(&storage.options)
+    options::check_table_access_method(storage.access_method.as_ref())?;
+    options::check_tablespace(storage.tablespace.as_ref())?;
+    options::of_table(&storage.options)
 }
 
 /// A table without columns, unless one of that name is there and may be.
-pub(super) async fn start(
+pub async fn start(
     editor: &mut Editor<'_>,
     name: &ObjectName,
     if_not_exists: bool,
@@ -78,7 +81,7 @@ pub(super) async fn start(
 }
 
 /// A table without a primary key keeps its rows under a hidden row id.
-pub(super) fn finish(editor: &mut Editor<'_>, mut table: TableDescriptor) -> Table {
+pub fn finish(editor: &mut Editor<'_>, mut table: TableDescriptor) -> Table {
     if !table.indexes.iter().any(|index| index.primary) {
         table.add_row_id();
     }
@@ -119,7 +122,7 @@ fn key_specs(element: &TableElement) -> Vec<KeySpec<'_>> {
     }
 }
 
-pub(super) fn column_keys(column: &ColumnDefinition) -> Vec<KeySpec<'_>> {
+pub fn column_keys(column: &ColumnDefinition) -> Vec<KeySpec<'_>> {
     let mut keys = Vec::new();
     for constraint in &column.constraints {
         let (primary, nulls_not_distinct, options) = match &constraint.kind {
@@ -141,7 +144,7 @@ pub(super) fn column_keys(column: &ColumnDefinition) -> Vec<KeySpec<'_>> {
     keys
 }
 
-pub(super) fn table_key(constraint: &TableConstraint) -> Option<KeySpec<'_>> {
+pub fn table_key(constraint: &TableConstraint) -> Option<KeySpec<'_>> {
     let (primary, columns, include, nulls_not_distinct, options) = match &constraint.kind {
         TableConstraintKind::PrimaryKey { columns, include, options } => (true, columns, include, false, options),
         TableConstraintKind::Unique { columns, include, nulls_not_distinct, options } => {
@@ -163,7 +166,7 @@ pub(super) fn table_key(constraint: &TableConstraint) -> Option<KeySpec<'_>> {
 
 /// The keys of one definition, primary key first. As in PostgreSQL, a UNIQUE that repeats an earlier key
 /// (`a int PRIMARY KEY UNIQUE`) is dropped, and gives that key its name if it has none.
-pub(super) fn distinct_keys(mut specs: Vec<KeySpec<'_>>) -> Vec<KeySpec<'_>> {
+pub fn distinct_keys(mut specs: Vec<KeySpec<'_>>) -> Vec<KeySpec<'_>> {
     specs.sort_by_key(|spec| !spec.primary);
     let mut keys: Vec<KeySpec<'_>> = Vec::new();
     for spec in specs {
@@ -182,7 +185,7 @@ pub(super) fn distinct_keys(mut specs: Vec<KeySpec<'_>>) -> Vec<KeySpec<'_>> {
     keys
 }
 
-pub(super) async fn add_column_checks(
+pub async fn add_column_checks(
     editor: &Editor<'_>,
     table: &mut TableDescriptor,
     column: &ColumnDefinition,
@@ -205,7 +208,7 @@ async fn add_table_check(
             constraints::add_check(editor, table, constraint.name.as_ref(), condition, true).await?;
             Ok(())
         }
-        TableConstraintKind::Exclude => Err(SqlError::not_supported("an exclusion constraint")),
+        TableConstraintKind::Exclude(_) => Err(SqlError::not_supported("an exclusion constraint")),
         TableConstraintKind::UsingIndex { .. } => {
             Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot use an existing index in CREATE TABLE"))
         }
@@ -213,7 +216,7 @@ async fn add_table_check(
     }
 }
 
-pub(super) async fn add_column_references(
+pub async fn add_column_references(
     editor: &mut Editor<'_>,
     table: &mut TableDescriptor,
     column: &ColumnDefinition,

@@ -1,0 +1,99 @@
+//! The interface between DDL and the statement runner.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, ForeignKeyDescriptor, Notice, SearchPath, SqlResult, Table, UsedTables};
+use env::BoxFuture;
+use expr::{Datum, Expr, Oid, Row, SqlType};
+use keyspace::{IndexId, Key};
+use planner::plan::Plan;
+use syntax::ast::SettingValue;
+use txn::Transaction;
+
+use super::IdPool;
+
+/// The transaction and session state in which a DDL statement runs.
+pub struct DdlContext<'a> {
+    pub txn: &'a Transaction,
+    /// The statement's source text, for error positions.
+    pub source: &'a str,
+    /// The catalog as the transaction sees it before the statement.
+    pub catalog: &'a Arc<Catalog>,
+    pub path: &'a SearchPath,
+    /// The current role.
+    pub user: Oid,
+    pub ids: &'a IdPool,
+    pub used: &'a UsedTables,
+    pub host: &'a dyn DdlHost,
+}
+
+/// The services that DDL needs from the executor and the session.
+pub trait DdlHost: Send + Sync {
+    /// Evaluates an expression that has no column references and calls no user function.
+    fn evaluate(&self, expr: &Expr) -> SqlResult<Datum>;
+
+    /// Runs a plan in the transaction and passes its rows to `each` in batches. Returns the row count.
+    fn run<'a>(
+        &'a self,
+        catalog: &'a Arc<Catalog>,
+        plan: &'a Plan,
+        each: &'a mut (dyn FnMut(Vec<Row>) -> SqlResult<()> + Send),
+    ) -> BoxFuture<'a, SqlResult<u64>>;
+
+    /// Fails with 23503 unless every row, including those that this statement wrote, satisfies the foreign key.
+    fn validate_foreign_key<'a>(
+        &'a self,
+        catalog: &'a Arc<Catalog>,
+        table: &'a Table,
+        key: &'a ForeignKeyDescriptor,
+    ) -> BoxFuture<'a, SqlResult<()>>;
+
+    /// Fails once the statement is cancelled.
+    fn check_cancellation(&self) -> SqlResult<()>;
+
+    /// A value's text form, independent of the session's settings.
+    fn to_text(&self, value: &Datum, ty: SqlType) -> SqlResult<String>;
+
+    /// The split keys, one per shard, in front of the index entries that begin with `values`.
+    fn borders_at(&self, table: &Table, index: IndexId, values: &[Datum]) -> SqlResult<Vec<Key>>;
+
+    /// The verifier that is stored in place of a password.
+    fn password_verifier(&self, password: &str) -> SqlResult<String>;
+
+    /// Validates `SET name = values`, and returns the parameter's canonical name and the text to store.
+    fn stored_setting(&self, catalog: &Catalog, name: &str, values: &[SettingValue]) -> SqlResult<(String, String)>;
+
+    /// The session's value of a configuration parameter, as SHOW prints it.
+    fn current_setting(&self, name: &str) -> SqlResult<String>;
+
+    /// Sends a notice to the client.
+    fn notice(&self, notice: Notice);
+
+    /// `Knobs::split_new_tables`.
+    fn split_new_tables(&self) -> u32;
+
+    /// True if every node supports this cluster version.
+    fn works_at(&self, version: u32) -> BoxFuture<'_, bool>;
+}
+
+/// The result of a DDL statement.
+pub struct DdlOutcome {
+    /// The tag of the CommandComplete message.
+    pub tag: String,
+    /// The catalog with the statement's changes, for the transaction's next statement.
+    pub catalog: Arc<Catalog>,
+    pub after_commit: Vec<AfterCommit>,
+    /// A write-only index that the caller must backfill, and then pass to [`end_index_build`](super::end_index_build).
+    pub unfinished: Option<Oid>,
+}
+
+/// Work to do if and when the transaction commits.
+#[derive(Clone, Debug)]
+pub enum AfterCommit {
+    /// Split ranges at these keys.
+    SplitAt(Vec<Key>),
+    /// Split a table into this many ranges at the row ids that the next inserts will get.
+    SplitRowIds { table: Table, ranges: u32 },
+    /// Split a sharded index between its shards, if several nodes can serve them.
+    SplitShards { table: Table, index: IndexId },
+}

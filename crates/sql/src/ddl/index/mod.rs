@@ -1,0 +1,4 @@
+//! Indexes.
+
+pub mod create;
+pub mod reindex;

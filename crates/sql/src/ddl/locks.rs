@@ -1,0 +1,147 @@
+//! The table locks that a DDL statement takes before it runs.
+//!
+//! They wait for open writers and block new ones. Unlike in PostgreSQL they do not block readers, which read the schema
+//! and the rows at their own snapshot.
+
+use catalog::{Catalog, RelationKind, SearchPath, Table};
+use syntax::ast::{
+    AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DropBehavior, ObjectKind, ObjectName,
+    ReindexKind, TableConstraint, TableConstraintKind, TableElement,
+};
+use txn::LockMode;
+
+use super::foreign_keys_on;
+
+/// The mode that stands for PostgreSQL's ACCESS EXCLUSIVE.
+const CHANGE: LockMode = LockMode::Exclusive;
+
+/// The tables to lock, in order. A caller that had to wait for one must reload the catalog and call this again.
+pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Vec<(Table, LockMode)> {
+    let mut locks = Vec::new();
+    tables_of(statement, &mut |name, mode| locks.extend(table_behind(catalog, path, name).map(|table| (table, mode))));
+    locks.extend(reached_by_cascade(statement, catalog, path).into_iter().map(|table| (table, CHANGE)));
+    locks
+}
+
+/// Tables that the statement affects without naming them.
+fn reached_by_cascade(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Vec<Table> {
+    match statement {
+        Ddl::Truncate(truncate) if truncate.behavior == DropBehavior::Cascade => {
+            let mut tables: Vec<Table> =
+                truncate.tables.iter().filter_map(|name| table_behind(catalog, path, name)).collect();
+            let named = tables.len();
+            let mut next = 0;
+            while let Some(parent) = tables.get(next).cloned() {
+                for child in parent.referenced_by.iter().filter_map(|child| catalog.table(*child)) {
+                    if tables.iter().all(|known| known.oid != child.oid) {
+                        tables.push(child.clone());
+                    }
+                }
+                next += 1;
+            }
+            tables.split_off(named)
+        }
+        Ddl::Drop(drop) if drop.kind == ObjectKind::Schema && drop.behavior == DropBehavior::Cascade => {
+            let schema = |name: &ObjectName| catalog.schema(path.database, name.name.as_str());
+            let relations = drop.names.iter().filter_map(schema).flat_map(|schema| catalog.relations_in(schema.oid));
+            relations.filter(|table| matches!(table.kind, RelationKind::Table { .. })).cloned().collect()
+        }
+        Ddl::AlterTable(alter) => {
+            let Some(table) = table_behind(catalog, path, &alter.name) else { return Vec::new() };
+            let retyped = alter.actions.iter().filter_map(|action| match action {
+                AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } => {
+                    table.column_named(name.as_str())
+                }
+                _ => None,
+            });
+            // The foreign keys on such a column are validated again, so their other ends must not change.
+            let keys = retyped.flat_map(|column| foreign_keys_on(catalog, &table, column.id));
+            let ends = keys.flat_map(|(child, key)| [child.oid, key.target]).filter(|oid| *oid != table.oid);
+            ends.filter_map(|oid| catalog.table(oid).cloned()).collect()
+        }
+        Ddl::Reindex(reindex) => {
+            let database = path.database;
+            let relations = match (reindex.kind, catalog.schema(database, reindex.name.name.as_str())) {
+                (ReindexKind::Schema, Some(schema)) => catalog.relations_in(schema.oid),
+                (ReindexKind::Database, _) => catalog.relations(database),
+                _ => Vec::new(),
+            };
+            relations.into_iter().filter(|table| table.indexes.len() > 1).cloned().collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The table with this name, or the table of the index with this name. The statement itself reports unknown names.
+fn table_behind(catalog: &Catalog, path: &SearchPath, name: &ObjectName) -> Option<Table> {
+    let (schema, name) = (name.schema.as_ref().map(|schema| schema.as_str()), name.name.as_str());
+    let table = catalog.resolve_relation(path, schema, name);
+    let table = table.or_else(|| catalog.index_by_name(path, schema, name).map(|(table, _)| table));
+    table.filter(|table| matches!(table.kind, RelationKind::Table { .. })).cloned()
+}
+
+fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
+    let is_of_table =
+        |kind| matches!(kind, ObjectKind::Table | ObjectKind::Index | ObjectKind::Column | ObjectKind::Constraint);
+    match statement {
+        Ddl::CreateTable(create) => {
+            for element in &create.elements {
+                match element {
+                    TableElement::Column(column) => of_column(column, found),
+                    TableElement::Constraint(constraint) => of_constraint(constraint, found),
+                    TableElement::Like { .. } => {}
+                }
+            }
+        }
+        Ddl::CreateIndex(create) if create.concurrently => found(&create.table, LockMode::ShareUpdateExclusive),
+        Ddl::CreateIndex(create) => found(&create.table, LockMode::TableShare),
+        Ddl::AlterTable(alter) if is_of_table(alter.kind) => {
+            let modes = alter.actions.iter().map(mode_of);
+            found(&alter.name, modes.reduce(LockMode::with).unwrap_or(CHANGE));
+            for action in &alter.actions {
+                match action {
+                    AlterTableAction::AddColumn { column, .. } => of_column(column, found),
+                    AlterTableAction::AddConstraint(constraint) => of_constraint(constraint, found),
+                    _ => {}
+                }
+            }
+        }
+        Ddl::Rename(rename) if is_of_table(rename.object.kind) => found(&rename.object.name, CHANGE),
+        Ddl::SetSchema { object, .. } | Ddl::OwnerTo { object, .. } if is_of_table(object.kind) => {
+            found(&object.name, CHANGE);
+        }
+        Ddl::Drop(drop) if is_of_table(drop.kind) => drop.names.iter().for_each(|name| found(name, CHANGE)),
+        Ddl::Reindex(reindex) if matches!(reindex.kind, ReindexKind::Index | ReindexKind::Table) => {
+            found(&reindex.name, LockMode::TableShare);
+        }
+        Ddl::Truncate(truncate) => truncate.tables.iter().for_each(|name| found(name, CHANGE)),
+        _ => {}
+    }
+}
+
+/// What an action of ALTER TABLE takes on the table itself.
+fn mode_of(action: &AlterTableAction) -> LockMode {
+    match action {
+        AlterTableAction::ValidateConstraint { .. }
+        | AlterTableAction::SetOptions(_)
+        | AlterTableAction::ResetOptions(_) => LockMode::ShareUpdateExclusive,
+        AlterTableAction::AddConstraint(TableConstraint { kind: TableConstraintKind::ForeignKey { .. }, .. }) => {
+            LockMode::ShareRowExclusive
+        }
+        _ => CHANGE,
+    }
+}
+
+fn of_column(column: &ColumnDefinition, found: &mut dyn FnMut(&ObjectName, LockMode)) {
+    for constraint in &column.constraints {
+        if let ColumnConstraintKind::References(references) = &constraint.kind {
+            found(&references.table, LockMode::ShareRowExclusive);
+        }
+    }
+}
+
+fn of_constraint(constraint: &TableConstraint, found: &mut dyn FnMut(&ObjectName, LockMode)) {
+    if let TableConstraintKind::ForeignKey { references, .. } = &constraint.kind {
+        found(&references.table, LockMode::ShareRowExclusive);
+    }
+}

@@ -1,0 +1,6 @@
+//! Statements that apply to objects of every kind: DROP, RENAME, SET SCHEMA, OWNER TO and COMMENT.
+
+pub mod comment;
+pub mod dependencies;
+pub mod drop;
+pub mod rename;

@@ -1,0 +1,4 @@
+//! Views and materialized views.
+
+pub mod create;
+pub mod mentions;
