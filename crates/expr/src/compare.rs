@@ -4,6 +4,7 @@
 //! by its bytes (collation C), char(n) without the blanks at its end, intervals with months of 30 days.
 //! NULL comes last and equals itself, as sorting and grouping want it.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 
@@ -13,8 +14,20 @@ use crate::{ArrayValue, Datum, SqlType};
 pub fn compare(a: &Datum, b: &Datum, ty: SqlType) -> Ordering {
     match (a, b) {
         (Datum::Text(a), Datum::Text(b)) if ty.oid == SqlType::BPCHAR.oid => compare_bpchar(a, b),
+        (Datum::Text(a), Datum::Text(b)) if ty.oid == SqlType::CITEXT.oid => {
+            comparable_text(a, ty).cmp(&comparable_text(b, ty))
+        }
         (Datum::Array(a), Datum::Array(b)) => compare_arrays(a, b),
         _ => compare_natural(a, b),
+    }
+}
+
+/// The part of a string that comparison sees: char(n) ignores trailing blanks, and citext ignores case.
+pub(crate) fn comparable_text(text: &str, ty: SqlType) -> Cow<'_, str> {
+    match ty.base() {
+        SqlType::BPCHAR => text.trim_end_matches(' ').into(),
+        SqlType::CITEXT => crate::letter_case::lower(text).into(),
+        _ => text.into(),
     }
 }
 
@@ -49,6 +62,8 @@ fn compare_natural(a: &Datum, b: &Datum) -> Ordering {
         (D::Jsonb(a), D::Jsonb(b)) => a.cmp(b),
         (D::Array(a), D::Array(b)) => compare_arrays(a, b),
         (D::Record(a), D::Record(b)) => compare_fields(a, b),
+        (D::Enum(a), D::Enum(b)) => a.key().cmp(b.key()),
+        (D::Custom(a), D::Custom(b)) => a.compare(&**b),
         _ => match (integer(a), integer(b), float(a), float(b)) {
             (Some(a), Some(b), ..) => a.cmp(&b),
             (_, _, Some(a), Some(b)) => compare_floats(a, b),
@@ -116,8 +131,9 @@ pub fn hash_into(value: &Datum, ty: SqlType, hasher: &mut impl Hasher) {
         Datum::Float4(value) => hash_float(f64::from(*value), hasher),
         Datum::Float8(value) => hash_float(*value, hasher),
         Datum::Numeric(value) => value.hash(hasher),
-        Datum::Text(text) if ty.oid == SqlType::BPCHAR.oid => text.trim_end_matches(' ').hash(hasher),
-        Datum::Text(text) => text.hash(hasher),
+        Datum::Text(text) => comparable_text(text, ty).hash(hasher),
+        Datum::Enum(value) => value.key().hash(hasher),
+        Datum::Custom(value) => value.key().hash(hasher),
         Datum::Bytea(bytes) => bytes.hash(hasher),
         Datum::Date(date) => hasher.write_i32(*date),
         Datum::Time(time) => hasher.write_i64(*time),
@@ -158,7 +174,9 @@ impl Datum {
     pub fn heap_bytes(&self) -> usize {
         match self {
             Datum::Text(text) => text.len() + 16,
-            Datum::Bytea(bytes) => bytes.len() + 32,
+            Datum::Bytea(bytes) => bytes.len() + 16,
+            Datum::Enum(value) => value.key().len() + 20,
+            Datum::Custom(value) => value.heap_bytes() + 16,
             Datum::Numeric(value) => value.heap_bytes(),
             Datum::Interval(_) => 16,
             Datum::Jsonb(document) => document.heap_bytes() + 48,

@@ -1,8 +1,12 @@
 //! What an expression is evaluated under: parameters, the statement's time, the session's settings, and
 //! the way to ask the session for what only it knows.
 
+use std::sync::Arc;
+
+use crate::builtin::procs;
 use crate::datetime::{DateStyle, IntervalStyle, TimeZone};
-use crate::{Datum, EvalError, EvalResult, FunctionId, SqlType, functions, identifier, types};
+use crate::types::RecordColumns;
+use crate::{BuiltIn, Datum, Definitions, EvalError, EvalResult, FunctionId, SqlType, UserType, identifier};
 
 /// Cheap to make: all parts are borrowed.
 #[derive(Clone, Copy)]
@@ -54,7 +58,7 @@ pub trait Environment: Send + Sync {
     /// A function that is not native to this crate (`current_user`, `pg_get_expr`, `nextval` …).
     fn call(&self, function: FunctionId, args: &[&Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
         let _ = (args, ctx);
-        let name = functions::by_id(function).map_or("?", |entry| entry.name);
+        let name = procs::by_id(function).map_or("?", |entry| entry.name);
         Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("function {name} is not supported")))
     }
 
@@ -71,9 +75,20 @@ pub trait Environment: Send + Sync {
         None
     }
 
-    /// As [`types::format_type`], with the types that users made.
+    /// The catalog as the statement sees it: enum labels, the attributes of composite types, the names of types.
+    fn definitions(&self) -> &dyn Definitions {
+        &BuiltIn
+    }
+
+    /// The value of a configuration parameter that is not among the [`Settings`]; `None` if it has its default.
+    fn setting(&self, name: &str) -> Option<String> {
+        let _ = name;
+        None
+    }
+
+    /// As [`Definitions::format_type`].
     fn format_type(&self, ty: SqlType) -> String {
-        types::format_type(ty.oid, Some(ty.typmod))
+        self.definitions().format_type(ty.oid, Some(ty.typmod))
     }
 
     /// The setting `array_nulls`: an unquoted NULL in an array's text is a null element.
@@ -112,6 +127,15 @@ pub struct NoEnvironment;
 
 impl Environment for NoEnvironment {}
 
+/// An environment with a catalog and no session, in which the binder reads literals of user-defined types.
+pub struct WithDefinitions<'a>(pub &'a dyn Definitions);
+
+impl Environment for WithDefinitions<'_> {
+    fn definitions(&self) -> &dyn Definitions {
+        self.0
+    }
+}
+
 static DEFAULT_SETTINGS: std::sync::LazyLock<Settings> = std::sync::LazyLock::new(Settings::default);
 
 impl<'a> EvalContext<'a> {
@@ -130,5 +154,42 @@ impl<'a> EvalContext<'a> {
 
     pub fn with_times(self, statement_time: i64, transaction_time: i64) -> EvalContext<'a> {
         EvalContext { statement_time, transaction_time, ..self }
+    }
+}
+
+/// Catalog lookups. They consult the environment only for user-defined types, so that constants of other types can be folded.
+impl EvalContext<'_> {
+    pub(crate) fn user_type(&self, ty: SqlType) -> EvalResult<Arc<UserType>> {
+        let missing = || EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("type with OID {} does not exist", ty.oid));
+        self.environment.definitions().user_type(ty.oid).ok_or_else(missing)
+    }
+
+    pub(crate) fn definitions_for(&self, ty: SqlType) -> &dyn Definitions {
+        if ty.user_id().is_some() { self.environment.definitions() } else { &BuiltIn }
+    }
+
+    pub(crate) fn describe_type(&self, ty: SqlType) -> String {
+        self.definitions_for(ty).describe_type(ty.oid)
+    }
+
+    /// The type that represents a domain or an array of one; `None` for other types.
+    pub(crate) fn erase_domain(&self, ty: SqlType) -> Option<SqlType> {
+        Some(self.definitions_for(ty).erase_domain(ty)).filter(|erased| *erased != ty)
+    }
+
+    /// `value`, unless `ty` is a domain or an array of one whose constraints it violates.
+    pub(crate) fn check_domain(&self, value: Datum, ty: SqlType) -> EvalResult<Datum> {
+        if let Some(domain) = self.definitions_for(ty).domain(ty) {
+            domain.check(&value, !ty.is_domain(), self)?;
+        }
+        Ok(value)
+    }
+
+    /// The name and type of each field of a row value. If `ty` does not say, they are `f1`, `f2`, … and the natural types.
+    pub(crate) fn columns_of(&self, fields: &[Datum], ty: SqlType) -> RecordColumns {
+        self.definitions_for(ty).columns(ty).filter(|columns| columns.len() == fields.len()).unwrap_or_else(|| {
+            let column = |(index, field): (usize, &Datum)| (format!("f{}", index + 1).into(), field.natural_type());
+            fields.iter().enumerate().map(column).collect()
+        })
     }
 }

@@ -2,13 +2,10 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use crate::{CustomValue, Oid, SqlType};
 
-use crate::SqlType;
-
-/// A value; what type it has stands beside it, in the column or the expression. Text-like types
-/// (text, varchar, bpchar, name, "char", unknown, json) share `Text`; oid, xid, cid and the reg* types share `Oid`;
-/// xid8 and tid are an `Int8`.
+/// A value. Its type is known from the column or the expression, and several types share a variant: the string types, json
+/// and citext are `Text`; oid, xid, cid and the reg* types are `Oid`; xid8 and tid are `Int8`.
 #[derive(Clone, Debug, Default)]
 pub enum Datum {
     #[default]
@@ -21,7 +18,7 @@ pub enum Datum {
     Float8(f64),
     Numeric(crate::Numeric),
     Text(Arc<str>),
-    Bytea(Bytes),
+    Bytea(Arc<[u8]>),
     /// Days since 2000-01-01; `i32::MIN` is -infinity, `i32::MAX` infinity.
     Date(i32),
     /// Microseconds since midnight.
@@ -37,7 +34,33 @@ pub enum Datum {
     Oid(u32),
     Jsonb(Arc<crate::Jsonb>),
     Array(Arc<ArrayValue>),
+    /// A value of type `record` or of a composite type: one field for each attribute that is not dropped.
     Record(Arc<[Datum]>),
+    Enum(EnumValue),
+    /// A value of any other type: ranges, network addresses, text search and so on.
+    Custom(Arc<dyn CustomValue>),
+}
+
+// Every row and batch is made of these.
+const _: () = assert!(size_of::<Datum>() == 24);
+
+/// The OID of an enum type followed by the key of a label ([`crate::enum_keys`]). The OID lets a field of an anonymous
+/// record find its label.
+#[derive(Clone, Debug)]
+pub struct EnumValue(Arc<[u8]>);
+
+impl EnumValue {
+    pub fn new(ty: Oid, key: &[u8]) -> EnumValue {
+        EnumValue(ty.0.to_be_bytes().iter().chain(key).copied().collect())
+    }
+
+    pub fn ty(&self) -> SqlType {
+        Oid(u32::from_be_bytes(*self.0.first_chunk().expect("the value begins with an OID"))).into()
+    }
+
+    pub fn key(&self) -> &[u8] {
+        &self.0[size_of::<u32>()..]
+    }
 }
 
 /// PostgreSQL's interval: three parts that are not converted into each other.
@@ -66,6 +89,12 @@ impl Datum {
 
     pub fn text(text: impl Into<Arc<str>>) -> Datum {
         Datum::Text(text.into())
+    }
+
+    /// A one-dimensional array, or the empty array.
+    pub fn array(element: SqlType, elements: Vec<Datum>) -> Datum {
+        let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
+        Datum::Array(Arc::new(ArrayValue { element, dimensions, elements }))
     }
 
     /// The `xid` of a transaction. Its number has 64 bits, with time and a counter at their places: what is left of it

@@ -98,3 +98,10 @@ impl std::fmt::Display for EvalError {
 }
 
 impl std::error::Error for EvalError {}
+
+pub(crate) fn invalid_syntax(type_name: &str, text: &str) -> EvalError {
+    EvalError::new(
+        sqlstate::INVALID_TEXT_REPRESENTATION,
+        format!("invalid input syntax for type {type_name}: \"{text}\""),
+    )
+}

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use crate::{Datum, Environment, EvalContext, EvalError, EvalResult, Expr};
+use crate::{BuiltIn, Datum, Definitions, Environment, EvalContext, EvalError, EvalResult, Expr};
 
 /// Folding cannot be cancelled, so a call may pass only this many checks for cancellation: tens of milliseconds of work.
 const CHECKS_MAX: usize = 64;
@@ -13,24 +13,34 @@ impl Expr {
     pub fn fold(&self) -> Option<Datum> {
         let folding = Folding::default();
         let value = self.eval(&[], &EvalContext { environment: &folding, ..EvalContext::detached() }).ok();
-        value.filter(|_| !folding.read_setting.load(Ordering::Relaxed))
+        value.filter(|_| !folding.needs_session.load(Ordering::Relaxed))
     }
 }
 
 #[derive(Default)]
 struct Folding {
     checks: AtomicUsize,
-    read_setting: AtomicBool,
+    needs_session: AtomicBool,
 }
 
 impl Environment for Folding {
     fn array_nulls(&self) -> bool {
-        self.read_setting.store(true, Ordering::Relaxed);
+        self.needs_session.store(true, Ordering::Relaxed);
         true
     }
 
+    fn definitions(&self) -> &dyn Definitions {
+        self.needs_session.store(true, Ordering::Relaxed);
+        &BuiltIn
+    }
+
+    fn setting(&self, _: &str) -> Option<String> {
+        self.needs_session.store(true, Ordering::Relaxed);
+        None
+    }
+
     fn quotes_all_identifiers(&self) -> bool {
-        self.read_setting.store(true, Ordering::Relaxed);
+        self.needs_session.store(true, Ordering::Relaxed);
         false
     }
 

@@ -1,18 +1,19 @@
-//! Columns in keys: bytes whose order is PostgreSQL's order of the values.
+//! Index keys: byte strings whose order is PostgreSQL's order of the values.
 //!
 //! ```text
 //! NULL           00 (nulls first) or fe (nulls last)
-//! integers       78 … 88, then the digits (keyspace::encoding::put_int): no marker of their own
+//! integers       78 … 88, then the digits (keyspace::encoding::put_int)
 //! all others     01, then the value
 //! ```
 //!
-//! A descending column has the bits of its value flipped; where NULLs stand is said by the index, not by the direction.
-//! What the key of a value does not tell apart (`1.0` and `1.00`, `-0` and `0`, trailing blanks of `char(n)`) PostgreSQL
-//! holds to be equal; a row keeps such columns in its value too ([`restores`]).
+//! A descending column has the bits of its value inverted; the position of NULLs does not depend on the direction. Equal
+//! values have equal keys even if they differ (`1.0` and `1.00`, `-0` and `0`), so a row also keeps such columns in its
+//! value ([`restores`]).
 
 use keyspace::encoding::{self, invert};
 
-use crate::{Datum, EvalError, EvalResult, Numeric, SqlType};
+use crate::compare::comparable_text;
+use crate::{Datum, EnumValue, EvalError, EvalResult, Jsonb, KeyForm, Numeric, SqlType};
 
 /// One column of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,55 +27,22 @@ const NULL_FIRST: u8 = 0x00;
 const VALUE: u8 = 0x01;
 const NULL_LAST: u8 = 0xfe;
 
-/// Can a value of this type be read back from a key exactly as it was?
+/// Ends the elements of an array. It is below every element, so a prefix sorts first.
+const ARRAY_END: u8 = 0x00;
+/// Replaces the trailing NULL fields of a row, so that adding an attribute to its type changes no key.
+const ROW_END: u8 = 0xff;
+
+/// Whether [`take`] returns exactly the value that [`put`] was given.
 pub fn restores(ty: SqlType) -> bool {
-    matches!(form(ty), Some(Form::Bool | Form::Int | Form::Text | Form::Bytes | Form::Uuid))
+    ty.capabilities().exact
 }
 
-/// Can the type be part of a key at all?
+/// Whether the type can be part of a key.
 pub fn is_sortable(ty: SqlType) -> bool {
-    form(ty).is_some()
+    ty.capabilities().key.is_some()
 }
 
-enum Form {
-    Bool,
-    Int,
-    Float,
-    Text,
-    /// `char(n)`: trailing blanks do not count.
-    Padded,
-    Bytes,
-    Uuid,
-    Numeric,
-    TimeTz,
-    Interval,
-}
-
-fn form(ty: SqlType) -> Option<Form> {
-    Some(match ty.base() {
-        SqlType::BOOL => Form::Bool,
-        SqlType::INT2
-        | SqlType::INT4
-        | SqlType::INT8
-        | SqlType::OID
-        | SqlType::DATE
-        | SqlType::TIME
-        | SqlType::TIMESTAMP
-        | SqlType::TIMESTAMPTZ => Form::Int,
-        SqlType::REGCLASS | SqlType::REGTYPE | SqlType::REGPROC | SqlType::REGNAMESPACE | SqlType::REGROLE => Form::Int,
-        SqlType::FLOAT4 | SqlType::FLOAT8 => Form::Float,
-        SqlType::TEXT | SqlType::VARCHAR | SqlType::NAME | SqlType::CHAR => Form::Text,
-        SqlType::BPCHAR => Form::Padded,
-        SqlType::BYTEA => Form::Bytes,
-        SqlType::UUID => Form::Uuid,
-        SqlType::NUMERIC => Form::Numeric,
-        SqlType::TIMETZ => Form::TimeTz,
-        SqlType::INTERVAL => Form::Interval,
-        _ => return None,
-    })
-}
-
-/// Appends a value. 0A000 for types that have no form here.
+/// Appends a value. The error is 0A000 for a type without an order.
 pub fn put(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<()> {
     let start = out.len();
     match value {
@@ -82,6 +50,35 @@ pub fn put(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<(
             out.push(if column.nulls_first { NULL_FIRST } else { NULL_LAST });
             return Ok(());
         }
+        Datum::Array(_) | Datum::Custom(_) if !is_sortable(column.ty) => {
+            let message = format!("a value of type {} cannot be part of a key", column.ty);
+            return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        // The extra framing lets a reader skip the value without knowing the types within it.
+        Datum::Array(_) | Datum::Record(_) | Datum::Jsonb(_) => {
+            let mut inner = Vec::new();
+            put_grouping(&mut inner, value, column.ty);
+            out.push(VALUE);
+            encoding::put_bytes(out, &inner);
+        }
+        _ => put_grouping(out, value, column.ty),
+    }
+    if column.descending {
+        let marker = usize::from(out[start] == VALUE);
+        invert(&mut out[start + marker..]);
+    }
+    Ok(())
+}
+
+/// Appends self-delimiting bytes that are equal exactly if the values group together, and that sort as the values do with
+/// NULLs last. Integers of all widths agree, and so do both floating-point types.
+pub fn put_grouping(out: &mut Vec<u8>, value: &Datum, ty: SqlType) {
+    let mut marked = |write: &dyn Fn(&mut Vec<u8>)| {
+        out.push(VALUE);
+        write(out);
+    };
+    match value {
+        Datum::Null => out.push(NULL_LAST),
         Datum::Bool(value) => encoding::put_int(out, i64::from(*value)),
         Datum::Int2(value) => encoding::put_int(out, i64::from(*value)),
         Datum::Int4(value) | Datum::Date(value) => encoding::put_int(out, i64::from(*value)),
@@ -89,52 +86,69 @@ pub fn put(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<(
             encoding::put_int(out, *value)
         }
         Datum::Oid(value) => encoding::put_int(out, i64::from(*value)),
-        other => {
-            out.push(VALUE);
-            put_marked(out, other, column.ty)?;
-            if column.descending {
-                invert(&mut out[start + 1..]);
-            }
-            return Ok(());
-        }
-    }
-    if column.descending {
-        invert(&mut out[start..]);
-    }
-    Ok(())
-}
-
-fn put_marked(out: &mut Vec<u8>, value: &Datum, ty: SqlType) -> EvalResult<()> {
-    match value {
-        Datum::Float4(value) => encoding::put_f64(out, f64::from(*value)),
-        Datum::Float8(value) => encoding::put_f64(out, *value),
-        Datum::Text(text) if ty.base() == SqlType::BPCHAR => {
-            encoding::put_bytes(out, text.trim_end_matches(' ').as_bytes())
-        }
-        Datum::Text(text) => encoding::put_bytes(out, text.as_bytes()),
-        Datum::Bytea(bytes) => encoding::put_bytes(out, bytes),
-        Datum::Uuid(bytes) => out.extend_from_slice(bytes),
-        Datum::Numeric(value) => put_numeric(out, value),
-        Datum::TimeTz(time, zone) => {
+        Datum::Float4(value) => marked(&|out| encoding::put_f64(out, f64::from(*value))),
+        Datum::Float8(value) => marked(&|out| encoding::put_f64(out, *value)),
+        Datum::Text(text) => marked(&|out| encoding::put_bytes(out, comparable_text(text, ty).as_bytes())),
+        Datum::Bytea(bytes) => marked(&|out| encoding::put_bytes(out, bytes)),
+        Datum::Enum(value) => marked(&|out| encoding::put_bytes(out, value.key())),
+        Datum::Custom(value) => marked(&|out| encoding::put_bytes(out, &value.key())),
+        Datum::Uuid(bytes) => marked(&|out| out.extend_from_slice(bytes)),
+        Datum::Numeric(value) => marked(&|out| put_numeric(out, value)),
+        Datum::TimeTz(time, zone) => marked(&|out| {
             encoding::put_int(out, time + i64::from(*zone) * 1_000_000);
             encoding::put_int(out, i64::from(*zone));
-        }
+        }),
         Datum::Interval(interval) => {
-            let ordered = interval.comparison_micros() as u128 ^ 1 << 127;
-            out.extend_from_slice(&ordered.to_be_bytes());
+            marked(&|out| out.extend_from_slice(&(interval.comparison_micros() as u128 ^ 1 << 127).to_be_bytes()))
         }
-        _ => {
-            return Err(EvalError::new(
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                format!("a value of type {ty} cannot be part of a key"),
-            ));
+        // An empty array at the top level sorts below every scalar.
+        Datum::Jsonb(document) if matches!(&**document, Jsonb::Array(elements) if elements.is_empty()) => {
+            marked(&|out| out.push(0))
         }
+        Datum::Jsonb(document) => marked(&|out| put_jsonb(out, document)),
+        Datum::Array(array) => marked(&|out| put_array(out, array)),
+        Datum::Record(fields) => marked(&|out| put_row(out, fields)),
     }
-    Ok(())
 }
 
-/// Takes a value that [`put`] appended; `None` where the bytes are no such value. Of types that [`restores`] does not
-/// name an equal value comes back, not the same one.
+fn put_array(out: &mut Vec<u8>, array: &crate::ArrayValue) {
+    array.elements.iter().for_each(|element| put_grouping(out, element, array.element));
+    out.extend([ARRAY_END, array.dimensions.len() as u8]);
+    for (length, lower) in &array.dimensions {
+        encoding::put_int(out, i64::from(*length));
+        encoding::put_int(out, i64::from(*lower));
+    }
+}
+
+fn put_row(out: &mut Vec<u8>, fields: &[Datum]) {
+    let length = fields.iter().rposition(|field| !field.is_null()).map_or(0, |last| last + 1);
+    fields[..length].iter().for_each(|field| put_grouping(out, field, SqlType::UNKNOWN));
+    out.push(ROW_END);
+}
+
+pub(crate) fn put_jsonb(out: &mut Vec<u8>, value: &Jsonb) {
+    out.push(value.rank() + 1);
+    match value {
+        Jsonb::Null => {}
+        Jsonb::String(text) => encoding::put_bytes(out, text.as_bytes()),
+        Jsonb::Number(number) => put_numeric(out, number),
+        Jsonb::Bool(value) => out.push(u8::from(*value)),
+        Jsonb::Array(elements) => {
+            encoding::put_uint(out, elements.len() as u64);
+            elements.iter().for_each(|element| put_jsonb(out, element));
+        }
+        Jsonb::Object(pairs) => {
+            encoding::put_uint(out, pairs.len() as u64);
+            for (key, member) in pairs {
+                encoding::put_bytes(out, key.as_bytes());
+                put_jsonb(out, member);
+            }
+        }
+    }
+}
+
+/// Reads a value that [`put`] appended; `None` if the bytes are malformed. Unless the type [`restores`], the result is only
+/// good for building the same key again: it is an equal value or, for [`KeyForm::Opaque`], a bytea.
 pub fn take(input: &mut &[u8], column: &KeyColumn) -> Option<Datum> {
     match *input.first()? {
         NULL_FIRST if column.nulls_first => {
@@ -161,8 +175,8 @@ pub fn take(input: &mut &[u8], column: &KeyColumn) -> Option<Datum> {
 }
 
 fn take_value(input: &mut &[u8], ty: SqlType) -> Option<Datum> {
-    let form = form(ty)?;
-    if matches!(form, Form::Bool | Form::Int) {
+    let form = ty.capabilities().key?;
+    if matches!(form, KeyForm::Bool | KeyForm::Int) {
         return int_of_type(encoding::take_int(input)?, ty);
     }
     let (marker, rest) = input.split_first()?;
@@ -171,24 +185,25 @@ fn take_value(input: &mut &[u8], ty: SqlType) -> Option<Datum> {
     }
     *input = rest;
     Some(match form {
-        Form::Bool | Form::Int => return None,
-        Form::Float => {
+        KeyForm::Bool | KeyForm::Int => return None,
+        KeyForm::Float => {
             let value = encoding::take_f64(input)?;
             if ty.base() == SqlType::FLOAT4 { Datum::Float4(value as f32) } else { Datum::Float8(value) }
         }
-        Form::Text | Form::Padded => Datum::text(String::from_utf8(encoding::take_bytes(input)?).ok()?),
-        Form::Bytes => Datum::Bytea(encoding::take_bytes(input)?.into()),
-        Form::Uuid => {
+        KeyForm::Text => Datum::text(String::from_utf8(encoding::take_bytes(input)?).ok()?),
+        KeyForm::Enum => Datum::Enum(EnumValue::new(ty.oid, &encoding::take_bytes(input)?)),
+        KeyForm::Bytes | KeyForm::Opaque => Datum::Bytea(encoding::take_bytes(input)?.into()),
+        KeyForm::Uuid => {
             let (bytes, rest) = input.split_first_chunk::<16>()?;
             *input = rest;
             Datum::Uuid(*bytes)
         }
-        Form::Numeric => Datum::Numeric(take_numeric(input)?),
-        Form::TimeTz => {
+        KeyForm::Numeric => Datum::Numeric(take_numeric(input)?),
+        KeyForm::TimeTz => {
             let (utc, zone) = (encoding::take_int(input)?, encoding::take_int(input)?);
             Datum::TimeTz(utc - zone * 1_000_000, i32::try_from(zone).ok()?)
         }
-        Form::Interval => {
+        KeyForm::Interval => {
             let (bytes, rest) = input.split_first_chunk::<16>()?;
             *input = rest;
             let micros = (u128::from_be_bytes(*bytes) ^ 1 << 127) as i128;
@@ -208,7 +223,7 @@ fn int_of_type(value: i64, ty: SqlType) -> Option<Datum> {
         SqlType::BOOL => Datum::Bool(value != 0),
         SqlType::INT2 => Datum::Int2(value.try_into().ok()?),
         SqlType::INT4 => Datum::Int4(value.try_into().ok()?),
-        SqlType::INT8 => Datum::Int8(value),
+        SqlType::INT8 | SqlType::XID8 | SqlType::TID => Datum::Int8(value),
         SqlType::DATE => Datum::Date(value.try_into().ok()?),
         SqlType::TIME => Datum::Time(value),
         SqlType::TIMESTAMP => Datum::Timestamp(value),
@@ -369,6 +384,26 @@ mod tests {
     }
 
     #[test]
+    fn containers_keep_their_order() {
+        let check = |ty, texts: &[&str]| {
+            let parse = |text: &&str| Datum::parse(text, ty, &crate::EvalContext::detached()).unwrap();
+            let values: Vec<Datum> = texts.iter().map(parse).collect();
+            assert!(values.is_sorted_by(|a, b| crate::compare(a, b, ty).is_lt()), "{texts:?}");
+            check_order(ty, &values);
+        };
+        check(
+            SqlType::INT4_ARRAY,
+            &["{}", "{-1}", "[0:0]={1}", "{1}", "{1,2}", "{{1,2}}", "{1,NULL}", "{2}", "{NULL}"],
+        );
+        check(
+            SqlType::JSONB,
+            &["[]", "null", "\"a\"", "-1", "2.5", "true", "[3]", "[[]]", "[1, 2]", "{}", "{\"a\": 1}"],
+        );
+        let row = SqlType::record_of([("a".into(), SqlType::INT4), ("b".into(), SqlType::TEXT)]);
+        check(row, &["(1,a)", "(1,b)", "(1,)", "(2,a)", "(,a)", "(,)"]);
+    }
+
+    #[test]
     fn equal_values_have_equal_keys() {
         let same = |ty, a: Datum, b: Datum| assert_eq!(key(&a, &ascending(ty)), key(&b, &ascending(ty)));
         same(SqlType::NUMERIC, Datum::Numeric("1.0".parse().unwrap()), Datum::Numeric("1.000".parse().unwrap()));
@@ -378,8 +413,8 @@ mod tests {
 
     #[test]
     fn what_has_no_order_is_refused() {
-        let array = crate::ArrayValue { element: SqlType::INT4, dimensions: Vec::new(), elements: Vec::new() };
-        let error = put(&mut Vec::new(), &Datum::Array(std::sync::Arc::new(array)), &ascending(SqlType::INT4_ARRAY))
+        let array = crate::ArrayValue { element: SqlType::JSON, dimensions: Vec::new(), elements: Vec::new() };
+        let error = put(&mut Vec::new(), &Datum::Array(std::sync::Arc::new(array)), &ascending(SqlType::JSON_ARRAY))
             .unwrap_err();
         assert_eq!(error.0.state.as_str(), "0A000");
     }

@@ -1,35 +1,43 @@
-//! # SQL values and what is computed from them
+//! # SQL types, values and expressions
 //!
-//! * [`Datum`] is one value, [`SqlType`] its type (PostgreSQL's OID and type modifier), [`Row`] a row.
-//! * [`types`], [`functions`], [`operators`], [`casts`] and [`aggregates`] are PostgreSQL's own tables;
-//!   [`resolve`] chooses an overload from them.
-//! * [`Expr`] is a bound, typed expression; [`Expr::eval`] computes it over a row.
+//! * [`Datum`] is one value, [`SqlType`] its type, [`Row`] a row.
+//! * [`types`], [`functions`], [`operators`], [`casts`] and [`aggregates`] are the built-in objects. [`Definitions`] adds
+//!   those of the catalog, and [`resolve`] chooses among overloads.
+//! * [`Expr`] is a bound expression; [`Expr::eval`] computes it over a row.
+//! * [`keys`], [`stored`], [`rows`] and [`inverted`] encode values for tables and indexes.
 //!
-//! The same code runs in `sql` and, as a push-down program, in `ranges`: an opaque, versioned byte string
-//! that carries the expressions with their context (statement time, time zone, settings).
+//! The same code runs on the gateway and, as a push-down [`program`], on the node that holds a range.
+//! docs/internals/types.md explains how to add a function, an operator or a type.
 
 mod accumulate;
-pub mod aggregates;
+mod binary;
+mod builtin;
 mod cancel;
-pub mod casts;
-mod children;
+mod capabilities;
 mod compare;
+mod composite_layout;
 mod context;
+mod custom;
 mod datetime;
 mod datum;
+mod definitions;
 pub mod encoding;
+pub mod enum_keys;
 mod error;
 mod eval;
 mod folding;
 pub mod functions;
 mod identifier;
+pub mod inverted;
 mod io;
 mod json;
 pub mod keys;
 mod letter_case;
+mod modules;
+mod native;
 mod numeric;
-pub mod operators;
 pub mod program;
+mod quoted;
 mod regular;
 pub mod resolve;
 pub mod rows;
@@ -40,16 +48,28 @@ mod tree;
 pub mod types;
 
 pub use accumulate::Accumulator;
+pub use builtin::casts::CastMethod;
+pub use builtin::procs::{FunctionId, Volatility};
+pub use builtin::{aggregates, casts, extensions, operators};
+pub use capabilities::{Capabilities, KeyForm};
 pub use compare::{compare, hash_into, same_group};
-pub use context::{ByteaOutput, Environment, EvalContext, NoEnvironment, Settings};
+pub use composite_layout::CompositeLayout;
+pub use context::{ByteaOutput, Environment, EvalContext, NoEnvironment, Settings, WithDefinitions};
+pub use custom::CustomValue;
 pub use datetime::arithmetic::timestamptz_plus_interval;
 pub use datetime::{
     DateFormat, DateOrder, DateStyle, IntervalStyle, TimeZone, UNIX_EPOCH_SECONDS, abbreviations, zone_names,
 };
-pub use datum::{ArrayValue, Datum, Interval, Row};
+pub use datum::{ArrayValue, Datum, EnumValue, Interval, Row};
+pub use definitions::{
+    AggregateDefinition, Attribute, BuiltIn, Definitions, EnumLabel, Function, Operator, TypeShape, UserFunction,
+    UserType,
+};
 pub use error::{EvalError, EvalResult, SqlState};
 pub use identifier::quote_identifier;
 pub use json::Jsonb;
 pub use numeric::Numeric;
-pub use tree::{Aggregate, AggregateKind, CastMethod, Expr, FunctionId, Quantifier, SortKey};
-pub use types::{Oid, SqlType, TypeCategory};
+pub use tree::{
+    Aggregate, AggregateKind, Domain, DomainCheck, Expr, Quantifier, Routine, SliceBounds, SortKey, UserAggregate,
+};
+pub use types::{Collation, Oid, SqlType, TypeCategory};

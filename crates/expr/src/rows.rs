@@ -12,7 +12,7 @@ use keyspace::encoding;
 
 use crate::keys::{self, KeyColumn};
 use crate::stored::{self, Malformed};
-use crate::{Datum, Row};
+use crate::{CompositeLayout, Datum, Row};
 
 const VERSION: u8 = 1;
 
@@ -43,6 +43,8 @@ pub struct Layout {
     pub key: Vec<(KeyColumn, Option<usize>)>,
     /// Columns of the value by ascending id: `(id, place in the row, what rows without it have)`.
     pub value: Vec<(u32, usize, Datum)>,
+    /// The columns of `value` that hold composite values, by column id.
+    pub composites: Vec<(u32, CompositeLayout)>,
     /// Columns in the row.
     pub width: usize,
 }
@@ -90,7 +92,11 @@ impl Layout {
             match wanted.peek() {
                 None => return Ok(()),
                 Some((want, place, _)) if u64::from(*want) == id => {
-                    row[*place] = stored::take(&mut rest)?;
+                    let value = stored::take(&mut rest)?;
+                    row[*place] = match self.composites.iter().find(|(column, _)| column == want) {
+                        Some((_, layout)) => layout.restore(&value),
+                        None => value,
+                    };
                     wanted.next();
                 }
                 Some(_) => stored::skip(&mut rest)?,
@@ -111,7 +117,7 @@ mod tests {
     fn layout(wanted: &[(u32, usize)]) -> Layout {
         let id = KeyColumn { ty: SqlType::INT4, descending: false, nulls_first: false };
         let value = wanted.iter().map(|(id, place)| (*id, *place, Datum::text("default"))).collect();
-        Layout { key: vec![(id, Some(0))], value, width: 1 + wanted.len() }
+        Layout { key: vec![(id, Some(0))], value, width: 1 + wanted.len(), ..Layout::default() }
     }
 
     fn entry() -> (Vec<u8>, Vec<u8>) {

@@ -10,16 +10,15 @@ use crate::datetime::arithmetic::{timestamp_plus_interval, timestamptz_plus_inte
 use crate::datetime::{TimeZone, is_finite_timestamp};
 use crate::functions::{self, Call, FunctionEntry};
 use crate::json::{Jsonb, NodeKind, parse};
+use crate::modules::MODULES;
+use crate::native::{SetFn, SetTable};
 use crate::table::{Rows as TableRows, StaticMap};
 use crate::{ArrayValue, Datum, EvalError, EvalResult, FunctionId, Interval, Numeric, Row};
 
-/// The rows of one call; they own what they need.
-pub type Rows = Box<dyn Iterator<Item = EvalResult<Row>> + Send>;
-
-type SetFn = fn(&Call<'_>, &[&Datum]) -> EvalResult<Rows>;
+pub use crate::native::Rows;
 
 /// By the name of PostgreSQL's internal function.
-const FUNCTIONS: &[(&str, SetFn)] = &[
+const FUNCTIONS: SetTable = &[
     ("generate_series_int4", series_int4),
     ("generate_series_step_int4", series_int4),
     ("generate_series_int8", series_int8),
@@ -55,7 +54,8 @@ const FUNCTIONS: &[(&str, SetFn)] = &[
     ("pg_partition_tree", no_partitions),
 ];
 
-static BY_SOURCE: LazyLock<StaticMap<&'static str, SetFn>> = LazyLock::new(|| FUNCTIONS.iter().copied().collect());
+static BY_SOURCE: LazyLock<StaticMap<&'static str, SetFn>> =
+    LazyLock::new(|| FUNCTIONS.iter().chain(MODULES.iter().flat_map(|module| module.set_functions)).copied().collect());
 
 /// The set-returning overloads of a name.
 pub fn by_name(name: &str) -> impl Iterator<Item = &'static FunctionEntry> {
@@ -406,7 +406,7 @@ mod tests {
         let ctx = EvalContext::detached();
         let types: Vec<_> = args.iter().map(|(ty, _)| ty.oid).collect();
         let call_shape = crate::resolve::CallShape { types: &types, ..Default::default() };
-        let found = crate::resolve::function(name, functions::by_name(name), call_shape)?;
+        let found = crate::resolve::Resolver::new(&crate::BuiltIn).function(None, name, call_shape)?;
         let values = args.iter().zip(&found.arg_types).map(|((_, text), ty)| Datum::parse(text, (*ty).into(), &ctx));
         let values = values.collect::<EvalResult<Vec<_>>>()?;
         let refs: Vec<&Datum> = values.iter().collect();
@@ -418,7 +418,7 @@ mod tests {
                 .collect::<Vec<_>>()
                 .join("|")
         };
-        call(found.function.id, &info, &refs)?.map(|row| row.map(shown)).collect()
+        call(found.function.id(), &info, &refs)?.map(|row| row.map(shown)).collect()
     }
 
     #[test]

@@ -5,9 +5,7 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
-use crate::{ArrayValue, Datum, Interval, Jsonb, Numeric, Oid, SqlType};
+use crate::{ArrayValue, Datum, EnumValue, EvalContext, Interval, Jsonb, Numeric, Oid, SqlType, modules};
 
 /// What was read back is not what was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +49,8 @@ mod tag {
     pub const NUMERIC_NAN: u8 = 23;
     pub const NUMERIC_INFINITY: u8 = 24;
     pub const NUMERIC_NEG_INFINITY: u8 = 25;
+    pub const ENUM: u8 = 26;
+    pub const CUSTOM: u8 = 27;
 }
 
 pub fn put(out: &mut Vec<u8>, value: &Datum) {
@@ -101,6 +101,16 @@ pub fn put(out: &mut Vec<u8>, value: &Datum) {
             put_list(body, &array.elements);
         }),
         Datum::Record(fields) => put_tagged_body(out, tag::RECORD, |body| put_list(body, fields)),
+        Datum::Enum(value) => {
+            put_tagged_int(out, tag::ENUM, i64::from(value.ty().oid.0));
+            put_body(out, value.key());
+        }
+        Datum::Custom(value) => {
+            put_tagged_int(out, tag::CUSTOM, i64::from(value.ty().oid.0));
+            let mut body = Vec::new();
+            value.store(&mut body);
+            put_body(out, &body);
+        }
     }
 }
 
@@ -119,6 +129,7 @@ pub fn skip(input: &mut &[u8]) -> Result<(), Malformed> {
         }
         tag::TIMETZ => take_uint(input).and_then(|_| take_uint(input)).map(drop),
         tag::INTERVAL => (0..3).try_for_each(|_| take_uint(input).map(drop)),
+        tag::ENUM | tag::CUSTOM => take_uint(input).and_then(|_| take_body(input)).map(drop),
         tag::FLOAT4 => take_slice(input, 4).map(drop),
         tag::FLOAT8 => take_slice(input, 8).map(drop),
         tag::UUID => take_slice(input, 16).map(drop),
@@ -150,7 +161,7 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
         tag::NUMERIC_INFINITY => Datum::Numeric(Numeric::INFINITY),
         tag::NUMERIC_NEG_INFINITY => Datum::Numeric(Numeric::NEG_INFINITY),
         tag::TEXT => Datum::Text(Arc::from(std::str::from_utf8(take_body(input)?).map_err(|_| Malformed)?)),
-        tag::BYTEA => Datum::Bytea(Bytes::copy_from_slice(take_body(input)?)),
+        tag::BYTEA => Datum::Bytea(take_body(input)?.into()),
         tag::DATE => Datum::Date(narrow(take_int(input)?)?),
         tag::TIME => Datum::Time(take_int(input)?),
         tag::TIMETZ => Datum::TimeTz(take_int(input)?, narrow(take_int(input)?)?),
@@ -160,6 +171,8 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
             let (months, days, micros) = (narrow(take_int(input)?)?, narrow(take_int(input)?)?, take_int(input)?);
             Datum::Interval(Box::new(Interval { months, days, micros }))
         }
+        tag::ENUM => Datum::Enum(EnumValue::new(Oid(narrow(take_int(input)?)?), take_body(input)?)),
+        tag::CUSTOM => load_custom(Oid(narrow(take_int(input)?)?).into(), take_body(input)?).ok_or(Malformed)?,
         tag::UUID => Datum::Uuid(take_array(input)?),
         tag::OID => Datum::Oid(u32::try_from(take_int(input)?).map_err(|_| Malformed)?),
         tag::JSONB => Datum::Jsonb(Arc::new(whole(take_body(input)?, |body| take_jsonb(body, depth + 1))?)),
@@ -169,7 +182,12 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
     })
 }
 
-// ---- the parts ----
+fn load_custom(ty: SqlType, body: &[u8]) -> Option<Datum> {
+    match modules::custom_type(ty)?.load {
+        Some(load) => load(body, ty),
+        None => Datum::from_binary(body, ty, &EvalContext::detached()).ok(),
+    }
+}
 
 pub(crate) fn put_uint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
@@ -223,7 +241,7 @@ pub(crate) fn put_type(out: &mut Vec<u8>, ty: SqlType) {
 
 pub(crate) fn take_type(input: &mut &[u8]) -> Result<SqlType, Malformed> {
     let oid = u32::try_from(take_uint(input)?).map_err(|_| Malformed)?;
-    Ok(SqlType { oid: Oid(oid), typmod: narrow(take_int(input)?)? })
+    Ok(SqlType::from(Oid(oid)).with_typmod(narrow(take_int(input)?)?))
 }
 
 fn take_slice<'a>(input: &mut &'a [u8], length: usize) -> Result<&'a [u8], Malformed> {
@@ -422,7 +440,7 @@ mod tests {
             Datum::Float4(-0.0),
             Datum::Float8(f64::NAN),
             Datum::text("grüße"),
-            Datum::Bytea(Bytes::from_static(&[0, 255])),
+            Datum::Bytea([0, 255].into()),
             Datum::Date(i32::MAX),
             Datum::Time(1),
             Datum::TimeTz(1, -3600),
@@ -431,6 +449,7 @@ mod tests {
             Datum::Interval(Box::new(Interval { months: -1, days: 2, micros: -3 })),
             Datum::Uuid([7; 16]),
             Datum::Oid(u32::MAX),
+            Datum::Enum(EnumValue::new(Oid(u32::MAX), &[0, 7])),
             Datum::Jsonb(Arc::new(document)),
             Datum::Array(Arc::new(array)),
             Datum::Record(vec![Datum::Int4(1), Datum::text("a")].into()),

@@ -16,6 +16,17 @@ impl Rows {
     }
 }
 
+/// The entries of a table of PostgreSQL's objects, then those of the table of extension objects, whose first field is the
+/// name of the extension.
+pub(crate) fn read_with_extensions<T>(
+    core: &'static str,
+    extensions: &'static str,
+    read: fn(Option<&'static str>, Fields) -> T,
+) -> Vec<T> {
+    let core = Rows::of(core).map(|row| read(None, row));
+    core.chain(Rows::of(extensions).map(|mut row| read(Some(row.text()), row))).collect()
+}
+
 impl Iterator for Rows {
     type Item = Fields;
 

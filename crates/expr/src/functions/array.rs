@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::native::{Call, Table, scalar};
 use crate::compare::compare;
-use crate::io::{DIMENSIONS_MAX, ELEMENTS_MAX, array_from_elements, check_dimensions, too_large, too_many_dimensions};
+use crate::io::{DIMENSIONS_MAX, ELEMENTS_MAX, check_dimensions, too_large, too_many_dimensions};
+use crate::native::{Call, Table, scalar};
 use crate::{ArrayValue, Datum, EvalError, EvalResult, SqlType};
 
 pub(super) const FUNCTIONS: &[Table] = &[SHAPE, ELEMENTS, BUILD, CONTAINMENT, TEXT];
@@ -74,7 +74,7 @@ const ELEMENTS: Table = &[
     scalar!("array_positions", |array: Option<&ArrayValue>, wanted: &Datum| {
         let Some(array) = array else { return Ok(Datum::Null) };
         one_dimension(array, "searching for")?;
-        array_from_elements(SqlType::INT4, positions(array, wanted, None).map(Datum::Int4).collect())
+        Datum::array(SqlType::INT4, positions(array, wanted, None).map(Datum::Int4).collect())
     }),
     scalar!("array_remove", |array: Option<&ArrayValue>, unwanted: &Datum| {
         let Some(array) = array else { return Ok(Datum::Null) };
@@ -99,7 +99,7 @@ const ELEMENTS: Table = &[
         let width = array.elements.len() / (length.max(1) as usize);
         let mut dimensions: Vec<(i32, i32)> = array.dimensions.iter().map(|(length, _)| (*length, 1)).collect();
         if kept == 0 {
-            return Ok(array_from_elements(array.element, Vec::new()));
+            return Ok(Datum::array(array.element, Vec::new()));
         }
         dimensions[0].0 = kept;
         shaped(array.element, dimensions, array.elements[..width * kept as usize].to_vec())
@@ -233,7 +233,7 @@ fn fill(
     let total = lengths.iter().try_fold(1_usize, |total, length| total.checked_mul(usize::try_from(*length).ok()?));
     let total = total.filter(|total| *total as i64 <= ELEMENTS_MAX).ok_or_else(too_large)?;
     if lengths.is_empty() || total == 0 {
-        return Ok(array_from_elements(element, Vec::new()));
+        return Ok(Datum::array(element, Vec::new()));
     }
     let dimensions: Vec<_> = lengths.into_iter().zip(lowers).collect();
     check_dimensions(&dimensions)?;
@@ -273,11 +273,11 @@ const TEXT: Table = &[
     }),
     scalar!("text_to_array", |text: Option<&str>, separator: Option<&str>| {
         check_pieces(text, separator)?;
-        text.map(|text| array_from_elements(SqlType::TEXT, split(text, separator, None)))
+        text.map(|text| Datum::array(SqlType::TEXT, split(text, separator, None)))
     }),
     scalar!("text_to_array_null", |text: Option<&str>, separator: Option<&str>, null: Option<&str>| {
         check_pieces(text, separator)?;
-        text.map(|text| array_from_elements(SqlType::TEXT, split(text, separator, null)))
+        text.map(|text| Datum::array(SqlType::TEXT, split(text, separator, null)))
     }),
 ];
 
@@ -346,7 +346,7 @@ pub fn nest_arrays(element: SqlType, values: Vec<Datum>) -> EvalResult<Datum> {
     }
     let inner = inner.unwrap_or_default();
     if elements.is_empty() {
-        return Ok(array_from_elements(element, Vec::new()));
+        return Ok(Datum::array(element, Vec::new()));
     }
     if count as usize != given {
         return Err(mismatch());

@@ -1,6 +1,6 @@
 //! Booleans, and what asks of NULLs.
 
-use super::native::{Table, scalar};
+use crate::native::{Table, scalar};
 use crate::{Datum, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[

@@ -1,9 +1,9 @@
 //! Byte strings: parts, bits, encodings.
 
-use super::native::{Table, scalar};
 use crate::cancel::Progress;
 use crate::encoding::{Encoding, utf8_text};
 use crate::io::{char_count, parse_bytea, parse_hex, write_escaped, write_hex};
+use crate::native::{Table, scalar};
 use crate::{EvalError, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[

@@ -7,7 +7,8 @@ use crate::datetime::arithmetic::{adjust_interval, date_to_timestamp, round_time
 use crate::datetime::{DAY, is_finite_timestamp, timestamp_out_of_range};
 use crate::io::{apply_length, byte_of_char, char_of_byte};
 use crate::numeric::out_of_range;
-use crate::{ArrayValue, CastMethod, Datum, EvalContext, EvalError, EvalResult, Jsonb, Numeric, SqlType};
+use crate::resolve::{Coercion, Resolver};
+use crate::{ArrayValue, BuiltIn, CastMethod, Datum, EvalContext, EvalError, EvalResult, Jsonb, Numeric, SqlType};
 
 /// Converts a value of type `from` to `to`, then brings it to the modifier of `to`.
 pub(crate) fn cast(
@@ -22,8 +23,11 @@ pub(crate) fn cast(
         return Ok(Datum::Null);
     }
     let converted = match method {
-        CastMethod::Relabel => relabel(value, to),
-        CastMethod::Function => convert(value, from, to, ctx)?,
+        CastMethod::Relabel => relabel(value, to)?,
+        CastMethod::Function => match module_cast(from, to) {
+            Some(function) => call_cast(function, &value, from, to, explicit, ctx)?,
+            None => convert(value, from, to, ctx)?,
+        },
         CastMethod::InOut => through_text(&value, from, to, ctx)?,
         CastMethod::Array => elements(&value, from, to, explicit, ctx)?,
     };
@@ -48,7 +52,7 @@ pub fn apply_typmod(value: Datum, ty: SqlType, explicit: bool) -> EvalResult<Dat
         Datum::TimeTz(value, zone) => Datum::TimeTz(round_time(value, ty.typmod), zone),
         Datum::Interval(value) => Datum::Interval(Box::new(adjust_interval(*value, ty.typmod)?)),
         Datum::Array(array) => {
-            let element = SqlType { oid: array.element.oid, typmod: ty.typmod };
+            let element = array.element.with_typmod(ty.typmod);
             let elements = array.elements.iter().map(|value| apply_typmod(value.clone(), element, explicit));
             let elements = elements.collect::<EvalResult<Vec<_>>>()?;
             Datum::Array(Arc::new(ArrayValue {
@@ -57,29 +61,47 @@ pub fn apply_typmod(value: Datum, ty: SqlType, explicit: bool) -> EvalResult<Dat
                 elements,
             }))
         }
-        other => other,
+        other => other.coerced(ty, explicit)?,
     })
 }
 
-/// PostgreSQL keeps the bytes; the representation here may have another name.
-fn relabel(value: Datum, to: SqlType) -> Datum {
-    match (value, to.base()) {
+/// A binary-coercible cast. The variant of the value can still change.
+fn relabel(value: Datum, to: SqlType) -> EvalResult<Datum> {
+    Ok(match (value, to.base()) {
         (Datum::Int4(value), ty) if ty != SqlType::INT4 => Datum::Oid(value as u32),
         (Datum::Oid(value), SqlType::INT4) => Datum::Int4(value as i32),
         (Datum::Array(array), ty) => match ty.element() {
-            // The elements of varchar[] become those of text[].
-            Some(element) if element.base() != array.element.base() => {
-                let elements = array.elements.iter().map(|value| relabel(value.clone(), element)).collect();
-                Datum::Array(Arc::new(ArrayValue {
-                    element: element.base(),
-                    dimensions: array.dimensions.clone(),
-                    elements,
-                }))
+            // Elements of a composite type keep it, because `record` does not name their fields.
+            Some(element) if element != array.element.base() && element != SqlType::RECORD => {
+                let elements = array.elements.iter().map(|value| relabel(value.clone(), element));
+                let elements = elements.collect::<EvalResult<_>>()?;
+                Datum::Array(Arc::new(ArrayValue { element, dimensions: array.dimensions.clone(), elements }))
             }
             _ => Datum::Array(array),
         },
-        (value, _) => value,
+        (value, ty) => value.coerced(ty, false)?,
+    })
+}
+
+/// The conversion function, if one of the types is not a basic one that [`convert`] knows.
+fn module_cast(from: SqlType, to: SqlType) -> Option<&'static super::FunctionEntry> {
+    if from.capabilities().in_version_3 && to.capabilities().in_version_3 {
+        return None;
     }
+    super::by_id(casts::find(from.oid, to.oid)?.function?)
+}
+
+/// A conversion function takes the value, and optionally the modifier and whether the cast is explicit.
+fn call_cast(
+    function: &super::FunctionEntry,
+    value: &Datum,
+    from: SqlType,
+    to: SqlType,
+    explicit: bool,
+    ctx: &EvalContext<'_>,
+) -> EvalResult<Datum> {
+    let args = [value, &Datum::Int4(to.typmod), &Datum::Bool(explicit)];
+    super::call(function.id, &super::Call::new(ctx, &[from], to), &args[..function.args.len()])
 }
 
 fn through_text(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
@@ -94,8 +116,11 @@ fn elements(value: &Datum, from: SqlType, to: SqlType, explicit: bool, ctx: &Eva
     let (Datum::Array(array), Some(target)) = (value, to.element()) else {
         return Err(no_such_cast(from, to));
     };
-    let method =
-        casts::pathway(array.element.oid, target.oid, CastContext::Explicit).ok_or_else(|| no_such_cast(from, to))?;
+    let method = match Resolver::new(&BuiltIn).coercion(array.element.oid, target.oid, CastContext::Explicit) {
+        Some(Coercion::Cast(method)) => method,
+        // The binder allowed the cast, so CREATE CAST … WITH INOUT defined it.
+        _ => CastMethod::InOut,
+    };
     let convert = |value: &Datum| cast(value.clone(), array.element, target, method, explicit, ctx);
     let elements = array.elements.iter().map(convert).collect::<EvalResult<Vec<_>>>()?;
     Ok(Datum::Array(Arc::new(ArrayValue { element: target.base(), dimensions: array.dimensions.clone(), elements })))
@@ -239,7 +264,7 @@ fn to_int(value: &Datum, name: &str, low: f64, high: f64) -> EvalResult<i64> {
             "integer" => v.to_i32().map(i64::from),
             _ => v.to_i64(),
         },
-        other => Err(super::native::mismatch("a number", other)),
+        other => Err(crate::native::mismatch("a number", other)),
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::cmp::Ordering;
 
-use super::native::{Date, OidArg, Table, Time, TimeTz, Timestamp, TimestampTz, scalar};
 use crate::compare::{compare, compare_arrays, compare_bpchar, compare_fields, compare_floats, compare_timetz};
 use crate::datetime::TimeZone;
+use crate::native::{Date, OidArg, Table, Time, TimeTz, Timestamp, TimestampTz, scalar};
 use crate::{ArrayValue, Datum, EvalResult, Interval, Jsonb, Numeric};
 
 /// The six comparisons, named `{prefix}eq` … with `$gap` before the four that order.

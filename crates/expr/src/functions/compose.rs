@@ -1,9 +1,9 @@
 //! Text put together from other values: `||`, concat, format, quoting.
 
 use super::Call;
-use super::native::{Table, scalar};
 use super::text::check_length;
 use crate::io::char_count;
+use crate::native::{Table, scalar};
 use crate::{Datum, EvalError, EvalResult, SqlType};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
@@ -25,7 +25,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
         true => "NULL".to_owned(),
         false => quote_literal(&as_text(call, 0, value)),
     }),
-    scalar!("nameconcatoid", |name: &str, oid: super::native::OidArg| {
+    scalar!("nameconcatoid", |name: &str, oid: crate::native::OidArg| {
         let suffix = format!("_{}", oid.0);
         let mut end = name.len().min(63 - suffix.len());
         while !name.is_char_boundary(end) {
@@ -280,7 +280,7 @@ fn parse_ident(args: &[&Datum]) -> EvalResult<Datum> {
         rest = rest.trim_start();
         match rest.strip_prefix('.') {
             Some(after) => rest = after.trim_start(),
-            None if rest.is_empty() || !strict => return Ok(crate::io::array_from_elements(SqlType::TEXT, parts)),
+            None if rest.is_empty() || !strict => return Ok(Datum::array(SqlType::TEXT, parts)),
             None => return Err(invalid(None)),
         }
     }

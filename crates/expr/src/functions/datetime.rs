@@ -1,11 +1,11 @@
 //! Dates, times, timestamps and intervals: arithmetic, fields, zones.
 
 use super::cast;
-use super::native::{Date, Table, Time, TimeTz, Timestamp, TimestampTz, scalar};
 use crate::compare::compare_timetz;
 use crate::datetime::arithmetic::*;
 use crate::datetime::fields::*;
 use crate::datetime::*;
+use crate::native::{Date, Table, Time, TimeTz, Timestamp, TimestampTz, scalar};
 use crate::numeric::division_by_zero;
 use crate::{Datum, EvalContext, EvalError, EvalResult, Interval, Numeric};
 
@@ -115,7 +115,7 @@ const TIMESTAMPS: Table = &[
 fn moment(value: &Datum) -> EvalResult<i64> {
     match value {
         Datum::Timestamp(t) | Datum::TimestampTz(t) => Ok(*t),
-        other => Err(super::native::mismatch("a timestamp", other)),
+        other => Err(crate::native::mismatch("a timestamp", other)),
     }
 }
 

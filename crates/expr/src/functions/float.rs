@@ -1,6 +1,6 @@
 //! Floating point: arithmetic that reports overflow, and the functions of mathematics.
 
-use super::native::{Table, scalar};
+use crate::native::{Table, scalar};
 use crate::numeric::division_by_zero;
 use crate::{EvalError, EvalResult};
 

@@ -3,7 +3,7 @@
 use md5::Md5;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
-use super::native::{Table, scalar};
+use crate::native::{Table, scalar};
 use crate::{Datum, EvalContext, EvalError, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[

@@ -1,6 +1,6 @@
 //! Arithmetic and bits of smallint, integer and bigint.
 
-use super::native::{Table, scalar};
+use crate::native::{Table, scalar};
 use crate::numeric::{division_by_zero, out_of_range};
 
 trait Int: Sized + Copy {

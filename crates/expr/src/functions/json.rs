@@ -1,8 +1,8 @@
 //! json and jsonb: taking documents apart.
 
-use super::native::{Call, Table, scalar};
 use crate::cancel::Progress;
 use crate::json::{Jsonb, Node, NodeKind, array_index, node_at, parse, value_at};
+use crate::native::{Call, Table, scalar};
 use crate::{ArrayValue, Datum, EvalError, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[TEXT_STEPS, STEPS, QUESTIONS];

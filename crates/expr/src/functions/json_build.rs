@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use super::native::{Call, Table, scalar};
 use crate::datetime::write_json_moment;
 use crate::json::{Jsonb, escape_into, parse};
+use crate::native::{Call, Table, scalar};
 use crate::{ArrayValue, Datum, EvalContext, EvalError, EvalResult, Numeric, SqlType};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
@@ -67,7 +67,7 @@ fn write_json_lines(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalCont
         Datum::Array(array) => write_dimension(out, array, 0, &mut array.elements.iter(), ctx, separator),
         Datum::Record(fields) => {
             out.push('{');
-            for (at, (name, ty)) in columns_of(fields, ty).into_iter().enumerate() {
+            for (at, (name, ty)) in ctx.columns_of(fields, ty).iter().cloned().enumerate() {
                 out.push_str(if at > 0 { separator } else { "" });
                 // Writing to a string cannot fail.
                 let _ = escape_into(out, &name);
@@ -81,17 +81,6 @@ fn write_json_lines(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalCont
             // Writing to a string cannot fail.
             (Form::Quoted, text) => drop(escape_into(out, &text)),
         },
-    }
-}
-
-/// The names and types of a record's fields: `f1`, `f2` and what the values show where its columns are not known.
-fn columns_of(fields: &[Datum], ty: SqlType) -> Vec<(Arc<str>, SqlType)> {
-    match ty.record_columns() {
-        Some(columns) if columns.len() == fields.len() => columns.to_vec(),
-        _ => {
-            let column = |(at, field): (usize, &Datum)| (format!("f{}", at + 1).into(), field.natural_type());
-            fields.iter().enumerate().map(column).collect()
-        }
     }
 }
 
@@ -142,7 +131,9 @@ pub(crate) fn jsonb_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> Eva
         Datum::Array(array) => dimension_of(array, 0, &mut array.elements.iter(), ctx)?,
         Datum::Record(fields) => {
             let pair = |((name, ty), field): ((Arc<str>, SqlType), &Datum)| Ok((name, jsonb_of(field, ty, ctx)?));
-            Jsonb::object(columns_of(fields, ty).into_iter().zip(&**fields).map(pair).collect::<EvalResult<_>>()?)
+            Jsonb::object(
+                ctx.columns_of(fields, ty).iter().cloned().zip(&**fields).map(pair).collect::<EvalResult<_>>()?,
+            )
         }
         scalar => match scalar_text(scalar, ty, ctx) {
             (Form::Bare, text) => Jsonb::Number(text.parse()?),

@@ -1,7 +1,7 @@
 //! jsonb documents changed: joined, with parts set, inserted, deleted.
 
-use super::native::{Table, scalar};
 use crate::json::{Jsonb, Node, NodeKind, array_index, escape_into, parse, write_pretty};
+use crate::native::{Table, scalar};
 use crate::{ArrayValue, Datum, EvalError, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[

@@ -21,31 +21,30 @@ mod integer;
 mod json;
 mod json_build;
 mod json_change;
-mod native;
 mod numeric;
 mod pattern;
+mod registry;
 mod regular;
 mod send;
 mod session;
-mod signature;
-mod table;
 mod text;
 mod uuid;
 mod variadic;
 
+pub use crate::builtin::procs::{ArgMode, FunctionEntry, FunctionKind, Volatility, all, by_id, by_name};
+pub use crate::native::{Call, ScalarFn};
 pub use array::nest_arrays;
 pub(crate) use array::split as split_text;
 pub use cast::apply_typmod;
 pub(crate) use cast::cast;
 pub(crate) use json::elements_of;
 pub(crate) use json_build::{jsonb_of, key_of, write_json};
-pub(crate) use native::{ArgTypes, call_environment};
-pub use native::{Call, Native, ScalarFn, call, native};
+pub(crate) use registry::call_environment;
+pub use registry::{Native, call, native};
 pub(crate) use regular::{all_matches, split as regexp_split};
-pub use table::{ArgMode, FunctionEntry, FunctionKind, Volatility, all, by_id, by_name};
 
 /// The native functions, a table for each topic.
-static TABLES: &[&[native::Table]] = &[
+static TABLES: &[&[crate::native::Table]] = &[
     integer::FUNCTIONS,
     float::FUNCTIONS,
     numeric::FUNCTIONS,

@@ -1,6 +1,6 @@
 //! Arithmetic and functions of numeric.
 
-use super::native::{Table, scalar};
+use crate::native::{Table, scalar};
 use crate::{EvalError, EvalResult, Numeric};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[

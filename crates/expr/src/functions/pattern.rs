@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use super::native::{Call, Table, scalar};
 use crate::cancel::Progress;
 use crate::letter_case::lower;
+use crate::native::{Call, Table, scalar};
 use crate::{EvalContext, EvalError, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[

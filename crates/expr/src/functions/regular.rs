@@ -2,8 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use super::native::{Call, Table, Take, scalar};
-use crate::io::{ELEMENTS_MAX, array_from_elements, char_count, char_end, too_large};
+use crate::io::{ELEMENTS_MAX, char_count, char_end, too_large};
+use crate::native::{Call, Table, Take, scalar};
 use crate::regular::{Captures, Matcher, Options, Regex, Span};
 use crate::{Datum, EvalError, EvalResult, SqlType};
 
@@ -145,7 +145,7 @@ impl<'a> Search<'a> {
     }
 
     fn groups_array(&self, captures: &Captures) -> Datum {
-        array_from_elements(SqlType::TEXT, groups(captures).iter().map(|span| self.piece(*span)).collect())
+        Datum::array(SqlType::TEXT, groups(captures).iter().map(|span| self.piece(*span)).collect())
     }
 }
 
@@ -228,7 +228,7 @@ fn substr(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
 }
 
 fn split_to_array(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
-    Ok(array_from_elements(SqlType::TEXT, split(call, args, "regexp_split_to_array")?))
+    Ok(Datum::array(SqlType::TEXT, split(call, args, "regexp_split_to_array")?))
 }
 
 /// The pieces between the matches.

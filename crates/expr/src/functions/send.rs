@@ -1,6 +1,6 @@
 //! The send functions of types, called by name: a value's binary form as a bytea.
 
-use super::native::{Call, Table};
+use crate::native::{Call, Table};
 use crate::{Datum, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[

@@ -1,7 +1,7 @@
 //! The statement's time, and what is asked of the session.
 
-use super::native::{Table, TimestampTz, scalar};
 use crate::encoding::Encoding;
+use crate::native::{Table, TimestampTz, scalar};
 use crate::{Datum, EvalError, EvalResult, SqlType};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
@@ -37,13 +37,7 @@ fn format_type(call: &super::Call<'_>, args: &[&Datum]) -> Datum {
         Some(Datum::Int4(typmod)) => Some(*typmod),
         _ => None,
     };
-    let oid = crate::Oid(*oid);
-    match crate::types::by_oid(oid) {
-        None if oid.0 != 0 => {
-            Datum::text(call.ctx.environment.format_type(SqlType { oid, typmod: typmod.unwrap_or(-1) }))
-        }
-        _ => Datum::text(crate::types::format_type_under(call.ctx.environment, oid, typmod)),
-    }
+    Datum::text(crate::types::format_type_under(call.ctx.environment, crate::Oid(*oid), typmod))
 }
 
 /// What the input function of the type makes of a name; NULL where there is no such thing.

@@ -1,8 +1,8 @@
 //! Text: its length, parts, case, padding. Positions count characters, from 1.
 
-use super::native::{Table, scalar};
 use crate::io::{char_count, char_end, char_of_byte};
 use crate::letter_case::{initcap, lower, upper};
+use crate::native::{Table, scalar};
 use crate::table::StaticMap;
 use crate::{Datum, EvalError, EvalResult};
 

@@ -2,7 +2,7 @@
 
 use md5::{Digest, Md5};
 
-use super::native::{Table, scalar};
+use crate::native::{Table, scalar};
 use crate::{EvalContext, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[

@@ -1,6 +1,6 @@
 //! `f(VARIADIC array)` for the functions that take any number of arguments of any type.
 
-use super::native::{Call, Table};
+use crate::native::{Call, Table};
 use crate::{Datum, EvalError, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[

@@ -1,18 +1,13 @@
-//! Arrays and records as text: `{1,NULL,"a b"}`, `[0:1]={…}`, `(1,"a b",)`.
+//! Arrays as text: `{1,NULL,"a b"}`, `[0:1]={…}`.
 
 use std::sync::Arc;
 
+use crate::quoted::is_blank;
 use crate::{ArrayValue, Datum, Environment, EvalContext, EvalError, EvalResult, SqlType};
 
 pub(crate) const DIMENSIONS_MAX: usize = 6;
 /// A sixteenth of PostgreSQL's: an element takes dozens of bytes here, and more while a statement computes with it.
 pub(crate) const ELEMENTS_MAX: i64 = (1 << 23) - 1;
-
-/// A one-dimensional array; the empty one where there are no elements.
-pub(crate) fn array_from_elements(element: SqlType, elements: Vec<Datum>) -> Datum {
-    let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
-    Datum::Array(Arc::new(ArrayValue { element, dimensions, elements }))
-}
 
 /// Braces within braces, before it is known whether they make a rectangle.
 enum Item {
@@ -25,10 +20,6 @@ struct Reader<'a> {
     rest: &'a str,
     delimiter: char,
     session: &'a dyn Environment,
-}
-
-fn is_blank(c: char) -> bool {
-    c.is_ascii_whitespace() || c == '\x0b'
 }
 
 impl Reader<'_> {
@@ -226,7 +217,7 @@ pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResul
         false => return Err(reader.malformed("Specified array dimensions do not match array contents.")),
     };
     check_dimensions(&dimensions)?;
-    let element_type = SqlType { oid: element.oid, typmod: ty.typmod };
+    let element_type = element.with_typmod(ty.typmod);
     let read = |leaf: Option<String>| leaf.map_or(Ok(Datum::Null), |text| Datum::parse(&text, element_type, ctx));
     let elements = leaves.into_iter().map(read).collect::<EvalResult<Vec<_>>>()?;
     Ok(Datum::Array(Arc::new(ArrayValue { element: element.base(), dimensions, elements })))
@@ -341,33 +332,4 @@ fn write_array_element(out: &mut String, element: &Datum, ty: SqlType, delimiter
         out.push(c);
     }
     out.push('"');
-}
-
-pub(super) fn write_record(out: &mut String, fields: &[Datum], ty: SqlType, ctx: &EvalContext<'_>) {
-    let columns = ty.record_columns().filter(|columns| columns.len() == fields.len());
-    out.push('(');
-    for (at, field) in fields.iter().enumerate() {
-        if at > 0 {
-            out.push(',');
-        }
-        if field.is_null() {
-            continue;
-        }
-        let start = out.len();
-        field.to_text(columns.as_ref().map_or_else(|| field.natural_type(), |columns| columns[at].1), ctx, out);
-        let text = &out[start..];
-        if !text.is_empty() && !text.contains(|c: char| matches!(c, '"' | '\\' | '(' | ')' | ',') || is_blank(c)) {
-            continue;
-        }
-        let text = out.split_off(start);
-        out.push('"');
-        for c in text.chars() {
-            if matches!(c, '"' | '\\') {
-                out.push(c);
-            }
-            out.push(c);
-        }
-        out.push('"');
-    }
-    out.push(')');
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::array::{DIMENSIONS_MAX, too_many_dimensions};
 use super::unsupported_type;
+use crate::binary::{Input, insufficient, invalid, write_sized};
 use crate::datetime::{DAY, check_date, check_timestamp};
 use crate::{ArrayValue, Datum, EvalContext, EvalError, EvalResult, Interval, Jsonb, Numeric, Oid, SqlType};
 
@@ -47,15 +48,9 @@ impl Datum {
                 out.extend_from_slice(document.to_string().as_bytes());
             }
             Datum::Array(array) => write_array(out, array, ctx)?,
-            Datum::Record(fields) => {
-                out.extend_from_slice(&(fields.len() as i32).to_be_bytes());
-                for field in fields.iter() {
-                    let ty = field.natural_type();
-                    let ty = if ty == SqlType::UNKNOWN { SqlType::TEXT } else { ty };
-                    out.extend_from_slice(&ty.oid.0.to_be_bytes());
-                    write_sized(out, field, ty, ctx)?;
-                }
-            }
+            Datum::Record(fields) => super::record::send(out, fields, ty, ctx)?,
+            Datum::Enum(_) => self.to_text_bytes(ty, ctx, out),
+            Datum::Custom(value) => value.write_binary(ctx, out)?,
         }
         Ok(())
     }
@@ -64,22 +59,8 @@ impl Datum {
     pub fn from_binary(bytes: &[u8], ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
         let mut input = Input(bytes);
         let datum = read(&mut input, ty, ctx)?;
-        if input.0.is_empty() { Ok(datum) } else { Err(incorrect_format()) }
+        if input.0.is_empty() { Ok(datum) } else { Err(invalid("incorrect binary data format")) }
     }
-}
-
-fn write_sized(out: &mut Vec<u8>, value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<()> {
-    if value.is_null() {
-        out.extend_from_slice(&(-1_i32).to_be_bytes());
-        return Ok(());
-    }
-    let at = out.len();
-    out.extend_from_slice(&[0; 4]);
-    value.to_binary(ty, ctx, out)?;
-    let len = i32::try_from(out.len() - at - 4)
-        .map_err(|_| EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "value is too long for the wire"))?;
-    out[at..at + 4].copy_from_slice(&len.to_be_bytes());
-    Ok(())
 }
 
 fn write_array(out: &mut Vec<u8>, array: &ArrayValue, ctx: &EvalContext<'_>) -> EvalResult<()> {
@@ -117,64 +98,6 @@ fn write_numeric(out: &mut Vec<u8>, value: &Numeric) {
     }
 }
 
-/// What is left to be read.
-struct Input<'a>(&'a [u8]);
-
-fn insufficient() -> EvalError {
-    EvalError::new(sqlstate::PROTOCOL_VIOLATION, "insufficient data left in message")
-}
-
-fn incorrect_format() -> EvalError {
-    EvalError::new(sqlstate::INVALID_BINARY_REPRESENTATION, "incorrect binary data format")
-}
-
-fn invalid(what: &str) -> EvalError {
-    EvalError::new(sqlstate::INVALID_BINARY_REPRESENTATION, what)
-}
-
-impl<'a> Input<'a> {
-    fn take<const N: usize>(&mut self) -> EvalResult<[u8; N]> {
-        let (head, rest) = self.0.split_first_chunk().ok_or_else(insufficient)?;
-        self.0 = rest;
-        Ok(*head)
-    }
-
-    fn i32(&mut self) -> EvalResult<i32> {
-        self.take().map(i32::from_be_bytes)
-    }
-
-    fn i64(&mut self) -> EvalResult<i64> {
-        self.take().map(i64::from_be_bytes)
-    }
-
-    fn u16(&mut self) -> EvalResult<u16> {
-        self.take().map(u16::from_be_bytes)
-    }
-
-    fn rest(&mut self) -> &'a [u8] {
-        std::mem::take(&mut self.0)
-    }
-
-    fn text(&mut self) -> EvalResult<&'a str> {
-        crate::encoding::utf8_text(self.rest())
-    }
-
-    /// A length and so many bytes; -1 is NULL.
-    fn sized(&mut self, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
-        let len = self.i32()?;
-        if len == -1 {
-            return Ok(Datum::Null);
-        }
-        let len = usize::try_from(len).map_err(|_| insufficient())?;
-        if len > self.0.len() {
-            return Err(insufficient());
-        }
-        let (bytes, rest) = self.0.split_at(len);
-        self.0 = rest;
-        Datum::from_binary(bytes, ty, ctx)
-    }
-}
-
 fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
     Ok(match ty.base() {
         SqlType::BOOL => Datum::Bool(input.take::<1>()? != [0]),
@@ -186,7 +109,7 @@ fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult
         SqlType::FLOAT4 => Datum::Float4(f32::from_be_bytes(input.take()?)),
         SqlType::FLOAT8 => Datum::Float8(f64::from_be_bytes(input.take()?)),
         SqlType::NUMERIC => Datum::Numeric(read_numeric(input)?.apply_typmod(ty.typmod)?),
-        SqlType::BYTEA => Datum::Bytea(input.rest().to_vec().into()),
+        SqlType::BYTEA => Datum::Bytea(input.rest().into()),
         SqlType::DATE => Datum::Date(
             check_date(input.i32()?)
                 .ok_or_else(|| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range"))?,
@@ -217,12 +140,17 @@ fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult
             }
             Datum::Jsonb(Jsonb::parse(input.text()?)?.into())
         }
-        SqlType::RECORD => read_record(input, ctx)?,
+
         SqlType::VOID => Datum::text(""),
-        base if super::reg::is_reg_type(base) => Datum::Oid(u32::from_be_bytes(input.take()?)),
-        base if base.entry().is_some_and(|entry| entry.is_array()) => read_array(input, ty, ctx)?,
+        base if base.is_row() => super::record::receive(input, ty, ctx)?,
+        base if let Some(erased) = ctx.erase_domain(base) => ctx.check_domain(read(input, erased, ctx)?, ty)?,
+        base if let Some(custom) = crate::modules::custom_type(base) => {
+            (custom.receive)(input, base, ctx)?.coerced(ty, false)?
+        }
+        base if base.is_reg() => Datum::Oid(u32::from_be_bytes(input.take()?)),
+        base if base.element().is_some() => read_array(input, ty, ctx)?,
         // Types whose binary form is their text.
-        base if base.is_string() || is_text(base) => return Datum::parse(input.text()?, ty, ctx),
+        base if base.is_string() || base.is_enum() || is_text(base) => return Datum::parse(input.text()?, ty, ctx),
         base => return Err(unsupported_type(base)),
     })
 }
@@ -277,7 +205,9 @@ fn read_array(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> Eval
     if !(0..=1).contains(&has_null) {
         return Err(invalid("invalid array flags"));
     }
-    if element != wanted.oid {
+    // The OIDs of user-defined types differ between databases, so only built-in types must match.
+    let is_fixed = |ty: SqlType| ty.entry().is_some_and(|entry| entry.extension.is_none());
+    if element != wanted.oid && is_fixed(element.into()) && is_fixed(wanted) {
         let message = format!(
             "binary data has array element type {element} ({}) instead of expected {} ({})",
             crate::types::format_type_be(element),
@@ -296,21 +226,8 @@ fn read_array(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> Eval
     if total > input.0.len() / 4 {
         return Err(insufficient());
     }
-    let element = SqlType { oid: element, typmod: ty.typmod };
+    let element = wanted;
     let elements = (0..total).map(|_| input.sized(element, ctx)).collect::<EvalResult<Vec<_>>>()?;
     let dimensions = if elements.is_empty() { Vec::new() } else { dimensions };
     Ok(Datum::Array(Arc::new(ArrayValue { element: element.base(), dimensions, elements })))
-}
-
-fn read_record(input: &mut Input<'_>, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
-    let count = usize::try_from(input.i32()?).map_err(|_| insufficient())?;
-    if count > input.0.len() / 8 {
-        return Err(insufficient());
-    }
-    let field = |_| {
-        let ty = SqlType::from(Oid(input.i32()? as u32));
-        input.sized(ty, ctx)
-    };
-    let fields = (0..count).map(field).collect::<EvalResult<Vec<_>>>()?;
-    Ok(Datum::Record(fields.into()))
 }

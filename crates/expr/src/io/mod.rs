@@ -9,28 +9,22 @@ mod bytea;
 mod character;
 mod float;
 mod number;
+mod record;
 mod reg;
 mod tid;
 
 use std::fmt::Write;
 
-pub(crate) use array::{
-    DIMENSIONS_MAX, ELEMENTS_MAX, array_from_elements, check_dimensions, too_large, too_many_dimensions,
-};
+pub(crate) use array::{DIMENSIONS_MAX, ELEMENTS_MAX, check_dimensions, too_large, too_many_dimensions};
 pub(crate) use bytea::{parse as parse_bytea, parse_hex, write_escaped, write_hex};
 pub(crate) use character::{apply_length, byte_of_char, char_count, char_end, char_of_byte};
 pub(crate) use float::{general as write_general, write_f32, write_f64};
 pub(crate) use number::{parse_f32, parse_f64, parse_i16, parse_i32, parse_i64};
 
 use crate::datetime::*;
+use crate::error::invalid_syntax;
+use crate::modules::{self, enums};
 use crate::{Datum, EvalContext, EvalError, EvalResult, Jsonb, SqlType};
-
-pub(crate) fn invalid_syntax(type_name: &str, text: &str) -> EvalError {
-    EvalError::new(
-        sqlstate::INVALID_TEXT_REPRESENTATION,
-        format!("invalid input syntax for type {type_name}: \"{text}\""),
-    )
-}
 
 pub(crate) fn unsupported_type(ty: SqlType) -> EvalError {
     EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("type {} is not supported yet", ty.base()))
@@ -72,16 +66,19 @@ impl Datum {
             SqlType::VOID => Datum::text(""),
             SqlType::TID => Datum::Int8(tid::parse(text)?),
             SqlType::ACLITEM | SqlType::XML => Datum::text(text),
-            SqlType::RECORD => {
-                return Err(EvalError::new(
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    "input of anonymous composite types is not implemented",
-                ));
+            SqlType::CITEXT => Datum::text(text),
+            base if base.is_row() => record::parse(text, ty, ctx)?,
+            base if base.is_enum() => enums::parse(text, base, ctx)?,
+            base if let Some(erased) = ctx.erase_domain(base) => {
+                ctx.check_domain(Datum::parse(text, erased, ctx)?, ty)?
             }
-            base if reg::is_reg_type(base) => Datum::Oid(reg::parse(text, base, ctx)?),
+            base if base.is_reg() => Datum::Oid(reg::parse(text, base, ctx)?),
             base if is_text_like(base) => Datum::text(text),
             base if base.entry().is_some_and(|entry| entry.is_vector()) => array::parse_vector(text, base)?,
-            base if base.entry().is_some_and(|entry| entry.is_array()) => array::parse(text, ty, ctx)?,
+            base if base.element().is_some() => array::parse(text, ty, ctx)?,
+            base if let Some(custom) = modules::custom_type(base) => {
+                (custom.parse)(text, base, ctx)?.coerced(ty, false)?
+            }
             base => return Err(unsupported_type(base)),
         })
     }
@@ -114,7 +111,9 @@ impl Datum {
                 array::write_vector(out, array, ctx)
             }
             Datum::Array(array) => array::write(out, array, ctx),
-            Datum::Record(fields) => array::write_record(out, fields, ty, ctx),
+            Datum::Record(fields) => record::write(out, fields, ty, ctx),
+            Datum::Enum(value) => enums::write(out, value, ty, ctx),
+            Datum::Custom(value) => value.write_text(ctx, out),
         }
     }
 
@@ -170,6 +169,8 @@ impl Datum {
             Datum::Jsonb(_) => SqlType::JSONB,
             Datum::Array(array) => array.element.base().array().unwrap_or(SqlType::ANYARRAY),
             Datum::Record(_) => SqlType::RECORD,
+            Datum::Enum(value) => value.ty(),
+            Datum::Custom(value) => value.ty(),
         }
     }
 }

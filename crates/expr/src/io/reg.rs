@@ -1,25 +1,8 @@
 //! The types whose values are OIDs with a name: regtype, regproc, regclass and their kin.
 
+use crate::builtin::procs;
 use crate::types::{self, parse_name};
-use crate::{Environment, EvalContext, EvalError, EvalResult, FunctionId, Oid, SqlType, functions, operators};
-
-pub(super) fn is_reg_type(ty: SqlType) -> bool {
-    use SqlType as T;
-    matches!(
-        ty,
-        T::REGPROC
-            | T::REGPROCEDURE
-            | T::REGOPER
-            | T::REGOPERATOR
-            | T::REGCLASS
-            | T::REGTYPE
-            | T::REGNAMESPACE
-            | T::REGROLE
-            | T::REGCONFIG
-            | T::REGDICTIONARY
-            | T::REGCOLLATION
-    )
-}
+use crate::{Environment, EvalContext, EvalError, EvalResult, FunctionId, Oid, SqlType, operators};
 
 /// A number is taken as it is, `-` is 0; all else is a name that must exist.
 pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<u32> {
@@ -61,14 +44,14 @@ fn built_in(text: &str, ty: SqlType) -> EvalResult<Option<u32>> {
             Err(error) if error.0.state.as_str() == sqlstate::UNDEFINED_OBJECT => Ok(None),
             Err(error) => Err(error),
         },
-        SqlType::REGPROC => match functions::by_name(&identifier(name)) {
+        SqlType::REGPROC => match procs::by_name(&identifier(name)) {
             [] => Ok(None),
             [only] => Ok(Some(only.id.0)),
             _ => Err(EvalError::new(sqlstate::AMBIGUOUS_FUNCTION, format!("more than one function named \"{text}\""))),
         },
         SqlType::REGPROCEDURE => {
             let (name, args) = signature(name)?;
-            Ok(functions::by_name(&identifier(name)).iter().find(|f| *f.args == *args).map(|f| f.id.0))
+            Ok(procs::by_name(&identifier(name)).iter().find(|f| *f.args == *args).map(|f| f.id.0))
         }
         SqlType::REGOPER => match operators::by_name(name) {
             [] => Ok(None),
@@ -115,7 +98,7 @@ fn signature(text: &str) -> EvalResult<(&str, Vec<Oid>)> {
 
 pub(super) fn write(out: &mut String, oid: u32, ty: SqlType, ctx: &EvalContext<'_>) {
     let base = ty.base();
-    if !is_reg_type(base) {
+    if !base.is_reg() {
         return super::number::write_int(out, i64::from(oid));
     }
     if oid == 0 {
@@ -133,10 +116,10 @@ fn built_in_name(oid: u32, ty: SqlType, session: &dyn Environment) -> Option<Str
     let schema =
         |overloads: usize| if overloads > 1 { session.quote_identifier("pg_catalog") + "." } else { String::new() };
     match ty {
-        SqlType::REGTYPE => types::by_oid(Oid(oid)).map(|_| type_name(Oid(oid))),
-        SqlType::REGPROC => functions::by_id(FunctionId(oid))
-            .map(|f| schema(functions::by_name(f.name).len()) + &session.quote_identifier(f.name)),
-        SqlType::REGPROCEDURE => functions::by_id(FunctionId(oid)).map(|f| {
+        SqlType::REGTYPE => Some(type_name(Oid(oid))).filter(|name| name != "???"),
+        SqlType::REGPROC => procs::by_id(FunctionId(oid))
+            .map(|f| schema(procs::by_name(f.name).len()) + &session.quote_identifier(f.name)),
+        SqlType::REGPROCEDURE => procs::by_id(FunctionId(oid)).map(|f| {
             let args: Vec<String> = f.args.iter().copied().map(type_name).collect();
             format!("{}({})", session.quote_identifier(f.name), args.join(","))
         }),

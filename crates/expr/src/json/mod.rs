@@ -4,12 +4,14 @@
 mod order;
 mod parse;
 mod path;
+mod subscript;
 mod write;
 
 use std::sync::Arc;
 
 pub(crate) use parse::{Node, NodeKind, check, parse};
 pub(crate) use path::{array_index, node_at, value_at};
+pub(crate) use subscript::{assign, subscript};
 pub(crate) use write::{escape_into, write_pretty};
 
 use crate::{EvalResult, Numeric};

@@ -7,7 +7,7 @@ use super::Jsonb;
 
 impl Jsonb {
     /// Null < string < number < boolean < array < object.
-    fn rank(&self) -> u8 {
+    pub(crate) fn rank(&self) -> u8 {
         match self {
             Jsonb::Null => 0,
             Jsonb::String(_) => 1,

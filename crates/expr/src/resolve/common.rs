@@ -1,44 +1,46 @@
-//! The one type that several expressions are brought to.
+//! The common type of CASE, UNION, VALUES, ARRAY, COALESCE, GREATEST and IN lists.
 
-use super::{can_coerce, is_preferred};
-use crate::casts::CastContext;
-use crate::types::format_type_be;
+use super::{Resolver, UNKNOWN, is_preferred};
+use crate::builtin::casts::CastContext;
 use crate::{EvalError, EvalResult, Oid, SqlType};
 
-/// The type for CASE, UNION and the like; literals of unknown type follow the others, and are text when
-/// alone. `context` begins the message of the error 42804: "UNION types integer and text cannot be matched".
-pub fn common_type(types: &[Oid], context: &str) -> EvalResult<Oid> {
-    select(types).map_err(|(a, b)| {
-        let message = format!("{context} types {} and {} cannot be matched", format_type_be(a), format_type_be(b));
-        EvalError::new(sqlstate::DATATYPE_MISMATCH, message)
-    })
-}
-
-/// The same; else the two that do not go together.
-pub(super) fn select(types: &[Oid]) -> Result<Oid, (Oid, Oid)> {
-    let unknown = SqlType::UNKNOWN.oid;
-    let mut chosen = types.first().copied().unwrap_or(unknown);
-    for ty in types.iter().skip(1).copied() {
-        if ty == unknown || ty == chosen {
-            continue;
-        }
-        if chosen == unknown {
-            chosen = ty;
-            continue;
-        }
-        let category = SqlType::from(chosen).category();
-        if SqlType::from(ty).category() != category {
-            return Err((chosen, ty));
-        }
-        let coerces = |from, to| can_coerce(from, to, CastContext::Implicit);
-        if !is_preferred(category, chosen) && coerces(chosen, ty) && !coerces(ty, chosen) {
-            chosen = ty;
-        }
+impl Resolver<'_> {
+    /// Untyped literals take the type of the others, or text if there is none. `construct` begins the error message:
+    /// "UNION types integer and text cannot be matched".
+    pub fn common_type(&self, types: &[Oid], construct: &str) -> EvalResult<Oid> {
+        self.select_common_type(types).map_err(|(a, b)| {
+            let (a, b) = (self.definitions.describe_type(a), self.definitions.describe_type(b));
+            EvalError::new(sqlstate::DATATYPE_MISMATCH, format!("{construct} types {a} and {b} cannot be matched"))
+        })
     }
-    Ok(if chosen == unknown { SqlType::TEXT.oid } else { chosen })
+
+    /// The error is the pair of types that do not match.
+    pub(super) fn select_common_type(&self, types: &[Oid]) -> Result<Oid, (Oid, Oid)> {
+        // A domain is kept only if all inputs have it.
+        if let [first, rest @ ..] = types
+            && *first != UNKNOWN
+            && rest.iter().all(|ty| ty == first)
+        {
+            return Ok(*first);
+        }
+        let mut known = types.iter().filter(|ty| **ty != UNKNOWN).map(|ty| self.base_type(*ty));
+        let first = known.next().unwrap_or(SqlType::TEXT.oid);
+        known.try_fold(first, |chosen, ty| {
+            let category = self.category(chosen);
+            let coerces = |from, to| self.can_coerce(from, to, CastContext::Implicit);
+            let is_row = |oid| SqlType::from(oid).is_row();
+            match ty {
+                _ if ty == chosen => Ok(chosen),
+                _ if is_row(ty) && is_row(chosen) => Ok(if chosen == SqlType::RECORD.oid { ty } else { chosen }),
+                _ if self.category(ty) != category => Err((chosen, ty)),
+                _ if !is_preferred(category, chosen) && coerces(chosen, ty) && !coerces(ty, chosen) => Ok(ty),
+                _ => Ok(chosen),
+            }
+        })
+    }
 }
 
-/// The modifier that all share if all are of the common type, else -1.
+/// The modifier that all types share if all are the common type, else -1.
 pub fn common_typmod(types: &[SqlType], common: Oid) -> i32 {
     let Some(first) = types.first() else { return -1 };
     let same = types.iter().all(|ty| ty.oid == common && ty.typmod == first.typmod);

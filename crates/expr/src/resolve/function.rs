@@ -1,205 +1,191 @@
-//! Functions by name, types and names of their arguments.
+//! Function resolution, with named, default and VARIADIC arguments.
 
-use super::select::{self, Candidate};
-use super::{polymorphic, type_list};
-use crate::casts::{self, CastContext};
-use crate::functions::FunctionEntry;
-use crate::types::{self, format_type_be};
-use crate::{CastMethod, EvalError, EvalResult, Oid, SqlType, TypeCategory};
+use super::select::{Candidate, NoChoice};
+use super::{Resolver, UNKNOWN, is_polymorphic};
+use crate::{EvalError, EvalResult, Function, Oid, SqlType};
 
-/// How a function is called.
+/// The arguments of a call, as they are written.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CallShape<'a> {
-    /// The types of all arguments, those with names last.
+    /// The types of all arguments; named arguments come last.
     pub types: &'a [Oid],
     /// The names of the last arguments (`name => value`).
     pub names: &'a [&'a str],
-    /// The last argument is marked VARIADIC: an array that is taken as it is.
+    /// The last argument is marked VARIADIC.
     pub variadic: bool,
 }
 
-/// The function that was meant.
+/// The chosen overload. None of the types is polymorphic.
 #[derive(Clone, Debug)]
-pub struct ResolvedFunction<'a> {
-    pub function: &'a FunctionEntry,
-    /// Where each argument comes from, in the function's order; with those that were left out.
+pub struct FunctionMatch {
+    pub function: Function,
+    /// The source of each argument, in declaration order.
     pub args: Vec<ArgSource>,
-    /// The type that each of `args` must be brought to. Where `any` is declared it is the given type.
+    /// The type to which each of `args` must be converted. It is the given type where `"any"` or `record` is declared.
     pub arg_types: Vec<Oid>,
-    /// From this argument on they are put together into one array (never for VARIADIC "any").
+    /// The arguments from this position on are collected into one array. Never set for `VARIADIC "any"`.
     pub variadic_from: Option<usize>,
     pub result: Oid,
+    /// The OUT, INOUT and TABLE columns.
+    pub outputs: Vec<(String, Oid)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ArgSource {
-    /// The call's argument at this position.
+    /// The argument at this position of the call.
     Given(usize),
-    /// The default of the function's argument at this position ([`FunctionEntry::default_of`]).
+    /// The default of the argument at this position of the declaration ([`Function::default_of`]).
     Default(usize),
 }
 
-/// One way in which an overload can take the call's arguments.
-struct Way<'a> {
-    function: &'a FunctionEntry,
+/// An overload whose arguments agree with the call in number and names.
+struct Overload {
+    function: Function,
     /// The declared types of the given arguments, in the order of the call.
     declared: Vec<Oid>,
     sources: Vec<ArgSource>,
-    variadic_from: Option<usize>,
+    /// The VARIADIC parameter takes separate arguments.
+    expanded: bool,
+    /// Another overload of the same schema takes the same arguments.
+    ambiguous: bool,
 }
 
-impl Candidate for Way<'_> {
+impl Candidate for Overload {
     fn args(&self) -> &[Oid] {
         &self.declared
     }
 }
 
-/// The overload among `candidates` that a call of `name` means. 42883 where none fits, 42725 where several
-/// do. `name(x)` with the name of a type may also be a cast: see [`as_coercion`].
-pub fn function<'a>(
-    name: &str,
-    candidates: impl IntoIterator<Item = &'a FunctionEntry>,
-    call: CallShape<'_>,
-) -> EvalResult<ResolvedFunction<'a>> {
-    let ways: Vec<Way<'a>> = without_doubles(candidates.into_iter().filter_map(|f| way(f, call)).collect());
-    if let Some(at) = ways.iter().position(|way| way.declared == call.types) {
-        return ways.into_iter().nth(at).map_or_else(|| Err(missing(name, call)), |way| finish(way, call));
-    }
-    let mut fitting = select::matching(ways, call.types);
-    if fitting.len() <= 1 {
-        return fitting.pop().map_or_else(|| Err(missing(name, call)), |way| finish(way, call));
-    }
-    match select::best(fitting, call.types) {
-        Some(way) => finish(way, call),
-        None => Err(EvalError::new(
-            sqlstate::AMBIGUOUS_FUNCTION,
-            format!("function {} is not unique", signature(name, call)),
-        )
-        .with_hint("Could not choose a best candidate function. You might need to add explicit type casts.")),
-    }
-}
-
-/// `typename(x)` as a cast, which PostgreSQL tries when no overload fits exactly: the type, where a value of
-/// type `arg` can become one by relabelling or through its text form.
-pub fn as_coercion(name: &str, arg: Oid) -> Option<Oid> {
-    let to = types::by_name(name)?.oid;
-    let is_row = SqlType::from(arg).category() == TypeCategory::Composite || SqlType::from(arg) == SqlType::RECORD;
-    let possible = arg == SqlType::UNKNOWN.oid
-        || match casts::pathway(arg, to, CastContext::Explicit) {
-            Some(CastMethod::Relabel) => true,
-            Some(CastMethod::InOut) => !(is_row && SqlType::from(to).is_string()),
-            _ => false,
+impl Resolver<'_> {
+    /// The error is 42883 if no overload fits and 42725 if several do. `name(x)` can also be a cast: see
+    /// [`Resolver::is_function_style_cast`].
+    pub fn function(&self, schema: Option<&str>, name: &str, call: CallShape<'_>) -> EvalResult<FunctionMatch> {
+        let candidates = self.definitions.functions(schema, name);
+        let mut overloads = visible(candidates.into_iter().filter_map(|function| overload(function, call)));
+        let chosen = match overloads.iter().position(|overload| overload.declared == call.types) {
+            Some(exact) => Ok(overloads.swap_remove(exact)),
+            None => self.select(overloads, call.types),
         };
-    possible.then_some(to)
+        match chosen {
+            Ok(overload) if overload.ambiguous => Err(self.no_function(NoChoice::Ambiguous, schema, name, call)),
+            Ok(overload) => self.instantiate_overload(overload, call),
+            Err(reason) => Err(self.no_function(reason, schema, name, call)),
+        }
+    }
+
+    fn instantiate_overload(&self, overload: Overload, call: CallShape<'_>) -> EvalResult<FunctionMatch> {
+        let Overload { function, declared, sources, expanded, .. } = overload;
+        let types_of = |source: &ArgSource| match *source {
+            ArgSource::Given(position) => (call.types[position], declared[position]),
+            ArgSource::Default(position) => {
+                (function.default_of(position).map_or(UNKNOWN, |default| default.ty().oid), function.args()[position])
+            }
+        };
+        let (actual, declared): (Vec<Oid>, Vec<Oid>) = sources.iter().map(types_of).unzip();
+        let bindings = self.bind_polymorphic(&actual, &declared).ok_or_else(|| {
+            EvalError::new(sqlstate::DATATYPE_MISMATCH, "arguments declared with polymorphic types are not all alike")
+        })?;
+        let arg_type = |(&actual, &declared): (&Oid, &Oid)| match SqlType::from(declared) {
+            SqlType::ANY => Ok(actual),
+            SqlType::RECORD | SqlType::RECORD_ARRAY if actual != UNKNOWN => Ok(actual),
+            _ => self.concrete_type(&bindings, declared),
+        };
+        let arg_types = actual.iter().zip(&declared).map(arg_type).collect::<EvalResult<_>>()?;
+        let mut outputs = function.outputs();
+        for (_, ty) in outputs.iter_mut().filter(|(_, ty)| is_polymorphic(*ty)) {
+            *ty = self.concrete_type(&bindings, *ty)?;
+        }
+        let collects = expanded && function.variadic() != Some(SqlType::ANY.oid);
+        Ok(FunctionMatch {
+            args: sources,
+            arg_types,
+            variadic_from: collects.then(|| function.args().len() - 1),
+            result: self.concrete_type(&bindings, function.result())?,
+            outputs,
+            function,
+        })
+    }
+
+    fn no_function(&self, reason: NoChoice, schema: Option<&str>, name: &str, call: CallShape<'_>) -> EvalError {
+        let positional = call.types.len() - call.names.len();
+        let describe = |(position, oid): (usize, &Oid)| match position.checked_sub(positional) {
+            Some(named) => format!("{} => {}", call.names[named], self.definitions.describe_type(*oid)),
+            None => self.definitions.describe_type(*oid),
+        };
+        let args = call.types.iter().enumerate().map(describe).collect::<Vec<_>>().join(", ");
+        let schema = schema.map_or(String::new(), |schema| format!("{schema}."));
+        let (state, problem, hint) = match reason {
+            NoChoice::Missing => (
+                sqlstate::UNDEFINED_FUNCTION,
+                "does not exist",
+                "No function matches the given name and argument types.",
+            ),
+            NoChoice::Ambiguous => {
+                (sqlstate::AMBIGUOUS_FUNCTION, "is not unique", "Could not choose a best candidate function.")
+            }
+        };
+        EvalError::new(state, format!("function {schema}{name}({args}) {problem}"))
+            .with_hint(format!("{hint} You might need to add explicit type casts."))
+    }
 }
 
-/// How `function` takes the arguments, if their number and names allow it.
-fn way<'a>(function: &'a FunctionEntry, call: CallShape<'_>) -> Option<Way<'a>> {
-    let (given, declared) = (call.types.len(), &function.args);
-    let positional = given - call.names.len();
-    if let Some(element) =
-        function.variadic.filter(|_| !call.variadic && call.names.is_empty() && given >= declared.len())
-    {
-        let fixed = declared.len() - 1;
-        let types = declared[..fixed].iter().copied().chain(std::iter::repeat_n(element, given - fixed)).collect();
-        let variadic_from = (SqlType::from(element) != SqlType::ANY).then_some(fixed);
-        return Some(Way {
-            function,
-            declared: types,
-            sources: (0..given).map(ArgSource::Given).collect(),
-            variadic_from,
-        });
+/// Assigns the arguments of the call to the parameters of `function`, if their number and names allow it.
+fn overload(function: Function, call: CallShape<'_>) -> Option<Overload> {
+    let (given, parameters) = (call.types.len(), function.args());
+    let expands = !call.variadic && call.names.is_empty() && given >= parameters.len();
+    if let Some(element) = function.variadic().filter(|_| expands) {
+        let fixed = &parameters[..parameters.len() - 1];
+        let declared = fixed.iter().copied().chain(std::iter::repeat(element)).take(given).collect();
+        let sources = (0..given).map(ArgSource::Given).collect();
+        return Some(Overload { function, declared, sources, expanded: true, ambiguous: false });
     }
-    if call.variadic && function.variadic.is_none() || given > declared.len() {
+    // A VARIADIC parameter can be passed by name only together with the keyword.
+    if given > parameters.len() || function.variadic().is_some() && !call.variadic && !call.names.is_empty() {
         return None;
     }
-    if function.variadic.is_some() && !call.variadic {
-        return None; // fewer arguments than the fixed ones and one more
-    }
-    let mut sources: Vec<Option<ArgSource>> =
-        (0..declared.len()).map(|at| (at < positional).then_some(ArgSource::Given(at))).collect();
-    for (number, name) in call.names.iter().enumerate() {
-        let at = input_names(function).position(|found| found == *name)?;
-        if sources[at].replace(ArgSource::Given(positional + number)).is_some() {
+    let mut sources: Vec<ArgSource> = (0..parameters.len()).map(ArgSource::Default).collect();
+    let mut declared = Vec::with_capacity(given);
+    let positional = given - call.names.len();
+    for position in 0..given {
+        let parameter = match position.checked_sub(positional) {
+            Some(named) => function.position_of_arg(call.names[named])?,
+            None => position,
+        };
+        if let ArgSource::Given(_) = std::mem::replace(&mut sources[parameter], ArgSource::Given(position)) {
             return None;
         }
+        declared.push(parameters[parameter]);
     }
-    let first_default = declared.len() - function.defaults.len();
-    let mut types = vec![Oid(0); given];
-    for (at, source) in sources.iter_mut().enumerate() {
-        match source {
-            Some(ArgSource::Given(position)) => types[*position] = declared[at],
-            _ if at >= first_default => *source = Some(ArgSource::Default(at)),
-            _ => return None,
-        }
-    }
-    Some(Way { function, declared: types, sources: sources.into_iter().flatten().collect(), variadic_from: None })
+    let is_complete = sources[..function.required_args()].iter().all(|source| matches!(source, ArgSource::Given(_)));
+    is_complete.then_some(Overload { function, declared, sources, expanded: false, ambiguous: false })
 }
 
-/// The names of the input arguments, in order.
-fn input_names(function: &FunctionEntry) -> impl Iterator<Item = &'static str> + '_ {
-    use crate::functions::ArgMode;
-    function.arg_names.iter().enumerate().filter_map(|(at, name)| {
-        let is_input = function.arg_modes.get(at).is_none_or(|mode| !matches!(mode, ArgMode::Out | ArgMode::Table));
-        is_input.then_some(*name)
-    })
-}
-
-/// Of ways with the same types, the one that is not variadic and leaves nothing out.
-fn without_doubles(ways: Vec<Way<'_>>) -> Vec<Way<'_>> {
-    let effort = |way: &Way| (way.variadic_from.is_some() || way.function.variadic.is_some(), way.sources.len());
-    let mut kept: Vec<Way> = Vec::with_capacity(ways.len());
-    for way in ways {
-        match kept.iter_mut().find(|other| other.declared == way.declared) {
-            Some(other) if effort(&way) < effort(other) => *other = way,
-            Some(_) => {}
-            None => kept.push(way),
+/// Keeps one of the overloads that take the same types: that of the earliest schema, and there the one that is not variadic.
+fn visible(overloads: impl Iterator<Item = Overload>) -> Vec<Overload> {
+    let mut kept: Vec<Overload> = Vec::new();
+    for overload in overloads {
+        match kept.iter_mut().find(|earlier| earlier.declared == overload.declared) {
+            None => kept.push(overload),
+            Some(earlier) if earlier.function.schema() != overload.function.schema() => {}
+            Some(earlier) if earlier.expanded && !overload.expanded => *earlier = overload,
+            Some(earlier) => earlier.ambiguous |= earlier.expanded == overload.expanded,
         }
     }
     kept
 }
 
-fn finish<'a>(way: Way<'a>, call: CallShape<'_>) -> EvalResult<ResolvedFunction<'a>> {
-    let (resolved, result) = polymorphic::replace(call.types, &way.declared, way.function.result)?;
-    let arg_type = |source: &ArgSource| match source {
-        ArgSource::Given(at) if SqlType::from(resolved[*at]) == SqlType::ANY => call.types[*at],
-        ArgSource::Given(at) => resolved[*at],
-        ArgSource::Default(at) => way.function.args[*at],
-    };
-    let arg_types = way.sources.iter().map(arg_type).collect();
-    Ok(ResolvedFunction {
-        function: way.function,
-        args: way.sources,
-        arg_types,
-        variadic_from: way.variadic_from,
-        result,
-    })
-}
-
-fn signature(name: &str, call: CallShape<'_>) -> String {
-    if call.names.is_empty() {
-        return format!("{name}({})", type_list(call.types));
-    }
-    let positional = call.types.len() - call.names.len();
-    let named =
-        call.names.iter().zip(&call.types[positional..]).map(|(n, oid)| format!("{n} => {}", format_type_be(*oid)));
-    let args: Vec<String> = call.types[..positional].iter().map(|oid| format_type_be(*oid)).chain(named).collect();
-    format!("{name}({})", args.join(", "))
-}
-
-fn missing(name: &str, call: CallShape<'_>) -> EvalError {
-    EvalError::new(sqlstate::UNDEFINED_FUNCTION, format!("function {} does not exist", signature(name, call)))
-        .with_hint("No function matches the given name and argument types. You might need to add explicit type casts.")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::functions::by_name;
+    use crate::BuiltIn;
 
-    fn resolve(name: &str, types: &[SqlType]) -> EvalResult<ResolvedFunction<'static>> {
+    fn function(name: &str, call: CallShape<'_>) -> EvalResult<FunctionMatch> {
+        Resolver::new(&BuiltIn).function(None, name, call)
+    }
+
+    fn resolve(name: &str, types: &[SqlType]) -> EvalResult<FunctionMatch> {
         let types: Vec<Oid> = types.iter().map(|ty| ty.oid).collect();
-        function(name, by_name(name), CallShape { types: &types, ..Default::default() })
+        function(name, CallShape { types: &types, ..Default::default() })
     }
 
     fn check(name: &str, types: &[SqlType], args: &[SqlType], result: SqlType) {
@@ -235,7 +221,7 @@ mod tests {
     #[test]
     fn defaults_names_and_variadics() {
         let days = CallShape { types: &[SqlType::INT4.oid], names: &["days"], variadic: false };
-        let found = function("make_interval", by_name("make_interval"), days).unwrap();
+        let found = function("make_interval", days).unwrap();
         assert_eq!(found.args[3], ArgSource::Given(0));
         assert_eq!(found.args[2], ArgSource::Default(2));
         assert_eq!(found.args.len(), 7);
@@ -257,7 +243,6 @@ mod tests {
             resolve("generate_series", &[SqlType::UNKNOWN, SqlType::UNKNOWN]).unwrap_err().0.state.as_str(),
             "42725"
         );
-        assert_eq!(as_coercion("text", SqlType::INT4.oid), Some(SqlType::TEXT.oid));
-        assert_eq!(as_coercion("int4", SqlType::INT8.oid), None, "there is a function int4(bigint)");
+        assert!(Resolver::new(&BuiltIn).is_function_style_cast(SqlType::INT4.oid, SqlType::TEXT.oid));
     }
 }

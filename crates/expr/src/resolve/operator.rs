@@ -1,45 +1,19 @@
-//! Operators by the types of their operands.
+//! Operator resolution.
 
-use super::polymorphic;
-use super::select::{self, Candidate};
-use crate::operators::{self, OperatorEntry};
-use crate::types::format_type_be;
-use crate::{EvalError, EvalResult, Oid, SqlType};
+use super::select::{Candidate, NoChoice};
+use super::{Resolver, UNKNOWN};
+use crate::{EvalError, EvalResult, Oid, Operator, SqlType};
 
-/// The operator that was meant, and the types that its operands must be brought to.
-#[derive(Clone, Debug)]
-pub struct ResolvedOperator {
-    pub operator: &'static OperatorEntry,
+/// The chosen operator, and the concrete types of its operands and its result.
+#[derive(Clone, Copy, Debug)]
+pub struct OperatorMatch {
+    pub operator: Operator,
     pub left: Option<Oid>,
     pub right: Oid,
     pub result: Oid,
 }
 
-/// `left: None` is a prefix operator. 42883 where nothing fits, 42725 where several do.
-pub fn operator(name: &str, left: Option<Oid>, right: Oid) -> EvalResult<ResolvedOperator> {
-    let found = match exact(name, left, right) {
-        Some(found) => found,
-        None => select_candidate(name, left, right)?,
-    };
-    let given: Vec<Oid> = left.into_iter().chain([right]).collect();
-    let declared: Vec<Oid> = found.left.into_iter().chain([found.right]).collect();
-    let (args, result) = polymorphic::replace(&given, &declared, found.result)?;
-    let right = *args.last().expect("an operator has a right operand");
-    Ok(ResolvedOperator { operator: found, left: left.map(|_| args[0]), right, result })
-}
-
-/// An unknown operand is first taken to be of the other's type.
-fn exact(name: &str, left: Option<Oid>, right: Oid) -> Option<&'static OperatorEntry> {
-    let unknown = SqlType::UNKNOWN.oid;
-    let (left, right) = match left {
-        Some(left) if left == unknown => (Some(right), right),
-        Some(left) if right == unknown => (Some(left), left),
-        _ => (left, right),
-    };
-    operators::by_name(name).iter().find(|op| op.left == left && op.right == right)
-}
-
-struct Operands(&'static OperatorEntry, [Oid; 2]);
+struct Operands(Operator, [Oid; 2]);
 
 impl Candidate for Operands {
     fn args(&self) -> &[Oid] {
@@ -47,47 +21,103 @@ impl Candidate for Operands {
     }
 }
 
-fn select_candidate(name: &str, left: Option<Oid>, right: Oid) -> EvalResult<&'static OperatorEntry> {
-    let same_kind = operators::by_name(name).iter().filter(|op| op.left.is_some() == left.is_some());
-    let candidates = same_kind.map(|op| Operands(op, [op.left.unwrap_or_default(), op.right])).collect();
-    let given: Vec<Oid> = left.into_iter().chain([right]).collect();
-    let mut fitting = select::matching(candidates, &given);
-    if fitting.len() <= 1 {
-        return fitting.pop().map(|found| found.0).ok_or_else(|| missing(name, left, right));
+impl Resolver<'_> {
+    /// `left: None` is a prefix operator. The error is 42883 if no operator fits and 42725 if several do.
+    pub fn operator(
+        &self,
+        schema: Option<&str>,
+        name: &str,
+        left: Option<Oid>,
+        right: Oid,
+    ) -> EvalResult<OperatorMatch> {
+        let candidates = self.definitions.operators(schema, name);
+        let given: Vec<Oid> = left.into_iter().chain([right]).collect();
+        let operator = match self.exact_operator(&candidates, left, right) {
+            Some(operator) => operator,
+            None => match self.select(visible(candidates, left.is_some()), &given) {
+                Ok(Operands(operator, _)) => operator,
+                Err(reason) => return Err(self.no_operator(reason, schema, name, left, right)),
+            },
+        };
+        let declared: Vec<Oid> = operator.left.into_iter().chain([operator.right]).collect();
+        let bindings = self.bind_polymorphic(&given, &declared).unwrap_or_default();
+        // A composite operand keeps its type, and an untyped one takes that of the other.
+        let operand = |declared: Oid, own: Oid, other: Oid| match [own, other].into_iter().find(|oid| *oid != UNKNOWN) {
+            Some(row) if declared == SqlType::RECORD.oid && SqlType::from(row).is_row() => Ok(row),
+            _ => self.concrete_type(&bindings, declared),
+        };
+        Ok(OperatorMatch {
+            operator,
+            left: operator.left.zip(left).map(|(declared, own)| operand(declared, own, right)).transpose()?,
+            right: operand(operator.right, right, left.unwrap_or(UNKNOWN))?,
+            result: self.concrete_type(&bindings, operator.result)?,
+        })
     }
-    select::best(fitting, &given).map(|found| found.0).ok_or_else(|| {
-        EvalError::new(
-            sqlstate::AMBIGUOUS_FUNCTION,
-            format!("operator is not unique: {}", signature(name, left, right)),
-        )
-        .with_hint("Could not choose a best candidate operator. You might need to add explicit type casts.")
-    })
+
+    /// An untyped operand is assumed to have the type of the other one, or its base type.
+    fn exact_operator(&self, candidates: &[Operator], left: Option<Oid>, right: Oid) -> Option<Operator> {
+        let find = |left, right| candidates.iter().find(|op| op.left == left && op.right == right).copied();
+        match (left, right) {
+            (Some(UNKNOWN), known) | (Some(known), UNKNOWN) => {
+                [known, self.base_type(known)].into_iter().find_map(|ty| find(Some(ty), ty))
+            }
+            _ => find(left, right),
+        }
+    }
+
+    fn no_operator(
+        &self,
+        reason: NoChoice,
+        schema: Option<&str>,
+        name: &str,
+        left: Option<Oid>,
+        right: Oid,
+    ) -> EvalError {
+        let signature = format!(
+            "{}{}{name} {}",
+            left.map_or(String::new(), |left| self.definitions.describe_type(left) + " "),
+            schema.map_or(String::new(), |schema| format!("{schema}.")),
+            self.definitions.describe_type(right)
+        );
+        let hint = match (&reason, left) {
+            (NoChoice::Ambiguous, _) => {
+                "Could not choose a best candidate operator. You might need to add explicit type casts."
+            }
+            (_, Some(_)) => {
+                "No operator matches the given name and argument types. You might need to add explicit type casts."
+            }
+            (_, None) => {
+                "No operator matches the given name and argument type. You might need to add an explicit type cast."
+            }
+        };
+        let (state, problem) = match reason {
+            NoChoice::Missing => (sqlstate::UNDEFINED_FUNCTION, "does not exist"),
+            NoChoice::Ambiguous => (sqlstate::AMBIGUOUS_FUNCTION, "is not unique"),
+        };
+        EvalError::new(state, format!("operator {problem}: {signature}")).with_hint(hint)
+    }
 }
 
-fn missing(name: &str, left: Option<Oid>, right: Oid) -> EvalError {
-    let error = EvalError::new(
-        sqlstate::UNDEFINED_FUNCTION,
-        format!("operator does not exist: {}", signature(name, left, right)),
-    );
-    if left.is_some() {
-        error.with_hint(
-            "No operator matches the given name and argument types. You might need to add explicit type casts.",
-        )
-    } else {
-        error.with_hint(
-            "No operator matches the given name and argument type. You might need to add an explicit type cast.",
-        )
+/// The binary or prefix candidates that no earlier one with the same operand types hides.
+fn visible(candidates: Vec<Operator>, binary: bool) -> Vec<Operands> {
+    let mut kept: Vec<Operands> = Vec::with_capacity(candidates.len());
+    for operator in candidates.into_iter().filter(|operator| operator.left.is_some() == binary) {
+        let operands = [operator.left.unwrap_or_default(), operator.right];
+        if kept.iter().all(|earlier| earlier.1 != operands) {
+            kept.push(Operands(operator, operands));
+        }
     }
-}
-
-fn signature(name: &str, left: Option<Oid>, right: Oid) -> String {
-    let left = left.map_or(String::new(), |left| format_type_be(left) + " ");
-    format!("{left}{name} {}", format_type_be(right))
+    kept
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::BuiltIn;
+
+    fn operator(name: &str, left: Option<Oid>, right: Oid) -> EvalResult<OperatorMatch> {
+        Resolver::new(&BuiltIn).operator(None, name, left, right)
+    }
 
     fn check(left: SqlType, name: &str, right: SqlType, expected: (SqlType, SqlType, SqlType)) {
         let found = operator(name, Some(left.oid), right.oid).unwrap_or_else(|e| panic!("{left} {name} {right}: {e}"));

@@ -1,150 +1,144 @@
-//! `anyelement` and its kin: whether the arguments agree, and what the types then are.
+//! Polymorphic types: whether the arguments of a call agree, and which concrete types they determine.
 //!
-//! Two families: in the first (anyelement, anyarray, anynonarray, anyenum) all arguments must be exactly of
-//! one type or arrays of it; in the second (anycompatible …) they are brought to a common type.
+//! There are two independent families. Arguments of the `anyelement` family must be based on exactly one type. Those of
+//! the `anycompatible` family are converted to a common type.
 
-use super::common;
-use crate::casts::CastContext;
-use crate::types::{self, TypeKind, format_type_be};
+use super::{Resolver, UNKNOWN};
+use crate::builtin::casts::CastContext;
 use crate::{EvalError, EvalResult, Oid, SqlType};
 
-pub(super) fn is_polymorphic(oid: Oid) -> bool {
-    kind(oid).is_some()
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Family {
+    Exact = 0,
+    Compatible = 1,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Poly {
+enum Form {
     Element,
     NonArray,
     Enum,
     Array,
     Range,
-    Compatible,
-    CompatibleNonArray,
-    CompatibleArray,
-    CompatibleRange,
+    Multirange,
 }
 
-fn kind(oid: Oid) -> Option<Poly> {
+fn classify(oid: Oid) -> Option<(Family, Form)> {
     Some(match SqlType::from(oid) {
-        SqlType::ANYELEMENT => Poly::Element,
-        SqlType::ANYNONARRAY => Poly::NonArray,
-        SqlType::ANYENUM => Poly::Enum,
-        SqlType::ANYARRAY => Poly::Array,
-        SqlType::ANYRANGE | SqlType::ANYMULTIRANGE => Poly::Range,
-        SqlType::ANYCOMPATIBLE => Poly::Compatible,
-        SqlType::ANYCOMPATIBLENONARRAY => Poly::CompatibleNonArray,
-        SqlType::ANYCOMPATIBLEARRAY => Poly::CompatibleArray,
-        SqlType::ANYCOMPATIBLERANGE | SqlType::ANYCOMPATIBLEMULTIRANGE => Poly::CompatibleRange,
+        SqlType::ANYELEMENT => (Family::Exact, Form::Element),
+        SqlType::ANYNONARRAY => (Family::Exact, Form::NonArray),
+        SqlType::ANYENUM => (Family::Exact, Form::Enum),
+        SqlType::ANYARRAY => (Family::Exact, Form::Array),
+        SqlType::ANYRANGE => (Family::Exact, Form::Range),
+        SqlType::ANYMULTIRANGE => (Family::Exact, Form::Multirange),
+        SqlType::ANYCOMPATIBLE => (Family::Compatible, Form::Element),
+        SqlType::ANYCOMPATIBLENONARRAY => (Family::Compatible, Form::NonArray),
+        SqlType::ANYCOMPATIBLEARRAY => (Family::Compatible, Form::Array),
+        SqlType::ANYCOMPATIBLERANGE => (Family::Compatible, Form::Range),
+        SqlType::ANYCOMPATIBLEMULTIRANGE => (Family::Compatible, Form::Multirange),
         _ => return None,
     })
 }
 
-/// What the arguments make of the two families; `None` where all their arguments are of unknown type.
-#[derive(Default)]
-struct Bound {
+pub fn is_polymorphic(oid: Oid) -> bool {
+    classify(oid).is_some()
+}
+
+/// The types that the arguments determine for one family.
+#[derive(Clone, Copy, Default)]
+struct Binding {
     element: Option<Oid>,
-    /// Types of the second family's elements.
-    compatible: Vec<Oid>,
-    common: Option<Oid>,
+    /// Remembered because int2vector is an array of smallint, but not smallint[].
+    array: Option<Oid>,
+    range: Option<SqlType>,
 }
 
-fn element_of(array: Oid) -> Option<Oid> {
-    types::by_oid(array).filter(|entry| entry.is_array()).map(|entry| entry.element)
+/// Indexed by [`Family`].
+#[derive(Clone, Copy, Default)]
+pub(super) struct Bindings([Binding; 2]);
+
+/// Sets `slot`; `None` if it already has another value.
+fn agree<T: PartialEq + Copy>(slot: &mut Option<T>, value: T) -> Option<()> {
+    (*slot.get_or_insert(value) == value).then_some(())
 }
 
-fn is_array(oid: Oid) -> bool {
-    element_of(oid).is_some()
-}
+impl Resolver<'_> {
+    /// The concrete type of `wanted`, which can be polymorphic, in a call with these `actual` and `declared` arguments.
+    pub fn instantiate(&self, actual: &[Oid], declared: &[Oid], wanted: Oid) -> EvalResult<Oid> {
+        self.concrete_type(&self.bind_polymorphic(actual, declared).unwrap_or_default(), wanted)
+    }
 
-/// `None` where the arguments do not agree.
-fn bind(actual: &[Oid], declared: &[Oid]) -> Option<Bound> {
-    let mut bound = Bound::default();
-    let mut array = None;
-    let (mut non_array, mut is_enum, mut compatible_non_array) = (false, false, false);
-    for (actual, kind) in actual.iter().zip(declared).filter_map(|(a, d)| Some((*a, kind(*d)?))) {
-        non_array |= kind == Poly::NonArray;
-        is_enum |= kind == Poly::Enum;
-        compatible_non_array |= kind == Poly::CompatibleNonArray;
-        if actual == SqlType::UNKNOWN.oid {
-            continue;
-        }
-        match kind {
-            Poly::Element | Poly::NonArray | Poly::Enum if *bound.element.get_or_insert(actual) != actual => {
-                return None;
-            }
-            Poly::Element | Poly::NonArray | Poly::Enum => {}
-            Poly::Array if *array.get_or_insert(actual) != actual => return None,
-            Poly::Array => {}
-            Poly::Compatible | Poly::CompatibleNonArray => bound.compatible.push(actual),
-            Poly::CompatibleArray => bound.compatible.push(element_of(actual)?),
-            // There are no ranges yet.
-            Poly::Range | Poly::CompatibleRange => return None,
-        }
+    /// `None` if the arguments do not agree.
+    pub(super) fn bind_polymorphic(&self, actual: &[Oid], declared: &[Oid]) -> Option<Bindings> {
+        let bind = |family| {
+            let args = actual.iter().zip(declared).filter_map(|(actual, declared)| {
+                classify(*declared).filter(|(own, _)| *own == family).map(|(_, form)| (*actual, form))
+            });
+            self.bind_family(family, &args.collect::<Vec<_>>())
+        };
+        Some(Bindings([bind(Family::Exact)?, bind(Family::Compatible)?]))
     }
-    if let Some(array) = array {
-        // A value of the pseudo-type itself (pg_stats has such columns) agrees with itself alone.
-        let element =
-            if SqlType::from(array) == SqlType::ANYARRAY { SqlType::ANYELEMENT.oid } else { element_of(array)? };
-        if *bound.element.get_or_insert(element) != element {
-            return None;
-        }
-    }
-    if non_array && bound.element.is_some_and(is_array) {
-        return None;
-    }
-    if is_enum && bound.element.is_some_and(|oid| types::by_oid(oid).is_some_and(|entry| entry.kind != TypeKind::Enum))
-    {
-        return None;
-    }
-    if !bound.compatible.is_empty() {
-        let common = common::select(&bound.compatible).ok()?;
-        let coerces = |from: &Oid| super::can_coerce(*from, common, CastContext::Implicit);
-        if !bound.compatible.iter().all(coerces) || compatible_non_array && is_array(common) {
-            return None;
-        }
-        bound.common = Some(common);
-    }
-    Some(bound)
-}
 
-pub(super) fn agrees(actual: &[Oid], declared: &[Oid]) -> bool {
-    bind(actual, declared).is_some()
-}
-
-/// The declared argument and result types with every polymorphic type replaced.
-pub(super) fn replace(actual: &[Oid], declared: &[Oid], result: Oid) -> EvalResult<(Vec<Oid>, Oid)> {
-    let bound = bind(actual, declared).unwrap_or_default();
-    let as_array = |element: Oid| {
-        if SqlType::from(element) == SqlType::ANYELEMENT {
-            return Ok(SqlType::ANYARRAY.oid);
+    fn bind_family(&self, family: Family, args: &[(Oid, Form)]) -> Option<Binding> {
+        let mut binding = Binding::default();
+        let mut elements = Vec::new();
+        for &(actual, form) in args.iter().filter(|(actual, _)| *actual != UNKNOWN) {
+            let base = SqlType::from(self.base_type(actual));
+            elements.push(match form {
+                Form::Element | Form::NonArray | Form::Enum => actual,
+                Form::Array => {
+                    if family == Family::Exact {
+                        agree(&mut binding.array, base.oid)?;
+                    }
+                    // Columns of pg_stats have the pseudo-type itself.
+                    if base == SqlType::ANYARRAY { SqlType::ANYELEMENT.oid } else { base.element()?.oid }
+                }
+                Form::Range | Form::Multirange => {
+                    let range = if form == Form::Range { base } else { base.member_range()? };
+                    agree(&mut binding.range, range)?;
+                    self.definitions.range_subtype(range)?.oid
+                }
+            });
         }
-        SqlType::from(element).array().map(|array| array.oid).ok_or_else(|| {
-            EvalError::new(
-                sqlstate::UNDEFINED_OBJECT,
-                format!("could not find array type for data type {}", format_type_be(element)),
-            )
-        })
-    };
-    let undetermined = || {
-        EvalError::new(
-            sqlstate::DATATYPE_MISMATCH,
-            "could not determine polymorphic type because input has type unknown",
-        )
-    };
-    let resolve = |oid: Oid| match kind(oid) {
-        None => Ok(oid),
-        Some(Poly::Element | Poly::NonArray | Poly::Enum) => bound.element.ok_or_else(undetermined),
-        Some(Poly::Array) => as_array(bound.element.ok_or_else(undetermined)?),
-        Some(Poly::Compatible | Poly::CompatibleNonArray) => Ok(bound.common.unwrap_or(SqlType::TEXT.oid)),
-        Some(Poly::CompatibleArray) => as_array(bound.common.unwrap_or(SqlType::TEXT.oid)),
-        Some(Poly::Range | Poly::CompatibleRange) => Err(undetermined()),
-    };
-    let resolve_arg = |(declared, actual): (&Oid, &Oid)| match kind(*declared) {
-        // An array stays the type that it is: int2vector is not int2[].
-        Some(Poly::Array) if *actual != SqlType::UNKNOWN.oid => Ok(*actual),
-        _ => resolve(*declared),
-    };
-    let args = declared.iter().zip(actual).map(resolve_arg).collect::<EvalResult<Vec<Oid>>>()?;
-    Ok((args, resolve(result)?))
+        if !elements.is_empty() {
+            binding.element = Some(self.common_element(family, &elements)?);
+        }
+        let has = |wanted| args.iter().any(|(_, form)| *form == wanted);
+        let element = binding.element.map(|oid| SqlType::from(self.base_type(oid)));
+        let subtype = binding.range.and_then(|range| self.definitions.range_subtype(range));
+        let is_invalid = has(Form::NonArray) && element.and_then(SqlType::element).is_some()
+            || has(Form::Enum) && !element.is_some_and(SqlType::is_enum)
+            || subtype.is_some_and(|subtype| Some(subtype.oid) != binding.element);
+        (!is_invalid).then_some(binding)
+    }
+
+    fn common_element(&self, family: Family, elements: &[Oid]) -> Option<Oid> {
+        let common = self.select_common_type(elements).ok()?;
+        let fits = |element: &Oid| match family {
+            Family::Exact => self.base_type(*element) == self.base_type(common),
+            Family::Compatible => self.can_coerce(*element, common, CastContext::Implicit),
+        };
+        elements.iter().all(fits).then_some(common)
+    }
+
+    pub(super) fn concrete_type(&self, bindings: &Bindings, declared: Oid) -> EvalResult<Oid> {
+        let Some((family, form)) = classify(declared) else { return Ok(declared) };
+        let binding = bindings.0[family as usize];
+        let element = binding.element.or((family == Family::Compatible).then_some(SqlType::TEXT.oid));
+        let undetermined = |name: &str| {
+            let message = format!("could not determine polymorphic type {name}because input has type unknown");
+            EvalError::new(sqlstate::DATATYPE_MISMATCH, message)
+        };
+        let element = element.ok_or_else(|| undetermined(""))?;
+        let range = || binding.range.ok_or_else(|| undetermined(&(self.definitions.describe_type(declared) + " ")));
+        match form {
+            Form::Element | Form::NonArray | Form::Enum => Ok(element),
+            Form::Array => binding.array.or_else(|| Some(SqlType::from(element).array()?.oid)).ok_or_else(|| {
+                let name = self.definitions.describe_type(element);
+                EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("could not find array type for data type {name}"))
+            }),
+            Form::Range => Ok(range()?.oid),
+            Form::Multirange => Ok(range()?.multirange().expect("every range type has a multirange type").oid),
+        }
+    }
 }

@@ -1,81 +1,87 @@
-//! The choice among candidates that all fit: PostgreSQL's `func_select_candidate`.
+//! The choice among overloads: PostgreSQL's `func_match_argtypes` and `func_select_candidate`.
 
-use super::{can_coerce_all, is_preferred};
-use crate::casts::CastContext;
-use crate::{Oid, SqlType, TypeCategory, types};
+use super::{Resolver, UNKNOWN, is_preferred};
+use crate::builtin::casts::CastContext;
+use crate::{Oid, TypeCategory};
 
-const UNKNOWN: Oid = SqlType::UNKNOWN.oid;
-
-/// A candidate's argument types, as many as the call has.
 pub(super) trait Candidate {
+    /// The declared type of each argument of the call.
     fn args(&self) -> &[Oid];
 }
 
-/// The candidates that all arguments can be coerced to without being asked.
-pub(super) fn matching<C: Candidate>(candidates: Vec<C>, args: &[Oid]) -> Vec<C> {
-    candidates.into_iter().filter(|c| can_coerce_all(args, c.args(), CastContext::Implicit)).collect()
+pub(super) enum NoChoice {
+    Missing,
+    Ambiguous,
 }
 
-/// The best one; `None` where none is better than all others.
-pub(super) fn best<C: Candidate>(mut candidates: Vec<C>, args: &[Oid]) -> Option<C> {
-    let exact = |want: Oid, have: Oid| want == have;
-    candidates = with_most(candidates, args, exact);
-    if candidates.len() > 1 {
-        let preferred = |want: Oid, have: Oid| want == have || is_preferred(SqlType::from(have).category(), want);
-        candidates = with_most(candidates, args, preferred);
+impl Resolver<'_> {
+    /// The best candidate for arguments that match none exactly.
+    pub(super) fn select<C: Candidate>(&self, mut candidates: Vec<C>, args: &[Oid]) -> Result<C, NoChoice> {
+        candidates.retain(|candidate| self.can_coerce_all(args, candidate.args(), CastContext::Implicit));
+        if candidates.len() <= 1 {
+            return candidates.pop().ok_or(NoChoice::Missing);
+        }
+        let args: Vec<Oid> = args.iter().map(|arg| self.base_type(*arg)).collect();
+        keep_most(&mut candidates, &args, |declared, given| declared == given);
+        keep_most(&mut candidates, &args, |declared, given| {
+            declared == given || is_preferred(self.category(given), declared)
+        });
+        if candidates.len() > 1 && args.contains(&UNKNOWN) {
+            self.keep_by_category_of_unknowns(&mut candidates, &args);
+            if candidates.len() > 1 {
+                self.keep_by_known_type(&mut candidates, &args);
+            }
+        }
+        candidates.pop().filter(|_| candidates.is_empty()).ok_or(NoChoice::Ambiguous)
     }
-    if candidates.len() > 1 && args.contains(&UNKNOWN) {
-        candidates = by_category_of_unknowns(candidates, args);
-        if candidates.len() > 1 {
-            return by_type_of_the_others(candidates, args);
+
+    /// Assumes a category for each untyped argument: string if any candidate accepts a string there, else the one that
+    /// all candidates agree on. Keeps the candidates of that category, and of its preferred type if any has it.
+    fn keep_by_category_of_unknowns<C: Candidate>(&self, candidates: &mut Vec<C>, args: &[Oid]) {
+        let mut wanted = Vec::new();
+        for position in (0..args.len()).filter(|position| args[*position] == UNKNOWN) {
+            let mut declared = candidates.iter().map(|candidate| candidate.args()[position]);
+            let categories: Vec<TypeCategory> = declared.clone().map(|oid| self.category(oid)).collect();
+            let category = match categories[..] {
+                _ if categories.contains(&TypeCategory::String) => TypeCategory::String,
+                [first, ..] if categories.iter().all(|category| *category == first) => first,
+                _ => return,
+            };
+            wanted.push((position, category, declared.any(|oid| is_preferred(category, oid))));
+        }
+        let fits = |candidate: &C| {
+            wanted.iter().all(|&(position, category, preferred)| {
+                let oid = candidate.args()[position];
+                self.category(oid) == category && (!preferred || is_preferred(category, oid))
+            })
+        };
+        if candidates.iter().any(fits) {
+            candidates.retain(fits);
         }
     }
-    if candidates.len() == 1 { candidates.pop() } else { None }
-}
 
-/// Those with the most arguments of known type that `fits(candidate's, given)`.
-fn with_most<C: Candidate>(candidates: Vec<C>, args: &[Oid], fits: impl Fn(Oid, Oid) -> bool) -> Vec<C> {
-    let count =
-        |c: &C| c.args().iter().zip(args).filter(|(want, have)| **have != UNKNOWN && fits(**want, **have)).count();
-    let most = candidates.iter().map(count).max().unwrap_or(0);
-    candidates.into_iter().filter(|c| count(c) == most).collect()
-}
-
-/// Looks at each argument of unknown type: string if any candidate takes a string there, else the category
-/// that all candidates agree on; candidates of another category, or not of its preferred type where one
-/// has that, are dropped.
-fn by_category_of_unknowns<C: Candidate>(candidates: Vec<C>, args: &[Oid]) -> Vec<C> {
-    let mut wanted = Vec::new();
-    for at in (0..args.len()).filter(|at| args[*at] == UNKNOWN) {
-        let slots = candidates.iter().map(|c| c.args()[at]);
-        let categories: Vec<TypeCategory> = slots.clone().map(|oid| SqlType::from(oid).category()).collect();
-        let category = match categories[..] {
-            _ if categories.contains(&TypeCategory::String) => TypeCategory::String,
-            [first, ..] if categories.iter().all(|category| *category == first) => first,
-            _ => return candidates,
-        };
-        wanted.push((at, category, slots.clone().any(|oid| is_preferred(category, oid))));
+    /// If all typed arguments have the same type, assumes that the untyped ones have it too.
+    fn keep_by_known_type<C: Candidate>(&self, candidates: &mut Vec<C>, args: &[Oid]) {
+        let mut known = args.iter().copied().filter(|oid| *oid != UNKNOWN);
+        if let Some(first) = known.next()
+            && known.all(|oid| oid == first)
+        {
+            let assumed = vec![first; args.len()];
+            candidates.retain(|candidate| self.can_coerce_all(&assumed, candidate.args(), CastContext::Implicit));
+        }
     }
-    let keeps = |c: &C| {
-        wanted.iter().all(|(at, category, preferred)| {
-            let oid = c.args()[*at];
-            let entry = types::by_oid(oid);
-            SqlType::from(oid).category() == *category && (!preferred || entry.is_some_and(|entry| entry.preferred))
-        })
+}
+
+/// Keeps the candidates with the most typed arguments for which `fits(declared, given)` holds.
+fn keep_most<C: Candidate>(candidates: &mut Vec<C>, args: &[Oid], fits: impl Fn(Oid, Oid) -> bool) {
+    let count = |candidate: &C| {
+        candidate
+            .args()
+            .iter()
+            .zip(args)
+            .filter(|&(&declared, &given)| given != UNKNOWN && fits(declared, given))
+            .count()
     };
-    let kept = candidates.iter().filter(|c| keeps(c)).count();
-    if kept == 0 { candidates } else { candidates.into_iter().filter(|c| keeps(c)).collect() }
-}
-
-/// If all arguments of known type have the same type, takes the unknown ones to be of it too.
-fn by_type_of_the_others<C: Candidate>(candidates: Vec<C>, args: &[Oid]) -> Option<C> {
-    let mut known = args.iter().copied().filter(|oid| *oid != UNKNOWN);
-    let first = known.next()?;
-    if known.any(|oid| oid != first) {
-        return None;
-    }
-    let assumed = vec![first; args.len()];
-    let mut fitting = candidates.into_iter().filter(|c| can_coerce_all(&assumed, c.args(), CastContext::Implicit));
-    let only = fitting.next()?;
-    if fitting.next().is_some() { None } else { Some(only) }
+    let most = candidates.iter().map(count).max().unwrap_or(0);
+    candidates.retain(|candidate| count(candidate) == most);
 }

@@ -42,6 +42,9 @@ pub fn format_type(oid: Oid, typmod: Option<i32>) -> String {
 
 /// As [`format_type`]. Under `quote_all_identifiers`, a name that is not a keyword of SQL's grammar is quoted.
 pub(crate) fn format_type_under(session: &dyn Environment, oid: Oid, typmod: Option<i32>) -> String {
+    if by_oid(oid).is_none_or(|entry| entry.extension.is_some()) {
+        return session.definitions().format_type(oid, typmod);
+    }
     let written = format_type(oid, typmod);
     let name = written.trim_end_matches("[]");
     let is_identifier = by_name(name).is_some() && crate::quote_identifier(name) == name;

@@ -1,20 +1,25 @@
-//! Types by PostgreSQL's own numbers.
+//! Types, identified by PostgreSQL's OIDs.
 //!
-//! The built-in types are a table ([`TypeEntry`], the rows of `pg_type` that a fresh PostgreSQL 15 has):
-//! [`by_oid`] and [`by_name`] look into it, [`parse_name`] reads a type as one writes it in SQL
-//! (`numeric(10,2)`, `timestamp with time zone[]`), [`format_type`] writes it back. Types that users make
-//! are the catalog's.
+//! The built-in types are a table of [`TypeEntry`], the rows of `pg_type` in a new PostgreSQL 15 database. [`parse_name`]
+//! reads the SQL name of one (`numeric(10,2)`, `timestamp with time zone[]`), and [`format_type`] writes it. The OID of a
+//! user-defined type encodes its kind ([`user_type`]); all else about it comes from [`Definitions`](crate::Definitions).
 
+mod collation;
 mod format;
 pub(crate) mod modifier;
+mod range;
 mod record;
 mod table;
+mod user;
 
+pub use collation::Collation;
 pub(crate) use format::format_type_under;
 pub use format::{format_type, format_type_be, parse_name};
 pub use modifier::{numeric_precision_and_scale, typmod_in, typmod_out};
+pub use range::{RANGE_TYPES, RangeEntry};
 pub use record::RecordColumns;
 pub use table::{TypeEntry, TypeKind, all, by_name, by_oid};
+pub use user::{OBJECT_OID_MAX, UserTypeId, UserTypeKind, user_type};
 
 /// A number from PostgreSQL's OID space: built-in below 16384, ours from there on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -53,18 +58,22 @@ pub enum TypeCategory {
 pub struct SqlType {
     pub oid: Oid,
     pub typmod: i32,
+    pub collation: Collation,
 }
 
 impl std::fmt::Debug for SqlType {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "type{}", self.oid)?;
-        if self.typmod >= 0 { write!(f, "({})", self.typmod) } else { Ok(()) }
+        if self.typmod >= 0 {
+            write!(f, "({})", self.typmod)?;
+        }
+        if self.collation == Collation::DEFAULT { Ok(()) } else { write!(f, " collate {}", self.collation.oid()) }
     }
 }
 
 macro_rules! types {
     ($($name:ident = $oid:literal),* $(,)?) => {
-        $(pub const $name: SqlType = SqlType { oid: Oid($oid), typmod: -1 };)*
+        $(pub const $name: SqlType = SqlType::of(Oid($oid));)*
     };
 }
 
@@ -87,38 +96,70 @@ impl SqlType {
         ANYMULTIRANGE = 4537, ANYCOMPATIBLE = 5077, ANYCOMPATIBLEARRAY = 5078,
         ANYCOMPATIBLENONARRAY = 5079, ANYCOMPATIBLERANGE = 5080, ANYCOMPATIBLEMULTIRANGE = 4538,
         REGCONFIG = 3734, REGDICTIONARY = 3769, REGCOLLATION = 4191, XID = 28, XID8 = 5069, CID = 29, TID = 27,
-        XML = 142,
+        XML = 142, MONEY = 790, INET = 869, CIDR = 650, MACADDR = 829, MACADDR8 = 774, BIT = 1560, VARBIT = 1562,
+        TSVECTOR = 3614, TSQUERY = 3615, JSONPATH = 4072, CITEXT = 9800, HSTORE = 9802, VECTOR = 9804,
+    }
+
+    const fn of(oid: Oid) -> SqlType {
+        SqlType { oid, typmod: -1, collation: Collation::DEFAULT }
     }
 
     pub const fn with_typmod(self, typmod: i32) -> SqlType {
-        SqlType { oid: self.oid, typmod }
+        SqlType { typmod, ..self }
     }
 
-    /// The table's entry; `None` for types that users made.
+    /// `None` for a user-defined type.
     pub fn entry(self) -> Option<&'static TypeEntry> {
         by_oid(self.oid)
     }
 
-    /// The same type without its modifier.
+    /// The same type without its modifier and its collation.
     pub const fn base(self) -> SqlType {
-        SqlType { oid: self.oid, typmod: -1 }
+        SqlType::of(self.oid)
     }
 
-    /// The array type over this one.
+    /// The array type of this one, with the same modifier and collation.
     pub fn array(self) -> Option<SqlType> {
-        let array = self.entry()?.array;
-        (array != Oid(0)).then_some(SqlType { oid: array, typmod: self.typmod })
+        let oid = match self.user_id() {
+            Some(id) => (!id.is_array).then(|| UserTypeId { is_array: true, ..id }.oid())?,
+            None => self.entry()?.array,
+        };
+        (oid != Oid(0)).then_some(SqlType { oid, ..self })
     }
 
-    /// The element type of an array (with the array's modifier, as PostgreSQL has it), also of
-    /// int2vector and oidvector.
+    /// The element type of an array, int2vector or oidvector, with the same modifier and collation.
     pub fn element(self) -> Option<SqlType> {
-        let entry = self.entry()?;
-        entry.is_array().then_some(SqlType { oid: entry.element, typmod: self.typmod })
+        let oid = match self.user_id() {
+            Some(id) => id.is_array.then(|| UserTypeId { is_array: false, ..id }.oid())?,
+            None => self.entry().filter(|entry| entry.is_array())?.element,
+        };
+        Some(SqlType { oid, ..self })
     }
 
     pub fn category(self) -> TypeCategory {
-        self.entry().map_or(TypeCategory::User, |entry| entry.category)
+        match self.user_id() {
+            Some(id) => id.category(),
+            None => self.entry().map_or(TypeCategory::User, |entry| entry.category),
+        }
+    }
+
+    /// One of the object identifier types, such as regclass, whose text form is a name.
+    pub fn is_reg(self) -> bool {
+        use SqlType as T;
+        matches!(
+            self.base(),
+            T::REGPROC
+                | T::REGPROCEDURE
+                | T::REGOPER
+                | T::REGOPERATOR
+                | T::REGCLASS
+                | T::REGTYPE
+                | T::REGNAMESPACE
+                | T::REGROLE
+                | T::REGCONFIG
+                | T::REGDICTIONARY
+                | T::REGCOLLATION
+        )
     }
 
     /// `text`, `varchar`, `bpchar`, `name`, …: what category S holds.
@@ -129,7 +170,7 @@ impl SqlType {
 
 impl From<Oid> for SqlType {
     fn from(oid: Oid) -> SqlType {
-        SqlType { oid, typmod: -1 }
+        SqlType::of(oid)
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use hashbrown::HashMap;
 
-use crate::table::{Rows, StaticMap};
+use crate::table::{StaticMap, read_with_extensions};
 use crate::{Oid, TypeCategory};
 
 /// One built-in type, as `pg_type` describes it.
@@ -34,6 +34,8 @@ pub struct TypeEntry {
     pub align: char,
     pub storage: char,
     pub collation: Oid,
+    /// The extension that the object belongs to. It is visible only where that is installed.
+    pub extension: Option<&'static str>,
 }
 
 /// `pg_type.typtype`.
@@ -94,7 +96,11 @@ struct Types {
 }
 
 static TYPES: LazyLock<Types> = LazyLock::new(|| {
-    let entries: Vec<TypeEntry> = Rows::of(include_str!("../../data/types.tsv")).map(read).collect();
+    let entries: Vec<TypeEntry> = read_with_extensions(
+        include_str!("../../data/types.tsv"),
+        include_str!("../../data/extension_types.tsv"),
+        read,
+    );
     let mut by_oid = HashMap::with_capacity_and_hasher(entries.len(), Default::default());
     let mut by_name = HashMap::with_capacity_and_hasher(entries.len(), Default::default());
     for (at, entry) in entries.iter().enumerate() {
@@ -104,8 +110,9 @@ static TYPES: LazyLock<Types> = LazyLock::new(|| {
     Types { entries, by_oid, by_name }
 });
 
-fn read(mut row: crate::table::Fields) -> TypeEntry {
+fn read(extension: Option<&'static str>, mut row: crate::table::Fields) -> TypeEntry {
     TypeEntry {
+        extension,
         oid: row.oid(),
         name: row.text(),
         len: row.number(),

@@ -19,7 +19,7 @@ mod number_write;
 mod ordinal;
 mod roman;
 
-use super::native::{Date, Table, Timestamp, TimestampTz, scalar};
+use crate::native::{Date, Table, Timestamp, TimestampTz, scalar};
 use crate::{Interval, Numeric};
 
 pub(super) const FUNCTIONS: &[Table] = &[

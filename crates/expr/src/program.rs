@@ -4,18 +4,20 @@
 //! the statement (parameters, times, settings). To everyone between `sql` and `ranges` it is an opaque byte string with a
 //! version in front; a range that does not know the version says so, and the scan is done without it.
 
-mod tree;
-
 use crate::context::Settings;
 use crate::keys::KeyColumn;
 use crate::rows::{self, Layout};
 use crate::stored::{self, Malformed, take_count, take_u8};
+use crate::tree::codec;
 use crate::{
-    ByteaOutput, CastMethod, DateStyle, Datum, EvalContext, EvalError, EvalResult, Expr, IntervalStyle, NoEnvironment,
-    Row, SqlType, TimeZone, operators,
+    ByteaOutput, CastMethod, Collation, CompositeLayout, DateStyle, Datum, EvalContext, EvalError, EvalResult, Expr,
+    IntervalStyle, NoEnvironment, Row, SqlType, TimeZone, TypeCategory, Volatility, operators,
 };
 
-const VERSION: u8 = 1;
+/// The format of cluster version 3. A program uses it whenever it can, so that older nodes can run it.
+const ORIGINAL: u8 = 1;
+/// Adds composite layouts, collations, further types and further kinds of expression.
+const VERSION: u8 = 2;
 
 /// Filters rows and sends some of their columns, as a tuple ([`rows::take_tuple`]).
 #[derive(Clone, Debug)]
@@ -62,45 +64,79 @@ impl Runner {
     }
 }
 
-/// Can a range evaluate this without the session? What might ask for the catalog, a sequence or dice stays behind.
+/// Whether a range can evaluate the expression: it must not need the catalog or the session.
 pub fn can_push_down(expr: &Expr) -> bool {
-    match expr {
-        Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. } => true,
-        Expr::Call { function, args, .. } => {
-            operators::by_function(*function).is_some() && args.iter().all(can_push_down)
+    !expr.any(&mut |node| !is_self_contained(node))
+}
+
+fn is_self_contained(node: &Expr) -> bool {
+    match node {
+        Expr::Call { function, .. } if operators::by_function(*function).is_none() => false,
+        Expr::Cast { method: CastMethod::Relabel, .. } => true,
+        // Programs do not carry array_nulls.
+        Expr::Cast { method: CastMethod::InOut, ty, .. } if ty.element().is_some() => false,
+        Expr::Cast { arg, ty, .. } => !ty.capabilities().needs_catalog && !arg.ty().capabilities().needs_catalog,
+        Expr::Routine { .. } | Expr::CheckDomain { .. } | Expr::Let { .. } => false,
+        // Of the settings that stable operators read, programs carry those for dates and times.
+        _ => {
+            node.own_volatility() == Volatility::Immutable
+                || node.children().iter().any(|arg| arg.ty().category() == TypeCategory::DateTime)
         }
-        Expr::Cast { arg, method, ty, .. } => {
-            let from = tree::type_of(arg);
-            let through_catalog = *method != CastMethod::Relabel && (is_reg(*ty) || is_reg(from));
-            // Programs do not carry array_nulls.
-            let parses_array = *method == CastMethod::InOut && ty.element().is_some();
-            !through_catalog && !parses_array && can_push_down(arg)
-        }
-        Expr::And(list) | Expr::Or(list) | Expr::Coalesce { args: list, .. } => list.iter().all(can_push_down),
-        Expr::Not(arg) | Expr::IsNull { arg, .. } | Expr::IsBool { arg, .. } => can_push_down(arg),
-        Expr::IsDistinct { left, right, .. } => can_push_down(left) && can_push_down(right),
-        Expr::InList { left, list, .. } => can_push_down(left) && list.iter().all(can_push_down),
-        Expr::AnyAll { left, array, .. } => can_push_down(left) && can_push_down(array),
-        Expr::Case { whens, otherwise, .. } => {
-            whens.iter().all(|(when, then)| can_push_down(when) && can_push_down(then))
-                && otherwise.as_deref().is_none_or(can_push_down)
-        }
-        _ => false,
     }
 }
 
-fn is_reg(ty: SqlType) -> bool {
-    let ty = ty.element().unwrap_or(ty);
-    ty.oid.0 == 24 || (2202..=2206).contains(&ty.oid.0) || matches!(ty.oid.0, 4089 | 4096 | 3734 | 3769 | 4191)
+fn is_original_type(ty: SqlType) -> bool {
+    ty.capabilities().in_version_3 && ty.collation == Collation::DEFAULT
+}
+
+fn is_original_node(node: &Expr) -> bool {
+    use Expr::*;
+    let is_original_kind = matches!(
+        node,
+        Const { .. }
+            | Column { .. }
+            | Param { .. }
+            | Call { .. }
+            | Cast { .. }
+            | And(_)
+            | Or(_)
+            | Not(_)
+            | IsNull { .. }
+            | IsBool { .. }
+            | IsDistinct { .. }
+            | Case { .. }
+            | Coalesce { .. }
+            | AnyAll { .. }
+            | InList { .. }
+    );
+    let extension = node.builtin_function().and_then(crate::builtin::procs::by_id).and_then(|entry| entry.extension);
+    is_original_kind && is_original_type(node.ty()) && extension.is_none()
 }
 
 impl Program {
+    /// The oldest format that can express the program. Values of newer types are stored only once every node knows them.
+    fn version(&self) -> u8 {
+        let is_original = self.layout.composites.is_empty()
+            && self.layout.key.iter().all(|(column, _)| is_original_type(column.ty.base()))
+            && self.params.iter().all(|param| is_original_type(param.natural_type()))
+            && !self.filter.as_ref().is_some_and(|filter| filter.any(&mut |node| !is_original_node(node)));
+        if is_original { ORIGINAL } else { VERSION }
+    }
+
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = vec![VERSION];
+        let version = self.version();
+        let mut out = vec![version];
         put_layout(&mut out, &self.layout);
+        if version > ORIGINAL {
+            stored::put_uint(&mut out, self.layout.composites.len() as u64);
+            for (column, layout) in &self.layout.composites {
+                stored::put_uint(&mut out, u64::from(*column));
+                layout.put(&mut out);
+            }
+        }
         out.push(u8::from(self.filter.is_some()));
         if let Some(filter) = &self.filter {
-            tree::put(&mut out, filter);
+            codec::put(&mut out, filter);
         }
         stored::put_uint(&mut out, self.output.len() as u64);
         self.output.iter().for_each(|place| stored::put_uint(&mut out, *place as u64));
@@ -115,20 +151,32 @@ impl Program {
     /// `None` for a version this build does not know; an error for bytes that are no program.
     pub fn decode(bytes: &[u8]) -> Result<Option<Program>, Malformed> {
         let (version, mut input) = bytes.split_first().ok_or(Malformed)?;
-        if *version != VERSION {
+        if !(ORIGINAL..=VERSION).contains(version) {
             return Ok(None);
         }
         let input = &mut input;
-        let layout = take_layout(input)?;
+        let mut layout = take_layout(input)?;
+        if *version > ORIGINAL {
+            for _ in 0..take_count(input)? {
+                let column = u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?;
+                layout.composites.push((column, CompositeLayout::take(input, 0)?));
+            }
+        }
         let filter = match take_u8(input)? {
             0 => None,
-            _ => Some(tree::take(input, 0)?),
+            _ => Some(codec::take(input)?),
         };
         let output = (0..take_count(input)?).map(|_| place(input, layout.width)).collect::<Result<_, _>>()?;
         let params = (0..take_count(input)?).map(|_| stored::take(input)).collect::<Result<Vec<Datum>, _>>()?;
         let (statement_time, transaction_time) = (stored::take_int(input)?, stored::take_int(input)?);
         let settings = take_settings(input)?;
-        if !input.is_empty() || filter.as_ref().is_some_and(|filter| !tree::fits(filter, layout.width, params.len())) {
+        let mut is_out_of_range = |node: &Expr| match node {
+            Expr::Column { index, .. } => *index >= layout.width,
+            Expr::Param { index, .. } => *index >= params.len(),
+            Expr::Let { .. } => true,
+            _ => false,
+        };
+        if !input.is_empty() || filter.as_ref().is_some_and(|filter| filter.any(&mut is_out_of_range)) {
             return Err(Malformed);
         }
         Ok(Some(Program { layout, filter, output, params, statement_time, transaction_time, settings }))
@@ -171,7 +219,7 @@ fn take_layout(input: &mut &[u8]) -> Result<Layout, Malformed> {
         let id = u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?;
         value.push((id, place(input, width)?, stored::take(input)?));
     }
-    Ok(Layout { key, value, width })
+    Ok(Layout { key, value, width, composites: Vec::new() })
 }
 
 fn place(input: &mut &[u8], width: usize) -> Result<usize, Malformed> {
@@ -223,7 +271,8 @@ mod tests {
     /// `id = 42 or name = 'x'`, sending the name.
     fn program() -> Program {
         let id = KeyColumn { ty: SqlType::INT4, descending: false, nulls_first: false };
-        let layout = Layout { key: vec![(id, Some(0))], value: vec![(2, 1, Datum::Null)], width: 2 };
+        let layout =
+            Layout { key: vec![(id, Some(0))], value: vec![(2, 1, Datum::Null)], width: 2, ..Layout::default() };
         let equal = |function, column, ty, value| Expr::Call {
             function: FunctionId(function),
             args: vec![Expr::Column { index: column, ty }, value],
@@ -263,6 +312,16 @@ mod tests {
         assert_eq!(row(run(42, "y")).as_deref(), Some(r#"[Text("y")]"#));
         assert_eq!(row(run(1, "x")).as_deref(), Some(r#"[Text("x")]"#));
         assert_eq!(row(run(1, "y")), None);
+    }
+
+    #[test]
+    fn only_what_older_nodes_cannot_decode_takes_the_newer_format() {
+        let mut program = program();
+        assert_eq!(program.encode()[0], ORIGINAL);
+        let arg = Box::new(Expr::Column { index: 1, ty: SqlType::TEXT.with_collation(Collation::C) });
+        program.filter = Some(Expr::IsNull { arg, negated: false });
+        assert_eq!(program.encode()[0], VERSION);
+        assert!(Program::decode(&program.encode()).unwrap().is_some());
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::{ArgMode, FunctionEntry, FunctionKind};
+use super::procs::{ArgMode, FunctionEntry, FunctionKind};
 use crate::quote_identifier;
 use crate::types::format_type;
 use crate::{AggregateKind, Oid, aggregates};
@@ -110,7 +110,7 @@ impl Argument {
 
 #[cfg(test)]
 mod tests {
-    use crate::functions::by_name;
+    use crate::builtin::procs::by_name;
 
     #[test]
     fn arguments_as_postgresql_shows_them() {

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use crate::table::{Fields, Rows, StaticMap};
+use crate::table::{Fields, StaticMap, read_with_extensions};
 use crate::{FunctionId, Oid};
 
 #[derive(Clone, Debug)]
@@ -22,6 +22,8 @@ pub struct OperatorEntry {
     /// The selectivity estimators' names; "-" is none.
     pub restrict: &'static str,
     pub join: &'static str,
+    /// The extension that the object belongs to. It is visible only where that is installed.
+    pub extension: Option<&'static str>,
 }
 
 struct Operators {
@@ -32,7 +34,11 @@ struct Operators {
 }
 
 static OPERATORS: LazyLock<Operators> = LazyLock::new(|| {
-    let mut entries: Vec<OperatorEntry> = Rows::of(include_str!("../data/operators.tsv")).map(read).collect();
+    let mut entries: Vec<OperatorEntry> = read_with_extensions(
+        include_str!("../../data/operators.tsv"),
+        include_str!("../../data/extension_operators.tsv"),
+        read,
+    );
     entries.sort_by_key(|entry| (entry.name, entry.oid));
     let mut by_oid = StaticMap::default();
     let mut by_function = StaticMap::default();
@@ -43,12 +49,13 @@ static OPERATORS: LazyLock<Operators> = LazyLock::new(|| {
     Operators { entries, by_oid, by_function }
 });
 
-fn read(mut row: Fields) -> OperatorEntry {
+fn read(extension: Option<&'static str>, mut row: Fields) -> OperatorEntry {
     let optional = |oid: Oid| Some(oid).filter(|oid| *oid != Oid(0));
     let (oid, name, _kind) = (row.oid(), row.text(), row.letter());
     OperatorEntry {
         oid,
         name,
+        extension,
         can_merge: row.flag(),
         can_hash: row.flag(),
         left: optional(row.oid()),

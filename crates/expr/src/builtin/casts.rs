@@ -3,8 +3,21 @@
 
 use std::sync::LazyLock;
 
-use crate::table::{Fields, Rows, StaticMap};
-use crate::{CastMethod, FunctionId, Oid, SqlType, types};
+use crate::table::{Fields, StaticMap, read_with_extensions};
+use crate::{FunctionId, Oid, SqlType, types};
+
+/// `pg_cast.castmethod`, extended to arrays.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CastMethod {
+    /// The types are binary coercible (varchar to text).
+    Relabel,
+    /// A built-in conversion function.
+    Function,
+    /// Through the text form.
+    InOut,
+    /// Element by element.
+    Array,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CastEntry {
@@ -39,11 +52,16 @@ impl CastContext {
 }
 
 static CASTS: LazyLock<StaticMap<(u32, u32), CastEntry>> = LazyLock::new(|| {
-    let entries = Rows::of(include_str!("../data/casts.tsv")).map(read);
+    let entries = read_with_extensions(
+        include_str!("../../data/casts.tsv"),
+        include_str!("../../data/extension_casts.tsv"),
+        read,
+    )
+    .into_iter();
     entries.map(|entry| ((entry.from.0, entry.to.0), entry)).collect()
 });
 
-fn read(mut row: Fields) -> CastEntry {
+fn read(_: Option<&'static str>, mut row: Fields) -> CastEntry {
     CastEntry {
         oid: row.oid(),
         from: row.oid(),

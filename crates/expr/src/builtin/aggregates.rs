@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use crate::functions::{self, FunctionEntry, FunctionKind};
+use super::procs::{self, FunctionEntry, FunctionKind};
 use crate::table::{Fields, Rows, StaticMap};
 use crate::{AggregateKind, FunctionId, Oid};
 
@@ -24,7 +24,7 @@ pub struct AggregateEntry {
 }
 
 static AGGREGATES: LazyLock<StaticMap<u32, AggregateEntry>> = LazyLock::new(|| {
-    let entries = Rows::of(include_str!("../data/aggregates.tsv")).map(read);
+    let entries = Rows::of(include_str!("../../data/aggregates.tsv")).map(read);
     entries.map(|entry| (entry.id.0, entry)).collect()
 });
 
@@ -32,7 +32,7 @@ fn read(mut row: Fields) -> AggregateEntry {
     let id: u32 = row.number();
     AggregateEntry {
         id: AggregateKind(id),
-        function: functions::by_id(FunctionId(id)).expect("each aggregate is a function"),
+        function: procs::by_id(FunctionId(id)).expect("each aggregate is a function"),
         kind: row.letter(),
         direct_args: row.number(),
         transition: FunctionId(row.number()),
@@ -43,10 +43,10 @@ fn read(mut row: Fields) -> AggregateEntry {
     }
 }
 
-/// All aggregates of a name. Resolution goes over [`functions::by_name`], which has them too; this is the
+/// All aggregates of a name. Resolution goes over [`procs::by_name`], which has them too; this is the
 /// question whether a name is an aggregate at all.
 pub fn by_name(name: &str) -> impl Iterator<Item = &'static AggregateEntry> {
-    let overloads = functions::by_name(name).iter().filter(|entry| entry.kind == FunctionKind::Aggregate);
+    let overloads = procs::by_name(name).iter().filter(|entry| entry.kind == FunctionKind::Aggregate);
     overloads.filter_map(|entry| by_kind(AggregateKind(entry.id.0)))
 }
 

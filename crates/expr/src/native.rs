@@ -7,10 +7,10 @@
 //! scalar!("int4pl", |a: i32, b: i32| a.checked_add(b).ok_or_else(|| out_of_range("integer")))
 //! ```
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use crate::{
-    ArrayValue, Datum, EvalContext, EvalError, EvalResult, Expr, FunctionId, Interval, Jsonb, Numeric, SqlType,
+    ArrayValue, CustomValue, Datum, EvalContext, EvalError, EvalResult, Expr, Interval, Jsonb, Numeric, Row, SqlType,
 };
 
 /// What a function may know of its call besides the values.
@@ -33,6 +33,11 @@ impl<'a> Call<'a> {
         Call { ctx, types: ArgTypes::Types(types), result }
     }
 
+    /// The order of the two arguments of a comparison.
+    pub(crate) fn order(&self, args: &[&Datum]) -> std::cmp::Ordering {
+        crate::compare(args[0], args[1], self.arg_type(0))
+    }
+
     pub fn arg_type(&self, at: usize) -> SqlType {
         match self.types {
             ArgTypes::Exprs(exprs) => exprs.get(at).map_or(SqlType::UNKNOWN, Expr::ty),
@@ -44,84 +49,42 @@ impl<'a> Call<'a> {
 /// Arguments are never NULL where the table says that the function is strict.
 pub type ScalarFn = fn(&Call<'_>, &[&Datum]) -> EvalResult<Datum>;
 
-/// The code behind an entry of the function table.
-#[derive(Clone, Copy)]
-pub struct Native {
-    pub run: ScalarFn,
-    pub strict: bool,
-}
+pub(crate) type Table = &'static [(&'static str, ScalarFn)];
 
-/// By OID, for those that are native.
-static NATIVE: LazyLock<Vec<Option<Native>>> = LazyLock::new(|| {
-    let mut by_source = crate::table::StaticMap::default();
-    for (source, run) in super::TABLES.iter().copied().flatten().copied().flatten() {
-        let earlier = by_source.insert(*source, *run);
-        assert!(earlier.is_none(), "the function {source} is there twice");
-    }
-    let entries = super::all();
-    let most = entries.iter().map(|entry| entry.id.0).max().unwrap_or(0);
-    let mut by_id = vec![None; most as usize + 1];
-    for entry in entries {
-        if let Some(run) = by_source.get(entry.source) {
-            by_id[entry.id.0 as usize] = Some(Native { run: *run, strict: entry.strict });
-        }
-    }
-    by_id
-});
+/// The rows of one call of a set-returning function.
+pub type Rows = Box<dyn Iterator<Item = EvalResult<Row>> + Send>;
 
-/// The code of a function, if it is in this crate.
-pub fn native(function: FunctionId) -> Option<&'static Native> {
-    NATIVE.get(function.0 as usize)?.as_ref()
-}
-
-/// Calls a function with given values: native, or through the environment.
-pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
-    match native(function) {
-        Some(native) if native.strict && args.iter().any(|arg| arg.is_null()) => Ok(Datum::Null),
-        Some(native) => (native.run)(call, args),
-        None => call_environment(function, call, args),
-    }
-}
-
-#[cold]
-pub(crate) fn call_environment(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
-    let strict = super::by_id(function).is_some_and(|entry| entry.strict);
-    if strict && args.iter().any(|arg| arg.is_null()) {
-        return Ok(Datum::Null);
-    }
-    call.ctx.environment.call(function, args, call.ctx)
-}
-
-pub(super) type Table = &'static [(&'static str, ScalarFn)];
+pub(crate) type SetFn = fn(&Call<'_>, &[&Datum]) -> EvalResult<Rows>;
+pub(crate) type SetTable = &'static [(&'static str, SetFn)];
 
 /// A typed view of an argument.
-pub(super) trait Take<'a>: Sized {
+pub(crate) trait Take<'a>: Sized {
     fn take(datum: &'a Datum) -> EvalResult<Self>;
 }
 
 /// What a function's code may return.
-pub(super) trait Give {
+pub(crate) trait Give {
     fn give(self) -> EvalResult<Datum>;
 }
 
 #[cold]
-pub(super) fn mismatch(wanted: &str, found: &Datum) -> EvalError {
+pub(crate) fn mismatch(wanted: &str, found: &Datum) -> EvalError {
     EvalError::new(sqlstate::INTERNAL_ERROR, format!("a function that takes {wanted} was given {found:?}"))
 }
 
 /// Newtypes that tell apart what has one representation.
 #[derive(Clone, Copy)]
-pub(super) struct Date(pub i32);
+pub(crate) struct Date(pub i32);
 #[derive(Clone, Copy)]
-pub(super) struct Time(pub i64);
+pub(crate) struct Time(pub i64);
 #[derive(Clone, Copy)]
-pub(super) struct TimeTz(pub i64, pub i32);
+pub(crate) struct TimeTz(pub i64, pub i32);
 #[derive(Clone, Copy)]
-pub(super) struct Timestamp(pub i64);
+pub(crate) struct Timestamp(pub i64);
 #[derive(Clone, Copy)]
-pub(super) struct TimestampTz(pub i64);
+pub(crate) struct TimestampTz(pub i64);
 #[derive(Clone, Copy)]
-pub(super) struct OidArg(pub u32);
+pub(crate) struct OidArg(pub u32);
 
 macro_rules! take {
     ($($ty:ty, $name:literal, $($pattern:pat => $value:expr),+;)*) => {
@@ -159,6 +122,18 @@ take! {
     TimeTz, "time with time zone", Datum::TimeTz(v, zone) => TimeTz(*v, *zone);
     Timestamp, "timestamp", Datum::Timestamp(v) => Timestamp(*v);
     TimestampTz, "timestamp with time zone", Datum::TimestampTz(v) => TimestampTz(*v);
+}
+
+impl<'a, T: CustomValue> Take<'a> for &'a T {
+    fn take(datum: &'a Datum) -> EvalResult<&'a T> {
+        datum.downcast().ok_or_else(|| mismatch(std::any::type_name::<T>(), datum))
+    }
+}
+
+impl<T: CustomValue> Give for T {
+    fn give(self) -> EvalResult<Datum> {
+        Ok(Datum::custom(self))
+    }
 }
 
 /// Any value, NULL included.
@@ -226,7 +201,7 @@ impl<T: Give> Give for Option<T> {
 }
 
 #[cold]
-pub(super) fn wrong_count(name: &str, count: usize) -> EvalError {
+pub(crate) fn wrong_count(name: &str, count: usize) -> EvalError {
     EvalError::new(sqlstate::INTERNAL_ERROR, format!("function {name} was given {count} arguments"))
 }
 
@@ -240,14 +215,29 @@ macro_rules! scalar {
     };
     ($name:expr, |$call:ident; $($arg:ident : $ty:ty),*| $body:expr) => {
         ($name, {
-            fn run($call: &$crate::functions::Call<'_>, args: &[&$crate::Datum]) -> $crate::EvalResult<$crate::Datum> {
-                let [$($arg),*] = args else { return Err($crate::functions::native::wrong_count($name, args.len())) };
-                $(let $arg = <$ty as $crate::functions::native::Take>::take($arg)?;)*
-                $crate::functions::native::Give::give($body)
+            fn run($call: &$crate::native::Call<'_>, args: &[&$crate::Datum]) -> $crate::EvalResult<$crate::Datum> {
+                let [$($arg),*] = args else { return Err($crate::native::wrong_count($name, args.len())) };
+                $(let $arg = <$ty as $crate::native::Take>::take($arg)?;)*
+                $crate::native::Give::give($body)
             }
-            run as $crate::functions::native::ScalarFn
+            run as $crate::native::ScalarFn
         })
     };
 }
 
-pub(super) use scalar;
+/// A table of `=`, `<>`, `<`, `<=`, `>`, `>=` and the three-way comparison, in the order of [`compare`](crate::compare).
+macro_rules! comparisons {
+    ($eq:literal, $ne:literal, $lt:literal, $le:literal, $gt:literal, $ge:literal, $cmp:literal) => {
+        &[
+            ($eq, |call, args| Ok($crate::Datum::Bool(call.order(args).is_eq()))),
+            ($ne, |call, args| Ok($crate::Datum::Bool(call.order(args).is_ne()))),
+            ($lt, |call, args| Ok($crate::Datum::Bool(call.order(args).is_lt()))),
+            ($le, |call, args| Ok($crate::Datum::Bool(call.order(args).is_le()))),
+            ($gt, |call, args| Ok($crate::Datum::Bool(call.order(args).is_gt()))),
+            ($ge, |call, args| Ok($crate::Datum::Bool(call.order(args).is_ge()))),
+            ($cmp, |call, args| Ok($crate::Datum::Int4(call.order(args) as i32))),
+        ]
+    };
+}
+
+pub(crate) use {comparisons, scalar};

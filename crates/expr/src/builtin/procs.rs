@@ -2,8 +2,12 @@
 
 use std::sync::LazyLock;
 
-use crate::table::{Fields, Rows};
-use crate::{FunctionId, Oid, SqlType};
+use crate::table::{Fields, Rows, read_with_extensions};
+use crate::{Oid, SqlType};
+
+/// The `pg_proc` OID of a function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct FunctionId(pub u32);
 
 /// One overload of a function, procedure, aggregate or window function.
 #[derive(Clone, Debug)]
@@ -32,6 +36,8 @@ pub struct FunctionEntry {
     pub arg_names: Box<[&'static str]>,
     /// The defaults of the last arguments, as `pg_get_expr` writes them.
     pub defaults: Box<[&'static str]>,
+    /// The extension that the object belongs to. It is visible only where that is installed.
+    pub extension: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,10 +127,12 @@ struct Functions {
 }
 
 static FUNCTIONS: LazyLock<Functions> = LazyLock::new(|| {
-    let of_postgresql = Rows::of(include_str!("../../data/functions.tsv"));
-    let of_extensions = Rows::of(include_str!("../../data/extension_functions.tsv"));
-    let own = Rows::of(include_str!("../../data/own_functions.tsv"));
-    let mut entries: Vec<FunctionEntry> = of_postgresql.chain(of_extensions).chain(own).map(read).collect();
+    let mut entries = read_with_extensions(
+        include_str!("../../data/functions.tsv"),
+        include_str!("../../data/extension_functions.tsv"),
+        read,
+    );
+    entries.extend(Rows::of(include_str!("../../data/own_functions.tsv")).map(|row| read(None, row)));
     entries.sort_by_key(|entry| (entry.name, entry.id));
     let most = entries.iter().map(|entry| entry.id.0).max().unwrap_or(0);
     let mut by_id = vec![u16::MAX; most as usize + 1];
@@ -134,8 +142,9 @@ static FUNCTIONS: LazyLock<Functions> = LazyLock::new(|| {
     Functions { entries, by_id }
 });
 
-fn read(mut row: Fields) -> FunctionEntry {
+fn read(extension: Option<&'static str>, mut row: Fields) -> FunctionEntry {
     FunctionEntry {
+        extension,
         id: FunctionId(row.number()),
         name: row.text(),
         kind: match row.letter() {

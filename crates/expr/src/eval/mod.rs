@@ -4,14 +4,17 @@
 //! reference; what is computed on the way lives on the stack. Three-valued logic, short circuits and the
 //! strictness of functions are PostgreSQL's.
 
-use std::sync::Arc;
+mod assign;
+mod subscript;
 
 use smallvec::SmallVec;
 
 use crate::compare::compare;
-use crate::functions::{self, ArgTypes, Call, Native};
-use crate::json::Jsonb;
-use crate::{ArrayValue, Datum, EvalContext, EvalError, EvalResult, Expr, FunctionId, Quantifier, SqlType};
+use crate::functions::{self, Call, Native};
+use crate::native::ArgTypes;
+use crate::{
+    ArrayValue, Datum, EvalContext, EvalError, EvalResult, Expr, FunctionId, Quantifier, SliceBounds, SqlType,
+};
 
 /// An operand: found in the row, the plan or the parameters, or just computed.
 enum Operand<'a> {
@@ -38,34 +41,6 @@ impl Operand<'_> {
 }
 
 impl Expr {
-    pub fn ty(&self) -> SqlType {
-        match self {
-            Expr::Const { ty, .. }
-            | Expr::Column { ty, .. }
-            | Expr::Param { ty, .. }
-            | Expr::Call { ty, .. }
-            | Expr::Cast { ty, .. }
-            | Expr::Case { ty, .. }
-            | Expr::Coalesce { ty, .. }
-            | Expr::NullIf { ty, .. }
-            | Expr::Extreme { ty, .. }
-            | Expr::Array { ty, .. }
-            | Expr::Row { ty, .. }
-            | Expr::Field { ty, .. }
-            | Expr::Subscript { ty, .. }
-            | Expr::Slice { ty, .. } => *ty,
-            Expr::Let { body, .. } => body.ty(),
-            Expr::And(_)
-            | Expr::Or(_)
-            | Expr::Not(_)
-            | Expr::IsNull { .. }
-            | Expr::IsBool { .. }
-            | Expr::IsDistinct { .. }
-            | Expr::AnyAll { .. }
-            | Expr::InList { .. } => SqlType::BOOL,
-        }
-    }
-
     /// The value over one row.
     pub fn eval(&self, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
         self.operand(row, ctx).map(Operand::into_datum)
@@ -158,21 +133,26 @@ impl Expr {
             }
             Expr::Extreme { args, greatest, ty } => extreme(args, *greatest, *ty, row, ctx)?,
             Expr::Array { elements, ty } => Operand::Made(array(elements, *ty, row, ctx)?),
-            Expr::Row { fields, .. } => {
-                let fields = fields.iter().map(|field| field.eval(row, ctx)).collect::<EvalResult<Vec<_>>>()?;
-                Operand::Made(Datum::Record(fields.into()))
-            }
+            Expr::Row { fields, .. } => Operand::Made(Datum::Record(eval_all(fields, row, ctx)?.into())),
             Expr::Field { arg, index, .. } => match arg.operand(row, ctx)?.get() {
                 Datum::Record(fields) => Operand::Made(fields.get(*index).cloned().unwrap_or_default()),
                 _ => Operand::Made(Datum::Null),
             },
             Expr::Subscript { array, indexes, .. } => {
-                let value = array.operand(row, ctx)?;
-                Operand::Made(subscript(value.get(), indexes, row, ctx)?)
+                Operand::Made(subscript::element(array.operand(row, ctx)?.get(), &eval_all(indexes, row, ctx)?))
             }
             Expr::Slice { array, bounds, .. } => {
-                let value = array.operand(row, ctx)?;
-                Operand::Made(slice(value.get(), bounds, row, ctx)?)
+                Operand::Made(subscript::slice(array.operand(row, ctx)?.get(), &eval_bounds(bounds, row, ctx)?))
+            }
+            Expr::Collate { arg, .. } => arg.operand(row, ctx)?,
+            Expr::CheckDomain { arg, domain, each_element } => {
+                let value = arg.operand(row, ctx)?;
+                domain.check(value.get(), *each_element, ctx)?;
+                value
+            }
+            Expr::Routine { routine, .. } => return Err(routine_refused(routine)),
+            Expr::SetElement { .. } | Expr::SetSlice { .. } | Expr::SetField { .. } => {
+                Operand::Made(assignment(self, row, ctx)?)
             }
             Expr::And(_)
             | Expr::Or(_)
@@ -363,106 +343,42 @@ fn extreme<'a>(
 
 /// Elements of the array's own type are its inner dimensions.
 fn array(elements: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
-    let values = elements.iter().map(|element| element.eval(row, ctx)).collect::<EvalResult<Vec<_>>>()?;
+    let values = eval_all(elements, row, ctx)?;
     let element = ty.element().unwrap_or(SqlType::TEXT);
     // The modifier of a record names its columns.
     let element = if element.base() == SqlType::RECORD { element } else { element.base() };
     let nested = elements.first().is_some_and(|first| first.ty().element().is_some() && first.ty().oid != element.oid);
-    if nested { functions::nest_arrays(element, values) } else { Ok(crate::io::array_from_elements(element, values)) }
+    if nested { functions::nest_arrays(element, values) } else { Ok(Datum::array(element, values)) }
 }
 
-/// `None` where a subscript is NULL.
-fn index(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Option<i64>> {
-    Ok(match expr.operand(row, ctx)?.get() {
-        Datum::Int2(value) => Some(i64::from(*value)),
-        Datum::Int4(value) => Some(i64::from(*value)),
-        Datum::Int8(value) => Some(*value),
-        _ => None,
-    })
+fn eval_all(exprs: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Vec<Datum>> {
+    exprs.iter().map(|expr| expr.eval(row, ctx)).collect()
 }
 
-/// NULL outside of the array.
-fn subscript(value: &Datum, indexes: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
-    match value {
-        Datum::Array(array) => {
-            let wanted = indexes.iter().map(|expr| index(expr, row, ctx)).collect::<EvalResult<Option<Vec<_>>>>()?;
-            let position = wanted.and_then(|wanted| position(array, &wanted));
-            Ok(position.map_or(Datum::Null, |at| array.elements[at].clone()))
+fn eval_bounds(bounds: &SliceBounds, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Vec<[Option<Datum>; 2]>> {
+    let bound = |expr: &Option<Expr>| expr.as_ref().map(|expr| expr.eval(row, ctx)).transpose();
+    bounds.iter().map(|(lower, upper)| Ok([bound(lower)?, bound(upper)?])).collect()
+}
+
+/// Separate from [`Expr::operand`], whose stack frame must stay small.
+#[inline(never)]
+fn assignment(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    match expr {
+        Expr::SetElement { container, indexes, value } => {
+            container.eval(row, ctx)?.with_element(container.ty(), &eval_all(indexes, row, ctx)?, value.eval(row, ctx)?)
         }
-        Datum::Jsonb(document) => {
-            let mut steps = Vec::with_capacity(indexes.len());
-            for expr in indexes {
-                match expr.eval(row, ctx)? {
-                    Datum::Null => return Ok(Datum::Null),
-                    step => steps.push(step.text_form(expr.ty(), ctx)),
-                }
-            }
-            let steps: Vec<&str> = steps.iter().map(String::as_str).collect();
-            let found: Option<&Jsonb> = crate::json::value_at(document, &steps);
-            Ok(found.map_or(Datum::Null, |found| Datum::Jsonb(found.clone().into())))
+        Expr::SetSlice { array, bounds, value } => {
+            array.eval(row, ctx)?.with_slice(array.ty(), &eval_bounds(bounds, row, ctx)?, &value.eval(row, ctx)?)
         }
-        _ => Ok(Datum::Null),
+        Expr::SetField { row: record, index, width, value } => {
+            Ok(record.eval(row, ctx)?.with_field(*index, *width, value.eval(row, ctx)?))
+        }
+        other => unreachable!("not an assignment: {other:?}"),
     }
 }
 
-/// Row-major.
-fn position(array: &ArrayValue, indexes: &[i64]) -> Option<usize> {
-    if indexes.len() != array.dimensions.len() {
-        return None;
-    }
-    indexes.iter().zip(&array.dimensions).try_fold(0, |at, (index, (length, lower))| {
-        let offset = index - i64::from(*lower);
-        (0..i64::from(*length)).contains(&offset).then_some(at * *length as usize + offset as usize)
-    })
-}
-
-/// The part of the array within the bounds, counted from 1; dimensions that are not named stay whole.
-fn slice(
-    value: &Datum,
-    bounds: &[(Option<Expr>, Option<Expr>)],
-    row: &[Datum],
-    ctx: &EvalContext<'_>,
-) -> EvalResult<Datum> {
-    let Datum::Array(array) = value else { return Ok(Datum::Null) };
-    let empty = || Ok(crate::io::array_from_elements(array.element, Vec::new()));
-    // Before bounds that lie outside, NULL bounds make the result NULL.
-    let mut wanted = Vec::with_capacity(bounds.len());
-    for (at, (lower, upper)) in bounds.iter().enumerate() {
-        let (length, first) = array.dimensions.get(at).copied().unwrap_or((0, 1));
-        let bound = |expr: &Option<Expr>, default: i64| match expr {
-            Some(expr) => index(expr, row, ctx),
-            None => Ok(Some(default)),
-        };
-        let lower = bound(lower, i64::from(first))?;
-        let upper = bound(upper, i64::from(first) + i64::from(length) - 1)?;
-        match (lower, upper) {
-            (Some(lower), Some(upper)) => {
-                wanted.push((lower.max(i64::from(first)), upper.min(i64::from(first) + i64::from(length) - 1)));
-            }
-            _ => return Ok(Datum::Null),
-        }
-    }
-    if bounds.len() > array.dimensions.len() || wanted.iter().any(|(lower, upper)| lower > upper) {
-        return empty();
-    }
-    for (length, first) in &array.dimensions[bounds.len()..] {
-        wanted.push((i64::from(*first), i64::from(*first) + i64::from(*length) - 1));
-    }
-    let mut elements = Vec::new();
-    collect(array, &wanted, &mut Vec::new(), &mut elements);
-    let dimensions = wanted.iter().map(|(lower, upper)| ((upper - lower + 1) as i32, 1)).collect();
-    Ok(Datum::Array(Arc::new(ArrayValue { element: array.element, dimensions, elements })))
-}
-
-fn collect(array: &ArrayValue, wanted: &[(i64, i64)], indexes: &mut Vec<i64>, out: &mut Vec<Datum>) {
-    match wanted.get(indexes.len()) {
-        None => out.extend(position(array, indexes).map(|at| array.elements[at].clone())),
-        Some((lower, upper)) => {
-            for index in *lower..=*upper {
-                indexes.push(index);
-                collect(array, wanted, indexes, out);
-                indexes.pop();
-            }
-        }
-    }
+#[cold]
+fn routine_refused(routine: &crate::Routine) -> EvalError {
+    let message = format!("user-defined function {} cannot be called in this context", routine.name);
+    EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
 }

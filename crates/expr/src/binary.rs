@@ -1,0 +1,83 @@
+//! Reading and writing the parts of PostgreSQL's binary value formats.
+
+use crate::{Datum, EvalContext, EvalError, EvalResult, SqlType};
+
+/// The bytes that remain to be read.
+pub(crate) struct Input<'a>(pub &'a [u8]);
+
+pub(crate) fn insufficient() -> EvalError {
+    EvalError::new(sqlstate::PROTOCOL_VIOLATION, "insufficient data left in message")
+}
+
+pub(crate) fn invalid(message: &str) -> EvalError {
+    EvalError::new(sqlstate::INVALID_BINARY_REPRESENTATION, message)
+}
+
+impl<'a> Input<'a> {
+    pub fn take<const N: usize>(&mut self) -> EvalResult<[u8; N]> {
+        let (head, rest) = self.0.split_first_chunk().ok_or_else(insufficient)?;
+        self.0 = rest;
+        Ok(*head)
+    }
+
+    pub fn u8(&mut self) -> EvalResult<u8> {
+        self.take().map(u8::from_be_bytes)
+    }
+
+    pub fn u16(&mut self) -> EvalResult<u16> {
+        self.take().map(u16::from_be_bytes)
+    }
+
+    pub fn i32(&mut self) -> EvalResult<i32> {
+        self.take().map(i32::from_be_bytes)
+    }
+
+    pub fn i64(&mut self) -> EvalResult<i64> {
+        self.take().map(i64::from_be_bytes)
+    }
+
+    /// The number of items that follow, each of at least `item_bytes`. The check precedes any allocation.
+    pub fn count(&mut self, item_bytes: usize) -> EvalResult<usize> {
+        usize::try_from(self.i32()?).ok().filter(|count| *count <= self.0.len() / item_bytes).ok_or_else(insufficient)
+    }
+
+    pub fn bytes(&mut self, length: usize) -> EvalResult<&'a [u8]> {
+        self.0.split_off(..length).ok_or_else(insufficient)
+    }
+
+    pub fn rest(&mut self) -> &'a [u8] {
+        std::mem::take(&mut self.0)
+    }
+
+    pub fn text(&mut self) -> EvalResult<&'a str> {
+        crate::encoding::utf8_text(self.rest())
+    }
+
+    /// A value preceded by its length; length -1 is NULL.
+    pub fn sized(&mut self, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+        match self.i32()? {
+            -1 => Ok(Datum::Null),
+            length => Datum::from_binary(self.bytes(usize::try_from(length).map_err(|_| insufficient())?)?, ty, ctx),
+        }
+    }
+}
+
+/// The counterpart of [`Input::sized`].
+pub(crate) fn write_sized(out: &mut Vec<u8>, value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<()> {
+    if value.is_null() {
+        out.extend_from_slice(&(-1_i32).to_be_bytes());
+        return Ok(());
+    }
+    with_length(out, |out| value.to_binary(ty, ctx, out))
+}
+
+/// Precedes the bytes that `write` appends by their length.
+pub(crate) fn with_length(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>) -> EvalResult<()>) -> EvalResult<()> {
+    let start = out.len();
+    out.extend_from_slice(&[0; 4]);
+    write(out)?;
+    let length = i32::try_from(out.len() - start - 4)
+        .map_err(|_| EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "value is too long for the binary format"))?;
+    out[start..start + 4].copy_from_slice(&length.to_be_bytes());
+    Ok(())
+}

@@ -1,0 +1,24 @@
+//! The extensions that are built in. CREATE EXTENSION makes the objects of one visible in a schema.
+
+#[derive(Clone, Copy, Debug)]
+pub struct Extension {
+    pub name: &'static str,
+    pub version: &'static str,
+    pub comment: &'static str,
+}
+
+const fn extension(name: &'static str, version: &'static str, comment: &'static str) -> Extension {
+    Extension { name, version, comment }
+}
+
+/// Sorted by name.
+pub const ALL: &[Extension] = &[
+    extension("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
+    extension("btree_gist", "1.7", "support for indexing common datatypes in GiST"),
+    extension("pgcrypto", "1.3", "cryptographic functions"),
+    extension("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
+];
+
+pub fn by_name(name: &str) -> Option<&'static Extension> {
+    ALL.iter().find(|extension| extension.name == name)
+}

@@ -1,0 +1,80 @@
+//! The interface of the types that [`modules`](crate::modules) define. They share one variant of [`Datum`].
+
+use std::any::Any;
+use std::cmp::Ordering;
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use crate::binary::Input;
+use crate::{Datum, EvalContext, EvalResult, SqlType};
+
+/// A value of a type that a module defines.
+pub trait CustomValue: Any + Debug + Send + Sync {
+    fn ty(&self) -> SqlType;
+
+    /// PostgreSQL's output function.
+    fn write_text(&self, ctx: &EvalContext<'_>, out: &mut String);
+
+    /// PostgreSQL's send function.
+    fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()>;
+
+    /// Appends bytes whose order is the order of the values. Equal values must give equal bytes. Comparison, hashing and
+    /// index keys all derive from this.
+    fn write_key(&self, out: &mut Vec<u8>);
+
+    /// An estimate, for memory accounting.
+    fn heap_bytes(&self) -> usize;
+
+    /// Appends the stored form, which [`CustomType::load`] reads.
+    fn store(&self, out: &mut Vec<u8>) {
+        self.write_binary(&EvalContext::detached(), out).expect("a type whose send function can fail overrides store");
+    }
+
+    /// The value after a binary-coercible cast to `to`, whose modifier it must satisfy. `None` if it is unchanged.
+    fn coerce(&self, to: SqlType, explicit: bool) -> EvalResult<Option<Datum>> {
+        let _ = (to, explicit);
+        Ok(None)
+    }
+}
+
+/// How the values of a module's type are created. The functions ignore the type's modifier.
+pub(crate) struct CustomType {
+    pub is: fn(SqlType) -> bool,
+    /// PostgreSQL's input function.
+    pub parse: fn(&str, SqlType, &EvalContext<'_>) -> EvalResult<Datum>,
+    /// PostgreSQL's receive function.
+    pub receive: fn(&mut Input<'_>, SqlType, &EvalContext<'_>) -> EvalResult<Datum>,
+    /// Reads the stored form, if that is not the binary form.
+    pub load: Option<fn(&[u8], SqlType) -> Option<Datum>>,
+    /// Whether the type has a B-tree operator class.
+    pub ordered: bool,
+}
+
+impl dyn CustomValue {
+    pub(crate) fn key(&self) -> Vec<u8> {
+        let mut key = Vec::with_capacity(32);
+        self.write_key(&mut key);
+        key
+    }
+
+    pub(crate) fn compare(&self, other: &dyn CustomValue) -> Ordering {
+        self.key().cmp(&other.key())
+    }
+}
+
+impl Datum {
+    pub(crate) fn custom(value: impl CustomValue) -> Datum {
+        Datum::Custom(Arc::new(value))
+    }
+
+    /// Applies [`CustomValue::coerce`].
+    pub(crate) fn coerced(self, to: SqlType, explicit: bool) -> EvalResult<Datum> {
+        let Datum::Custom(value) = &self else { return Ok(self) };
+        Ok(value.coerce(to, explicit)?.unwrap_or(self))
+    }
+
+    pub(crate) fn downcast<T: CustomValue>(&self) -> Option<&T> {
+        let Datum::Custom(value) = self else { return None };
+        (&**value as &dyn Any).downcast_ref()
+    }
+}

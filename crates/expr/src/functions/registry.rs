@@ -1,0 +1,56 @@
+//! Finds the code of a built-in function by its OID, and calls it.
+
+use std::sync::LazyLock;
+
+use crate::modules::MODULES;
+use crate::native::{Call, ScalarFn};
+use crate::{Datum, EvalResult, FunctionId};
+
+/// The code behind an entry of the function table.
+#[derive(Clone, Copy)]
+pub struct Native {
+    pub run: ScalarFn,
+    pub strict: bool,
+}
+
+/// By OID, for those that are native.
+static NATIVE: LazyLock<Vec<Option<Native>>> = LazyLock::new(|| {
+    let mut by_source = crate::table::StaticMap::default();
+    let tables = super::TABLES.iter().copied().chain(MODULES.iter().map(|module| module.functions));
+    for (source, run) in tables.flatten().copied().flatten() {
+        let earlier = by_source.insert(*source, *run);
+        assert!(earlier.is_none(), "the function {source} is there twice");
+    }
+    let entries = super::all();
+    let most = entries.iter().map(|entry| entry.id.0).max().unwrap_or(0);
+    let mut by_id = vec![None; most as usize + 1];
+    for entry in entries {
+        if let Some(run) = by_source.get(entry.source) {
+            by_id[entry.id.0 as usize] = Some(Native { run: *run, strict: entry.strict });
+        }
+    }
+    by_id
+});
+
+/// The code of a function, if it is in this crate.
+pub fn native(function: FunctionId) -> Option<&'static Native> {
+    NATIVE.get(function.0 as usize)?.as_ref()
+}
+
+/// Calls a function with given values: native, or through the environment.
+pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    match native(function) {
+        Some(native) if native.strict && args.iter().any(|arg| arg.is_null()) => Ok(Datum::Null),
+        Some(native) => (native.run)(call, args),
+        None => call_environment(function, call, args),
+    }
+}
+
+#[cold]
+pub(crate) fn call_environment(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let strict = super::by_id(function).is_some_and(|entry| entry.strict);
+    if strict && args.iter().any(|arg| arg.is_null()) {
+        return Ok(Datum::Null);
+    }
+    call.ctx.environment.call(function, args, call.ctx)
+}

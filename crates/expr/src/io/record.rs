@@ -1,0 +1,99 @@
+//! Input and output of row values: `(1,"a b",)`.
+
+use crate::binary::{Input, write_sized};
+use crate::quoted::{self, is_blank};
+use crate::{Datum, EvalContext, EvalError, EvalResult, Oid, SqlType};
+
+/// The declared type of each field, which can be a domain. `None` for an anonymous record.
+fn field_types(ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Option<Vec<SqlType>>> {
+    if ty.is_composite() {
+        return Ok(Some(ctx.user_type(ty)?.attributes().iter().map(|attribute| attribute.ty).collect()));
+    }
+    Ok(ty.record_columns().map(|columns| columns.iter().map(|(_, ty)| *ty).collect()))
+}
+
+pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    let types = field_types(ty, ctx)?.ok_or_else(|| {
+        EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, "input of anonymous composite types is not implemented")
+    })?;
+    let malformed = |detail: &str| {
+        EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, format!("malformed record literal: \"{text}\""))
+            .with_detail(detail)
+    };
+    let mut rest =
+        text.trim_start_matches(is_blank).strip_prefix('(').ok_or_else(|| malformed("Missing left parenthesis."))?;
+    let mut fields = Vec::with_capacity(types.len());
+    for ty in types {
+        if !fields.is_empty() {
+            rest = rest.strip_prefix(',').ok_or_else(|| malformed("Too few columns."))?;
+        }
+        fields.push(
+            match quoted::take_field(&mut rest, &[',', ')']).ok_or_else(|| malformed("Unexpected end of input."))? {
+                Some(text) => Datum::parse(&text, ty, ctx)?,
+                None => ctx.check_domain(Datum::Null, ty)?,
+            },
+        );
+    }
+    rest = rest.strip_prefix(')').ok_or_else(|| malformed("Too many columns."))?;
+    if !rest.chars().all(is_blank) {
+        return Err(malformed("Junk after right parenthesis."));
+    }
+    Ok(Datum::Record(fields.into()))
+}
+
+pub(super) fn write(out: &mut String, fields: &[Datum], ty: SqlType, ctx: &EvalContext<'_>) {
+    out.push('(');
+    for (position, (field, (_, ty))) in fields.iter().zip(ctx.columns_of(fields, ty).iter()).enumerate() {
+        if position > 0 {
+            out.push(',');
+        }
+        if !field.is_null() {
+            quoted::write_field(out, &field.text_form(*ty, ctx), &['(', ')', ',']);
+        }
+    }
+    out.push(')');
+}
+
+pub(super) fn send(out: &mut Vec<u8>, fields: &[Datum], ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<()> {
+    out.extend_from_slice(&(fields.len() as i32).to_be_bytes());
+    let declared = field_types(ty, ctx)?.filter(|types| types.len() == fields.len());
+    for (position, field) in fields.iter().enumerate() {
+        let ty = declared.as_ref().map_or_else(|| field.natural_type(), |types| types[position]);
+        let ty = if ty == SqlType::UNKNOWN { SqlType::TEXT } else { ty };
+        out.extend_from_slice(&ty.oid.0.to_be_bytes());
+        write_sized(out, field, ty, ctx)?;
+    }
+    Ok(())
+}
+
+pub(super) fn receive(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    let mismatch = |message: String| EvalError::new(sqlstate::DATATYPE_MISMATCH, message);
+    let (declared, count) = (field_types(ty, ctx)?, input.count(8)?);
+    if let Some(types) = declared.as_ref().filter(|types| types.len() != count) {
+        return Err(mismatch(format!("wrong number of columns: {count}, expected {}", types.len())));
+    }
+    let field = |position: usize| {
+        let given = SqlType::from(Oid(input.i32()? as u32));
+        let ty = declared.as_ref().map_or(given, |types| types[position]);
+        // The OIDs of user-defined types differ between databases, so only built-in types must match.
+        if given.oid != ty.oid && given.entry().is_some() && ty.entry().is_some() {
+            let (given, expected) = (format!("{} ({given})", given.oid), format!("{} ({})", ty.oid, ty.base()));
+            let column = position + 1;
+            return Err(mismatch(format!(
+                "binary data has type {given} instead of expected {expected} in record column {column}"
+            )));
+        }
+        // A nested anonymous record would let the input choose the depth of recursion.
+        if declared.is_none() && ty.element().unwrap_or(ty) == SqlType::RECORD {
+            return Err(EvalError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "input of anonymous composite types is not implemented",
+            ));
+        }
+        match input.sized(ty, ctx)? {
+            Datum::Null => ctx.check_domain(Datum::Null, ty),
+            value => Ok(value),
+        }
+    };
+    (0..count).map(field).collect::<EvalResult<_>>().map(Datum::Record)
+}
