@@ -6,11 +6,11 @@
 use bytes::Bytes;
 use expr::Row;
 use keyspace::Key;
-use txn::{Isolation, LockSpec, Visible};
+use txn::{Isolation, LockSpec};
 
-use super::Context;
 use super::row_format::malformed;
 use super::spans::{Targets, targets};
+use super::{Context, PlanRef};
 use catalog::Retry;
 use catalog::SqlError;
 use catalog::SqlResult;
@@ -22,7 +22,7 @@ use planner::plan::{Node, Plan, Scan};
 pub enum OnNewer {
     /// It ends at once, to run again.
     #[default]
-    RunAgain,
+    Restart,
     /// It locks the rest of its rows first, and does nothing with them. The next try finds them all standing still; only rows that
     /// have come to qualify since can make it run once more.
     LockTheRest,
@@ -36,7 +36,7 @@ impl OnNewer {
     /// After so many tries that came to nothing.
     pub fn after(tries: u32, isolation: Isolation) -> OnNewer {
         match tries {
-            0 | 1 => OnNewer::RunAgain,
+            0 | 1 => OnNewer::Restart,
             4.. if isolation == Isolation::ReadCommitted => OnNewer::Recheck,
             _ => OnNewer::LockTheRest,
         }
@@ -63,17 +63,17 @@ impl Locked {
 }
 
 /// Locks the rows that an operator gets from its input.
-pub(super) struct RowLocks<'p> {
-    input: &'p Plan,
+pub(super) struct RowLocks {
+    input: PlanRef,
     on_newer: OnNewer,
     /// The statement has to run again, and will be told when the rest is locked.
     restart: Option<SqlError>,
 }
 
-impl<'p> RowLocks<'p> {
-    pub fn new(input: &'p Plan, on_newer: OnNewer) -> RowLocks<'p> {
+impl RowLocks {
+    pub fn new(input: PlanRef, on_newer: OnNewer) -> RowLocks {
         let on_newer = match on_newer {
-            OnNewer::Recheck if !can_recheck(input) => OnNewer::LockTheRest,
+            OnNewer::Recheck if !can_recheck(&input) => OnNewer::LockTheRest,
             other => other,
         };
         RowLocks { input, on_newer, restart: None }
@@ -87,7 +87,7 @@ impl<'p> RowLocks<'p> {
         lock: LockSpec,
         wants_all: bool,
     ) -> SqlResult<Vec<Locked>> {
-        let found = ctx.txn().get_many(keys, Some(lock), Visible::EarlierStatements, false).await;
+        let found = ctx.txn().get(ctx.snapshot(), keys, Some(lock)).await;
         let error = match found.map_err(SqlError::from) {
             Ok(found) => {
                 return Ok(found.iter().map(|row| row.as_ref().map_or(Locked::Gone, |_| Locked::AsRead)).collect());
@@ -102,12 +102,16 @@ impl<'p> RowLocks<'p> {
                 self.restart.get_or_insert(error);
                 Ok(keys.iter().map(|_| Locked::AsRead).collect())
             }
-            OnNewer::LockTheRest | OnNewer::RunAgain => Err(error),
+            OnNewer::LockTheRest | OnNewer::Restart => Err(error),
         }
     }
 
     /// Are rows only locked from here on? Nothing else may be done with them.
     pub fn is_in_vain(&self) -> bool {
+        self.restart.is_some()
+    }
+
+    pub fn will_restart(&self) -> bool {
         self.restart.is_some()
     }
 
@@ -118,16 +122,16 @@ impl<'p> RowLocks<'p> {
 
     async fn recheck(&self, ctx: &Context, keys: &[Key], lock: LockSpec) -> SqlResult<Vec<Locked>> {
         env::probe!("rows_were_rechecked");
-        let read = ctx.txn().get_many(keys, None, Visible::EarlierStatements, false).await?;
+        let read = ctx.txn().get(ctx.snapshot(), keys, None).await?;
         // As a constraint check: it sees what holds now, and the transaction commits above that.
-        let newest = ctx.txn().get_many(keys, Some(lock), Visible::EarlierStatements, true).await?;
+        let newest = ctx.txn().get_latest(ctx.snapshot(), keys, Some(lock)).await?;
         let mut locked = Vec::with_capacity(keys.len());
         for ((key, read), newest) in keys.iter().zip(read).zip(newest) {
             locked.push(match newest {
                 None => Locked::Gone,
                 // Conditions may be volatile: a row that has passed them is not asked twice.
                 Some(newest) if read.as_ref() == Some(&newest) => Locked::AsRead,
-                Some(newest) => row_of(ctx, self.input, key, &newest).await?.map_or(Locked::Gone, Locked::Changed),
+                Some(newest) => row_of(ctx, &self.input, key, &newest).await?.map_or(Locked::Gone, Locked::Changed),
             });
         }
         Ok(locked)
@@ -145,7 +149,10 @@ pub fn rechecks_all(plan: &Plan) -> bool {
 /// Is each row of the plan made of one row of one table, and of nothing else?
 fn can_recheck(plan: &Plan) -> bool {
     match &plan.node {
-        Node::Scan(scan) => scan.columns.iter().all(|column| SystemColumn::of(*column).is_none()),
+        Node::Scan(scan) => {
+            scan.columns.iter().all(|column| SystemColumn::of(*column).is_none())
+                && scan.table.index(scan.index).is_some_and(catalog::IndexDescriptor::is_plain)
+        }
         Node::Filter { input, .. } | Node::Project { input, .. } | Node::Sort { input, limit: None, .. } => {
             can_recheck(input)
         }

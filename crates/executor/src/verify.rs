@@ -1,133 +1,182 @@
-//! Verification of stored rows at the statement's snapshot: CHECK TABLE, and the validation of a foreign key.
+//! Verification of stored rows at the statement's snapshot: CHECK TABLE, and the validation of new constraints.
 //!
-//! Rows are read in batches, and each batch looks up its index entries and its parents. An index that holds every row's
-//! entry has no other entry if their numbers agree. Memory is therefore bounded by one page of a scan.
+//! Rows are read in batches, and each batch looks up its index entries and its parents. An index that has all entries of
+//! all rows has no other entry if their numbers agree. Memory is therefore bounded by one page of a scan.
+
+mod values;
 
 use bytes::Bytes;
-use expr::{Datum, Row, SqlType};
+use catalog::{ForeignKeyDescriptor, IndexState, SqlError, SqlResult, Table};
+use expr::{Datum, Row, Volatility};
 use keyspace::Key;
-use txn::{KeyValue, ScanSpec, Visible};
+use txn::{KeyValue, ScanSpec};
 
-use super::row_format::{IndexFormat, TableFormat, decode_row, row_columns};
-use super::write::{ForeignKey, are_identical, bind_checks, cast};
-use super::{BATCH_ROWS, Context};
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{ForeignKeyDescriptor, IndexState, Table};
-use planner::plan::Check;
-use planner::plan::expression::is_volatile;
-
-const DATA_CORRUPTED: &str = sqlstate::DATA_CORRUPTED;
-const INDEX_CORRUPTED: &str = sqlstate::INDEX_CORRUPTED;
+use self::values::fits;
+use crate::row_format::{IndexFormat, decode_row};
+use crate::write::{
+    ExclusionRead, ForeignKey, IndexPlan, NamedKey, WritePlan, check_exclusion, is_constraint_violation,
+};
+use crate::{BATCH_ROWS, Context};
 
 /// 23503 unless every row of `table` satisfies the foreign key.
 pub async fn validate_foreign_key(ctx: &Context, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<()> {
     let key = ForeignKey::new(ctx, table, key)?;
-    let layout = key.child.format.row_layout()?;
     let mut scan = Entries::of(ctx, key.child.format.primary());
-    while let Some(entries) = scan.next(ctx).await? {
-        let rows = entries.iter().map(|entry| decode_row(&layout, &entry.key, &entry.value));
-        let rows = rows.collect::<SqlResult<Vec<Row>>>()?;
+    while let Some(rows) = scan.next_rows(ctx, key.child.format.row_layout()?).await? {
         key.validate_rows(ctx, &rows).await?;
+    }
+    Ok(())
+}
+
+/// 23514 unless every row of `partition`, or of its own partitions, is within its bounds.
+pub async fn validate_partition(ctx: &Context, partition: &Table) -> SqlResult<()> {
+    for table in ctx.shared.catalog.partition_tree(partition).into_iter().filter(|table| table.stores_rows()) {
+        let plan = WritePlan::of(ctx, table)?;
+        let mut scan = Entries::of(ctx, plan.format().primary());
+        while let Some(rows) = scan.next_rows(ctx, plan.format().row_layout()?).await? {
+            for row in &rows {
+                if !plan.is_within_bounds(ctx, row).await? {
+                    let message =
+                        format!("partition constraint of relation \"{}\" is violated by some row", table.name);
+                    return Err(
+                        SqlError::new(sqlstate::CHECK_VIOLATION, message).on_table(ctx.schema_of(table), &table.name)
+                    );
+                }
+            }
+        }
     }
     Ok(())
 }
 
 /// XX001 if a row is unreadable or violates a constraint, XX002 if an index disagrees with the rows.
 pub async fn check_table(ctx: &Context, table: &Table) -> SqlResult<()> {
-    let format = ctx.shared.formats.of(table)?;
-    let mut checks = bind_checks(ctx, table, table.checks.iter().filter(|check| check.validated))?;
-    // A volatile condition says nothing about the time when the row was written.
-    checks.retain(|check| !is_volatile(&check.condition));
-    let is_pending =
-        |key: &ForeignKeyDescriptor| ctx.shared.deferred.as_ref().is_some_and(|it| it.has_pending(key.oid));
-    let keys = table.foreign_keys.iter().filter(|key| key.validated && !is_pending(key));
-    let keys = keys.map(|key| ForeignKey::new(ctx, table, key)).collect::<SqlResult<Vec<_>>>()?;
-    let is_complete =
-        |index: &&IndexFormat| table.index(index.id).is_some_and(|index| index.state == IndexState::Public);
-    let indexes: Vec<&IndexFormat> = format.indexes[1..].iter().filter(is_complete).collect();
-    let checker = Checker { ctx, format: &format };
-
-    let mut row_count = 0;
-    let mut scan = Entries::of(ctx, format.primary());
-    while let Some(entries) = scan.next(ctx).await? {
-        row_count += entries.len();
-        let rows = checker.check_rows(&entries, &checks).await?;
-        for index in &indexes {
-            checker.check_entries_exist(index, &rows).await?;
-        }
-        for key in &keys {
-            key.validate_rows(ctx, &rows).await.map_err(|error| checker.foreign_key_error(key, error))?;
-        }
-    }
-    for index in indexes {
-        if Entries::of(ctx, index).count(ctx).await? != row_count {
-            checker.check_entries_have_rows(index).await?;
-        }
+    for table in ctx.shared.catalog.partition_tree(table).into_iter().filter(|table| table.stores_rows()) {
+        Checker { ctx, plan: &*WritePlan::of(ctx, table)? }.check().await?;
     }
     Ok(())
 }
 
 struct Checker<'a> {
     ctx: &'a Context,
-    format: &'a TableFormat,
+    plan: &'a WritePlan,
 }
 
 impl Checker<'_> {
-    /// Decodes entries of the primary index and checks each row by itself.
-    async fn check_rows(&self, entries: &[KeyValue], checks: &[Check]) -> SqlResult<Vec<Row>> {
-        let layout = self.format.row_layout()?;
-        let mut rows = Vec::with_capacity(entries.len());
-        for KeyValue { key, value, .. } in entries {
-            let row = decode_row(&layout, key, value).map_err(|_| self.bad_row(key, "cannot be decoded"))?;
-            for (column, value) in row_columns(&self.format.table).zip(&row) {
-                let name = &column.name;
-                if value.is_null() && column.not_null {
-                    let problem = format!("has a null value in not-null column \"{name}\"");
-                    return Err(self.bad_row(key, &problem).on_column(name));
-                }
-                if !fits(self.ctx, value, column.ty) {
-                    let problem = format!("has a value in column \"{name}\" that is not of type {}", column.ty);
-                    return Err(self.bad_row(key, &problem).on_column(name));
-                }
+    async fn check(&self) -> SqlResult<()> {
+        let (ctx, table) = (self.ctx, &self.plan.table);
+        let keys = table.foreign_keys.iter().filter(|key| key.validated && !self.is_pending(Some(key.oid)));
+        let keys = keys.map(|key| ForeignKey::new(ctx, table, key)).collect::<SqlResult<Vec<_>>>()?;
+        let complete = self.plan.indexes[1..].iter().filter(|index| index.descriptor().state == IndexState::Public);
+        let mut indexes: Vec<(&IndexPlan, usize)> = complete.map(|index| (index, 0)).collect();
+        let mut scan = Entries::of(ctx, self.plan.format().primary());
+        while let Some(entries) = scan.next(ctx).await? {
+            let mut rows = Vec::with_capacity(entries.len());
+            for entry in &entries {
+                rows.push(self.check_row(&entry.key, &entry.value).await?);
             }
-            if self.format.primary().key_of(&row)? != *key {
-                return Err(self.bad_row(key, "is not stored under its primary key"));
+            for (index, count) in &mut indexes {
+                *count += self.check_entries_exist(index, &rows).await?;
+                self.check_exclusion(index, &rows).await?;
             }
-            for check in checks {
-                if let Datum::Bool(false) = self.ctx.value(&check.condition, &row).await? {
-                    let problem = format!("violates check constraint \"{}\"", check.name);
-                    return Err(self.bad_row(key, &problem).on_constraint(&check.name));
-                }
+            for key in &keys {
+                let name = &key.descriptor.name;
+                key.validate_rows(ctx, &rows).await.map_err(|error| self.violation("foreign key", name, error))?;
             }
-            rows.push(row);
         }
-        Ok(rows)
+        for (index, count) in indexes {
+            if Entries::of(ctx, index.format()).count(ctx).await? != count {
+                self.check_entries_have_rows(index).await?;
+            }
+        }
+        Ok(())
     }
 
-    async fn check_entries_exist(&self, index: &IndexFormat, rows: &[Row]) -> SqlResult<()> {
-        let keys = rows.iter().map(|row| index.key_of(row)).collect::<SqlResult<Vec<Key>>>()?;
-        let values = self.read(&keys).await?;
-        for ((row, key), value) in rows.iter().zip(&keys).zip(values) {
-            if value.as_ref().is_some_and(|value| *value == index.value_of(row)) {
+    /// Whether the constraint is deferred and has yet to be checked.
+    fn is_pending(&self, constraint: Option<expr::Oid>) -> bool {
+        constraint.zip(self.ctx.shared.deferred.as_ref()).is_some_and(|(oid, deferred)| deferred.has_pending(oid))
+    }
+
+    /// Decodes an entry of the primary index and checks the row by itself.
+    async fn check_row(&self, key: &Key, value: &[u8]) -> SqlResult<Row> {
+        let (ctx, plan) = (self.ctx, self.plan);
+        let row =
+            decode_row(plan.format().row_layout()?, key, value).map_err(|_| self.bad_row(key, "cannot be decoded"))?;
+        for (column, value) in plan.table.row_columns().zip(&row) {
+            let name = &column.name;
+            if value.is_null() && column.not_null {
+                return Err(self
+                    .bad_row(key, &format!("has a null value in not-null column \"{name}\""))
+                    .on_column(name));
+            }
+            if !fits(ctx, value, column.ty) {
+                let problem = format!("has a value in column \"{name}\" that is not of type {}", column.ty);
+                return Err(self.bad_row(key, &problem).on_column(name));
+            }
+        }
+        if plan.row_key(&row)? != *key {
+            return Err(self.bad_row(key, "is not stored under its primary key"));
+        }
+        // A volatile condition says nothing about the time when the row was written.
+        for check in
+            plan.checks.iter().filter(|it| it.is_validated && it.condition.volatility() != Volatility::Volatile)
+        {
+            if let Datum::Bool(false) = ctx.value(&check.condition, &row).await? {
+                let problem = format!("violates check constraint \"{}\"", check.name);
+                return Err(self.bad_row(key, &problem).on_constraint(&check.name));
+            }
+        }
+        for (position, expr) in &plan.generated {
+            if !ctx.value(expr, &row).await?.is_identical(&row[*position]) {
+                let name = &plan.column(*position).name;
+                return Err(self
+                    .bad_row(key, &format!("has a wrong value in generated column \"{name}\""))
+                    .on_column(name));
+            }
+        }
+        if plan.table.partition_of.is_some() && !plan.is_within_bounds(ctx, &row).await? {
+            return Err(self.bad_row(key, "violates the partition constraint"));
+        }
+        Ok(row)
+    }
+
+    /// Returns the number of entries that the rows have.
+    async fn check_entries_exist(&self, index: &IndexPlan, rows: &[Row]) -> SqlResult<usize> {
+        let mut expected = Vec::with_capacity(rows.len());
+        for row in rows {
+            expected.extend(index.entries(self.ctx, row).await?.into_iter().map(|entry| (entry, row)));
+        }
+        let keys: Vec<Key> = expected.iter().map(|(entry, _)| entry.key.clone()).collect();
+        for ((entry, row), stored) in expected.into_iter().zip(self.read(&keys).await?) {
+            if stored.as_ref() == Some(&entry.value) {
                 continue;
             }
-            let row_key = self.format.primary().key_of(row)?;
-            let Some(value) = value else { return Err(self.bad_index(index, "has no entry for a row", &row_key)) };
+            let row_key = self.plan.row_key(row)?;
+            let Some(stored) = stored else { return Err(self.bad_index(index, "has no entry for a row", &row_key)) };
             // A correct entry of another row means that the two rows have the same unique key.
-            let entry = [(key.clone(), value)];
-            if index.unique && self.first_without_row(index, &entry).await?.is_none() {
-                let name = self.index_name(index);
+            if entry.is_unique && self.first_without_row(index, &[(entry.key, stored)]).await?.is_none() {
+                let name = &index.descriptor().name;
                 let problem = format!("has the same key as another row in unique index \"{name}\"");
                 return Err(self.bad_row(&row_key, &problem).on_constraint(name));
             }
             return Err(self.bad_index(index, "has a wrong entry for a row", &row_key));
         }
+        Ok(keys.len())
+    }
+
+    async fn check_exclusion(&self, index: &IndexPlan, rows: &[Row]) -> SqlResult<()> {
+        let descriptor = index.descriptor();
+        if index.has_exclusion() && !self.is_pending(descriptor.constraint) {
+            let kind = if descriptor.unique { "unique" } else { "exclusion" };
+            for row in rows {
+                let checked = check_exclusion(self.ctx, index, row, ExclusionRead::Snapshot).await;
+                checked.map_err(|error| self.violation(kind, &descriptor.name, error))?;
+            }
+        }
         Ok(())
     }
 
-    async fn check_entries_have_rows(&self, index: &IndexFormat) -> SqlResult<()> {
-        let mut scan = Entries::of(self.ctx, index);
+    async fn check_entries_have_rows(&self, index: &IndexPlan) -> SqlResult<()> {
+        let mut scan = Entries::of(self.ctx, index.format());
         while let Some(entries) = scan.next(self.ctx).await? {
             let entries: Vec<(Key, Bytes)> = entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
             if let Some(key) = self.first_without_row(index, &entries).await? {
@@ -137,9 +186,10 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// The first of these index entries that is not exactly the entry of an existing row.
-    async fn first_without_row(&self, index: &IndexFormat, entries: &[(Key, Bytes)]) -> SqlResult<Option<Key>> {
-        let (locator, layout) = (self.format.locator(index)?, self.format.row_layout()?);
+    /// The first of these index entries that is not exactly an entry of an existing row.
+    async fn first_without_row(&self, index: &IndexPlan, entries: &[(Key, Bytes)]) -> SqlResult<Option<Key>> {
+        let format = self.plan.format();
+        let (locator, layout) = (format.locator(index.format())?, format.row_layout()?);
         let mut row_keys = Vec::with_capacity(entries.len());
         for (key, value) in entries {
             let Ok(row_key) = locator.row_key(key, value) else { return Ok(Some(key.clone())) };
@@ -147,9 +197,10 @@ impl Checker<'_> {
         }
         let stored = self.read(&row_keys).await?;
         for (((key, value), row_key), stored) in entries.iter().zip(&row_keys).zip(stored) {
-            let row = stored.and_then(|stored| decode_row(&layout, row_key, &stored).ok());
-            let is_own = |row: Row| index.key_of(&row).is_ok_and(|own| own == *key) && index.value_of(&row) == *value;
-            if !row.is_some_and(is_own) {
+            let Some(row) = stored.and_then(|stored| decode_row(layout, row_key, &stored).ok()) else {
+                return Ok(Some(key.clone()));
+            };
+            if !index.entries(self.ctx, &row).await?.iter().any(|own| own.key == *key && own.value == *value) {
                 return Ok(Some(key.clone()));
             }
         }
@@ -158,82 +209,38 @@ impl Checker<'_> {
 
     async fn read(&self, keys: &[Key]) -> SqlResult<Vec<Option<Bytes>>> {
         self.ctx.breathe().await?;
-        Ok(self.ctx.txn().get_many(keys, None, Visible::Everything, false).await?)
-    }
-
-    fn index_name(&self, index: &IndexFormat) -> &str {
-        self.format.table.index(index.id).map_or("", |index| &index.name)
+        Ok(self.ctx.txn().get(self.ctx.snapshot().with_own_writes(), keys, None).await?)
     }
 
     fn bad_row(&self, key: &Key, problem: &str) -> SqlError {
-        let message = format!("a row of table \"{}\" {problem}", self.format.table.name);
-        self.error(DATA_CORRUPTED, message, self.describe(key))
+        let message = format!("a row of table \"{}\" {problem}", self.plan.table.name);
+        self.error(sqlstate::DATA_CORRUPTED, message, self.describe(key))
     }
 
-    fn bad_index(&self, index: &IndexFormat, problem: &str, key: &Key) -> SqlError {
-        let name = self.index_name(index);
-        let message = format!("index \"{name}\" of table \"{}\" {problem}", self.format.table.name);
-        self.error(INDEX_CORRUPTED, message, self.describe(key)).with_hint("REINDEX rebuilds the index from the rows.")
+    fn bad_index(&self, index: &IndexPlan, problem: &str, key: &Key) -> SqlError {
+        let message = format!("index \"{}\" of table \"{}\" {problem}", index.descriptor().name, self.plan.table.name);
+        let error = self.error(sqlstate::INDEX_CORRUPTED, message, self.describe(key));
+        error.with_hint("REINDEX rebuilds the index from the rows.")
     }
 
-    fn foreign_key_error(&self, key: &ForeignKey, error: SqlError) -> SqlError {
-        if error.state() != sqlstate::FOREIGN_KEY_VIOLATION {
+    /// Reports an integrity constraint violation as corruption. Other errors pass through.
+    fn violation(&self, kind: &str, name: &str, error: SqlError) -> SqlError {
+        if !is_constraint_violation(&error) {
             return error;
         }
-        let (table, name) = (&self.format.table.name, &key.descriptor.name);
-        let message = format!("a row of table \"{table}\" violates foreign key constraint \"{name}\"");
-        self.error(DATA_CORRUPTED, message, error.0.detail.unwrap_or_default()).on_constraint(name)
+        let message = format!("a row of table \"{}\" violates {kind} constraint \"{name}\"", self.plan.table.name);
+        self.error(sqlstate::DATA_CORRUPTED, message, error.0.detail.unwrap_or_default()).on_constraint(name)
     }
 
     fn error(&self, state: &'static str, message: String, detail: String) -> SqlError {
-        let table = &self.format.table;
+        let table = &self.plan.table;
         SqlError::new(state, message).with_detail(detail).on_table(self.ctx.schema_of(table), &table.name)
     }
 
-    /// A stored key in SQL terms where it can be decoded, otherwise as it is.
+    /// A stored key in SQL terms if it can be decoded, otherwise as bytes.
     fn describe(&self, key: &Key) -> String {
-        let named = super::write::NamedKey::of([&self.format.table], key, &self.ctx.eval());
+        let named = NamedKey::of([&self.plan.table], key, &self.ctx.eval());
         format!("{}.", named.and_then(|named| named.text()).unwrap_or_else(|| format!("Key {key}")))
-    }
-}
-
-/// True if a column of type `ty` can hold the value as it is.
-fn fits(ctx: &Context, value: &Datum, ty: SqlType) -> bool {
-    match (value, ty.element()) {
-        (Datum::Null, _) => true,
-        (Datum::Array(array), Some(element)) => {
-            array.elements.iter().all(|value| fits(ctx, value, element.with_typmod(ty.typmod)))
-        }
-        (_, Some(_)) if ty.entry().is_some_and(|entry| entry.is_array()) => false,
-        _ => {
-            let is_unchanged = |modified: Datum| are_identical(&modified, value);
-            has_representation(value, ty) && (ty.typmod < 0 || cast(ctx, value, ty, ty).is_ok_and(is_unchanged))
-        }
-    }
-}
-
-fn has_representation(value: &Datum, ty: SqlType) -> bool {
-    match ty.base() {
-        SqlType::TEXT | SqlType::VARCHAR | SqlType::BPCHAR | SqlType::JSON => matches!(value, Datum::Text(_)),
-        SqlType::BOOL
-        | SqlType::INT2
-        | SqlType::INT4
-        | SqlType::INT8
-        | SqlType::FLOAT4
-        | SqlType::FLOAT8
-        | SqlType::NUMERIC
-        | SqlType::BYTEA
-        | SqlType::DATE
-        | SqlType::TIME
-        | SqlType::TIMETZ
-        | SqlType::TIMESTAMP
-        | SqlType::TIMESTAMPTZ
-        | SqlType::INTERVAL
-        | SqlType::UUID
-        | SqlType::OID
-        | SqlType::JSONB => value.natural_type() == ty.base(),
-        // The remaining types, those of the system catalogs, borrow the representation of another type.
-        _ => true,
     }
 }
 
@@ -245,9 +252,8 @@ struct Entries {
 
 impl Entries {
     fn of(ctx: &Context, index: &IndexFormat) -> Entries {
-        let (span, visible) = (index.span(), Visible::Everything);
-        let spec = ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, visible, untracked: false };
-        Entries { scan: ctx.txn().scan(spec), page: Vec::new().into_iter() }
+        let scan = ctx.txn().scan(ScanSpec::new(ctx.snapshot().with_own_writes(), index.span()));
+        Entries { scan, page: Vec::new().into_iter() }
     }
 
     async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<KeyValue>>> {
@@ -257,6 +263,11 @@ impl Entries {
         }
         let batch: Vec<KeyValue> = self.page.by_ref().take(BATCH_ROWS).collect();
         Ok((!batch.is_empty()).then_some(batch))
+    }
+
+    async fn next_rows(&mut self, ctx: &Context, layout: &expr::rows::Layout) -> SqlResult<Option<Vec<Row>>> {
+        let decode = |entries: Vec<KeyValue>| entries.iter().map(|it| decode_row(layout, &it.key, &it.value)).collect();
+        self.next(ctx).await?.map(decode).transpose()
     }
 
     async fn count(mut self, ctx: &Context) -> SqlResult<usize> {

@@ -1,51 +1,79 @@
-//! Entries for rows that exist, in an index that is built while others write to the table (protocol.md, rule 36).
+//! Writes the entries of existing rows to a new index.
 
-use keyspace::{IndexId, Key, Span, index_span};
-use txn::{LockMode, LockSpec, LockWait, ScanSpec, Visible};
+use std::collections::BTreeSet;
 
-use super::Writer;
+use catalog::{SqlResult, Table};
+use expr::Row;
+use keyspace::{IndexId, Key, Span};
+use txn::{LockMode, ScanSpec};
+
+use super::exclusion::{ExclusionRead, check_exclusion};
+use super::latest::{self, CLAIM, row_lock};
+use super::plan::{WritePlan, missing};
 use crate::Context;
 use crate::row_format::decode_row;
-use catalog::SqlResult;
-use catalog::Table;
 
-/// A stretch of a table.
-pub struct Batch {
-    /// Its first row; `None` is the table's.
+/// A run of consecutive rows that CREATE INDEX CONCURRENTLY indexes in one transaction (protocol rule 36).
+pub struct BackfillBatch {
+    /// The first key; `None` for the start of the table.
     pub from: Option<Key>,
     pub rows: u64,
-    /// Who writes to these rows waits, instead of making the batch come to nothing.
+    /// Lock the rows, so that concurrent writers wait instead of aborting the batch.
     pub locks: bool,
 }
 
-/// Gives the rows of a batch their entries in the index. What there are already are those of who wrote to the rows since the
-/// index is there. Gives where the next batch begins; `None`: nothing is left.
-pub async fn backfill(ctx: &Context, table: &Table, index: IndexId, batch: &Batch) -> SqlResult<Option<Key>> {
-    let writer = Writer::new(table, ctx)?;
-    let layout = writer.format.row_layout()?;
-    let all = index_span(table.storage().expect("an index is built on a table"), IndexId::PRIMARY);
-    let lock = LockSpec { mode: LockMode::Share, wait: LockWait::Block { timeout: None }, absent_too: false };
+/// Indexes the rows of a batch. Returns the start of the next batch, or `None` at the end of the table.
+pub async fn backfill(ctx: &Context, table: &Table, index: IndexId, batch: &BackfillBatch) -> SqlResult<Option<Key>> {
+    let plan = WritePlan::of(ctx, table)?;
+    let (layout, all) = (plan.format().row_layout()?, plan.format().primary().span());
+    let span = Span::new(batch.from.clone().unwrap_or(all.start), all.end);
     let mut scan = ctx.txn().scan(ScanSpec {
-        span: Span::new(batch.from.clone().unwrap_or(all.start), all.end),
-        reverse: false,
         rows_max: batch.rows,
-        program: None,
-        lock: batch.locks.then_some(lock),
-        visible: Visible::Everything,
-        untracked: false,
+        lock: batch.locks.then_some(row_lock(LockMode::Share)),
+        ..ScanSpec::new(ctx.snapshot().with_own_writes(), span)
     });
-    let (mut seen, mut last) = (0, None);
+    let (mut count, mut last) = (0, None);
     loop {
         let page = scan.next_page().await?;
         if page.is_empty() {
-            break;
+            return Ok(last.filter(|_| count >= batch.rows).map(|key: Key| key.successor()));
         }
         ctx.breathe().await?;
-        let rows = page.iter().map(|entry| decode_row(&layout, &entry.key, &entry.value));
+        let rows = page.iter().map(|entry| decode_row(layout, &entry.key, &entry.value));
         let rows = rows.collect::<SqlResult<Vec<_>>>()?;
-        writer.add_to_index(ctx, index, &rows).await?;
-        seen += page.len() as u64;
+        add_to_index(ctx, &plan, index, &rows).await?;
+        count += page.len() as u64;
         last = page.into_iter().next_back().map(|entry| entry.key);
     }
-    Ok(last.filter(|_| seen >= batch.rows).map(|key| key.successor()))
+}
+
+/// Writes the entries of existing rows. A concurrent writer may have added some of them already.
+pub(super) async fn add_to_index(ctx: &Context, plan: &WritePlan, id: IndexId, rows: &[Row]) -> SqlResult<()> {
+    let index = plan.indexes.iter().find(|index| index.format().id == id).ok_or_else(|| missing("index"))?;
+    let mut entries = Vec::with_capacity(rows.len());
+    for row in rows {
+        ctx.step().await?;
+        entries.extend(index.entries(ctx, row).await?.into_iter().map(|entry| (entry, row)));
+    }
+    let claims: Vec<_> = entries.iter().filter(|(entry, _)| entry.is_unique).collect();
+    if !claims.is_empty() {
+        let keys: Vec<Key> = claims.iter().map(|(entry, _)| entry.key.clone()).collect();
+        let mut claimed = BTreeSet::new();
+        for ((entry, row), found) in claims.into_iter().zip(latest::get(ctx, &keys, Some(CLAIM)).await?) {
+            // The value of a unique entry identifies its row.
+            if !claimed.insert(&entry.key) || found.is_some_and(|found| found != entry.value) {
+                return Err(index.duplicate(ctx, row).await);
+            }
+        }
+    }
+    for (entry, _) in entries {
+        ctx.step().await?;
+        ctx.txn().put(entry.key, Some(entry.value), false)?;
+    }
+    if index.exclusion.is_some() {
+        for row in rows {
+            check_exclusion(ctx, index, row, ExclusionRead::Snapshot).await?;
+        }
+    }
+    Ok(())
 }

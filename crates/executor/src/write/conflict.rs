@@ -1,275 +1,303 @@
 //! INSERT … ON CONFLICT.
 //!
-//! The arbiter keys of a batch are locked and looked up in one request. The proposed rows are then decided one by one, each
-//! seeing the keys that earlier rows have taken or freed. DO UPDATE may not change a row that the statement has written.
+//! The arbiter keys of a batch are locked and read with one request. The proposed rows are then decided one by one, and
+//! each sees the keys that earlier rows have claimed or freed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use expr::{Datum, Expr, Row};
-use keyspace::{IndexId, Key};
-use txn::{LockMode, LockSpec, LockWait, Visible};
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, Row};
+use keyspace::Key;
+use planner::plan::write::{ConflictAction, OnConflict};
+use smallvec::SmallVec;
+use txn::LockMode;
 
-use super::referential::ReferentialQueue;
-use super::statement::WrittenRows;
-use super::{Writer, assign};
-use crate::row_format::{IndexFormat, decode_row, malformed};
-use crate::{Context, Scope, open};
-use catalog::ColumnId;
-use catalog::SqlError;
-use catalog::SqlResult;
-use planner::plan::{Check, ConflictAction, OnConflict, Plan};
+use super::after::AfterQueue;
+use super::change::{Change, assign};
+use super::exclusion::{ExclusionRead, find_conflict};
+use super::index::IndexPlan;
+use super::latest::{CLAIM, row_lock};
+use super::plan::WritePlan;
+use super::store::StoreOptions;
+use super::writer::Writer;
+use crate::row_format::{decode_row, malformed};
+use crate::{Context, PlanRef, Scope};
 
-pub(super) struct Conflicts<'p> {
-    arbiters: Vec<IndexId>,
-    action: Action<'p>,
-    /// Set if some part of the statement needs to know the rows that were written.
-    written: Option<WrittenRows>,
+pub(super) struct Upsert<'a> {
+    pub clause: PlanRef<OnConflict>,
+    pub scope: &'a Scope,
+    pub writer: &'a Writer,
+    pub is_row_at_a_time: bool,
 }
 
-enum Action<'p> {
-    DoNothing,
-    Update {
-        columns: Vec<usize>,
-        assignments: &'p [(ColumnId, Expr)],
-        condition: Option<&'p Expr>,
-    },
-    /// With subqueries.
-    UpdateByQuery {
-        columns: Vec<usize>,
-        id: usize,
-        rows: &'p Plan,
-        scope: Scope<'p>,
-    },
+/// An insertion that has passed the BEFORE triggers and the checks.
+struct Proposed {
+    change: Change,
+    /// Its keys in the unique arbiter indexes, each with the index's position.
+    keys: ArbiterKeys,
 }
 
-/// Arbiter keys that are taken, each with the primary key of the row that has it.
-type Holders = BTreeMap<Key, Key>;
+type ArbiterKeys = SmallVec<[(Key, usize); 1]>;
 
-/// Writes that have been decided but not sent to the [`Writer`]. They are batched as long as their order has no effect.
+impl Proposed {
+    fn row(&self) -> &Row {
+        self.change.new.as_ref().expect("an insertion has a new row")
+    }
+}
+
+/// What is known of the arbiter keys of a batch.
 #[derive(Default)]
-struct PendingWrites {
-    inserts: Vec<Row>,
-    updates: Vec<(Row, Row)>,
-    /// One of `updates` frees or takes a unique key.
-    moves_keys: bool,
+struct Keys {
+    /// The keys that are taken, each with the primary key of the row that has it.
+    holders: BTreeMap<Key, Key>,
+    /// The keys that were free before the batch, sorted.
+    absent: Vec<Key>,
+    /// The primary keys of the rows that the batch has inserted or updated.
+    written: BTreeSet<Key>,
 }
 
-impl PendingWrites {
-    async fn flush(&mut self, ctx: &Context, writer: &Writer, foreign: &mut ReferentialQueue) -> SqlResult<()> {
-        let PendingWrites { inserts, updates, .. } = std::mem::take(self);
-        if !inserts.is_empty() {
-            writer.insert(ctx, &inserts, foreign).await?;
-        }
-        if !updates.is_empty() {
-            writer.update(ctx, &updates, foreign).await?;
-        }
-        Ok(())
+impl Keys {
+    fn holder(&self, keys: &ArbiterKeys) -> Option<&Key> {
+        keys.iter().find_map(|(key, _)| self.holders.get(key))
+    }
+
+    fn claim(&mut self, keys: ArbiterKeys, row_key: Key) {
+        self.holders.extend(keys.into_iter().map(|(key, _)| (key, row_key.clone())));
+        self.written.insert(row_key);
     }
 }
 
-impl<'p> Conflicts<'p> {
-    pub fn new(writer: &Writer, clause: &'p OnConflict, scope: &Scope<'p>) -> SqlResult<Conflicts<'p>> {
-        let unique = writer.unique_indexes().map(|index| index.id);
-        let arbiters = unique.filter(|id| clause.arbiters.is_empty() || clause.arbiters.contains(id)).collect();
-        let position = |id: &ColumnId| {
-            writer
-                .format
-                .place(*id)
-                .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "ON CONFLICT sets a missing column"))
-        };
-        let action = match &clause.action {
-            ConflictAction::DoNothing => Action::DoNothing,
-            ConflictAction::Update { assignments, condition } => Action::Update {
-                columns: assignments.iter().map(|(id, _)| position(id)).collect::<SqlResult<_>>()?,
-                assignments,
-                condition: condition.as_ref(),
-            },
-            ConflictAction::UpdateByQuery { id, columns, rows } => {
-                let columns = columns.iter().map(position).collect::<SqlResult<_>>()?;
-                Action::UpdateByQuery { columns, id: *id, rows, scope: scope.clone() }
+impl Upsert<'_> {
+    /// Stores and returns the resulting changes. The `rest` of each is a flag that is true for an update.
+    pub async fn run(&self, ctx: &Context, insertions: Vec<Change>, queue: &mut AfterQueue) -> SqlResult<Vec<Change>> {
+        // An exclusion constraint is checked against stored rows, so each row must be stored before the next is decided.
+        let has_exclusion = |change: &Change| self.arbiters(&change.plan).any(|(_, index)| index.exclusion.is_some());
+        if !insertions.iter().any(has_exclusion) {
+            return self.run_together(ctx, insertions, queue).await;
+        }
+        let mut changes = Vec::new();
+        for insertion in insertions {
+            if !self.is_excluded(ctx, &insertion).await? {
+                changes.extend(self.run_together(ctx, vec![insertion], queue).await?);
             }
-        };
-        let updates = !matches!(action, Action::DoNothing);
-        let written = scope.writes.written_rows(writer.table().oid).or_else(|| updates.then(WrittenRows::default));
-        Ok(Conflicts { arbiters, action, written })
+        }
+        Ok(changes)
     }
 
-    /// Returns the rows that were inserted or updated, in the order in which they were proposed. Each has one more column,
-    /// which is true if the row was updated.
-    pub async fn insert(
-        &mut self,
+    async fn is_excluded(&self, ctx: &Context, insertion: &Change) -> SqlResult<bool> {
+        let row = insertion.new.as_ref().expect("an insertion has a new row");
+        for (_, index) in self.arbiters(&insertion.plan).collect::<Vec<_>>() {
+            if index.exclusion.is_some() && find_conflict(ctx, index, row, ExclusionRead::Locked).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn run_together(
+        &self,
         ctx: &Context,
-        writer: &Writer,
-        checks: &[Check],
-        rows: Vec<Row>,
-        foreign: &mut ReferentialQueue,
-    ) -> SqlResult<Vec<Row>> {
-        let arbiters: Vec<&IndexFormat> =
-            writer.format.indexes.iter().filter(|index| self.arbiters.contains(&index.id)).collect();
-        let keys = rows.iter().map(|row| arbiter_keys(&arbiters, row)).collect::<SqlResult<Vec<_>>>()?;
-        let mut holders = look_up(ctx, writer, &arbiters, &keys).await?;
-        let existing = match self.action {
-            Action::DoNothing => BTreeMap::new(),
-            _ => lock_rows(ctx, writer, &holders).await?,
-        };
-        let conflicting = |keys: &Vec<Key>| holder_of(&holders, keys).and_then(|row_key| existing.get(row_key));
-        let conflicting: Vec<Option<&Row>> = keys.iter().map(conflicting).collect();
-        let mut queried = self.run_update_query(ctx, &rows, &conflicting).await?;
-        let mut pending = PendingWrites::default();
-        let mut out = Vec::new();
-        for (position, (mut row, keys)) in rows.into_iter().zip(keys).enumerate() {
+        insertions: Vec<Change>,
+        queue: &mut AfterQueue,
+    ) -> SqlResult<Vec<Change>> {
+        let mut proposed = Vec::with_capacity(insertions.len());
+        for change in insertions {
+            let keys = self.arbiter_keys(ctx, &change.plan, change.new.as_ref()).await?;
+            proposed.push(Proposed { change, keys });
+        }
+        let mut keys = look_up(ctx, &proposed).await?;
+        let mut changes = Vec::with_capacity(proposed.len());
+        let decided = self.decide(ctx, proposed, &mut keys, &mut changes).await;
+        // A unique violation in an earlier row takes precedence over a row that is affected twice.
+        if decided.as_ref().err().is_none_or(|error| error.state() == sqlstate::CARDINALITY_VIOLATION) {
+            // A nested statement may have inserted a key that was absent.
+            let known_absent = if self.is_row_at_a_time { &[][..] } else { &keys.absent };
+            self.writer.apply(ctx, &changes, StoreOptions { known_absent, ..StoreOptions::default() }, queue).await?;
+        }
+        decided.map(|()| changes)
+    }
+
+    async fn decide(
+        &self,
+        ctx: &Context,
+        proposed: Vec<Proposed>,
+        keys: &mut Keys,
+        changes: &mut Vec<Change>,
+    ) -> SqlResult<()> {
+        let updates = !matches!(self.clause.action, ConflictAction::DoNothing);
+        let existing = if updates { lock_holders(ctx, &proposed, keys).await? } else { BTreeMap::new() };
+        let mut queried = self.run_update_query(ctx, &proposed, keys, &existing).await?;
+        for (ordinal, proposed) in proposed.into_iter().enumerate() {
             ctx.step().await?;
-            let Some(holder) = holder_of(&holders, &keys).cloned() else {
-                if pending.moves_keys {
-                    pending.flush(ctx, writer, foreign).await?;
+            let plan = proposed.change.plan.clone();
+            let Some(holder) = keys.holder(&proposed.keys).cloned() else {
+                if plan.stores_rows() {
+                    let row_key = plan.row_key(proposed.row())?;
+                    keys.claim(proposed.keys, row_key);
                 }
-                self.take_keys(ctx, &mut holders, keys, writer.row_key(&row)?)?;
-                pending.inserts.push(row.clone());
-                row.push(Datum::Bool(false));
-                out.push(row);
+                changes.push(Change { rest: vec![Datum::Bool(false)], ..proposed.change });
                 continue;
             };
-            if matches!(self.action, Action::DoNothing) {
+            if !updates {
                 continue;
             }
-            if self.written.as_ref().is_some_and(|written| written.contains(&holder)) {
-                // An earlier row's unique violation comes first.
-                pending.flush(ctx, writer, foreign).await?;
+            if keys.written.contains(&holder) || ctx.txn().written_since(self.writer.snapshot, &holder)?.is_some() {
                 return Err(affected_twice());
             }
             let old = existing.get(&holder).ok_or_else(|| malformed(&holder))?;
-            let new = match &self.action {
-                Action::Update { columns, assignments, condition } => {
-                    evaluate_update(ctx, assignments, *condition, old, &row).await?.map(|set| assign(old, columns, set))
-                }
-                _ => queried.remove(&position),
+            let new = match queried.remove(&ordinal) {
+                None => self.evaluate_update(ctx, &plan, old, proposed.row()).await?,
+                queried => queried,
             };
             // A row that WHERE rejects may still be updated for a later proposed row.
-            let Some(mut new) = new else { continue };
-            writer.check_row(ctx, &new, checks).await?;
-            if writer.changes_key(old, &new)? {
-                if !pending.inserts.is_empty() {
-                    pending.flush(ctx, writer, foreign).await?;
-                }
-                pending.moves_keys = true;
-                for freed in arbiter_keys(&arbiters, old)? {
-                    holders.remove(&freed);
-                }
-                self.take_keys(ctx, &mut holders, arbiter_keys(&arbiters, &new)?, writer.row_key(&new)?)?;
+            if let Some(new) = new {
+                let update = Change::new(&plan, Some(old.clone()), Some(plan.convert_from(&self.writer.root, new)));
+                let update = Change { old_key: Some(holder), rest: vec![Datum::Bool(true)], ..update };
+                self.update(ctx, update, keys, changes).await?;
             }
-            self.mark_written(ctx, &holder)?;
-            pending.updates.push((old.clone(), new.clone()));
-            new.push(Datum::Bool(true));
-            out.push(new);
         }
-        pending.flush(ctx, writer, foreign).await?;
-        Ok(out)
+        Ok(())
     }
 
-    fn take_keys(&self, ctx: &Context, holders: &mut Holders, keys: Vec<Key>, row_key: Key) -> SqlResult<()> {
-        holders.extend(keys.into_iter().map(|key| (key, row_key.clone())));
-        self.mark_written(ctx, &row_key)
+    async fn update(&self, ctx: &Context, update: Change, keys: &mut Keys, changes: &mut Vec<Change>) -> SqlResult<()> {
+        let count = changes.len();
+        self.writer.prepare(ctx, update, changes).await?;
+        let Some(change) = changes.get(count) else { return Ok(()) };
+        let Some((old, new)) = change.pair() else {
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "invalid ON UPDATE specification")
+                .with_detail("The result tuple would appear in a different partition than the original tuple."));
+        };
+        keys.written.extend(change.old_key.clone());
+        let may_move_key = |index: &IndexPlan| super::change::differ(old, new, &index.columns);
+        if self.arbiters(&change.plan).any(|(_, index)| may_move_key(index)) {
+            for (freed, _) in self.arbiter_keys(ctx, &change.plan, Some(old)).await? {
+                keys.holders.remove(&freed);
+            }
+            keys.claim(self.arbiter_keys(ctx, &change.plan, Some(new)).await?, change.plan.row_key(new)?);
+        }
+        Ok(())
     }
 
-    fn mark_written(&self, ctx: &Context, row_key: &Key) -> SqlResult<()> {
-        self.written.as_ref().map_or(Ok(()), |written| written.insert(ctx, row_key).map(drop))
+    /// The arbiter indexes of the table that stores a row, with their positions.
+    fn arbiters<'p>(&'p self, plan: &'p WritePlan) -> impl Iterator<Item = (usize, &'p IndexPlan)> {
+        let is_arbiter = move |(_, index): &(usize, &IndexPlan)| {
+            let descriptor = index.descriptor();
+            match &self.clause.arbiters[..] {
+                // The index on the hidden row id has no OID.
+                [] => descriptor.oid.0 != 0 && (descriptor.unique || index.exclusion.is_some()),
+                arbiters => plan.index_in(&self.writer.root, descriptor).is_some_and(|id| arbiters.contains(&id)),
+            }
+        };
+        plan.indexes.iter().enumerate().filter(is_arbiter)
     }
 
-    /// Runs a DO UPDATE that has subqueries for the whole batch. Returns the updated rows by the position of the proposed
-    /// row, without those that WHERE rejects.
+    async fn arbiter_keys(&self, ctx: &Context, plan: &WritePlan, row: Option<&Row>) -> SqlResult<ArbiterKeys> {
+        let mut keys = ArbiterKeys::new();
+        let Some(row) = row else { return Ok(keys) };
+        for (position, index) in self.arbiters(plan).collect::<SmallVec<[_; 2]>>() {
+            let entries = index.entries(ctx, row).await?;
+            keys.extend(entries.into_iter().filter(|entry| entry.is_unique).map(|entry| (entry.key, position)));
+        }
+        Ok(keys)
+    }
+
+    /// The existing and the proposed row side by side, in the layout of the table that the statement names.
+    fn side_by_side(&self, plan: &WritePlan, old: &Row, proposed: &Row) -> Row {
+        [old, proposed].into_iter().flat_map(|row| plan.to_ancestor(&self.writer.root, row.clone())).collect()
+    }
+
+    /// The new row of a DO UPDATE without subqueries; `None` if its WHERE clause rejects the row.
+    async fn evaluate_update(
+        &self,
+        ctx: &Context,
+        plan: &WritePlan,
+        old: &Row,
+        proposed: &Row,
+    ) -> SqlResult<Option<Row>> {
+        let ConflictAction::Update { assignments, condition } = &self.clause.action else { return Ok(None) };
+        let both = self.side_by_side(plan, old, proposed);
+        if let Some(condition) = condition
+            && !ctx.holds(condition, &both).await?
+        {
+            return Ok(None);
+        }
+        let mut new = both[..self.writer.root.width].to_vec();
+        for assignment in assignments {
+            new[assignment.column] = ctx.value(&assignment.value, &both).await?;
+        }
+        Ok(Some(new))
+    }
+
+    /// Runs a DO UPDATE with subqueries for the whole batch. Returns the new rows by the ordinal of the proposed row.
     async fn run_update_query(
         &self,
         ctx: &Context,
-        proposed: &[Row],
-        conflicting: &[Option<&Row>],
+        proposed: &[Proposed],
+        keys: &Keys,
+        existing: &BTreeMap<Key, Row>,
     ) -> SqlResult<BTreeMap<usize, Row>> {
         let mut updated = BTreeMap::new();
-        let Action::UpdateByQuery { columns, id, rows, scope } = &self.action else { return Ok(updated) };
-        let mut input = Vec::new();
-        for (position, (old, row)) in conflicting.iter().zip(proposed).enumerate() {
-            if let Some(old) = old {
-                input.push([&old[..], &row[..], &[Datum::Int8(position as i64)][..]].concat());
+        let ConflictAction::UpdateByQuery { columns, query } = &self.clause.action else { return Ok(updated) };
+        let (mut input, mut positions) = (Vec::new(), BTreeMap::new());
+        for (ordinal, proposed) in proposed.iter().enumerate() {
+            if let Some(old) = keys.holder(&proposed.keys).and_then(|holder| existing.get(holder)) {
+                let mut row = self.side_by_side(&proposed.change.plan, old, proposed.row());
+                row.push(Datum::Int8(ordinal as i64));
+                positions.insert(ordinal, input.len());
+                input.push(row);
             }
         }
-        let mut query = open(rows, &scope.with_rows(*id, input))?;
-        while let Some(found) = query.next(ctx).await? {
-            for mut values in found {
-                let Datum::Int8(position) = values.remove(0) else { unreachable!("the position comes first") };
-                let position = position as usize;
-                updated.extend(conflicting[position].map(|old| (position, assign(old, columns, values))));
+        let plan = self.clause.map(|clause| match &clause.action {
+            ConflictAction::UpdateByQuery { query, .. } => &*query.plan,
+            _ => unreachable!("the action was matched above"),
+        });
+        let input = Arc::new(input);
+        let mut operator = crate::open(&plan, &self.scope.with_rows(query.id, input.clone()))?;
+        while let Some(batch) = operator.next(ctx).await? {
+            for mut values in batch {
+                let Datum::Int8(ordinal) = values.remove(0) else { unreachable!("the ordinal comes first") };
+                let old = &input[positions[&(ordinal as usize)]][..self.writer.root.width];
+                updated.insert(ordinal as usize, assign(old, columns.iter().copied(), values));
             }
         }
         Ok(updated)
     }
 }
 
-/// The values that DO UPDATE assigns; `None` if its WHERE rejects the row.
-async fn evaluate_update(
-    ctx: &Context,
-    assignments: &[(ColumnId, Expr)],
-    condition: Option<&Expr>,
-    old: &Row,
-    proposed: &Row,
-) -> SqlResult<Option<Row>> {
-    let both = [&old[..], &proposed[..]].concat();
-    if let Some(condition) = condition
-        && !ctx.holds(condition, &both).await?
-    {
-        return Ok(None);
-    }
-    let mut values = Row::with_capacity(assignments.len());
-    for (_, expr) in assignments {
-        values.push(ctx.value(expr, &both).await?);
-    }
-    Ok(Some(values))
-}
-
-/// A row's keys in the arbiter indexes. A key with a NULL conflicts with nothing and is left out.
-fn arbiter_keys(arbiters: &[&IndexFormat], row: &Row) -> SqlResult<Vec<Key>> {
-    let has_no_null = |index: &&&IndexFormat| index.key.iter().all(|(_, column)| !row[*column].is_null());
-    arbiters.iter().filter(has_no_null).map(|index| index.key_of(row)).collect()
-}
-
-fn holder_of<'h>(holders: &'h Holders, keys: &[Key]) -> Option<&'h Key> {
-    keys.iter().find_map(|key| holders.get(key))
-}
-
 /// Locks the arbiter keys of a batch and finds the rows that have them.
-async fn look_up(ctx: &Context, writer: &Writer, arbiters: &[&IndexFormat], keys: &[Vec<Key>]) -> SqlResult<Holders> {
-    let mut keys = keys.concat();
-    keys.sort_unstable();
-    keys.dedup();
-    let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-    let found = ctx.txn().get_many(&keys, Some(lock), Visible::Everything, false).await?;
-    let mut holders = Holders::new();
-    for index in arbiters {
-        let locator = writer.format.locator(index)?;
-        for (key, value) in keys.iter().zip(&found) {
-            if let Some(value) = value.as_ref().filter(|_| key.starts_with(index.prefix())) {
-                holders.insert(key.clone(), locator.row_key(key, value)?);
+async fn look_up(ctx: &Context, proposed: &[Proposed]) -> SqlResult<Keys> {
+    let mut indexes = BTreeMap::new();
+    for Proposed { change, keys } in proposed {
+        indexes.extend(keys.iter().map(|(key, index)| (key, &change.plan.indexes[*index])));
+    }
+    let wanted: Vec<Key> = indexes.keys().copied().cloned().collect();
+    let found = ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(CLAIM)).await?;
+    let mut keys = Keys::default();
+    for ((key, index), value) in indexes.into_iter().zip(found) {
+        match value {
+            None => keys.absent.push(key.clone()),
+            Some(value) => {
+                keys.holders.insert(key.clone(), index.table().locator(index.format())?.row_key(key, &value)?);
             }
         }
     }
-    Ok(holders)
+    Ok(keys)
 }
 
 /// Locks and reads the conflicting rows, by primary key.
-async fn lock_rows(ctx: &Context, writer: &Writer, holders: &Holders) -> SqlResult<BTreeMap<Key, Row>> {
-    let mut keys: Vec<Key> = holders.values().cloned().collect();
-    if keys.is_empty() {
-        return Ok(BTreeMap::new());
+async fn lock_holders(ctx: &Context, proposed: &[Proposed], keys: &Keys) -> SqlResult<BTreeMap<Key, Row>> {
+    let mut plans = BTreeMap::new();
+    for Proposed { change, keys: own } in proposed {
+        plans.extend(own.iter().filter_map(|(key, _)| keys.holders.get(key)).map(|holder| (holder, &change.plan)));
     }
-    keys.sort_unstable();
-    keys.dedup();
-    let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: false };
-    let values = ctx.txn().get_many(&keys, Some(lock), Visible::Everything, false).await?;
-    let layout = writer.format.row_layout()?;
-    let mut rows = BTreeMap::new();
-    for (key, value) in keys.into_iter().zip(values) {
-        let row = decode_row(&layout, &key, &value.ok_or_else(|| malformed(&key))?)?;
-        rows.insert(key, row);
-    }
-    Ok(rows)
+    let wanted: Vec<Key> = plans.keys().copied().cloned().collect();
+    let found = ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, Some(row_lock(LockMode::Update))).await?;
+    let decode = |((key, plan), value): ((&Key, &Arc<WritePlan>), Option<bytes::Bytes>)| {
+        let value = value.ok_or_else(|| malformed(key))?;
+        Ok((key.clone(), decode_row(plan.format().row_layout()?, key, &value)?))
+    };
+    plans.into_iter().zip(found).map(decode).collect()
 }
 
 fn affected_twice() -> SqlError {

@@ -1,221 +1,269 @@
-//! Checks of foreign keys that wait for COMMIT, or for SET CONSTRAINTS … IMMEDIATE.
+//! Constraint checks and constraint triggers that wait for COMMIT or SET CONSTRAINTS … IMMEDIATE.
 //!
-//! What waits is where to look, not what was seen there: the keys of child rows that were written, and the values that parent
-//! rows no longer have. A row that has changed again by then is judged as it is then, and one that is gone is not.
-//!
-//! A savepoint shares the list as it stands, and what is shared is not added to: going back to it is putting it in place again,
-//! together with checks that have been made since.
+//! A check records which rows to look at, not their values. A row that has changed again is therefore checked in its
+//! final state, and a row that no longer exists is not checked. The list is persistent, so a savepoint copies it in
+//! constant time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use catalog::{ForeignKeyDescriptor, IndexDescriptor, SqlResult, Table, TriggerDescriptor, TriggerEvent};
 use env::Reservation;
 use expr::{Oid, Row};
+use imbl::Vector;
 use keyspace::Key;
 use parking_lot::Mutex;
 
-use super::foreign_key::ForeignKey;
-use super::{action, referential};
+use super::exclusion;
+use super::plan::WritePlan;
+use super::trigger::Firing;
 use crate::{Context, row_bytes};
-use catalog::SqlResult;
-use catalog::{ForeignKeyDescriptor, Table};
 
-/// Of one transaction.
+/// The deferred events of one transaction.
 #[derive(Default)]
-pub struct DeferredChecks(Mutex<AtSavepoint>);
+pub struct DeferredChecks(Mutex<State>);
 
-/// What waits, and what is to wait.
-#[derive(Clone, Default)]
-pub struct AtSavepoint {
-    modes: Modes,
-    waiting: Vec<Arc<Waiting>>,
+#[derive(Default)]
+struct State {
+    current: DeferredAtSavepoint,
+    /// The events at the start of the running top-level statement.
+    at_statement: Vector<Arc<Event>>,
 }
 
-/// What SET CONSTRAINTS has said; where it has said nothing, a constraint is as it was declared.
+/// The state that a savepoint restores.
+#[derive(Clone, Default)]
+pub struct DeferredAtSavepoint {
+    modes: Modes,
+    events: Vector<Arc<Event>>,
+}
+
+/// The effect of SET CONSTRAINTS. A constraint that it does not cover has its declared mode.
 #[derive(Clone, Default)]
 struct Modes {
     all: Option<bool>,
     named: BTreeMap<Oid, bool>,
 }
 
-/// Rows that one constraint is to be checked for.
-struct Waiting {
-    constraint: Oid,
-    initially_deferred: bool,
-    child: Oid,
-    /// The table whose rows were changed: the child, or the parent.
+#[derive(Clone, Copy)]
+pub(super) struct Constraint {
+    oid: Oid,
+    /// The table that has the constraint.
+    table: Oid,
+    /// The table whose rows were changed: `table`, or the one that its foreign key references.
     changed: Oid,
-    rows: Rows,
-    /// How many there were when the statement began.
-    settled: usize,
-    held: Reservation,
+    is_deferrable: bool,
+    is_initially_deferred: bool,
 }
 
-pub(super) enum Rows {
-    /// Child rows that were written.
+struct Event {
+    constraint: Constraint,
+    work: Work,
+    _memory: Reservation,
+}
+
+pub(super) enum Work {
+    /// The primary keys of referencing rows that were written.
     Children(Vec<Key>),
-    /// Values that were referred to, maybe, and are gone.
+    /// Referenced keys that were deleted or changed.
     Parents(Vec<Row>),
+    /// The primary keys of rows that were written, for a unique or exclusion constraint.
+    Exclusion(Vec<Key>),
+    Trigger {
+        event: TriggerEvent,
+        old: Option<Row>,
+        new: Option<Row>,
+    },
+}
+
+impl Constraint {
+    fn new(table: &Table, oid: Option<Oid>, is_deferrable: bool, is_initially_deferred: bool) -> Constraint {
+        let oid = oid.unwrap_or(Oid(0));
+        Constraint { oid, table: table.oid, changed: table.oid, is_deferrable, is_initially_deferred }
+    }
+
+    pub fn of_foreign_key(table: &Table, key: &ForeignKeyDescriptor, changed: Oid) -> Constraint {
+        Constraint { changed, ..Constraint::new(table, Some(key.oid), key.deferrable, key.initially_deferred) }
+    }
+
+    pub fn of_index(table: &Table, index: &IndexDescriptor) -> Constraint {
+        Constraint::new(table, index.constraint, index.deferrable, index.initially_deferred)
+    }
+
+    pub fn of_trigger(table: &Table, trigger: &TriggerDescriptor) -> Constraint {
+        Constraint::new(table, trigger.constraint, trigger.deferrable, trigger.initially_deferred)
+    }
+
+    /// The transaction's list, if the constraint is deferred at present.
+    pub fn deferred_in<'c>(&self, ctx: &'c Context) -> Option<&'c DeferredChecks> {
+        let deferred = ctx.shared.deferred.as_deref().filter(|_| self.is_deferrable)?;
+        let is_deferred = deferred.0.lock().current.modes.defers(self);
+        is_deferred.then_some(deferred)
+    }
+}
+
+impl Modes {
+    fn defers(&self, constraint: &Constraint) -> bool {
+        self.named.get(&constraint.oid).copied().or(self.all).unwrap_or(constraint.is_initially_deferred)
+    }
+}
+
+impl Work {
+    fn bytes(&self) -> usize {
+        match self {
+            Work::Children(keys) | Work::Exclusion(keys) => keys.iter().map(|key| size_of::<Key>() + key.len()).sum(),
+            Work::Parents(values) => values.iter().map(row_bytes).sum(),
+            Work::Trigger { old, new, .. } => old.iter().chain(new).map(row_bytes).sum(),
+        }
+    }
 }
 
 impl DeferredChecks {
-    /// Is a check of this constraint to wait?
-    pub(super) fn includes(&self, key: &ForeignKeyDescriptor) -> bool {
-        key.deferrable && self.0.lock().modes.is_deferred(key.oid, key.initially_deferred)
-    }
-
-    pub(super) fn add(
-        &self,
-        ctx: &Context,
-        child: &Table,
-        key: &ForeignKeyDescriptor,
-        changed: Oid,
-        rows: Rows,
-    ) -> SqlResult<()> {
-        if rows.len() == 0 {
-            return Ok(());
-        }
-        let mut state = self.0.lock();
-        let is_it = |it: &Arc<Waiting>| it.constraint == key.oid && it.rows.is_like(&rows);
-        let known = state.waiting.iter_mut().rfind(|it| is_it(it)).and_then(Arc::get_mut);
-        if let Some(known) = known {
-            known.held.grow(rows.bytes())?;
-            known.rows.append(rows);
-            return Ok(());
-        }
-        let mut held = ctx.reservation();
-        held.grow(rows.bytes())?;
-        state.waiting.push(Arc::new(Waiting {
-            constraint: key.oid,
-            initially_deferred: key.initially_deferred,
-            child: child.oid,
-            changed,
-            rows,
-            settled: 0,
-            held,
-        }));
+    pub(super) fn add(&self, ctx: &Context, constraint: Constraint, work: Work) -> SqlResult<()> {
+        let mut memory = ctx.reservation();
+        memory.grow(size_of::<Event>() + work.bytes())?;
+        self.0.lock().current.events.push_back(Arc::new(Event { constraint, work, _memory: memory }));
         Ok(())
     }
 
-    /// What has been put off so far stays, even if the statement that begins now starts over.
+    /// Marks the point that [`DeferredChecks::restart_statement`] returns to.
     pub fn begin_statement(&self) {
-        for waiting in self.0.lock().waiting.iter_mut().filter_map(Arc::get_mut) {
-            waiting.settled = waiting.rows.len();
-        }
+        let state = &mut *self.0.lock();
+        state.at_statement = state.current.events.clone();
     }
 
-    /// The running statement starts over.
     pub fn restart_statement(&self) {
-        self.0.lock().waiting.retain_mut(|waiting| match Arc::get_mut(waiting) {
-            Some(waiting) => {
-                waiting.rows.truncate(waiting.settled);
-                waiting.settled > 0
-            }
-            None => true,
-        });
+        let state = &mut *self.0.lock();
+        state.current.events = state.at_statement.clone();
     }
 
-    pub fn at_savepoint(&self) -> AtSavepoint {
-        self.0.lock().clone()
+    pub fn at_savepoint(&self) -> DeferredAtSavepoint {
+        self.0.lock().current.clone()
     }
 
-    pub fn rollback_to(&self, savepoint: AtSavepoint) {
-        *self.0.lock() = savepoint;
+    pub fn rollback_to(&self, savepoint: DeferredAtSavepoint) {
+        self.0.lock().current = savepoint;
     }
 
-    /// The transaction starts over: what was said holds, what was done does not.
+    /// Discards the events for a retry of the transaction. The modes of SET CONSTRAINTS remain.
     pub fn forget(&self) {
-        self.0.lock().waiting.clear();
+        let mut state = self.0.lock();
+        state.current.events.clear();
+        state.at_statement.clear();
     }
 
     /// SET CONSTRAINTS; `None` is ALL.
     pub fn set(&self, constraints: Option<Vec<Oid>>, deferred: bool) {
-        let modes = &mut self.0.lock().modes;
+        let modes = &mut self.0.lock().current.modes;
         match constraints {
             None => *modes = Modes { all: Some(deferred), named: BTreeMap::new() },
             Some(named) => modes.named.extend(named.into_iter().map(|oid| (oid, deferred))),
         }
     }
 
-    /// Does a check of rows of this table wait?
+    /// Whether a change to this table has a pending event.
     pub fn concern(&self, table: Oid) -> bool {
-        self.0.lock().waiting.iter().any(|waiting| waiting.changed == table)
+        self.0.lock().current.events.iter().any(|event| event.constraint.changed == table)
     }
 
-    /// True if a check of this constraint is pending, so that rows may violate it for now.
+    /// Whether a check of this constraint is pending, so that rows may violate it for now.
     pub fn has_pending(&self, constraint: Oid) -> bool {
-        self.0.lock().waiting.iter().any(|waiting| waiting.constraint == constraint)
+        self.0.lock().current.events.iter().any(|event| event.constraint.oid == constraint)
     }
 
-    /// What is to wait no longer; at the end of the transaction that is everything.
+    /// Removes the events that are no longer deferred. At the end of the transaction, that is all of them.
     pub fn take_due(&self, at_end: bool) -> Due {
-        let mut state = self.0.lock();
-        let AtSavepoint { modes, waiting } = &mut *state;
-        let is_due = |it: &mut Arc<Waiting>| at_end || !modes.is_deferred(it.constraint, it.initially_deferred);
-        Due(waiting.extract_if(.., is_due).collect())
+        let DeferredAtSavepoint { modes, events } = &mut self.0.lock().current;
+        if events.is_empty() {
+            return Due { events: Vector::new(), at_end };
+        }
+        let is_due = |event: &Arc<Event>| at_end || !modes.defers(&event.constraint);
+        let (due, deferred) = std::mem::take(events).into_iter().partition(is_due);
+        *events = deferred;
+        Due { events: due, at_end }
     }
 }
 
-impl Modes {
-    fn is_deferred(&self, constraint: Oid, initially: bool) -> bool {
-        self.named.get(&constraint).copied().or(self.all).unwrap_or(initially)
-    }
+/// Events that must run now.
+pub struct Due {
+    events: Vector<Arc<Event>>,
+    at_end: bool,
 }
-
-/// Checks whose time has come.
-pub struct Due(Vec<Arc<Waiting>>);
 
 impl Due {
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.events.is_empty()
     }
 
+    /// Runs the events, and then those that their triggers have made due.
     pub async fn check(&self, ctx: &Context) -> SqlResult<()> {
-        for waiting in &self.0 {
-            // The transaction may have dropped the constraint since.
-            let Some(child) = ctx.shared.catalog.table(waiting.child) else { continue };
-            let Some(key) = child.foreign_keys.iter().find(|key| key.oid == waiting.constraint) else { continue };
-            let key = ForeignKey::new(ctx, child, key)?;
-            match &waiting.rows {
-                Rows::Children(keys) => referential::check_children(ctx, &key, keys).await?,
-                Rows::Parents(gone) => action::check_no_action(ctx, &key, gone).await?,
-            }
+        let mut events = self.events.clone();
+        while !events.is_empty() {
+            ctx.breathe().await?;
+            run(ctx, events).await?;
+            events = ctx.shared.deferred.as_ref().map(|it| it.take_due(self.at_end).events).unwrap_or_default();
         }
         Ok(())
     }
 }
 
-impl Rows {
-    fn is_like(&self, other: &Rows) -> bool {
-        matches!((self, other), (Rows::Children(_), Rows::Children(_)) | (Rows::Parents(_), Rows::Parents(_)))
-    }
-
-    fn len(&self) -> usize {
-        match self {
-            Rows::Children(keys) => keys.len(),
-            Rows::Parents(values) => values.len(),
+/// Runs triggers in their order. The checks between two triggers are combined by constraint, to save round trips.
+async fn run(ctx: &Context, events: Vector<Arc<Event>>) -> SqlResult<()> {
+    let mut checks = CombinedChecks::default();
+    for event in events {
+        match &event.work {
+            Work::Children(keys) | Work::Exclusion(keys) => {
+                checks.of(event.constraint).row_keys.extend_from_slice(keys)
+            }
+            Work::Parents(keys) => checks.of(event.constraint).parent_keys.extend_from_slice(keys),
+            Work::Trigger { event: trigger_event, old, new } => {
+                checks.run(ctx).await?;
+                let Some(plan) = plan_of(ctx, &event.constraint)? else { continue };
+                let mut triggers = plan.table.triggers.iter();
+                if let Some(number) = triggers.position(|it| it.constraint == Some(event.constraint.oid)) {
+                    let firing = Firing { plan: &plan, event: *trigger_event, old: old.as_ref(), new: new.as_ref() };
+                    firing.call(ctx, number, &[]).await?;
+                }
+            }
         }
     }
+    checks.run(ctx).await
+}
 
-    fn bytes(&self) -> usize {
-        match self {
-            Rows::Children(keys) => keys.iter().map(|key| size_of::<Key>() + key.0.len()).sum(),
-            Rows::Parents(values) => values.iter().map(row_bytes).sum(),
-        }
+/// `None` if the transaction has dropped the table since.
+fn plan_of(ctx: &Context, constraint: &Constraint) -> SqlResult<Option<Arc<WritePlan>>> {
+    ctx.shared.catalog.table(constraint.table).map(|table| WritePlan::of(ctx, table)).transpose()
+}
+
+/// In the order of each constraint's first event.
+#[derive(Default)]
+struct CombinedChecks(Vec<CombinedCheck>);
+
+struct CombinedCheck {
+    constraint: Constraint,
+    row_keys: Vec<Key>,
+    parent_keys: Vec<Row>,
+}
+
+impl CombinedChecks {
+    fn of(&mut self, constraint: Constraint) -> &mut CombinedCheck {
+        let at = self.0.iter().position(|check| check.constraint.oid == constraint.oid).unwrap_or_else(|| {
+            self.0.push(CombinedCheck { constraint, row_keys: Vec::new(), parent_keys: Vec::new() });
+            self.0.len() - 1
+        });
+        &mut self.0[at]
     }
 
-    fn append(&mut self, other: Rows) {
-        match (self, other) {
-            (Rows::Children(keys), Rows::Children(more)) => keys.extend(more),
-            (Rows::Parents(values), Rows::Parents(more)) => values.extend(more),
-            _ => unreachable!("rows are added to those of their kind"),
+    async fn run(&mut self, ctx: &Context) -> SqlResult<()> {
+        for CombinedCheck { constraint, row_keys, parent_keys } in std::mem::take(&mut self.0) {
+            let Some(plan) = plan_of(ctx, &constraint)? else { continue };
+            if let Some(index) = plan.indexes.iter().find(|index| index.descriptor().constraint == Some(constraint.oid))
+            {
+                exclusion::recheck(ctx, index, &row_keys).await?;
+            } else if let Some(key) = plan.foreign_keys(ctx)?.iter().find(|key| key.descriptor.oid == constraint.oid) {
+                key.check_no_action(ctx, &parent_keys).await?;
+                key.check_children(ctx, &row_keys).await?;
+            }
         }
-    }
-
-    fn truncate(&mut self, len: usize) {
-        match self {
-            Rows::Children(keys) => keys.truncate(len),
-            Rows::Parents(values) => values.truncate(len),
-        }
+        Ok(())
     }
 }

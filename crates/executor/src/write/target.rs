@@ -1,67 +1,138 @@
-//! The rows that an UPDATE or a DELETE changes: locked, and each once.
+//! Reads the rows that UPDATE, DELETE or MERGE is to change, and locks them.
 
+use std::sync::Arc;
+
+use catalog::SqlResult;
 use expr::Row;
-use txn::{LockMode, LockSpec, LockWait};
+use keyspace::Key;
+use planner::plan::write::{Assignment, MergeAction, Operation};
+use planner::plan::{self, ApplyKind, JoinKind, Node, Plan};
+use txn::LockMode;
 
-use super::Writer;
-use super::statement::{StatementWrites, WrittenRows};
+use super::latest::row_lock;
+use super::plan::WritePlan;
+use crate::plan_ref::node_part;
 use crate::row_locks::{OnNewer, RowLocks};
 use crate::scan::Scan;
-use crate::{BoxOperator, Context, Scope, open};
-use catalog::SqlResult;
-use catalog::Table;
-use planner::plan::{ApplyKind, JoinKind, Node, Plan};
+use crate::{BoxOperator, Context, Demand, PlanRef, Scope, open_for};
 
-/// Input rows, which begin with a row of the table.
-pub struct Target<'p> {
-    input: BoxOperator<'p>,
-    mode: LockMode,
-    /// `None`: the input's rows come locked.
-    locks: Option<RowLocks<'p>>,
-    /// Set if a row can come again, through a join or in another part of the statement. Only the first time counts.
-    seen: Option<WrittenRows>,
-    pub(super) statement: StatementWrites,
+/// A row of a `Modify` node's input.
+pub(super) struct InputRow {
+    pub values: Row,
+    /// The primary key of the existing row that `values` begins with, if it has been encoded.
+    pub key: Option<Key>,
 }
 
-impl<'p> Target<'p> {
-    pub fn open(plan: &'p Plan, table: &Table, mode: LockMode, scope: &Scope<'p>) -> SqlResult<Target<'p>> {
-        let (input, locks) = match &plan.node {
-            // The lock goes along with the request that reads. Such a scan ends at the first newer version.
-            Node::Scan(node) if node.table.oid == table.oid && scope.on_newer == OnNewer::RunAgain => {
-                (scope.measured(plan, Box::new(Scan::locking(node, mode))), None)
+impl From<Row> for InputRow {
+    fn from(values: Row) -> InputRow {
+        InputRow { values, key: None }
+    }
+}
+
+pub(super) struct Input {
+    node: PlanRef<plan::Modify>,
+    operator: BoxOperator,
+    /// `None` if there is nothing to lock, or the operator returns locked rows.
+    locks: Option<(RowLocks, LockMode)>,
+    /// The statement may reach a row more than once: through a join, or in another of its parts.
+    may_repeat_rows: bool,
+}
+
+impl Input {
+    pub fn open(node: &PlanRef<plan::Modify>, scope: &Scope, demand: &Demand) -> SqlResult<Input> {
+        let plan = node.map(|node| &node.input);
+        let mode = lock_mode(node);
+        let (operator, locks) = match (&plan.node, mode) {
+            // The lock is taken by the request that reads. Such a scan fails at the first newer version.
+            (Node::Scan(scan), Some(mode))
+                if scan.table.oid == node.table.oid && scope.on_newer == OnNewer::Restart =>
+            {
+                let scan = Scan::locking(node_part!(plan, Node::Scan(scan) => scan), mode);
+                (scope.measured(&plan, Box::new(scan)), None)
             }
-            _ => (open(plan, scope)?, Some(RowLocks::new(plan, scope.on_newer))),
+            _ => {
+                (open_for(&plan, scope, demand)?, mode.map(|mode| (RowLocks::new(plan.clone(), scope.on_newer), mode)))
+            }
         };
-        let statement = scope.writes.clone();
-        let seen = statement.written_rows(table.oid).or_else(|| may_repeat_rows(plan).then(WrittenRows::default));
-        Ok(Target { input, mode, locks, seen, statement })
+        let may_repeat_rows = mode.is_some() && (scope.writes.is_shared() || may_repeat_rows(&plan));
+        Ok(Input { node: node.clone(), operator, locks, may_repeat_rows })
     }
 
-    /// The next rows, perhaps none; `None` at the end.
-    pub(super) async fn next(&mut self, ctx: &Context, writer: &Writer) -> SqlResult<Option<Vec<Row>>> {
-        let Some(input) = self.input.next(ctx).await? else {
-            return self.locks.as_mut().map_or(Ok(()), RowLocks::finish).map(|()| None);
+    /// The next rows, perhaps none; `None` at the end. Rows that the statement may reach again have their keys.
+    pub async fn next(&mut self, ctx: &Context, root: &Arc<WritePlan>) -> SqlResult<Option<Vec<InputRow>>> {
+        let Some(batch) = self.operator.next(ctx).await? else {
+            return self.locks.as_mut().map_or(Ok(()), |(locks, _)| locks.finish()).map(|()| None);
         };
         ctx.breathe().await?;
-        if self.locks.is_none() && self.seen.is_none() {
-            return Ok(Some(input));
-        }
-        let (mut keys, mut rows) = (Vec::with_capacity(input.len()), Vec::with_capacity(input.len()));
-        for row in input {
-            let key = writer.row_key(&row)?;
-            if self.seen.as_ref().map_or(Ok(true), |seen| seen.insert(ctx, &key))? {
-                keys.push(key);
-                rows.push(row);
+        let mut rows: Vec<InputRow> = batch.into_iter().map(InputRow::from).collect();
+        if self.locks.is_some() || self.may_repeat_rows {
+            for row in rows.iter_mut().filter(|row| has_existing_row(&self.node.operation, &row.values)) {
+                row.key = Some(match root.partitioning {
+                    None => root.row_key(&row.values)?,
+                    Some(_) => Box::pin(key_in_partition(ctx, root, &row.values)).await?,
+                });
             }
         }
-        let Some(locks) = &mut self.locks else { return Ok(Some(rows)) };
-        let lock = LockSpec { mode: self.mode, wait: LockWait::Block { timeout: None }, absent_too: false };
-        let locked = locks.lock(ctx, &keys, lock, true).await?;
-        if locks.is_in_vain() {
+        let Some((locks, mode)) = &mut self.locks else { return Ok(Some(rows)) };
+        let keys: Vec<Key> = rows.iter().filter_map(|row| row.key.clone()).collect();
+        let mut locked = locks.lock(ctx, &keys, row_lock(*mode), true).await?.into_iter();
+        if locks.will_restart() {
             return Ok(Some(Vec::new()));
         }
-        Ok(Some(locked.into_iter().zip(rows).filter_map(|(locked, row)| locked.row(row)).collect()))
+        let current = |InputRow { values, key }| match key {
+            None => Some(values.into()),
+            key => Some(InputRow { values: locked.next()?.row(values)?, key }),
+        };
+        Ok(Some(rows.into_iter().filter_map(current).collect()))
     }
+
+    pub fn may_repeat_rows(&self) -> bool {
+        self.may_repeat_rows
+    }
+}
+
+async fn key_in_partition(ctx: &Context, root: &Arc<WritePlan>, input: &Row) -> SqlResult<Key> {
+    let (partition, row) = root.route(ctx, input[..root.width].to_vec()).await?;
+    partition.row_key(&row)
+}
+
+/// The action that MERGE takes for an input row.
+pub(super) fn chosen<'a>(actions: &'a [MergeAction], input: &Row) -> &'a MergeAction {
+    match input.last() {
+        Some(expr::Datum::Int4(number)) => &actions[*number as usize],
+        _ => unreachable!("the input of MERGE ends with the number of an action"),
+    }
+}
+
+fn has_existing_row(operation: &Operation, input: &Row) -> bool {
+    match operation {
+        Operation::Merge(actions) => !matches!(chosen(actions, input), MergeAction::Insert(_)),
+        _ => true,
+    }
+}
+
+/// `None` if the operation changes no stored rows. An update blocks foreign key checks only if it may change a key.
+fn lock_mode(node: &plan::Modify) -> Option<LockMode> {
+    let table = &node.table;
+    let assigns_key = |assignments: &[Assignment]| {
+        let keys =
+            table.indexes.iter().filter(|index| index.unique && index.is_plain()).flat_map(|index| &index.columns);
+        let mut assigned = assignments.iter().filter_map(|it| table.visible_columns().nth(it.column));
+        // An update of a partitioned table may delete the row from its partition.
+        table.partition_scheme().is_some() || assigned.any(|column| keys.clone().any(|key| key.column == column.id))
+    };
+    let may_change_key = match &node.operation {
+        _ if !table.stores_rows() && table.partition_scheme().is_none() => return None,
+        Operation::Insert(_) | Operation::Load | Operation::BuildIndex(_) => return None,
+        Operation::Update(assignments) => assigns_key(assignments),
+        Operation::Delete => true,
+        Operation::Merge(actions) => actions.iter().any(|action| match action {
+            MergeAction::Insert(_) => false,
+            MergeAction::Update(assignments) => assigns_key(assignments),
+            MergeAction::Delete => true,
+        }),
+    };
+    Some(if may_change_key { LockMode::Update } else { LockMode::NoKeyUpdate })
 }
 
 /// False only if the plan is known to produce each row of the target table at most once.

@@ -5,8 +5,9 @@
 //! their comments name. Constraints, generated columns, indexes and triggers are not part of the node: the executor takes
 //! them from the table's descriptor.
 
-use catalog::Table;
+use catalog::{IndexColumn, IndexDescriptor, IndexMethod, Table, TableDescriptor};
 use expr::Expr;
+use expr::inverted::OperatorClass;
 use keyspace::IndexId;
 
 use super::Plan;
@@ -184,4 +185,20 @@ impl Modify {
         }
         self.returning.iter_mut().for_each(visit);
     }
+}
+
+/// For an inverted index, the class that splits each key part into terms. Empty for an ordered index.
+pub fn inverted_classes(table: &TableDescriptor, index: &IndexDescriptor) -> Vec<OperatorClass> {
+    if !matches!(index.method, IndexMethod::Gin | IndexMethod::Gist) || !index.exclusion.is_empty() {
+        return Vec::new();
+    }
+    let class = |part: &IndexColumn| {
+        let ty = index.expression(part).map(|it| it.ty()).or_else(|| Some(table.column(part.column)?.ty))?;
+        let named = part.operator_class.and_then(catalog::OperatorClass::by_oid);
+        named.and_then(|class| OperatorClass::named(class.name)).or_else(|| OperatorClass::default_for(ty))
+    };
+    let classes: Vec<OperatorClass> = index.columns.iter().map(class).collect::<Option<_>>().unwrap_or_default();
+    // A GiST index on ranges or scalars is stored as an ordered index.
+    let is_ordered = index.method == IndexMethod::Gist && classes.iter().all(|class| *class == OperatorClass::Scalar);
+    if is_ordered { Vec::new() } else { classes }
 }

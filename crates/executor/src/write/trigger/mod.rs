@@ -1,5 +1,121 @@
-//! Firing triggers.
+//! Selecting and calling the triggers of a table.
 
 mod call;
 
 pub use call::{TransitionTable, TriggerCall};
+use catalog::{SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
+use expr::{Datum, Expr, Row};
+use smallvec::SmallVec;
+
+use super::plan::{WritePlan, evaluable};
+use crate::Context;
+
+/// The WHEN conditions of a table's triggers, in the order of the descriptors. They are over OLD followed by NEW.
+pub(super) struct Triggers(Vec<Option<Expr>>);
+
+impl Triggers {
+    pub fn of(ctx: &Context, table: &Table) -> SqlResult<Triggers> {
+        let condition = |it: &TriggerDescriptor| it.condition.as_ref().map(|it| evaluable(ctx, table, it)).transpose();
+        Ok(Triggers(table.triggers.iter().map(condition).collect::<SqlResult<_>>()?))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// The names of the columns that a statement assigns, for `UPDATE OF`. Names are the same in all partitions.
+pub(super) type AssignedColumns = [String];
+
+/// An occasion on which triggers may fire.
+#[derive(Clone, Copy)]
+pub(super) struct Firing<'a> {
+    pub plan: &'a WritePlan,
+    pub event: TriggerEvent,
+    /// Both are `None` at statement level.
+    pub old: Option<&'a Row>,
+    pub new: Option<&'a Row>,
+}
+
+/// Positions in the table's list of triggers.
+pub(super) type TriggerNumbers = SmallVec<[usize; 2]>;
+
+impl<'a> Firing<'a> {
+    pub fn for_statement(plan: &'a WritePlan, event: TriggerEvent) -> Firing<'a> {
+        Firing { plan, event, old: None, new: None }
+    }
+
+    /// The enabled triggers for this event and timing, before their WHEN conditions are considered.
+    pub fn candidates(&self, ctx: &Context, timing: TriggerTiming, assigned: &AssignedColumns) -> TriggerNumbers {
+        let table = &self.plan.table;
+        let for_each_row = self.old.is_some() || self.new.is_some();
+        let is_assigned = |id: &catalog::ColumnId| table.column(*id).is_some_and(|it| assigned.contains(&it.name));
+        let applies = |trigger: &TriggerDescriptor| {
+            (trigger.timing, trigger.for_each_row) == (timing, for_each_row)
+                && trigger.events.contains(&self.event)
+                && (self.event != TriggerEvent::Update
+                    || trigger.columns.is_empty()
+                    || trigger.columns.iter().any(is_assigned))
+                && trigger.is_enabled(ctx.shared.host.is_replica())
+        };
+        (0..table.triggers.len()).filter(|number| applies(&table.triggers[*number])).collect()
+    }
+
+    /// Evaluates the WHEN condition of a trigger.
+    pub async fn satisfies(&self, ctx: &Context, number: usize) -> SqlResult<bool> {
+        let Some(condition) = &self.plan.triggers.0[number] else { return Ok(true) };
+        let mut both = self.old.cloned().unwrap_or_else(|| vec![Datum::Null; self.plan.width]);
+        both.extend(self.new.into_iter().flatten().cloned());
+        both.resize(2 * self.plan.width, Datum::Null);
+        ctx.holds(condition, &both).await
+    }
+
+    /// The triggers that are to fire.
+    pub async fn select(
+        &self,
+        ctx: &Context,
+        timing: TriggerTiming,
+        assigned: &AssignedColumns,
+    ) -> SqlResult<TriggerNumbers> {
+        let mut selected = TriggerNumbers::new();
+        for number in self.candidates(ctx, timing, assigned) {
+            if self.satisfies(ctx, number).await? {
+                selected.push(number);
+            }
+        }
+        Ok(selected)
+    }
+
+    /// Calls a trigger's function. A row that it returns has the visible columns only.
+    pub async fn call(&self, ctx: &Context, number: usize, tables: &[TransitionTable]) -> SqlResult<Option<Row>> {
+        let trigger = &self.plan.table.triggers[number];
+        let call = TriggerCall {
+            trigger: trigger.oid,
+            name: &trigger.name,
+            function: trigger.function,
+            arguments: &trigger.arguments,
+            table: &self.plan.table,
+            timing: trigger.timing.sql(),
+            level: if trigger.for_each_row { "ROW" } else { "STATEMENT" },
+            operation: self.event.sql(),
+            old: self.old.map(|row| &row[..self.plan.visible]),
+            new: self.new.map(|row| &row[..self.plan.visible]),
+            transition_tables: tables,
+        };
+        ctx.step().await?;
+        ctx.shared.host.call_trigger(ctx, &call).await
+    }
+
+    /// Calls the statement-level triggers of one timing that need no transition table.
+    pub async fn fire_statement(
+        &self,
+        ctx: &Context,
+        timing: TriggerTiming,
+        assigned: &AssignedColumns,
+    ) -> SqlResult<()> {
+        for number in self.select(ctx, timing, assigned).await? {
+            self.call(ctx, number, &[]).await?;
+        }
+        Ok(())
+    }
+}

@@ -5,16 +5,20 @@
 use std::sync::Arc;
 
 use expr::casts::{self, CastContext};
-use expr::{Datum, EvalResult, Expr, Row, SqlType};
+use expr::{Datum, EvalResult, Expr, Oid, Row, SqlType};
 use keyspace::Key;
-use txn::{LockMode, LockSpec, LockWait, Visible};
+use txn::LockMode;
 
+use super::children;
 use crate::hash_key::put_key;
 use crate::row_format::{IndexFormat, TableFormat};
+use crate::write::deferred::Constraint;
+use crate::write::latest::{self, row_lock};
+use crate::write::plan::{missing, position_of};
 use crate::{BATCH_ROWS, Context};
 use catalog::SqlError;
 use catalog::SqlResult;
-use catalog::{ColumnId, ForeignKeyDescriptor, IndexState, Table};
+use catalog::{ColumnId, ForeignKeyDescriptor, Table};
 
 pub struct ForeignKey {
     pub descriptor: ForeignKeyDescriptor,
@@ -42,10 +46,8 @@ pub(super) enum ParentRead {
 impl KeySide {
     fn new(ctx: &Context, table: &Table, ids: &[ColumnId]) -> SqlResult<KeySide> {
         let format = ctx.shared.formats.of(table)?;
-        let column = |id: &ColumnId| Some((format.place(*id)?, table.column(*id)?.ty));
-        let found: Option<(Vec<usize>, Vec<SqlType>)> = ids.iter().map(column).collect();
-        let (columns, types) =
-            found.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a foreign key names a missing column"))?;
+        let columns = ids.iter().map(|id| position_of(table, *id)).collect::<SqlResult<_>>()?;
+        let types = ids.iter().filter_map(|id| table.column(*id)).map(|column| column.ty).collect();
         Ok(KeySide { format, columns, types })
     }
 
@@ -70,9 +72,7 @@ impl KeySide {
 
 impl ForeignKey {
     pub fn new(ctx: &Context, child: &Table, descriptor: &ForeignKeyDescriptor) -> SqlResult<ForeignKey> {
-        let parent = ctx.shared.catalog.table(descriptor.target);
-        let parent = parent
-            .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a foreign key references a missing table"))?;
+        let parent = ctx.shared.catalog.table(descriptor.target).ok_or_else(|| missing("table"))?;
         Ok(ForeignKey {
             child: KeySide::new(ctx, child, &descriptor.columns)?,
             parent: KeySide::new(ctx, parent, &descriptor.target_columns)?,
@@ -110,14 +110,42 @@ impl ForeignKey {
 
     /// 23503 unless each of these child rows has its parent at the statement's snapshot.
     pub async fn validate_rows(&self, ctx: &Context, rows: &[Row]) -> SqlResult<()> {
+        self.check_rows(ctx, rows.iter().collect(), ParentRead::Snapshot).await
+    }
+
+    async fn check_rows(&self, ctx: &Context, rows: Vec<&Row>, read: ParentRead) -> SqlResult<()> {
         let mut references = Vec::with_capacity(rows.len());
         for row in rows {
             references.extend(self.reference_of(ctx, row)?);
         }
-        match self.dangling(ctx, &references, ParentRead::Snapshot).await?.first() {
+        match self.dangling(ctx, &references, read).await?.first() {
             Some(reference) => Err(self.missing_parent(ctx, reference)),
             None => Ok(()),
         }
+    }
+
+    /// The constraint, for an event that a change to the table `changed` causes.
+    pub(super) fn constraint(&self, changed: Oid) -> Constraint {
+        Constraint::of_foreign_key(self.child.table(), &self.descriptor, changed)
+    }
+
+    /// 23503 unless those of these child rows that still exist have their parents.
+    pub async fn check_children(&self, ctx: &Context, row_keys: &[Key]) -> SqlResult<()> {
+        for row_keys in row_keys.chunks(BATCH_ROWS) {
+            let rows = latest::rows(ctx, &self.child.format, row_keys, None).await?;
+            self.check_rows(ctx, rows.iter().map(|(_, row)| row).collect(), ParentRead::Locked).await?;
+        }
+        Ok(())
+    }
+
+    /// 23503 if a child row references one of these former parent keys and no parent has that key now.
+    pub async fn check_no_action(&self, ctx: &Context, parent_keys: &[Row]) -> SqlResult<()> {
+        let children = children::find(ctx, self, parent_keys, false).await?;
+        let mut positions: Vec<usize> = children.into_iter().map(|child| child.parent).collect();
+        positions.sort_unstable();
+        positions.dedup();
+        let referenced: Vec<Row> = positions.into_iter().map(|position| parent_keys[position].clone()).collect();
+        self.require_parents(ctx, &referenced).await
     }
 
     /// The references that have no parent row, in their order.
@@ -142,7 +170,7 @@ impl ForeignKey {
     ) -> SqlResult<Vec<Row>> {
         let index = self.parent_index()?;
         let mut sparse = vec![Datum::Null; self.parent.format.columns.len()];
-        let mut missing = Vec::new();
+        let mut absent = Vec::new();
         for batch in all.chunks(BATCH_ROWS) {
             ctx.breathe().await?;
             let mut entries: Vec<Key> = Vec::with_capacity(batch.len());
@@ -157,32 +185,23 @@ impl ForeignKey {
                 entries.push(index.key_of(&sparse)?);
             }
             let found = match read {
-                ParentRead::Locked => ctx.txn().get_many(&entries, Some(KEY_SHARE), Visible::Everything, true).await?,
-                ParentRead::Snapshot => ctx.txn().get_many(&entries, None, Visible::Everything, false).await?,
+                ParentRead::Locked => latest::get(ctx, &entries, Some(row_lock(LockMode::KeyShare))).await?,
+                ParentRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), &entries, None).await?,
             };
             let mut found = found.into_iter();
             for (values, is_looked_up) in batch.iter().zip(is_looked_up) {
                 if !is_looked_up || found.next().flatten().is_none() {
-                    missing.push(values.clone());
+                    absent.push(values.clone());
                 }
             }
         }
-        Ok(missing)
+        Ok(absent)
     }
 
     /// The unique index on the referenced columns.
     fn parent_index(&self) -> SqlResult<&IndexFormat> {
-        let KeySide { format, columns, .. } = &self.parent;
-        let fits = |index: &&IndexFormat| {
-            index.unique
-                && index.key.len() == columns.len()
-                && columns.iter().all(|column| index.key.iter().any(|(_, own)| own == column))
-                && format.table.index(index.id).is_some_and(|index| index.state != IndexState::WriteOnly)
-        };
-        let index = format.indexes.iter().find(fits);
-        index.ok_or_else(|| {
-            SqlError::new(sqlstate::INTERNAL_ERROR, "the columns that a foreign key references have no unique index")
-        })
+        let index = self.parent.table().unique_index_on(&self.descriptor.target_columns);
+        index.and_then(|index| self.parent.format.index(index.id)).ok_or_else(|| missing("unique index"))
     }
 
     pub(super) fn missing_parent(&self, ctx: &Context, reference: &[Datum]) -> SqlError {
@@ -212,9 +231,6 @@ impl ForeignKey {
     }
 }
 
-const KEY_SHARE: LockSpec =
-    LockSpec { mode: LockMode::KeyShare, wait: LockWait::Block { timeout: None }, absent_too: false };
-
 /// The value of type `to` that equals `value`, if there is one. A narrowing cast counts only if it loses nothing.
 pub(super) fn equal_value(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> Option<Datum> {
     if from.oid == to.oid {
@@ -240,13 +256,5 @@ pub(super) fn are_equal(types: &[SqlType], left: &[Datum], right: &[Datum]) -> b
     let (mut left_bytes, mut right_bytes) = (Vec::new(), Vec::new());
     put_key(&mut left_bytes, types, left);
     put_key(&mut right_bytes, types, right);
-    left_bytes == right_bytes
-}
-
-/// True if two values are stored as the same bytes. `7.0` and `7.00` are equal but not identical.
-pub fn are_identical(left: &Datum, right: &Datum) -> bool {
-    let (mut left_bytes, mut right_bytes) = (Vec::new(), Vec::new());
-    expr::stored::put(&mut left_bytes, left);
-    expr::stored::put(&mut right_bytes, right);
     left_bytes == right_bytes
 }

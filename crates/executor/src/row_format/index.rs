@@ -1,0 +1,281 @@
+//! The keys and values of one index.
+
+use catalog::{ColumnId, IndexColumn, IndexDescriptor, SqlError, SqlResult, TableDescriptor};
+use expr::keys::{self, KeyColumn};
+use expr::rows::{self, Layout};
+use expr::{Collation, Datum, EvalContext, SqlType};
+use keyspace::{IndexId, Key, Span, encoding};
+use planner::plan::write::inverted_classes;
+use smallvec::{SmallVec, smallvec};
+
+use crate::shard::shard_of;
+
+/// Positions refer to an *index row*: a table row followed by the values of the key expressions or, in an inverted
+/// index, by one term.
+pub struct IndexFormat {
+    pub id: IndexId,
+    /// The key alone identifies an entry. False for a deferrable unique index, which holds duplicates until it is checked.
+    pub unique: bool,
+    nulls_are_distinct: bool,
+    /// `/table/index`.
+    prefix: Vec<u8>,
+    /// The number of shards of a hash-sharded index.
+    shards: Option<u32>,
+    /// The position and type of each declared key part.
+    pub parts: Vec<(usize, SqlType)>,
+    /// The width of a table row with the key expressions.
+    pub index_row_width: usize,
+    /// The encoded key parts with their positions.
+    pub key: Vec<(KeyColumn, usize)>,
+    /// The remaining columns of the primary key, which follow where `key` does not identify a row.
+    suffix: Vec<(KeyColumn, usize)>,
+    /// The columns of the value by ascending id, with their positions.
+    value: Vec<(ColumnId, usize)>,
+}
+
+const fn ascending(ty: SqlType) -> KeyColumn {
+    KeyColumn { ty, descending: false, nulls_first: false }
+}
+
+impl IndexFormat {
+    pub(super) fn of(table: &TableDescriptor, index: &IndexDescriptor, columns: &[ColumnId]) -> SqlResult<IndexFormat> {
+        let (storage, primary) = table.storage().zip(table.primary()).ok_or_else(|| not_stored(table))?;
+        let mut prefix = Vec::with_capacity(12);
+        encoding::put_uint(&mut prefix, storage.0);
+        encoding::put_uint(&mut prefix, index.id.0);
+        let declared = key_parts(table, index, columns)?;
+        let parts = declared.iter().map(|(column, position)| (*position, column.ty)).collect();
+        let key = encoded_parts(table, index, declared, columns.len());
+        let mut suffix = key_parts(table, primary, columns)?;
+        suffix.retain(|(_, position)| key.iter().all(|(_, taken)| taken != position));
+        let mut format = IndexFormat {
+            id: index.id,
+            unique: index.id == primary.id || (index.unique && !index.deferrable),
+            nulls_are_distinct: !index.nulls_not_distinct,
+            prefix,
+            shards: index.shards,
+            parts,
+            index_row_width: columns.len() + index.expressions.len(),
+            key,
+            suffix,
+            value: Vec::new(),
+        };
+        let is_needed = |(id, position): &(ColumnId, usize)| {
+            let is_key_column = format.key.iter().chain(&format.suffix).any(|(_, at)| at == position);
+            (index.id == primary.id || index.include.contains(id) || is_key_column)
+                && format.key_part_of(*position).is_none()
+        };
+        let mut value: Vec<(ColumnId, usize)> = columns.iter().copied().zip(0..).filter(is_needed).collect();
+        value.sort_unstable();
+        format.value = value;
+        Ok(format)
+    }
+
+    pub fn is_primary(&self) -> bool {
+        self.suffix.is_empty() && self.id == IndexId::PRIMARY
+    }
+
+    /// `/table/index`, the start of every key.
+    pub fn prefix(&self) -> &[u8] {
+        &self.prefix
+    }
+
+    /// The span of all entries.
+    pub fn span(&self) -> Span {
+        Span::prefix(Key::from(self.prefix()))
+    }
+
+    /// Whether the key of an index row has a NULL that makes it different from every other key.
+    pub fn has_distinct_null(&self, row: &[Datum]) -> bool {
+        self.nulls_are_distinct && self.key.iter().any(|(_, position)| row[*position].is_null())
+    }
+
+    /// Whether the index key of an index row is unique without the primary key.
+    pub fn identifies(&self, row: &[Datum]) -> bool {
+        self.unique && !self.has_distinct_null(row)
+    }
+
+    /// The key of an index row's entry.
+    pub fn key_of(&self, row: &[Datum]) -> SqlResult<Key> {
+        let mut out = Vec::with_capacity(self.prefix.len() + 16 * (self.key.len() + self.suffix.len()));
+        out.extend_from_slice(&self.prefix);
+        self.key.iter().try_for_each(|(column, position)| keys::put(&mut out, &row[*position], column))?;
+        self.put_shard(&mut out, self.prefix.len());
+        if !self.identifies(row) {
+            self.suffix.iter().try_for_each(|(column, position)| keys::put(&mut out, &row[*position], column))?;
+        }
+        Ok(Key::from(out))
+    }
+
+    /// Inserts the shard number at `at`. The rest of `out` must be the whole index key.
+    fn put_shard(&self, out: &mut Vec<u8>, at: usize) {
+        let Some(shards) = self.shards else { return };
+        let shard = shard_of(&out[at..], shards);
+        let end = out.len();
+        encoding::put_int(out, i64::from(shard));
+        let width = out.len() - end;
+        out[at..].rotate_right(width);
+    }
+
+    /// The key of the only entry that can have these values: `None` unless they are a whole unique key without NULLs.
+    pub fn point(&self, values: &[Datum]) -> SqlResult<Option<Key>> {
+        if !self.unique || values.len() < self.key.len() || values.iter().any(Datum::is_null) {
+            return Ok(None);
+        }
+        let mut out = Vec::with_capacity(self.prefix.len() + 16 * self.key.len());
+        out.extend_from_slice(&self.prefix);
+        self.put_columns(values, &mut out)?;
+        self.put_shard(&mut out, self.prefix.len());
+        Ok(Some(Key::from(out)))
+    }
+
+    fn put_columns(&self, values: &[Datum], out: &mut Vec<u8>) -> SqlResult<()> {
+        for ((column, _), value) in self.key.iter().zip(values) {
+            keys::put(out, value, column)?;
+        }
+        Ok(())
+    }
+
+    /// The prefix of the entries whose leading key parts have these values. If not all parts are given, a sharded index
+    /// has one prefix for each shard.
+    pub fn prefixes_of(&self, values: &[Datum]) -> SqlResult<SmallVec<[Vec<u8>; 1]>> {
+        let mut prefix = self.prefix.clone();
+        self.put_columns(values, &mut prefix)?;
+        if self.shards.is_none() || values.len() >= self.key.len() {
+            self.put_shard(&mut prefix, self.prefix.len());
+            return Ok(smallvec![prefix]);
+        }
+        let columns = &prefix[self.prefix.len()..];
+        Ok(self.shard_prefixes().map(|shard| [&shard[..], columns].concat()).collect())
+    }
+
+    /// `/table/index/shard` of each shard; `/table/index` of an index that has none.
+    pub fn shard_prefixes(&self) -> impl Iterator<Item = Vec<u8>> {
+        (0..self.shards.unwrap_or(1)).map(move |shard| {
+            let mut prefix = self.prefix.clone();
+            if self.shards.is_some() {
+                encoding::put_int(&mut prefix, i64::from(shard));
+            }
+            prefix
+        })
+    }
+
+    /// In each shard, the key at which entries with these leading values, or greater ones, begin.
+    pub fn borders_at(&self, values: &[Datum]) -> SqlResult<Vec<Key>> {
+        let mut columns = Vec::new();
+        self.put_columns(values, &mut columns)?;
+        Ok(self.shard_prefixes().map(|shard| Key::from([shard, columns.clone()].concat())).collect())
+    }
+
+    /// Divides spans by shard, and omits the shards that they do not touch.
+    pub fn by_shard(&self, spans: &[Span]) -> Vec<Vec<Span>> {
+        let parts = |shard: Vec<u8>| {
+            let shard = Span::prefix(Key::from(shard));
+            spans.iter().filter(|span| span.overlaps(&shard)).map(|span| span.intersection(&shard)).collect::<Vec<_>>()
+        };
+        self.shard_prefixes().map(parts).filter(|parts| !parts.is_empty()).collect()
+    }
+
+    /// The part of a key that determines its order in the index: all but the prefix and the shard.
+    pub fn order_of<'k>(&self, key: &'k Key) -> &'k [u8] {
+        let mut rest = &key[self.prefix.len()..];
+        if self.shards.is_some() {
+            let _shard = encoding::take_int(&mut rest);
+        }
+        rest
+    }
+
+    /// The value of a row's entry.
+    pub fn value_of(&self, row: &[Datum]) -> bytes::Bytes {
+        let mut out = Vec::with_capacity(1 + 12 * self.value.len());
+        rows::start(&mut out);
+        for (id, position) in &self.value {
+            rows::put_column(&mut out, id.0, &row[*position]);
+        }
+        out.into()
+    }
+
+    /// Whether an entry has all these columns of the table row.
+    pub fn covers(&self, positions: &[usize]) -> bool {
+        let is_in_value = |position: &usize| self.value.iter().any(|(_, at)| at == position);
+        positions.iter().all(|position| is_in_value(position) || self.key_part_of(*position).is_some())
+    }
+
+    /// The key parts that every entry has. In a unique index the suffix is present only beside a NULL.
+    fn constant_parts(&self) -> impl Iterator<Item = &(KeyColumn, usize)> {
+        self.key.iter().chain(if self.unique { &[][..] } else { &self.suffix[..] })
+    }
+
+    /// The key part that reproduces a column exactly, in every entry.
+    fn key_part_of(&self, position: usize) -> Option<usize> {
+        self.constant_parts().position(|(column, at)| *at == position && keys::restores(column.ty))
+    }
+
+    /// How to read these columns, which are at `positions` of a table row, from an entry.
+    pub fn layout(&self, table: &TableDescriptor, columns: &[ColumnId], positions: &[usize]) -> SqlResult<Layout> {
+        let mut key: Vec<(KeyColumn, Option<usize>)> =
+            self.constant_parts().map(|(column, _)| (*column, None)).collect();
+        let mut value = Vec::new();
+        for (output, (id, position)) in columns.iter().zip(positions).enumerate() {
+            match self.key_part_of(*position) {
+                Some(part) if key[part].1.is_none() => key[part].1 = Some(output),
+                Some(_) => return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a scan reads a column twice")),
+                None => value.push((id.0, output, missing_value(table, *id)?)),
+            }
+        }
+        value.sort_by_key(|(id, ..)| *id);
+        if self.shards.is_some() {
+            key.insert(0, (ascending(SqlType::INT2), None));
+        }
+        Ok(Layout { key, value, width: columns.len(), ..Layout::default() })
+    }
+}
+
+/// The declared key parts of an index, with their positions.
+fn key_parts(
+    table: &TableDescriptor,
+    index: &IndexDescriptor,
+    columns: &[ColumnId],
+) -> SqlResult<Vec<(KeyColumn, usize)>> {
+    let resolve = |part: &IndexColumn| {
+        let (ty, position) = match part.column.expression_position() {
+            Some(number) => (index.expressions.get(number)?.ty(), columns.len() + number),
+            None => (table.column(part.column)?.ty, columns.iter().position(|id| *id == part.column)?),
+        };
+        let ty = part.collation.map_or(ty, |oid| ty.with_collation(Collation::from_oid(oid)));
+        Some((KeyColumn { ty, descending: part.descending, nulls_first: part.nulls_first }, position))
+    };
+    index.columns.iter().map(resolve).collect::<Option<_>>().ok_or_else(|| not_stored(table))
+}
+
+/// What a key consists of. An inverted index has one term, and an exclusion constraint has its `=` parts first.
+fn encoded_parts(
+    table: &TableDescriptor,
+    index: &IndexDescriptor,
+    declared: Vec<(KeyColumn, usize)>,
+    width: usize,
+) -> Vec<(KeyColumn, usize)> {
+    if !inverted_classes(table, index).is_empty() {
+        return vec![(ascending(SqlType::BYTEA), width)];
+    }
+    if index.exclusion.is_empty() {
+        return declared;
+    }
+    let mut parts: Vec<_> = index.exclusion.iter().zip(declared).collect();
+    parts.sort_by_key(|(oid, _)| expr::operators::by_oid(**oid).is_none_or(|operator| operator.name != "="));
+    parts.into_iter().map(|(_, (column, position))| (ascending(column.ty), position)).collect()
+}
+
+/// The value of a column in rows that were written before it was added.
+fn missing_value(table: &TableDescriptor, id: ColumnId) -> SqlResult<Datum> {
+    let column = table.column(id).ok_or_else(|| not_stored(table))?;
+    match &column.missing {
+        None => Ok(Datum::Null),
+        Some(text) => Ok(Datum::parse(text, column.ty, &EvalContext::detached())?),
+    }
+}
+
+fn not_stored(table: &TableDescriptor) -> SqlError {
+    let message = format!("relation \"{}\" lacks the storage or a column that an index needs", table.name);
+    SqlError::new(sqlstate::INTERNAL_ERROR, message)
+}

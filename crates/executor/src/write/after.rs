@@ -1,0 +1,279 @@
+//! The queue of AFTER events: foreign key checks and actions, deferrable constraints, and AFTER triggers.
+//!
+//! It runs in rounds when the statement ends. Referential actions write rows, whose events form the next round, so
+//! cascades proceed breadth first as in PostgreSQL. Statements inside a trigger have queues of their own.
+
+use std::sync::Arc;
+
+use catalog::{SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
+use env::Reservation;
+use expr::{Oid, Row};
+use keyspace::Key;
+
+use super::change::Change;
+use super::deferred::{Constraint, Work};
+use super::exclusion;
+use super::foreign_key::ReferentialQueue;
+use super::plan::WritePlan;
+use super::trigger::{Firing, TransitionTable, TriggerNumbers};
+use super::writer::Writer;
+use crate::{Context, row_bytes};
+
+/// The AFTER queue that the parts of a statement with data-modifying CTEs share. By default each part has its own.
+#[derive(Clone, Default)]
+pub struct StatementWrites(pub(super) Option<SharedQueue>);
+
+pub(super) type SharedQueue = Arc<tokio::sync::Mutex<AfterQueue>>;
+
+impl StatementWrites {
+    pub fn shared_by<T>(_: T) -> StatementWrites {
+        StatementWrites::shared()
+    }
+
+    pub fn shared() -> StatementWrites {
+        StatementWrites(Some(SharedQueue::default()))
+    }
+
+    pub fn is_shared(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Runs the queue, after the last part has ended.
+    pub async fn finish(&self, ctx: &Context) -> SqlResult<()> {
+        match &self.0 {
+            Some(queue) => queue.lock().await.run(ctx).await,
+            None => Ok(()),
+        }
+    }
+}
+
+/// Fires the BEFORE or AFTER TRUNCATE triggers of a table.
+pub async fn fire_truncate_triggers(ctx: &Context, table: &Table, timing: TriggerTiming) -> SqlResult<()> {
+    if !table.triggers.iter().any(|trigger| trigger.events.contains(&TriggerEvent::Truncate)) {
+        return Ok(());
+    }
+    let plan = WritePlan::of(ctx, table)?;
+    Firing::for_statement(&plan, TriggerEvent::Truncate).fire_statement(ctx, timing, &[]).await
+}
+
+#[derive(Default)]
+pub(super) struct AfterQueue {
+    pub foreign_keys: ReferentialQueue,
+    rechecks: Vec<Recheck>,
+    rows: Vec<RowEvent>,
+    statements: Vec<StatementEvent>,
+    memory: Option<Reservation>,
+}
+
+/// Rows for which a deferrable unique or exclusion constraint must be checked.
+struct Recheck {
+    plan: Arc<WritePlan>,
+    index: usize,
+    row_keys: Vec<Key>,
+}
+
+struct RowEvent {
+    plan: Arc<WritePlan>,
+    event: TriggerEvent,
+    triggers: TriggerNumbers,
+    old: Option<Row>,
+    new: Option<Row>,
+}
+
+/// One kind of write to one table. All commands of a statement share it until its AFTER triggers fire.
+struct StatementEvent {
+    plan: Arc<WritePlan>,
+    event: TriggerEvent,
+    triggers: TriggerNumbers,
+    /// The transition tables; `None` if no trigger references them.
+    old: Option<Arc<Vec<Row>>>,
+    new: Option<Arc<Vec<Row>>>,
+    /// A command has joined it in the current round, which postpones its triggers to the next one.
+    is_postponed: bool,
+}
+
+impl StatementEvent {
+    fn is_for(&self, table: Oid, event: TriggerEvent) -> bool {
+        self.plan.table.oid == table && self.event == event
+    }
+
+    fn transition_tables(&self, trigger: &TriggerDescriptor) -> Vec<TransitionTable> {
+        let table = |(name, rows): (&Option<String>, &Option<Arc<Vec<Row>>>)| {
+            Some(TransitionTable { name: name.clone()?, rows: rows.clone()? })
+        };
+        [(&trigger.old_table, &self.old), (&trigger.new_table, &self.new)].into_iter().filter_map(table).collect()
+    }
+}
+
+impl AfterQueue {
+    pub fn is_empty(&self) -> bool {
+        self.foreign_keys.is_empty() && self.rechecks.is_empty() && self.rows.is_empty() && self.statements.is_empty()
+    }
+
+    /// Fires the BEFORE STATEMENT triggers of a command in the order of `events`, and queues its AFTER STATEMENT triggers
+    /// in the opposite order.
+    pub async fn begin(&mut self, ctx: &Context, writer: &Writer, events: &[TriggerEvent]) -> SqlResult<()> {
+        let first = self.statements.len();
+        for event in events {
+            self.begin_event(ctx, writer, *event).await?;
+        }
+        self.statements[first..].reverse();
+        Ok(())
+    }
+
+    async fn begin_event(&mut self, ctx: &Context, writer: &Writer, event: TriggerEvent) -> SqlResult<()> {
+        let plan = &writer.root;
+        let firing = Firing::for_statement(plan, event);
+        if let Some(joined) = self.statements.iter_mut().find(|it| it.is_for(plan.table.oid, event)) {
+            joined.triggers = firing.select(ctx, TriggerTiming::After, &writer.assigned).await?;
+            joined.is_postponed = true;
+            return Ok(());
+        }
+        firing.fire_statement(ctx, TriggerTiming::Before, &writer.assigned).await?;
+        let capture = |name: fn(&TriggerDescriptor) -> &Option<String>| {
+            plan.table.triggers.iter().any(|it| it.events.contains(&event) && name(it).is_some()).then(Arc::default)
+        };
+        self.statements.push(StatementEvent {
+            plan: plan.clone(),
+            event,
+            triggers: firing.select(ctx, TriggerTiming::After, &writer.assigned).await?,
+            old: capture(|trigger| &trigger.old_table),
+            new: capture(|trigger| &trigger.new_table),
+            is_postponed: true,
+        });
+        Ok(())
+    }
+
+    /// Queues the events of stored changes, which are all of one table.
+    pub async fn record(&mut self, ctx: &Context, writer: &Writer, changes: &[Change]) -> SqlResult<()> {
+        self.foreign_keys.record(ctx, changes).await?;
+        for change in changes {
+            self.capture(ctx, &writer.root, change)?;
+            let (plan, event) = (&change.plan, change.event());
+            let firing = Firing { plan, event, old: change.old.as_ref(), new: change.new.as_ref() };
+            let triggers = firing.select(ctx, TriggerTiming::After, &writer.assigned).await?;
+            if !triggers.is_empty() {
+                self.charge(
+                    ctx,
+                    size_of::<RowEvent>() + change.old.iter().chain(&change.new).map(row_bytes).sum::<usize>(),
+                )?;
+                let (old, new) = (change.old.clone(), change.new.clone());
+                self.rows.push(RowEvent { plan: plan.clone(), event, triggers, old, new });
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the rows of a change to the transition tables of the table that the command names.
+    fn capture(&mut self, ctx: &Context, root: &WritePlan, change: &Change) -> SqlResult<()> {
+        let event = if change.is_move { TriggerEvent::Update } else { change.event() };
+        let Some(statement) = self.statements.iter_mut().find(|it| it.is_for(root.table.oid, event)) else {
+            return Ok(());
+        };
+        let mut bytes = 0;
+        for (table, row) in [(&mut statement.old, &change.old), (&mut statement.new, &change.new)] {
+            if let (Some(table), Some(row)) = (table, row) {
+                let mut row = change.plan.to_ancestor(root, row.clone());
+                row.truncate(root.visible);
+                bytes += row_bytes(&row);
+                Arc::make_mut(table).push(row);
+            }
+        }
+        self.charge(ctx, bytes)
+    }
+
+    pub fn recheck_later(
+        &mut self,
+        ctx: &Context,
+        plan: &Arc<WritePlan>,
+        index: usize,
+        row_keys: Vec<Key>,
+    ) -> SqlResult<()> {
+        if !row_keys.is_empty() {
+            self.charge(ctx, row_keys.iter().map(|key| size_of::<Key>() + key.len()).sum())?;
+            self.rechecks.push(Recheck { plan: plan.clone(), index, row_keys });
+        }
+        Ok(())
+    }
+
+    fn charge(&mut self, ctx: &Context, bytes: usize) -> SqlResult<()> {
+        Ok(self.memory.get_or_insert_with(|| ctx.reservation()).grow(bytes)?)
+    }
+
+    pub async fn run(&mut self, ctx: &Context) -> SqlResult<()> {
+        while !self.is_empty() {
+            ctx.breathe().await?;
+            self.run_round(ctx).await?;
+        }
+        Ok(())
+    }
+
+    async fn run_round(&mut self, ctx: &Context) -> SqlResult<()> {
+        let rows = std::mem::take(&mut self.rows);
+        self.statements.iter_mut().for_each(|statement| statement.is_postponed = false);
+        // A transition table is complete once a row trigger is about to read it.
+        let is_read = |statement: &mut StatementEvent| {
+            (statement.old.is_some() || statement.new.is_some())
+                && rows
+                    .iter()
+                    .any(|row| statement.is_for(row.plan.table.oid, row.event) && row.reads_transition_table())
+        };
+        let mut statements: Vec<StatementEvent> = self.statements.extract_if(.., is_read).collect();
+        // Checks wait for the last action, unless a trigger would otherwise see rows that violate them.
+        let has_triggers = !rows.is_empty() || !self.statements.is_empty();
+        let mut references = if has_triggers { self.foreign_keys.take_references() } else { Vec::new() };
+        self.run_referential_actions(ctx).await?;
+        if !has_triggers && !self.foreign_keys.has_actions() {
+            references = self.foreign_keys.take_references();
+        }
+        self.run_rechecks(ctx).await?;
+        self.foreign_keys.check_references(ctx, references).await?;
+        for row in rows {
+            row.fire(ctx, &statements).await?;
+        }
+        statements.extend(self.statements.extract_if(.., |statement| !statement.is_postponed));
+        for statement in statements {
+            for number in &statement.triggers {
+                let tables = statement.transition_tables(&statement.plan.table.triggers[*number]);
+                Firing::for_statement(&statement.plan, statement.event).call(ctx, *number, &tables).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn run_rechecks(&mut self, ctx: &Context) -> SqlResult<()> {
+        for Recheck { plan, index, row_keys } in std::mem::take(&mut self.rechecks) {
+            let index = &plan.indexes[index];
+            let constraint = Constraint::of_index(&plan.table, index.descriptor());
+            match constraint.deferred_in(ctx) {
+                Some(deferred) => deferred.add(ctx, constraint, Work::Exclusion(row_keys))?,
+                None => exclusion::recheck(ctx, index, &row_keys).await?,
+            }
+        }
+        Ok(())
+    }
+}
+
+impl RowEvent {
+    fn reads_transition_table(&self) -> bool {
+        let mut triggers = self.triggers.iter().map(|number| &self.plan.table.triggers[*number]);
+        triggers.any(|trigger| trigger.old_table.is_some() || trigger.new_table.is_some())
+    }
+
+    /// Calls its triggers, or hands those that are deferred to the transaction.
+    async fn fire(self, ctx: &Context, statements: &[StatementEvent]) -> SqlResult<()> {
+        let RowEvent { plan, event, triggers, old, new } = self;
+        let statement = statements.iter().find(|statement| statement.is_for(plan.table.oid, event));
+        for number in triggers {
+            let trigger = &plan.table.triggers[number];
+            let constraint = Constraint::of_trigger(&plan.table, trigger);
+            if let Some(deferred) = constraint.deferred_in(ctx) {
+                deferred.add(ctx, constraint, Work::Trigger { event, old: old.clone(), new: new.clone() })?;
+                continue;
+            }
+            let tables = statement.map(|statement| statement.transition_tables(trigger)).unwrap_or_default();
+            Firing { plan: &plan, event, old: old.as_ref(), new: new.as_ref() }.call(ctx, number, &tables).await?;
+        }
+        Ok(())
+    }
+}

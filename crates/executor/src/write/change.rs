@@ -1,0 +1,64 @@
+//! The unit of work of the write pipeline.
+
+use std::sync::Arc;
+
+use catalog::TriggerEvent;
+use expr::Row;
+use keyspace::Key;
+
+use super::plan::WritePlan;
+
+/// The insertion, update or deletion of one table row.
+pub(super) struct Change {
+    /// The table whose row layout `old` and `new` have. Routing replaces it by a partition.
+    pub plan: Arc<WritePlan>,
+    /// `None` for an insertion. The row is locked.
+    pub old: Option<Row>,
+    /// `None` for a deletion.
+    pub new: Option<Row>,
+    /// The key of `old` in the primary index, if it has been encoded already.
+    pub old_key: Option<Key>,
+    /// Further values that RETURNING can refer to.
+    pub rest: Row,
+    /// It is one half of an update that moves a row to another partition.
+    pub is_move: bool,
+}
+
+impl Change {
+    pub fn new(plan: &Arc<WritePlan>, old: Option<Row>, new: Option<Row>) -> Change {
+        Change { plan: plan.clone(), old, new, old_key: None, rest: Row::new(), is_move: false }
+    }
+
+    /// The event for which row triggers fire.
+    pub fn event(&self) -> TriggerEvent {
+        match (&self.old, &self.new) {
+            (None, _) => TriggerEvent::Insert,
+            (Some(_), Some(_)) => TriggerEvent::Update,
+            (Some(_), None) => TriggerEvent::Delete,
+        }
+    }
+
+    /// Whether it counts as a row of the statement's result. A moved row counts once.
+    pub fn is_reported(&self) -> bool {
+        !self.is_move || self.new.is_some()
+    }
+
+    /// The old and the new row of an update.
+    pub fn pair(&self) -> Option<(&Row, &Row)> {
+        self.old.as_ref().zip(self.new.as_ref())
+    }
+}
+
+/// Whether two rows differ in one of `columns`. Values that are equal but not identical, like `1.0` and `1.00`, differ.
+pub(super) fn differ(old: &Row, new: &Row, columns: &[usize]) -> bool {
+    columns.iter().any(|column| !old[*column].is_identical(&new[*column]))
+}
+
+/// A copy of `row` with `values` at the positions `columns`.
+pub(super) fn assign(row: &[expr::Datum], columns: impl IntoIterator<Item = usize>, values: Row) -> Row {
+    let mut new = row.to_vec();
+    for (column, value) in columns.into_iter().zip(values) {
+        new[column] = value;
+    }
+    new
+}

@@ -1,0 +1,67 @@
+//! Generated columns, NOT NULL and CHECK.
+
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, Row};
+
+use super::plan::WritePlan;
+use crate::Context;
+
+/// PostgreSQL truncates each value in "Failing row contains (…)" to this many bytes.
+const SHOWN_BYTES_MAX: usize = 64;
+
+impl WritePlan {
+    pub(super) async fn compute_generated(&self, ctx: &Context, row: &mut Row) -> SqlResult<()> {
+        for (position, expr) in &self.generated {
+            row[*position] = ctx.value(expr, row).await?;
+        }
+        Ok(())
+    }
+
+    /// 23502 or 23514. A table rewrite passes `only_validated`, because existing rows may violate a NOT VALID constraint.
+    pub(super) async fn check_row(&self, ctx: &Context, row: &Row, only_validated: bool) -> SqlResult<()> {
+        let table = &self.table.name;
+        if let Some(position) = self.not_null.iter().find(|position| row[**position].is_null()) {
+            let column = &self.column(*position).name;
+            let message =
+                format!("null value in column \"{column}\" of relation \"{table}\" violates not-null constraint");
+            return Err(self.row_error(ctx, sqlstate::NOT_NULL_VIOLATION, message, row).on_column(column));
+        }
+        for check in self.checks.iter().filter(|check| check.is_validated || !only_validated) {
+            if let Datum::Bool(false) = ctx.value(&check.condition, row).await? {
+                let message = format!("new row for relation \"{table}\" violates check constraint \"{}\"", check.name);
+                return Err(self.row_error(ctx, sqlstate::CHECK_VIOLATION, message, row).on_constraint(&check.name));
+            }
+        }
+        Ok(())
+    }
+
+    /// An error about the table that shows the offending row.
+    pub(super) fn row_error(&self, ctx: &Context, state: &'static str, message: String, row: &Row) -> SqlError {
+        let error = SqlError::new(state, message).with_detail(self.failing_row(ctx, row));
+        error.on_table(ctx.schema_of(&self.table), &self.table.name)
+    }
+
+    pub(super) fn failing_row(&self, ctx: &Context, row: &Row) -> String {
+        let columns = self.table.visible_columns().zip(row);
+        let values: Vec<String> = columns.map(|(column, value)| shown(ctx, value, column.ty)).collect();
+        format!("Failing row contains ({}).", values.join(", "))
+    }
+}
+
+/// Whether the error is of class 23, integrity constraint violation.
+pub(crate) fn is_constraint_violation(error: &SqlError) -> bool {
+    error.state()[..2] == sqlstate::INTEGRITY_CONSTRAINT_VIOLATION[..2]
+}
+
+/// A value as an error's detail shows it.
+pub(super) fn shown(ctx: &Context, value: &Datum, ty: expr::SqlType) -> String {
+    if value.is_null() {
+        return "null".to_owned();
+    }
+    let text = value.text_form(ty, &ctx.eval());
+    if text.len() <= SHOWN_BYTES_MAX {
+        return text;
+    }
+    let end = (0..=SHOWN_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);
+    format!("{}...", &text[..end])
+}

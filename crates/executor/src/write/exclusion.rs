@@ -1,0 +1,155 @@
+//! Exclusion constraints, and deferrable unique constraints, which are exclusion constraints with `=` for every column.
+//!
+//! Their indexes allow equal keys, and have the parts that are compared with `=` first. Only rows that agree in that
+//! prefix can conflict. A writer locks the prefix, as if it were a key, and then reads the latest entries below it. It also
+//! writes a tombstone there, so that a lock that is lost with its leader fails the commit.
+
+use catalog::{IndexDescriptor, SqlError, SqlResult};
+use expr::{Datum, Expr, Row};
+use keyspace::{Key, Span};
+use txn::ScanSpec;
+
+use super::index::IndexPlan;
+use super::latest::{self, CLAIM};
+use super::plan::missing;
+use crate::row_format::{IndexFormat, decode_row};
+use crate::{BATCH_ROWS, Context};
+
+pub(super) struct Exclusion {
+    /// The operators other than `=`, over two index rows side by side. Two rows conflict if all of them hold.
+    conditions: Vec<Expr>,
+    /// The only other operator is `&&` of ranges. Entries are ordered by lower bound and do not overlap, so a new range
+    /// can overlap one of them only if it overlaps an adjacent one.
+    compares_adjacent: bool,
+}
+
+/// How the other rows are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ExclusionRead {
+    /// The latest committed state, under a lock that keeps conflicting rows from appearing until the transaction ends.
+    Locked,
+    /// The statement's snapshot, without locks: for validating existing rows.
+    Snapshot,
+}
+
+impl Exclusion {
+    pub fn of(index: &IndexDescriptor, format: &IndexFormat) -> SqlResult<Option<Exclusion>> {
+        if index.exclusion.is_empty() {
+            let is_deferrable_unique = index.unique && !format.unique;
+            return Ok(is_deferrable_unique.then_some(Exclusion { conditions: Vec::new(), compares_adjacent: false }));
+        }
+        let (mut conditions, mut are_overlaps) = (Vec::new(), true);
+        for (oid, (position, ty)) in index.exclusion.iter().zip(&format.parts) {
+            let operator = expr::operators::by_oid(*oid).ok_or_else(|| missing("operator"))?;
+            if operator.name != "=" {
+                let args = [*position, format.index_row_width + position].map(|index| Expr::Column { index, ty: *ty });
+                conditions.push(Expr::Call { function: operator.function, args: args.into(), ty: expr::SqlType::BOOL });
+                are_overlaps &= operator.name == "&&" && ty.multirange().is_some();
+            }
+        }
+        // Entries of a deferrable constraint may overlap until it is checked.
+        let compares_adjacent = are_overlaps && conditions.len() == 1 && !index.deferrable;
+        Ok(Some(Exclusion { conditions, compares_adjacent }))
+    }
+
+    /// The keys of the rows that may conflict with the one whose entry is, or would be, `entry`.
+    async fn candidates(
+        &self,
+        ctx: &Context,
+        index: &IndexPlan,
+        prefix: &Key,
+        entry: &Key,
+        read: ExclusionRead,
+    ) -> SqlResult<Vec<Key>> {
+        let all = Span::prefix(prefix.clone());
+        let rows_max = u64::from(self.compares_adjacent || self.conditions.is_empty());
+        let locator = index.table().locator(index.format())?;
+        let mut row_keys = Vec::new();
+        let sides = [(Span::new(all.start, entry.clone()), true), (Span::new(entry.successor(), all.end), false)];
+        for (span, reverse) in sides {
+            let spec = ScanSpec {
+                reverse,
+                rows_max,
+                untracked: read == ExclusionRead::Locked,
+                ..latest::scan_spec(ctx, span)
+            };
+            latest::scan(ctx, spec, |entry, value| locator.row_key(entry, value).map(|key| row_keys.push(key))).await?;
+        }
+        Ok(row_keys)
+    }
+
+    async fn conflict(&self, ctx: &Context, index_row: &Row, other: &Row) -> SqlResult<bool> {
+        let both = [&index_row[..], &other[..]].concat();
+        for condition in &self.conditions {
+            if !ctx.holds(condition, &both).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// A row, other than `row` itself, that conflicts with it.
+pub(super) async fn find_conflict(
+    ctx: &Context,
+    index: &IndexPlan,
+    row: &Row,
+    read: ExclusionRead,
+) -> SqlResult<Option<Row>> {
+    let format = index.format();
+    let (Some(exclusion), Some(index_row)) = (&index.exclusion, index.index_row(ctx, row).await?) else {
+        return Ok(None);
+    };
+    if format.has_distinct_null(&index_row) {
+        return Ok(None);
+    }
+    let equal = format.key.len() - exclusion.conditions.len();
+    let values: Vec<Datum> = format.key[..equal].iter().map(|(_, position)| index_row[*position].clone()).collect();
+    let prefix = Key::from(format.prefixes_of(&values)?.swap_remove(0));
+    if read == ExclusionRead::Locked {
+        latest::get(ctx, std::slice::from_ref(&prefix), Some(CLAIM)).await?;
+        ctx.txn().put(prefix.clone(), None, false)?;
+    }
+    let candidates = exclusion.candidates(ctx, index, &prefix, &format.key_of(&index_row)?, read).await?;
+    for row_keys in candidates.chunks(BATCH_ROWS) {
+        let values = match read {
+            ExclusionRead::Locked => latest::get(ctx, row_keys, None).await?,
+            ExclusionRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), row_keys, None).await?,
+        };
+        for (key, value) in row_keys.iter().zip(values) {
+            let Some(value) = value else { continue };
+            let other = decode_row(index.table().row_layout()?, key, &value)?;
+            if let Some(other_index_row) = index.index_row(ctx, &other).await?
+                && exclusion.conflict(ctx, &index_row, &other_index_row).await?
+            {
+                return Ok(Some(other));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// 23P01, or 23505 for a unique constraint, if a stored row conflicts with another. Other indexes pass.
+pub(crate) async fn check_exclusion(ctx: &Context, index: &IndexPlan, row: &Row, read: ExclusionRead) -> SqlResult<()> {
+    let Some(other) = find_conflict(ctx, index, row, read).await? else { return Ok(()) };
+    let (descriptor, table) = (index.descriptor(), &index.table().table);
+    if descriptor.unique {
+        return Err(index.duplicate(ctx, row).await);
+    }
+    let (own, existing) = (index.describe_key(ctx, row).await?, index.describe_key(ctx, &other).await?);
+    let message = format!("conflicting key value violates exclusion constraint \"{}\"", descriptor.name);
+    Err(SqlError::new(sqlstate::EXCLUSION_VIOLATION, message)
+        .with_detail(format!("Key {own} conflicts with existing key {existing}."))
+        .on_table(ctx.schema_of(table), &table.name)
+        .on_constraint(&descriptor.name))
+}
+
+/// Checks a deferrable constraint for those of these rows that still exist.
+pub(super) async fn recheck(ctx: &Context, index: &IndexPlan, row_keys: &[Key]) -> SqlResult<()> {
+    for row_keys in row_keys.chunks(BATCH_ROWS) {
+        for (_, row) in latest::rows(ctx, index.table(), row_keys, None).await? {
+            check_exclusion(ctx, index, &row, ExclusionRead::Locked).await?;
+        }
+    }
+    Ok(())
+}

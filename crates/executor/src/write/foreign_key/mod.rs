@@ -1,0 +1,9 @@
+//! Foreign keys: checks of referencing rows, and the actions that follow changes of referenced rows.
+
+mod action;
+mod children;
+mod key;
+mod queue;
+
+pub(crate) use key::{ForeignKey, cast};
+pub(super) use queue::ReferentialQueue;

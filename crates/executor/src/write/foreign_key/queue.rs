@@ -1,0 +1,225 @@
+//! The foreign key events of a statement's AFTER queue.
+//!
+//! A *child* row that is inserted or gets a new reference needs its parent, which is then locked KEY SHARE. A *parent* row
+//! that is deleted or gets a new key causes the constraint's [action](super::action).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use catalog::{ReferentialAction, SqlError, SqlResult};
+use expr::{Datum, Oid, Row, SqlType};
+
+use super::action::{self, KeyChanges};
+use super::children;
+use super::key::{ForeignKey, ParentRead, are_equal};
+use crate::hash_key::{KeySet, has_null};
+use crate::write::after::AfterQueue;
+use crate::write::change::{Change, differ};
+use crate::write::deferred::Work;
+use crate::write::plan::WritePlan;
+use crate::{Context, HeldRows};
+
+/// This many distinct references are looked up while the statement still runs, to bound its memory.
+const PENDING_REFERENCES_MAX: usize = 10_000;
+
+/// Deleted parent keys are combined up to this many, because each search for their children may scan a table.
+const COMBINED_DELETES_MAX: usize = 65_536;
+
+/// From this round on, cascading updates are checked for cycles.
+const CYCLE_CHECK_ROUND: u32 = 100;
+
+#[derive(Default)]
+pub(in crate::write) struct ReferentialQueue {
+    /// By constraint.
+    references: BTreeMap<Oid, PendingReferences>,
+    actions: Vec<KeyChanges>,
+    /// The tables that actions have changed.
+    changed_by_actions: BTreeSet<Oid>,
+    round: u32,
+    /// The cascading updates seen since [`CYCLE_CHECK_ROUND`].
+    cascades: Option<KeySet>,
+}
+
+/// Distinct references whose parents must exist.
+pub(in crate::write) struct PendingReferences {
+    key: Arc<ForeignKey>,
+    distinct: KeySet,
+    rows: HeldRows,
+    /// The number of rows at which they are next looked up early.
+    limit: usize,
+}
+
+impl ReferentialQueue {
+    pub fn is_empty(&self) -> bool {
+        self.references.is_empty() && self.actions.is_empty()
+    }
+
+    pub fn has_actions(&self) -> bool {
+        !self.actions.is_empty()
+    }
+
+    /// Queues the events of stored changes, which are all of one table.
+    pub async fn record(&mut self, ctx: &Context, changes: &[Change]) -> SqlResult<()> {
+        let plan = &changes[0].plan;
+        if plan.table.foreign_keys_disabled || ctx.shared.host.is_replica() {
+            return Ok(());
+        }
+        if changes.iter().any(|change| change.old.is_some()) {
+            for key in plan.referencing_keys(ctx)? {
+                self.record_parents(key, changes);
+            }
+        }
+        if changes.iter().any(|change| change.new.is_some()) {
+            for key in plan.foreign_keys(ctx)? {
+                self.record_children(ctx, plan, key, changes)?;
+            }
+        }
+        for pending in self.references.values_mut().filter(|pending| pending.rows.len() >= pending.limit) {
+            pending.keep_dangling(ctx).await?;
+        }
+        Ok(())
+    }
+
+    fn record_parents(&mut self, key: &Arc<ForeignKey>, changes: &[Change]) {
+        for change in changes {
+            let Some(old) = &change.old else { continue };
+            if change.new.as_ref().is_some_and(|new| !differ(old, new, &key.parent.columns)) {
+                continue;
+            }
+            let old = key.parent.values(old);
+            if !has_null(&old) {
+                let changes = self.changes_of(key, change.new.is_some());
+                changes.old.push(old);
+                if let Some((keys, new)) = changes.new.as_mut().zip(change.new.as_ref()) {
+                    keys.push(key.parent.values(new));
+                }
+            }
+        }
+    }
+
+    /// The action to add a changed key to. Updates are never split, because parents may have exchanged their keys.
+    fn changes_of(&mut self, key: &Arc<ForeignKey>, is_update: bool) -> &mut KeyChanges {
+        let is_same = |it: &KeyChanges| it.key.descriptor.oid == key.descriptor.oid && it.new.is_some() == is_update;
+        let has_space = |at: &usize| is_update || self.actions[*at].old.len() < COMBINED_DELETES_MAX;
+        let at = self.actions.iter().rposition(is_same).filter(has_space).unwrap_or_else(|| {
+            self.actions.push(KeyChanges { key: key.clone(), old: Vec::new(), new: is_update.then(Vec::new) });
+            self.actions.len() - 1
+        });
+        &mut self.actions[at]
+    }
+
+    fn record_children(
+        &mut self,
+        ctx: &Context,
+        plan: &WritePlan,
+        key: &Arc<ForeignKey>,
+        changes: &[Change],
+    ) -> SqlResult<()> {
+        let side = &key.child;
+        let constraint = key.constraint(plan.table.oid);
+        let deferred = constraint.deferred_in(ctx);
+        let needs_check = |change: &&Change| {
+            change.pair().is_none_or(|(old, new)| {
+                let has_new_reference =
+                    differ(old, new, &side.columns) && !are_equal(&side.types, &side.values(old), &side.values(new));
+                // A deferred check finds its row by primary key, so it must follow a row that moves.
+                has_new_reference || (deferred.is_some() && differ(old, new, &plan.indexes[0].columns))
+            })
+        };
+        let rows = changes.iter().filter(needs_check).filter_map(|change| change.new.as_ref());
+        let rows = rows.filter(|row| side.columns.iter().any(|column| !row[*column].is_null()));
+        if let Some(deferred) = deferred {
+            let row_keys: Vec<_> = rows.map(|row| plan.row_key(row)).collect::<SqlResult<_>>()?;
+            return if row_keys.is_empty() { Ok(()) } else { deferred.add(ctx, constraint, Work::Children(row_keys)) };
+        }
+        for row in rows {
+            if let Some(reference) = key.reference_of(ctx, row)? {
+                let pending = self.references.entry(key.descriptor.oid);
+                pending.or_insert_with(|| PendingReferences::new(ctx, key.clone())).add(reference)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub fn take_references(&mut self) -> Vec<PendingReferences> {
+        std::mem::take(&mut self.references).into_values().collect()
+    }
+
+    /// 23503 if a row has one of these references and no parent.
+    pub async fn check_references(&self, ctx: &Context, references: Vec<PendingReferences>) -> SqlResult<()> {
+        let has_nested_commands = ctx.txn().snapshot().command != ctx.snapshot().command;
+        for pending in references {
+            let may_be_outdated =
+                has_nested_commands || self.changed_by_actions.contains(&pending.key.child.table().oid);
+            pending.check(ctx, may_be_outdated).await?;
+        }
+        Ok(())
+    }
+
+    /// Keys that a statement swaps would chase each other around a cycle of ON UPDATE CASCADE forever.
+    fn check_for_cycle(&mut self, ctx: &Context, changes: &KeyChanges) -> SqlResult<()> {
+        if changes.new.is_none() || self.round <= CYCLE_CHECK_ROUND {
+            return Ok(());
+        }
+        let descriptor = &changes.key.descriptor;
+        let seen = self.cascades.get_or_insert_with(|| KeySet::new(ctx, [SqlType::OID]));
+        if seen.insert([Datum::Oid(descriptor.oid.0)].iter().chain(&changes.old[0]))? {
+            return Ok(());
+        }
+        let message = format!("foreign key constraint \"{}\" cascades in a cycle", descriptor.name);
+        Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, message))
+    }
+}
+
+impl AfterQueue {
+    /// Runs the actions that are queued now. The rows that they write queue the next round's events.
+    pub(in crate::write) async fn run_referential_actions(&mut self, ctx: &Context) -> SqlResult<()> {
+        self.foreign_keys.round = self.foreign_keys.round.saturating_add(1);
+        for changes in std::mem::take(&mut self.foreign_keys.actions) {
+            self.foreign_keys.check_for_cycle(ctx, &changes)?;
+            let constraint = changes.key.constraint(changes.key.descriptor.target);
+            if let (ReferentialAction::NoAction, Some(deferred)) = (changes.action(), constraint.deferred_in(ctx)) {
+                deferred.add(ctx, constraint, Work::Parents(changes.old))?;
+            } else if action::apply(ctx, &changes, self).await? {
+                self.foreign_keys.changed_by_actions.insert(changes.key.child.table().oid);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl PendingReferences {
+    fn new(ctx: &Context, key: Arc<ForeignKey>) -> PendingReferences {
+        let distinct = KeySet::new(ctx, key.child.types.iter().copied());
+        PendingReferences { key, distinct, rows: HeldRows::new(ctx), limit: PENDING_REFERENCES_MAX }
+    }
+
+    fn add(&mut self, reference: Row) -> SqlResult<()> {
+        if self.distinct.insert(&reference)? { self.rows.push(reference) } else { Ok(()) }
+    }
+
+    /// Forgets the references whose parents exist. The statement may still insert the other parents.
+    async fn keep_dangling(&mut self, ctx: &Context) -> SqlResult<()> {
+        let dangling = self.key.dangling(ctx, self.rows.rows(), ParentRead::Locked).await?;
+        *self = PendingReferences::new(ctx, self.key.clone());
+        self.limit = PENDING_REFERENCES_MAX.max(2 * dangling.len());
+        dangling.into_iter().try_for_each(|reference| self.add(reference))
+    }
+
+    /// `may_be_outdated`: the child table may have changed since, so a reference counts only if a row still has it.
+    async fn check(&self, ctx: &Context, may_be_outdated: bool) -> SqlResult<()> {
+        let key = &self.key;
+        let dangling = key.dangling(ctx, self.rows.rows(), ParentRead::Locked).await?;
+        let mut parent_keys = Vec::new();
+        for reference in &dangling {
+            match key.parent_key(ctx, reference) {
+                Some(parent_key) if may_be_outdated => parent_keys.push(parent_key),
+                _ => return Err(key.missing_parent(ctx, reference)),
+            }
+        }
+        match children::find(ctx, key, &parent_keys, false).await?.first() {
+            Some(child) => Err(key.missing_parent(ctx, &dangling[child.parent])),
+            None => Ok(()),
+        }
+    }
+}

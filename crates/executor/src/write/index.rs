@@ -1,0 +1,155 @@
+//! How an index maps a table row to zero or more entries.
+//!
+//! Each entry is encoded from an *index row*: the table row followed by the values of the key expressions or, in an
+//! inverted index, by one term. A row outside a partial index has no index row.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catalog::{IndexDescriptor, SqlError, SqlResult};
+use expr::inverted::OperatorClass;
+use expr::{Datum, Expr, Row, SqlType};
+use keyspace::Key;
+use planner::plan::write::inverted_classes;
+use smallvec::{SmallVec, smallvec};
+
+use super::exclusion::Exclusion;
+use super::named_key::{key_names, unique_violation};
+use super::plan::{evaluable, position_of};
+use crate::Context;
+use crate::row_format::{IndexFormat, TableFormat};
+
+pub(crate) struct IndexPlan {
+    table: Arc<TableFormat>,
+    /// The index's position in the table's descriptor and format.
+    number: usize,
+    /// The columns that its entries depend on, including the primary key.
+    pub(super) columns: Vec<usize>,
+    predicate: Option<Expr>,
+    expressions: Vec<Expr>,
+    /// For an inverted index: how each key part is split into terms.
+    inverted: Vec<OperatorClass>,
+    /// Set for an exclusion constraint, and for a deferrable unique constraint, which is enforced like one.
+    pub(super) exclusion: Option<Exclusion>,
+}
+
+pub(crate) struct Entry {
+    pub key: Key,
+    pub value: Bytes,
+    /// No other row may have an entry with this key. False for a key that includes the primary key.
+    pub is_unique: bool,
+}
+
+/// Sorted by key.
+pub(crate) type Entries = SmallVec<[Entry; 1]>;
+
+impl IndexPlan {
+    pub(super) fn all(ctx: &Context, table: &Arc<TableFormat>) -> SqlResult<Vec<IndexPlan>> {
+        (0..table.indexes.len()).map(|number| IndexPlan::new(ctx, table, number)).collect()
+    }
+
+    fn new(ctx: &Context, format: &Arc<TableFormat>, number: usize) -> SqlResult<IndexPlan> {
+        let (table, descriptor) = (&format.table, &format.table.indexes[number]);
+        let used = descriptor.used_columns().into_iter().map(|column| position_of(table, column));
+        let primary_key = format.primary().key.iter().map(|(_, position)| Ok(*position));
+        Ok(IndexPlan {
+            table: format.clone(),
+            number,
+            columns: used.chain(primary_key).collect::<SqlResult<_>>()?,
+            predicate: descriptor.predicate.as_ref().map(|stored| evaluable(ctx, table, stored)).transpose()?,
+            expressions: descriptor.expressions.iter().map(|it| evaluable(ctx, table, it)).collect::<SqlResult<_>>()?,
+            inverted: inverted_classes(table, descriptor),
+            exclusion: Exclusion::of(descriptor, &format.indexes[number])?,
+        })
+    }
+
+    pub fn format(&self) -> &IndexFormat {
+        &self.table.indexes[self.number]
+    }
+
+    pub fn descriptor(&self) -> &IndexDescriptor {
+        &self.table.table.indexes[self.number]
+    }
+
+    pub(super) fn table(&self) -> &TableFormat {
+        &self.table
+    }
+
+    pub fn has_exclusion(&self) -> bool {
+        self.exclusion.is_some()
+    }
+
+    /// Whether an entry can be encoded from the table row itself.
+    pub(super) fn is_plain(&self) -> bool {
+        self.predicate.is_none() && self.expressions.is_empty() && self.inverted.is_empty()
+    }
+
+    /// The entries of a table row.
+    pub async fn entries(&self, ctx: &Context, row: &Row) -> SqlResult<Entries> {
+        if self.is_plain() {
+            return Ok(smallvec![self.entry(row)?]);
+        }
+        // Boxed, to keep the futures of ordinary writes small.
+        match Box::pin(self.index_row(ctx, row)).await? {
+            None => Ok(Entries::new()),
+            Some(row) if self.inverted.is_empty() => Ok(smallvec![self.entry(&row)?]),
+            Some(row) => self.inverted_entries(row.into_owned()),
+        }
+    }
+
+    /// The table row with the values of the key expressions; `None` if it does not satisfy the predicate.
+    pub(super) async fn index_row<'r>(&self, ctx: &Context, row: &'r Row) -> SqlResult<Option<Cow<'r, Row>>> {
+        if let Some(predicate) = &self.predicate
+            && !ctx.holds(predicate, row).await?
+        {
+            return Ok(None);
+        }
+        let mut extended = Cow::Borrowed(row);
+        for expression in &self.expressions {
+            extended.to_mut().push(ctx.value(expression, row).await?);
+        }
+        Ok(Some(extended))
+    }
+
+    fn entry(&self, index_row: &[Datum]) -> SqlResult<Entry> {
+        let format = self.format();
+        let is_unique = format.identifies(index_row);
+        Ok(Entry { key: format.key_of(index_row)?, value: format.value_of(index_row), is_unique })
+    }
+
+    fn inverted_entries(&self, mut row: Row) -> SqlResult<Entries> {
+        let mut terms = Vec::new();
+        for (ordinal, (class, (position, ty))) in self.inverted.iter().zip(&self.format().parts).enumerate() {
+            terms.extend(class.entries(&row[*position], *ty).iter().map(|term| [&[ordinal as u8], &term[..]].concat()));
+        }
+        let (format, width) = (self.format(), self.table.columns.len());
+        let value = format.value_of(&row);
+        let entry = |term: Vec<u8>| {
+            row.truncate(width);
+            row.push(Datum::Bytea(term.into()));
+            Ok(Entry { key: format.key_of(&row)?, value: value.clone(), is_unique: false })
+        };
+        terms.into_iter().map(entry).collect()
+    }
+
+    /// `(a, lower(b))=(1, x)`, for error messages.
+    pub(super) async fn describe_key(&self, ctx: &Context, row: &Row) -> SqlResult<String> {
+        let index_row = self.index_row(ctx, row).await?.unwrap_or_default();
+        let text = |(position, ty): &(usize, SqlType)| match index_row.get(*position) {
+            None | Some(Datum::Null) => "null".to_owned(),
+            Some(value) => value.text_form(*ty, &ctx.eval()),
+        };
+        let values: Vec<String> = self.format().parts.iter().map(text).collect();
+        let names = key_names(&ctx.shared.catalog, &self.table.table, self.descriptor());
+        Ok(format!("({names})=({})", values.join(", ")))
+    }
+
+    /// 23505 for the key of `row`.
+    pub(super) async fn duplicate(&self, ctx: &Context, row: &Row) -> SqlError {
+        match self.describe_key(ctx, row).await {
+            Ok(key) => unique_violation(&ctx.shared.catalog, &self.table.table, self.descriptor(), &key),
+            Err(error) => error,
+        }
+    }
+}

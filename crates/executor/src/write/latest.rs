@@ -1,0 +1,60 @@
+//! Reads for constraint checks, which see the latest committed state and all of the transaction's own writes at every
+//! isolation level (protocol rules 20 and 21).
+
+use bytes::Bytes;
+use catalog::SqlResult;
+use expr::Row;
+use keyspace::{Key, Span};
+use txn::{LockMode, LockSpec, LockWait, ScanSpec};
+
+use crate::Context;
+use crate::row_format::{TableFormat, decode_row};
+
+/// Locks a key whether it exists or not, so that concurrent writers of one unique key wait for each other.
+pub(super) const CLAIM: LockSpec = LockSpec { absent_too: true, ..row_lock(LockMode::Update) };
+
+/// Locks a row if it exists, and waits for it if necessary.
+pub(super) const fn row_lock(mode: LockMode) -> LockSpec {
+    LockSpec { mode, wait: LockWait::Block { timeout: None }, absent_too: false }
+}
+
+pub(super) async fn get(ctx: &Context, keys: &[Key], lock: Option<LockSpec>) -> SqlResult<Vec<Option<Bytes>>> {
+    Ok(ctx.txn().get_latest(ctx.snapshot().with_own_writes(), keys, lock).await?)
+}
+
+/// The rows with these primary keys that still exist, each with its key.
+pub(super) async fn rows(
+    ctx: &Context,
+    format: &TableFormat,
+    keys: &[Key],
+    lock: Option<LockSpec>,
+) -> SqlResult<Vec<(Key, Row)>> {
+    ctx.breathe().await?;
+    // A key written before a TRUNCATE has another prefix, and its row no longer exists.
+    let keys: Vec<Key> = keys.iter().filter(|key| key.starts_with(format.primary().prefix())).cloned().collect();
+    let values = get(ctx, &keys, lock).await?;
+    let layout = format.row_layout()?;
+    let found = keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
+    found.map(|(key, value)| decode_row(layout, &key, &value).map(|row| (key, row))).collect()
+}
+
+pub(super) fn scan_spec(ctx: &Context, span: Span) -> ScanSpec {
+    ScanSpec { untracked: true, ..ScanSpec::new(ctx.snapshot().with_own_writes(), span) }
+}
+
+/// Visits the entries that a scan returns.
+pub(super) async fn scan(
+    ctx: &Context,
+    spec: ScanSpec,
+    mut visit: impl FnMut(&Key, &Bytes) -> SqlResult<()>,
+) -> SqlResult<()> {
+    let mut scan = ctx.txn().scan(spec);
+    loop {
+        ctx.breathe().await?;
+        let page = scan.next_page().await?;
+        if page.is_empty() {
+            return Ok(());
+        }
+        page.iter().try_for_each(|entry| visit(&entry.key, &entry.value))?;
+    }
+}

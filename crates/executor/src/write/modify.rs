@@ -1,0 +1,327 @@
+//! The `Modify` operator: derives changes from its input rows, has them written, and computes RETURNING.
+
+use std::collections::BTreeSet;
+
+use catalog::{SqlError, SqlResult, TriggerEvent};
+use expr::{Datum, Row};
+use planner::plan::write::{Assignment, ConflictAction, MergeAction, OnConflict, Operation, ViewCheck};
+use planner::plan::{self, Node};
+use smallvec::{SmallVec, smallvec};
+use txn::WrittenBy;
+
+use super::after::{AfterQueue, SharedQueue};
+use super::backfill::add_to_index;
+use super::change::Change;
+use super::conflict::Upsert;
+use super::constraints::is_constraint_violation;
+use super::plan::{WritePlan, may_run_statements};
+use super::store::StoreOptions;
+use super::target::{Input, InputRow, chosen};
+use super::writer::Writer;
+use crate::plan_ref::node_part;
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
+
+/// Opens the operator of a `Modify` node.
+pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<BoxOperator> {
+    let node = node_part!(plan, Node::Modify(node) => &**node);
+    // A volatile function in the input must see the rows that were written before it is called.
+    let input_runs_statements = node.input.any_expr(may_run_statements);
+    let demand = if input_runs_statements { Demand::at_most(1) } else { Demand::default() };
+    let input = Input::open(&node, scope, &demand)?;
+    Ok(Box::new(Modify { node, scope: scope.clone(), input, input_runs_statements, state: State::NotStarted }))
+}
+
+struct Modify {
+    node: PlanRef<plan::Modify>,
+    scope: Scope,
+    input: Input,
+    input_runs_statements: bool,
+    state: State,
+}
+
+#[expect(clippy::large_enum_variant, reason = "a statement has one of these")]
+enum State {
+    NotStarted,
+    Running(Modification),
+    Done { count: u64 },
+}
+
+impl Operator for Modify {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if matches!(self.state, State::NotStarted) {
+                let mut modification = Modification::start(ctx, self.node.clone(), &self.scope).await?;
+                modification.may_repeat_rows = self.input.may_repeat_rows();
+                modification.is_last_write = !self.input_runs_statements && modification.is_whole_transaction(ctx);
+                self.state = State::Running(modification);
+            }
+            let State::Running(modification) = &mut self.state else { return Ok(None) };
+            while let Some(rows) = self.input.next(ctx, &modification.writer.root).await? {
+                if let Some(returned) = modification.process(ctx, rows).await?.non_empty() {
+                    return Ok(Some(returned));
+                }
+            }
+            self.state = State::Done { count: modification.finish(ctx).await? };
+            Ok(None)
+        })
+    }
+
+    fn changed(&self) -> Option<u64> {
+        Some(match &self.state {
+            State::NotStarted => 0,
+            State::Running(modification) => modification.count,
+            State::Done { count } => *count,
+        })
+    }
+}
+
+/// One execution of a `Modify` node. COPY FROM pushes its rows into it directly.
+pub struct Modification {
+    node: PlanRef<plan::Modify>,
+    scope: Scope,
+    writer: Writer,
+    queue: SharedQueue,
+    is_row_at_a_time: bool,
+    may_repeat_rows: bool,
+    is_last_write: bool,
+    count: u64,
+}
+
+impl Modification {
+    /// Fires the BEFORE STATEMENT triggers.
+    pub async fn start(ctx: &Context, node: PlanRef<plan::Modify>, scope: &Scope) -> SqlResult<Modification> {
+        let root = WritePlan::of(ctx, &node.table)?;
+        let mut is_row_at_a_time = root.is_row_at_a_time;
+        node.exprs(&mut |expr| is_row_at_a_time |= may_run_statements(expr));
+        let is_load = matches!(node.operation, Operation::Load | Operation::BuildIndex(_));
+        let writer = Writer { is_load, ..Writer::new(root, ctx.snapshot(), &assigned_columns(&node.operation)) };
+        let queue = scope.writes.0.clone().unwrap_or_default();
+        if !writer.root.triggers.is_empty() {
+            Box::pin(queue.lock().await.begin(ctx, &writer, &events(&node.operation))).await?;
+        }
+        let (scope, is_row_at_a_time) = (scope.clone(), is_row_at_a_time && !is_load);
+        let (may_repeat_rows, is_last_write) = (false, false);
+        Ok(Modification { node, scope, writer, queue, is_row_at_a_time, may_repeat_rows, is_last_write, count: 0 })
+    }
+
+    /// Inserts rows that have the layout of the node's input.
+    pub async fn write(&mut self, ctx: &Context, rows: Vec<Row>) -> SqlResult<()> {
+        self.process(ctx, rows.into_iter().map(InputRow::from).collect()).await.map(drop)
+    }
+
+    /// Runs the AFTER events, unless other parts of the statement share them. Returns the number of changed rows.
+    pub async fn finish(&mut self, ctx: &Context) -> SqlResult<u64> {
+        let mut queue = self.queue.lock().await;
+        if !self.scope.writes.is_shared() && !queue.is_empty() {
+            Box::pin(queue.run(ctx)).await?;
+        }
+        Ok(self.count)
+    }
+
+    /// Whether the transaction consists of the insertion of one row, with no check but uniqueness after it.
+    fn is_whole_transaction(&self, ctx: &Context) -> bool {
+        let (node, root) = (&self.node, &self.writer.root);
+        ctx.shared.autocommit
+            && matches!(node.operation, Operation::Insert(None))
+            && matches!(&node.input.node, Node::Values { rows } if rows.len() == 1)
+            && node.view_checks.is_empty()
+            && !self.scope.writes.is_shared()
+            && !self.is_row_at_a_time
+            && root.stores_rows()
+            && root.triggers.is_empty()
+            && root.table.foreign_keys.is_empty()
+            && root.indexes.iter().all(|index| index.exclusion.is_none())
+    }
+
+    /// Writes a batch of input rows and returns their RETURNING rows.
+    async fn process(&mut self, ctx: &Context, rows: Vec<InputRow>) -> SqlResult<Batch> {
+        let mut returned = Batch::default();
+        if !self.is_row_at_a_time {
+            self.process_together(ctx, rows, &mut returned).await?;
+            return Ok(returned);
+        }
+        for row in rows {
+            self.process_together(ctx, vec![row], &mut returned).await?;
+        }
+        Ok(returned)
+    }
+
+    async fn process_together(&mut self, ctx: &Context, rows: Vec<InputRow>, returned: &mut Batch) -> SqlResult<()> {
+        let mut queue = self.queue.lock().await;
+        let changes = match &self.node.operation {
+            Operation::BuildIndex(index) => {
+                let rows: Vec<Row> = rows.into_iter().map(|row| row.values).collect();
+                self.count += rows.len() as u64;
+                return Box::pin(add_to_index(ctx, &self.writer.root, *index, &rows)).await;
+            }
+            Operation::Insert(Some(_)) => Box::pin(self.upsert(ctx, rows, &mut queue)).await?,
+            _ => self.change(ctx, rows, &mut queue).await?,
+        };
+        drop(queue);
+        self.count += changes.iter().filter(|change| change.is_reported()).count() as u64;
+        if !self.node.view_checks.is_empty() {
+            Box::pin(self.check_views(ctx, &changes)).await?;
+        }
+        if !self.node.returning.is_empty() {
+            for Change { plan, old, new, rest, .. } in changes.into_iter().filter(Change::is_reported) {
+                let mut row = plan.to_ancestor(&self.writer.root, new.or(old).unwrap_or_default());
+                row.extend(rest);
+                returned.push(ctx.compute(&self.node.returning, &row).await?);
+            }
+        }
+        Ok(())
+    }
+
+    async fn change(&self, ctx: &Context, rows: Vec<InputRow>, queue: &mut AfterQueue) -> SqlResult<Vec<Change>> {
+        let mut changes = Vec::with_capacity(rows.len());
+        let prepared = self.prepare(ctx, rows, &mut changes).await;
+        let allows_swaps = matches!(self.node.operation, Operation::Update(_));
+        let options = StoreOptions { allows_swaps, is_last_write: self.is_last_write, ..StoreOptions::default() };
+        // A unique violation in an earlier row takes precedence over a constraint violation in a later one.
+        if prepared.as_ref().err().is_none_or(|error| is_constraint_violation(error) && !allows_swaps) {
+            self.writer.apply(ctx, &changes, options, queue).await?;
+        }
+        prepared.map(|()| changes)
+    }
+
+    async fn upsert(&self, ctx: &Context, rows: Vec<InputRow>, queue: &mut AfterQueue) -> SqlResult<Vec<Change>> {
+        let mut proposed = Vec::with_capacity(rows.len());
+        self.prepare(ctx, rows, &mut proposed).await?;
+        let clause = self.node.map(|node| match &node.operation {
+            Operation::Insert(Some(clause)) => clause,
+            _ => unreachable!("the statement has ON CONFLICT"),
+        });
+        Upsert { clause, scope: &self.scope, writer: &self.writer, is_row_at_a_time: self.is_row_at_a_time }
+            .run(ctx, proposed, queue)
+            .await
+    }
+
+    async fn prepare(&self, ctx: &Context, rows: Vec<InputRow>, changes: &mut Vec<Change>) -> SqlResult<()> {
+        let mut reached = BTreeSet::new();
+        for row in rows {
+            // Only the first change to a row counts.
+            if let Some(key) = row.key.as_ref().filter(|_| self.may_repeat_rows)
+                && (!reached.insert(key.clone())
+                    || ctx.txn().written_since(self.writer.snapshot, key)? == Some(WrittenBy::ThisCommand))
+            {
+                if matches!(self.node.operation, Operation::Merge(_)) {
+                    return Err(merged_twice());
+                }
+                continue;
+            }
+            let change = self.derive(ctx, row).await?;
+            self.writer.prepare(ctx, change, changes).await?;
+        }
+        Ok(())
+    }
+
+    /// The change that the operation makes of an input row.
+    async fn derive(&self, ctx: &Context, InputRow { mut values, key }: InputRow) -> SqlResult<Change> {
+        let root = &self.writer.root;
+        let insertion = |mut row: Row| {
+            row.resize(root.width, Datum::Null);
+            Ok(Change::new(root, None, Some(row)))
+        };
+        let assignments: Option<&[Assignment]> = match &self.node.operation {
+            Operation::Insert(_) | Operation::Load | Operation::BuildIndex(_) => return insertion(values),
+            Operation::Update(assignments) => Some(assignments),
+            Operation::Delete => None,
+            Operation::Merge(actions) => match chosen(actions, &values) {
+                MergeAction::Insert(exprs) => return insertion(ctx.compute(exprs, &values).await?),
+                MergeAction::Update(assignments) => Some(assignments),
+                MergeAction::Delete => None,
+            },
+        };
+        let mut new = None;
+        if let Some(assignments) = assignments {
+            let new = new.insert(values[..root.width].to_vec());
+            for assignment in assignments {
+                new[assignment.column] = ctx.value(&assignment.value, &values).await?;
+            }
+        }
+        let rest = values.split_off(root.width);
+        Ok(Change { old_key: key, rest, ..Change::new(root, Some(values), new) })
+    }
+
+    /// 44000 if a new row is not visible in a view with a CHECK OPTION.
+    async fn check_views(&self, ctx: &Context, changes: &[Change]) -> SqlResult<()> {
+        let root = &self.writer.root;
+        let new_row = |change: &Change| Some(change.plan.to_ancestor(root, change.new.clone()?));
+        let rows: Vec<Row> = changes.iter().filter_map(new_row).collect();
+        if self.violated_view(ctx, &rows).await?.is_none() {
+            return Ok(());
+        }
+        for row in &rows {
+            if let Some(view) = self.violated_view(ctx, std::slice::from_ref(row)).await? {
+                let message = format!("new row violates check option for view \"{view}\"");
+                let error = SqlError::new(sqlstate::WITH_CHECK_OPTION_VIOLATION, message);
+                return Err(error.with_detail(root.failing_row(ctx, row)));
+            }
+        }
+        Ok(())
+    }
+
+    /// The name of the first view that does not show all of `rows`.
+    async fn violated_view(&self, ctx: &Context, rows: &[Row]) -> SqlResult<Option<&str>> {
+        for (number, ViewCheck { view, visible }) in self.node.view_checks.iter().enumerate() {
+            let plan = self.node.map(|node| &*node.view_checks[number].visible.plan);
+            let mut query = crate::open(&plan, &self.scope.with_rows(visible.id, rows.to_vec()))?;
+            if crate::collect(&mut *query, ctx).await?.len() < rows.len() {
+                return Ok(Some(view));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The kinds of statement trigger that the operation fires, in the order of their BEFORE triggers.
+fn events(operation: &Operation) -> SmallVec<[TriggerEvent; 3]> {
+    use TriggerEvent::{Delete, Insert, Update};
+    match operation {
+        Operation::Insert(None | Some(OnConflict { action: ConflictAction::DoNothing, .. })) => smallvec![Insert],
+        Operation::Insert(Some(_)) => smallvec![Insert, Update],
+        Operation::Update(_) => smallvec![Update],
+        Operation::Delete => smallvec![Delete],
+        Operation::Merge(actions) => {
+            let event = |action: &MergeAction| match action {
+                MergeAction::Insert(_) => Insert,
+                MergeAction::Update(_) => Update,
+                MergeAction::Delete => Delete,
+            };
+            [Insert, Update, Delete]
+                .into_iter()
+                .filter(|it| actions.iter().any(|action| event(action) == *it))
+                .collect()
+        }
+        Operation::Load | Operation::BuildIndex(_) => SmallVec::new(),
+    }
+}
+
+fn assigned_columns(operation: &Operation) -> SmallVec<[usize; 8]> {
+    let mut columns = SmallVec::new();
+    match operation {
+        Operation::Update(assignments)
+        | Operation::Insert(Some(OnConflict { action: ConflictAction::Update { assignments, .. }, .. })) => {
+            columns.extend(assignments.iter().map(|assignment| assignment.column));
+        }
+        Operation::Insert(Some(OnConflict {
+            action: ConflictAction::UpdateByQuery { columns: assigned, .. }, ..
+        })) => {
+            columns.extend_from_slice(assigned);
+        }
+        Operation::Merge(actions) => {
+            for action in actions {
+                if let MergeAction::Update(assignments) = action {
+                    columns.extend(assignments.iter().map(|assignment| assignment.column));
+                }
+            }
+        }
+        Operation::Insert(_) | Operation::Delete | Operation::Load | Operation::BuildIndex(_) => {}
+    }
+    columns
+}
+
+fn merged_twice() -> SqlError {
+    SqlError::new(sqlstate::CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
+        .with_hint("Ensure that not more than one source row matches any one target row.")
+}

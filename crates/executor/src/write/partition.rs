@@ -1,0 +1,228 @@
+//! Routing rows to partitions, and converting them between the layouts of a partition and its parent.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use catalog::{
+    IndexDescriptor, PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, SqlError, SqlResult, StoredExpr,
+    Table,
+};
+use expr::keys::{self, KeyColumn};
+use expr::{Datum, Expr, Oid, Row};
+use keyspace::IndexId;
+
+use super::constraints::shown;
+use super::named_key::part_name;
+use super::plan::{WritePlan, evaluable, missing, position_of};
+use crate::Context;
+
+/// Finds the partition of a partitioned table that a row belongs to.
+pub(super) struct Partitioning {
+    strategy: PartitionStrategy,
+    key: Vec<Expr>,
+    /// List partitions by encoded value.
+    lists: BTreeMap<Vec<u8>, Oid>,
+    /// Range partitions by encoded lower bound, with their upper bound.
+    ranges: BTreeMap<Vec<u8>, (Vec<u8>, Oid)>,
+    /// Hash partitions: modulus, remainder and table.
+    hashes: Vec<(u32, u32, Oid)>,
+    default: Option<Oid>,
+}
+
+/// These bytes precede each part of an encoded key, so that MINVALUE and MAXVALUE sort around all values.
+const MIN_VALUE: u8 = 0;
+const VALUE: u8 = 1;
+const MAX_VALUE: u8 = 2;
+
+impl Partitioning {
+    pub fn of(ctx: &Context, table: &Table, scheme: &PartitionScheme) -> SqlResult<Partitioning> {
+        let mut key = Vec::with_capacity(scheme.columns.len());
+        for part in &scheme.columns {
+            key.push(match (scheme.expression(part), table.column(part.column)) {
+                (Some(stored), _) => evaluable(ctx, table, stored)?,
+                (None, Some(column)) => Expr::Column { index: position_of(table, column.id)?, ty: column.ty },
+                (None, None) => return Err(missing("column")),
+            });
+        }
+        let (lists, ranges, hashes) = Default::default();
+        let mut partitioning = Partitioning { strategy: scheme.strategy, key, lists, ranges, hashes, default: None };
+        scheme.partitions.iter().try_for_each(|partition| partitioning.add(partition.table, &partition.bound))?;
+        Ok(partitioning)
+    }
+
+    fn add(&mut self, table: Oid, bound: &PartitionBound) -> SqlResult<()> {
+        match bound {
+            PartitionBound::Default => self.default = Some(table),
+            PartitionBound::Hash { modulus, remainder } => self.hashes.push((*modulus, *remainder, table)),
+            PartitionBound::List(values) => {
+                for value in values {
+                    self.lists.insert(self.encode(std::slice::from_ref(constant(value)?))?, table);
+                }
+            }
+            PartitionBound::Range { from, to } => {
+                self.ranges.insert(self.encode_bound(from)?, (self.encode_bound(to)?, table));
+            }
+        }
+        Ok(())
+    }
+
+    fn encode(&self, values: &[Datum]) -> SqlResult<Vec<u8>> {
+        let mut out = Vec::new();
+        self.key.iter().zip(values).try_for_each(|(part, value)| put_value(&mut out, part, value))?;
+        Ok(out)
+    }
+
+    fn encode_bound(&self, bound: &[RangeDatum]) -> SqlResult<Vec<u8>> {
+        let mut out = Vec::new();
+        for (part, datum) in self.key.iter().zip(bound) {
+            match datum {
+                RangeDatum::MinValue => out.push(MIN_VALUE),
+                RangeDatum::Value(value) => put_value(&mut out, part, constant(value)?)?,
+                RangeDatum::MaxValue => out.push(MAX_VALUE),
+            }
+        }
+        Ok(out)
+    }
+
+    async fn find(&self, ctx: &Context, row: &Row) -> SqlResult<Option<Oid>> {
+        let values = ctx.compute(&self.key, row).await?;
+        let found = match self.strategy {
+            PartitionStrategy::List => self.lists.get(&self.encode(&values)?).copied(),
+            PartitionStrategy::Range if values.iter().any(Datum::is_null) => None,
+            PartitionStrategy::Range => {
+                let key = self.encode(&values)?;
+                let below = self.ranges.range::<Vec<u8>, _>(..=&key).next_back();
+                below.filter(|(_, (upper, _))| key < *upper).map(|(_, (_, table))| *table)
+            }
+            PartitionStrategy::Hash => {
+                let hash = Err::<u64, _>(SqlError::not_supported("hash partitioning"))?;
+                let mut partitions = self.hashes.iter();
+                let found =
+                    partitions.find(|(modulus, remainder, _)| hash % u64::from(*modulus) == u64::from(*remainder));
+                found.map(|(.., table)| *table)
+            }
+        };
+        Ok(found.or(self.default))
+    }
+}
+
+fn constant(stored: &StoredExpr) -> SqlResult<&Datum> {
+    stored.value().ok_or_else(|| missing("partition bound"))
+}
+
+fn put_value(out: &mut Vec<u8>, part: &Expr, value: &Datum) -> SqlResult<()> {
+    out.push(VALUE);
+    Ok(keys::put(out, value, &KeyColumn { ty: part.ty(), descending: false, nulls_first: false })?)
+}
+
+/// A partition's link to its partitioned table. The two have the same columns, but perhaps in another order.
+pub(super) struct ParentLink {
+    plan: Arc<WritePlan>,
+    /// For each position in the partition's row, the position in the parent's row. Only one may have a hidden row id.
+    positions: Vec<Option<usize>>,
+}
+
+impl ParentLink {
+    pub fn of(ctx: &Context, partition: &Table, parent: Oid) -> SqlResult<ParentLink> {
+        let plan = WritePlan::by_oid(ctx, parent)?;
+        let position = |own: &catalog::ColumnDescriptor| {
+            plan.table.row_columns().position(|it| it.hidden == own.hidden && (it.hidden || it.name == own.name))
+        };
+        let positions = partition.row_columns().map(position).collect();
+        Ok(ParentLink { plan, positions })
+    }
+
+    fn to_parent(&self, row: Row) -> Row {
+        let mut converted = vec![Datum::Null; self.plan.width];
+        for (value, position) in row.into_iter().zip(&self.positions) {
+            if let Some(position) = position {
+                converted[*position] = value;
+            }
+        }
+        converted
+    }
+
+    fn to_partition(&self, mut row: Row) -> Row {
+        let take =
+            |position: &Option<usize>| position.map_or(Datum::Null, |at| std::mem::replace(&mut row[at], Datum::Null));
+        self.positions.iter().map(take).collect()
+    }
+}
+
+impl WritePlan {
+    /// The leaf partition that a row of this table belongs to, and the row in its layout. 23514 if there is none.
+    pub(super) async fn route(self: &Arc<Self>, ctx: &Context, mut row: Row) -> SqlResult<(Arc<WritePlan>, Row)> {
+        let mut plan = self.clone();
+        while let Some(partitioning) = &plan.partitioning {
+            let Some(table) = partitioning.find(ctx, &row).await? else {
+                return Err(plan.no_partition(ctx, &ctx.compute(&partitioning.key, &row).await?));
+            };
+            plan = WritePlan::by_oid(ctx, table)?;
+            row = plan.parent.as_ref().ok_or_else(|| missing("partitioned table"))?.to_partition(row);
+        }
+        Ok((plan, row))
+    }
+
+    /// Converts a row to the layout of `ancestor`, which is this table or one that it is a partition of.
+    pub(super) fn to_ancestor(&self, ancestor: &WritePlan, row: Row) -> Row {
+        match &self.parent {
+            Some(link) if self.table.oid != ancestor.table.oid => link.plan.to_ancestor(ancestor, link.to_parent(row)),
+            _ => row,
+        }
+    }
+
+    /// The inverse of [`WritePlan::to_ancestor`].
+    pub(super) fn convert_from(&self, ancestor: &WritePlan, row: Row) -> Row {
+        match &self.parent {
+            Some(link) if self.table.oid != ancestor.table.oid => {
+                link.to_partition(link.plan.convert_from(ancestor, row))
+            }
+            _ => row,
+        }
+    }
+
+    /// The index of `ancestor` that `index` is, or is attached to.
+    pub(super) fn index_in(&self, ancestor: &WritePlan, index: &IndexDescriptor) -> Option<IndexId> {
+        match &self.parent {
+            Some(link) if self.table.oid != ancestor.table.oid => {
+                let attached_to = link.plan.table.indexes.iter().find(|it| Some(it.oid) == index.parent)?;
+                link.plan.index_in(ancestor, attached_to)
+            }
+            _ => Some(index.id),
+        }
+    }
+
+    /// Whether the row satisfies the table's partition constraint, which includes those of its ancestors.
+    pub async fn is_within_bounds(&self, ctx: &Context, row: &Row) -> SqlResult<bool> {
+        let (mut plan, mut row) = (self, row.clone());
+        while let Some(link) = &plan.parent {
+            row = link.to_parent(row);
+            let partitioning = link.plan.partitioning.as_ref().ok_or_else(|| missing("partitioned table"))?;
+            if partitioning.find(ctx, &row).await? != Some(plan.table.oid) {
+                return Ok(false);
+            }
+            plan = &link.plan;
+        }
+        Ok(true)
+    }
+
+    pub(super) fn out_of_bounds(&self, ctx: &Context, row: &Row) -> SqlError {
+        let message = format!("new row for relation \"{}\" violates partition constraint", self.table.name);
+        self.row_error(ctx, sqlstate::CHECK_VIOLATION, message, row)
+    }
+
+    fn no_partition(&self, ctx: &Context, values: &[Datum]) -> SqlError {
+        let table = &self.table;
+        let (mut names, mut texts) = (Vec::new(), Vec::new());
+        if let Some((scheme, partitioning)) = table.partition_scheme().zip(self.partitioning.as_ref()) {
+            names.extend(
+                scheme.columns.iter().map(|it| part_name(&ctx.shared.catalog, table, it, scheme.expression(it))),
+            );
+            texts.extend(values.iter().zip(&partitioning.key).map(|(value, part)| shown(ctx, value, part.ty())));
+        }
+        let (names, texts) = (names.join(", "), texts.join(", "));
+        SqlError::new(sqlstate::CHECK_VIOLATION, format!("no partition of relation \"{}\" found for row", table.name))
+            .with_detail(format!("Partition key of the failing row contains ({names}) = ({texts})."))
+            .on_table(ctx.schema_of(table), &table.name)
+    }
+}

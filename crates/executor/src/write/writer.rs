@@ -1,0 +1,226 @@
+//! The stages that each change passes through, in PostgreSQL's order.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use catalog::{SqlError, SqlResult, TriggerEvent, TriggerTiming};
+use expr::{Datum, Expr};
+use keyspace::TxnId;
+use txn::{Snapshot, WrittenBy};
+
+use super::after::AfterQueue;
+use super::change::{Change, differ};
+use super::exclusion::{ExclusionRead, check_exclusion};
+use super::plan::WritePlan;
+use super::store::{StoreOptions, store};
+use super::trigger::Firing;
+use crate::Context;
+
+/// Writes to one table on behalf of one command: a statement, or a referential action.
+pub(super) struct Writer {
+    /// The table that the command names. Rows enter and leave in its layout.
+    pub root: Arc<WritePlan>,
+    /// The old rows are the versions that this snapshot sees.
+    pub snapshot: Snapshot,
+    /// The names of the assigned columns. Empty if no trigger can ask for them.
+    pub assigned: Vec<String>,
+    /// The command fills new storage for a schema change, so triggers and foreign keys do not apply.
+    pub is_load: bool,
+}
+
+/// A hidden row id: the start timestamp of the inserting transaction and a counter. Rows are thus stored in insertion order.
+pub fn row_id(txn: TxnId, counter: u64) -> Datum {
+    Datum::Uuid((u128::from(txn.0) << 64 | u128::from(counter)).to_be_bytes())
+}
+
+impl Writer {
+    /// `assigned` are the positions of the columns that the command's updates assign.
+    pub fn new(root: Arc<WritePlan>, snapshot: Snapshot, assigned: &[usize]) -> Writer {
+        let mut names = Vec::new();
+        if !root.triggers.is_empty() || root.partitioning.is_some() {
+            let reads_assigned =
+                |expr: &Expr| expr.any(&mut |it| matches!(it, Expr::Column { index, .. } if assigned.contains(index)));
+            let recomputed =
+                root.generated.iter().filter(|(_, expr)| reads_assigned(expr)).map(|(position, _)| position);
+            names.extend(assigned.iter().chain(recomputed).map(|position| root.column(*position).name.clone()));
+        }
+        Writer { root, snapshot, assigned: names, is_load: false }
+    }
+
+    /// Takes a change through the stages before storage, and appends the result to `prepared`: nothing if a trigger skips
+    /// the row, and two changes if the row moves to another partition.
+    pub async fn prepare(&self, ctx: &Context, mut change: Change, prepared: &mut Vec<Change>) -> SqlResult<()> {
+        ctx.step().await?;
+        // The rare stages are boxed, to keep the futures of ordinary writes small.
+        if change.plan.partitioning.is_some() {
+            Box::pin(self.route(ctx, &mut change)).await?;
+        }
+        if !self.is_load && !change.plan.triggers.is_empty() && !Box::pin(self.fire_before(ctx, &mut change)).await? {
+            return Ok(());
+        }
+        if let Some(row) = change.new.as_mut().filter(|_| change.plan.stores_rows()) {
+            let plan = &*change.plan;
+            plan.compute_generated(ctx, row).await?;
+            let is_outside =
+                plan.parent.is_some() && !self.is_load && !Box::pin(plan.is_within_bounds(ctx, row)).await?;
+            if is_outside && change.old.is_some() && self.root.partitioning.is_some() {
+                return self.move_row(ctx, change, prepared).await;
+            }
+            if is_outside && change.old.is_some() {
+                return Err(plan.out_of_bounds(ctx, row));
+            }
+            plan.check_row(ctx, row, self.is_load).await?;
+            if is_outside {
+                return Err(plan.out_of_bounds(ctx, row));
+            }
+            if change.old.is_none() && plan.width > plan.visible {
+                row[plan.visible] = row_id(ctx.txn().id(), ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed));
+            }
+        }
+        prepared.push(change);
+        Ok(())
+    }
+
+    /// Converts the change to the partition that has its old row, or else the one for its new row.
+    async fn route(&self, ctx: &Context, change: &mut Change) -> SqlResult<()> {
+        let root = &self.root;
+        if let Some(old) = change.old.take() {
+            let (partition, old) = root.route(ctx, old).await?;
+            change.new = change.new.take().map(|new| partition.convert_from(root, new));
+            (change.plan, change.old) = (partition, Some(old));
+        } else if let Some(new) = change.new.take() {
+            if root.parent.is_some() && !root.is_within_bounds(ctx, &new).await? {
+                return Err(root.out_of_bounds(ctx, &new));
+            }
+            let (partition, new) = root.route(ctx, new).await?;
+            (change.plan, change.new) = (partition, Some(new));
+        }
+        Ok(())
+    }
+
+    /// Replaces an update by a deletion and an insertion, each of which fires its own row triggers.
+    fn move_row<'a>(
+        &'a self,
+        ctx: &'a Context,
+        update: Change,
+        prepared: &'a mut Vec<Change>,
+    ) -> env::BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let Change { plan, old, new, old_key, rest, .. } = update;
+            let count = prepared.len();
+            self.prepare(ctx, Change { old_key, is_move: true, ..Change::new(&plan, old, None) }, prepared).await?;
+            if prepared.len() == count {
+                return Ok(());
+            }
+            let new = new.map(|row| plan.to_ancestor(&self.root, row));
+            self.prepare(ctx, Change { rest, is_move: true, ..Change::new(&self.root, None, new) }, prepared).await
+        })
+    }
+
+    /// Fires BEFORE or INSTEAD OF row triggers, which may replace the new row. Returns false if one skips the row.
+    async fn fire_before(&self, ctx: &Context, change: &mut Change) -> SqlResult<bool> {
+        let (plan, event) = (change.plan.clone(), change.event());
+        let timing = if plan.stores_rows() { TriggerTiming::Before } else { TriggerTiming::InsteadOf };
+        let firing = Firing { plan: &plan, event, old: change.old.as_ref(), new: change.new.as_ref() };
+        let candidates = firing.candidates(ctx, timing, &self.assigned);
+        if candidates.is_empty() {
+            return Ok(true);
+        }
+        self.check_unmodified(ctx, change, "updated")?;
+        if let Some(new) = &mut change.new {
+            plan.generated.iter().for_each(|(position, _)| new[*position] = Datum::Null);
+        }
+        for number in candidates {
+            let firing = Firing { plan: &plan, event, old: change.old.as_ref(), new: change.new.as_ref() };
+            if !firing.satisfies(ctx, number).await? {
+                continue;
+            }
+            let Some(returned) = firing.call(ctx, number, &[]).await? else { return Ok(false) };
+            let Some(new) = &mut change.new else { continue };
+            new.splice(..plan.visible, returned);
+            let was_routed = event == TriggerEvent::Insert && plan.table.oid != self.root.table.oid;
+            if was_routed && !plan.is_within_bounds(ctx, new).await? {
+                return Err(moved_by_trigger(ctx, &plan, number));
+            }
+        }
+        Ok(true)
+    }
+
+    /// 27000 if a nested statement has changed the old row. Index entries derived from that row would be wrong.
+    fn check_unmodified(&self, ctx: &Context, change: &Change, action: &str) -> SqlResult<()> {
+        let Some(old) = change.old.as_ref().filter(|_| change.plan.stores_rows()) else { return Ok(()) };
+        let key = change.old_key.clone().map_or_else(|| change.plan.row_key(old), Ok)?;
+        if ctx.txn().written_since(self.snapshot, &key)? != Some(WrittenBy::LaterCommand) {
+            return Ok(());
+        }
+        let message =
+            format!("tuple to be {action} was already modified by an operation triggered by the current command");
+        Err(SqlError::new(sqlstate::TRIGGERED_DATA_CHANGE_VIOLATION, message).with_hint(
+            "Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows.",
+        ))
+    }
+
+    /// Whether a nested statement has run since the command began.
+    pub fn has_nested_commands(&self, ctx: &Context) -> bool {
+        ctx.txn().snapshot().command != self.snapshot.command
+    }
+
+    /// Stores prepared changes and queues their AFTER events.
+    pub async fn apply(
+        &self,
+        ctx: &Context,
+        changes: &[Change],
+        options: StoreOptions<'_>,
+        queue: &mut AfterQueue,
+    ) -> SqlResult<()> {
+        if changes.iter().any(|change| change.old.is_some()) && self.has_nested_commands(ctx) {
+            for change in changes {
+                self.check_unmodified(ctx, change, if change.new.is_some() { "updated" } else { "deleted" })?;
+            }
+        }
+        store(ctx, self.snapshot, changes, options).await?;
+        for changes in changes.chunk_by(|a, b| Arc::ptr_eq(&a.plan, &b.plan)) {
+            let plan = &changes[0].plan;
+            if plan.indexes.iter().any(|index| index.exclusion.is_some()) {
+                Box::pin(self.check_exclusions(ctx, changes, queue)).await?;
+            }
+            let table = &plan.table;
+            let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
+            let has_triggers = !plan.triggers.is_empty() || !self.root.triggers.is_empty();
+            if !self.is_load && (has_keys || has_triggers) {
+                Box::pin(queue.record(ctx, self, changes)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the exclusion constraints of stored changes of one table, or queues the check if it is deferrable.
+    async fn check_exclusions(&self, ctx: &Context, changes: &[Change], queue: &mut AfterQueue) -> SqlResult<()> {
+        let plan = &changes[0].plan;
+        let read = if self.is_load { ExclusionRead::Snapshot } else { ExclusionRead::Locked };
+        for (number, index) in plan.indexes.iter().enumerate().filter(|(_, index)| index.exclusion.is_some()) {
+            let is_affected =
+                |change: &&Change| change.pair().is_none_or(|(old, new)| differ(old, new, &index.columns));
+            let rows: Vec<_> = changes.iter().filter(is_affected).filter_map(|change| change.new.as_ref()).collect();
+            if index.descriptor().deferrable && !self.is_load {
+                let row_keys = rows.into_iter().map(|row| plan.row_key(row)).collect::<SqlResult<_>>()?;
+                queue.recheck_later(ctx, plan, number, row_keys)?;
+                continue;
+            }
+            // Of two rows that conflict, the later one is reported.
+            for row in rows.into_iter().rev() {
+                check_exclusion(ctx, index, row, read).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn moved_by_trigger(ctx: &Context, partition: &WritePlan, trigger: usize) -> SqlError {
+    let (table, schema) = (&partition.table, ctx.schema_of(&partition.table));
+    let message = "moving row to another partition during a BEFORE FOR EACH ROW trigger is not supported";
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(format!(
+        "Before executing trigger \"{}\", the row was to be in partition \"{schema}.{}\".",
+        table.triggers[trigger].name, table.name
+    ))
+}

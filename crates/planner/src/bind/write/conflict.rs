@@ -1,0 +1,174 @@
+//! ON CONFLICT: the inference of arbiter indexes, and DO UPDATE.
+
+use catalog::{IndexColumn, IndexDescriptor, IndexState, SqlError, SqlResult, Table};
+use expr::{Expr, SqlType};
+use keyspace::IndexId;
+use syntax::ast::{self, ConflictTarget};
+
+use super::target::Target;
+use crate::bind::Binder;
+use crate::bind::scope::{Clause, Scope};
+use crate::bind::stage::{Applied, apply_subqueries};
+use crate::bind::subquery::PendingSubquery;
+use crate::plan::expression::conjuncts;
+use crate::plan::write::{Assignment, ConflictAction, OnConflict, RowQuery};
+use crate::plan::{Field, Node, Plan};
+
+impl Binder<'_> {
+    pub(super) fn on_conflict(
+        &mut self,
+        clause: &ast::OnConflict,
+        target: &Target,
+        alias: Option<&ast::Name>,
+    ) -> SqlResult<OnConflict> {
+        let scope = self.new_row_scope(target, alias)?;
+        let arbiters = match &clause.target {
+            None if clause.update.is_some() => {
+                let message = "ON CONFLICT DO UPDATE requires inference specification or constraint name";
+                let error = self.error_at(clause.at, sqlstate::SYNTAX_ERROR, message);
+                return Err(error.with_hint("For example, ON CONFLICT (column_name)."));
+            }
+            None => Vec::new(),
+            Some(ConflictTarget::Constraint(name)) => vec![self.named_arbiter(name, &target.table)?],
+            Some(ConflictTarget::Columns { items, filter, at }) => {
+                self.inferred_arbiters(items, filter.as_ref(), *at, &target.table, scope.clone())?
+            }
+        };
+        check_arbiters(&target.table, &arbiters, clause.update.is_some())?;
+        let action = match &clause.update {
+            None => ConflictAction::DoNothing,
+            Some(update) => self.conflict_update(update, target, scope)?,
+        };
+        Ok(OnConflict { arbiters, action })
+    }
+
+    fn conflict_update(
+        &mut self,
+        update: &ast::ConflictUpdate,
+        target: &Target,
+        scope: Scope,
+    ) -> SqlResult<ConflictAction> {
+        let mut excluded = scope.clone();
+        (excluded.relations[0].name, excluded.relations[0].schema) = ("excluded".to_owned(), None);
+        let ((assignments, condition), level) = self.in_level(scope.joined(excluded), Clause::Update, |binder| {
+            let assignments = binder.set_list(target, &update.assignments)?;
+            let Some(written) = &update.filter else { return Ok((assignments, None)) };
+            let condition = binder.in_clause(Clause::Where, |binder| binder.expr(written))?;
+            Ok((assignments, Some(binder.condition(condition, "WHERE", written.at)?)))
+        })?;
+        Ok(match &level.pending.subqueries[..] {
+            [] => ConflictAction::Update { assignments, condition },
+            subqueries => self.update_by_query(target, assignments, condition, subqueries),
+        })
+    }
+
+    fn update_by_query(
+        &mut self,
+        target: &Target,
+        assignments: Vec<Assignment>,
+        condition: Option<Expr>,
+        subqueries: &[PendingSubquery],
+    ) -> ConflictAction {
+        let id = self.new_cte();
+        let mut fields = [target.row_fields(), target.row_fields()].concat();
+        let ordinal = Expr::Column { index: fields.len(), ty: SqlType::INT8 };
+        fields.push(Field { name: "ordinal".to_owned(), ty: SqlType::INT8, origin: None });
+        let mut rows = Plan::new(Node::WorkingTable { id }, fields);
+        let mut applied = Applied::default();
+        if let Some(mut condition) = condition {
+            rows = apply_subqueries(rows, [&mut condition], subqueries, &mut applied).filter(condition);
+        }
+        let (columns, mut values): (Vec<usize>, Vec<Expr>) =
+            assignments.into_iter().map(|it| (it.column, it.value)).unzip();
+        rows = apply_subqueries(rows, &mut values, subqueries, &mut applied);
+        let plan = Box::new(rows.project(std::iter::once(ordinal).chain(values).collect()));
+        ConflictAction::UpdateByQuery { columns, query: RowQuery { id, plan } }
+    }
+
+    fn named_arbiter(&self, name: &ast::Name, table: &Table) -> SqlResult<IndexId> {
+        if let Some(index) = table.indexes.iter().find(|index| index.constraint.is_some() && index.name == name.text) {
+            return Ok(index.id);
+        }
+        if table.constraints().any(|(_, other)| other == name.text) {
+            let message = "constraint in ON CONFLICT clause has no associated index";
+            return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
+        }
+        let message = format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
+        Err(self.error_at(name.at, sqlstate::UNDEFINED_OBJECT, message))
+    }
+
+    /// The unique indexes with exactly these key parts, in any order, whose predicate follows from `filter`.
+    fn inferred_arbiters(
+        &mut self,
+        items: &[ast::OrderItem],
+        filter: Option<&ast::Expr>,
+        at: ast::At,
+        table: &Table,
+        scope: Scope,
+    ) -> SqlResult<Vec<IndexId>> {
+        if items.iter().any(|item| item.direction != ast::Direction::Default || item.nulls_first.is_some()) {
+            let message = "ASC/DESC and NULLS FIRST/LAST are not allowed in ON CONFLICT clause";
+            return Err(self.error_at(at, sqlstate::INVALID_COLUMN_REFERENCE, message));
+        }
+        let ((keys, known), _) = self.in_level(scope, Clause::Check, |binder| {
+            let keys = items.iter().map(|item| binder.expr(&item.expr)).collect::<SqlResult<Vec<_>>>()?;
+            let Some(written) = filter else { return Ok((keys, Vec::new())) };
+            let condition = binder.expr(written)?;
+            Ok((keys, conjuncts(binder.condition(condition, "WHERE", written.at)?)))
+        })?;
+        let mut arbiters = Vec::new();
+        for index in table.named_indexes().filter(|index| index.unique && index.state != IndexState::WriteOnly) {
+            if has_keys(table, index, &keys)? && has_implied_predicate(table, index, &known)? {
+                arbiters.push(index.id);
+            }
+        }
+        if arbiters.is_empty() {
+            let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+            return Err(SqlError::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
+        }
+        Ok(arbiters)
+    }
+}
+
+fn has_keys(table: &Table, index: &IndexDescriptor, keys: &[Expr]) -> SqlResult<bool> {
+    let as_expr = |part: &IndexColumn| match index.expression(part) {
+        Some(stored) => stored.over_row(table),
+        None => {
+            let found = table.row_columns().enumerate().find(|(_, column)| column.id == part.column);
+            let (index, column) = found.expect("an index is on columns of its table");
+            Ok(Expr::Column { index, ty: column.ty })
+        }
+    };
+    let parts = index.columns.iter().map(as_expr).collect::<SqlResult<Vec<_>>>()?;
+    let is_in =
+        |list: &[Expr], expr: &Expr| list.iter().any(|other| without_collation(other).same_as(without_collation(expr)));
+    Ok(parts.iter().all(|part| is_in(keys, part)) && keys.iter().all(|key| is_in(&parts, key)))
+}
+
+fn without_collation(expr: &Expr) -> &Expr {
+    match expr {
+        Expr::Collate { arg, .. } => arg,
+        other => other,
+    }
+}
+
+fn has_implied_predicate(table: &Table, index: &IndexDescriptor, known: &[Expr]) -> SqlResult<bool> {
+    let Some(predicate) = &index.predicate else { return Ok(true) };
+    Ok(conjuncts(predicate.over_row(table)?).iter().all(|term| known.iter().any(|fact| fact.same_as(term))))
+}
+
+/// `arbiters` is empty for all indexes.
+fn check_arbiters(table: &Table, arbiters: &[IndexId], updates: bool) -> SqlResult<()> {
+    for index in table.indexes.iter().filter(|index| arbiters.is_empty() || arbiters.contains(&index.id)) {
+        if updates && !index.exclusion.is_empty() {
+            let message = "ON CONFLICT DO UPDATE not supported with exclusion constraints";
+            return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
+        }
+        if index.deferrable {
+            let message =
+                "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,165 @@
+//! MERGE: the source is joined to the target, and a CASE expression picks the WHEN clause for each joined row.
+
+use catalog::{RelationKind, SqlError, SqlResult, TriggerEvent};
+use expr::{Expr, SqlType};
+use syntax::ast;
+
+use super::assign::Assignments;
+use super::returning::Returning;
+use super::target::Target;
+use crate::bind::from::Item;
+use crate::bind::scope::{Clause, Scope};
+use crate::bind::stage::{Applied, any_column, apply_subqueries};
+use crate::bind::{Binder, literal, marks};
+use crate::plan::write::{MergeAction, Operation};
+use crate::plan::{JoinKind, Modify, Plan};
+
+/// The joined rows, with the target's columns first.
+struct Joined {
+    plan: Plan,
+    /// The names that WHEN MATCHED clauses see.
+    matched_scope: Scope,
+    /// The names that WHEN NOT MATCHED clauses see: only the source.
+    unmatched_scope: Scope,
+    /// A column that is NULL exactly where the source row has no match.
+    witness: Expr,
+}
+
+impl Binder<'_> {
+    pub(in crate::bind) fn merge(&mut self, merge: &ast::Merge) -> SqlResult<Plan> {
+        check_clauses_are_reachable(&merge.clauses)?;
+        if merge.with.as_ref().is_some_and(|with| with.recursive) {
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "WITH RECURSIVE is not supported for MERGE statement"));
+        }
+        self.in_statement(merge.with.as_ref(), |binder| {
+            let target = binder.merge_target(&merge.table)?;
+            let joined = binder.merge_join(merge, &target)?;
+            let (mut whens, mut actions) = (Vec::new(), Vec::new());
+            for clause in &merge.clauses {
+                let scope = if clause.matched { &joined.matched_scope } else { &joined.unmatched_scope };
+                binder.level().scope = scope.clone();
+                let applies = binder.merge_condition(clause, &joined.witness)?;
+                let action = binder.merge_action(&clause.action, &target)?;
+                let number = action.as_ref().map(|_| literal::integer(actions.len() as i32));
+                whens.push((applies, number.unwrap_or_else(|| super::assign::null_of(SqlType::INT4))));
+                actions.extend(action);
+            }
+            let choice = Expr::Case { whens, otherwise: None, ty: SqlType::INT4 };
+            let input = binder.merge_input(joined.plan, choice, &mut actions)?;
+            let node = Modify::new(target.table, input, Operation::Merge(actions));
+            Ok(binder.with_returning(node, Returning::default()))
+        })
+    }
+
+    fn merge_target(&mut self, name: &ast::ObjectName) -> SqlResult<Target> {
+        let relation = self.resolve_table(name)?;
+        let kind = match relation.kind {
+            RelationKind::View { .. } => "views",
+            RelationKind::MaterializedView { .. } => "materialized views",
+            _ => return self.write_target(name, TriggerEvent::Update),
+        };
+        let message = format!("cannot execute MERGE on relation \"{}\"", relation.name);
+        Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+            .with_detail(format!("This operation is not supported for {kind}.")))
+    }
+
+    fn merge_join(&mut self, merge: &ast::Merge, target: &Target) -> SqlResult<Joined> {
+        let mut rows = self.target_rows(target, &merge.table, merge.alias.as_ref())?;
+        let source = self.table_ref(&merge.source, &Scope::default())?;
+        if self.refuse_same_names(&rows.scope, &source.scope).is_err() {
+            let message = format!("name \"{}\" specified more than once", rows.scope.relations[0].name);
+            let detail = "The name is used both as MERGE target table and data source.";
+            return Err(SqlError::new(sqlstate::DUPLICATE_ALIAS, message).with_detail(detail));
+        }
+        let witness = witness_column(&mut rows);
+        let matched_scope = rows.scope.clone().joined(source.scope.clone());
+        let unmatched_scope = Scope { width: rows.scope.width, ..Scope::default() }.joined(source.scope.clone());
+        // The source is the outer side, so that the optimiser can look the target up by key.
+        let kind = if merge.clauses.iter().all(|clause| clause.matched) { JoinKind::Inner } else { JoinKind::Left };
+        let source_width = source.plan.width();
+        let plan = self.joined(source, rows, kind, Some(&merge.condition))?.plan;
+        let mut columns = plan.columns();
+        columns.rotate_left(source_width);
+        Ok(Joined { plan: plan.project(columns), matched_scope, unmatched_scope, witness })
+    }
+
+    fn merge_condition(&mut self, clause: &ast::MergeClause, witness: &Expr) -> SqlResult<Expr> {
+        let matches = Expr::IsNull { arg: Box::new(witness.clone()), negated: clause.matched };
+        let Some(written) = &clause.condition else { return Ok(matches) };
+        let condition = self.in_clause(Clause::MergeWhen, |binder| binder.expr(written))?;
+        Ok(guarded(matches, self.condition(condition, "WHEN", written.at)?))
+    }
+
+    /// `None` for DO NOTHING.
+    fn merge_action(&mut self, action: &ast::MergeAction, target: &Target) -> SqlResult<Option<MergeAction>> {
+        Ok(Some(match action {
+            ast::MergeAction::DoNothing => return Ok(None),
+            ast::MergeAction::Delete => MergeAction::Delete,
+            ast::MergeAction::Update(set) => {
+                MergeAction::Update(self.in_clause(Clause::Update, |binder| binder.set_list(target, set))?)
+            }
+            ast::MergeAction::Insert { columns, overriding, values } => {
+                let columns = self.insert_columns(target, columns, *overriding)?;
+                MergeAction::Insert(self.in_clause(Clause::Values, |binder| match values {
+                    Some(values) => binder.values_row(&columns, values),
+                    None => binder.complete_row(target, Assignments::default()),
+                })?)
+            }
+        }))
+    }
+
+    /// The rows that have an action, with the results of its subqueries and, last, its number.
+    fn merge_input(&mut self, plan: Plan, mut choice: Expr, actions: &mut [MergeAction]) -> SqlResult<Plan> {
+        let subqueries = std::mem::take(&mut self.level().pending.subqueries);
+        let mut applied = Applied::default();
+        let plan = apply_subqueries(plan, [&mut choice], &subqueries, &mut applied);
+        let chosen = Expr::Column { index: plan.width(), ty: SqlType::INT4 };
+        let mut plan = with_column(plan, choice).filter(Expr::IsNull { arg: Box::new(chosen.clone()), negated: true });
+        for (number, action) in actions.iter_mut().enumerate() {
+            let values: Vec<&mut Expr> = match action {
+                MergeAction::Insert(values) => values.iter_mut().collect(),
+                MergeAction::Update(assignments) => assignments.iter_mut().map(|it| &mut it.value).collect(),
+                MergeAction::Delete => Vec::new(),
+            };
+            for value in values.into_iter().filter(|value| any_column(value, &mut |index| index >= marks::FIRST)) {
+                // The subquery runs only for rows that take this action.
+                let is_chosen = self.binary("=", chosen.clone(), literal::integer(number as i32), 0)?;
+                *value = guarded(is_chosen, value.clone());
+                plan = apply_subqueries(plan, [value], &subqueries, &mut applied);
+            }
+        }
+        Ok(with_column(plan, chosen))
+    }
+}
+
+/// `CASE WHEN condition THEN value END`
+fn guarded(condition: Expr, value: Expr) -> Expr {
+    Expr::Case { ty: value.ty(), whens: vec![(condition, value)], otherwise: None }
+}
+
+fn with_column(plan: Plan, value: Expr) -> Plan {
+    let mut columns = plan.columns();
+    columns.push(value);
+    plan.project(columns)
+}
+
+/// A column of the target that is never NULL. It is added if the target has none.
+fn witness_column(rows: &mut Item) -> Expr {
+    let index = rows.scope.relations[0].witness.unwrap_or_else(|| {
+        rows.plan = with_column(rows.plan.clone(), literal::boolean(true));
+        rows.scope.width += 1;
+        rows.scope.width - 1
+    });
+    Expr::Column { index, ty: rows.plan.fields[index].ty }
+}
+
+fn check_clauses_are_reachable(clauses: &[ast::MergeClause]) -> SqlResult<()> {
+    for matched in [true, false] {
+        let clauses = clauses.iter().filter(|clause| clause.matched == matched);
+        if clauses.skip_while(|clause| clause.condition.is_some()).nth(1).is_some() {
+            let message = "unreachable WHEN clause specified after unconditional WHEN clause";
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,14 @@
+//! INSERT, UPDATE, DELETE and MERGE. Each becomes a [`Modify`](crate::plan::Modify) node over a query.
+
+mod assign;
+mod conflict;
+mod insert;
+mod load;
+mod merge;
+mod returning;
+mod target;
+mod update;
+mod view;
+
+pub use load::load_rows;
+pub use view::{ViewUpdatability, view_updatability};

@@ -1,0 +1,152 @@
+//! RETURNING.
+//!
+//! The `Modify` node computes a list without subqueries itself. Otherwise it returns its rows unchanged, as a CTE that
+//! a query above it reads:
+//!
+//! ```text
+//! With changed (Modify, returning whole rows)
+//!   Project ─ Apply (SELECT …) ─ CTE Scan on changed
+//! ```
+
+use catalog::{SqlResult, SystemColumn, Table, TriggerEvent};
+use expr::{CastMethod, Datum, Expr, FunctionId, SqlType};
+use syntax::ast;
+
+use super::target::Target;
+use crate::bind::from::system_field;
+use crate::bind::scope::{Clause, Column, Scope};
+use crate::bind::stage::{Applied, apply_subqueries, substitute};
+use crate::bind::subquery::PendingSubquery;
+use crate::bind::{Binder, cte};
+use crate::plan::{Cte, Field, Modify, Node, Plan};
+
+#[derive(Default)]
+pub(super) struct Returning {
+    /// The output of the `Modify` node.
+    exprs: Vec<Expr>,
+    fields: Vec<Field>,
+    above: Option<QueryAbove>,
+}
+
+struct QueryAbove {
+    exprs: Vec<Expr>,
+    fields: Vec<Field>,
+    subqueries: Vec<PendingSubquery>,
+}
+
+/// `pg_current_xact_id()`.
+const CURRENT_TRANSACTION: FunctionId = FunctionId(5059);
+
+/// The `xmin` of rows that this transaction writes.
+fn own_xid() -> Expr {
+    let id = Expr::Call { function: CURRENT_TRANSACTION, args: Vec::new(), ty: SqlType::XID8 };
+    Expr::Cast { arg: Box::new(id), method: CastMethod::Function, ty: SqlType::XID, explicit: true }
+}
+
+/// A system column of a row that INSERT writes; `None` for `ctid`. `updated` is the position of ON CONFLICT's flag.
+fn inserted_value(table: &Table, column: SystemColumn, updated: Option<usize>) -> Option<Expr> {
+    let number = |value| Expr::Const { value: Datum::Oid(value), ty: column.ty() };
+    Some(match (column, updated) {
+        (SystemColumn::Ctid, _) => return None,
+        (SystemColumn::TableOid, _) => number(table.oid.0),
+        (SystemColumn::Xmin, _) => own_xid(),
+        // PostgreSQL locks a conflicting row before updating it. Applications test `xmax = 0` to recognise new rows.
+        (SystemColumn::Xmax, Some(index)) => Expr::Case {
+            whens: vec![(Expr::Column { index, ty: SqlType::BOOL }, own_xid())],
+            otherwise: Some(Box::new(number(0))),
+            ty: SqlType::XID,
+        },
+        (SystemColumn::Xmax | SystemColumn::Cmin | SystemColumn::Cmax, _) => number(0),
+    })
+}
+
+impl Binder<'_> {
+    /// RETURNING of UPDATE and DELETE, over the names of the current level.
+    pub(super) fn returning_of_change(
+        &mut self,
+        targets: &[ast::Target],
+        target: &Target,
+        input: &Plan,
+    ) -> SqlResult<Returning> {
+        if targets.is_empty() {
+            return Ok(Returning::default());
+        }
+        let is_update = target.event == TriggerEvent::Update;
+        if is_update {
+            // Refuses views whose columns cannot be recomputed from the new row.
+            self.new_row_scope(target, None)?;
+        }
+        let scope = self.level().scope.clone();
+        let row = &input.fields[..scope.width];
+        let mut returning = self.returning(targets, scope, row)?;
+        let xmin = self.system_columns.iter().position(|column| *column == SystemColumn::Xmin);
+        if let Some(at) = xmin.filter(|_| is_update && target.table.has_system_columns()) {
+            // The input has the `xmin` of the old row.
+            let xmin = target.row_fields().len() + at;
+            for expr in &mut returning.exprs {
+                substitute(expr, &mut |index| (index == xmin).then(own_xid));
+            }
+        }
+        Ok(returning)
+    }
+
+    /// `may_update`: the statement has ON CONFLICT DO UPDATE.
+    pub(super) fn returning_of_insert(
+        &mut self,
+        insert: &ast::Insert,
+        target: &Target,
+        may_update: bool,
+    ) -> SqlResult<Returning> {
+        if insert.returning.is_empty() {
+            return Ok(Returning::default());
+        }
+        let mut scope = self.new_row_scope(target, insert.alias.as_ref())?;
+        let mut row = target.row_fields();
+        let width = row.len();
+        let mut system_values = Vec::new();
+        for column in &self.system_columns {
+            let Some(value) = inserted_value(&target.table, *column, may_update.then_some(width)) else { continue };
+            let field = system_field(&target.table, *column);
+            scope.relations[0].columns.push(Column { hidden: true, ..Column::of_field(scope.width, &field) });
+            scope.width += 1;
+            row.push(field);
+            system_values.push(value);
+        }
+        let mut returning = self.returning(&insert.returning, scope, &row)?;
+        for expr in &mut returning.exprs {
+            substitute(expr, &mut |index: usize| system_values.get(index.checked_sub(width)?).cloned());
+        }
+        Ok(returning)
+    }
+
+    /// Binds the list over rows that have the fields `row`, and the names in `scope`.
+    fn returning(&mut self, targets: &[ast::Target], scope: Scope, row: &[Field]) -> SqlResult<Returning> {
+        let ((exprs, fields), level) = self.in_level(scope, Clause::Returning, |binder| {
+            let (mut exprs, mut fields) = (Vec::new(), Vec::new());
+            for target in binder.targets(targets)? {
+                let expr = binder.settle(target.expr, target.at)?;
+                fields.push(Field { name: target.name, ty: expr.ty(), origin: target.origin });
+                exprs.push(expr);
+            }
+            Ok((exprs, fields))
+        })?;
+        let subqueries = level.pending.subqueries;
+        if subqueries.is_empty() {
+            return Ok(Returning { exprs, fields, above: None });
+        }
+        let whole = row.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect();
+        Ok(Returning { exprs: whole, fields: row.to_vec(), above: Some(QueryAbove { exprs, fields, subqueries }) })
+    }
+
+    /// The plan of a whole statement.
+    pub(super) fn with_returning(&mut self, node: Modify, returning: Returning) -> Plan {
+        let node = Modify { returning: returning.exprs, ..node };
+        let changed = Plan::new(Node::Modify(Box::new(node)), returning.fields);
+        let Some(QueryAbove { mut exprs, fields, subqueries }) = returning.above else { return changed };
+        let id = self.new_cte();
+        let rows = Plan::new(Node::CteScan { id }, changed.fields.clone());
+        let rows = apply_subqueries(rows, &mut exprs, &subqueries, &mut Applied::default());
+        let body = Plan::new(Node::Project { input: Box::new(rows), exprs }, fields);
+        cte::with_ctes(vec![Cte { id, name: "changed".to_owned(), plan: changed, materialized: true }], body)
+    }
+}

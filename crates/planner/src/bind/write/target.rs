@@ -1,0 +1,160 @@
+//! The relation that a statement writes to.
+
+use catalog::{ColumnDescriptor, RelationKind, SqlError, SqlResult, Table, TableUse, TriggerEvent};
+use expr::Expr;
+use syntax::ast;
+
+use super::view::{UpdatableView, has_instead_of_trigger};
+use crate::bind::Binder;
+use crate::bind::from::Item;
+use crate::bind::scope::Scope;
+use crate::plan::write::Operation;
+use crate::plan::{Field, Modify, Node, Plan};
+
+pub(super) struct Target {
+    /// The table, or the view with an INSTEAD OF trigger, that receives the rows.
+    pub table: Table,
+    /// The automatically updatable views between the statement and `table`, outermost first.
+    pub views: Vec<UpdatableView>,
+    pub event: TriggerEvent,
+}
+
+/// A column that a statement assigns to.
+#[derive(Clone, Copy)]
+pub(super) struct TargetColumn<'t> {
+    /// The position in the table row.
+    pub position: usize,
+    pub descriptor: &'t ColumnDescriptor,
+}
+
+impl Target {
+    pub fn of_table(table: Table, event: TriggerEvent) -> Target {
+        Target { table, views: Vec::new(), event }
+    }
+
+    /// The relation that the statement names.
+    pub fn relation(&self) -> &Table {
+        self.views.first().map_or(&self.table, |outermost| &outermost.view)
+    }
+
+    /// The table's column behind the visible column `ordinal` of the named relation.
+    pub fn column(&self, ordinal: usize, event: TriggerEvent) -> SqlResult<TargetColumn<'_>> {
+        let mut position = ordinal;
+        for view in &self.views {
+            position = view.base_columns[position].ok_or_else(|| view.read_only_column(position, event))?;
+        }
+        let descriptor = self.table.visible_columns().nth(position).expect("a view shows columns of its relation");
+        Ok(TargetColumn { position, descriptor })
+    }
+
+    /// The column whose default applies to a position in the table row. A view's default overrides those below it.
+    pub fn default_source<'t>(&'t self, column: TargetColumn<'t>) -> &'t ColumnDescriptor {
+        let of_view = |(depth, view): (usize, &'t UpdatableView)| {
+            let base = |ordinal| self.views[depth..].iter().try_fold(ordinal, |at, view| view.base_columns[at]);
+            let mut columns = view.view.visible_columns().enumerate();
+            columns.find(|(ordinal, it)| it.default.is_some() && base(*ordinal) == Some(column.position))
+        };
+        self.views.iter().enumerate().find_map(of_view).map_or(column.descriptor, |(_, it)| it)
+    }
+
+    pub fn columns(&self) -> impl Iterator<Item = TargetColumn<'_>> {
+        self.table.visible_columns().enumerate().map(|(position, descriptor)| TargetColumn { position, descriptor })
+    }
+
+    /// The fields of a table row.
+    pub fn row_fields(&self) -> Vec<Field> {
+        self.table.row_columns().map(field_of).collect()
+    }
+
+    /// A plan that reads table rows from the working table `id`.
+    pub fn working_table(&self, id: usize) -> Plan {
+        Plan::new(Node::WorkingTable { id }, self.row_fields())
+    }
+}
+
+pub(super) fn field_of(column: &ColumnDescriptor) -> Field {
+    Field { name: column.name.clone(), ty: column.ty, origin: None }
+}
+
+/// How error messages name a kind of write.
+pub(super) fn verb(event: TriggerEvent) -> &'static str {
+    match event {
+        TriggerEvent::Insert => "insert into",
+        TriggerEvent::Update => "update",
+        TriggerEvent::Delete => "delete from",
+        TriggerEvent::Truncate => "truncate",
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn write_target(&mut self, name: &ast::ObjectName, event: TriggerEvent) -> SqlResult<Target> {
+        let mut target = Target::of_table(self.resolve_table(name)?, event);
+        loop {
+            check_writable(&target.table)?;
+            self.uses(&target.table, TableUse::Write);
+            if !matches!(target.table.kind, RelationKind::View { .. }) || has_instead_of_trigger(&target.table, event) {
+                return Ok(target);
+            }
+            let (view, base) = self.updatable_view(&target.table, event, &target.views)?;
+            target.views.push(view);
+            target.table = base;
+        }
+    }
+
+    /// The existing rows of the target under the names that the statement uses. The table row comes first.
+    pub(super) fn target_rows(
+        &mut self,
+        target: &Target,
+        name: &ast::ObjectName,
+        alias: Option<&ast::Name>,
+    ) -> SqlResult<Item> {
+        if target.views.is_empty() {
+            let alias = alias.map(|name| ast::Alias { name: name.clone(), columns: Vec::new() });
+            return self.catalog_relation(name, alias.as_ref());
+        }
+        let rows = self.rows_below_views(target)?;
+        let (plan, columns) = self.through_views(&target.views, rows, &|_| true)?;
+        let scope = self.view_scope(target, alias, columns, plan.width());
+        Ok(Item { plan, scope, bindings: Vec::new() })
+    }
+
+    /// The names that the statement uses for a new table row, in RETURNING and ON CONFLICT.
+    pub(super) fn new_row_scope(&mut self, target: &Target, alias: Option<&ast::Name>) -> SqlResult<Scope> {
+        if target.views.is_empty() {
+            return Ok(self.insert_scope(&target.table, alias));
+        }
+        let rows = target.working_table(self.new_cte());
+        let width = rows.width();
+        let (plan, columns) = self.through_views(&target.views, rows, &|_| false)?;
+        if plan.width() > width {
+            return Err(SqlError::not_supported("RETURNING or ON CONFLICT on a view with a subquery as a column"));
+        }
+        Ok(self.view_scope(target, alias, columns, width))
+    }
+
+    fn view_scope(&self, target: &Target, alias: Option<&ast::Name>, columns: Vec<Expr>, width: usize) -> Scope {
+        super::view::computed_scope(self.insert_scope(target.relation(), alias), &columns, width)
+    }
+
+    /// The node that writes to `target`, without RETURNING.
+    pub(super) fn modify(&mut self, target: &Target, input: Plan, operation: Operation) -> SqlResult<Modify> {
+        let view_checks = if target.event == TriggerEvent::Delete { Vec::new() } else { self.view_checks(target)? };
+        Ok(Modify { view_checks, ..Modify::new(target.table.clone(), input, operation) })
+    }
+}
+
+fn check_writable(table: &Table) -> SqlResult<()> {
+    table.check_supported()?;
+    let name = &table.name;
+    let (state, message) = match &table.kind {
+        RelationKind::Sequence(_) => (sqlstate::WRONG_OBJECT_TYPE, format!("cannot change sequence \"{name}\"")),
+        RelationKind::Virtual => {
+            (sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied: \"{name}\" is a system catalog"))
+        }
+        RelationKind::MaterializedView { .. } => {
+            (sqlstate::WRONG_OBJECT_TYPE, format!("cannot change materialized view \"{name}\""))
+        }
+        _ => return Ok(()),
+    };
+    Err(SqlError::new(state, message))
+}

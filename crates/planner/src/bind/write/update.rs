@@ -1,0 +1,70 @@
+//! UPDATE and DELETE. Their input is the target's rows, joined with FROM or USING and filtered.
+
+use catalog::{SqlError, SqlResult, TriggerEvent};
+use syntax::ast::{self, TableRef};
+
+use super::target::Target;
+use crate::bind::from::Item;
+use crate::bind::scope::{Clause, Scope};
+use crate::bind::stage::{Applied, any_column, apply_subqueries};
+use crate::bind::{Binder, marks};
+use crate::plan::Plan;
+use crate::plan::write::Operation;
+
+impl Binder<'_> {
+    pub(in crate::bind) fn update(&mut self, update: &ast::Update) -> SqlResult<Plan> {
+        self.in_statement(update.with.as_ref(), |binder| {
+            let target = binder.write_target(&update.table, TriggerEvent::Update)?;
+            let rows = binder.target_rows(&target, &update.table, update.alias.as_ref())?;
+            let plan = binder.qualifying_rows(rows, &update.from, update.filter.as_ref())?;
+            binder.level().clause = Clause::Update;
+            let mut assignments = binder.set_list(&target, &update.assignments)?;
+            let subqueries = std::mem::take(&mut binder.level().pending.subqueries);
+            let values = assignments.iter_mut().map(|assignment| &mut assignment.value);
+            let plan = apply_subqueries(plan, values, &subqueries, &mut Applied::default());
+            if assignments.iter().any(|it| any_column(&it.value, &mut |index| index >= marks::FIRST)) {
+                let message = "set-returning functions are not allowed in UPDATE";
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+            binder.change_rows(&target, plan, Operation::Update(assignments), &update.returning)
+        })
+    }
+
+    pub(in crate::bind) fn delete(&mut self, delete: &ast::Delete) -> SqlResult<Plan> {
+        self.in_statement(delete.with.as_ref(), |binder| {
+            let target = binder.write_target(&delete.table, TriggerEvent::Delete)?;
+            let rows = binder.target_rows(&target, &delete.table, delete.alias.as_ref())?;
+            let plan = binder.qualifying_rows(rows, &delete.using, delete.filter.as_ref())?;
+            binder.change_rows(&target, plan, Operation::Delete, &delete.returning)
+        })
+    }
+
+    /// Runs `bind` with the statement's CTEs in scope, in a level of its own.
+    pub(super) fn in_statement(
+        &mut self,
+        with: Option<&ast::With>,
+        bind: impl FnOnce(&mut Self) -> SqlResult<Plan>,
+    ) -> SqlResult<Plan> {
+        self.in_with(with, |binder| Ok(binder.in_level(Scope::default(), Clause::default(), bind)?.0))
+    }
+
+    fn qualifying_rows(&mut self, target: Item, others: &[TableRef], filter: Option<&ast::Expr>) -> SqlResult<Plan> {
+        let plan = self.from(Some(target), others)?;
+        match filter {
+            Some(filter) => self.filtered(plan, filter, Clause::Where),
+            None => Ok(plan),
+        }
+    }
+
+    fn change_rows(
+        &mut self,
+        target: &Target,
+        input: Plan,
+        operation: Operation,
+        returning: &[ast::Target],
+    ) -> SqlResult<Plan> {
+        let returning = self.returning_of_change(returning, target, &input)?;
+        let node = self.modify(target, input, operation)?;
+        Ok(self.with_returning(node, returning))
+    }
+}
