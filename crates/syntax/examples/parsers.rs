@@ -1,6 +1,7 @@
-//! Our parser beside `sqlparser`: which statements of a corpus each accepts, and how long both take for those that both do.
-//! `cargo run --release -p sql --example parsers -- FILE…`; a file is .jsonl with a field `sql` per line, or SQL text that is cut
-//! at semicolons at the end of a line. PostgreSQL accepts every statement of ../shared/clients/corpus.jsonl whose `errs` is empty.
+//! Compares this parser with `sqlparser`: which statements of a corpus each accepts, and how fast both are.
+//!
+//! Run `cargo run --release -p syntax --example parsers -- FILE…`. A file is either .jsonl with a field `sql` on each
+//! line, or SQL text with a semicolon at the end of each statement's last line.
 #![expect(clippy::disallowed_methods, reason = "a measurement reads the clock")]
 
 use std::time::{Duration, Instant};

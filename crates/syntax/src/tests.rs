@@ -70,7 +70,7 @@ fn show(expr: &Expr) -> String {
     }
 }
 
-/// What other parsers get silently wrong.
+/// Other parsers accept these expressions but group them differently.
 #[test]
 fn operators_bind_as_in_postgresql() {
     let cases = [

@@ -7,7 +7,7 @@ use super::{
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "only one is allocated per statement")]
 pub enum Utility {
-    /// `is_start`: START TRANSACTION, which says so in its tag.
+    /// `is_start`: START TRANSACTION, which has a different command tag.
     Begin {
         modes: Vec<TransactionMode>,
         system_time: Option<SourceExpr>,

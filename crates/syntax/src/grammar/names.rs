@@ -52,7 +52,7 @@ impl Parser<'_> {
         self.could_be(0, |_| true)
     }
 
-    /// `BareColLabel`: what may name a column without AS.
+    /// `BareColLabel`: a word that can be a column alias without AS.
     pub(crate) fn could_be_bare_label(&self) -> bool {
         match self.peek() {
             TokenKind::Word | TokenKind::Quoted | TokenKind::UnicodeQuoted => true,

@@ -41,7 +41,7 @@ impl Parser<'_> {
         Ok(Expr::new(kind, at))
     }
 
-    /// `(…)`: an expression, a row, or a query; and what is taken from it (`.field`, `[…]`).
+    /// `(…)`: an expression, a row, or a query, with any field selections and subscripts after it.
     fn parenthesized_primary(&mut self) -> SyntaxResult<Expr> {
         let at = self.at();
         let expr = match self.parentheses()? {

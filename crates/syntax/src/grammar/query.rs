@@ -13,7 +13,7 @@ impl Parser<'_> {
             || self.is(Kw::Values) && self.peek_at(1) == TokenKind::LeftParen
     }
 
-    /// A query in parentheses may go on with these.
+    /// Whether a clause follows that can continue a parenthesized query.
     pub(crate) fn continues_query(&self) -> bool {
         self.is_one_of(&[Kw::Union, Kw::Intersect, Kw::Except, Kw::Order, Kw::Limit, Kw::Offset, Kw::Fetch, Kw::For])
     }
@@ -39,7 +39,7 @@ impl Parser<'_> {
         self.query_clauses(None, body, at)
     }
 
-    /// A query in its own parentheses, whatever their number.
+    /// A query in one or more pairs of parentheses.
     fn parenthesized_query(&mut self) -> SyntaxResult<Query> {
         match self.parentheses()? {
             Parenthesized::Query(subquery) => Ok(subquery.query),

@@ -17,6 +17,8 @@ pub struct Function {
     pub variables: Vec<Variable>,
     pub fragments: Vec<Fragment>,
     pub namespace: Namespace,
+    /// `FOUND`, which follows the variables of the header.
+    pub found: VariableId,
     pub options: Options,
     /// A [`StatementKind::Block`].
     pub body: Statement,
@@ -78,7 +80,7 @@ pub struct Variable {
 
 #[derive(Clone, Debug)]
 pub enum VariableType {
-    /// Declared by [`super::Header`].
+    /// Declared by [`super::Header`], or `FOUND`.
     Predeclared,
     /// Includes `table.column%TYPE`.
     Named(TypeName),

@@ -8,16 +8,24 @@ use crate::lexer::TokenKind;
 use crate::{SyntaxError, SyntaxResult};
 
 /// Limits the recursion of the parser, the interpreter and the destructor of the tree.
-const NESTING_MAX: u32 = 200;
+pub(super) const NESTING_MAX: u32 = 200;
 
 impl BodyParser<'_> {
     pub(super) fn function(mut self) -> SyntaxResult<Function> {
+        let found = self.declare("found", VariableType::Predeclared);
         let options = self.options()?;
         let label = self.label()?;
         let body = self.block(label)?;
         self.take(";");
         self.sql.expect_end()?;
-        Ok(Function { variables: self.variables, fragments: self.fragments, namespace: self.namespace, options, body })
+        Ok(Function {
+            variables: self.variables,
+            fragments: self.fragments,
+            namespace: self.namespace,
+            found,
+            options,
+            body,
+        })
     }
 
     fn options(&mut self) -> SyntaxResult<Options> {
@@ -169,8 +177,7 @@ impl BodyParser<'_> {
     /// Statements up to the word that ends the list.
     pub(super) fn statements(&mut self) -> SyntaxResult<Vec<Statement>> {
         if self.depth >= NESTING_MAX {
-            return Err(SyntaxError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
-                .with_hint(format!("A PL/pgSQL function may nest at most {NESTING_MAX} statements.")));
+            return Err(too_deep());
         }
         self.depth += 1;
         let mut statements = Vec::new();
@@ -232,4 +239,9 @@ impl BodyParser<'_> {
 /// Variables always have the database's collation, which orders by bytes as these do.
 fn is_default_collation(name: &[Name]) -> bool {
     name.last().is_some_and(|name| matches!(name.as_str(), "default" | "C" | "POSIX"))
+}
+
+pub(super) fn too_deep() -> SyntaxError {
+    SyntaxError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+        .with_hint(format!("A PL/pgSQL function may nest at most {NESTING_MAX} levels."))
 }

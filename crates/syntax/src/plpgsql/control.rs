@@ -2,6 +2,7 @@
 
 use super::ResultKind;
 use super::ast::*;
+use super::block::{NESTING_MAX, too_deep};
 use super::namespace::Item;
 use super::parser::BodyParser;
 use crate::SyntaxResult;
@@ -69,6 +70,10 @@ impl BodyParser<'_> {
                 Some(PathStep::Subscripts(subscripts)) => subscripts.push(subscript),
                 _ => path.push(PathStep::Subscripts(vec![subscript])),
             }
+        }
+        // The interpreter follows the path recursively.
+        if path.len() > NESTING_MAX as usize {
+            return Err(too_deep());
         }
         Ok(Assignment { variable, path, value: self.expression(&[";"])? })
     }

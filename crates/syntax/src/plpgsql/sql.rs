@@ -24,6 +24,7 @@ impl BodyParser<'_> {
     }
 
     fn add_fragment(&mut self, sql: String, kind: FragmentKind, at: At) -> FragmentId {
+        let sql = quote_result_variable(sql);
         let variables = self.variables_named_in(&sql);
         self.fragments.push(Fragment { sql, kind, scope: self.scope, variables, at });
         self.fragments.len() - 1
@@ -174,4 +175,15 @@ impl BodyParser<'_> {
         sql.truncate(sql.trim_end().len());
         Ok(StatementKind::Sql { query: Query::Static(self.add_fragment(sql, FragmentKind::Statement, start)), into })
     }
+}
+
+/// Turns `$0`, the result of a polymorphic function, into an identifier, because SQL has no such parameter.
+fn quote_result_variable(mut sql: String) -> String {
+    let tokens = if sql.contains("$0") { lexer::tokens(&sql).unwrap_or_default() } else { Vec::new() };
+    for token in tokens.iter().rev().filter(|token| token.kind == TokenKind::Param) {
+        if token.text(&sql) == "$0" {
+            sql.replace_range(token.start as usize..token.end as usize, "\"$0\"");
+        }
+    }
+    sql
 }

@@ -22,8 +22,8 @@ fn inner_declarations_hide_outer_ones_unless_qualified() {
         function.namespace.variable(function.fragments[fragment].scope, parts, |_| false)
     };
     assert_eq!(find(0, &["a"]), Some((0, 1)));
-    assert_eq!(find(1, &["a"]), Some((1, 1)));
-    assert_eq!(find(1, &["b", "a"]), Some((1, 2)));
+    assert_eq!(find(1, &["a"]), Some((2, 1)));
+    assert_eq!(find(1, &["b", "a"]), Some((2, 2)));
     assert_eq!(find(1, &["f", "a"]), Some((0, 2)));
 }
 

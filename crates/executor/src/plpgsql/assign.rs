@@ -1,0 +1,237 @@
+//! Stores values in variables, and in their fields and elements.
+
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, Expr, Row, SqlType};
+use syntax::plpgsql::ast::{Assignment, FragmentId, PathStep, Subscript, Target, VariableId};
+
+use super::convert::field_of;
+use super::{Interpreter, Runtime, Value};
+
+/// A [`PathStep`] with its field resolved or its subscripts evaluated.
+enum Step {
+    Field { index: usize, width: usize },
+    Element(Vec<Expr>),
+    Slice(Vec<(Option<Expr>, Option<Expr>)>),
+}
+
+/// The columns of the rows that a query assigns to its targets.
+pub(super) struct RowShape {
+    /// A `record` that names the columns.
+    ty: SqlType,
+    columns: expr::types::RecordColumns,
+}
+
+impl RowShape {
+    pub fn new(ty: SqlType) -> RowShape {
+        RowShape { ty, columns: ty.record_columns().unwrap_or_default() }
+    }
+}
+
+impl<R: Runtime> Interpreter<'_, R> {
+    /// Gives a variable its initial value when its block is entered.
+    pub(super) async fn initialize(&mut self, id: VariableId) -> SqlResult<()> {
+        let variable = &self.program.function().variables[id];
+        let value = match variable.default {
+            Some(default) => self.evaluate(default).await?,
+            None if variable.cursor.is_some() => {
+                Value { ty: self.frame.declared(id), ..Value::text(variable.name.as_str()) }
+            }
+            None => Value::NULL,
+        };
+        self.assign(id, value).await
+    }
+
+    pub(super) async fn assign(&mut self, id: VariableId, value: Value) -> SqlResult<()> {
+        let declared = self.frame.declared(id);
+        let value = if declared == SqlType::RECORD {
+            self.as_record(value)?
+        } else {
+            Value { datum: self.evaluator.convert(value, declared).await?, ty: self.frame.types()[id] }
+        };
+        let variable = &self.program.function().variables[id];
+        if variable.not_null && value.datum.is_null() {
+            let message = format!("null value cannot be assigned to variable \"{}\" declared NOT NULL", variable.name);
+            return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
+        }
+        self.frame.set(id, value);
+        Ok(())
+    }
+
+    /// The value that a `record` variable holds after the assignment: a row with known columns, or NULL.
+    fn as_record(&mut self, value: Value) -> SqlResult<Value> {
+        match value.datum {
+            Datum::Null if !value.ty.is_row() => Ok(Value { ty: SqlType::RECORD, ..value }),
+            Datum::Record(_) if value.ty == SqlType::RECORD => {
+                Ok(Value { ty: SqlType::record_of(self.evaluator.fields(&value)?.0.iter().cloned()), ..value })
+            }
+            _ if value.ty.is_row() => Ok(value),
+            _ => Err(SqlError::new(
+                sqlstate::DATATYPE_MISMATCH,
+                "cannot assign non-composite value to a record variable",
+            )),
+        }
+    }
+
+    pub(super) async fn assign_target(&mut self, target: &Target, value: Value) -> SqlResult<()> {
+        let Some(field) = &target.field else { return self.assign(target.variable, value).await };
+        self.assign_part(target.variable, &[PathStep::Field(field.clone())], value).await
+    }
+
+    /// Assigns a row to one row variable, or its columns to a list of targets. `None` assigns NULLs.
+    pub(super) async fn assign_row(&mut self, targets: &[Target], shape: &RowShape, row: Option<Row>) -> SqlResult<()> {
+        let row = row.unwrap_or_else(|| vec![Datum::Null; shape.columns.len()]);
+        if self.is_row_variable(targets) {
+            return self.assign(targets[0].variable, Value { datum: Datum::Record(row.into()), ty: shape.ty }).await;
+        }
+        self.assign_columns(targets, &shape.columns, row).await
+    }
+
+    pub(super) async fn assign_columns(
+        &mut self,
+        targets: &[Target],
+        columns: &[(Arc<str>, SqlType)],
+        row: Row,
+    ) -> SqlResult<()> {
+        let mut values = row.into_iter().zip(columns).map(|(datum, column)| Value { datum, ty: column.1 });
+        for target in targets {
+            self.assign_target(target, values.next().unwrap_or(Value::NULL)).await?;
+        }
+        Ok(())
+    }
+
+    fn is_row_variable(&self, targets: &[Target]) -> bool {
+        matches!(targets, [Target { variable, field: None }] if self.frame.types()[*variable].is_row())
+    }
+
+    pub(super) async fn assignment(&mut self, assignment: &Assignment) -> SqlResult<()> {
+        let value = self.evaluate(assignment.value).await?;
+        if assignment.path.is_empty() {
+            return self.assign(assignment.variable, value).await;
+        }
+        Box::pin(self.assign_part(assignment.variable, &assignment.path, value)).await
+    }
+
+    async fn assign_part(&mut self, id: VariableId, path: &[PathStep], value: Value) -> SqlResult<()> {
+        let name = &self.program.function().variables[id].name;
+        let whole = self.frame.types()[id];
+        let (mut steps, mut declared, mut ty) = (Vec::with_capacity(path.len()), whole, whole);
+        for step in path {
+            let resolved;
+            (resolved, declared) = match step {
+                PathStep::Field(field) => {
+                    let field = field_of(self.evaluator.definitions()?, ty, name, field)?;
+                    (Step::Field { index: field.index, width: field.width }, field.ty)
+                }
+                PathStep::Subscripts(subscripts) => self.subscripts(subscripts, ty).await?,
+            };
+            ty = self.evaluator.definitions()?.erase_domain(declared);
+            steps.push((resolved, ty));
+        }
+        let mut datum = self.evaluator.convert(value, declared).await?;
+        let has_constraints = self.evaluator.definitions()?.domain(self.frame.declared(id)).is_some();
+        if let ([(step, _)], false) = (&steps[..], has_constraints)
+            && let Some(place) = place_in(self.frame.datum_mut(id), step)
+        {
+            *place = datum;
+            return Ok(());
+        }
+        let container = constant(self.frame.get(id));
+        let replaced = replace(container, &steps, constant(Value { datum, ty }));
+        datum = replaced.eval(&[], &self.evaluator.context()?.eval())?;
+        self.assign(id, Value { datum, ty: whole }).await
+    }
+
+    /// Evaluates subscripts of a value of type `ty`. Returns them with the type of the part that they select.
+    async fn subscripts(&mut self, subscripts: &[Subscript], ty: SqlType) -> SqlResult<(Step, SqlType)> {
+        let (index_type, part) = match ty.element() {
+            Some(element) => (SqlType::INT4, element),
+            None if ty.base() == SqlType::JSONB => (SqlType::TEXT, ty),
+            None => {
+                let name = self.evaluator.definitions()?.describe_type(ty.oid);
+                let message = format!("cannot subscript type {name} because it does not support subscripting");
+                return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+            }
+        };
+        let mut bounds = Vec::with_capacity(subscripts.len());
+        for subscript in subscripts {
+            bounds.push(match *subscript {
+                Subscript::Index(index) => {
+                    let first = constant(Value { datum: Datum::Int4(1), ty: SqlType::INT4 });
+                    (Some(first), self.bound(Some(index), index_type).await?)
+                }
+                Subscript::Slice(lower, upper) => {
+                    (self.bound(lower, index_type).await?, self.bound(upper, index_type).await?)
+                }
+            });
+        }
+        if subscripts.iter().all(|subscript| matches!(subscript, Subscript::Index(_))) {
+            return Ok((Step::Element(bounds.into_iter().filter_map(|(_, index)| index).collect()), part));
+        }
+        if ty.element().is_none() {
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, "jsonb subscript does not support slices"));
+        }
+        Ok((Step::Slice(bounds), ty))
+    }
+
+    async fn bound(&mut self, bound: Option<FragmentId>, ty: SqlType) -> SqlResult<Option<Expr>> {
+        let Some(id) = bound else { return Ok(None) };
+        let value = self.evaluate(id).await?;
+        // An integer subscript of jsonb selects an array element.
+        let ty = if value.ty == SqlType::INT4 { value.ty } else { ty };
+        Ok(Some(constant(Value { datum: self.evaluator.convert(value, ty).await?, ty })))
+    }
+
+    pub(super) fn set_found(&mut self, found: bool) {
+        *self.frame.datum_mut(self.program.function().found) = Datum::Bool(found);
+    }
+}
+
+/// The field or element that `step` selects, if it can be changed in place. This makes filling an array linear.
+fn place_in<'d>(container: &'d mut Datum, step: &Step) -> Option<&'d mut Datum> {
+    match (container, step) {
+        (Datum::Record(fields), Step::Field { index, .. }) => Arc::make_mut(fields).get_mut(*index),
+        (Datum::Array(array), Step::Element(indexes)) => {
+            let ([Expr::Const { value: Datum::Int4(index), .. }], &[(length, lower)]) =
+                (&indexes[..], &array.dimensions[..])
+            else {
+                return None;
+            };
+            let offset =
+                index.checked_sub(lower).filter(|offset| (0..=length).contains(offset) && *index < i32::MAX)?;
+            let array = Arc::make_mut(array);
+            if offset == length {
+                array.dimensions[0].0 += 1;
+                array.elements.push(Datum::Null);
+            }
+            array.elements.get_mut(offset as usize)
+        }
+        _ => None,
+    }
+}
+
+fn constant(value: Value) -> Expr {
+    Expr::Const { value: value.datum, ty: value.ty }
+}
+
+/// An expression for `container` with the part that `steps` lead to replaced by `value`.
+fn replace(container: Expr, steps: &[(Step, SqlType)], value: Expr) -> Expr {
+    let Some((&(ref step, ty), rest)) = steps.split_first() else { return value };
+    let container = Box::new(container);
+    let inner = |part| Box::new(replace(part, rest, value));
+    match step {
+        &Step::Field { index, width } => {
+            let value = inner(Expr::Field { arg: container.clone(), index, ty });
+            Expr::SetField { row: container, index, width, value }
+        }
+        Step::Element(indexes) => {
+            let value = inner(Expr::Subscript { array: container.clone(), indexes: indexes.clone(), ty });
+            Expr::SetElement { container, indexes: indexes.clone(), value }
+        }
+        Step::Slice(bounds) => {
+            let value = inner(Expr::Slice { array: container.clone(), bounds: bounds.clone(), ty });
+            Expr::SetSlice { array: container, bounds: bounds.clone(), value }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Where the active PL/pgSQL calls of a session are: the CONTEXT lines of errors, notices and GET DIAGNOSTICS.
+
+use std::sync::Arc;
+
+use catalog::SqlError;
+use parking_lot::Mutex;
+use syntax::plpgsql::ast::{Fragment, FragmentId, FragmentKind, Statement};
+
+use super::program::Source;
+
+/// What a call is doing.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Position {
+    /// 0 outside the function's body.
+    line: u32,
+    /// Whether `activity` is the name of a statement.
+    is_statement: bool,
+    activity: &'static str,
+}
+
+impl Position {
+    pub const ENTRY: Position = Position::during(0, "during function entry");
+
+    pub const fn during(line: u32, activity: &'static str) -> Position {
+        Position { line, is_statement: false, activity }
+    }
+
+    pub fn at(statement: &Statement) -> Position {
+        Position { line: statement.line, is_statement: true, activity: statement.kind.name() }
+    }
+
+    pub fn describe(&self, source: &Source) -> String {
+        let line = if self.line == 0 { String::new() } else { format!(" line {}", self.line) };
+        let at = if self.is_statement { "at " } else { "" };
+        format!("PL/pgSQL function {}{line} {at}{}", source.signature, self.activity).trim_end().to_owned()
+    }
+}
+
+/// The calls that are waiting for an SQL statement, outermost first. The running call is not among them.
+#[derive(Default)]
+pub struct CallStack(Mutex<Vec<Caller>>);
+
+struct Caller {
+    source: Arc<Source>,
+    position: Position,
+    fragment: Option<FragmentId>,
+}
+
+/// Removes a caller from the stack when dropped.
+pub(super) struct CallerGuard<'a>(&'a CallStack);
+
+impl CallStack {
+    pub(super) fn push(
+        &self,
+        source: &Arc<Source>,
+        position: Position,
+        fragment: Option<FragmentId>,
+    ) -> CallerGuard<'_> {
+        self.0.lock().push(Caller { source: source.clone(), position, fragment });
+        CallerGuard(self)
+    }
+
+    /// Appends the lines of all callers to `context`, innermost first.
+    pub(super) fn describe(&self, mut context: String) -> String {
+        for caller in self.0.lock().iter().rev() {
+            if let Some(id) = caller.fragment {
+                context.extend(["\n", &SqlText::of(&caller.source.function.fragments[id]).describe()]);
+            }
+            context.extend(["\n", &caller.position.describe(&caller.source)]);
+        }
+        context
+    }
+}
+
+impl Drop for CallerGuard<'_> {
+    fn drop(&mut self) {
+        self.0.0.lock().pop();
+    }
+}
+
+/// An SQL text as errors quote it.
+#[derive(Clone, Copy)]
+pub(super) struct SqlText<'a> {
+    text: &'a str,
+    kind: FragmentKind,
+    /// The number of characters that precede `text` in the statement that was run.
+    prefix: u32,
+}
+
+impl<'a> SqlText<'a> {
+    pub fn of(fragment: &'a Fragment) -> SqlText<'a> {
+        let text = fragment.text();
+        SqlText { text, kind: fragment.kind, prefix: (fragment.sql.len() - text.len()) as u32 }
+    }
+
+    pub fn statement(text: &'a str) -> SqlText<'a> {
+        SqlText { text, kind: FragmentKind::Statement, prefix: 0 }
+    }
+
+    fn describe(&self) -> String {
+        let kind = if self.kind == FragmentKind::Expression { "expression" } else { "statement" };
+        format!("SQL {kind} \"{}\"", self.text)
+    }
+
+    /// Attributes an error to this text: as its internal query if it has a position, and otherwise in its context.
+    pub fn attribute(&self, mut error: SqlError) -> SqlError {
+        let Some(position) = error.0.position.take() else { return error.in_context(self.describe()) };
+        error.0.internal_query = Some(self.text.to_owned());
+        error.0.internal_position = Some(position.saturating_sub(self.prefix).max(1));
+        error
+    }
+}

@@ -1,0 +1,152 @@
+//! Converts values between types by PL/pgSQL's rules, and evaluates the expressions that do so.
+
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use env::BoxFuture;
+use expr::types::RecordColumns;
+use expr::{Datum, Definitions, Expr, Row, SqlType};
+
+use super::program::not_assigned;
+use super::{Runtime, Value};
+use crate::Context;
+
+pub(super) struct Evaluator<'a, R> {
+    runtime: &'a R,
+    /// Created on first use after each statement.
+    context: Option<Context>,
+    /// By source and target type.
+    conversions: Vec<((SqlType, SqlType), Arc<Expr>)>,
+    /// The catalog in which `conversions` were bound.
+    catalog: Option<Arc<catalog::Catalog>>,
+}
+
+impl<'a, R: Runtime> Evaluator<'a, R> {
+    pub fn new(runtime: &'a R) -> Self {
+        Evaluator { runtime, context: None, conversions: Vec::new(), catalog: None }
+    }
+
+    pub fn context(&mut self) -> SqlResult<&Context> {
+        if self.context.is_none() {
+            let context = self.runtime.evaluator()?;
+            if !self.catalog.as_ref().is_some_and(|catalog| Arc::ptr_eq(catalog, &context.shared.catalog)) {
+                self.conversions.clear();
+                self.catalog = Some(context.shared.catalog.clone());
+            }
+            self.context = Some(context);
+        }
+        Ok(self.context.as_ref().expect("it was just created"))
+    }
+
+    pub fn definitions(&mut self) -> SqlResult<&dyn Definitions> {
+        Ok(self.context()?.shared.host.definitions())
+    }
+
+    pub fn invalidate(&mut self) {
+        self.context = None;
+    }
+
+    /// The text form of a value, or `None` for NULL.
+    pub fn text(&mut self, value: &Value) -> SqlResult<Option<String>> {
+        let ctx = self.context()?.eval();
+        Ok((!value.datum.is_null()).then(|| value.datum.text_form(value.ty, &ctx)))
+    }
+
+    /// The value of a Boolean setting.
+    pub fn is_on(&mut self, setting: &str, default: bool) -> SqlResult<bool> {
+        let ctx = self.context()?.eval();
+        let value = ctx.environment.setting(setting).map(|text| Datum::parse(&text, SqlType::BOOL, &ctx));
+        Ok(if let Some(Ok(Datum::Bool(is_on))) = value { is_on } else { default })
+    }
+
+    /// Converts with an assignment cast, or else through the text form. Rows are converted field by field.
+    pub async fn convert(&mut self, value: Value, to: SqlType) -> SqlResult<Datum> {
+        if value.ty == to || value.ty.base() == to { Ok(value.datum) } else { self.convert_other(value, to).await }
+    }
+
+    fn convert_other(&mut self, mut value: Value, to: SqlType) -> BoxFuture<'_, SqlResult<Datum>> {
+        Box::pin(async move {
+            let base = self.definitions()?.erase_domain(to);
+            if value.datum.is_null() {
+                value.ty = base;
+            } else if base.is_row() && value.ty.is_row() && value.ty != base {
+                let (columns, fields) = self.fields(&value)?;
+                value = Value { datum: self.convert_row(&columns, fields, base).await?, ty: base };
+            }
+            if value.ty == to {
+                return Ok(value.datum);
+            }
+            let conversion = self.conversion(value.ty, to)?;
+            self.context()?.value(&conversion, &[value.datum]).await
+        })
+    }
+
+    fn conversion(&mut self, from: SqlType, to: SqlType) -> SqlResult<Arc<Expr>> {
+        if let Some((_, conversion)) = self.conversions.iter().find(|(types, _)| *types == (from, to)) {
+            return Ok(conversion.clone());
+        }
+        let conversion = Arc::new(self.runtime.conversion(from, to)?);
+        self.conversions.push(((from, to), conversion.clone()));
+        Ok(conversion)
+    }
+
+    /// Makes a value of the row type `to`. Missing fields are NULL, and extra ones are ignored.
+    pub async fn convert_row(&mut self, columns: &[(Arc<str>, SqlType)], row: Row, to: SqlType) -> SqlResult<Datum> {
+        let Some(targets) = declared_columns(self.definitions()?, to) else { return Ok(Datum::Record(row.into())) };
+        let mut values = row.into_iter().zip(columns).map(|(datum, column)| Value { datum, ty: column.1 });
+        let mut fields = Vec::with_capacity(targets.len());
+        for &(_, ty) in targets.iter() {
+            fields.push(self.convert(values.next().unwrap_or(Value::NULL), ty).await?);
+        }
+        Ok(Datum::Record(fields.into()))
+    }
+
+    /// The columns and fields of a row value. A NULL row has NULL fields.
+    pub fn fields(&mut self, value: &Value) -> SqlResult<(RecordColumns, Row)> {
+        let fields = if let Datum::Record(fields) = &value.datum { fields.to_vec() } else { Vec::new() };
+        let anonymous = |(index, field): (usize, &Datum)| (format!("f{}", index + 1).into(), field.natural_type());
+        let columns = self.definitions()?.columns(value.ty);
+        let columns = columns.unwrap_or_else(|| fields.iter().enumerate().map(anonymous).collect());
+        let fields = fields.into_iter().chain(std::iter::repeat(Datum::Null)).take(columns.len()).collect();
+        Ok((columns, fields))
+    }
+}
+
+impl Value {
+    pub(super) const NULL: Value = Value { datum: Datum::Null, ty: SqlType::UNKNOWN };
+
+    pub fn text(text: impl Into<Arc<str>>) -> Value {
+        Value { datum: Datum::text(text), ty: SqlType::TEXT }
+    }
+}
+
+/// Like [`Definitions::columns`], but domains are not erased.
+fn declared_columns(definitions: &dyn Definitions, ty: SqlType) -> Option<RecordColumns> {
+    if !ty.is_composite() {
+        return ty.record_columns();
+    }
+    let definition = definitions.user_type(ty.oid)?;
+    Some(definition.attributes().iter().map(|attribute| (attribute.name.clone(), attribute.ty)).collect())
+}
+
+pub(super) struct Field {
+    pub index: usize,
+    /// The number of fields in the row.
+    pub width: usize,
+    /// The declared type.
+    pub ty: SqlType,
+}
+
+/// Looks up a field of the variable `record`, whose type is `ty`.
+pub(super) fn field_of(definitions: &dyn Definitions, ty: SqlType, record: &str, field: &str) -> SqlResult<Field> {
+    let columns = match declared_columns(definitions, definitions.erase_domain(ty)) {
+        Some(columns) => columns,
+        None if ty.is_row() => return Err(not_assigned(record)),
+        None => {
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("\"{record}.{field}\" is not a known variable")));
+        }
+    };
+    let missing = || SqlError::new(sqlstate::UNDEFINED_COLUMN, format!("record \"{record}\" has no field \"{field}\""));
+    let index = columns.iter().position(|column| &*column.0 == field).ok_or_else(missing)?;
+    Ok(Field { index, width: columns.len(), ty: columns[index].1 })
+}

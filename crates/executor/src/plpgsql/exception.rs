@@ -1,0 +1,98 @@
+//! Blocks with an EXCEPTION clause, and GET DIAGNOSTICS.
+
+use catalog::{Retry, Severity, SqlError, SqlResult};
+use expr::{Datum, SqlType};
+use syntax::plpgsql::ast::{Condition, DiagnosticsItem, Exceptions, Statement, Target};
+
+use super::call_stack::Position;
+use super::control::Flow;
+use super::raise::error_field;
+use super::{Interpreter, Runtime, Value};
+
+/// An error that a handler has caught.
+#[derive(Clone)]
+pub(super) struct HandledError {
+    pub error: SqlError,
+    /// Where this call was when the error occurred.
+    pub position: Position,
+}
+
+impl<'a, R: Runtime> Interpreter<'a, R> {
+    /// Runs `body` in a subtransaction, and a handler if it fails.
+    pub(super) async fn guarded(
+        &mut self,
+        body: &'a [Statement],
+        exceptions: &'a Exceptions,
+        line: u32,
+    ) -> SqlResult<Flow> {
+        self.position = Position::during(line, "during statement block entry");
+        let subtransaction = self.runtime.begin_subtransaction().await?;
+        let enclosing_loops = self.loop_queries.len();
+        let error = match self.statements(body).await {
+            Ok(flow) => {
+                self.position = Position::during(line, "during statement block exit");
+                self.runtime.end_subtransaction(subtransaction, true).await?;
+                return Ok(flow);
+            }
+            Err(error) => error,
+        };
+        let catches = |conditions: &[Condition]| conditions.iter().any(|condition| catches(condition, &error));
+        let Some(handler) = exceptions.handlers.iter().find(|handler| catches(&handler.conditions)) else {
+            return Err(error);
+        };
+        self.loop_queries.truncate(enclosing_loops);
+        self.invalidate();
+        self.runtime.end_subtransaction(subtransaction, false).await?;
+
+        self.frame.set(exceptions.sqlstate, Value::text(error.state()));
+        self.frame.set(exceptions.sqlerrm, Value::text(error.0.message.as_str()));
+        let outer = self.handled_error.replace(HandledError { error, position: self.position });
+        let flow = self.statements(&handler.body).await;
+        self.handled_error = outer;
+        flow
+    }
+
+    pub(super) async fn get_diagnostics(
+        &mut self,
+        is_stacked: bool,
+        items: &[(Target, DiagnosticsItem)],
+    ) -> SqlResult<()> {
+        if is_stacked && self.handled_error.is_none() {
+            let message = "GET STACKED DIAGNOSTICS cannot be used outside an exception handler";
+            return Err(SqlError::new(sqlstate::STACKED_DIAGNOSTICS_ACCESSED_WITHOUT_ACTIVE_HANDLER, message));
+        }
+        for (target, item) in items {
+            let value = self.diagnostics_item(*item);
+            self.assign_target(target, value).await?;
+        }
+        Ok(())
+    }
+
+    fn diagnostics_item(&self, item: DiagnosticsItem) -> Value {
+        match (item, &self.handled_error) {
+            (DiagnosticsItem::RowCount, _) => Value { datum: Datum::Int8(self.row_count as i64), ty: SqlType::INT8 },
+            (DiagnosticsItem::Context, _) => Value::text(self.context_at(self.position)),
+            (DiagnosticsItem::ExceptionContext, Some(HandledError { error, position })) => {
+                Value::text(error.clone().in_context(self.context_at(*position)).0.context.unwrap_or_default())
+            }
+            (DiagnosticsItem::Error(field), Some(handled)) => Value::text(error_field(&handled.error, field)),
+            (_, None) => Value::NULL,
+        }
+    }
+
+    /// The CONTEXT lines of this call and its callers.
+    pub(super) fn context_at(&self, position: Position) -> String {
+        self.runtime.call_stack().describe(position.describe(self.source()))
+    }
+}
+
+fn catches(condition: &Condition, error: &SqlError) -> bool {
+    // A restart must reach the outermost statement, which retries.
+    if error.0.retry != Retry::No || error.0.severity == Severity::Fatal {
+        return false;
+    }
+    match condition {
+        Condition::Others => ![sqlstate::QUERY_CANCELED, sqlstate::ASSERT_FAILURE].contains(&error.state()),
+        Condition::State(code) => error.state().starts_with(code.strip_suffix("000").unwrap_or(code)),
+    }
+}

@@ -1,0 +1,186 @@
+//! A parsed function, with the types and statements that its calls share.
+
+use std::sync::{Arc, Weak};
+
+use catalog::{Catalog, SqlError, SqlResult};
+use expr::SqlType;
+use parking_lot::Mutex;
+use planner::bind::{Variable, VariableConflict, Variables};
+use syntax::ast;
+use syntax::plpgsql::ast::{self as pl, FragmentId, Function, VariableType};
+use syntax::plpgsql::{self, Header};
+
+use super::runtime::{Parameters, Runtime};
+
+/// How many combinations of variable types one fragment keeps a prepared statement for.
+const VARIANTS_MAX: usize = 16;
+
+pub struct Program<R: Runtime> {
+    source: Arc<Source>,
+    /// By fragment, most recent last.
+    variants: Vec<Mutex<Vec<Arc<PreparedFragment<R>>>>>,
+    declared_types: Mutex<Option<DeclaredTypes>>,
+}
+
+pub(super) struct Source {
+    pub function: Function,
+    /// The name and argument types, for CONTEXT lines.
+    pub signature: String,
+    conflict: VariableConflict,
+}
+
+struct DeclaredTypes {
+    /// The catalog in which they were resolved.
+    catalog: Weak<Catalog>,
+    types: Arc<[SqlType]>,
+}
+
+/// A fragment, prepared for certain types of its variables.
+pub(super) struct PreparedFragment<R: Runtime> {
+    pub statement: R::Statement,
+    pub variables: Arc<FragmentVariables>,
+    pub class: StatementClass,
+}
+
+/// The distinctions between SQL statements that the interpreter makes.
+pub(super) enum StatementClass {
+    Query,
+    Write,
+    Call(Box<ast::Call>),
+    Utility,
+}
+
+impl<R: Runtime> Program<R> {
+    /// Parses a function. `conflict` applies unless the function has a `#variable_conflict` directive.
+    pub fn compile(body: &str, header: &Header, signature: String, conflict: VariableConflict) -> SqlResult<Self> {
+        let function = plpgsql::parse(body, header)?;
+        let conflict = match function.options.variable_conflict {
+            None => conflict,
+            Some(pl::VariableConflict::Error) => VariableConflict::Error,
+            Some(pl::VariableConflict::UseVariable) => VariableConflict::UseVariable,
+            Some(pl::VariableConflict::UseColumn) => VariableConflict::UseColumn,
+        };
+        let variants = function.fragments.iter().map(|_| Mutex::default()).collect();
+        let source = Arc::new(Source { function, signature, conflict });
+        Ok(Program { source, variants, declared_types: Mutex::default() })
+    }
+
+    pub fn function(&self) -> &Function {
+        &self.source.function
+    }
+
+    pub(super) fn source(&self) -> &Arc<Source> {
+        &self.source
+    }
+
+    /// The type of each variable that names one. Other variables have `unknown`.
+    pub(super) fn declared_types(&self, runtime: &R, catalog: &Arc<Catalog>) -> SqlResult<Arc<[SqlType]>> {
+        let mut cached = self.declared_types.lock();
+        if let Some(cached) = cached.as_ref().filter(|cached| cached.catalog.as_ptr() == Arc::as_ptr(catalog)) {
+            return Ok(cached.types.clone());
+        }
+        let resolve = |variable: &pl::Variable| match &variable.ty {
+            VariableType::Named(name) => runtime.resolve_type(name),
+            VariableType::RowOf(table) => runtime.resolve_row_type(table),
+            VariableType::Predeclared | VariableType::Like(..) | VariableType::Inferred => Ok(SqlType::UNKNOWN),
+        };
+        let types: Arc<[SqlType]> =
+            self.function().variables.iter().map(resolve).collect::<SqlResult<_>>().map_err(without_position)?;
+        *cached = Some(DeclaredTypes { catalog: Arc::downgrade(catalog), types: types.clone() });
+        Ok(types)
+    }
+
+    /// The fragment prepared for the current types of all variables.
+    pub(super) fn prepared(
+        &self,
+        id: FragmentId,
+        types: &[SqlType],
+        runtime: &R,
+    ) -> SqlResult<Arc<PreparedFragment<R>>> {
+        let fragment = &self.function().fragments[id];
+        let types = fragment.variables.iter().map(|&variable| types[variable]);
+        let mut variants = self.variants[id].lock();
+        if let Some(variant) =
+            variants.iter().rfind(|variant| types.clone().eq(variant.variables.types.iter().copied()))
+        {
+            return Ok(variant.clone());
+        }
+        let parsed = syntax::parse(&fragment.sql)?.pop();
+        let statement = parsed.ok_or_else(|| SqlError::new(sqlstate::SYNTAX_ERROR, "missing SQL statement"))?.statement;
+        let class = StatementClass::of(&statement);
+        let variables =
+            Arc::new(FragmentVariables { source: self.source.clone(), fragment: id, types: types.collect() });
+        let statement =
+            runtime.prepare(fragment.sql.as_str().into(), statement, Parameters::Variables(variables.clone()));
+        let variant = Arc::new(PreparedFragment { statement, variables, class });
+        if variants.len() == VARIANTS_MAX {
+            variants.remove(0);
+        }
+        variants.push(variant.clone());
+        Ok(variant)
+    }
+}
+
+fn without_position(mut error: SqlError) -> SqlError {
+    error.0.position = None;
+    error
+}
+
+impl StatementClass {
+    fn of(statement: &ast::Statement) -> StatementClass {
+        use ast::Statement::{Delete, Insert, Merge, Query, Update, Utility};
+        match statement {
+            Query(_) => StatementClass::Query,
+            Insert(_) | Update(_) | Delete(_) | Merge(_) => StatementClass::Write,
+            Utility(utility) => match &**utility {
+                ast::Utility::Call(call) => StatementClass::Call(Box::new(call.clone())),
+                _ => StatementClass::Utility,
+            },
+            _ => StatementClass::Utility,
+        }
+    }
+}
+
+/// The variables of one fragment, for the binder. A variable's slot is its position in the fragment's list.
+pub(super) struct FragmentVariables {
+    source: Arc<Source>,
+    fragment: FragmentId,
+    /// By slot.
+    types: Vec<SqlType>,
+}
+
+impl Variables for FragmentVariables {
+    fn slots(&self) -> usize {
+        self.types.len()
+    }
+
+    fn named(&self, parts: &[&str]) -> SqlResult<Option<(Variable, usize)>> {
+        let function = &self.source.function;
+        let fragment = &function.fragments[self.fragment];
+        let variable = |id| {
+            let slot = fragment.variables.iter().position(|&other| other == id)?;
+            Some(Variable { slot, ty: self.types[slot] })
+        };
+        let has_fields = |id| variable(id).is_some_and(|variable| variable.ty.is_row());
+        let Some((id, used)) = function.namespace.variable(fragment.scope, parts, has_fields) else { return Ok(None) };
+        match variable(id) {
+            Some(variable) if variable.ty == SqlType::RECORD && used < parts.len() => {
+                Err(not_assigned(&function.variables[id].name))
+            }
+            variable => Ok(variable.map(|variable| (variable, used))),
+        }
+    }
+
+    fn numbered(&self, number: u32) -> SqlResult<Option<Variable>> {
+        Ok(self.named(&[&format!("${number}")])?.map(|(variable, _)| variable))
+    }
+
+    fn conflict(&self) -> VariableConflict {
+        self.source.conflict
+    }
+}
+
+pub(super) fn not_assigned(record: &str) -> SqlError {
+    SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("record \"{record}\" is not assigned yet"))
+        .with_detail("The tuple structure of a not-yet-assigned record is indeterminate.")
+}

@@ -1,0 +1,306 @@
+//! Runs embedded and dynamic SQL: plain statements, INTO, PERFORM, CALL, loops over queries, COMMIT and ROLLBACK.
+
+use std::ops::ControlFlow::Continue;
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, Row, SqlType};
+use syntax::ast;
+use syntax::plpgsql::ast::{FragmentId, IntoClause, Loop, Query, Target};
+
+use super::assign::RowShape;
+use super::call_stack::SqlText;
+use super::control::Flow;
+use super::program::{Source, StatementClass};
+use super::{Interpreter, Parameters, Rows, Runtime};
+use crate::BATCH_ROWS;
+
+/// How many rows a FOR loop fetches at first and later. These are PostgreSQL's numbers: a loop that exits early sees
+/// the same side effects of its query.
+const PREFETCH: (usize, usize) = (10, 50);
+
+/// Where the text of a statement comes from.
+#[derive(Clone)]
+pub(super) enum Origin {
+    Fragment(FragmentId),
+    Dynamic(Arc<str>),
+}
+
+impl Origin {
+    pub fn attribute(&self, source: &Source, error: SqlError) -> SqlError {
+        match self {
+            Origin::Fragment(id) => SqlText::of(&source.function.fragments[*id]).attribute(error),
+            Origin::Dynamic(text) => SqlText::statement(text).attribute(error),
+        }
+    }
+
+    fn fragment(&self) -> Option<FragmentId> {
+        if let Origin::Fragment(id) = self { Some(*id) } else { None }
+    }
+}
+
+/// A statement with the values of its parameters.
+pub(super) struct ReadyStatement<R: Runtime> {
+    pub statement: R::Statement,
+    pub params: Vec<Datum>,
+    pub origin: Origin,
+    /// Whether it is a query or changes rows, as opposed to a utility statement.
+    sets_found: bool,
+    is_write: bool,
+    may_commit: bool,
+}
+
+pub(super) struct RunningQuery<R: Runtime> {
+    pub rows: R::Rows,
+    origin: Origin,
+}
+
+impl<'a, R: Runtime> Interpreter<'a, R> {
+    pub(super) fn static_statement(&self, id: FragmentId) -> SqlResult<ReadyStatement<R>> {
+        let origin = Origin::Fragment(id);
+        let prepared = self.program.prepared(id, self.frame.types(), self.runtime);
+        let prepared = prepared.map_err(|error| origin.attribute(self.source(), error))?;
+        Ok(ReadyStatement {
+            statement: prepared.statement.clone(),
+            params: self.frame.values(&self.program.function().fragments[id].variables).collect(),
+            origin,
+            sets_found: matches!(prepared.class, StatementClass::Query | StatementClass::Write),
+            is_write: matches!(prepared.class, StatementClass::Write),
+            may_commit: false,
+        })
+    }
+
+    /// The statements of a query. The text of EXECUTE may hold any number of them.
+    async fn statements_of(&mut self, query: &Query) -> SqlResult<Vec<ReadyStatement<R>>> {
+        let (text, arguments) = match query {
+            Query::Static(id) => return Ok(vec![self.static_statement(*id)?]),
+            Query::Dynamic { text, arguments } => (*text, arguments),
+        };
+        let is_null = || SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "query string argument of EXECUTE is null");
+        let text: Arc<str> = self.evaluate_text(text).await?.ok_or_else(is_null)?.into();
+        let (mut params, mut types) = (Vec::new(), Vec::new());
+        for &argument in arguments {
+            let value = self.evaluate(argument).await?;
+            params.push(value.datum);
+            types.push(value.ty);
+        }
+        let parsed = syntax::parse(&text).map_err(|error| SqlText::statement(&text).attribute(error.into()))?;
+        let ready = |parsed: syntax::ParsedStatement| {
+            check_dynamic(&parsed.statement)?;
+            let statement = self.runtime.prepare(text.clone(), parsed.statement, Parameters::Numbered(types.clone()));
+            let (params, origin) = (params.clone(), Origin::Dynamic(text.clone()));
+            Ok(ReadyStatement { statement, params, origin, sets_found: false, is_write: false, may_commit: false })
+        };
+        parsed.into_iter().map(ready).collect()
+    }
+
+    /// The statement of a query whose rows are read one by one.
+    pub(super) async fn single_statement(&mut self, query: &Query) -> SqlResult<ReadyStatement<R>> {
+        let mut statements = self.statements_of(query).await?;
+        let multiple = || SqlError::new(sqlstate::INVALID_CURSOR_DEFINITION, "cannot open multi-query plan as cursor");
+        statements.pop().filter(|_| statements.is_empty()).ok_or_else(multiple)
+    }
+
+    pub(super) async fn start(&mut self, ready: ReadyStatement<R>) -> SqlResult<RunningQuery<R>> {
+        self.invalidate();
+        let ReadyStatement { statement, params, origin, may_commit, .. } = ready;
+        let _caller = self.runtime.call_stack().push(self.source(), self.position, origin.fragment());
+        let rows = self.runtime.start(&statement, &params, may_commit).await;
+        Ok(RunningQuery { rows: rows.map_err(|error| origin.attribute(self.source(), error))?, origin })
+    }
+
+    pub(super) async fn next_rows(
+        &mut self,
+        query: &mut RunningQuery<R>,
+        rows_max: usize,
+    ) -> SqlResult<Option<Vec<Row>>> {
+        self.invalidate();
+        let _caller = self.runtime.call_stack().push(self.source(), self.position, query.origin.fragment());
+        let rows = query.rows.next(rows_max).await;
+        rows.map_err(|error| query.origin.attribute(self.source(), error))
+    }
+
+    pub(super) async fn fetch_up_to(&mut self, query: &mut RunningQuery<R>, count: usize) -> SqlResult<Vec<Row>> {
+        let mut rows = Vec::new();
+        while rows.len() < count
+            && let Some(more) = self.next_rows(query, count - rows.len()).await?
+        {
+            rows.extend(more);
+        }
+        Ok(rows)
+    }
+
+    /// Runs a statement to its end and sets `ROW_COUNT`.
+    async fn drain(&mut self, query: &mut RunningQuery<R>) -> SqlResult<()> {
+        while self.next_rows(query, BATCH_ROWS).await?.is_some() {}
+        self.row_count = query.rows.count();
+        Ok(())
+    }
+
+    pub(super) async fn perform(&mut self, id: FragmentId) -> SqlResult<()> {
+        let statement = self.static_statement(id)?;
+        let mut query = self.start(statement).await?;
+        self.drain(&mut query).await?;
+        self.set_found(self.row_count > 0);
+        Ok(())
+    }
+
+    /// An SQL statement or EXECUTE.
+    pub(super) async fn sql(&mut self, written: &Query, into: Option<&IntoClause>) -> SqlResult<()> {
+        let mut statements = self.statements_of(written).await?;
+        let last = statements.pop();
+        for statement in statements {
+            let mut query = self.start(statement).await?;
+            self.drain(&mut query).await?;
+        }
+        let Some(statement) = last else { return into.map_or(Ok(()), |_| Err(returns_no_data())) };
+        let (sets_found, is_write) = (statement.sets_found, statement.is_write);
+        let mut query = self.start(statement).await?;
+        if let Some(into) = into {
+            self.select_into(&mut query, into, is_write).await?;
+        } else {
+            self.drain(&mut query).await?;
+            if matches!(written, Query::Static(_)) && query.rows.columns().is_some() {
+                let error = SqlError::new(sqlstate::SYNTAX_ERROR, "query has no destination for result data");
+                let hint = "If you want to discard the results of a SELECT, use PERFORM instead.";
+                return Err(if sets_found && !is_write { error.with_hint(hint) } else { error });
+            }
+        }
+        if sets_found {
+            self.set_found(self.row_count > 0);
+        }
+        Ok(())
+    }
+
+    async fn select_into(&mut self, query: &mut RunningQuery<R>, into: &IntoClause, is_write: bool) -> SqlResult<()> {
+        let shape = RowShape::new(SqlType::record_of(query.rows.columns().ok_or_else(returns_no_data)?));
+        let is_single = into.strict || is_write;
+        let rows = self.fetch_up_to(query, if is_single { 2 } else { 1 }).await?;
+        self.row_count = rows.len() as u64;
+        if let Origin::Dynamic(_) = query.origin {
+            self.drain(query).await?;
+        }
+        let error = match rows.len() {
+            0 if into.strict => SqlError::new(sqlstate::NO_DATA_FOUND, "query returned no rows"),
+            2.. if is_single => SqlError::new(sqlstate::TOO_MANY_ROWS, "query returned more than one row"),
+            _ => return self.assign_row(&into.targets, &shape, rows.into_iter().next()).await,
+        };
+        let Origin::Fragment(id) = query.origin else { return Err(error) };
+        let error = self.with_parameters(error, id)?;
+        Err(if rows.is_empty() {
+            error
+        } else {
+            error.with_hint("Make sure the query returns a single row, or use LIMIT 1.")
+        })
+    }
+
+    /// Adds the values of a statement's variables to an error of INTO STRICT, under `print_strict_params`.
+    fn with_parameters(&mut self, error: SqlError, id: FragmentId) -> SqlResult<SqlError> {
+        let function = self.program.function();
+        let setting = self.evaluator.is_on("plpgsql.print_strict_params", false)?;
+        let variables = &function.fragments[id].variables;
+        if !function.options.print_strict_params.unwrap_or(setting) || variables.is_empty() {
+            return Ok(error);
+        }
+        let mut parameters = Vec::new();
+        for &id in variables {
+            let text = self.evaluator.text(&self.frame.get(id))?;
+            let text = text.map_or("NULL".to_owned(), |text| format!("'{}'", text.replace('\'', "''")));
+            parameters.push(format!("{} = {text}", function.variables[id].name));
+        }
+        Ok(error.with_detail(format!("parameters: {}", parameters.join(", "))))
+    }
+
+    /// CALL or DO. The outputs of a procedure are stored in the variables that are its arguments.
+    pub(super) async fn call(&mut self, id: FragmentId) -> SqlResult<()> {
+        let statement = ReadyStatement { may_commit: true, ..self.static_statement(id)? };
+        let targets = self.output_targets(id)?;
+        self.materialize_loop_queries().await?;
+        let mut query = self.start(statement).await?;
+        let row = self.fetch_up_to(&mut query, 1).await?.pop();
+        self.assign_columns(&targets, &query.rows.columns().unwrap_or_default(), row.unwrap_or_default()).await
+    }
+
+    fn output_targets(&self, id: FragmentId) -> SqlResult<Vec<Target>> {
+        let function = self.program.function();
+        let fragment = &function.fragments[id];
+        let prepared = self.program.prepared(id, self.frame.types(), self.runtime)?;
+        let StatementClass::Call(call) = &prepared.class else { return Ok(Vec::new()) };
+        let slots = self.runtime.output_slots(&fragment.sql, call, &*prepared.variables);
+        let slots = slots
+            .map_err(|error| if error.0.position.is_some() { SqlText::of(fragment).attribute(error) } else { error })?;
+        let target = |slot: usize| match &function.variables[fragment.variables[slot]] {
+            variable if variable.is_constant => Err(SqlError::new(
+                sqlstate::ERROR_IN_ASSIGNMENT,
+                format!("variable \"{}\" is declared CONSTANT", variable.name),
+            )),
+            _ => Ok(Target { variable: fragment.variables[slot], field: None }),
+        };
+        slots.into_iter().map(target).collect()
+    }
+
+    pub(super) async fn end_transaction(&mut self, commit: bool, chain: bool) -> SqlResult<()> {
+        self.materialize_loop_queries().await?;
+        self.runtime.end_transaction(commit, chain).await
+    }
+
+    async fn materialize_loop_queries(&mut self) -> SqlResult<()> {
+        self.invalidate();
+        for query in &mut self.loop_queries {
+            query.rows.materialize().await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn query_loop(
+        &mut self,
+        the_loop: &'a Loop,
+        targets: &[Target],
+        query: &Query,
+    ) -> SqlResult<Flow> {
+        let statement = self.single_statement(query).await?;
+        let mut query = self.start(statement).await?;
+        let shape = RowShape::new(SqlType::record_of(query.rows.columns().ok_or_else(returns_no_rows)?));
+        let (mut outcome, mut has_iterated) = (Continue(()), false);
+        while outcome.is_continue()
+            && let Some(rows) = self.next_rows(&mut query, if has_iterated { PREFETCH.1 } else { PREFETCH.0 }).await?
+        {
+            has_iterated = true;
+            // If the body fails, the handler that catches the error removes the query.
+            self.loop_queries.push(query);
+            let mut rows = rows.into_iter();
+            while let (Continue(()), Some(row)) = (&outcome, rows.next()) {
+                self.assign_row(targets, &shape, Some(row)).await?;
+                outcome = self.iterate(the_loop).await?;
+            }
+            query = self.loop_queries.pop().expect("inner loops remove their own queries");
+        }
+        if !has_iterated {
+            self.assign_row(targets, &shape, None).await?;
+        }
+        Ok(self.end_loop(outcome, has_iterated))
+    }
+}
+
+fn check_dynamic(statement: &ast::Statement) -> SqlResult<()> {
+    use ast::Utility::{Begin, Commit, Release, Rollback, RollbackTo, Savepoint};
+    match statement {
+        ast::Statement::Utility(utility)
+            if matches!(
+                **utility,
+                Begin { .. } | Commit { .. } | Rollback { .. } | Savepoint(_) | Release(_) | RollbackTo(_)
+            ) =>
+        {
+            Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "EXECUTE of transaction commands is not implemented"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn returns_no_data() -> SqlError {
+    SqlError::new(sqlstate::SYNTAX_ERROR, "INTO used with a command that cannot return data")
+}
+
+pub(super) fn returns_no_rows() -> SqlError {
+    SqlError::new(sqlstate::INVALID_CURSOR_DEFINITION, "cannot open a statement that returns no rows as cursor")
+}

@@ -1,0 +1,172 @@
+//! The result of a call: RETURN, RETURN NEXT, RETURN QUERY and output parameters.
+
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use env::Reservation;
+use expr::{Datum, SqlType};
+use syntax::plpgsql::ast::{FragmentId, Query, VariableId};
+
+use super::call_stack::Position;
+use super::control::Flow;
+use super::query::returns_no_rows;
+use super::{Interpreter, Rows, Runtime, Value};
+use crate::{BATCH_ROWS, datum_bytes};
+
+/// What a call must return.
+pub struct ResultSpec {
+    pub kind: ResultKind,
+    /// The type of the result, or of each row of a set. It is not polymorphic.
+    pub ty: SqlType,
+    /// The variables that are output parameters.
+    pub outputs: Vec<VariableId>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ResultKind {
+    Value,
+    Set,
+    /// Returns its output parameters as a row.
+    Procedure,
+    Trigger,
+}
+
+/// The rows that a set-returning function has produced so far, charged to the statement's memory budget.
+#[derive(Default)]
+pub(super) struct ResultRows {
+    rows: Vec<Datum>,
+    memory: Option<Reservation>,
+}
+
+impl<R: Runtime> Interpreter<'_, R> {
+    pub(super) async fn return_value(&mut self, value: Option<FragmentId>) -> SqlResult<Flow> {
+        let Some(value) = value else { return Ok(Flow::Return(None)) };
+        let value = self.evaluate(value).await?;
+        if self.returns_rows()? && !value.ty.is_row() && !value.datum.is_null() {
+            return Err(not_composite());
+        }
+        Ok(Flow::Return(Some(value)))
+    }
+
+    /// The result of the call, given the value of its RETURN statement.
+    pub(super) async fn finish(&mut self, returned: Option<Value>) -> SqlResult<Vec<Datum>> {
+        let is_trigger = self.result.kind == ResultKind::Trigger;
+        self.position = match is_trigger {
+            true => Position::during(0, "during function exit"),
+            false => Position::during(0, "while casting return value to function's return type"),
+        };
+        let mismatch = match is_trigger {
+            true => "returned row structure does not match the structure of the triggering table",
+            false => "returned record type does not match expected record type",
+        };
+        Ok(vec![match returned {
+            _ if self.result.kind == ResultKind::Set => return Ok(std::mem::take(&mut self.returned.rows)),
+            Some(value) => self.convert_result(value, mismatch).await?,
+            None if !self.result.outputs.is_empty() => self.outputs(),
+            None if self.result.ty == SqlType::VOID => Datum::text(""),
+            None => {
+                self.position = Position::during(0, "");
+                let what = if is_trigger { "trigger procedure" } else { "function" };
+                let message = format!("control reached end of {what} without RETURN");
+                return Err(SqlError::new(sqlstate::FUNCTION_EXECUTED_NO_RETURN_STATEMENT, message));
+            }
+        }])
+    }
+
+    fn outputs(&self) -> Datum {
+        match self.result.outputs[..] {
+            [only] if self.result.kind != ResultKind::Procedure => self.frame.get(only).datum,
+            _ => Datum::Record(self.frame.values(&self.result.outputs).collect()),
+        }
+    }
+
+    fn returns_rows(&mut self) -> SqlResult<bool> {
+        Ok(self.evaluator.definitions()?.erase_domain(self.result.ty).is_row())
+    }
+
+    async fn convert_result(&mut self, value: Value, mismatch: &str) -> SqlResult<Datum> {
+        if value.ty != self.result.ty && !value.datum.is_null() && self.returns_rows()? {
+            if !value.ty.is_row() {
+                return Err(not_composite());
+            }
+            let columns = self.evaluator.fields(&value)?.0;
+            self.check_structure(&columns, mismatch)?;
+        }
+        self.evaluator.convert(value, self.result.ty).await
+    }
+
+    /// Checks that rows with these columns can be the result. Unlike an assignment, this allows no casts.
+    fn check_structure(&mut self, columns: &[(Arc<str>, SqlType)], mismatch: &str) -> SqlResult<()> {
+        let definitions = self.evaluator.definitions()?;
+        let ty = definitions.erase_domain(self.result.ty);
+        let expected: Vec<SqlType> = match definitions.columns(ty) {
+            Some(expected) => expected.iter().map(|column| definitions.erase_domain(column.1)).collect(),
+            None if ty.is_row() => return Ok(()),
+            None => vec![ty],
+        };
+        let error = |detail: String| Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, mismatch).with_detail(detail));
+        for (index, (&(_, found), expected)) in columns.iter().zip(&expected).enumerate() {
+            if found.oid != expected.oid && found != SqlType::UNKNOWN {
+                let [found, expected] = [found, *expected].map(|ty| definitions.format_type(ty.oid, Some(ty.typmod)));
+                return error(format!(
+                    "Returned type {found} does not match expected type {expected} in column {}.",
+                    index + 1
+                ));
+            }
+        }
+        let (found, expected) = (columns.len(), expected.len());
+        if found != expected {
+            return error(format!(
+                "Number of returned columns ({found}) does not match expected column count ({expected})."
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn return_next(&mut self, value: Option<FragmentId>) -> SqlResult<()> {
+        let row = match value {
+            Some(value) => {
+                let value = self.evaluate(value).await?;
+                self.convert_result(value, "wrong record type supplied in RETURN NEXT").await?
+            }
+            None => self.outputs(),
+        };
+        self.add_result_row(row)
+    }
+
+    pub(super) async fn return_query(&mut self, query: &Query) -> SqlResult<()> {
+        let statement = self.single_statement(query).await?;
+        let origin = statement.origin.clone();
+        let mut query = self.start(statement).await?;
+        let columns = query.rows.columns().ok_or_else(returns_no_rows)?;
+        let checked = self.check_structure(&columns, "structure of query does not match function result type");
+        checked.map_err(|error| origin.attribute(self.source(), error))?;
+        let (returns_rows, before) = (self.returns_rows()?, self.returned.rows.len());
+        while let Some(rows) = self.next_rows(&mut query, BATCH_ROWS).await? {
+            for mut row in rows {
+                let row = if returns_rows { Datum::Record(row.into()) } else { row.pop().unwrap_or_default() };
+                self.add_result_row(row)?;
+            }
+        }
+        self.row_count = (self.returned.rows.len() - before) as u64;
+        self.set_found(self.row_count > 0);
+        Ok(())
+    }
+
+    fn add_result_row(&mut self, row: Datum) -> SqlResult<()> {
+        let memory = match &mut self.returned.memory {
+            Some(memory) => memory,
+            none => none.insert(self.evaluator.context()?.reservation()),
+        };
+        memory.grow(datum_bytes(&row))?;
+        self.returned.rows.push(row);
+        Ok(())
+    }
+}
+
+fn not_composite() -> SqlError {
+    SqlError::new(
+        sqlstate::DATATYPE_MISMATCH,
+        "cannot return non-composite value from function returning composite type",
+    )
+}

@@ -1,0 +1,99 @@
+//! What the interpreter needs from the statement runner.
+
+use std::sync::Arc;
+
+use catalog::{Notice, SqlResult};
+use env::BoxFuture;
+use expr::{Datum, Expr, Row, SqlType};
+use planner::bind::Variables;
+use syntax::ast::{self, FetchDirection, Name};
+
+use super::CallStack;
+use crate::{Context, PlanRef};
+
+/// What the parameters of a statement are.
+pub enum Parameters {
+    Variables(Arc<dyn Variables + Send + Sync>),
+    /// `$1`, `$2` … of EXECUTE.
+    Numbered(Vec<SqlType>),
+}
+
+/// Runs SQL on behalf of one call of a routine.
+pub trait Runtime: Send + Sync {
+    /// A prepared statement. It plans itself again when the catalog changes.
+    type Statement: Clone + Send + Sync;
+    type Rows: Rows;
+    type Subtransaction: Send;
+
+    /// A context for evaluating expressions under the current catalog and settings. It must be dropped before a
+    /// statement starts or the transaction ends.
+    fn evaluator(&self) -> SqlResult<Context>;
+
+    /// Resolves a type name or `table.column%TYPE`. A domain is not erased.
+    fn resolve_type(&self, name: &ast::TypeName) -> SqlResult<SqlType>;
+
+    /// Resolves `table%ROWTYPE`.
+    fn resolve_row_type(&self, table: &[Name]) -> SqlResult<SqlType>;
+
+    /// An expression that converts column 0 from one type to another, as an assignment does.
+    fn conversion(&self, from: SqlType, to: SqlType) -> SqlResult<Expr>;
+
+    fn prepare(&self, source: Arc<str>, statement: ast::Statement, parameters: Parameters) -> Self::Statement;
+
+    /// The expression of `SELECT expression`, if it can be evaluated without starting a statement.
+    fn simple_expression(&self, statement: &Self::Statement) -> SqlResult<Option<PlanRef<Expr>>>;
+
+    /// For each output parameter of a CALL, the parameter slot of the variable that is its argument.
+    fn output_slots(&self, source: &str, call: &ast::Call, variables: &dyn Variables) -> SqlResult<Vec<usize>>;
+
+    /// Starts a statement. Only CALL and DO with `may_commit` can end the transaction.
+    fn start<'a>(
+        &'a self,
+        statement: &'a Self::Statement,
+        params: &'a [Datum],
+        may_commit: bool,
+    ) -> BoxFuture<'a, SqlResult<Self::Rows>>;
+
+    /// Opens a cursor of the session. Without a name it makes one up. Returns the name.
+    fn open_cursor<'a>(
+        &'a self,
+        name: Option<Arc<str>>,
+        statement: &'a Self::Statement,
+        params: &'a [Datum],
+        scroll: Option<bool>,
+    ) -> BoxFuture<'a, SqlResult<Arc<str>>>;
+
+    /// Returns the type and the values of the rows that the cursor passes.
+    fn fetch_cursor<'a>(
+        &'a self,
+        name: &'a str,
+        direction: FetchDirection,
+    ) -> BoxFuture<'a, SqlResult<(SqlType, Vec<Row>)>>;
+
+    fn close_cursor(&self, name: &str) -> SqlResult<()>;
+
+    fn begin_subtransaction(&self) -> BoxFuture<'_, SqlResult<Self::Subtransaction>>;
+
+    fn end_subtransaction(&self, subtransaction: Self::Subtransaction, commit: bool) -> BoxFuture<'_, SqlResult<()>>;
+
+    /// Commits or rolls back, and begins the next transaction.
+    fn end_transaction(&self, commit: bool, chain: bool) -> BoxFuture<'_, SqlResult<()>>;
+
+    fn notice(&self, notice: Notice);
+
+    fn call_stack(&self) -> &CallStack;
+}
+
+/// The result of a started statement.
+pub trait Rows: Send {
+    /// The name and type of each column. `None` if the statement returns no rows.
+    fn columns(&self) -> Option<Vec<(Arc<str>, SqlType)>>;
+
+    fn next(&mut self, rows_max: usize) -> BoxFuture<'_, SqlResult<Option<Vec<Row>>>>;
+
+    /// The number of rows returned or changed so far.
+    fn count(&self) -> u64;
+
+    /// Computes the remaining rows, so that they outlive the transaction.
+    fn materialize(&mut self) -> BoxFuture<'_, SqlResult<()>>;
+}

@@ -1,0 +1,116 @@
+//! Runs user-defined functions, procedures, trigger functions and DO blocks.
+//!
+//! Every entry point takes the caller's [`StatementContext`] and runs the body's SQL in a context nested in it.
+
+mod cache;
+mod header;
+mod plpgsql;
+mod runtime;
+mod signature;
+mod sql_function;
+mod sql_result;
+mod trigger;
+mod validate;
+
+use std::sync::Arc;
+
+use catalog::{Language, RoutineDescriptor, SqlError, SqlResult};
+use executor::plpgsql::GrowStack;
+use expr::{Datum, Oid, Row, SqlType};
+
+pub use self::plpgsql::run_do;
+use self::signature::Signature;
+pub use self::trigger::{call_trigger, trigger_depth};
+pub use self::validate::{standard_body, validate};
+use crate::statement::{SettingsGuard, StatementContext};
+
+/// Calls a function that returns one value of type `ty`.
+pub async fn call(
+    cx: &StatementContext,
+    oid: Oid,
+    args: Vec<Datum>,
+    arg_types: &[SqlType],
+    ty: SqlType,
+) -> SqlResult<Datum> {
+    Ok(call_set(cx, oid, args, arg_types, ty).await?.pop().unwrap_or_default())
+}
+
+/// Calls a function, and returns one value of type `ty` for each row of its result.
+pub async fn call_set(
+    cx: &StatementContext,
+    oid: Oid,
+    args: Vec<Datum>,
+    arg_types: &[SqlType],
+    ty: SqlType,
+) -> SqlResult<Vec<Datum>> {
+    let routine = find(cx, oid)?;
+    if routine.strict && args.iter().any(Datum::is_null) {
+        return Ok(Vec::new());
+    }
+    let signature = signature(cx, &routine, arg_types, Some(ty))?;
+    let cx = cx.nested(routine.volatility)?;
+    GrowStack::new(run(cx, &routine, signature, args)).await
+}
+
+/// Runs a procedure. `args` has a value for each parameter. Returns the values of the output parameters, if any.
+pub async fn run_call(
+    cx: &StatementContext,
+    oid: Oid,
+    args: Vec<Datum>,
+    arg_types: &[SqlType],
+) -> SqlResult<Option<Row>> {
+    let routine = find(cx, oid)?;
+    let is_input = routine.parameters.iter().map(|parameter| parameter.is_input());
+    let inputs = args.into_iter().zip(arg_types.iter().copied()).zip(is_input).filter(|(_, is_input)| *is_input);
+    let (args, arg_types): (Vec<_>, Vec<_>) = inputs.map(|(argument, _)| argument).unzip();
+    let signature = signature(cx, &routine, &arg_types, None)?;
+    // Settings and the current user are restored when the call ends, which a commit would prevent.
+    let may_commit = routine.language == Language::PlPgSql && routine.settings.is_empty() && !routine.security_definer;
+    let cx = if may_commit { cx.nested_procedure()? } else { cx.nested(routine.volatility)? };
+    match GrowStack::new(run(cx, &routine, signature, args)).await?.pop() {
+        _ if routine.outputs().next().is_none() => Ok(None),
+        Some(Datum::Record(outputs)) => Ok(Some(outputs.to_vec())),
+        _ => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "procedure returned null record")),
+    }
+}
+
+async fn run(
+    cx: StatementContext,
+    routine: &Arc<RoutineDescriptor>,
+    signature: Signature,
+    args: Vec<Datum>,
+) -> SqlResult<Vec<Datum>> {
+    let _settings = apply_settings(&cx, routine)?;
+    match routine.language {
+        Language::Sql => sql_function::call(&cx, routine, signature, args).await,
+        Language::PlPgSql => plpgsql::call(cx, routine, signature, args).await,
+        Language::Internal => Err(SqlError::not_supported("calling a function in language internal")),
+    }
+}
+
+fn find(cx: &StatementContext, oid: Oid) -> SqlResult<Arc<RoutineDescriptor>> {
+    let missing = || SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function with OID {oid} does not exist"));
+    cx.catalog().routine(oid).cloned().ok_or_else(missing)
+}
+
+/// Applies a routine's SET clauses and SECURITY DEFINER until the guard is dropped.
+fn apply_settings(cx: &StatementContext, routine: &RoutineDescriptor) -> SqlResult<Option<SettingsGuard>> {
+    if routine.settings.is_empty() && !routine.security_definer {
+        return Ok(None);
+    }
+    let mut settings = routine.settings.clone();
+    if routine.security_definer {
+        settings.extend(cx.catalog().role_by_oid(routine.owner).map(|owner| ("role".to_owned(), owner.name.clone())));
+    }
+    cx.override_settings(&settings).map(Some)
+}
+
+fn signature(
+    cx: &StatementContext,
+    routine: &RoutineDescriptor,
+    arg_types: &[SqlType],
+    ty: Option<SqlType>,
+) -> SqlResult<Signature> {
+    let catalog = cx.catalog();
+    Signature::new(routine, arg_types, ty, &catalog.definitions(&cx.search_path(&catalog)))
+}

@@ -1,0 +1,231 @@
+//! Connects the PL/pgSQL interpreter to the statement runner.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use catalog::{Notice, SqlError, SqlResult};
+use env::BoxFuture;
+use executor::plpgsql::{CallStack, Parameters, Rows, Runtime};
+use executor::{Context, PlanRef};
+use expr::{Datum, Expr, Row, SqlType};
+use planner::bind::{self, Environment, NamedRelation, Variables};
+use planner::plan::Field;
+use syntax::ast::{self, FetchDirection, Name};
+
+use super::validate;
+use crate::statement::{Execution, Prepared, StatementContext, Subtransaction};
+
+pub(super) struct StatementRuntime {
+    cx: StatementContext,
+    /// The transition tables of a trigger.
+    relations: Vec<NamedRelation>,
+    session: Arc<SessionState>,
+}
+
+/// The PL/pgSQL state of a session.
+#[derive(Default)]
+struct SessionState {
+    call_stack: CallStack,
+    unnamed_cursors: AtomicU64,
+}
+
+impl StatementRuntime {
+    pub fn new(cx: StatementContext, relations: Vec<NamedRelation>) -> StatementRuntime {
+        StatementRuntime { session: cx.session_cache(), cx, relations }
+    }
+
+    fn with_environment<T>(&self, source: &str, bind: impl FnOnce(Environment<'_>) -> T) -> T {
+        let catalog = self.cx.catalog();
+        bind(Environment::new(&catalog, &self.cx.search_path(&catalog), source))
+    }
+
+    fn unused_cursor_name(&self) -> Arc<str> {
+        loop {
+            let name = format!("<unnamed portal {}>", self.session.unnamed_cursors.fetch_add(1, Relaxed) + 1);
+            if !self.cx.has_cursor(&name) {
+                return name.into();
+            }
+        }
+    }
+}
+
+impl Runtime for StatementRuntime {
+    type Statement = Arc<Prepared>;
+    type Rows = StatementRows;
+    type Subtransaction = Subtransaction;
+
+    fn evaluator(&self) -> SqlResult<Context> {
+        self.cx.evaluator()
+    }
+
+    fn resolve_type(&self, name: &ast::TypeName) -> SqlResult<SqlType> {
+        self.with_environment("", |environment| bind::bind_type(name, environment))
+    }
+
+    fn resolve_row_type(&self, table: &[Name]) -> SqlResult<SqlType> {
+        self.with_environment("", |environment| validate::row_type(table, environment))
+    }
+
+    fn conversion(&self, from: SqlType, to: SqlType) -> SqlResult<Expr> {
+        self.with_environment("", |environment| bind::bind_conversion(from, to, environment))
+    }
+
+    fn prepare(&self, source: Arc<str>, statement: ast::Statement, parameters: Parameters) -> Arc<Prepared> {
+        let prepared = match parameters {
+            Parameters::Variables(variables) => Prepared::new(source, statement, Vec::new()).with_variables(variables),
+            Parameters::Numbered(types) => {
+                Prepared::new(source, statement, Vec::new()).with_variables(Arc::new(Numbered(types)))
+            }
+        };
+        Arc::new(prepared.with_relations(self.relations.clone()))
+    }
+
+    fn simple_expression(&self, statement: &Arc<Prepared>) -> SqlResult<Option<PlanRef<Expr>>> {
+        simple_expression(&self.cx, statement)
+    }
+
+    fn output_slots(&self, source: &str, call: &ast::Call, variables: &dyn Variables) -> SqlResult<Vec<usize>> {
+        let bound = self.with_environment(source, |environment| {
+            bind::bind_procedure_call(call, environment.with_variables(variables))
+        })?;
+        let routine = super::find(&self.cx, bound.oid)?;
+        let outputs =
+            routine.parameters.iter().zip(&bound.args).enumerate().filter(|(_, (parameter, _))| parameter.is_output());
+        let slot = |(index, (parameter, argument)): (usize, (&catalog::Parameter, &Expr))| {
+            variable_slot(argument).ok_or_else(|| {
+                let name = parameter.name.as_ref().map_or((index + 1).to_string(), |name| format!("\"{name}\""));
+                let message = format!(
+                    "procedure parameter {name} is an output parameter but corresponding argument is not writable"
+                );
+                SqlError::new(sqlstate::SYNTAX_ERROR, message)
+            })
+        };
+        outputs.map(slot).collect()
+    }
+
+    fn start<'a>(
+        &'a self,
+        statement: &'a Arc<Prepared>,
+        params: &'a [Datum],
+        may_commit: bool,
+    ) -> BoxFuture<'a, SqlResult<StatementRows>> {
+        Box::pin(async move { self.cx.start(statement, params).await.map(StatementRows) })
+    }
+
+    fn open_cursor<'a>(
+        &'a self,
+        name: Option<Arc<str>>,
+        statement: &'a Arc<Prepared>,
+        params: &'a [Datum],
+        scroll: Option<bool>,
+    ) -> BoxFuture<'a, SqlResult<Arc<str>>> {
+        Box::pin(async move {
+            let name = name.unwrap_or_else(|| self.unused_cursor_name());
+            if self.cx.has_cursor(&name) {
+                return Err(SqlError::new(sqlstate::DUPLICATE_CURSOR, format!("cursor \"{name}\" already in use")));
+            }
+            self.cx.open_cursor(&name, statement, params, scroll).await?;
+            Ok(name)
+        })
+    }
+
+    fn fetch_cursor<'a>(
+        &'a self,
+        name: &'a str,
+        direction: FetchDirection,
+    ) -> BoxFuture<'a, SqlResult<(SqlType, Vec<Row>)>> {
+        Box::pin(async move {
+            let (fields, rows) = self.cx.fetch_cursor(name, direction).await?;
+            Ok((SqlType::record_of(columns(&fields)), rows))
+        })
+    }
+
+    fn close_cursor(&self, name: &str) -> SqlResult<()> {
+        self.cx.close_cursor(name)
+    }
+
+    fn begin_subtransaction(&self) -> BoxFuture<'_, SqlResult<Subtransaction>> {
+        Box::pin(self.cx.begin_subtransaction())
+    }
+
+    fn end_subtransaction(&self, subtransaction: Subtransaction, commit: bool) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async move { if commit { subtransaction.release() } else { subtransaction.rollback().await } })
+    }
+
+    fn end_transaction(&self, commit: bool, chain: bool) -> BoxFuture<'_, SqlResult<()>> {
+        if commit { Box::pin(self.cx.commit(chain)) } else { Box::pin(self.cx.rollback(chain)) }
+    }
+
+    fn notice(&self, notice: Notice) {
+        self.cx.notice(notice);
+    }
+
+    fn call_stack(&self) -> &CallStack {
+        &self.session.call_stack
+    }
+}
+
+/// The expression of `SELECT expression`, if the synchronous evaluator can compute it.
+pub(super) fn simple_expression(cx: &StatementContext, statement: &Prepared) -> SqlResult<Option<PlanRef<Expr>>> {
+    let planned = PlanRef::within(cx.plan(statement)?, |planned| planned);
+    // `set_config` would leave the evaluator with stale settings.
+    let changes_settings = |expr: &Expr| expr.builtin_function().is_some_and(|function| function.name == "set_config");
+    Ok(planned
+        .try_map(|planned| planned.simple_expression())
+        .filter(|expr| !executor::may_wait(expr) && !expr.any(&changes_settings)))
+}
+
+/// The slot of the variable that an argument is, apart from implicit casts.
+fn variable_slot(argument: &Expr) -> Option<usize> {
+    match argument {
+        Expr::Param { index, .. } => Some(*index),
+        Expr::Cast { arg, explicit: false, .. } | Expr::CheckDomain { arg, .. } => variable_slot(arg),
+        _ => None,
+    }
+}
+
+/// The parameters of `EXECUTE … USING`. Unlike a client's parameters, they keep the columns of a record.
+struct Numbered(Vec<SqlType>);
+
+impl Variables for Numbered {
+    fn slots(&self) -> usize {
+        self.0.len()
+    }
+
+    fn named(&self, _: &[&str]) -> SqlResult<Option<(bind::Variable, usize)>> {
+        Ok(None)
+    }
+
+    fn numbered(&self, number: u32) -> SqlResult<Option<bind::Variable>> {
+        let slot = number as usize - 1;
+        Ok(self.0.get(slot).map(|&ty| bind::Variable { slot, ty }))
+    }
+
+    fn conflict(&self) -> bind::VariableConflict {
+        bind::VariableConflict::UseColumn
+    }
+}
+
+pub(super) struct StatementRows(Execution);
+
+impl Rows for StatementRows {
+    fn columns(&self) -> Option<Vec<(Arc<str>, SqlType)>> {
+        self.0.fields().map(|fields| columns(fields).collect())
+    }
+
+    fn next(&mut self, rows_max: usize) -> BoxFuture<'_, SqlResult<Option<Vec<Row>>>> {
+        Box::pin(self.0.next(rows_max))
+    }
+
+    fn count(&self) -> u64 {
+        self.0.row_count()
+    }
+
+    fn materialize(&mut self) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(self.0.materialize())
+    }
+}
+
+fn columns(fields: &[Field]) -> impl Iterator<Item = (Arc<str>, SqlType)> {
+    fields.iter().map(|field| (Arc::from(&*field.name), field.ty))
+}

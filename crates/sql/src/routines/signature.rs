@@ -1,0 +1,69 @@
+//! The actual types of a routine's parameters and result in one call.
+
+use catalog::{RoutineDescriptor, RoutineKind, SqlResult};
+use expr::resolve::Resolver;
+use expr::{Definitions, Oid, SqlType, TypeCategory};
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Signature {
+    /// One for each parameter, including output parameters. Domains are not erased.
+    pub parameters: Vec<SqlType>,
+    /// Of each row, if the routine returns a set.
+    pub result: SqlType,
+}
+
+impl Signature {
+    /// Resolves polymorphic types from the types of the input arguments. `expected` is the type of the call, which
+    /// names the columns of a function that returns `record`.
+    pub fn new(
+        routine: &RoutineDescriptor,
+        arg_types: &[SqlType],
+        expected: Option<SqlType>,
+        definitions: &dyn Definitions,
+    ) -> SqlResult<Signature> {
+        let mut arguments = arg_types.iter().copied();
+        let instantiate = |ty: Oid| -> SqlResult<SqlType> {
+            if !is_polymorphic(ty) {
+                return Ok(ty.into());
+            }
+            let actual: Vec<Oid> = arg_types.iter().map(|ty| ty.oid).collect();
+            Ok(Resolver::new(definitions).instantiate(&actual, &routine.signature(), ty)?.into())
+        };
+        let mut parameters = Vec::with_capacity(routine.parameters.len());
+        for parameter in &routine.parameters {
+            let argument = if parameter.is_input() { arguments.next() } else { None };
+            let ty = instantiate(parameter.ty)?;
+            // The modifier of a record names its columns.
+            parameters.push(argument.filter(|argument| ty == SqlType::RECORD && argument.is_row()).unwrap_or(ty));
+        }
+        let result = match (instantiate(routine.result)?, expected) {
+            (SqlType::RECORD, Some(expected)) => expected,
+            (SqlType::RECORD, None) => output_record(routine, &parameters, definitions),
+            (result, _) => result,
+        };
+        Ok(Signature { parameters, result })
+    }
+}
+
+/// The record of a routine's output parameters, or plain `record` if it has none.
+fn output_record(routine: &RoutineDescriptor, types: &[SqlType], definitions: &dyn Definitions) -> SqlType {
+    if routine.outputs().count() < if is_procedure(routine) { 1 } else { 2 } {
+        return SqlType::RECORD;
+    }
+    let outputs = routine.parameters.iter().zip(types).filter(|(parameter, _)| parameter.is_output());
+    SqlType::record_of(outputs.enumerate().map(|(index, (parameter, &ty))| {
+        let name = parameter.name.clone().unwrap_or_else(|| format!("column{}", index + 1));
+        (name.into(), definitions.erase_domain(ty))
+    }))
+}
+
+pub(super) fn is_polymorphic(ty: Oid) -> bool {
+    let ty = SqlType::from(ty);
+    ty != SqlType::ANY
+        && ty.category() == TypeCategory::Pseudo
+        && ty.entry().is_some_and(|entry| entry.name.starts_with("any"))
+}
+
+pub(super) fn is_procedure(routine: &RoutineDescriptor) -> bool {
+    routine.kind == RoutineKind::Procedure
+}

@@ -1,0 +1,178 @@
+//! Functions and procedures in the SQL language.
+
+use std::sync::Arc;
+
+use catalog::{RoutineDescriptor, SqlError, SqlResult, StoredQuery};
+use executor::{BATCH_ROWS, datum_bytes};
+use expr::{Datum, Definitions, SqlType};
+use parking_lot::Mutex;
+use planner::bind::{Environment, Variable, VariableConflict, Variables};
+
+use super::cache::RoutineCache;
+use super::runtime::simple_expression;
+use super::signature::Signature;
+use super::sql_result::ResultConversion;
+use crate::statement::{Prepared, StatementContext};
+
+/// The statements of a body, prepared for one signature.
+struct Body {
+    statements: Vec<Arc<Prepared>>,
+    /// The conversion of the last statement's rows, with the column types that it is for.
+    conversion: Mutex<Option<(Vec<SqlType>, Arc<ResultConversion>)>>,
+}
+
+/// One call of a function.
+struct Call<'a> {
+    cx: &'a StatementContext,
+    routine: &'a RoutineDescriptor,
+    body: &'a Body,
+    result: SqlType,
+    args: &'a [Datum],
+}
+
+pub(super) async fn call(
+    cx: &StatementContext,
+    routine: &Arc<RoutineDescriptor>,
+    signature: Signature,
+    args: Vec<Datum>,
+) -> SqlResult<Vec<Datum>> {
+    let at_startup = |error| in_sql_function(routine, " during startup", error);
+    let cache = cx.session_cache::<RoutineCache<Signature, Body>>();
+    let body = cache.get(routine, signature.clone(), || prepare(cx, routine, &signature)).map_err(at_startup)?;
+    let call = Call { cx, routine, body: &body, result: signature.result, args: &args };
+    let returns_void = signature.result == SqlType::VOID;
+    for (index, statement) in body.statements.iter().enumerate() {
+        let in_statement = |error| in_sql_function(routine, &format!(" statement {}", index + 1), error);
+        if index + 1 == body.statements.len() && !returns_void {
+            return call.result_of(statement).await.map_err(in_statement);
+        }
+        call.discard_rows(statement).await.map_err(in_statement)?;
+    }
+    if !returns_void {
+        call.conversion(None).map_err(at_startup)?;
+    }
+    Ok(Vec::new())
+}
+
+fn prepare(cx: &StatementContext, routine: &RoutineDescriptor, signature: &Signature) -> SqlResult<Body> {
+    let catalog = cx.catalog();
+    let path = cx.search_path(&catalog);
+    let arguments = Arc::new(Arguments::new(routine, signature, &catalog.definitions(&path)));
+    let mut statements = Vec::new();
+    let mut add = |source: Arc<str>, bindings: Option<&Arc<StoredQuery>>| -> SqlResult<()> {
+        for parsed in syntax::parse(&source)? {
+            let prepared =
+                Prepared::new(source.clone(), parsed.statement, Vec::new()).with_variables(arguments.clone());
+            statements.push(Arc::new(match bindings {
+                Some(query) => prepared.with_bindings(query.clone()),
+                None => prepared,
+            }));
+        }
+        Ok(())
+    };
+    match &routine.standard_body {
+        Some(body) => body.statements.iter().try_for_each(|query| add(query.text.as_str().into(), Some(query)))?,
+        None => add(routine.source.as_str().into(), None)?,
+    }
+    Ok(Body { statements, conversion: Mutex::default() })
+}
+
+impl Call<'_> {
+    async fn discard_rows(&self, statement: &Arc<Prepared>) -> SqlResult<()> {
+        let mut execution = self.cx.start(statement, self.args).await?;
+        while execution.next(BATCH_ROWS).await?.is_some() {}
+        Ok(())
+    }
+
+    /// Runs the last statement: to its end for a set, and otherwise to its first row.
+    async fn result_of(&self, statement: &Arc<Prepared>) -> SqlResult<Vec<Datum>> {
+        if let Some(expr) = simple_expression(self.cx, statement)? {
+            let conversion = self.conversion(Some(vec![expr.ty()]))?;
+            let value = expr.eval(&[], &self.cx.evaluator()?.eval().with_params(self.args))?;
+            return Ok(vec![conversion.apply(self.cx, vec![value]).await?]);
+        }
+        let mut execution = self.cx.start(statement, self.args).await?;
+        let conversion =
+            self.conversion(execution.fields().map(|fields| fields.iter().map(|field| field.ty).collect()))?;
+        if !self.routine.returns_set {
+            let Some(row) = execution.next(1).await?.into_iter().flatten().next() else { return Ok(Vec::new()) };
+            return Ok(vec![conversion.apply(self.cx, row).await?]);
+        }
+        let (mut values, mut memory) = (Vec::new(), self.cx.evaluator()?.reservation());
+        while let Some(rows) = execution.next(BATCH_ROWS).await? {
+            for row in rows {
+                let value = conversion.apply(self.cx, row).await?;
+                memory.grow(datum_bytes(&value))?;
+                values.push(value);
+            }
+        }
+        Ok(values)
+    }
+
+    fn conversion(&self, columns: Option<Vec<SqlType>>) -> SqlResult<Arc<ResultConversion>> {
+        let mut cached = self.body.conversion.lock();
+        if let Some((_, conversion)) = cached.as_ref().filter(|cached| Some(&cached.0) == columns.as_ref()) {
+            return Ok(conversion.clone());
+        }
+        let catalog = self.cx.catalog();
+        let path = self.cx.search_path(&catalog);
+        let conversion = Arc::new(ResultConversion::new(
+            self.routine,
+            columns.as_deref(),
+            self.result,
+            Environment::new(&catalog, &path, ""),
+        )?);
+        // The definition of a user-defined type can change.
+        let is_stable = self.result.user_id().is_none();
+        *cached = columns.filter(|_| is_stable).map(|columns| (columns, conversion.clone()));
+        Ok(conversion)
+    }
+}
+
+/// Adds the CONTEXT line of a function. A position in its body becomes the internal position.
+fn in_sql_function(routine: &RoutineDescriptor, place: &str, error: SqlError) -> SqlError {
+    let place = if error.0.position.is_some() { " during startup" } else { place };
+    super::validate::in_body(&routine.source, error).in_context(format!("SQL function \"{}\"{place}", routine.name))
+}
+
+/// The input parameters of a function, for the binder. A parameter's slot is its position among them.
+pub(super) struct Arguments {
+    function: String,
+    inputs: Vec<(Option<String>, SqlType)>,
+}
+
+impl Arguments {
+    pub fn new(routine: &RoutineDescriptor, signature: &Signature, definitions: &dyn Definitions) -> Arguments {
+        let inputs = routine.parameters.iter().zip(&signature.parameters).filter(|(parameter, _)| parameter.is_input());
+        let inputs = inputs.map(|(parameter, &ty)| (parameter.name.clone(), definitions.erase_domain(ty))).collect();
+        Arguments { function: routine.name.clone(), inputs }
+    }
+
+    fn find(&self, name: &str) -> Option<Variable> {
+        let slot = self.inputs.iter().position(|input| input.0.as_deref() == Some(name))?;
+        Some(Variable { slot, ty: self.inputs[slot].1 })
+    }
+}
+
+impl Variables for Arguments {
+    fn slots(&self) -> usize {
+        self.inputs.len()
+    }
+
+    fn named(&self, parts: &[&str]) -> SqlResult<Option<(Variable, usize)>> {
+        let qualified = match parts {
+            [function, name, ..] if *function == self.function => self.find(name).map(|variable| (variable, 2)),
+            _ => None,
+        };
+        Ok(qualified.or_else(|| self.find(parts[0]).map(|variable| (variable, 1))))
+    }
+
+    fn numbered(&self, number: u32) -> SqlResult<Option<Variable>> {
+        let slot = number as usize - 1;
+        Ok(self.inputs.get(slot).map(|input| Variable { slot, ty: input.1 }))
+    }
+
+    fn conflict(&self) -> VariableConflict {
+        VariableConflict::UseColumn
+    }
+}

@@ -1,0 +1,81 @@
+//! Turns the rows of a SQL function's last statement into its result: PostgreSQL's `check_sql_fn_retval`.
+
+use catalog::{RoutineDescriptor, SqlError, SqlResult};
+use expr::casts::CastContext;
+use expr::resolve::Resolver;
+use expr::{Datum, Definitions, Expr, Row, SqlType};
+use planner::bind::{Environment, bind_conversion};
+
+use super::signature::is_procedure;
+use crate::statement::StatementContext;
+
+pub(super) struct ResultConversion {
+    /// For each column, the cast to its declared type, if it needs one.
+    casts: Vec<Option<Expr>>,
+    /// Whether the result is a row of all columns, as opposed to the only column.
+    is_row: bool,
+}
+
+impl ResultConversion {
+    /// Checks that a statement with these columns can produce a result of type `ty`. `columns` is `None` if there is
+    /// no statement, or if it returns no rows.
+    pub fn new(
+        routine: &RoutineDescriptor,
+        columns: Option<&[SqlType]>,
+        ty: SqlType,
+        environment: Environment<'_>,
+    ) -> SqlResult<ResultConversion> {
+        let definitions = environment.catalog.definitions(environment.path);
+        let name = |ty: SqlType| definitions.describe_type(ty.oid);
+        let mismatch = |detail: &str| {
+            let message = format!("return type mismatch in function declared to return {}", name(ty));
+            Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message).with_detail(detail))
+        };
+        let fits = |from: SqlType, to: SqlType| {
+            Resolver::new(&definitions).can_coerce(from.oid, to.oid, CastContext::Assignment)
+        };
+        let cast = |from: SqlType, to: SqlType| {
+            let is_same = from == to || from.base() == to || to.oid == SqlType::RECORD.oid;
+            (!is_same).then(|| bind_conversion(from, to, environment)).transpose()
+        };
+        let base = definitions.erase_domain(ty);
+        let columns = match columns {
+            None => return mismatch("Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING."),
+            Some(&[only]) if fits(only, ty) && !is_procedure(routine) => {
+                return Ok(ResultConversion { casts: vec![cast(only, ty)?], is_row: false });
+            }
+            Some(&[only]) if !base.is_row() => return mismatch(&format!("Actual return type is {}.", name(only))),
+            Some(_) if !base.is_row() => return mismatch("Final statement must return exactly one column."),
+            Some(columns) => columns,
+        };
+        let Some(declared) = definitions.columns(base) else {
+            return Ok(ResultConversion { casts: Vec::new(), is_row: true });
+        };
+        let mut casts = Vec::new();
+        for (index, (&from, &(_, to))) in columns.iter().zip(declared.iter()).enumerate() {
+            if !fits(from, to) {
+                return mismatch(&format!(
+                    "Final statement returns {} instead of {} at column {}.",
+                    name(from),
+                    name(to),
+                    index + 1
+                ));
+            }
+            casts.push(cast(from, to)?);
+        }
+        match columns.len().cmp(&declared.len()) {
+            std::cmp::Ordering::Less => mismatch("Final statement returns too few columns."),
+            std::cmp::Ordering::Equal => Ok(ResultConversion { casts, is_row: true }),
+            std::cmp::Ordering::Greater => mismatch("Final statement returns too many columns."),
+        }
+    }
+
+    pub async fn apply(&self, cx: &StatementContext, mut row: Row) -> SqlResult<Datum> {
+        for (value, cast) in row.iter_mut().zip(&self.casts) {
+            if let Some(cast) = cast {
+                *value = cx.evaluator()?.value(cast, std::slice::from_ref(value)).await?;
+            }
+        }
+        Ok(if self.is_row { Datum::Record(row.into()) } else { row.pop().unwrap_or_default() })
+    }
+}

@@ -1,0 +1,89 @@
+//! Calls trigger functions.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
+
+use catalog::{Language, SqlError, SqlResult};
+use executor::plpgsql::{self, GrowStack, ResultKind, ResultSpec, Value};
+use executor::write::TriggerCall;
+use expr::{ArrayValue, Datum, Row, SqlType, Volatility};
+use planner::bind::NamedRelation;
+
+use super::runtime::StatementRuntime;
+use super::{apply_settings, find};
+use crate::statement::StatementContext;
+
+/// The number of trigger functions that are running in a session.
+#[derive(Default)]
+struct TriggerDepth(AtomicI32);
+
+struct DepthGuard(Arc<TriggerDepth>);
+
+impl DepthGuard {
+    fn enter(cx: &StatementContext) -> DepthGuard {
+        let depth = cx.session_cache::<TriggerDepth>();
+        depth.0.fetch_add(1, Relaxed);
+        DepthGuard(depth)
+    }
+}
+
+impl Drop for DepthGuard {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Relaxed);
+    }
+}
+
+/// `pg_trigger_depth()`
+pub fn trigger_depth(cx: &StatementContext) -> i32 {
+    cx.session_cache::<TriggerDepth>().0.load(Relaxed)
+}
+
+/// Returns the row that the function returned, or `None` for NULL.
+pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlResult<Option<Row>> {
+    let routine = find(cx, call.function)?;
+    if routine.language != Language::PlPgSql {
+        return Err(SqlError::not_supported(format!("a trigger function in language {}", routine.language.name())));
+    }
+    let _depth = DepthGuard::enter(cx);
+    let cx = cx.nested(routine.volatility)?.with_transition_tables(call.transition_tables);
+    let _settings = apply_settings(&cx, &routine)?;
+    let program = super::plpgsql::program(&cx, &routine, Some(call.trigger))?;
+    let relation = |name: &String| NamedRelation { name: name.clone(), table: call.table.clone() };
+    let relations = call.transition_tables.iter().map(|table| relation(&table.name)).collect();
+    let variables = variables(&cx, call);
+    let result = ResultSpec { kind: ResultKind::Trigger, ty: call.table.row_type(), outputs: Vec::new() };
+    let runtime = StatementRuntime::new(cx, relations);
+    match GrowStack::new(plpgsql::run(&runtime, &program, variables, &result)).await?.pop() {
+        Some(Datum::Record(row)) => Ok(Some(row.to_vec())),
+        _ => Ok(None),
+    }
+}
+
+/// The values of NEW, OLD and the TG_ variables, in the order of the function's header.
+fn variables(cx: &StatementContext, call: &TriggerCall<'_>) -> Vec<Value> {
+    let row = |row: Option<&[Datum]>| Value {
+        datum: row.map_or(Datum::Null, |row| Datum::Record(row.into())),
+        ty: call.table.row_type(),
+    };
+    let name = |name: &str| Value { datum: Datum::text(name), ty: SqlType::NAME };
+    let count = call.arguments.len() as i32;
+    let elements = call.arguments.iter().map(|argument| Datum::text(argument.as_str())).collect();
+    let arguments = ArrayValue { element: SqlType::TEXT, dimensions: vec![(count, 0)], elements };
+    vec![
+        row(call.new),
+        row(call.old),
+        name(call.name),
+        Value::text(call.timing),
+        Value::text(call.level),
+        Value::text(call.operation),
+        Value { datum: Datum::Oid(call.table.oid.0), ty: SqlType::OID },
+        name(&call.table.name),
+        name(&call.table.name),
+        name(cx.catalog().schema_name(call.table.schema)),
+        Value { datum: Datum::Int4(count), ty: SqlType::INT4 },
+        Value {
+            datum: if count == 0 { Datum::Null } else { Datum::Array(Arc::new(arguments)) },
+            ty: SqlType::TEXT_ARRAY,
+        },
+    ]
+}

@@ -1,0 +1,157 @@
+//! Checks the body of a routine when it is created.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, Language, RoutineDescriptor, SearchPath, SqlError, SqlResult, StandardBody};
+use expr::{Definitions, SqlType, TypeCategory};
+use planner::bind::{self, Bound, Environment};
+use syntax::ast::{Name, Statement};
+use syntax::plpgsql::ast::{Function, VariableType};
+
+use super::header;
+use super::signature::{Signature, is_polymorphic};
+use super::sql_function::Arguments;
+use super::sql_result::ResultConversion;
+
+/// The checks of `check_function_bodies`. `statement` is the text of the CREATE statement, for error positions.
+pub fn validate(catalog: &Catalog, path: &SearchPath, routine: &RoutineDescriptor, statement: &str) -> SqlResult<()> {
+    let checked = match routine.language {
+        Language::PlPgSql => check_plpgsql_routine(catalog, path, routine),
+        Language::Sql if routine.standard_body.is_none() => check_sql(catalog, path, routine),
+        Language::Sql | Language::Internal => Ok(()),
+    };
+    checked.map_err(|error| in_statement(statement, &routine.source, error))
+}
+
+/// Binds `RETURN expression` or `BEGIN ATOMIC … END`, and checks its result type.
+pub fn standard_body(
+    catalog: &Catalog,
+    path: &SearchPath,
+    routine: &RoutineDescriptor,
+    text: &str,
+) -> SqlResult<StandardBody> {
+    if routine.inputs().any(|parameter| is_polymorphic(parameter.ty)) {
+        let message = "SQL function with unquoted function body cannot have polymorphic arguments";
+        return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
+    }
+    let (signature, arguments) = arguments(catalog, path, routine)?;
+    let (mut statements, mut last) = (Vec::new(), None);
+    for source in syntax::standard_body_statements(text)? {
+        if !syntax::parse(&source)?.iter().all(|parsed| is_plannable(&parsed.statement)) {
+            let command = source.split_whitespace().next().unwrap_or_default().to_uppercase();
+            let message = format!("{command} is not yet supported in unquoted SQL function body");
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        let bound = bind::bind_view(Environment::new(catalog, path, &source).with_variables(&arguments));
+        let (bound, query) = bound.map_err(|error| in_body(&source, error))?;
+        last = result_columns(&bound);
+        statements.push(Arc::new(query));
+    }
+    check_result(routine, last, signature.result, Environment::new(catalog, path, ""))?;
+    Ok(StandardBody { is_return: text.starts_with(['r', 'R']), statements })
+}
+
+fn arguments(catalog: &Catalog, path: &SearchPath, routine: &RoutineDescriptor) -> SqlResult<(Signature, Arguments)> {
+    let definitions = catalog.definitions(path);
+    let signature = Signature::new(routine, &[], None, &definitions)?;
+    let arguments = Arguments::new(routine, &signature, &definitions);
+    Ok((signature, arguments))
+}
+
+fn check_sql(catalog: &Catalog, path: &SearchPath, routine: &RoutineDescriptor) -> SqlResult<()> {
+    let statements = syntax::parse(&routine.source)?;
+    // The actual types are known only in a call.
+    if routine.inputs().any(|parameter| is_polymorphic(parameter.ty)) {
+        return Ok(());
+    }
+    let (signature, arguments) = arguments(catalog, path, routine)?;
+    let environment = Environment::new(catalog, path, &routine.source).with_variables(&arguments);
+    let mut last = None;
+    for parsed in &statements {
+        last = match is_plannable(&parsed.statement) {
+            true => result_columns(&bind::bind(&parsed.statement, environment)?),
+            false => None,
+        };
+    }
+    check_result(routine, last, signature.result, environment)
+}
+
+fn is_plannable(statement: &Statement) -> bool {
+    use Statement::{Delete, Insert, Merge, Query, Update};
+    matches!(statement, Query(_) | Insert(_) | Update(_) | Delete(_) | Merge(_))
+}
+
+fn result_columns(bound: &Bound) -> Option<Vec<SqlType>> {
+    Some(bound.plan.fields.iter().map(|field| field.ty).collect()).filter(|columns: &Vec<_>| !columns.is_empty())
+}
+
+fn check_result(
+    routine: &RoutineDescriptor,
+    columns: Option<Vec<SqlType>>,
+    ty: SqlType,
+    environment: Environment<'_>,
+) -> SqlResult<()> {
+    if ty == SqlType::VOID {
+        return Ok(());
+    }
+    let conversion = ResultConversion::new(routine, columns.as_deref(), ty, environment);
+    conversion.map(drop).map_err(|error| error.in_context(format!("SQL function \"{}\"", routine.name)))
+}
+
+fn check_plpgsql_routine(catalog: &Catalog, path: &SearchPath, routine: &RoutineDescriptor) -> SqlResult<()> {
+    if routine.result == header::TRIGGER && !routine.parameters.is_empty() {
+        return Err(SqlError::new(
+            sqlstate::INVALID_FUNCTION_DEFINITION,
+            "trigger functions cannot have declared arguments",
+        )
+        .with_hint("The arguments of the trigger can be accessed through TG_NARGS and TG_ARGV instead."));
+    }
+    let header = header::of_routine(routine);
+    check_plpgsql(catalog, path, &syntax::plpgsql::parse(&routine.source, &header)?, &routine.source)
+}
+
+/// Checks the types of a function's variables and the syntax of its SQL.
+pub(super) fn check_plpgsql(catalog: &Catalog, path: &SearchPath, function: &Function, source: &str) -> SqlResult<()> {
+    let environment = Environment::new(catalog, path, source);
+    for variable in &function.variables {
+        let ty = match &variable.ty {
+            VariableType::Named(name) => bind::bind_type(name, environment)?,
+            VariableType::RowOf(table) => row_type(table, environment)?,
+            _ => continue,
+        };
+        if !ty.is_row() && (ty.category() == TypeCategory::Pseudo || ty == SqlType::UNKNOWN) {
+            let name = catalog.definitions(path).describe_type(ty.oid);
+            let message = format!("variable \"{}\" has pseudo-type {name}", variable.name);
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+    }
+    Ok(syntax::plpgsql::check_fragments(function, source)?)
+}
+
+/// Resolves `table%ROWTYPE`.
+pub(super) fn row_type(table: &[Name], environment: Environment<'_>) -> SqlResult<SqlType> {
+    let names: Vec<&str> = table.iter().map(Name::as_str).collect();
+    let found = match names[..] {
+        [name] => environment.catalog.resolve_relation(environment.path, None, name),
+        [schema, name] => environment.catalog.resolve_relation(environment.path, Some(schema), name),
+        _ => None,
+    };
+    let missing =
+        || SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", names.join(".")));
+    found.map(|table| table.row_type()).ok_or_else(missing)
+}
+
+/// Turns a position in a routine's body into an internal position, because the client did not send that text.
+pub(super) fn in_body(body: &str, mut error: SqlError) -> SqlError {
+    if let Some(position) = error.0.position.take() {
+        (error.0.internal_query, error.0.internal_position) = (Some(body.to_owned()), Some(position));
+    }
+    error
+}
+
+/// Turns a position in a body into one in the statement that contains the body, if it does so verbatim.
+fn in_statement(statement: &str, body: &str, mut error: SqlError) -> SqlError {
+    let (Some(position), Some(start)) = (error.0.position, statement.find(body)) else { return in_body(body, error) };
+    error.0.position = Some(syntax::position(statement, start as u32) + position - 1);
+    error
+}
