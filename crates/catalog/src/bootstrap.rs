@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use expr::Oid;
 use keyspace::catalog_version_key;
-use txn::{IdKind, Transaction, TxnClient, TxnError, TxnOptions, TxnResult, Visible};
+use txn::{IdKind, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
-use super::rows::{NameClass, descriptor_key, name_key, name_value};
+use super::rows::{descriptor_key, name_key, name_value};
 use super::*;
 
-/// Databases that exist from the start, with PostgreSQL's own number where it has one.
+/// Databases that exist from the start, with PostgreSQL's OID where it has one.
 const DATABASES: [(&str, Option<Oid>); 2] = [("cairn", None), ("postgres", Some(Oid(5)))];
-/// The schema `public` of the first database has PostgreSQL's number.
+/// The schema `public` of the first database has PostgreSQL's OID.
 const PUBLIC: Oid = Oid(2200);
-/// Times that a node tries while others write the same rows.
+/// The number of retries when other nodes write the same rows concurrently.
 const TRIES_MAX: u32 = 10;
 
-/// Writes the first rows unless they are there. Every node may call it, at once and again.
+/// Writes the initial rows unless they exist. Nodes may call it concurrently and repeatedly.
 pub async fn bootstrap(client: &TxnClient) -> TxnResult<()> {
     let mut tries = 0;
     loop {
@@ -35,8 +35,8 @@ async fn try_bootstrap(client: &TxnClient) -> TxnResult<()> {
     let options = TxnOptions::default();
     let txn = client.begin(options).await?;
     let first = name_key(NameClass::Database, Oid(0), DATABASES[0].0);
-    let there = txn.get_many(&[first], None, Visible::EarlierStatements, false).await?;
-    if there.iter().any(Option::is_some) {
+    let found = txn.get(txn.snapshot(), &[first], None).await?;
+    if found.iter().any(Option::is_some) {
         txn.rollback().await;
         return Ok(());
     }
@@ -51,29 +51,22 @@ async fn try_bootstrap(client: &TxnClient) -> TxnResult<()> {
 }
 
 fn write(txn: &Transaction, descriptor: &Descriptor) -> TxnResult<()> {
-    let name = match descriptor {
-        Descriptor::Role(role) => Some(name_key(NameClass::Role, Oid(0), &role.name)),
-        Descriptor::Database(database) => Some(name_key(NameClass::Database, Oid(0), &database.name)),
-        Descriptor::Schema(schema) => Some(name_key(NameClass::Schema, schema.database, &schema.name)),
-        Descriptor::Comment(_) => None,
-        other => unreachable!("no first row: {other:?}"),
-    };
-    if let Some(name) = name {
-        txn.put_new(name, name_value(descriptor.oid()))?;
+    for name in descriptor.names() {
+        txn.put_new(name_key(name.class, name.parent, &name.name), name_value(name.oid))?;
     }
     txn.put_new(descriptor_key(descriptor.kind(), descriptor.oid()), descriptor.encode().into())
 }
 
-/// `next` and the numbers after it are free OIDs.
+/// The OIDs from `next` on are free.
 fn first_descriptors(next: u64) -> Vec<Descriptor> {
     let mut free = (next..).map(|oid| Oid(oid as u32));
     let mut fresh = || free.next().expect("the sequence does not end");
     let owner = builtin::ROOT;
     let mut out = vec![Descriptor::Role(Arc::new(superuser(owner, "root")))];
-    for (place, (name, known)) in DATABASES.iter().enumerate() {
+    for (position, (name, known)) in DATABASES.iter().enumerate() {
         let oid = known.unwrap_or_else(&mut fresh);
         let database = DatabaseDescriptor::new(oid, name, owner);
-        let public = public_schema(if place == 0 { PUBLIC } else { fresh() }, &database);
+        let public = public_schema(if position == 0 { PUBLIC } else { fresh() }, &database);
         out.push(Descriptor::Database(Arc::new(database)));
         out.extend(public);
     }
@@ -87,7 +80,7 @@ pub fn public_schema(oid: Oid, database: &DatabaseDescriptor) -> [Descriptor; 2]
     [Descriptor::Schema(Arc::new(schema)), Descriptor::Comment(Arc::new(comment))]
 }
 
-/// A role that may do everything.
+/// A role with all attributes.
 pub fn superuser(oid: Oid, name: &str) -> RoleDescriptor {
     RoleDescriptor {
         oid,

@@ -1,4 +1,4 @@
-//! Where kinds of failure from below become SQLSTATEs.
+//! The error type of the SQL layer, and the SQLSTATEs for errors of lower layers.
 
 use expr::{EvalError, SqlState};
 use keyspace::{Key, RangeId};
@@ -6,7 +6,7 @@ use txn::Conflict;
 
 pub type SqlResult<T> = Result<T, SqlError>;
 
-/// What PostgreSQL's ErrorResponse carries. Boxed: it is rare and travels through every result.
+/// The fields of PostgreSQL's ErrorResponse. They are boxed to keep results small.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SqlError(pub Box<SqlFailure>);
 
@@ -24,13 +24,16 @@ pub struct SqlFailure {
     pub column: Option<String>,
     pub data_type: Option<String>,
     pub constraint: Option<String>,
-    /// "while doing what" lines.
+    /// The CONTEXT lines.
     pub context: Option<String>,
-    /// Where transactions met; the session names its table and row before the client sees the error.
+    /// The statement inside a function that failed, and the 1-based position in it.
+    pub internal_query: Option<String>,
+    pub internal_position: Option<u32>,
+    /// The key of a conflict. The session adds its table and row before the client sees the error.
     pub key: Option<Key>,
-    /// Which range does not answer; the session names its table.
+    /// The unavailable range. The session adds its table.
     pub range: Option<RangeId>,
-    /// The server may run the statement (or the transaction) again by itself as long as nothing has left it.
+    /// What the server may retry, as long as it has sent no results.
     pub retry: Retry,
 }
 
@@ -46,7 +49,7 @@ pub enum Severity {
 pub enum Retry {
     #[default]
     No,
-    /// The statement, at a fresh number, with its locks kept (`Transaction::restart_statement`).
+    /// The statement, at a new timestamp, with its locks kept (`Transaction::restart_statement`).
     Statement,
     /// The transaction, under a new id.
     Transaction,
@@ -74,13 +77,15 @@ impl SqlError {
             data_type: None,
             constraint: None,
             context: None,
+            internal_query: None,
+            internal_position: None,
             key: None,
             range: None,
             retry: Retry::No,
         }))
     }
 
-    /// 0A000: what is not there says so and, where there is one, the way round.
+    /// 0A000: "… is not supported".
     pub fn not_supported(what: impl std::fmt::Display) -> SqlError {
         SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
     }
@@ -95,9 +100,16 @@ impl SqlError {
         self
     }
 
-    /// Keeps a position that is already there: the innermost knows best.
+    /// Sets the position, unless an inner caller has set a more exact one.
     pub fn at(mut self, position: Option<u32>) -> SqlError {
         self.0.position = self.0.position.or(position);
+        self
+    }
+
+    /// Appends a line to CONTEXT. The innermost caller comes first.
+    pub fn in_context(mut self, line: impl std::fmt::Display) -> SqlError {
+        self.0.context =
+            Some(self.0.context.take().map_or_else(|| line.to_string(), |inner| format!("{inner}\n{line}")));
         self
     }
 
@@ -117,8 +129,8 @@ impl SqlError {
         self
     }
 
-    /// Two transactions met at `key`.
-    fn met_at(mut self, key: Option<Key>) -> SqlError {
+    /// Sets the key at which two transactions conflicted.
+    fn conflict_at(mut self, key: Option<Key>) -> SqlError {
         self.0.key = key;
         self
     }
@@ -171,11 +183,11 @@ impl From<env::BudgetExceeded> for SqlError {
     }
 }
 
-/// The hint beside 57P03 where something does not answer.
+/// The hint of 57P03 for an unavailable range.
 pub const NO_QUORUM: &str = "A quorum of replicas must be up: cairn status says which nodes are missing. \
     If they are gone for good, read \"When a majority is gone for good\" in docs/operations/operating.md.";
 
-/// PostgreSQL's hint beside 40001.
+/// PostgreSQL's hint for 40001.
 pub const TRY_AGAIN: &str = "The transaction might succeed if retried.";
 pub const SCHEMA_CHANGED: &str = "could not serialize access due to a concurrent schema change";
 
@@ -185,7 +197,7 @@ impl From<txn::TxnError> for SqlError {
         let serialization = "could not serialize access due to concurrent update";
         match error {
             E::StatementRestart { newer } => SqlError::new(sqlstate::SERIALIZATION_FAILURE, serialization)
-                .met_at(Some(newer.key))
+                .conflict_at(Some(newer.key))
                 .with_detail(format!("{} Other transaction: {}.", Conflict::Overwritten, newer.by.0))
                 .with_hint(TRY_AGAIN)
                 .retryable(Retry::Statement),
@@ -201,7 +213,7 @@ impl From<txn::TxnError> for SqlError {
                     detail.push_str(&format!(" Other transaction: {}.", other.0));
                 }
                 SqlError::new(sqlstate::SERIALIZATION_FAILURE, message)
-                    .met_at(key)
+                    .conflict_at(key)
                     .with_detail(detail)
                     .with_hint(TRY_AGAIN)
                     .retryable(Retry::Transaction)
@@ -218,12 +230,12 @@ impl From<txn::TxnError> for SqlError {
             }
             E::LockNotAvailable { timed_out: false, key, holder } => {
                 SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "could not obtain lock on row")
-                    .met_at(Some(key))
+                    .conflict_at(Some(key))
                     .with_detail(format!("Transaction {holder} holds it."))
             }
             E::OutcomeUnknown { why } => SqlError::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, "the outcome of the transaction is unknown")
                 .with_detail(why)
-                .with_hint("It may have been committed: look before you repeat it."),
+                .with_hint("It may have committed. Check its effects before you retry it."),
             E::Unavailable { why, range } => {
                 let mut error = SqlError::new(sqlstate::CANNOT_CONNECT_NOW, why).with_hint(NO_QUORUM);
                 error.0.range = range;
@@ -240,7 +252,7 @@ impl From<txn::TxnError> for SqlError {
             E::ReadOnly => SqlError::new(sqlstate::READ_ONLY_SQL_TRANSACTION, "cannot execute a writing statement in a read-only transaction"),
             E::DiskFull { why } => SqlError::new(sqlstate::DISK_FULL, "a disk is nearly full")
                 .with_detail(why)
-                .with_hint("DELETE, DROP and TRUNCATE are still possible; their space is free after ten minutes. Or make room, or add a node."),
+                .with_hint("DELETE, DROP and TRUNCATE are still possible; their space is free after ten minutes. You can also free disk space or add a node."),
             E::OutOfMemory { why } => SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(why),
             E::Corrupt { what } => SqlError::new(sqlstate::DATA_CORRUPTED, what),
             E::NotSupported { what } => SqlError::not_supported(what),

@@ -1,10 +1,9 @@
-//! What a transaction has used of the catalog.
+//! The tables that a transaction has used.
 //!
-//! Invariant: a transaction commits at a number at which the schema that it used is the schema. When it has to move to
-//! a number with another catalog version, each table it used is compared with what the table is there. Changes that
-//! make no difference to what was done with it (a new name, an owner, an index that a reader did not use) are
-//! no reason to fail. Nor is anything that happens to a table that a transaction below SERIALIZABLE has only read: it read
-//! at a snapshot, under the schema of that, and does not claim that it would read the same later.
+//! A transaction must commit at a timestamp at which the schema that it used still holds. When its commit timestamp moves to
+//! another catalog version, each table that it used is compared with the table at that version. A change that does not
+//! affect the use is no conflict: a new name or owner, or a new index for a reader. Below SERIALIZABLE a table that was only
+//! read is not compared at all, because such a read is valid at its snapshot.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +17,7 @@ use txn::{Isolation, LockMode, SchemaGuard, Stamp, TxnResult};
 
 use super::{CatalogCache, IndexDescriptor, RelationKind, Table, TableDescriptor};
 
-/// How a table was used; the stronger of two counts.
+/// How a table was used, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TableUse {
     Read,
@@ -29,20 +28,20 @@ pub enum TableUse {
     Define,
 }
 
-/// One per transaction, handed to it with `Transaction::set_schema_guard`.
+/// There is one for each transaction, which gets it through `Transaction::set_schema_guard`.
 pub struct UsedTables {
     cache: Arc<CatalogCache>,
-    /// The least use that the schema must still be right for when the transaction moves.
+    /// The weakest use that is checked when the commit timestamp moves.
     from: TableUse,
     used: Mutex<BTreeMap<Oid, (Table, TableUse)>>,
     locks: Mutex<TableModes>,
 }
 
-/// What a statement has said of tables that it was the first to use so, with what was said before.
+/// The uses that one statement added or strengthened, with the previous ones.
 #[must_use]
 pub struct Recorded(SmallVec<[(Oid, Option<(Table, TableUse)>); 2]>);
 
-/// The table locks of a transaction (session/table_locks).
+/// The table locks of a transaction.
 #[derive(Clone, Debug, Default)]
 pub struct TableModes {
     /// LOCK TABLE in a weak mode: a use like that of a statement.
@@ -57,14 +56,13 @@ impl UsedTables {
         Arc::new(UsedTables { cache, from, used: Mutex::default(), locks: Mutex::default() })
     }
 
-    /// Called by each statement for the tables of its plan before it runs. What it says anew it gets back, should it have to wait and begin
-    /// under another schema.
+    /// Records the tables of a plan before it runs. The result allows an undo if the statement has to be planned again.
     pub fn record_all<'t>(&self, tables: impl IntoIterator<Item = &'t (Table, TableUse)>) -> Recorded {
         let record = |(table, how): &(Table, TableUse)| self.record(table, *how).map(|before| (table.oid, before));
         Recorded(tables.into_iter().filter_map(record).collect())
     }
 
-    /// The statement has done nothing yet.
+    /// Undoes [`UsedTables::record_all`] for a statement that has not run.
     pub fn take_back(&self, recorded: Recorded) {
         let mut used = self.used.lock();
         for (table, before) in recorded.0.into_iter().rev() {
@@ -75,14 +73,14 @@ impl UsedTables {
         }
     }
 
-    /// Gives what was said of the table before, if that has changed.
+    /// Returns the previous use of the table if this call changed it.
     pub fn record(&self, table: &Table, how: TableUse) -> Option<Option<(Table, TableUse)>> {
-        if matches!(table.kind, RelationKind::Virtual) {
+        if matches!(table.kind, RelationKind::Virtual) || table.is_temporary() {
             return None;
         }
         let mut used = self.used.lock();
         match used.get_mut(&table.oid) {
-            // What it relies on more now, it knows as it is now: a reader does not mind a new index, and a READ COMMITTED one no change.
+            // A stronger use relies on the current descriptor. The changes since the weaker use did not affect that one.
             Some(known) if known.1 < how => Some(Some(std::mem::replace(known, (table.clone(), how)))),
             Some(_) => None,
             None => {
@@ -96,7 +94,7 @@ impl UsedTables {
         self.record(table, TableUse::Define);
     }
 
-    /// What the transaction uses, with how.
+    /// The tables used so far.
     pub fn uses(&self) -> Vec<(Table, TableUse)> {
         self.used.lock().values().cloned().collect()
     }
@@ -140,8 +138,7 @@ fn join(modes: &mut BTreeMap<Oid, LockMode>, table: Oid, mode: LockMode) {
 impl SchemaGuard for UsedTables {
     fn changed_at(&self, stamp: Stamp, txn: TxnId) -> BoxFuture<'_, TxnResult<Option<String>>> {
         Box::pin(async move {
-            // What others have committed below the number is what holds at it, and looking there is no read at it: it
-            // would push the very change that asks.
+            // The catalog is read just below the commit timestamp. A read at it would push this transaction's own change.
             let catalog = self.cache.at_for(Stamp { at: stamp.at.before(), ..stamp }, None, Some(txn)).await?;
             let used = self.used.lock();
             let changed = used.values().filter(|(_, how)| *how >= self.from).find(|(table, how)| match how {
@@ -153,12 +150,12 @@ impl SchemaGuard for UsedTables {
     }
 }
 
-/// Is `now` the same as `then` for who used it this way?
+/// True if the change from `then` to `now` does not affect this use.
 fn is_unchanged(then: &Table, now: &Table, how: TableUse) -> bool {
     Arc::ptr_eq(then, now) || (has_same_rows(then, now) && (how <= TableUse::Lock || has_same_rules(then, now)))
 }
 
-/// What a reader relies on: where the rows are, what their columns are, and the indexes it may have used.
+/// A reader relies on the storage, the columns, and the indexes that it may have used.
 fn has_same_rows(then: &TableDescriptor, now: &TableDescriptor) -> bool {
     then.kind == now.kind
         && then.columns.len() == now.columns.len()
@@ -173,12 +170,18 @@ fn has_same_rows(then: &TableDescriptor, now: &TableDescriptor) -> bool {
         })
 }
 
-/// What a writer relies on besides: every index it keeps up, every condition it checks. A foreign key that has gone is one
-/// that it has checked to no harm; it goes with the table at its other end, which does not wait for the writers of this one.
+/// A writer also relies on the indexes that it maintains, the constraints that it checks and the triggers that it fires. A
+/// dropped foreign key is ignored: checking it did no harm, and dropping its other table does not wait for these writers.
 fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor) -> bool {
     then.indexes.len() == now.indexes.len()
         && then.indexes.iter().zip(&now.indexes).all(|(then, now)| then.unique == now.unique)
-        && then.columns.iter().zip(&now.columns).all(|(then, now)| then.not_null == now.not_null)
+        && then
+            .columns
+            .iter()
+            .zip(&now.columns)
+            .all(|(then, now)| then.not_null == now.not_null && then.generated == now.generated)
+        && (&then.triggers, then.foreign_keys_disabled) == (&now.triggers, now.foreign_keys_disabled)
+        && (then.partition_of, then.constraint_epoch) == (now.partition_of, now.constraint_epoch)
         && then.checks.len() == now.checks.len()
         && then.checks.iter().zip(&now.checks).all(|(then, now)| then.oid == now.oid && then.condition == now.condition)
         && now.foreign_keys.iter().all(|now| then.foreign_keys.iter().any(|then| then.oid == now.oid))
@@ -191,7 +194,7 @@ mod tests {
     use keyspace::{IndexId, TableId};
 
     use super::*;
-    use crate::{ColumnId, IndexColumn, IndexState, testing};
+    use crate::{ColumnId, IndexColumn, testing};
 
     fn table() -> TableDescriptor {
         testing::table(Oid(16_400), Oid(2200), "t", &[("a", SqlType::INT4), ("b", SqlType::TEXT)])
@@ -207,24 +210,13 @@ mod tests {
     #[test]
     fn what_matters_to_readers_and_to_writers() {
         assert_eq!(verdicts(|_| ()), (true, true));
-        assert_eq!(verdicts(|t| t.name = "u".into()), (true, true), "a new name moves nothing");
+        assert_eq!(verdicts(|t| t.name = "u".into()), (true, true), "a rename is harmless");
         assert_eq!(verdicts(|t| t.columns[0].not_null = true), (true, false), "the writer did not check it");
         assert_eq!(verdicts(|t| t.kind = RelationKind::Table { storage: TableId(9) }), (false, false), "truncated");
         assert_eq!(verdicts(|t| t.columns[1].dropped = true), (false, false));
-        assert_eq!(verdicts(|t| t.indexes[0].shards = Some(8)), (false, false), "the keys are others");
-        let index = IndexDescriptor {
-            id: IndexId(2),
-            oid: Oid(16_401),
-            name: "t_a_idx".into(),
-            unique: false,
-            primary: false,
-            columns: vec![IndexColumn { column: ColumnId(1), descending: false, nulls_first: false }],
-            include: Vec::new(),
-            constraint: None,
-            state: IndexState::WriteOnly,
-            shards: None,
-        };
-        assert_eq!(verdicts(|t| t.indexes.push(index)), (true, false), "the writer did not keep the index up");
+        assert_eq!(verdicts(|t| t.indexes[0].shards = Some(8)), (false, false), "the keys differ");
+        let index = IndexDescriptor::new(IndexId(2), Oid(16_401), "t_a_idx", vec![IndexColumn::new(ColumnId(1))]);
+        assert_eq!(verdicts(|t| t.indexes.push(index)), (true, false), "the writer did not maintain the index");
         assert_eq!(verdicts(|t| t.referenced_by.push(Oid(5))), (true, false), "the writer did not look for children");
     }
 }

@@ -1,42 +1,46 @@
-//! What there is: databases, schemas, tables, their columns, indexes and constraints.
+//! The catalog: descriptors of all schema objects, their storage, and snapshots of them.
 //!
-//! The catalog is rows in the system range, read and written by ordinary transactions. A [`Catalog`] is a
-//! decoded snapshot of it at one version, shared by all sessions of a node; every answer of the oracle says
-//! which version holds, so that no message is needed to know whether the snapshot at hand is the right one.
+//! The catalog is stored as rows in the system range, which ordinary transactions read and write. A [`Catalog`] is a
+//! decoded snapshot at one version, shared by all sessions of a node. Every timestamp from the oracle comes with the
+//! catalog version that holds at it, so a node knows without a further message whether its snapshot is current.
 //!
-//! * [`descriptor`](TableDescriptor): what is known of each object; `format`, `record`: how it is written; [`rows`]: where.
-//! * [`Catalog`]: the snapshot, with look-ups by name and OID; [`CatalogCache`]: a node's snapshots.
-//! * [`UsedTables`]: what a transaction used, compared when it has to move to another number.
-//! * [`bootstrap()`]: the first rows of a new cluster.
-//! * [`pg`]: pg_catalog, information_schema and `cairn`; [`providers`]: who tells them what the catalog does not know.
-//! * [`ddl`]: statements that change the catalog; [`sequence`]: the values of sequences.
+//! * [`Descriptor`]: one object. [`StoredExpr`] and [`StoredQuery`] are the expressions and queries in it.
+//! * [`Catalog`]: lookups by name and OID, the dependency graph, and the reads that a plan depends on.
+//! * [`CatalogCache`]: a node's snapshots, loaded incrementally. [`rows`] has the keys.
+//! * [`Deparser`]: stored expressions, queries and object names as SQL text.
+//! * [`UsedTables`]: the tables that a transaction used, checked when its commit timestamp moves.
+//! * [`SqlError`]: the error type of the whole SQL layer.
+//!
+//! `docs/internals/catalog.md` describes the design.
 
-pub mod bootstrap;
+mod bootstrap;
 pub mod builtin;
-mod cache;
-pub mod cluster_version;
-mod database;
+mod deparse;
 mod descriptor;
 mod error;
 mod format;
 mod guard;
+mod load;
 pub mod locale;
-pub mod min_version;
 pub mod quote;
-mod record;
 pub mod rows;
 pub mod sequence;
 mod snapshot;
 mod system_column;
+pub mod temporary;
 pub mod testing;
+pub mod tsv;
 pub mod virtual_relations;
 
-pub use bootstrap::bootstrap;
-pub use cache::CatalogCache;
-pub use database::{DatabaseDescriptor, StoredSettings};
+pub use bootstrap::{bootstrap, public_schema, superuser};
+pub use deparse::{Deparser, action_keywords};
+pub use descriptor::min_version::SHARDED_SINCE;
 pub use descriptor::*;
 pub use error::{NO_QUORUM, Notice, Retry, SCHEMA_CHANGED, Severity, SqlError, SqlFailure, SqlResult, TRY_AGAIN};
-pub use format::{Descriptor, DescriptorKind};
 pub use guard::{Recorded, TableModes, TableUse, UsedTables};
-pub use snapshot::{Catalog, Map, Named, SearchPath};
+pub use load::{CatalogCache, Converter, record_changes};
+pub use snapshot::{Catalog, CatalogDefinitions, CatalogReads, Named, SearchPath};
 pub use system_column::SystemColumn;
+
+/// A hash map whose iteration order is the same in every run.
+pub type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::FixedState>;

@@ -1,28 +1,31 @@
-//! Where the catalog's rows are: tables of the system range, each with one index.
+//! The keys of the catalog's rows: tables in the system range, each with one index.
 //!
 //! | table | key | value |
 //! | --- | --- | --- |
-//! | 1 version | `0` | commit number of the last change, 8 bytes big-endian |
-//! | 2 descriptor | kind, oid | the descriptor (format.rs) |
-//! | 3 name | class, parent, name | oid: what makes names unique, and what two creators of one name wait for each other on |
-//! | 4 dropped | storage id; index id, or 0 for all of it | what is to be cleared once the garbage floor is above the row's own number (rule 35) |
-//! | 5 setting | name | a cluster setting's text |
-//! | 6 advisory | database, space, number | the holders of an advisory lock (session/advisory/record.rs) |
-//! | 7 ahead | 0, as in 4 | rows were written there ahead of a commit |
-//! | | 1, as in 4 | and that commit is done, or the rows are cleared; without it nobody will ever see them |
-//! | 8 table lock | oid | never a value: what a table's lock queue hangs on (session/table_locks) |
-//! | 9 notification | node, epoch, sequence | notifications of one transaction; index 2 says how far they are deleted (session/notify/log.rs) |
+//! | 1 version | `0` | the commit timestamp of the last change, 8 bytes big-endian |
+//! | | `1` | the descriptors that the last change wrote (`load/change_log.rs`) |
+//! | 2 descriptor | kind, oid | the descriptor (`format/`) |
+//! | 3 name | class, parent, name | an OID; two transactions that create the same name conflict on this row |
+//! | 4 dropped | storage id, index id or 0 | a marker: clear these rows once the GC threshold has passed the marker (protocol rule 35) |
+//! | 5 setting | name | the text of a cluster setting |
+//! | 6 advisory | database, space, number | the holders of an advisory lock |
+//! | 7 ahead | 0, then as in 4 | a marker: rows were written there before their transaction committed |
+//! | | 1, then as in 4 | a marker: that transaction has committed, or the rows are cleared |
+//! | 8 table lock | oid | none; the key carries the table's lock queue |
+//! | 9 notification | node, epoch, sequence | the notifications of one transaction; index 2 records how far they are deleted |
+//! | 10 temporary | node, storage id | a marker: a session on the node has a temporary relation there |
 //!
-//! Lower numbers than 100 are the catalog's; `placement` keeps its tables from 100 on.
+//! Table ids below 100 belong to the catalog, and those from 100 to `placement`.
 
 use bytes::Bytes;
 use expr::Oid;
 use keyspace::encoding::{put_bytes, put_uint, take_bytes, take_uint};
-use keyspace::{IndexId, Key, Span, TableId, index_span};
+use keyspace::{IndexId, Key, NodeId, Span, TableId, index_span};
 
 use txn::AheadRows;
 
-use super::DescriptorKind;
+use crate::descriptor::DescriptorKind;
+pub use crate::descriptor::NameClass;
 
 const DESCRIPTOR: TableId = TableId(2);
 const NAME: TableId = TableId(3);
@@ -30,21 +33,7 @@ const DROPPED: TableId = TableId(4);
 const SETTING: TableId = TableId(5);
 const AHEAD: TableId = TableId(7);
 const TABLE_LOCK: TableId = TableId(8);
-
-/// Kinds of names; each has a space of its own below its parent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NameClass {
-    /// Parent: none.
-    Database = 1,
-    /// Parent: the database.
-    Schema = 2,
-    /// Tables, views, sequences and indexes. Parent: the schema.
-    Relation = 3,
-    /// Parent: none.
-    Role = 4,
-    /// Parent: the database.
-    Extension = 5,
-}
+const TEMPORARY: TableId = TableId(10);
 
 fn prefix(table: TableId) -> Vec<u8> {
     let mut key = Vec::with_capacity(32);
@@ -66,19 +55,19 @@ pub fn table_lock_key(table: Oid) -> Key {
     key.into()
 }
 
-/// What [`table_lock_key`] put in.
+/// The inverse of [`table_lock_key`].
 pub fn parse_table_lock_key(key: &[u8]) -> Option<Oid> {
     let mut rest = key.strip_prefix(&prefix(TABLE_LOCK)[..])?;
     let table = Oid(take_uint(&mut rest)?.try_into().ok()?);
     rest.is_empty().then_some(table)
 }
 
-/// All descriptors, what contains before what is contained.
+/// The keys of all descriptors.
 pub fn descriptor_span() -> Span {
     index_span(DESCRIPTOR, IndexId::PRIMARY)
 }
 
-/// What [`descriptor_key`] put in.
+/// The inverse of [`descriptor_key`].
 pub fn parse_descriptor_key(key: &[u8]) -> Option<(DescriptorKind, Oid)> {
     let mut rest = key.strip_prefix(&prefix(DESCRIPTOR)[..])?;
     let kind = DescriptorKind::from_code(take_uint(&mut rest)?)?;
@@ -108,7 +97,7 @@ pub fn parse_name_value(value: &[u8]) -> Option<Oid> {
 
 pub fn dropped_key(storage: TableId, index: Option<IndexId>) -> Key {
     let mut key = prefix(DROPPED);
-    put_place(&mut key, storage, index);
+    put_storage(&mut key, storage, index);
     key.into()
 }
 
@@ -122,18 +111,18 @@ pub fn dropped_value() -> Bytes {
 
 /// A table's storage, or one index in it.
 pub fn parse_dropped_key(key: &[u8]) -> Option<(TableId, Option<IndexId>)> {
-    take_place(key.strip_prefix(&prefix(DROPPED)[..])?)
+    take_storage(key.strip_prefix(&prefix(DROPPED)[..])?)
 }
 
-/// Both parts are always there: no stored key may begin with another one.
-fn put_place(key: &mut Vec<u8>, storage: TableId, index: Option<IndexId>) {
+/// Both parts are always written, because no stored key may be a prefix of another.
+fn put_storage(key: &mut Vec<u8>, storage: TableId, index: Option<IndexId>) {
     put_uint(key, storage.0);
     put_uint(key, index.map_or(NO_INDEX, |index| index.0));
 }
 
-fn take_place(mut rest: &[u8]) -> Option<(TableId, Option<IndexId>)> {
+fn take_storage(mut rest: &[u8]) -> Option<(TableId, Option<IndexId>)> {
     let storage = TableId(take_uint(&mut rest)?);
-    // (Rows of earlier builds end here for a whole table.)
+    // For a whole table, the keys of earlier builds end here.
     let index = if rest.is_empty() { NO_INDEX } else { take_uint(&mut rest)? };
     rest.is_empty().then_some((storage, (index != NO_INDEX).then_some(IndexId(index))))
 }
@@ -144,31 +133,51 @@ fn ahead_prefix(kind: u64) -> Vec<u8> {
     key
 }
 
-/// Where [`AheadRows::note`]s are.
+/// The keys of all [`AheadRows::note`]s.
 pub fn ahead_span() -> Span {
     Span::prefix(ahead_prefix(0).into())
 }
 
-/// What a note's key says, as [`parse_dropped_key`] does.
+/// The storage that a note's key names, like [`parse_dropped_key`].
 pub fn parse_ahead_key(key: &[u8]) -> Option<(TableId, Option<IndexId>)> {
-    take_place(key.strip_prefix(&ahead_prefix(0)[..])?)
+    take_storage(key.strip_prefix(&ahead_prefix(0)[..])?)
 }
 
-/// The claim beside a note, in the form that the note has: earlier builds wrote shorter ones.
+/// The key of a note's claim. It has the same length as the note's, which is shorter if an earlier build wrote it.
 pub fn ahead_claim(note: &[u8]) -> Option<Key> {
-    let place = note.strip_prefix(&ahead_prefix(0)[..])?;
-    Some([&ahead_prefix(1)[..], place].concat().into())
+    let storage = note.strip_prefix(&ahead_prefix(0)[..])?;
+    Some([&ahead_prefix(1)[..], storage].concat().into())
 }
 
 /// See [`txn::Transaction::own`].
 pub fn ahead_rows(storage: TableId, index: Option<IndexId>) -> AheadRows {
     let key = |kind| {
         let mut key = ahead_prefix(kind);
-        put_place(&mut key, storage, index);
+        put_storage(&mut key, storage, index);
         Key::from(key)
     };
     let note = (key(0), Bytes::from_static(&[FORMAT]));
     AheadRows { note, claim: key(1), given_up: dropped_key(storage, index) }
+}
+
+fn temporary_prefix(node: NodeId) -> Vec<u8> {
+    let mut key = prefix(TEMPORARY);
+    put_uint(&mut key, node.0.into());
+    key
+}
+
+pub(crate) fn temporary_key(node: NodeId, storage: TableId) -> Key {
+    let mut key = temporary_prefix(node);
+    put_uint(&mut key, storage.0);
+    key.into()
+}
+
+pub(crate) fn temporary_span(node: NodeId) -> Span {
+    Span::prefix(temporary_prefix(node).into())
+}
+
+pub(crate) fn parse_temporary_key(node: NodeId, key: &[u8]) -> Option<TableId> {
+    take_uint(&mut key.strip_prefix(&temporary_prefix(node)[..])?).map(TableId)
 }
 
 pub fn setting_key(name: &str) -> Key {
@@ -195,7 +204,7 @@ pub fn parse_setting(key: &[u8], value: &[u8]) -> Option<(String, String)> {
     rest.is_empty().then_some((name, text))
 }
 
-/// Where an index could stand and all of a table is meant. Indexes count from 1.
+/// Stands for the whole table in the position of an index id. Index ids start at 1.
 const NO_INDEX: u64 = 0;
 
 /// The first byte of each small value.
@@ -206,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_round_trip_and_lie_in_the_system_range() {
+    fn keys_round_trip_and_are_in_the_system_range() {
         let key = descriptor_key(DescriptorKind::Relation, Oid(16_384));
         assert_eq!(parse_descriptor_key(&key), Some((DescriptorKind::Relation, Oid(16_384))));
         assert!(descriptor_span().contains(&key));
@@ -226,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_no_prefix_of_a_longer_one() {
+    fn a_name_is_not_a_prefix_of_a_longer_one() {
         let (short, long) =
             (name_key(NameClass::Relation, Oid(2200), "t"), name_key(NameClass::Relation, Oid(2200), "t2"));
         assert!(!long.starts_with(&short));

@@ -1,4 +1,4 @@
-//! Columns that every table has without having been given them.
+//! The system columns that every table has implicitly.
 
 use expr::SqlType;
 
@@ -7,9 +7,9 @@ use super::{ColumnId, RelationKind, TableDescriptor};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SystemColumn {
-    /// Which row it is, as long as a statement runs.
+    /// Identifies the row for the duration of a statement.
     Ctid,
-    /// Who wrote the row.
+    /// The transaction that wrote the row.
     Xmin,
     Cmin,
     Xmax,
@@ -18,6 +18,15 @@ pub enum SystemColumn {
 }
 
 impl SystemColumn {
+    pub const ALL: [SystemColumn; 6] = [
+        SystemColumn::Ctid,
+        SystemColumn::Xmin,
+        SystemColumn::Cmin,
+        SystemColumn::Xmax,
+        SystemColumn::Cmax,
+        SystemColumn::TableOid,
+    ];
+
     pub fn named(name: &str) -> Option<SystemColumn> {
         Some(match name {
             "ctid" => SystemColumn::Ctid,
@@ -30,17 +39,9 @@ impl SystemColumn {
         })
     }
 
-    /// A scan lists them among the table's own columns, whose ids count up from 1.
+    /// The inverse of [`SystemColumn::id`]. The ids of ordinary columns start at 1.
     pub fn of(id: ColumnId) -> Option<SystemColumn> {
-        const ALL: [SystemColumn; 6] = [
-            SystemColumn::Ctid,
-            SystemColumn::Xmin,
-            SystemColumn::Cmin,
-            SystemColumn::Xmax,
-            SystemColumn::Cmax,
-            SystemColumn::TableOid,
-        ];
-        ALL.into_iter().find(|column| column.id() == id)
+        SystemColumn::ALL.into_iter().find(|column| column.id() == id)
     }
 
     pub fn id(self) -> ColumnId {
@@ -67,7 +68,7 @@ impl SystemColumn {
         }
     }
 
-    /// As PostgreSQL numbers them.
+    /// PostgreSQL's attribute number.
     pub fn attnum(self) -> i16 {
         match self {
             SystemColumn::Ctid => -1,
@@ -84,11 +85,11 @@ impl TableDescriptor {
     /// Views have none, those of the system catalog included.
     pub fn has_system_columns(&self) -> bool {
         match self.kind {
-            RelationKind::Table { .. } => true,
+            RelationKind::Table { .. } | RelationKind::MaterializedView { .. } | RelationKind::Partitioned(_) => true,
             RelationKind::Virtual => {
                 virtual_relations::by_oid(self.oid).is_some_and(|relation| relation.relkind == 'r')
             }
-            RelationKind::View { .. } | RelationKind::Sequence(_) => false,
+            RelationKind::View { .. } | RelationKind::Sequence(_) | RelationKind::Composite => false,
         }
     }
 }
@@ -98,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_ids_lead_back() {
+    fn names_and_ids_round_trip() {
         for name in ["ctid", "xmin", "cmin", "xmax", "cmax", "tableoid"] {
             let column = SystemColumn::named(name).unwrap();
             assert_eq!((column.name(), SystemColumn::of(column.id())), (name, Some(column)));

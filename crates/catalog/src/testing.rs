@@ -1,4 +1,4 @@
-//! Catalogs for tests, made by hand.
+//! Hand-built catalogs for tests.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::*;
 pub fn catalog(database: Oid, schemas: &[(Oid, &str)], tables: Vec<TableDescriptor>) -> Catalog {
     let mut catalog = Catalog::default();
     let owner = Oid(10);
-    catalog.put(Timestamp(1), Descriptor::Role(Arc::new(bootstrap::superuser(owner, "root"))));
+    catalog.put(Timestamp(1), Descriptor::Role(Arc::new(superuser(owner, "root"))));
     catalog.put(Timestamp(1), Descriptor::Database(Arc::new(DatabaseDescriptor::new(database, "cairn", owner))));
     for (oid, name) in schemas {
         let name = (*name).to_owned();
@@ -44,19 +44,9 @@ pub fn with_primary_key(mut table: TableDescriptor, oid: Oid, columns: &[&str]) 
     for name in columns {
         let column = table.columns.iter_mut().find(|column| column.name == *name).expect("a column of the table");
         column.not_null = true;
-        key.push(IndexColumn { column: column.id, descending: false, nulls_first: false });
+        key.push(IndexColumn::new(column.id));
     }
-    table.indexes[0] = IndexDescriptor {
-        id: IndexId::PRIMARY,
-        oid,
-        name: format!("{}_pkey", table.name),
-        unique: true,
-        primary: true,
-        columns: key,
-        include: Vec::new(),
-        constraint: Some(Oid(oid.0 + 1)),
-        state: IndexState::Public,
-        shards: None,
-    };
+    let index = IndexDescriptor::new(IndexId::PRIMARY, oid, &format!("{}_pkey", table.name), key);
+    table.indexes[0] = IndexDescriptor { unique: true, primary: true, constraint: Some(Oid(oid.0 + 1)), ..index };
     table
 }

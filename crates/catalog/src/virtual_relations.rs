@@ -4,11 +4,12 @@ use std::sync::{Arc, LazyLock};
 
 use expr::{Oid, SqlType, types};
 
+use crate::Map;
 use crate::builtin::{CAIRN, INFORMATION_SCHEMA, PG_CATALOG, ROOT};
-use crate::snapshot::Map;
-use crate::{RelationKind, Table, TableDescriptor};
+use crate::descriptor::{RelationKind, Table, TableDescriptor};
+use crate::tsv::{lines, number};
 
-/// A relation whose rows are made from memory.
+/// A relation whose rows are computed.
 pub struct VirtualRelation {
     pub table: Table,
     /// `pg_class.relkind`: PostgreSQL has a table or a view of this name.
@@ -45,16 +46,6 @@ pub fn by_name(schema: Oid, name: &str) -> Option<&'static VirtualRelation> {
     RELATIONS.by_name.get(&schema)?.get(name).map(|at| &RELATIONS.all[*at])
 }
 
-/// The fields of a line of a data table.
-pub fn lines(text: &'static str) -> impl Iterator<Item = Vec<&'static str>> {
-    text.lines().map(|line| line.split('\t').collect())
-}
-
-/// A number in a data table, which is part of the program.
-pub fn number<T: std::str::FromStr>(text: &str) -> T {
-    text.parse().unwrap_or_else(|_| panic!("a number is expected in a data table, not {text:?}"))
-}
-
 fn empty(oid: Oid, schema: Oid, name: &str) -> TableDescriptor {
     let mut table = TableDescriptor::empty(oid, Oid(0), schema, name, RelationKind::Virtual);
     table.owner = ROOT;
@@ -71,7 +62,7 @@ fn of_postgres() -> Vec<VirtualRelation> {
         let schema = if line[1] == "pg_catalog" { PG_CATALOG } else { INFORMATION_SCHEMA };
         let mut table = empty(Oid(oid), schema, line[2]);
         for column in columns.get(&oid).into_iter().flatten() {
-            let ty = SqlType { oid: Oid(number(column[3])), typmod: number(column[4]) };
+            let ty = SqlType::from(Oid(number(column[3]))).with_typmod(number(column[4]));
             table.add_column(column[2], ty).not_null = column[5] == "1";
         }
         let relkind = if line[3] == "v" { 'v' } else { 'r' };
@@ -87,7 +78,7 @@ fn of_cairn() -> Vec<VirtualRelation> {
         if tables.last().is_none_or(|last| last.oid != oid) {
             tables.push(empty(oid, CAIRN, line[1]));
         }
-        let ty = types::by_name(line[3]).unwrap_or_else(|| panic!("{} is no type", line[3])).oid;
+        let ty = types::by_name(line[3]).unwrap_or_else(|| panic!("{} is not a type", line[3])).oid;
         tables.last_mut().expect("one was pushed").add_column(line[2], ty.into());
     }
     let wrap = |table| VirtualRelation { table: Arc::new(table), relkind: 'v', is_shared: false };

@@ -39,20 +39,14 @@ impl Functions {
             | "pg_opfamily_is_visible"
             | "pg_collation_is_visible"
             | "pg_conversion_is_visible" => Datum::Bool(self.sees_built_in()),
-            "pg_get_expr" | "pg_get_expr_ext" => {
-                let table = self.catalog.table(Oid(oid(args[1])));
-                let pretty = flag(args.get(2), false);
-                Datum::text(system_views::expression_text(&self.catalog, self.path(), table, text(args[0]), pretty))
-            }
+            "pg_get_expr" | "pg_get_expr_ext" => match system_views::NodeTree::parse(text(args[0])) {
+                Some(tree) => present(tree.print(self.deparser().pretty(flag(args.get(2), false))), Datum::text),
+                None => args[0].clone(),
+            },
             "pg_get_indexdef" => self.index_definition(first(), 0, false),
             "pg_get_indexdef_ext" => self.index_definition(first(), integer(args[1]), flag(args.get(2), false)),
             "pg_get_constraintdef" | "pg_get_constraintdef_ext" => {
-                let pretty = flag(args.get(1), false);
-                let table = self.catalog.constraint(first());
-                let definition = table.and_then(|table| {
-                    system_views::constraint_definition(&self.catalog, self.path(), table, first(), pretty)
-                });
-                present(definition, Datum::text)
+                present(self.deparser().pretty(flag(args.get(1), false)).constraint_definition(first()), Datum::text)
             }
             "pg_get_viewdef" | "pg_get_viewdef_ext" | "pg_get_viewdef_wrap" => self.view_definition(first()),
             "pg_get_viewdef_name" | "pg_get_viewdef_name_ext" => self.view_definition(self.relation(text(args[0]))?),
@@ -159,16 +153,21 @@ impl Functions {
         present(named, |(schema, name)| Datum::Bool(self.catalog.is_visible(self.path(), schema, name)))
     }
 
+    fn deparser(&self) -> catalog::Deparser<'_> {
+        catalog::Deparser::new(&self.catalog, self.path())
+    }
+
     fn index_definition(&self, index: Oid, column: i64, pretty: bool) -> Datum {
-        let column = usize::try_from(column).ok().filter(|column| *column > 0);
-        present(self.catalog.index(index), |(table, index)| {
-            Datum::text(system_views::index_definition(&self.catalog, self.path(), table, index, column, pretty))
+        let deparser = self.deparser().pretty(pretty);
+        present(self.catalog.index(index), |(table, index)| match usize::try_from(column - 1) {
+            Ok(position) => Datum::text(deparser.index_column(table, index, position).unwrap_or_default()),
+            Err(_) => Datum::text(deparser.index_definition(table, index)),
         })
     }
 
     fn view_definition(&self, view: Oid) -> Datum {
         present(
-            self.catalog.table(view).and_then(|view| system_views::view_definition(&self.catalog, self.path(), view)),
+            self.catalog.table(view).and_then(|view| system_views::view_definition(self.deparser(), view)),
             Datum::text,
         )
     }

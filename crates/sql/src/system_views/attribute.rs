@@ -1,109 +1,136 @@
 //! `pg_attribute` and `pg_attrdef`.
 
-use expr::{Datum, Oid, Row, SqlType};
+use catalog::virtual_relations::VirtualRelation;
+use catalog::{Catalog, ColumnDescriptor, Identity, IndexDescriptor, StoredExpr, SystemColumn, Table};
+use expr::{Datum, Expr, Oid, Row, SqlType, functions, operators};
 
 use super::VirtualContext;
+use super::index::Key;
+use super::node_tree::NodeTree;
 use super::row::{Equal, array, row};
-use catalog::virtual_relations::VirtualRelation;
-use catalog::{ColumnDescriptor, Identity, IndexDescriptor, RelationKind, Table, TableDescriptor};
+use super::types::{Layout, type_collation};
 
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let mut rows = Vec::new();
-    if let Some(oid) = equal.oid("attrelid") {
-        match (cx.catalog.table(oid), cx.catalog.index(oid)) {
-            (Some(table), _) => of_table(equal.relation, table, &mut rows),
-            (None, Some((table, index))) => of_index(equal.relation, table, index, &mut rows),
-            (None, None) => {}
+    let mut out = Attributes { catalog: cx.catalog, relation: equal.relation, rows: Vec::new() };
+    match equal.oid("attrelid") {
+        Some(oid) => {
+            cx.catalog.table(oid).into_iter().for_each(|table| out.add_table(table));
+            cx.catalog.index(oid).into_iter().for_each(|(table, index)| out.add_index(table, index));
         }
-        return rows;
+        None => cx.all_relations().for_each(|table| {
+            out.add_table(table);
+            table.named_indexes().for_each(|index| out.add_index(table, index));
+        }),
     }
-    for table in cx.all_relations() {
-        of_table(equal.relation, table, &mut rows);
-        for index in table.named_indexes() {
-            of_index(equal.relation, table, index, &mut rows);
+    out.rows
+}
+
+struct Attributes<'a> {
+    catalog: &'a Catalog,
+    relation: &'a VirtualRelation,
+    rows: Vec<Row>,
+}
+
+impl Attributes<'_> {
+    fn add_table(&mut self, table: &Table) {
+        for system in SystemColumn::ALL.into_iter().rev().filter(|_| table.has_system_columns()) {
+            let column = ColumnDescriptor::new(system.id(), system.attnum(), system.name(), system.ty());
+            self.add(table.oid, &ColumnDescriptor { not_null: true, statistics_target: Some(0), ..column }, false);
+        }
+        for column in table.columns.iter().filter(|column| !column.hidden) {
+            self.add(table.oid, column, table.partition_of.is_some() && !column.dropped);
         }
     }
-    rows
-}
 
-fn of_table(pg_attribute: &VirtualRelation, table: &Table, rows: &mut Vec<Row>) {
-    let columns = table.columns.iter().filter(|column| !column.hidden);
-    rows.extend(columns.map(|column| attribute(pg_attribute, table.oid, column.attnum, column, true)));
-}
+    fn add_index(&mut self, table: &Table, index: &IndexDescriptor) {
+        let included = index.include.iter().map(|column| catalog::IndexColumn::new(*column));
+        let mut names: Vec<String> = Vec::new();
+        for part in index.columns.iter().copied().chain(included) {
+            let (expression, source) = (index.expression(&part), table.column(part.column));
+            let base = source.map_or_else(|| expression_name(expression), |column| column.name.clone());
+            let numbered = (1..).map(|number| format!("{base}{number}"));
+            let name =
+                [base.clone()].into_iter().chain(numbered).find(|name| !names.contains(name)).unwrap_or_default();
+            let column = ColumnDescriptor {
+                domain: source.and_then(|column| column.domain),
+                collation: Some(Key { table, part, expression }.collation()),
+                ..ColumnDescriptor::new(part.column, names.len() as i16 + 1, &name, table.key_type(&part, expression))
+            };
+            self.add(index.oid, &column, false);
+            names.push(name);
+        }
+    }
 
-fn of_index(pg_attribute: &VirtualRelation, table: &Table, index: &IndexDescriptor, rows: &mut Vec<Row>) {
-    let columns = index.columns.iter().map(|key| key.column).chain(index.include.iter().copied());
-    let columns = columns.filter_map(|id| table.column(id));
-    rows.extend(
-        columns.enumerate().map(|(at, column)| attribute(pg_attribute, index.oid, at as i16 + 1, column, false)),
-    );
-}
-
-fn attribute(relation: &VirtualRelation, of: Oid, attnum: i16, column: &ColumnDescriptor, of_table: bool) -> Row {
-    let entry = column.ty.entry();
-    let missing = column.missing.as_ref().filter(|_| of_table && !column.dropped);
-    let dimensions = entry.is_some_and(|entry| entry.is_array() && !entry.is_vector());
-    let identity = match column.identity.filter(|_| of_table) {
-        Some(Identity::Always) => 'a',
-        Some(Identity::ByDefault) => 'd',
-        None => '\0',
-    };
-    row! { relation;
-        attrelid: of,
-        attname: &column.name,
-        atttypid: if column.dropped { Oid(0) } else { column.ty.oid },
-        attstattarget: if column.dropped { 0 } else { -1 },
-        attlen: entry.map_or(-1, |entry| entry.len),
-        attnum: attnum,
-        attndims: i32::from(dimensions),
-        attcacheoff: -1,
-        atttypmod: column.ty.typmod,
-        attbyval: entry.is_some_and(|entry| entry.by_value),
-        attalign: entry.map_or('i', |entry| entry.align),
-        attstorage: entry.map_or('x', |entry| entry.storage),
-        attcompression: '\0',
-        attnotnull: of_table && column.not_null,
-        atthasdef: of_table && has_default(column),
-        atthasmissing: missing.is_some(),
-        attidentity: identity,
-        attgenerated: if of_table && column.generated.is_some() { 's' } else { '\0' },
-        attisdropped: column.dropped,
-        attislocal: true,
-        attinhcount: 0,
-        attcollation: column.collation_oid(),
-        attmissingval: missing.map(|text| array(SqlType::TEXT, vec![Datum::text(text.as_str())])),
+    fn add(&mut self, owner: Oid, column: &ColumnDescriptor, is_inherited: bool) {
+        let ty = column.declared_type();
+        let layout = Layout::of(self.catalog, ty);
+        let missing = column.missing.as_ref().filter(|_| !column.dropped);
+        let is_array = ty.element().is_some() && !ty.entry().is_some_and(|entry| entry.is_vector());
+        self.rows.push(row! { self.relation;
+            attrelid: owner,
+            attname: &column.name,
+            atttypid: if column.dropped { Oid(0) } else { ty.oid },
+            attstattarget: if column.dropped { 0 } else { column.statistics_target.unwrap_or(-1) },
+            attlen: layout.len,
+            attnum: column.attnum,
+            attndims: i32::from(is_array),
+            attcacheoff: -1,
+            atttypmod: ty.typmod,
+            attbyval: layout.by_value,
+            attalign: layout.align,
+            attstorage: layout.storage,
+            attcompression: '\0',
+            attnotnull: column.not_null,
+            atthasdef: has_default(column),
+            atthasmissing: missing.is_some(),
+            attidentity: match column.identity {
+                Some(Identity::Always) => 'a',
+                Some(Identity::ByDefault) => 'd',
+                None => '\0',
+            },
+            attgenerated: if column.generated.is_some() { 's' } else { '\0' },
+            attisdropped: column.dropped,
+            attislocal: !is_inherited,
+            attinhcount: i32::from(is_inherited),
+            attcollation: column.collation.unwrap_or_else(|| type_collation(self.catalog, ty)),
+            attmissingval: missing.map(|text| array(SqlType::TEXT, vec![Datum::text(text.as_str())])),
+        });
     }
 }
 
-/// An identity column draws from its sequence without a default of its own.
+/// The name of an index column that is an expression: that of its function, or `expr`.
+fn expression_name(expression: Option<&StoredExpr>) -> String {
+    match expression.and_then(|expression| expression.to_expr().ok()) {
+        Some(Expr::Routine { routine, .. }) => routine.name.clone(),
+        Some(Expr::Coalesce { .. }) => "coalesce".to_owned(),
+        Some(Expr::Call { function, .. }) if operators::by_function(function).is_none() => {
+            functions::by_id(function).map_or("expr", |entry| entry.name).to_owned()
+        }
+        _ => "expr".to_owned(),
+    }
+}
+
+/// An identity column has no row in `pg_attrdef`.
 pub(super) fn has_default(column: &ColumnDescriptor) -> bool {
     !column.dropped && column.identity.is_none() && (column.default.is_some() || column.generated.is_some())
 }
 
-/// Defaults have no OIDs of their own: one is made from the table's and the column's.
-pub(super) fn default_oid(table: &TableDescriptor, attnum: i16) -> Oid {
-    Oid(0x8000_0000 | (table.oid.0.wrapping_mul(1601).wrapping_add(attnum as u32) & 0x7fff_ffff))
+/// A default has no stored OID, so one is derived from its table and column.
+pub(super) fn default_oid(table: Oid, attnum: i16) -> Oid {
+    Oid(0x8000_0000 | (table.0.wrapping_mul(1601).wrapping_add(attnum as u32) & 0x7fff_ffff))
 }
 
 pub(super) fn defaults(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let of = |table: &Table| {
-        let columns = table.columns.iter().filter(|column| has_default(column));
-        let row = |column: &ColumnDescriptor| {
-            row! { equal.relation;
-                oid: default_oid(table, column.attnum),
-                adrelid: table.oid,
-                adnum: column.attnum,
-                adbin: super::describe::default_text(cx.catalog, cx.path, table, column),
-            }
-        };
-        columns.map(row).collect::<Vec<_>>()
-    };
-    match equal.oid("adrelid") {
-        Some(oid) => cx.catalog.table(oid).map(of).unwrap_or_default(),
-        None => {
-            let tables =
-                cx.own_relations().into_iter().filter(|table| !matches!(table.kind, RelationKind::Sequence(_)));
-            tables.flat_map(of).collect()
+    let make = |table: &Table, column: &ColumnDescriptor| {
+        row! { equal.relation;
+            oid: default_oid(table.oid, column.attnum),
+            adrelid: table.oid,
+            adnum: column.attnum,
+            adbin: NodeTree::Default(table.oid, column.attnum),
         }
-    }
+    };
+    let tables = cx.relations_with(equal.oid("adrelid")).into_iter();
+    tables
+        .flat_map(|table| table.columns.iter().filter(|it| has_default(it)).map(move |column| make(table, column)))
+        .collect()
 }

@@ -2,14 +2,16 @@
 
 use expr::{Datum, Oid, Row, SqlType};
 
+use super::node_tree::NodeTree;
 use super::row::{Equal, array, row};
 use super::{VirtualContext, acl_name};
 use catalog::virtual_relations::{self, VirtualRelation};
-use catalog::{IndexDescriptor, Named, RelationKind, ReplicaIdentity, SchemaDescriptor, Table, TableDescriptor};
+use catalog::{
+    IndexDescriptor, Named, Persistence, RelationKind, ReplicaIdentity, SchemaDescriptor, Table, TableDescriptor,
+};
 
-/// Access methods.
+/// The access method of tables.
 const HEAP: Oid = Oid(2);
-const BTREE: Oid = Oid(403);
 
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     if let Some(oid) = equal.oid("oid") {
@@ -18,9 +20,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let schemas = equal.oid("relnamespace").map(|schema| vec![schema]);
     if let Some(name) = equal.text("relname") {
         let schemas = schemas.unwrap_or_else(|| cx.schemas().iter().map(|schema| schema.oid).collect());
-        let oids = schemas.into_iter().filter_map(|schema| cx.catalog.name_in(schema, name)).map(|named| match named {
-            Named::Relation(oid) | Named::Index { oid, .. } => oid,
-        });
+        let oids = schemas.into_iter().filter_map(|schema| cx.catalog.name_in(schema, name)).map(Named::oid);
         return oids.filter_map(|oid| one(cx, equal.relation, oid)).collect();
     }
     let mut rows = Vec::new();
@@ -43,30 +43,57 @@ fn one(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, oid: Oid) -> Option<
     (table.database == cx.database()).then(|| index(pg_class, table, found))
 }
 
-/// `pg_class.relkind` of a table, view or sequence.
+/// `pg_class.relkind`.
 pub(super) fn relkind(table: &TableDescriptor) -> char {
     match table.kind {
         RelationKind::Table { .. } => 'r',
         RelationKind::View { .. } => 'v',
+        RelationKind::MaterializedView { .. } => 'm',
+        RelationKind::Partitioned(_) => 'p',
         RelationKind::Sequence(_) => 'S',
+        RelationKind::Composite => 'c',
         RelationKind::Virtual => virtual_relations::by_oid(table.oid).map_or('r', |relation| relation.relkind),
     }
+}
+
+/// PostgreSQL implements foreign keys with triggers, and psql looks for them only if this is true.
+pub(super) fn has_triggers(table: &TableDescriptor) -> bool {
+    !table.triggers.is_empty() || !table.foreign_keys.is_empty() || !table.referenced_by.is_empty()
+}
+
+pub(super) fn is_populated(table: &TableDescriptor) -> bool {
+    !matches!(table.kind, RelationKind::MaterializedView { populated: false, .. })
+}
+
+fn persistence(table: &TableDescriptor) -> char {
+    match table.persistence {
+        Persistence::Permanent => 'p',
+        Persistence::Unlogged => 'u',
+        Persistence::Temporary(_) => 't',
+    }
+}
+
+fn has_partitions(table: &TableDescriptor) -> bool {
+    table.partition_scheme().is_some_and(|scheme| !scheme.partitions.is_empty())
+}
+
+fn option_list(options: &[(String, String)]) -> Option<Vec<String>> {
+    (!options.is_empty()).then(|| options.iter().map(|(name, value)| format!("{name}={value}")).collect())
 }
 
 fn relation(pg_class: &VirtualRelation, table: &TableDescriptor) -> Row {
     let kind = relkind(table);
     let builtin = virtual_relations::by_oid(table.oid);
-    let options = table.options.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>();
     let natts = table.columns.iter().filter(|column| !column.hidden).count() as i16;
     row! { pg_class;
         oid: table.oid,
         relname: &table.name,
         relnamespace: table.schema,
-        reltype: Oid(0),
+        reltype: table.row_type().unwrap_or_default(),
         reloftype: Oid(0),
         relowner: table.owner,
-        relam: if kind == 'r' { HEAP } else { Oid(0) },
-        relfilenode: if kind == 'v' { Oid(0) } else { table.oid },
+        relam: if matches!(kind, 'r' | 'm') { HEAP } else { Oid(0) },
+        relfilenode: if matches!(kind, 'v' | 'p' | 'c') { Oid(0) } else { table.oid },
         reltablespace: if builtin.is_some_and(|relation| relation.is_shared) { Oid(1664) } else { Oid(0) },
         relpages: i32::from(kind == 'S'),
         reltuples: if kind == 'S' { 1.0_f32 } else { -1.0 },
@@ -74,22 +101,23 @@ fn relation(pg_class: &VirtualRelation, table: &TableDescriptor) -> Row {
         reltoastrelid: Oid(0),
         relhasindex: table.named_indexes().next().is_some(),
         relisshared: builtin.is_some_and(|relation| relation.is_shared),
-        relpersistence: 'p',
+        relpersistence: persistence(table),
         relkind: kind,
         relnatts: natts,
         relchecks: table.checks.len() as i16,
-        relhasrules: kind == 'v',
-        relhastriggers: !table.foreign_keys.is_empty() || !table.referenced_by.is_empty(),
-        relhassubclass: false,
+        relhasrules: matches!(kind, 'v' | 'm'),
+        relhastriggers: has_triggers(table),
+        relhassubclass: has_partitions(table),
         relrowsecurity: false,
         relforcerowsecurity: false,
-        relispopulated: true,
-        relreplident: if kind == 'r' && builtin.is_none() { replica_identity(table) } else { 'n' },
-        relispartition: false,
+        relispopulated: is_populated(table),
+        relreplident: if matches!(kind, 'r' | 'm' | 'p') && builtin.is_none() { replica_identity(table) } else { 'n' },
+        relispartition: table.partition_of.is_some(),
         relrewrite: Oid(0),
         relfrozenxid: Oid(0),
         relminmxid: Oid(0),
-        reloptions: (!options.is_empty()).then_some(options),
+        reloptions: option_list(&table.options),
+        relpartbound: table.partition_of.map(|_| NodeTree::PartitionBound(table.oid)),
     }
 }
 
@@ -101,7 +129,7 @@ fn index(pg_class: &VirtualRelation, table: &TableDescriptor, index: &IndexDescr
         reltype: Oid(0),
         reloftype: Oid(0),
         relowner: table.owner,
-        relam: BTREE,
+        relam: index.method.oid(),
         relfilenode: index.oid,
         reltablespace: Oid(0),
         relpages: 1,
@@ -110,22 +138,22 @@ fn index(pg_class: &VirtualRelation, table: &TableDescriptor, index: &IndexDescr
         reltoastrelid: Oid(0),
         relhasindex: false,
         relisshared: false,
-        relpersistence: 'p',
-        relkind: 'i',
+        relpersistence: persistence(table),
+        relkind: if table.partition_scheme().is_some() { 'I' } else { 'i' },
         relnatts: (index.columns.len() + index.include.len()) as i16,
         relchecks: 0_i16,
         relhasrules: false,
         relhastriggers: false,
-        relhassubclass: false,
+        relhassubclass: has_partitions(table),
         relrowsecurity: false,
         relforcerowsecurity: false,
         relispopulated: true,
         relreplident: 'n',
-        relispartition: false,
+        relispartition: index.parent.is_some(),
         relrewrite: Oid(0),
         relfrozenxid: Oid(0),
         relminmxid: Oid(0),
-        reloptions: index.shards.map(|shards| vec![format!("hash_shards={shards}")]),
+        reloptions: option_list(&index.all_options()),
     }
 }
 

@@ -1,19 +1,21 @@
 //! `pg_database`, `pg_extension`, `pg_available_extensions`.
 
+use expr::extensions::{self, Extension};
 use expr::{Oid, Row};
 
 use super::VirtualContext;
 use super::row::{Equal, row};
-use crate::ddl::EXTENSIONS;
 use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::{DatabaseDescriptor, ExtensionDescriptor};
 
-/// `UTF8`, the one encoding there is.
+/// `UTF8`, the only server encoding.
 const UTF8: i32 = 6;
 /// `pg_default`.
 const TABLESPACE: Oid = Oid(1663);
 /// The extension that every database has.
 pub(super) const PLPGSQL: Oid = Oid(13_559);
+const PLPGSQL_EXTENSION: Extension =
+    Extension { name: "plpgsql", version: "1.0", comment: "PL/pgSQL procedural language" };
 
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |database: &DatabaseDescriptor| {
@@ -39,7 +41,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     }
 }
 
-/// What is there without CREATE EXTENSION.
+/// The extension that exists without CREATE EXTENSION.
 fn plpgsql(database: Oid) -> ExtensionDescriptor {
     ExtensionDescriptor { oid: PLPGSQL, database, name: "plpgsql".into(), schema: PG_CATALOG, version: "1.0".into() }
 }
@@ -51,7 +53,7 @@ pub(super) fn extensions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
             extname: &extension.name,
             extowner: ROOT,
             extnamespace: extension.schema,
-            extrelocatable: false,
+            extrelocatable: extension.oid != PLPGSQL,
             extversion: &extension.version,
         }
     };
@@ -60,15 +62,37 @@ pub(super) fn extensions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
 }
 
 pub(super) fn available_extensions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let installed =
-        |name: &str| name == "plpgsql" || cx.catalog.extensions(cx.database()).iter().any(|e| e.name == name);
-    let make = |(name, version): &(&str, &str)| {
+    let make = |(extension, is_installed): (&Extension, bool)| {
         row! { equal.relation;
-            name: *name,
-            default_version: *version,
-            installed_version: installed(name).then_some(*version),
-            comment: "built in",
+            name: extension.name,
+            default_version: extension.version,
+            installed_version: is_installed.then_some(extension.version),
+            comment: extension.comment,
         }
     };
-    EXTENSIONS.iter().map(make).collect()
+    available(cx).map(make).collect()
+}
+
+pub(super) fn extension_versions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |(extension, is_installed): (&Extension, bool)| {
+        let is_plpgsql = extension.name == PLPGSQL_EXTENSION.name;
+        row! { equal.relation;
+            name: extension.name,
+            version: extension.version,
+            installed: is_installed,
+            superuser: true,
+            trusted: true,
+            relocatable: !is_plpgsql,
+            schema: is_plpgsql.then_some("pg_catalog"),
+            comment: extension.comment,
+        }
+    };
+    available(cx).map(make).collect()
+}
+
+/// Each extension, and whether it is created in this database.
+fn available(cx: &VirtualContext<'_>) -> impl Iterator<Item = (&'static Extension, bool)> {
+    let others =
+        extensions::ALL.iter().map(|extension| (extension, cx.extension_schema(Some(extension.name)).is_some()));
+    [(&PLPGSQL_EXTENSION, true)].into_iter().chain(others)
 }

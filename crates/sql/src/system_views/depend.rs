@@ -1,186 +1,238 @@
 //! `pg_depend` and `pg_rewrite`.
+//!
+//! PostgreSQL has separate objects for a view's rule and a relation's row type. The dependency graph does not, so their
+//! rows are derived here.
 
-use expr::{Oid, Row};
+use catalog::builtin::CAIRN;
+use catalog::{Catalog, Dependency, DependencyKind, ObjectId, RelationKind, Table, TableDescriptor};
+use expr::{Oid, Row, SqlType};
 
 use super::VirtualContext;
-use super::attribute::{default_oid, has_default};
+use super::attribute::default_oid;
 use super::database::PLPGSQL;
-use super::describe::output_names;
+use super::node_tree::NodeTree;
 use super::row::{Equal, row};
-use catalog::builtin::CAIRN;
-use catalog::virtual_relations::VirtualRelation;
-use catalog::{Catalog, ColumnId, Dependency, Descriptor, RelationKind, Table, TableDescriptor};
 
-/// The catalogs' own OIDs, as `classid` has them.
-pub(super) mod class {
+/// The OIDs of the system catalogs, as `classid` has them.
+pub(crate) mod class {
     use expr::Oid;
 
+    pub const TYPE: Oid = Oid(1247);
+    pub const ROUTINE: Oid = Oid(1255);
     pub const RELATION: Oid = Oid(1259);
-    pub const DATABASE: Oid = Oid(1262);
     pub const ROLE: Oid = Oid(1260);
-    pub const CONSTRAINT: Oid = Oid(2606);
+    pub const DATABASE: Oid = Oid(1262);
     pub const DEFAULT: Oid = Oid(2604);
-    pub const RULE: Oid = Oid(2618);
+    pub const CAST: Oid = Oid(2605);
+    pub const CONSTRAINT: Oid = Oid(2606);
     pub const SCHEMA: Oid = Oid(2615);
+    pub const OPERATOR_CLASS: Oid = Oid(2616);
+    pub const OPERATOR: Oid = Oid(2617);
+    pub const RULE: Oid = Oid(2618);
+    pub const TRIGGER: Oid = Oid(2620);
+    pub const OPERATOR_FAMILY: Oid = Oid(2753);
     pub const EXTENSION: Oid = Oid(3079);
+    pub const COLLATION: Oid = Oid(3456);
 }
 
-/// `(class, object, sub)`
-type Place = (Oid, Oid, i32);
+/// PostgreSQL's `ObjectAddress`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Address {
+    pub class: Oid,
+    pub object: Oid,
+    pub column: i32,
+}
+
+impl Address {
+    fn new(class: Oid, object: Oid) -> Address {
+        Address { class, object, column: 0 }
+    }
+
+    pub fn of(catalog: &Catalog, object: ObjectId) -> Address {
+        let attnum =
+            |table: Oid, id| catalog.table(table).and_then(|table| table.column(id)).map_or(0, |column| column.attnum);
+        let class = match object {
+            ObjectId::Column { table, column } => {
+                return Address { column: attnum(table, column).into(), ..Address::new(class::RELATION, table) };
+            }
+            ObjectId::Default { table, column } => {
+                return Address::new(class::DEFAULT, default_oid(table, attnum(table, column)));
+            }
+            ObjectId::Relation(oid) => match catalog.table(oid).filter(|table| table.kind == RelationKind::Composite) {
+                Some(composite) => return Address::new(class::TYPE, composite.row_type().unwrap_or_default()),
+                None => class::RELATION,
+            },
+            ObjectId::Index { .. } => class::RELATION,
+            ObjectId::Schema(_) => class::SCHEMA,
+            ObjectId::Extension(_) => class::EXTENSION,
+            ObjectId::Constraint { .. } | ObjectId::DomainConstraint { .. } => class::CONSTRAINT,
+            ObjectId::Trigger { .. } => class::TRIGGER,
+            ObjectId::Type(_) => class::TYPE,
+            ObjectId::Routine(_) => class::ROUTINE,
+            ObjectId::Operator(_) => class::OPERATOR,
+            ObjectId::OperatorClass(_) => class::OPERATOR_CLASS,
+            ObjectId::Cast(_) => class::CAST,
+            ObjectId::Collation(_) => class::COLLATION,
+        };
+        Address::new(class, object.oid())
+    }
+
+    /// The user object or member of an extension at this address. A rule stands for its view.
+    pub fn object(self, catalog: &Catalog) -> Option<ObjectId> {
+        match self.class {
+            class::RULE => Some(ObjectId::Relation(view_of_rule(self.object))),
+            class::TYPE => ObjectId::of_type(self.object),
+            class::ROUTINE => ObjectId::of_function(self.object),
+            class::RELATION if self.column != 0 => {
+                let column =
+                    catalog.table(self.object)?.visible_columns().find(|it| i32::from(it.attnum) == self.column)?;
+                Some(ObjectId::Column { table: self.object, column: column.id })
+            }
+            _ => catalog.object(self.object),
+        }
+    }
+}
+
+/// The dependent, the referenced object, and `deptype`.
+type Edge = (Address, Address, char);
 
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let mut out = Edges { relation: equal.relation, rows: Vec::new() };
-    for table in cx.own_relations() {
-        out.of_relation(cx.catalog, table);
+    let catalog = cx.catalog;
+    let (stored, relations) = candidates(cx, equal);
+    let here = stored.into_iter().filter(|edge| catalog.database_of(edge.dependent) == Some(cx.database()));
+    let mut edges: Vec<Edge> = here.filter_map(|edge| translate(catalog, edge)).collect();
+    edges.extend(relations.into_iter().flat_map(|table| implied_by(table)));
+    let user_types = catalog.user_types(cx.database()).into_iter();
+    edges.extend(user_types.flat_map(|ty| {
+        let multirange = ty.multirange().map(|(oid, _)| oid);
+        let of_range = multirange.map(|oid| (Address::new(class::TYPE, oid), Address::new(class::TYPE, ty.oid), 'i'));
+        [ty.oid].into_iter().chain(multirange).filter_map(array_edge).chain(of_range)
+    }));
+    if equal.text("deptype").is_none_or(|kind| kind == "e") {
+        edges.extend(extension_members(cx));
     }
-    let may_match = |column: &str, class: Oid| equal.oid(column).is_none_or(|wanted| wanted == class);
-    if may_match("classid", class::RULE) && may_match("refclassid", class::CONSTRAINT) {
-        for (view, key) in keys_that_views_group_by(cx) {
-            out.add((class::RULE, rule_oid(view), 0), (class::CONSTRAINT, key, 0), 'n');
+    let make = |(dependent, referenced, kind): Edge| {
+        row! { equal.relation;
+            classid: dependent.class,
+            objid: dependent.object,
+            objsubid: dependent.column,
+            refclassid: referenced.class,
+            refobjid: referenced.object,
+            refobjsubid: referenced.column,
+            deptype: kind,
         }
+    };
+    let matches = |column: &str, oid: Oid| equal.oid(column).is_none_or(|wanted| wanted == oid);
+    edges
+        .into_iter()
+        .filter(|edge| matches("objid", edge.0.object) && matches("refobjid", edge.1.object))
+        .map(make)
+        .collect()
+}
+
+/// The edges of the graph and the relations from which the wanted rows can come.
+fn candidates<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> (Vec<Dependency>, Vec<&'a Table>) {
+    let catalog = cx.catalog;
+    let object = |column| equal.oid(column).and_then(|oid| catalog.object(oid));
+    match object("refobjid").filter(|object| !matches!(object, ObjectId::Extension(_))) {
+        Some(referenced) => (catalog.dependents(referenced), cx.relations_with(Some(referenced.descriptor().1))),
+        None => (catalog.dependencies(), cx.own_relations()),
     }
+}
+
+fn translate(catalog: &Catalog, edge: Dependency) -> Option<Edge> {
+    let Dependency { referenced, dependent, kind } = edge;
+    let table = catalog.table(dependent.descriptor().1);
+    let is_type = matches!(referenced, ObjectId::Type(_) | ObjectId::Collation(_));
+    let address = match dependent {
+        ObjectId::Relation(view)
+            if table.and_then(|table| table.query()).is_some_and(|query| query.depends_on.contains(&referenced)) =>
+        {
+            // PostgreSQL lists a relation as a whole only if the view uses none of its columns.
+            let depends_on = &table?.query()?.depends_on;
+            if depends_on
+                .iter()
+                .any(|used| matches!(used, ObjectId::Column { table, .. } if ObjectId::Relation(*table) == referenced))
+            {
+                return None;
+            }
+            Address::new(class::RULE, rule_oid(view))
+        }
+        ObjectId::Column { table: oid, column } if !is_type && table?.column(column)?.generated.is_some() => {
+            Address::of(catalog, ObjectId::Default { table: oid, column })
+        }
+        other => Address::of(catalog, other),
+    };
+    let is_attachment = matches!(referenced, ObjectId::Index { .. } | ObjectId::Trigger { .. })
+        && referenced.descriptor() != dependent.descriptor();
+    let letter = match kind {
+        DependencyKind::Normal => 'n',
+        DependencyKind::Auto => 'a',
+        DependencyKind::Internal if is_attachment => 'P',
+        DependencyKind::Internal => 'i',
+    };
+    Some((address, Address::of(catalog, referenced), letter))
+}
+
+/// The edges between a relation, its rule and its row type.
+fn implied_by(table: &TableDescriptor) -> Vec<Edge> {
+    let relation = Address::new(class::RELATION, table.oid);
+    let rule = table.query().map(|_| (Address::new(class::RULE, rule_oid(table.oid)), relation, 'i'));
+    let row_type = table.row_type().map(|oid| match (Address::new(class::TYPE, oid), &table.kind) {
+        (ty, RelationKind::Composite) => (relation, ty, 'i'),
+        (ty, _) => (ty, relation, 'i'),
+    });
+    [rule, row_type, table.row_type().and_then(array_edge)].into_iter().flatten().collect()
+}
+
+fn array_edge(element: Oid) -> Option<Edge> {
+    Some((Address::new(class::TYPE, SqlType::from(element).array()?.oid), Address::new(class::TYPE, element), 'i'))
+}
+
+fn extension_members(cx: &VirtualContext<'_>) -> Vec<Edge> {
     // `pg_dump` and schema migration tools skip only PostgreSQL's own schemas and the members of extensions. The schema
     // `cairn` is listed as part of the built-in extension, so that they neither dump nor drop it.
-    let extension = (class::EXTENSION, PLPGSQL, 0);
-    out.add((class::SCHEMA, CAIRN, 0), extension, 'e');
-    for view in cx.catalog.relations_in(CAIRN) {
-        out.add((class::RELATION, view.oid, 0), extension, 'e');
-    }
-    out.rows
-}
-
-/// Views that select ungrouped columns of a table, each with the primary key that permits it. `pg_dump` must restore
-/// the key first. The dependency is not stored: a view has it if its query does not bind without the key.
-fn keys_that_views_group_by<'a>(cx: &VirtualContext<'a>) -> Vec<(&'a Table, Oid)> {
-    let mut scratch: Option<Catalog> = None;
-    let mut found = Vec::new();
-    for view in cx.own_relations() {
-        let RelationKind::View { definition, depends_on } = &view.kind else { continue };
-        if !definition.to_ascii_lowercase().contains("group") {
-            continue;
-        }
-        for table in depends_on.iter().filter(|on| on.column.is_none()).filter_map(|on| cx.catalog.table(on.object)) {
-            let Some(key) = table.primary().filter(|index| index.primary).and_then(|index| index.constraint) else {
-                continue;
+    let views = cx.catalog.relations_in(CAIRN).into_iter().map(|view| Address::new(class::RELATION, view.oid));
+    let of_cairn = [Address::new(class::SCHEMA, CAIRN)].into_iter().chain(views);
+    let mut edges: Vec<Edge> = of_cairn.map(|member| (member, Address::new(class::EXTENSION, PLPGSQL), 'e')).collect();
+    for extension in cx.catalog.extensions(cx.database()) {
+        for member in ObjectId::members_of(&extension.name) {
+            let companion = match member {
+                ObjectId::Type(oid) => array_edge(oid).map(|(array, ..)| array),
+                ObjectId::OperatorClass(oid) => Some(Address::new(class::OPERATOR_FAMILY, oid)),
+                _ => None,
             };
-            let mut keyless = TableDescriptor::clone(table);
-            keyless.indexes[0].primary = false;
-            let catalog = scratch.get_or_insert_with(|| cx.catalog.clone());
-            catalog.put_own(Descriptor::Relation(Table::new(keyless)));
-            if output_names(catalog, cx.path, definition).is_none() {
-                found.push((view, key));
-            }
-            catalog.put_own(Descriptor::Relation(table.clone()));
+            let addresses = [Address::of(cx.catalog, member)].into_iter().chain(companion);
+            edges.extend(addresses.map(|address| (address, Address::new(class::EXTENSION, extension.oid), 'e')));
         }
     }
-    found
+    edges
 }
 
-struct Edges<'a> {
-    relation: &'a VirtualRelation,
-    rows: Vec<Row>,
+/// Marks the OID of a view's rule, which is derived from the view's own.
+const RULE_BITS: u32 = 0xc000_0000;
+
+fn rule_oid(view: Oid) -> Oid {
+    Oid(RULE_BITS | view.0)
 }
 
-impl Edges<'_> {
-    fn add(&mut self, object: Place, on: Place, kind: char) {
-        self.rows.push(row! { self.relation;
-            classid: object.0,
-            objid: object.1,
-            objsubid: object.2,
-            refclassid: on.0,
-            refobjid: on.1,
-            refobjsubid: on.2,
-            deptype: kind,
-        });
-    }
-
-    fn of_relation(&mut self, catalog: &Catalog, table: &Table) {
-        let this = (class::RELATION, table.oid, 0);
-        self.add(this, (class::SCHEMA, table.schema, 0), 'n');
-        match &table.kind {
-            RelationKind::Sequence(sequence) => {
-                if let Some((owner, column)) = sequence.owned_by
-                    && let Some(owner) = catalog.table(owner)
-                {
-                    let is_identity = owner.column(column).is_some_and(|column| column.identity.is_some());
-                    self.add(this, part(owner, column), if is_identity { 'i' } else { 'a' });
-                }
-            }
-            RelationKind::View { depends_on, .. } => {
-                let rule = (class::RULE, rule_oid(table), 0);
-                self.add(rule, this, 'i');
-                for Dependency { object, column } in depends_on {
-                    let Some(on) = catalog.table(*object) else { continue };
-                    let on = column.map_or((class::RELATION, on.oid, 0), |column| part(on, column));
-                    self.add(rule, on, 'n');
-                }
-            }
-            RelationKind::Table { .. } | RelationKind::Virtual => {}
-        }
-        for column in table.columns.iter().filter(|column| has_default(column)) {
-            let default = (class::DEFAULT, default_oid(table, column.attnum), 0);
-            self.add(default, part(table, column.id), 'a');
-            for sequence in &column.default_uses {
-                self.add(default, (class::RELATION, *sequence, 0), 'n');
-            }
-        }
-        self.of_constraints(catalog, table);
-    }
-
-    fn of_constraints(&mut self, catalog: &Catalog, table: &Table) {
-        for check in &table.checks {
-            for column in &check.columns {
-                self.add((class::CONSTRAINT, check.oid, 0), part(table, *column), 'a');
-            }
-        }
-        for index in table.named_indexes() {
-            let this = (class::RELATION, index.oid, 0);
-            let holder = index.constraint.map_or(this, |constraint| (class::CONSTRAINT, constraint, 0));
-            if holder != this {
-                self.add(this, holder, 'i');
-            }
-            for column in index.columns.iter().map(|key| key.column).chain(index.include.iter().copied()) {
-                self.add(holder, part(table, column), 'a');
-            }
-        }
-        for key in &table.foreign_keys {
-            let this = (class::CONSTRAINT, key.oid, 0);
-            key.columns.iter().for_each(|column| self.add(this, part(table, *column), 'a'));
-            if let Some(target) = catalog.table(key.target) {
-                key.target_columns.iter().for_each(|column| self.add(this, part(target, *column), 'n'));
-                if let Some(index) = crate::ddl::unique_index_on(target, &key.target_columns) {
-                    self.add(this, (class::RELATION, index, 0), 'n');
-                }
-            }
-        }
-    }
-}
-
-fn part(table: &TableDescriptor, column: ColumnId) -> Place {
-    (class::RELATION, table.oid, table.column(column).map_or(0, |column| i32::from(column.attnum)))
-}
-
-/// Views have one rule each, without an OID of its own: one is made from the view's.
-fn rule_oid(view: &TableDescriptor) -> Oid {
-    Oid(0xc000_0000 | (view.oid.0 & 0x3fff_ffff))
+pub(crate) fn view_of_rule(rule: Oid) -> Oid {
+    Oid(rule.0 ^ RULE_BITS)
 }
 
 pub(super) fn rules(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |view: &Table| match &view.kind {
-        RelationKind::View { definition, .. } => Some(row! { equal.relation;
-            oid: rule_oid(view),
+    let make = |view: &Table| {
+        row! { equal.relation;
+            oid: rule_oid(view.oid),
             rulename: "_RETURN",
             ev_class: view.oid,
             ev_type: '1',
             ev_enabled: 'O',
             is_instead: true,
             ev_qual: "<>",
-            ev_action: definition,
-        }),
-        _ => None,
+            ev_action: NodeTree::Query(view.oid),
+        }
     };
-    match equal.oid("ev_class") {
-        Some(oid) => cx.catalog.table(oid).and_then(make).into_iter().collect(),
-        None => cx.own_relations().into_iter().filter_map(make).collect(),
-    }
+    let wanted = equal.oid("ev_class").or(equal.oid("oid").map(view_of_rule));
+    cx.relations_with(wanted).into_iter().filter(|table| table.query().is_some()).map(make).collect()
 }

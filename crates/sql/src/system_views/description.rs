@@ -2,27 +2,23 @@
 
 use std::sync::LazyLock;
 
-use expr::{Oid, Row};
+use expr::{Oid, Row, SqlType};
 
-use super::depend::class;
+use super::depend::{Address, class};
 use super::row::{Equal, row};
 use super::{VirtualContext, fixed};
 use catalog::Map;
-use catalog::{Catalog, CommentDescriptor, Table};
+use catalog::{Catalog, CommentDescriptor, ObjectId};
 
 /// The system catalog that lists an object of this database.
-fn class_of(catalog: &Catalog, database: Oid, object: Oid) -> Option<Oid> {
-    let here = |table: &Table| table.database == database;
-    if catalog.table(object).is_some_and(here) || catalog.index(object).is_some_and(|(table, _)| here(table)) {
-        return Some(class::RELATION);
-    }
-    if catalog.constraint(object).is_some_and(here) {
-        return Some(class::CONSTRAINT);
-    }
-    if catalog.schema_by_oid(object).is_some_and(|schema| schema.database == database) {
-        return Some(class::SCHEMA);
-    }
-    catalog.extensions(database).iter().any(|extension| extension.oid == object).then_some(class::EXTENSION)
+fn class_of(catalog: &Catalog, database: Oid, oid: Oid) -> Option<Oid> {
+    let object = catalog.object(oid).filter(|object| catalog.database_of(*object) == Some(database))?;
+    // A composite type is in both catalogs, under different OIDs.
+    Some(match (object, SqlType::from(oid).user_id()) {
+        (_, Some(_)) => class::TYPE,
+        (ObjectId::Relation(_), None) => class::RELATION,
+        (object, None) => Address::of(catalog, object).class,
+    })
 }
 
 /// The system catalog that lists an object shared by all databases.

@@ -1,69 +1,78 @@
 //! `pg_index`.
 
-use std::sync::LazyLock;
-
-use expr::{Oid, Row, SqlType};
+use catalog::virtual_relations::VirtualRelation;
+use catalog::{
+    IndexColumn, IndexDescriptor, IndexMethod, IndexState, OperatorClass, StoredExpr, Table, TableDescriptor,
+};
+use expr::{Oid, Row};
 
 use super::VirtualContext;
-use super::fixed;
+use super::node_tree::NodeTree;
 use super::row::{Equal, Int2Vector, OidVector, row};
-use catalog::Map;
-use catalog::virtual_relations::{VirtualRelation, lines, number};
-use catalog::{IndexDescriptor, IndexState, Table, TableDescriptor};
 
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let of = |table: &Table| {
-        let indexes = table.named_indexes().map(|index| one(equal.relation, table, index));
-        indexes.collect::<Vec<_>>()
-    };
     if let Some(oid) = equal.oid("indexrelid") {
-        return cx.catalog.index(oid).map(|(table, index)| one(equal.relation, table, index)).into_iter().collect();
+        return cx.catalog.index(oid).map(|(table, index)| one(cx, equal.relation, table, index)).into_iter().collect();
     }
-    match equal.oid("indrelid") {
-        Some(oid) => cx.catalog.table(oid).map(of).unwrap_or_default(),
-        None => cx.own_relations().into_iter().flat_map(of).collect(),
-    }
+    let of =
+        |table: &Table| table.named_indexes().map(|index| one(cx, equal.relation, table, index)).collect::<Vec<_>>();
+    cx.relations_with(equal.oid("indrelid")).into_iter().flat_map(of).collect()
 }
 
-fn one(pg_index: &VirtualRelation, table: &TableDescriptor, index: &IndexDescriptor) -> Row {
-    let columns = index.columns.iter().map(|key| key.column).chain(index.include.iter().copied());
-    let attnums = columns.map(|id| table.column(id).map_or(0, |column| column.attnum)).collect();
-    let types =
-        || index.columns.iter().map(|key| table.column(key.column).map_or(SqlType::UNKNOWN, |column| column.ty));
-    let option = |descending: bool, nulls_first: bool| i16::from(descending) | i16::from(nulls_first) << 1;
+fn one(cx: &VirtualContext<'_>, pg_index: &VirtualRelation, table: &TableDescriptor, index: &IndexDescriptor) -> Row {
+    let columns = index.columns.iter().map(|part| part.column).chain(index.include.iter().copied());
+    let key = |part: &IndexColumn| Key { table, part: *part, expression: index.expression(part) };
+    let option = |part: &IndexColumn| i16::from(part.descending) | i16::from(part.nulls_first) << 1;
     row! { pg_index;
         indexrelid: index.oid,
         indrelid: table.oid,
         indnatts: (index.columns.len() + index.include.len()) as i16,
         indnkeyatts: index.columns.len() as i16,
         indisunique: index.unique,
-        indnullsnotdistinct: false,
+        indnullsnotdistinct: index.nulls_not_distinct,
         indisprimary: index.primary,
-        indisexclusion: false,
-        indimmediate: true,
-        indisclustered: false,
-        indisvalid: index.state != IndexState::WriteOnly,
+        indisexclusion: !index.exclusion.is_empty(),
+        indimmediate: !index.deferrable,
+        indisclustered: index.clustered,
+        indisvalid: is_valid(cx, table, index),
         indcheckxmin: index.state == IndexState::Newer,
         indisready: true,
         indislive: true,
         indisreplident: table.replica_index == Some(index.oid),
-        indkey: Int2Vector(attnums),
-        indcollation: OidVector(index.columns.iter().map(|key| table.column(key.column).map_or(Oid(0), |column| column.collation_oid())).collect()),
-        indclass: OidVector(types().map(operator_class).collect()),
-        indoption: Int2Vector(index.columns.iter().map(|key| option(key.descending, key.nulls_first)).collect()),
+        indkey: Int2Vector(columns.map(|id| table.column(id).map_or(0, |column| column.attnum)).collect()),
+        indcollation: OidVector(index.columns.iter().map(|part| key(part).collation()).collect()),
+        indclass: OidVector(index.columns.iter().map(|part| key(part).operator_class(index.method)).collect()),
+        indoption: Int2Vector(index.columns.iter().map(option).collect()),
+        indexprs: (!index.expressions.is_empty()).then_some(NodeTree::IndexKeys(index.oid)),
+        indpred: index.predicate.as_ref().map(|_| NodeTree::IndexPredicate(index.oid)),
     }
 }
 
-/// The default B-tree operator class of a type.
-fn operator_class(ty: SqlType) -> Oid {
-    static CLASSES: LazyLock<Map<Oid, Oid>> = LazyLock::new(|| {
-        let rows = lines(fixed::OPCLASS).filter(|line| line[1] == "403" && line[7] == "1");
-        rows.map(|line| (Oid(number(line[6])), Oid(number(line[0])))).collect()
-    });
-    let stands_for = match ty.base() {
-        SqlType::VARCHAR => SqlType::TEXT.oid,
-        other if other.entry().is_some_and(|entry| entry.is_array()) => SqlType::ANYARRAY.oid,
-        other => other.oid,
-    };
-    CLASSES.get(&stands_for).copied().unwrap_or_default()
+/// An index of a partitioned table is valid once every partition has an index attached to it.
+fn is_valid(cx: &VirtualContext<'_>, table: &TableDescriptor, index: &IndexDescriptor) -> bool {
+    let partitions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.partitions);
+    let mut partitions = partitions.filter_map(|partition| cx.catalog.table(partition.table));
+    index.state != IndexState::WriteOnly
+        && partitions.all(|partition| partition.indexes.iter().any(|own| own.parent == Some(index.oid)))
+}
+
+/// A part of an index or partition key.
+pub(super) struct Key<'a> {
+    pub table: &'a TableDescriptor,
+    pub part: IndexColumn,
+    pub expression: Option<&'a StoredExpr>,
+}
+
+impl Key<'_> {
+    pub fn collation(&self) -> Oid {
+        let of_expression =
+            || self.expression.map(StoredExpr::ty).filter(|ty| ty.is_collatable()).map(|ty| ty.collation.oid());
+        let of_column = || self.table.column(self.part.column).map(|column| column.collation_oid());
+        self.part.collation.or_else(of_expression).or_else(of_column).unwrap_or_default()
+    }
+
+    pub fn operator_class(&self, method: IndexMethod) -> Oid {
+        let default = || OperatorClass::default_for(method, self.table.key_type(&self.part, self.expression));
+        self.part.operator_class.or_else(|| default().map(|class| class.oid)).unwrap_or_default()
+    }
 }

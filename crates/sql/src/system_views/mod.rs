@@ -1,28 +1,31 @@
-//! `pg_catalog`, `information_schema` and `cairn`: relations whose rows are made from the catalog snapshot, from the tables
-//! that PostgreSQL 15 starts with, and from what the node says of itself.
+//! The relations of `pg_catalog`, `information_schema` and `cairn`. Their rows are computed from the catalog snapshot, from
+//! PostgreSQL 15's initial data, and from the state of the node.
 //!
-//! A client's introspection is a join of ten of them, so look-ups by the usual columns (an OID, a name, the table that
-//! something belongs to) go through the snapshot's maps, and what never changes is hashed once. A relation that is
-//! known but not made here is an error (0A000); one that could have no rows in this database is empty.
+//! Introspection queries join many of them, so equality conditions on OIDs and names use the snapshot's indexes, and
+//! constant rows are hashed once. A relation that is not implemented fails with 0A000, unless it could have no rows.
 
 mod attribute;
 mod cairn;
 mod class;
 mod constraint;
 mod database;
-mod deparse;
 mod depend;
-mod describe;
 mod description;
 mod fixed;
 mod index;
 mod information_schema;
 mod locks;
+mod node_tree;
+mod operator;
+mod partition;
 mod role;
+mod routine;
 mod row;
 mod sequence;
 mod stat;
+mod trigger;
 mod types;
+mod updatable;
 mod view;
 
 use expr::{Datum, Oid, Row};
@@ -33,14 +36,16 @@ use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::builtin::{CAIRN, INFORMATION_SCHEMA};
 use catalog::virtual_relations;
-use catalog::{Catalog, ColumnId, DatabaseDescriptor, RelationKind, SchemaDescriptor, SearchPath, Table};
+use catalog::{Catalog, ColumnId, DatabaseDescriptor, Deparser, RelationKind, SchemaDescriptor, SearchPath, Table};
 
-pub(crate) use describe::{constraint_definition, default_text, expression_text, index_definition, view_definition};
+pub(crate) use depend::{Address, view_of_rule};
 pub(crate) use description::{description, shared_description};
 pub(crate) use fixed::{language_oids, tablespace_oids};
+pub(crate) use node_tree::NodeTree;
 pub(crate) use role::acl_name;
+pub(crate) use view::view_definition;
 
-/// What a statement's virtual relations are made from.
+/// The inputs from which the rows of virtual relations are computed.
 #[derive(Clone, Copy)]
 pub struct VirtualContext<'a> {
     pub catalog: &'a Catalog,
@@ -68,21 +73,55 @@ impl<'a> VirtualContext<'a> {
     }
 
     fn schema_name(&self, oid: Oid) -> &'a str {
-        self.catalog.schema_by_oid(oid).map_or("", |schema| &schema.name)
+        self.catalog.schema_name(oid)
     }
 
     fn role_name(&self, oid: Oid) -> &'a str {
         self.catalog.role_by_oid(oid).map_or("", |role| &role.name)
     }
 
-    /// Tables, views and sequences of users in this database.
+    /// The user relations of this database.
     fn own_relations(&self) -> Vec<&'a Table> {
         self.catalog.relations(self.database())
     }
 
-    /// The same and the built-in ones.
+    /// The system relations and the user relations of this database.
     fn all_relations(&self) -> impl Iterator<Item = &'a Table> {
         virtual_relations::all().iter().map(|relation| &relation.table).chain(self.own_relations())
+    }
+
+    /// The user relations of this database, or only the one with `oid`.
+    fn relations_with(&self, oid: Option<Oid>) -> Vec<&'a Table> {
+        let Some(oid) = oid else { return self.own_relations() };
+        self.catalog.table(oid).filter(|table| table.database == self.database()).into_iter().collect()
+    }
+
+    /// All relations, or only those in a schema or with a name.
+    fn relations_named(&self, schema: Option<&str>, name: Option<&str>) -> Vec<&'a Table> {
+        let schemas = self.schemas().into_iter().filter(|found| schema.is_none_or(|name| found.name == name));
+        match (schema, name) {
+            (_, Some(name)) => {
+                schemas.filter_map(|schema| self.catalog.table(self.catalog.name_in(schema.oid, name)?.oid())).collect()
+            }
+            (Some(_), None) => schemas.flat_map(|schema| self.catalog.relations_in(schema.oid)).collect(),
+            (None, None) => self.all_relations().collect(),
+        }
+    }
+
+    /// True for a built-in schema and for one of this database.
+    fn has_schema(&self, oid: Oid) -> bool {
+        self.catalog
+            .schema_by_oid(oid)
+            .is_some_and(|schema| schema.database == self.database() || schema.database == Oid(0))
+    }
+
+    /// The schema of an extension that is created in this database.
+    fn extension_schema(&self, extension: Option<&str>) -> Option<Oid> {
+        self.catalog.extension(self.database(), extension?).map(|extension| extension.schema)
+    }
+
+    fn deparser(&self) -> Deparser<'a> {
+        Deparser::new(self.catalog, self.path)
     }
 
     fn schemas(&self) -> Vec<&'a SchemaDescriptor> {
@@ -90,20 +129,20 @@ impl<'a> VirtualContext<'a> {
     }
 }
 
-/// The rows of a virtual relation that have these values, all columns of each in their order. Values are of the columns'
-/// types.
+/// The rows of a virtual relation in which the given columns have the given values, which must be of the columns' types.
 pub async fn rows(cx: &VirtualContext<'_>, table: Oid, equal: &[(ColumnId, Datum)]) -> SqlResult<Vec<Row>> {
     if let Some(RelationKind::Sequence(descriptor)) = cx.catalog.table(table).map(|table| &table.kind) {
         // The scan's filter applies the equalities.
         return Ok(vec![sequence::row(cx, descriptor).await?]);
     }
     let relation = virtual_relations::by_oid(table)
-        .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, format!("{table} is no virtual relation")))?;
+        .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, format!("{table} is not a virtual relation")))?;
     if equal.iter().any(|(_, value)| value.is_null()) {
         return Ok(Vec::new());
     }
-    let place = |id: &ColumnId| relation.table.columns.iter().position(|column| column.id == *id);
-    let pairs: Vec<(usize, Datum)> = equal.iter().filter_map(|(id, datum)| Some((place(id)?, datum.clone()))).collect();
+    let position = |id: &ColumnId| relation.table.columns.iter().position(|column| column.id == *id);
+    let pairs: Vec<(usize, Datum)> =
+        equal.iter().filter_map(|(id, datum)| Some((position(id)?, datum.clone()))).collect();
     let equal = Equal { relation, pairs: &pairs };
     let mut rows = make(cx, &equal).await?;
     if !pairs.is_empty() {
@@ -128,8 +167,20 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_constraint" => constraint::rows(cx, equal),
         "pg_namespace" => class::namespaces(cx, equal),
         "pg_sequence" => class::sequences(cx, equal),
-        "pg_type" => types::rows(equal),
-        "pg_range" => types::ranges(equal),
+        "pg_type" => types::rows(cx, equal),
+        "pg_enum" => types::enums(cx, equal),
+        "pg_range" => types::ranges(cx, equal),
+        "pg_proc" => routine::rows(cx, equal),
+        "pg_aggregate" => routine::aggregates(cx, equal),
+        "pg_operator" => operator::operators(cx, equal),
+        "pg_cast" => operator::casts(cx, equal),
+        "pg_opclass" => operator::classes(cx, equal),
+        "pg_opfamily" => operator::families(cx, equal),
+        "pg_collation" => operator::collations(cx, equal),
+        "pg_trigger" => trigger::rows(cx, equal),
+        "pg_partitioned_table" => partition::partitioned_tables(cx, equal),
+        "pg_inherits" => partition::inherits(cx, equal),
+        "pg_matviews" => view::materialized_views(cx, equal),
         "pg_depend" => depend::rows(cx, equal),
         "pg_rewrite" => depend::rules(cx, equal),
         "pg_description" => description::rows(cx, equal),
@@ -137,6 +188,7 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_database" => database::rows(cx, equal),
         "pg_extension" => database::extensions(cx, equal),
         "pg_available_extensions" => database::available_extensions(cx, equal),
+        "pg_available_extension_versions" => database::extension_versions(cx, equal),
         "pg_authid" => role::authid(cx, equal),
         "pg_roles" => role::roles(cx, equal),
         "pg_user" => role::users(cx, equal),
@@ -161,6 +213,3 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
     };
     Ok(rows)
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,4 +1,4 @@
-//! Rows by their columns' names, and sets of rows with look-ups.
+//! Builds rows from named columns, and finds rows by equality conditions.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use parking_lot::RwLock;
 use catalog::Map;
 use catalog::virtual_relations::VirtualRelation;
 
-/// What a value of a catalog's column is made from.
+/// A Rust value that can fill a column of a system catalog.
 pub(crate) trait ToDatum {
     fn to_datum(self) -> Datum;
 }
@@ -52,9 +52,9 @@ impl<T: ToDatum> ToDatum for Option<T> {
     }
 }
 
-/// `int2vector`: counted from 0.
+/// `int2vector`: its lower bound is 0.
 pub(crate) struct Int2Vector(pub Vec<i16>);
-/// `oidvector`: counted from 0.
+/// `oidvector`: its lower bound is 0.
 pub(crate) struct OidVector(pub Vec<Oid>);
 
 fn vector(element: SqlType, elements: Vec<Datum>) -> Datum {
@@ -67,36 +67,36 @@ pub(crate) fn array(element: SqlType, elements: Vec<Datum>) -> Datum {
     Datum::Array(Arc::new(ArrayValue { element, dimensions, elements }))
 }
 
-/// The places of these columns in a relation's row.
-pub(super) fn places(relation: &VirtualRelation, names: &[&str]) -> Vec<usize> {
+/// The positions of these columns in a relation's row.
+pub(super) fn positions(relation: &VirtualRelation, names: &[&str]) -> Vec<usize> {
     let table = &relation.table;
-    let place = |name: &&str| {
+    let position = |name: &&str| {
         let name = name.strip_prefix("r#").unwrap_or(name);
-        let place = table.columns.iter().position(|column| column.name == name);
-        place.unwrap_or_else(|| panic!("{} has no column {name}", table.name))
+        let position = table.columns.iter().position(|column| column.name == name);
+        position.unwrap_or_else(|| panic!("{} has no column {name}", table.name))
     };
-    names.iter().map(place).collect()
+    names.iter().map(position).collect()
 }
 
 /// A row of a virtual relation: the named columns, NULL in all others.
 macro_rules! row {
     ($relation:expr; $($name:ident: $value:expr),* $(,)?) => {{
-        static PLACES: std::sync::OnceLock<(expr::Oid, Vec<usize>)> = std::sync::OnceLock::new();
+        static POSITIONS: std::sync::OnceLock<(expr::Oid, Vec<usize>)> = std::sync::OnceLock::new();
         let relation: &catalog::virtual_relations::VirtualRelation = $relation;
-        let find = || $crate::system_views::row::places(relation, &[$(stringify!($name)),*]);
-        let (of, places) = PLACES.get_or_init(|| (relation.table.oid, find()));
-        assert!(*of == relation.table.oid, "one place in the program makes rows of one relation");
+        let find = || $crate::system_views::row::positions(relation, &[$(stringify!($name)),*]);
+        let (of, positions) = POSITIONS.get_or_init(|| (relation.table.oid, find()));
+        assert!(*of == relation.table.oid, "each use of the macro builds rows of one relation");
         let values = [$($crate::system_views::row::ToDatum::to_datum($value)),*];
-        $crate::system_views::row::fill(relation.table.columns.len(), places, values)
+        $crate::system_views::row::fill(relation.table.columns.len(), positions, values)
     }};
 }
 
 pub(crate) use row;
 
-pub(super) fn fill<const N: usize>(width: usize, places: &[usize], values: [Datum; N]) -> Row {
+pub(super) fn fill<const N: usize>(width: usize, positions: &[usize], values: [Datum; N]) -> Row {
     let mut row = vec![Datum::Null; width];
-    for (place, value) in places.iter().zip(values) {
-        row[*place] = value;
+    for (position, value) in positions.iter().zip(values) {
+        row[*position] = value;
     }
     row
 }
@@ -111,7 +111,7 @@ pub(super) enum Probe {
 }
 
 impl Probe {
-    /// `None`: of a kind that is not looked up by.
+    /// `None` for a type that is not used in lookups.
     pub fn of(datum: &Datum) -> Option<Probe> {
         Some(match datum {
             Datum::Oid(oid) => Probe::Oid(*oid),
@@ -125,7 +125,7 @@ impl Probe {
     }
 }
 
-/// Rows that do not change while the node runs, hashed by whatever column they are asked for.
+/// Rows that do not change while the node runs, hashed on demand by any column.
 pub(super) struct Fixed {
     rows: Vec<Row>,
     by_column: RwLock<Map<usize, Arc<HashMap<Probe, Vec<u32>, foldhash::fast::FixedState>>>>,
@@ -136,7 +136,7 @@ impl Fixed {
         Fixed { rows, by_column: RwLock::default() }
     }
 
-    /// Those with these values; the caller compares once more.
+    /// The rows that satisfy the first usable condition. The caller checks the others.
     pub fn rows(&self, equal: &[(usize, Datum)]) -> Vec<Row> {
         let Some((column, probe)) = equal.iter().find_map(|(column, datum)| Some((*column, Probe::of(datum)?))) else {
             return self.rows.clone();
@@ -170,7 +170,7 @@ pub(super) struct Equal<'a> {
 
 impl Equal<'_> {
     fn get(&self, name: &str) -> Option<&Datum> {
-        let wanted = |(place, _): &&(usize, Datum)| self.relation.table.columns[*place].name == name;
+        let wanted = |(position, _): &&(usize, Datum)| self.relation.table.columns[*position].name == name;
         self.pairs.iter().find(wanted).map(|(_, datum)| datum)
     }
 
@@ -188,12 +188,12 @@ impl Equal<'_> {
         }
     }
 
-    /// Does the row have these values? NULL equals nothing.
+    /// True if the row has these values. NULL equals nothing.
     pub fn holds(&self, row: &[Datum]) -> bool {
-        self.pairs.iter().all(|(place, wanted)| match (Probe::of(&row[*place]), Probe::of(wanted)) {
+        self.pairs.iter().all(|(position, wanted)| match (Probe::of(&row[*position]), Probe::of(wanted)) {
             (Some(is), Some(wanted)) => is == wanted,
-            // Not of a kind that is compared here: the plan's filter does it.
-            (None, Some(_)) => !row[*place].is_null(),
+            // Values of other types are compared by the plan's filter.
+            (None, Some(_)) => !row[*position].is_null(),
             (_, None) => !wanted.is_null(),
         })
     }

@@ -1,24 +1,24 @@
-//! `pg_tables`, `pg_views`, `pg_indexes`, `pg_sequences`.
+//! `pg_tables`, `pg_views`, `pg_matviews`, `pg_indexes` and `pg_sequences`.
 
+use catalog::{Deparser, IndexDescriptor, RelationKind, SqlResult, Table, TableDescriptor};
 use expr::Row;
 
-use super::class::relkind;
+use super::class::{has_triggers, is_populated, relkind};
 use super::row::{Equal, row};
-use super::{VirtualContext, index_definition, sequence, view_definition};
-use catalog::SqlResult;
-use catalog::{RelationKind, Table};
+use super::{VirtualContext, sequence};
 
-/// Relations of one kind, those of a schema or of a name if that is asked for.
-fn relations<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>, kind: char, name: &str) -> Vec<&'a Table> {
-    let schema = equal.text("schemaname").map(|name| cx.catalog.schema(cx.database(), name).map(|schema| schema.oid));
-    let wanted = equal.text(name);
-    let all: Vec<&Table> = match schema {
-        Some(Some(schema)) => cx.catalog.relations_in(schema),
-        Some(None) => Vec::new(),
-        None => cx.all_relations().collect(),
-    };
-    let fits = |table: &&Table| relkind(table) == kind && wanted.is_none_or(|wanted| table.name == wanted);
-    all.into_iter().filter(fits).collect()
+/// The relations of some `relkind`s that match the conditions on `schemaname` and on the column `name`.
+fn relations<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>, kinds: &str, name: &str) -> Vec<&'a Table> {
+    cx.relations_named(equal.text("schemaname"), equal.text(name))
+        .into_iter()
+        .filter(|table| kinds.contains(relkind(table)))
+        .collect()
+}
+
+/// `pg_get_viewdef`; `None` for a relation without a query.
+pub(crate) fn view_definition(deparser: Deparser<'_>, view: &TableDescriptor) -> Option<String> {
+    let columns: Vec<&str> = view.visible_columns().map(|column| column.name.as_str()).collect();
+    Some(deparser.query(view.query()?, &columns) + ";")
 }
 
 pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
@@ -29,11 +29,11 @@ pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             tableowner: cx.role_name(table.owner),
             hasindexes: table.named_indexes().next().is_some(),
             hasrules: false,
-            hastriggers: !table.foreign_keys.is_empty() || !table.referenced_by.is_empty(),
+            hastriggers: has_triggers(table),
             rowsecurity: false,
         }
     };
-    relations(cx, equal, 'r', "tablename").into_iter().map(make).collect()
+    relations(cx, equal, "rp", "tablename").into_iter().map(make).collect()
 }
 
 pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
@@ -42,30 +42,42 @@ pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             schemaname: cx.schema_name(table.schema),
             viewname: &table.name,
             viewowner: cx.role_name(table.owner),
-            definition: view_definition(cx.catalog, cx.path, table),
+            definition: view_definition(cx.deparser(), table),
         }
     };
-    relations(cx, equal, 'v', "viewname").into_iter().map(make).collect()
+    relations(cx, equal, "v", "viewname").into_iter().map(make).collect()
+}
+
+pub(super) fn materialized_views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |table: &Table| {
+        row! { equal.relation;
+            schemaname: cx.schema_name(table.schema),
+            matviewname: &table.name,
+            matviewowner: cx.role_name(table.owner),
+            hasindexes: table.named_indexes().next().is_some(),
+            ispopulated: is_populated(table),
+            definition: view_definition(cx.deparser(), table),
+        }
+    };
+    relations(cx, equal, "m", "matviewname").into_iter().map(make).collect()
 }
 
 pub(super) fn indexes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let of = |table: &Table| {
-        let make = |index: &catalog::IndexDescriptor| {
-            row! { equal.relation;
-                schemaname: cx.schema_name(table.schema),
-                tablename: &table.name,
-                indexname: &index.name,
-                indexdef: index_definition(cx.catalog, cx.path, table, index, None, false),
-            }
-        };
-        table.named_indexes().map(make).collect::<Vec<_>>()
+    let make = |table: &Table, index: &IndexDescriptor| {
+        row! { equal.relation;
+            schemaname: cx.schema_name(table.schema),
+            tablename: &table.name,
+            indexname: &index.name,
+            indexdef: cx.deparser().index_definition(table, index),
+        }
     };
-    relations(cx, equal, 'r', "tablename").into_iter().flat_map(of).collect()
+    let tables = relations(cx, equal, "rpm", "tablename").into_iter();
+    tables.flat_map(|table| table.named_indexes().map(move |index| make(table, index))).collect()
 }
 
 pub(super) async fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let mut rows = Vec::new();
-    for table in relations(cx, equal, 'S', "sequencename") {
+    for table in relations(cx, equal, "S", "sequencename") {
         let RelationKind::Sequence(descriptor) = &table.kind else { continue };
         let state = sequence::state(cx, descriptor).await?;
         rows.push(row! { equal.relation;

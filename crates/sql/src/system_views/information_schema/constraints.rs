@@ -1,14 +1,15 @@
-//! Constraints, and what they are about.
+//! Constraints and the columns that they use.
 
 use expr::Row;
 
+use super::user_types::all_domains;
 use super::{relations, yes_or_no};
-use crate::ddl::unique_index_on;
-use crate::system_views::describe::action;
+use crate::system_views::VirtualContext;
 use crate::system_views::row::{Equal, row};
-use crate::system_views::{VirtualContext, expression_text};
 use catalog::quote::quote_ident;
-use catalog::{ColumnDescriptor, ColumnId, ForeignKeyDescriptor, Table, TableDescriptor};
+use catalog::{
+    ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor, action_keywords,
+};
 
 /// NOT NULL is a constraint here, with a name made of numbers.
 fn not_null_name(table: &TableDescriptor, column: &ColumnDescriptor) -> String {
@@ -16,8 +17,13 @@ fn not_null_name(table: &TableDescriptor, column: &ColumnDescriptor) -> String {
 }
 
 fn not_null_columns(table: &TableDescriptor) -> impl Iterator<Item = &ColumnDescriptor> {
-    let is_table = matches!(table.kind, catalog::RelationKind::Table { .. });
+    let is_table = table.is_table();
     table.visible_columns().filter(move |column| is_table && column.not_null)
+}
+
+/// The indexes of PRIMARY KEY and UNIQUE constraints. The standard has no exclusion constraints.
+fn key_indexes(table: &TableDescriptor) -> impl Iterator<Item = &IndexDescriptor> {
+    table.named_indexes().filter(|index| index.constraint.is_some() && index.unique)
 }
 
 pub(super) fn table_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
@@ -33,7 +39,7 @@ pub(super) fn table_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> V
             is_deferrable: yes_or_no(deferrable),
             initially_deferred: yes_or_no(deferred),
             enforced: "YES",
-            nulls_distinct: (kind == "UNIQUE").then_some("YES"),
+            nulls_distinct: (kind == "UNIQUE").then(|| yes_or_no(key_indexes(table).any(|index| index.name == name && !index.nulls_not_distinct))),
         }
     };
     let of = |table: &Table| {
@@ -41,8 +47,14 @@ pub(super) fn table_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> V
         for check in &table.checks {
             rows.push(make(table, &check.name, "CHECK", false, false));
         }
-        for index in table.named_indexes().filter(|index| index.constraint.is_some()) {
-            rows.push(make(table, &index.name, if index.primary { "PRIMARY KEY" } else { "UNIQUE" }, false, false));
+        for index in key_indexes(table) {
+            rows.push(make(
+                table,
+                &index.name,
+                if index.primary { "PRIMARY KEY" } else { "UNIQUE" },
+                index.deferrable,
+                index.initially_deferred,
+            ));
         }
         for key in &table.foreign_keys {
             rows.push(make(table, &key.name, "FOREIGN KEY", key.deferrable, key.initially_deferred));
@@ -55,29 +67,28 @@ pub(super) fn table_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> V
     relations(cx, equal, "table_schema", "table_name").into_iter().flat_map(of).collect()
 }
 
-/// Keys of a table: name, columns, and for references the place of each column in the referenced key.
+/// Keys of a table: name, columns, and for references the position of each column in the referenced key.
 fn keys(cx: &VirtualContext<'_>, table: &Table) -> Vec<(String, Vec<ColumnId>, Option<Vec<i32>>)> {
-    let own = table.named_indexes().filter(|index| index.constraint.is_some());
+    let own = key_indexes(table);
     let mut keys: Vec<_> =
         own.map(|index| (index.name.clone(), index.columns.iter().map(|key| key.column).collect(), None)).collect();
     for key in &table.foreign_keys {
-        keys.push((key.name.clone(), key.columns.clone(), places_in_target(cx, key)));
+        keys.push((key.name.clone(), key.columns.clone(), positions_in_target(cx, key)));
     }
     keys
 }
 
-fn places_in_target(cx: &VirtualContext<'_>, key: &ForeignKeyDescriptor) -> Option<Vec<i32>> {
+fn positions_in_target(cx: &VirtualContext<'_>, key: &ForeignKeyDescriptor) -> Option<Vec<i32>> {
     let target = cx.catalog.table(key.target)?;
-    let index = unique_index_on(target, &key.target_columns)?;
-    let index = target.indexes.iter().find(|known| known.oid == index)?;
-    let place = |id: &ColumnId| index.columns.iter().position(|key| key.column == *id).map(|at| at as i32 + 1);
-    key.target_columns.iter().map(place).collect()
+    let index = target.unique_index_on(&key.target_columns)?;
+    let position = |id: &ColumnId| index.columns.iter().position(|key| key.column == *id).map(|at| at as i32 + 1);
+    key.target_columns.iter().map(position).collect()
 }
 
 pub(super) fn key_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     for table in relations(cx, equal, "table_schema", "table_name") {
-        for (name, columns, places) in keys(cx, table) {
+        for (name, columns, positions) in keys(cx, table) {
             for (at, id) in columns.iter().enumerate() {
                 rows.push(row! { equal.relation;
                     constraint_catalog: cx.database_name(),
@@ -88,7 +99,7 @@ pub(super) fn key_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row
                     table_name: &table.name,
                     column_name: table.column(*id).map(|column| &column.name),
                     ordinal_position: at as i32 + 1,
-                    position_in_unique_constraint: places.as_ref().map(|places| places[at]),
+                    position_in_unique_constraint: positions.as_ref().map(|positions| positions[at]),
                 });
             }
         }
@@ -103,7 +114,7 @@ fn uses<'a>(cx: &VirtualContext<'a>) -> Vec<(&'a Table, &'a str, &'a Table, Vec<
         for check in &table.checks {
             uses.push((table, check.name.as_str(), table, check.columns.clone()));
         }
-        for index in table.named_indexes().filter(|index| index.constraint.is_some()) {
+        for index in key_indexes(table) {
             uses.push((table, index.name.as_str(), table, index.columns.iter().map(|key| key.column).collect()));
         }
         for key in &table.foreign_keys {
@@ -150,8 +161,7 @@ pub(super) fn used_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row
 pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let of = |table: &Table, key: &ForeignKeyDescriptor| {
         let target = cx.catalog.table(key.target)?;
-        let index = unique_index_on(target, &key.target_columns);
-        let index = target.indexes.iter().find(|known| Some(known.oid) == index && known.constraint.is_some());
+        let index = target.unique_index_on(&key.target_columns).filter(|index| index.constraint.is_some());
         Some(row! { equal.relation;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(table.schema),
@@ -160,8 +170,8 @@ pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
             unique_constraint_schema: index.map(|_| cx.schema_name(target.schema)),
             unique_constraint_name: index.map(|index| &index.name),
             match_option: if key.match_full { "FULL" } else { "NONE" },
-            update_rule: action(key.on_update).unwrap_or("NO ACTION"),
-            delete_rule: action(key.on_delete).unwrap_or("NO ACTION"),
+            update_rule: action_keywords(key.on_update),
+            delete_rule: action_keywords(key.on_delete),
         })
     };
     let tables = cx.own_relations().into_iter();
@@ -169,10 +179,10 @@ pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
 }
 
 pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |table: &Table, name: &str, clause: String| {
+    let make = |schema: expr::Oid, name: &str, clause: String| {
         row! { equal.relation;
             constraint_catalog: cx.database_name(),
-            constraint_schema: cx.schema_name(table.schema),
+            constraint_schema: cx.schema_name(schema),
             constraint_name: name,
             check_clause: clause,
         }
@@ -180,13 +190,18 @@ pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     for table in cx.own_relations() {
         for check in &table.checks {
-            let clause = expression_text(cx.catalog, cx.path, Some(table), &check.condition, false);
-            rows.push(make(table, &check.name, format!("({clause})")));
+            let clause = cx.deparser().expression(&check.condition, table);
+            rows.push(make(table.schema, &check.name, format!("({clause})")));
         }
         for column in not_null_columns(table) {
             let clause = format!("{} IS NOT NULL", quote_ident(&column.name));
-            rows.push(make(table, &not_null_name(table, column), clause));
+            rows.push(make(table.schema, &not_null_name(table, column), clause));
         }
+    }
+    for (ty, domain) in all_domains(cx) {
+        let clause =
+            |check: &catalog::CheckDescriptor| format!("({})", cx.deparser().value_expression(&check.condition));
+        rows.extend(domain.checks.iter().map(|check| make(ty.schema, &check.name, clause(check))));
     }
     rows
 }

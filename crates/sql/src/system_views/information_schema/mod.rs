@@ -1,31 +1,28 @@
-//! `information_schema`: the standard's views of the same facts.
+//! `information_schema`: the SQL standard's views of the catalog.
 //!
-//! Everything is shown to everybody: privileges are not checked yet.
+//! Privileges are not checked, so every role sees every object.
 
 mod columns;
 mod constraints;
+mod data_type;
 mod roles;
+mod routines;
 mod tables;
+mod user_types;
 
 use expr::Row;
 
 use super::VirtualContext;
+use super::class::relkind;
 use super::row::Equal;
 use catalog::SqlError;
 use catalog::SqlResult;
-use catalog::{Table, TableDescriptor};
+use catalog::Table;
 
-/// Of things that there are not: no rows is the truth.
+/// These list foreign data, transforms and privileges, which Cairn does not have.
 const EMPTY: &[&str] = &[
-    "attributes",
-    "check_constraint_routine_usage",
-    "column_column_usage",
-    "column_domain_usage",
     "column_options",
     "data_type_privileges",
-    "domain_constraints",
-    "domain_udt_usage",
-    "domains",
     "foreign_data_wrapper_options",
     "foreign_data_wrappers",
     "foreign_server_options",
@@ -34,18 +31,10 @@ const EMPTY: &[&str] = &[
     "foreign_tables",
     "role_udt_grants",
     "role_usage_grants",
-    "routine_column_usage",
-    "routine_routine_usage",
-    "routine_sequence_usage",
-    "routine_table_usage",
     "transforms",
-    "triggered_update_columns",
-    "triggers",
     "udt_privileges",
-    "user_defined_types",
     "user_mapping_options",
     "user_mappings",
-    "view_routine_usage",
 ];
 
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
@@ -66,6 +55,15 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<
         "constraint_table_usage" => constraints::used_tables(cx, equal),
         "referential_constraints" => constraints::references(cx, equal),
         "check_constraints" => constraints::checks(cx, equal),
+        "routines" => routines::routines(cx, equal),
+        "parameters" => routines::parameters(cx, equal),
+        "triggers" => routines::triggers(cx, equal),
+        "triggered_update_columns" => routines::triggered_columns(cx, equal),
+        "domains" => user_types::domains(cx, equal),
+        "domain_constraints" => user_types::domain_constraints(cx, equal),
+        "column_domain_usage" => user_types::domain_columns(cx, equal),
+        "user_defined_types" => user_types::user_defined_types(cx, equal),
+        "attributes" => user_types::attributes(cx, equal),
         "enabled_roles" => roles::enabled(cx, equal),
         "applicable_roles" => roles::applicable(cx, equal),
         "administrable_role_authorizations" => roles::administrable(cx, equal),
@@ -82,26 +80,8 @@ fn yes_or_no(is: bool) -> &'static str {
     if is { "YES" } else { "NO" }
 }
 
-/// Relations that the conditions on `table_schema` and `table_name`, or whatever these columns are called here, leave.
+/// The tables and views that match the conditions on the columns `schema` and `name`.
 fn relations<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>, schema: &str, name: &str) -> Vec<&'a Table> {
-    let schema = equal.text(schema).map(|name| cx.catalog.schema(cx.database(), name).map(|schema| schema.oid));
-    match (schema, equal.text(name)) {
-        (Some(None), _) => Vec::new(),
-        (Some(Some(schema)), Some(name)) => {
-            let named = cx.catalog.name_in(schema, name);
-            let oid = named.and_then(|named| match named {
-                catalog::Named::Relation(oid) => Some(oid),
-                catalog::Named::Index { .. } => None,
-            });
-            oid.and_then(|oid| cx.catalog.table(oid)).into_iter().collect()
-        }
-        (Some(Some(schema)), None) => cx.catalog.relations_in(schema),
-        (None, Some(name)) => cx.all_relations().filter(|table| table.name == name).collect(),
-        (None, None) => cx.all_relations().collect(),
-    }
-}
-
-/// Built-in relations take no rows from anybody.
-fn is_own(table: &TableDescriptor) -> bool {
-    !matches!(table.kind, catalog::RelationKind::Virtual)
+    let found = cx.relations_named(equal.text(schema), equal.text(name)).into_iter();
+    found.filter(|table| matches!(relkind(table), 'r' | 'p' | 'v')).collect()
 }

@@ -1,13 +1,14 @@
 //! Schemata, tables, views, sequences.
 
-use expr::{Row, SqlType};
+use expr::Row;
 
-use super::columns::integer_bits;
-use super::{is_own, relations, yes_or_no};
-use crate::system_views::VirtualContext;
+use super::data_type::integer_bits;
+use super::{relations, yes_or_no};
 use crate::system_views::class::relkind;
 use crate::system_views::row::{Equal, row};
-use catalog::{RelationKind, Table};
+use crate::system_views::updatable::{has_instead_trigger, is_updatable};
+use crate::system_views::{VirtualContext, view_definition};
+use catalog::{CheckOption, ObjectId, RelationKind, Table, TriggerEvent};
 
 pub(super) fn catalog_name(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     vec![row! { equal.relation; catalog_name: cx.database_name() }]
@@ -26,39 +27,47 @@ pub(super) fn schemata(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 
 pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |table: &Table| {
-        let kind = relkind(table);
-        (kind != 'S').then(|| {
-            row! { equal.relation;
-                table_catalog: cx.database_name(),
-                table_schema: cx.schema_name(table.schema),
-                table_name: &table.name,
-                table_type: if kind == 'v' { "VIEW" } else { "BASE TABLE" },
-                is_insertable_into: yes_or_no(kind == 'r' && is_own(table)),
-                is_typed: "NO",
-            }
-        })
+        row! { equal.relation;
+            table_catalog: cx.database_name(),
+            table_schema: cx.schema_name(table.schema),
+            table_name: &table.name,
+            table_type: match relkind(table) {
+                _ if table.is_temporary() => "LOCAL TEMPORARY",
+                'v' => "VIEW",
+                _ => "BASE TABLE",
+            },
+            is_insertable_into: yes_or_no(is_updatable(cx.catalog, cx.path, table)),
+            is_typed: "NO",
+        }
     };
-    relations(cx, equal, "table_schema", "table_name").into_iter().filter_map(make).collect()
+    relations(cx, equal, "table_schema", "table_name").into_iter().map(make).collect()
 }
 
 pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |table: &Table| {
-        (relkind(table) == 'v').then(|| {
-            row! { equal.relation;
-                table_catalog: cx.database_name(),
-                table_schema: cx.schema_name(table.schema),
-                table_name: &table.name,
-                view_definition: crate::system_views::view_definition(cx.catalog, cx.path, table),
-                check_option: "NONE",
-                is_updatable: "NO",
-                is_insertable_into: "NO",
-                is_trigger_updatable: "NO",
-                is_trigger_deletable: "NO",
-                is_trigger_insertable_into: "NO",
-            }
-        })
+    let make = |view: &Table| {
+        let is_updatable = yes_or_no(is_updatable(cx.catalog, cx.path, view));
+        row! { equal.relation;
+            table_catalog: cx.database_name(),
+            table_schema: cx.schema_name(view.schema),
+            table_name: &view.name,
+            view_definition: view_definition(cx.deparser(), view),
+            check_option: match view.check_option() {
+                None => "NONE",
+                Some(CheckOption::Local) => "LOCAL",
+                Some(CheckOption::Cascaded) => "CASCADED",
+            },
+            is_updatable: is_updatable,
+            is_insertable_into: is_updatable,
+            is_trigger_updatable: yes_or_no(has_instead_trigger(view, TriggerEvent::Update)),
+            is_trigger_deletable: yes_or_no(has_instead_trigger(view, TriggerEvent::Delete)),
+            is_trigger_insertable_into: yes_or_no(has_instead_trigger(view, TriggerEvent::Insert)),
+        }
     };
-    relations(cx, equal, "table_schema", "table_name").into_iter().filter_map(make).collect()
+    relations(cx, equal, "table_schema", "table_name")
+        .into_iter()
+        .filter(|table| relkind(table) == 'v')
+        .map(make)
+        .collect()
 }
 
 pub(super) fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
@@ -80,7 +89,10 @@ pub(super) fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> 
         }),
         _ => None,
     };
-    relations(cx, equal, "sequence_schema", "sequence_name").into_iter().filter_map(make).collect()
+    cx.relations_named(equal.text("sequence_schema"), equal.text("sequence_name"))
+        .into_iter()
+        .filter_map(make)
+        .collect()
 }
 
 fn is_identity(cx: &VirtualContext<'_>, sequence: &catalog::SequenceDescriptor) -> bool {
@@ -90,8 +102,10 @@ fn is_identity(cx: &VirtualContext<'_>, sequence: &catalog::SequenceDescriptor) 
 
 pub(super) fn view_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let of = |view: &Table| {
-        let RelationKind::View { depends_on, .. } = &view.kind else { return Vec::new() };
-        let used = depends_on.iter().filter(|dependency| dependency.column.is_none());
+        let used = view.query().into_iter().flat_map(|query| &query.depends_on).filter_map(|object| match object {
+            ObjectId::Relation(oid) => cx.catalog.table(*oid),
+            _ => None,
+        });
         let make = |table: &Table| {
             row! { equal.relation;
                 view_catalog: cx.database_name(),
@@ -102,7 +116,7 @@ pub(super) fn view_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row
                 table_name: &table.name,
             }
         };
-        used.filter_map(|dependency| cx.catalog.table(dependency.object)).map(make).collect()
+        used.map(make).collect::<Vec<_>>()
     };
     relations(cx, equal, "view_schema", "view_name").into_iter().flat_map(of).collect()
 }
@@ -126,13 +140,4 @@ pub(super) fn collations(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
         }
     };
     ["default", "C", "POSIX", "ucs_basic"].iter().map(make).collect()
-}
-
-/// How a type that a column has is called here; arrays are all called alike.
-pub(super) fn data_type(ty: SqlType) -> String {
-    match ty.entry() {
-        Some(entry) if entry.is_array() && !entry.is_vector() => "ARRAY".to_owned(),
-        Some(_) => expr::types::format_type(ty.oid, None),
-        None => "USER-DEFINED".to_owned(),
-    }
 }

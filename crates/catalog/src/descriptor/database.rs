@@ -1,4 +1,4 @@
-//! The descriptor of a database.
+//! Databases, schemas, extensions and comments.
 
 use expr::Oid;
 
@@ -63,4 +63,44 @@ impl DatabaseDescriptor {
             self.role_settings.push((role, settings));
         }
     }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct SchemaDescriptor {
+    pub oid: Oid,
+    pub database: Oid,
+    pub name: String,
+    pub owner: Oid,
+}
+
+impl SchemaDescriptor {
+    /// The schema for the temporary objects of a session.
+    pub fn temporary(oid: Oid, database: Oid, session: u32, owner: Oid) -> SchemaDescriptor {
+        SchemaDescriptor { oid, database, name: format!("{TEMPORARY_PREFIX}{session}"), owner }
+    }
+
+    pub fn is_temporary(&self) -> bool {
+        self.name.starts_with(TEMPORARY_PREFIX)
+    }
+}
+
+/// CREATE SCHEMA rejects names that begin with `pg_`, so no permanent schema has this prefix.
+const TEMPORARY_PREFIX: &str = "pg_temp_";
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ExtensionDescriptor {
+    pub oid: Oid,
+    pub database: Oid,
+    pub name: String,
+    pub schema: Oid,
+    pub version: String,
+}
+
+/// The comments on an object and its columns. They are stored apart from the object, so that COMMENT invalidates no plan.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CommentDescriptor {
+    /// The OID that `pg_description.objoid` shows.
+    pub object: Oid,
+    /// Sorted by attribute number; 0 is the object itself.
+    pub texts: Vec<(i16, String)>,
 }

@@ -1,20 +1,21 @@
-//! Records of tagged fields: how descriptors are written.
+//! Records of tagged fields, the encoding of descriptors.
 //!
 //! ```text
 //! record = field*        field = uint(tag) uint(length) value
 //! ```
 //!
-//! A reader skips tags that it does not know and knows what the absence of one means, so that a field can be added
-//! while nodes of two versions serve one cluster. Tags are never reused. A repeated field is a list; an absent
-//! one is an empty list, a missing option or `false`; the absence of anything else is an error.
+//! A reader skips unknown tags and has a default for absent ones, so a field can be added while nodes of two versions
+//! serve one cluster. Tags are never reused. A repeated field is a list. An absent field is an empty list, `None` or
+//! `false`; for most other types it is an error. Two records with distinct tags can be concatenated into one.
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use expr::{Oid, SqlType};
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, TableId};
 
-use super::ColumnId;
+use crate::descriptor::ColumnId;
 
 /// A struct that is written as tagged fields.
 pub(super) trait Record: Sized {
@@ -23,11 +24,11 @@ pub(super) trait Record: Sized {
     fn read(bytes: &[u8]) -> Option<Self>;
 }
 
-/// What one field holds.
+/// The content of one field.
 pub(super) trait Value: Sized {
     fn encode(&self, out: &mut Vec<u8>);
     fn decode(bytes: &[u8]) -> Option<Self>;
-    /// What it means that the field is not there.
+    /// The value of a field that is absent.
     fn absent() -> Option<Self> {
         None
     }
@@ -37,11 +38,11 @@ pub(super) trait Value: Sized {
 pub(super) trait Field: Sized {
     fn put(&self, tag: u64, out: &mut Vec<u8>);
     fn absent() -> Option<Self>;
-    /// Takes one occurrence of the field in.
+    /// Reads one occurrence of the field.
     fn take(slot: &mut Option<Self>, bytes: &[u8]) -> Option<()>;
 }
 
-fn put_field<T: Value>(tag: u64, value: &T, out: &mut Vec<u8>) {
+pub(super) fn put_field<T: Value>(tag: u64, value: &T, out: &mut Vec<u8>) {
     put_uint(out, tag);
     let mut body = Vec::new();
     value.encode(&mut body);
@@ -107,44 +108,52 @@ impl<T: Value> Field for Vec<T> {
     }
 }
 
-/// Writes `Record` for a struct from its list of tags, and `Value` with it: records nest.
-macro_rules! record {
+/// Implements `Record` for a struct from its list of tags.
+macro_rules! fields {
     ($name:ident { $($tag:literal $field:ident),* $(,)? }) => {
-        impl $crate::record::Record for $name {
+        impl $crate::format::record::Record for $name {
             fn write(&self, out: &mut Vec<u8>) {
                 let $name { $($field),* } = self;
-                $($crate::record::Field::put($field, $tag, out);)*
+                $($crate::format::record::Field::put($field, $tag, out);)*
             }
 
             fn read(mut bytes: &[u8]) -> Option<$name> {
-                $(let mut $field = $crate::record::Field::absent();)*
+                $(let mut $field = $crate::format::record::Field::absent();)*
                 while !bytes.is_empty() {
-                    let (tag, body) = $crate::record::take_field(&mut bytes)?;
+                    let (tag, body) = $crate::format::record::take_field(&mut bytes)?;
                     match tag {
-                        $($tag => $crate::record::Field::take(&mut $field, body)?,)*
+                        $($tag => $crate::format::record::Field::take(&mut $field, body)?,)*
                         _ => {}
                     }
                 }
                 Some($name { $($field: $field?),* })
             }
         }
+    };
+}
 
-        impl $crate::record::Value for $name {
+/// Implements `Record` and `Value` for a struct from its list of tags, so that it can be a field of another record.
+macro_rules! record {
+    ($name:ident { $($tag:literal $field:ident),* $(,)? }) => {
+        $crate::format::record::fields!($name { $($tag $field),* });
+
+        impl $crate::format::record::Value for $name {
             fn encode(&self, out: &mut Vec<u8>) {
-                $crate::record::Record::write(self, out);
+                $crate::format::record::Record::write(self, out);
             }
 
             fn decode(bytes: &[u8]) -> Option<$name> {
-                $crate::record::Record::read(bytes)
+                $crate::format::record::Record::read(bytes)
             }
         }
     };
 }
 
-/// Writes `Value` for an enum without fields from its list of codes.
+/// Implements `Value` for an enum without fields from its list of codes. The variant after `or` is the value of an
+/// absent field.
 macro_rules! codes {
-    ($name:ident { $($code:literal $variant:ident),* $(,)? }) => {
-        impl $crate::record::Value for $name {
+    ($name:ident { $($code:literal $variant:ident),* $(,)? } $(or $default:ident)?) => {
+        impl $crate::format::record::Value for $name {
             fn encode(&self, out: &mut Vec<u8>) {
                 out.push(match self { $($name::$variant => $code),* });
             }
@@ -155,11 +164,53 @@ macro_rules! codes {
                     _ => None,
                 }
             }
+
+            $(fn absent() -> Option<$name> {
+                Some($name::$default)
+            })?
         }
     };
 }
 
-pub(super) use {codes, record};
+/// Implements `Value` for an enum with fields: a code, then the variant's fields as a record. A tuple variant is listed as
+/// `Variant { 1 0: name }`, a struct variant as `Variant { 1 name: name }`.
+macro_rules! variants {
+    ($name:ident { $($code:literal $variant:ident { $($tag:literal $field:tt: $binding:ident),* }),* $(,)? }) => {
+        impl $crate::format::record::Value for $name {
+            fn encode(&self, out: &mut Vec<u8>) {
+                match self {
+                    $($name::$variant { $($field: $binding),* } => {
+                        out.push($code);
+                        $($crate::format::record::Field::put($binding, $tag, out);)*
+                    })*
+                }
+            }
+
+            fn decode(bytes: &[u8]) -> Option<$name> {
+                match bytes {
+                    $([$code, _record @ ..] => {
+                        Some($name::$variant { $($field: $crate::format::record::read_field(_record, $tag)?),* })
+                    })*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+/// Reads one field of a record.
+pub(super) fn read_field<T: Field>(mut record: &[u8], wanted: u64) -> Option<T> {
+    let mut slot = T::absent();
+    while !record.is_empty() {
+        let (tag, body) = take_field(&mut record)?;
+        if tag == wanted {
+            T::take(&mut slot, body)?;
+        }
+    }
+    slot
+}
+
+pub(super) use {codes, fields, record, variants};
 
 impl Value for u64 {
     fn encode(&self, out: &mut Vec<u8>) {
@@ -172,7 +223,7 @@ impl Value for u64 {
     }
 }
 
-/// Numbers that are written as a `u64`: small ones of both signs stay short.
+/// Implements `Value` for types that are written as a `u64`. Small values of either sign are short.
 macro_rules! integers {
     ($($name:ty: $to:expr, $from:expr;)*) => {
         $(impl Value for $name {
@@ -202,6 +253,7 @@ integers! {
     i64: zigzag, |value| Some(unzigzag(value));
     i32: |value| zigzag(value.into()), |value| unzigzag(value).try_into().ok();
     i16: |value| zigzag(value.into()), |value| unzigzag(value).try_into().ok();
+    f32: |value| value.to_bits().into(), |value| Some(f32::from_bits(value.try_into().ok()?));
     Oid: |value| value.0.into(), |value| Some(Oid(value.try_into().ok()?));
     ColumnId: |value| value.0.into(), |value| Some(ColumnId(value.try_into().ok()?));
     IndexId: |value| value.0, |value| Some(IndexId(value));
@@ -236,14 +288,24 @@ impl Value for String {
     }
 }
 
+impl Value for Bytes {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self);
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Bytes> {
+        Some(Bytes::copy_from_slice(bytes))
+    }
+}
+
 impl Value for SqlType {
     fn encode(&self, out: &mut Vec<u8>) {
         (self.oid, self.typmod).encode(out);
     }
 
     fn decode(bytes: &[u8]) -> Option<SqlType> {
-        let (oid, typmod) = Value::decode(bytes)?;
-        Some(SqlType { oid, typmod })
+        let (oid, typmod): (Oid, i32) = Value::decode(bytes)?;
+        Some(SqlType::from(oid).with_typmod(typmod))
     }
 }
 
@@ -254,16 +316,8 @@ impl<A: Field, B: Field> Value for (A, B) {
         self.1.put(2, out);
     }
 
-    fn decode(mut bytes: &[u8]) -> Option<(A, B)> {
-        let (mut a, mut b) = (A::absent(), B::absent());
-        while !bytes.is_empty() {
-            match take_field(&mut bytes)? {
-                (1, body) => A::take(&mut a, body)?,
-                (2, body) => B::take(&mut b, body)?,
-                _ => {}
-            }
-        }
-        Some((a?, b?))
+    fn decode(bytes: &[u8]) -> Option<(A, B)> {
+        Some((read_field(bytes, 1)?, read_field(bytes, 2)?))
     }
 }
 

@@ -1,0 +1,48 @@
+//! Constants.
+
+use expr::{Datum, EvalContext, Oid, SqlType, WithDefinitions};
+
+use super::Deparser;
+
+impl Deparser<'_> {
+    /// A literal, followed by a cast unless the parser would give it that type anyway.
+    pub fn constant(self, value: &Datum, ty: SqlType) -> String {
+        let literal = self.literal(value, ty);
+        let is_self_typed = match value {
+            Datum::Null => false,
+            Datum::Bool(_) | Datum::Int4(_) | Datum::Numeric(_) => !literal.starts_with('\''),
+            _ => ty.oid == SqlType::UNKNOWN.oid,
+        };
+        if is_self_typed { literal } else { format!("{literal}::{}", self.type_name(ty.base())) }
+    }
+
+    /// A literal without a cast.
+    pub fn literal(self, value: &Datum, ty: SqlType) -> String {
+        match value {
+            Datum::Null => "NULL".to_owned(),
+            Datum::Bool(value) => value.to_string(),
+            Datum::Int4(number) if *number >= 0 => number.to_string(),
+            value => {
+                let text = self.value_text(value, ty);
+                // `1.5` is read as numeric, but `1` as an integer.
+                let is_decimal = text.starts_with(|c: char| c.is_ascii_digit()) && text.contains(['.', 'e', 'E']);
+                if is_decimal && matches!(value, Datum::Numeric(_)) { text } else { quoted(&text) }
+            }
+        }
+    }
+
+    fn value_text(self, value: &Datum, ty: SqlType) -> String {
+        if let Datum::Oid(oid) = value {
+            let is_numbered = self.for_storage && ty.base() == SqlType::REGCLASS;
+            if let Some(name) = self.registered_name(ty, Oid(*oid)).filter(|_| !is_numbered) {
+                return name;
+            }
+        }
+        value.text_form(ty, &EvalContext::new(self.settings, &WithDefinitions(&self.definitions())))
+    }
+}
+
+/// A string literal as it is read with `standard_conforming_strings`, where a backslash needs no escape.
+pub(super) fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "''"))
+}

@@ -1,0 +1,103 @@
+//! The definitions of user routines.
+
+use super::Deparser;
+use super::constant::quoted;
+use super::relation::{clause, join};
+use crate::descriptor::{ArgMode, Parallel, Parameter, RoutineDescriptor, RoutineKind, Volatility};
+use crate::quote::quote_ident;
+
+impl Deparser<'_> {
+    /// `pg_get_function_arguments`, or without defaults `pg_get_function_identity_arguments`.
+    pub fn routine_arguments(self, routine: &RoutineDescriptor, with_defaults: bool) -> String {
+        let argument = |parameter: &Parameter| {
+            let mode = match parameter.mode {
+                ArgMode::In | ArgMode::Table => clause(routine.kind == RoutineKind::Procedure, "IN "),
+                ArgMode::Out => "OUT ",
+                ArgMode::InOut => "INOUT ",
+                ArgMode::Variadic => "VARIADIC ",
+            };
+            let default = parameter.default.as_ref().filter(|_| with_defaults);
+            let default = default.map(|default| format!(" DEFAULT {}", self.default_expression(default)));
+            format!("{mode}{}{}", self.parameter(parameter), default.unwrap_or_default())
+        };
+        join(routine.parameters.iter().filter(|parameter| parameter.mode != ArgMode::Table).map(argument))
+    }
+
+    fn parameter(self, parameter: &Parameter) -> String {
+        let name = parameter.name.as_ref().map(|name| quote_ident(name) + " ");
+        name.unwrap_or_default() + &self.bare_type_name(parameter.ty)
+    }
+
+    /// `pg_get_function_result`; `None` for a procedure.
+    pub fn routine_result(self, routine: &RoutineDescriptor) -> Option<String> {
+        let columns = routine.parameters.iter().filter(|parameter| parameter.mode == ArgMode::Table);
+        match join(columns.map(|column| self.parameter(column))) {
+            _ if routine.kind == RoutineKind::Procedure => None,
+            columns if columns.is_empty() => {
+                Some(format!("{}{}", clause(routine.returns_set, "SETOF "), self.bare_type_name(routine.result)))
+            }
+            columns => Some(format!("TABLE({columns})")),
+        }
+    }
+
+    /// `pg_get_function_sqlbody`; `None` unless the body is in SQL-standard form.
+    pub fn routine_body(self, routine: &RoutineDescriptor) -> Option<String> {
+        let body = routine.standard_body.as_ref()?;
+        if body.is_return {
+            return Some(format!("RETURN {}", self.returned_expression(body.statements.first()?)));
+        }
+        let statements = body.statements.iter().map(|statement| self.query(statement, &[]) + ";\n");
+        Some(format!("BEGIN ATOMIC\n{}END", statements.collect::<String>()))
+    }
+
+    /// `pg_get_functiondef` of a function or procedure.
+    pub fn routine_definition(self, routine: &RoutineDescriptor) -> String {
+        let kind = if routine.kind == RoutineKind::Procedure { "procedure" } else { "function" };
+        let (name, arguments) =
+            (self.catalog.qualified_name(routine.schema, &routine.name), self.routine_arguments(routine, true));
+        let mut out = format!("CREATE OR REPLACE {} {name}({arguments})\n", kind.to_uppercase());
+        out.extend(self.routine_result(routine).map(|result| format!(" RETURNS {result}\n")));
+        out += &format!(" LANGUAGE {}\n", routine.language.name());
+        out.extend(Some(attributes(routine)).filter(|line| !line.is_empty()).map(|line| line + "\n"));
+        for (name, value) in &routine.settings {
+            out += &format!(" SET {} TO {}\n", quote_ident(name), setting_value(name, value));
+        }
+        out + &self.routine_body(routine).unwrap_or_else(|| format!("AS {}", dollar_quoted(kind, &routine.source)))
+            + "\n"
+    }
+}
+
+fn attributes(routine: &RoutineDescriptor) -> String {
+    let mut out = [
+        clause(routine.volatility == Volatility::Immutable, " IMMUTABLE"),
+        clause(routine.volatility == Volatility::Stable, " STABLE"),
+        clause(routine.parallel == Parallel::Safe, " PARALLEL SAFE"),
+        clause(routine.parallel == Parallel::Restricted, " PARALLEL RESTRICTED"),
+        clause(routine.strict, " STRICT"),
+        clause(routine.security_definer, " SECURITY DEFINER"),
+        clause(routine.leakproof, " LEAKPROOF"),
+    ]
+    .concat();
+    out.extend(routine.cost.filter(|cost| *cost != routine.default_cost()).map(|cost| format!(" COST {cost}")));
+    out.extend(routine.rows.filter(|rows| *rows != routine.default_rows()).map(|rows| format!(" ROWS {rows}")));
+    out
+}
+
+/// The elements of a list of schemas are quoted one by one.
+fn setting_value(name: &str, value: &str) -> String {
+    if name != "search_path" {
+        return quoted(value);
+    }
+    let unquoted = |item: &str| {
+        item.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(item).replace("\"\"", "\"")
+    };
+    join(value.split(',').map(|item| quoted(&unquoted(item.trim()))))
+}
+
+fn dollar_quoted(tag: &str, text: &str) -> String {
+    let mut delimiter = format!("${tag}");
+    while text.contains(&delimiter) {
+        delimiter.push('x');
+    }
+    format!("{delimiter}${text}{delimiter}$")
+}

@@ -1,0 +1,97 @@
+//! Columns of relations and attributes of composite types.
+
+use expr::{Oid, SqlType};
+
+use super::StoredExpr;
+
+/// Identifies a column within its table. An id is never reused, not even after DROP COLUMN.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ColumnId(pub u32);
+
+impl ColumnId {
+    /// The start of the ids that stand for the key expressions of an index or a partition key.
+    const FIRST_EXPRESSION: u32 = 0x4000_0000;
+
+    /// The id by which a key refers to its expression number `position`. No column has this id.
+    pub fn of_expression(position: usize) -> ColumnId {
+        ColumnId(ColumnId::FIRST_EXPRESSION + position as u32)
+    }
+
+    /// The inverse of [`ColumnId::of_expression`]; `None` for a real or system column.
+    pub fn expression_position(self) -> Option<usize> {
+        self.0
+            .checked_sub(ColumnId::FIRST_EXPRESSION)
+            .filter(|at| *at < ColumnId::FIRST_EXPRESSION)
+            .map(|at| at as usize)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ColumnDescriptor {
+    pub id: ColumnId,
+    /// PostgreSQL's attribute number, from 1; 0 for the hidden row id.
+    pub attnum: i16,
+    pub name: String,
+    /// The type of the values. For a column of a domain this is the domain's base type. It carries `collation`.
+    pub ty: SqlType,
+    /// The declared type, if that is a domain or an array of a domain.
+    pub domain: Option<Oid>,
+    pub not_null: bool,
+    /// For an identity column this is the `nextval` call.
+    pub default: Option<StoredExpr>,
+    /// `GENERATED ALWAYS AS (…) STORED`.
+    pub generated: Option<StoredExpr>,
+    /// The value in rows that were written before the column was added, in text form.
+    pub missing: Option<String>,
+    pub identity: Option<Identity>,
+    pub hidden: bool,
+    pub dropped: bool,
+    /// Set by COLLATE, unless that names the default.
+    pub collation: Option<Oid>,
+    /// `SET STATISTICS`.
+    pub statistics_target: Option<i32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Identity {
+    Always,
+    ByDefault,
+}
+
+impl ColumnDescriptor {
+    /// A nullable column without a default.
+    pub fn new(id: ColumnId, attnum: i16, name: &str, ty: SqlType) -> ColumnDescriptor {
+        ColumnDescriptor {
+            id,
+            attnum,
+            name: name.to_owned(),
+            ty,
+            domain: None,
+            not_null: false,
+            default: None,
+            generated: None,
+            missing: None,
+            identity: None,
+            hidden: false,
+            dropped: false,
+            collation: None,
+            statistics_target: None,
+        }
+    }
+
+    /// The type as the user declared it (`pg_attribute.atttypid`).
+    pub fn declared_type(&self) -> SqlType {
+        self.domain.map_or(self.ty, SqlType::from)
+    }
+
+    /// The column's entry in `pg_collation`; 0 if its type is not collatable.
+    pub fn collation_oid(&self) -> Oid {
+        self.collation.or_else(|| self.ty.entry().map(|entry| entry.collation)).unwrap_or(Oid(0))
+    }
+
+    /// The sequence of an identity column.
+    pub fn identity_sequence(&self) -> Option<Oid> {
+        self.identity?;
+        self.default.as_ref()?.relations().first().copied()
+    }
+}

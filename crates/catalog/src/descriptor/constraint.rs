@@ -1,0 +1,69 @@
+//! CHECK and FOREIGN KEY constraints. PRIMARY KEY, UNIQUE and EXCLUDE are properties of an index.
+
+use expr::Oid;
+pub use syntax::ast::ReferentialAction;
+
+use super::{ColumnId, StoredExpr};
+
+/// A CHECK constraint of a table or a domain.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CheckDescriptor {
+    pub oid: Oid,
+    pub name: String,
+    pub condition: StoredExpr,
+    /// The table columns that the condition reads.
+    pub columns: Vec<ColumnId>,
+    pub validated: bool,
+    pub no_inherit: bool,
+    /// The constraint is a partition's copy of one on the partitioned table.
+    pub inherited: bool,
+}
+
+impl CheckDescriptor {
+    /// A validated constraint.
+    pub fn new(oid: Oid, name: &str, condition: StoredExpr) -> CheckDescriptor {
+        let columns = condition.columns();
+        let name = name.to_owned();
+        CheckDescriptor { oid, name, condition, columns, validated: true, no_inherit: false, inherited: false }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct ForeignKeyDescriptor {
+    pub oid: Oid,
+    pub name: String,
+    pub columns: Vec<ColumnId>,
+    pub target: Oid,
+    pub target_columns: Vec<ColumnId>,
+    pub on_delete: ReferentialAction,
+    /// The column list of `ON DELETE SET NULL (…)` or `SET DEFAULT (…)`. Empty means all of `columns`.
+    pub delete_set_columns: Vec<ColumnId>,
+    pub on_update: ReferentialAction,
+    pub match_full: bool,
+    pub deferrable: bool,
+    pub initially_deferred: bool,
+    pub validated: bool,
+    /// The constraint on the partitioned table of which this is a partition's copy.
+    pub parent: Option<Oid>,
+}
+
+impl ForeignKeyDescriptor {
+    /// A validated, immediate constraint with NO ACTION.
+    pub fn new(oid: Oid, name: &str, columns: Vec<ColumnId>, target: Oid, target_columns: Vec<ColumnId>) -> Self {
+        ForeignKeyDescriptor {
+            oid,
+            name: name.to_owned(),
+            columns,
+            target,
+            target_columns,
+            on_delete: ReferentialAction::NoAction,
+            delete_set_columns: Vec::new(),
+            on_update: ReferentialAction::NoAction,
+            match_full: false,
+            deferrable: false,
+            initially_deferred: false,
+            validated: true,
+            parent: None,
+        }
+    }
+}

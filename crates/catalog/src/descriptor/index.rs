@@ -1,0 +1,167 @@
+//! Indexes, with the PRIMARY KEY, UNIQUE and EXCLUDE constraints that they enforce.
+
+use expr::Oid;
+use keyspace::IndexId;
+
+use super::{ColumnId, StoredExpr};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct IndexDescriptor {
+    pub id: IndexId,
+    pub oid: Oid,
+    pub name: String,
+    pub method: IndexMethod,
+    pub unique: bool,
+    pub nulls_not_distinct: bool,
+    pub primary: bool,
+    /// The key. A part whose `column` is a [`ColumnId::of_expression`] stands for one of `expressions`.
+    pub columns: Vec<IndexColumn>,
+    pub expressions: Vec<StoredExpr>,
+    pub include: Vec<ColumnId>,
+    /// The WHERE clause of a partial index.
+    pub predicate: Option<StoredExpr>,
+    /// The OID of the PRIMARY KEY, UNIQUE or EXCLUDE constraint that the index enforces.
+    pub constraint: Option<Oid>,
+    /// The operators of an EXCLUDE constraint, by `pg_operator` OID, one for each key part.
+    pub exclusion: Vec<Oid>,
+    pub deferrable: bool,
+    pub initially_deferred: bool,
+    pub state: IndexState,
+    /// `WITH (hash_shards = …)`: entries are spread over this many key prefixes by a hash of the key.
+    pub shards: Option<u32>,
+    /// The other storage parameters, as written.
+    pub options: Vec<(String, String)>,
+    /// The index of the partitioned table to which this one is attached.
+    pub parent: Option<Oid>,
+    /// `CLUSTER ON`.
+    pub clustered: bool,
+}
+
+/// The access method that the index was created with.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum IndexMethod {
+    #[default]
+    BTree,
+    Hash,
+    Gin,
+    Gist,
+    SpGist,
+    Brin,
+}
+
+/// One part of an index key or partition key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IndexColumn {
+    pub column: ColumnId,
+    pub descending: bool,
+    pub nulls_first: bool,
+    /// An [`OperatorClass`](crate::OperatorClass); `None` is the default for the type and method.
+    pub operator_class: Option<Oid>,
+    /// Set by COLLATE in the key; `None` is the collation of the column or expression.
+    pub collation: Option<Oid>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IndexState {
+    /// Writers maintain the index, but it is not read, because its backfill is still running (protocol rule 36).
+    WriteOnly,
+    Public,
+    /// The index is complete, but was built after the snapshot of the transaction that sees it in this state
+    /// (`pg_index.indcheckxmin`). This state is never stored.
+    Newer,
+}
+
+impl IndexMethod {
+    const ALL: [(IndexMethod, &'static str, u32); 6] = [
+        (IndexMethod::BTree, "btree", 403),
+        (IndexMethod::Hash, "hash", 405),
+        (IndexMethod::Gin, "gin", 2742),
+        (IndexMethod::Gist, "gist", 783),
+        (IndexMethod::SpGist, "spgist", 4000),
+        (IndexMethod::Brin, "brin", 3580),
+    ];
+
+    pub fn named(name: &str) -> Option<IndexMethod> {
+        IndexMethod::ALL.into_iter().find(|(_, known, _)| *known == name).map(|(method, ..)| method)
+    }
+
+    pub fn from_oid(oid: Oid) -> Option<IndexMethod> {
+        IndexMethod::ALL.into_iter().find(|(.., known)| *known == oid.0).map(|(method, ..)| method)
+    }
+
+    pub fn name(self) -> &'static str {
+        IndexMethod::ALL[self as usize].1
+    }
+
+    /// Its row in `pg_am`.
+    pub fn oid(self) -> Oid {
+        Oid(IndexMethod::ALL[self as usize].2)
+    }
+}
+
+impl IndexColumn {
+    /// An ascending key part with default options.
+    pub fn new(column: ColumnId) -> IndexColumn {
+        IndexColumn { column, descending: false, nulls_first: false, operator_class: None, collation: None }
+    }
+}
+
+impl IndexDescriptor {
+    /// A public, non-unique B-tree index.
+    pub fn new(id: IndexId, oid: Oid, name: &str, columns: Vec<IndexColumn>) -> IndexDescriptor {
+        IndexDescriptor {
+            id,
+            oid,
+            name: name.to_owned(),
+            method: IndexMethod::BTree,
+            unique: false,
+            nulls_not_distinct: false,
+            primary: false,
+            columns,
+            expressions: Vec::new(),
+            include: Vec::new(),
+            predicate: None,
+            constraint: None,
+            exclusion: Vec::new(),
+            deferrable: false,
+            initially_deferred: false,
+            state: IndexState::Public,
+            shards: None,
+            options: Vec::new(),
+            parent: None,
+            clustered: false,
+        }
+    }
+
+    /// Registers a key expression. Returns the id that its [`IndexColumn`] must have.
+    pub fn add_expression(&mut self, expression: StoredExpr) -> ColumnId {
+        self.expressions.push(expression);
+        ColumnId::of_expression(self.expressions.len() - 1)
+    }
+
+    /// The expression of a key part; `None` if the part is a plain column.
+    pub fn expression(&self, part: &IndexColumn) -> Option<&StoredExpr> {
+        self.expressions.get(part.column.expression_position()?)
+    }
+
+    /// The table columns that the key, the INCLUDE list and the predicate read, sorted.
+    pub fn used_columns(&self) -> Vec<ColumnId> {
+        let keys = self.columns.iter().map(|part| part.column).filter(|id| id.expression_position().is_none());
+        let computed = self.expressions.iter().chain(&self.predicate).flat_map(StoredExpr::columns);
+        let mut used: Vec<ColumnId> = keys.chain(self.include.iter().copied()).chain(computed).collect();
+        used.sort_unstable();
+        used.dedup();
+        used
+    }
+
+    /// All storage parameters, including `hash_shards`.
+    pub fn all_options(&self) -> Vec<(String, String)> {
+        let shards = self.shards.map(|shards| ("hash_shards".to_owned(), shards.to_string()));
+        shards.into_iter().chain(self.options.iter().filter(|(name, _)| name != "hash_shards").cloned()).collect()
+    }
+
+    /// True for a B-tree over plain columns that has an entry for every row.
+    pub fn is_plain(&self) -> bool {
+        self.method == IndexMethod::BTree && self.expressions.is_empty() && self.predicate.is_none()
+    }
+}

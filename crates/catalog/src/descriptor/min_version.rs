@@ -1,0 +1,108 @@
+//! The cluster version that a descriptor needs.
+//!
+//! A reader skips fields that it does not know, so it would silently ignore a feature that it lacks. A relation therefore
+//! records the cluster version that its features need, and a build that does not know that version refuses to use it.
+//! The rest of the catalog stays usable.
+
+use super::{
+    ColumnDescriptor, Descriptor, IndexDescriptor, IndexMethod, ObjectId, Persistence, RelationKind, StoredExpr,
+    TableDescriptor,
+};
+use crate::error::{SqlError, SqlResult};
+
+/// The newest cluster version (`placement::version`) whose relations this build understands.
+pub(crate) const SUPPORTED: u32 = 4;
+
+/// A build that knows only earlier versions would take a sharded index for a plain one, and miss its rows.
+pub const SHARDED_SINCE: u32 = 2;
+
+/// Routines, user types, triggers and all else that [`Descriptor::required_version`] looks for.
+const USER_OBJECTS_SINCE: u32 = 4;
+
+impl Descriptor {
+    /// The cluster version that must be active before the descriptor is written.
+    pub fn required_version(&self) -> Option<u32> {
+        match self {
+            Descriptor::Relation(table) => table.required_version(),
+            Descriptor::Type(_)
+            | Descriptor::Routine(_)
+            | Descriptor::Operator(_)
+            | Descriptor::Cast(_)
+            | Descriptor::Collation(_) => Some(USER_OBJECTS_SINCE),
+            Descriptor::Database(_)
+            | Descriptor::Schema(_)
+            | Descriptor::Role(_)
+            | Descriptor::Comment(_)
+            | Descriptor::Extension(_) => None,
+        }
+    }
+}
+
+impl TableDescriptor {
+    /// Fails with 0A000 if the relation needs a newer build.
+    pub fn check_supported(&self) -> SqlResult<()> {
+        let Some(version) = self.min_version.filter(|version| *version > SUPPORTED) else { return Ok(()) };
+        let message = format!("relation \"{}\" requires cluster version {version}", self.name);
+        Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+            .with_detail(format!("This node supports versions up to {SUPPORTED}."))
+            .with_hint("Upgrade this node."))
+    }
+
+    /// Raises `min_version` to what the relation's features need.
+    pub fn record_min_version(&mut self) {
+        self.min_version = self.min_version.max(self.required_version());
+    }
+
+    fn required_version(&self) -> Option<u32> {
+        let is_sharded = self.indexes.iter().any(|index| index.shards.is_some());
+        self.needs_version_4().then_some(USER_OBJECTS_SINCE).or(is_sharded.then_some(SHARDED_SINCE))
+    }
+
+    fn needs_version_4(&self) -> bool {
+        let of_kind = match &self.kind {
+            RelationKind::MaterializedView { .. } | RelationKind::Partitioned(_) | RelationKind::Composite => true,
+            RelationKind::View { query } => query.depends_on.iter().any(is_new_object) || self.check_option().is_some(),
+            RelationKind::Table { .. } | RelationKind::Sequence(_) | RelationKind::Virtual => false,
+        };
+        of_kind
+            || matches!(self.persistence, Persistence::Temporary(_))
+            || self.partition_of.is_some()
+            || !self.triggers.is_empty()
+            || self.foreign_keys_disabled
+            || self.columns.iter().any(ColumnDescriptor::needs_version_4)
+            || self.indexes.iter().any(IndexDescriptor::needs_version_4)
+            || self.checks.iter().any(|check| uses_new_object(&check.condition))
+            || self.foreign_keys.iter().any(|key| !key.delete_set_columns.is_empty())
+    }
+}
+
+impl ColumnDescriptor {
+    fn needs_version_4(&self) -> bool {
+        self.generated.is_some()
+            || self.domain.is_some()
+            || !self.ty.capabilities().in_version_3
+            || self.collation.and_then(ObjectId::of_collation).is_some()
+            || self.default.as_ref().is_some_and(uses_new_object)
+    }
+}
+
+impl IndexDescriptor {
+    fn needs_version_4(&self) -> bool {
+        !matches!(self.method, IndexMethod::BTree | IndexMethod::Hash)
+            || !self.expressions.is_empty()
+            || self.predicate.is_some()
+            || self.nulls_not_distinct
+            || self.deferrable
+            || !self.exclusion.is_empty()
+    }
+}
+
+fn uses_new_object(expr: &StoredExpr) -> bool {
+    expr.objects().iter().any(is_new_object)
+}
+
+/// True for a kind of object that did not exist before version 4.
+fn is_new_object(object: &ObjectId) -> bool {
+    matches!(object, ObjectId::Type(_) | ObjectId::Routine(_) | ObjectId::Operator(_) | ObjectId::Collation(_))
+        && !matches!(object.extension(), Some("pgcrypto" | "uuid-ossp"))
+}

@@ -1,0 +1,280 @@
+//! Descriptors: the decoded rows of the catalog.
+//!
+//! A [`Descriptor`] is the unit that is stored, locked and loaded. Columns, indexes, constraints and triggers are parts
+//! of their relation's descriptor.
+
+mod column;
+mod constraint;
+mod database;
+mod index;
+pub(crate) mod min_version;
+mod object_id;
+mod operator;
+mod operator_class;
+mod partition;
+mod relation;
+mod role;
+mod routine;
+mod stored_expr;
+mod stored_query;
+mod trigger;
+mod user_type;
+
+use std::sync::Arc;
+
+use expr::Oid;
+
+pub use self::column::*;
+pub use self::constraint::*;
+pub use self::database::*;
+pub use self::index::*;
+pub use self::object_id::*;
+pub use self::operator::*;
+pub use self::operator_class::*;
+pub use self::partition::*;
+pub use self::relation::*;
+pub use self::role::*;
+pub use self::routine::*;
+pub use self::stored_expr::*;
+pub use self::stored_query::*;
+pub use self::trigger::*;
+pub use self::user_type::*;
+
+/// A row of the descriptor table.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Descriptor {
+    Database(Arc<DatabaseDescriptor>),
+    Schema(Arc<SchemaDescriptor>),
+    Relation(Table),
+    Role(Arc<RoleDescriptor>),
+    Comment(Arc<CommentDescriptor>),
+    Extension(Arc<ExtensionDescriptor>),
+    Type(Arc<TypeDescriptor>),
+    Routine(Arc<RoutineDescriptor>),
+    Operator(Arc<OperatorDescriptor>),
+    Cast(Arc<CastDescriptor>),
+    Collation(Arc<CollationDescriptor>),
+}
+
+/// The first part of a descriptor's key. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DescriptorKind {
+    Role = 1,
+    Database = 2,
+    Schema = 3,
+    Relation = 4,
+    Comment = 5,
+    Extension = 6,
+    Type = 7,
+    Routine = 8,
+    Operator = 9,
+    Cast = 10,
+    Collation = 11,
+}
+
+/// Identifies a descriptor.
+pub type DescriptorId = (DescriptorKind, Oid);
+
+/// A namespace. Objects of one class and one parent have distinct names, except for overloads. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NameClass {
+    /// Has no parent.
+    Database = 1,
+    /// The parent is a database.
+    Schema = 2,
+    /// Tables, views, sequences, indexes and composite types. The parent is a schema.
+    Relation = 3,
+    /// Has no parent.
+    Role = 4,
+    /// The parent is a database.
+    Extension = 5,
+    /// Types, including the row types of relations. The parent is a schema.
+    Type = 6,
+    /// The parent is a schema.
+    Routine = 7,
+    /// The parent is a schema.
+    Operator = 8,
+    /// The parent is a database, and the name is [`CastDescriptor::key`].
+    Cast = 9,
+    /// The parent is a schema.
+    Collation = 10,
+}
+
+/// A name that a descriptor occupies.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NameEntry {
+    pub class: NameClass,
+    pub parent: Oid,
+    pub name: String,
+    pub oid: Oid,
+}
+
+impl DescriptorKind {
+    pub const ALL: [DescriptorKind; 11] = [
+        DescriptorKind::Role,
+        DescriptorKind::Database,
+        DescriptorKind::Schema,
+        DescriptorKind::Relation,
+        DescriptorKind::Comment,
+        DescriptorKind::Extension,
+        DescriptorKind::Type,
+        DescriptorKind::Routine,
+        DescriptorKind::Operator,
+        DescriptorKind::Cast,
+        DescriptorKind::Collation,
+    ];
+
+    pub fn from_code(code: u64) -> Option<DescriptorKind> {
+        DescriptorKind::ALL.into_iter().find(|kind| *kind as u64 == code)
+    }
+}
+
+impl Descriptor {
+    pub fn id(&self) -> DescriptorId {
+        match self {
+            Descriptor::Database(database) => (DescriptorKind::Database, database.oid),
+            Descriptor::Schema(schema) => (DescriptorKind::Schema, schema.oid),
+            Descriptor::Relation(table) => (DescriptorKind::Relation, table.oid),
+            Descriptor::Role(role) => (DescriptorKind::Role, role.oid),
+            Descriptor::Comment(comment) => (DescriptorKind::Comment, comment.object),
+            Descriptor::Extension(extension) => (DescriptorKind::Extension, extension.oid),
+            Descriptor::Type(ty) => (DescriptorKind::Type, ty.oid),
+            Descriptor::Routine(routine) => (DescriptorKind::Routine, routine.oid),
+            Descriptor::Operator(operator) => (DescriptorKind::Operator, operator.oid),
+            Descriptor::Cast(cast) => (DescriptorKind::Cast, cast.oid),
+            Descriptor::Collation(collation) => (DescriptorKind::Collation, collation.oid),
+        }
+    }
+
+    pub fn kind(&self) -> DescriptorKind {
+        self.id().0
+    }
+
+    pub fn oid(&self) -> Oid {
+        self.id().1
+    }
+
+    /// The schema that contains the object.
+    pub fn schema(&self) -> Option<Oid> {
+        match self {
+            Descriptor::Relation(table) => Some(table.schema),
+            Descriptor::Extension(extension) => Some(extension.schema),
+            Descriptor::Type(ty) => Some(ty.schema),
+            Descriptor::Routine(routine) => Some(routine.schema),
+            Descriptor::Operator(operator) => Some(operator.schema),
+            Descriptor::Collation(collation) => Some(collation.schema),
+            Descriptor::Database(_)
+            | Descriptor::Schema(_)
+            | Descriptor::Role(_)
+            | Descriptor::Comment(_)
+            | Descriptor::Cast(_) => None,
+        }
+    }
+
+    /// The role that owns the object.
+    pub fn owner(&self) -> Option<Oid> {
+        match self {
+            Descriptor::Database(database) => Some(database.owner),
+            Descriptor::Schema(schema) => Some(schema.owner),
+            Descriptor::Relation(table) => Some(table.owner),
+            Descriptor::Type(ty) => Some(ty.owner),
+            Descriptor::Routine(routine) => Some(routine.owner),
+            Descriptor::Operator(operator) => Some(operator.owner),
+            Descriptor::Collation(collation) => Some(collation.owner),
+            Descriptor::Role(_) | Descriptor::Comment(_) | Descriptor::Extension(_) | Descriptor::Cast(_) => None,
+        }
+    }
+
+    /// The names under which the object and its parts are found.
+    pub fn names(&self) -> Vec<NameEntry> {
+        let entry = |class, parent, name: &str, oid| NameEntry { class, parent, name: name.to_owned(), oid };
+        let own = |class, parent, name: &str| vec![entry(class, parent, name, self.oid())];
+        match self {
+            Descriptor::Database(database) => own(NameClass::Database, Oid(0), &database.name),
+            Descriptor::Schema(schema) => own(NameClass::Schema, schema.database, &schema.name),
+            Descriptor::Role(role) => own(NameClass::Role, Oid(0), &role.name),
+            Descriptor::Extension(extension) => own(NameClass::Extension, extension.database, &extension.name),
+            Descriptor::Comment(_) => Vec::new(),
+            Descriptor::Relation(table) => {
+                let mut names = own(NameClass::Relation, table.schema, &table.name);
+                let of_index =
+                    |index: &IndexDescriptor| entry(NameClass::Relation, table.schema, &index.name, index.oid);
+                names.extend(table.named_indexes().map(of_index));
+                names.extend(table.row_type().map(|ty| entry(NameClass::Type, table.schema, &table.name, ty)));
+                names
+            }
+            Descriptor::Type(ty) => {
+                let mut names = own(NameClass::Type, ty.schema, &ty.name);
+                names.extend(ty.multirange().map(|(oid, name)| entry(NameClass::Type, ty.schema, name, oid)));
+                names
+            }
+            Descriptor::Routine(routine) => own(NameClass::Routine, routine.schema, &routine.name),
+            Descriptor::Operator(operator) => own(NameClass::Operator, operator.schema, &operator.name),
+            Descriptor::Cast(cast) => own(NameClass::Cast, cast.database, &CastDescriptor::key(cast.from, cast.to)),
+            Descriptor::Collation(collation) => own(NameClass::Collation, collation.schema, &collation.name),
+        }
+    }
+
+    /// True if both are the same allocation, which implies that they are the same version of one object.
+    pub(crate) fn is_same(&self, other: &Descriptor) -> bool {
+        self.address() == other.address()
+    }
+
+    fn address(&self) -> *const () {
+        match self {
+            Descriptor::Database(database) => Arc::as_ptr(database).cast(),
+            Descriptor::Schema(schema) => Arc::as_ptr(schema).cast(),
+            Descriptor::Relation(table) => Arc::as_ptr(table).cast(),
+            Descriptor::Role(role) => Arc::as_ptr(role).cast(),
+            Descriptor::Comment(comment) => Arc::as_ptr(comment).cast(),
+            Descriptor::Extension(extension) => Arc::as_ptr(extension).cast(),
+            Descriptor::Type(ty) => Arc::as_ptr(ty).cast(),
+            Descriptor::Routine(routine) => Arc::as_ptr(routine).cast(),
+            Descriptor::Operator(operator) => Arc::as_ptr(operator).cast(),
+            Descriptor::Cast(cast) => Arc::as_ptr(cast).cast(),
+            Descriptor::Collation(collation) => Arc::as_ptr(collation).cast(),
+        }
+    }
+}
+
+/// The descriptor type of one [`DescriptorKind`].
+pub(crate) trait DescriptorVariant: 'static {
+    const KIND: DescriptorKind;
+
+    fn of(descriptor: &Descriptor) -> Option<&Arc<Self>>;
+}
+
+macro_rules! variants {
+    ($($variant:ident: $ty:ty),* $(,)?) => {
+        $(impl DescriptorVariant for $ty {
+            const KIND: DescriptorKind = DescriptorKind::$variant;
+
+            fn of(descriptor: &Descriptor) -> Option<&Arc<$ty>> {
+                match descriptor {
+                    Descriptor::$variant(inner) => Some(inner),
+                    _ => None,
+                }
+            }
+        }
+
+        impl From<$ty> for Descriptor {
+            fn from(inner: $ty) -> Descriptor {
+                Descriptor::$variant(Arc::new(inner))
+            }
+        })*
+    };
+}
+
+variants! {
+    Database: DatabaseDescriptor,
+    Schema: SchemaDescriptor,
+    Relation: TableDescriptor,
+    Role: RoleDescriptor,
+    Comment: CommentDescriptor,
+    Extension: ExtensionDescriptor,
+    Type: TypeDescriptor,
+    Routine: RoutineDescriptor,
+    Operator: OperatorDescriptor,
+    Cast: CastDescriptor,
+    Collation: CollationDescriptor,
+}

@@ -1,0 +1,53 @@
+//! User-defined operators and casts.
+
+use expr::Oid;
+use expr::casts::CastContext;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct OperatorDescriptor {
+    pub oid: Oid,
+    pub database: Oid,
+    pub schema: Oid,
+    pub name: String,
+    pub owner: Oid,
+    /// `None` for a prefix operator.
+    pub left: Option<Oid>,
+    pub right: Oid,
+    pub result: Oid,
+    /// A user routine or a built-in function.
+    pub function: Oid,
+    pub commutator: Option<Oid>,
+    pub negator: Option<Oid>,
+    /// The RESTRICT and JOIN estimators.
+    pub restrict: Option<Oid>,
+    pub join: Option<Oid>,
+    pub hashes: bool,
+    pub merges: bool,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct CastDescriptor {
+    pub oid: Oid,
+    pub database: Oid,
+    pub from: Oid,
+    pub to: Oid,
+    pub context: CastContext,
+    pub conversion: CastConversion,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CastConversion {
+    /// `WITH FUNCTION`: a user routine or a built-in function.
+    Function(Oid),
+    /// `WITH INOUT`.
+    InOut,
+    /// `WITHOUT FUNCTION`.
+    Binary,
+}
+
+impl CastDescriptor {
+    /// The name under which the cast between two types is found.
+    pub fn key(from: Oid, to: Oid) -> String {
+        format!("{from} {to}")
+    }
+}

@@ -1,0 +1,93 @@
+//! Operator classes: PostgreSQL's own (`data/opclass.tsv`) and those of the built-in extensions.
+
+use std::sync::LazyLock;
+
+use expr::casts::{self, CastContext};
+use expr::{CastMethod, Oid, SqlType, TypeCategory, types};
+
+use super::IndexMethod::{self, BTree, Gin, Gist, Hash};
+use crate::tsv::{lines, number};
+
+/// A row of `pg_opclass`.
+#[derive(Debug)]
+pub struct OperatorClass {
+    pub oid: Oid,
+    pub method: IndexMethod,
+    pub name: &'static str,
+    pub family: Oid,
+    pub input: Oid,
+    pub is_default: bool,
+    /// The type of the index entries, if it differs from `input`; otherwise 0.
+    pub key_type: Oid,
+    pub extension: Option<&'static str>,
+}
+
+/// OID, method, name, input type, whether it is the default, and extension. The OIDs are stored in descriptors.
+const OF_EXTENSIONS: [(u32, IndexMethod, &str, &str, bool, &str); 9] = [
+    (9800, Gin, "gin_trgm_ops", "text", false, "pg_trgm"),
+    (9801, Gist, "gist_trgm_ops", "text", false, "pg_trgm"),
+    (9802, BTree, "citext_ops", "citext", true, "citext"),
+    (9803, BTree, "citext_pattern_ops", "citext", false, "citext"),
+    (9804, Hash, "citext_ops", "citext", true, "citext"),
+    (9805, BTree, "btree_hstore_ops", "hstore", true, "hstore"),
+    (9806, Gin, "gin_hstore_ops", "hstore", true, "hstore"),
+    (9807, Gist, "gist_hstore_ops", "hstore", true, "hstore"),
+    (9808, BTree, "vector_ops", "vector", true, "vector"),
+];
+
+static CLASSES: LazyLock<Vec<OperatorClass>> = LazyLock::new(|| {
+    let of_postgresql = lines(include_str!("../../data/opclass.tsv")).filter_map(|line| {
+        let oid = |at: usize| Oid(number(line[at]));
+        let (method, name, is_default) = (IndexMethod::from_oid(oid(1))?, line[2], line[7] == "1");
+        Some(OperatorClass {
+            oid: oid(0),
+            method,
+            name,
+            family: oid(5),
+            input: oid(6),
+            is_default,
+            key_type: oid(8),
+            extension: None,
+        })
+    });
+    let of_extensions = OF_EXTENSIONS.into_iter().filter_map(|(oid, method, name, input, is_default, extension)| {
+        let (oid, input, extension) = (Oid(oid), types::by_name(input)?.oid, Some(extension));
+        Some(OperatorClass { oid, method, name, family: oid, input, is_default, key_type: Oid(0), extension })
+    });
+    of_postgresql.chain(of_extensions).collect()
+});
+
+impl OperatorClass {
+    pub fn all() -> &'static [OperatorClass] {
+        &CLASSES
+    }
+
+    pub fn by_oid(oid: Oid) -> Option<&'static OperatorClass> {
+        CLASSES.iter().find(|class| class.oid == oid)
+    }
+
+    pub fn named(method: IndexMethod, name: &str) -> Option<&'static OperatorClass> {
+        CLASSES.iter().find(|class| class.method == method && class.name == name)
+    }
+
+    /// The class that an index uses for a type if none is named.
+    pub fn default_for(method: IndexMethod, ty: SqlType) -> Option<&'static OperatorClass> {
+        let defaults = CLASSES.iter().filter(|class| class.method == method && class.is_default && class.accepts(ty));
+        let is_preferred = |class: &OperatorClass| types::by_oid(class.input).is_some_and(|entry| entry.preferred);
+        defaults.min_by_key(|class| (class.input != ty.oid, !is_preferred(class)))
+    }
+
+    /// True if the class can index values of a type that is not a domain.
+    pub fn accepts(&self, ty: SqlType) -> bool {
+        match SqlType::from(self.input) {
+            input if input.oid == ty.oid => true,
+            SqlType::ANYARRAY => ty.element().is_some(),
+            SqlType::ANYENUM => ty.is_enum(),
+            SqlType::RECORD => ty.is_row(),
+            SqlType::ANYRANGE => ty.multirange().is_some(),
+            SqlType::ANYMULTIRANGE => ty.category() == TypeCategory::Range && ty.multirange().is_none(),
+            input => casts::find(ty.oid, input.oid)
+                .is_some_and(|cast| cast.method == CastMethod::Relabel && cast.context == CastContext::Implicit),
+        }
+    }
+}

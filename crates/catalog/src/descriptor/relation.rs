@@ -1,0 +1,339 @@
+//! Relations: tables, views, sequences and composite types.
+
+use std::sync::Arc;
+
+use expr::types::{self, UserTypeKind};
+use expr::{Oid, SqlType};
+use keyspace::{IndexId, PlacementRules, TableId};
+
+use super::{
+    CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexColumn, IndexDescriptor, IndexState,
+    PartitionScheme, StoredExpr, StoredQuery, TriggerDescriptor,
+};
+
+pub type Table = Arc<TableDescriptor>;
+
+/// Anything with a row in `pg_class` except an index, which is a part of its table.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TableDescriptor {
+    /// The cluster version that a build must know to use the relation; `None` if every build can.
+    pub min_version: Option<u32>,
+    pub oid: Oid,
+    pub database: Oid,
+    pub schema: Oid,
+    pub name: String,
+    pub owner: Oid,
+    pub kind: RelationKind,
+    pub persistence: Persistence,
+    /// In `attnum` order, including dropped and hidden columns.
+    pub columns: Vec<ColumnDescriptor>,
+    pub next_column: ColumnId,
+    /// A relation with rows has its primary index first, on the primary key or on the hidden row id.
+    pub indexes: Vec<IndexDescriptor>,
+    pub next_index: IndexId,
+    pub checks: Vec<CheckDescriptor>,
+    pub foreign_keys: Vec<ForeignKeyDescriptor>,
+    /// The tables that have foreign keys to this one.
+    pub referenced_by: Vec<Oid>,
+    /// Sorted by name, which is the order in which they fire.
+    pub triggers: Vec<TriggerDescriptor>,
+    /// `DISABLE TRIGGER ALL`: writes to this table neither check foreign keys nor run their actions.
+    pub foreign_keys_disabled: bool,
+    /// The partitioned table of which this is a partition. It holds the bound.
+    pub partition_of: Option<Oid>,
+    /// `WITH (…)`, as written. A view's CHECK OPTION is here too, as in PostgreSQL.
+    pub options: Vec<(String, String)>,
+    /// `None` is DEFAULT: the primary key.
+    pub replica_identity: Option<ReplicaIdentity>,
+    /// The index of [`ReplicaIdentity::Index`], which may have been dropped since.
+    pub replica_index: Option<Oid>,
+    /// Incremented when a constraint that is stored elsewhere, such as a domain's, starts to apply to the rows. That
+    /// aborts concurrent writers which did not check it.
+    pub constraint_epoch: Option<u32>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum RelationKind {
+    /// The rows are stored under `storage`, which a rewrite or TRUNCATE replaces.
+    Table {
+        storage: TableId,
+    },
+    View {
+        query: Arc<StoredQuery>,
+    },
+    /// `populated` is false after `WITH NO DATA`.
+    MaterializedView {
+        storage: TableId,
+        query: Arc<StoredQuery>,
+        populated: bool,
+    },
+    /// A table whose rows are stored in its partitions.
+    Partitioned(PartitionScheme),
+    Sequence(SequenceDescriptor),
+    /// `CREATE TYPE … AS (…)`. The type is [`TableDescriptor::row_type`], and the columns are its attributes.
+    Composite,
+    /// A relation of `pg_catalog`, `information_schema` or `cairn`, whose rows are computed.
+    Virtual,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Persistence {
+    #[default]
+    Permanent,
+    /// Replicated and durable like a permanent table. Only `pg_class` shows the difference.
+    Unlogged,
+    /// The descriptor exists only in its session.
+    Temporary(OnCommit),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnCommit {
+    PreserveRows,
+    DeleteRows,
+    Drop,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CheckOption {
+    Local,
+    Cascaded,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplicaIdentity {
+    Nothing,
+    Full,
+    Index,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct SequenceDescriptor {
+    /// The sequence's value is one key under this storage id. It is advanced outside transactions.
+    pub storage: TableId,
+    pub ty: SqlType,
+    pub start: i64,
+    pub increment: i64,
+    pub min: i64,
+    pub max: i64,
+    pub cache: i64,
+    pub cycle: bool,
+    pub owned_by: Option<(Oid, ColumnId)>,
+}
+
+impl TableDescriptor {
+    /// A permanent relation without columns, owned by the bootstrap superuser.
+    pub fn empty(oid: Oid, database: Oid, schema: Oid, name: &str, kind: RelationKind) -> TableDescriptor {
+        TableDescriptor {
+            min_version: None,
+            oid,
+            database,
+            schema,
+            name: name.to_owned(),
+            owner: Oid(10),
+            kind,
+            persistence: Persistence::Permanent,
+            columns: Vec::new(),
+            next_column: ColumnId(1),
+            indexes: Vec::new(),
+            next_index: IndexId::PRIMARY,
+            checks: Vec::new(),
+            foreign_keys: Vec::new(),
+            referenced_by: Vec::new(),
+            triggers: Vec::new(),
+            foreign_keys_disabled: false,
+            partition_of: None,
+            options: Vec::new(),
+            replica_identity: None,
+            replica_index: None,
+            constraint_epoch: None,
+        }
+    }
+
+    // ---- columns ----
+
+    /// Appends a nullable column without a default.
+    pub fn add_column(&mut self, name: &str, ty: SqlType) -> &mut ColumnDescriptor {
+        let attnum = self.columns.iter().map(|column| column.attnum).max().unwrap_or(0) + 1;
+        self.push_column(name, ty, attnum)
+    }
+
+    /// Gives a table without a primary key its primary index, on a hidden row id of 16 bytes: the start timestamp of the
+    /// inserting transaction and a counter. That index has no OID and no name.
+    pub fn add_row_id(&mut self) {
+        let column = self.push_column("rowid", SqlType::UUID, 0);
+        column.not_null = true;
+        column.hidden = true;
+        let key = vec![IndexColumn::new(column.id)];
+        self.next_index = self.next_index.max(IndexId(IndexId::PRIMARY.0 + 1));
+        self.indexes
+            .insert(0, IndexDescriptor { unique: true, ..IndexDescriptor::new(IndexId::PRIMARY, Oid(0), "", key) });
+    }
+
+    fn push_column(&mut self, name: &str, ty: SqlType, attnum: i16) -> &mut ColumnDescriptor {
+        let id = self.next_column;
+        self.next_column = ColumnId(id.0 + 1);
+        self.columns.push(ColumnDescriptor::new(id, attnum, name, ty));
+        self.columns.last_mut().expect("it was just pushed")
+    }
+
+    pub fn column(&self, id: ColumnId) -> Option<&ColumnDescriptor> {
+        self.columns.iter().find(|column| column.id == id)
+    }
+
+    /// A column that statements can refer to.
+    pub fn column_named(&self, name: &str) -> Option<&ColumnDescriptor> {
+        self.visible_columns().find(|column| column.name == name)
+    }
+
+    /// The columns of `SELECT *`.
+    pub fn visible_columns(&self) -> impl Iterator<Item = &ColumnDescriptor> {
+        self.columns.iter().filter(|column| !column.hidden && !column.dropped)
+    }
+
+    /// The layout of a row in plans: the visible columns, then the hidden row id.
+    pub fn row_columns(&self) -> impl Iterator<Item = &ColumnDescriptor> {
+        self.visible_columns().chain(self.columns.iter().filter(|column| column.hidden && !column.dropped))
+    }
+
+    /// The hidden row id of a table without a primary key.
+    pub fn row_id(&self) -> Option<&ColumnDescriptor> {
+        self.columns.iter().find(|column| column.hidden)
+    }
+
+    // ---- indexes, constraints and triggers ----
+
+    pub fn index(&self, id: IndexId) -> Option<&IndexDescriptor> {
+        self.indexes.iter().find(|index| index.id == id)
+    }
+
+    /// The index that stores the rows.
+    pub fn primary(&self) -> Option<&IndexDescriptor> {
+        self.indexes.first()
+    }
+
+    /// All indexes but the one on the hidden row id, which is invisible in SQL.
+    pub fn named_indexes(&self) -> impl Iterator<Item = &IndexDescriptor> {
+        self.indexes.iter().filter(|index| index.oid != Oid(0))
+    }
+
+    /// The unique index on exactly these columns that a foreign key can rely on. The primary key is preferred.
+    pub fn unique_index_on(&self, columns: &[ColumnId]) -> Option<&IndexDescriptor> {
+        let fits = |index: &&IndexDescriptor| {
+            let is_usable =
+                index.unique && index.state != IndexState::WriteOnly && index.is_plain() && !index.deferrable;
+            is_usable
+                && index.columns.len() == columns.len()
+                && index.columns.iter().all(|part| columns.contains(&part.column))
+                && columns.iter().all(|id| index.columns.iter().any(|part| part.column == *id))
+        };
+        self.named_indexes().filter(fits).min_by_key(|index| !index.primary)
+    }
+
+    /// The type of a part of an index or partition key. `expression` is the part's expression, if it has one.
+    pub fn key_type(&self, part: &IndexColumn, expression: Option<&StoredExpr>) -> SqlType {
+        let of_column = || self.column(part.column).map_or(SqlType::UNKNOWN, |column| column.ty);
+        expression.map_or_else(of_column, StoredExpr::ty)
+    }
+
+    /// The OID and name of each constraint.
+    pub fn constraints(&self) -> impl Iterator<Item = (Oid, &str)> {
+        let of_indexes = self.indexes.iter().filter_map(|index| Some((index.constraint?, index.name.as_str())));
+        let checks = self.checks.iter().map(|check| (check.oid, check.name.as_str()));
+        let foreign_keys = self.foreign_keys.iter().map(|key| (key.oid, key.name.as_str()));
+        let of_triggers = self.triggers.iter().filter_map(|trigger| Some((trigger.constraint?, trigger.name.as_str())));
+        of_indexes.chain(checks).chain(foreign_keys).chain(of_triggers)
+    }
+
+    pub fn constraint_oids(&self) -> impl Iterator<Item = Oid> {
+        self.constraints().map(|(oid, _)| oid)
+    }
+
+    pub fn constraint_name(&self, oid: Oid) -> Option<&str> {
+        self.constraints().find(|(known, _)| *known == oid).map(|(_, name)| name)
+    }
+
+    pub fn trigger_named(&self, name: &str) -> Option<&TriggerDescriptor> {
+        self.triggers.iter().find(|trigger| trigger.name == name)
+    }
+
+    // ---- kinds ----
+
+    pub fn storage(&self) -> Option<TableId> {
+        match &self.kind {
+            RelationKind::Table { storage } | RelationKind::MaterializedView { storage, .. } => Some(*storage),
+            RelationKind::Sequence(sequence) => Some(sequence.storage),
+            RelationKind::View { .. }
+            | RelationKind::Partitioned(_)
+            | RelationKind::Composite
+            | RelationKind::Virtual => None,
+        }
+    }
+
+    /// True for an ordinary table and for a materialized view.
+    pub fn stores_rows(&self) -> bool {
+        matches!(self.kind, RelationKind::Table { .. } | RelationKind::MaterializedView { .. })
+    }
+
+    /// True for an ordinary and for a partitioned table.
+    pub fn is_table(&self) -> bool {
+        matches!(self.kind, RelationKind::Table { .. } | RelationKind::Partitioned(_))
+    }
+
+    pub fn is_temporary(&self) -> bool {
+        matches!(self.persistence, Persistence::Temporary(_))
+    }
+
+    /// The query of a view or materialized view.
+    pub fn query(&self) -> Option<&Arc<StoredQuery>> {
+        match &self.kind {
+            RelationKind::View { query } | RelationKind::MaterializedView { query, .. } => Some(query),
+            _ => None,
+        }
+    }
+
+    pub fn partition_scheme(&self) -> Option<&PartitionScheme> {
+        match &self.kind {
+            RelationKind::Partitioned(scheme) => Some(scheme),
+            _ => None,
+        }
+    }
+
+    /// The OID of the composite type of its rows. A sequence has none.
+    pub fn row_type(&self) -> Option<Oid> {
+        let has_one = !matches!(self.kind, RelationKind::Sequence(_));
+        has_one.then(|| types::user_type(UserTypeKind::Composite, self.oid).oid)
+    }
+
+    /// The kind of relation as PostgreSQL's messages call it.
+    pub fn kind_name(&self) -> &'static str {
+        match self.kind {
+            RelationKind::Table { .. } | RelationKind::Partitioned(_) | RelationKind::Virtual => "table",
+            RelationKind::View { .. } => "view",
+            RelationKind::MaterializedView { .. } => "materialized view",
+            RelationKind::Sequence(_) => "sequence",
+            RelationKind::Composite => "composite type",
+        }
+    }
+
+    // ---- options ----
+
+    /// A view's `WITH CHECK OPTION`, which is stored as the option `check_option`.
+    pub fn check_option(&self) -> Option<CheckOption> {
+        let (_, value) = self.options.iter().find(|(name, _)| name == "check_option")?;
+        Some(if value.eq_ignore_ascii_case("local") { CheckOption::Local } else { CheckOption::Cascaded })
+    }
+
+    /// The placement rules in its storage parameters, which DDL has validated.
+    pub fn placement_rules(&self) -> PlacementRules {
+        let mut rules = PlacementRules::default();
+        for (name, value) in &self.options {
+            match name.as_str() {
+                "replicas" => rules.replicas = value.parse().ok(),
+                "constraints" => rules.constraints = value.parse().unwrap_or_default(),
+                "leader_preference" => rules.leader_preference = value.parse().unwrap_or_default(),
+                _ => {}
+            }
+        }
+        rules
+    }
+}

@@ -1,0 +1,145 @@
+//! The catalog snapshots of a node.
+//!
+//! A timestamp from the oracle comes with the catalog version that holds at it. If the node has that version, no message is
+//! needed. Otherwise it applies the descriptors that changed to an earlier snapshot. A session passes in the snapshot that
+//! it holds, so the shared lock is taken only when the catalog has changed.
+//!
+//! A held snapshot may contain temporary objects and uncommitted changes. They are carried over to the version that holds.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use keyspace::{Timestamp, TxnId};
+use parking_lot::RwLock;
+use tokio::sync::Mutex;
+use txn::{Stamp, TxnClient, TxnResult};
+
+use super::convert::{Converter, convert};
+use super::reader::{Difference, Reader};
+use crate::descriptor::Descriptor;
+use crate::snapshot::Catalog;
+
+/// The number of snapshots that are kept, for transactions that began before the last few changes.
+const SNAPSHOTS_MAX: usize = 8;
+
+pub struct CatalogCache {
+    client: TxnClient,
+    converter: Option<&'static dyn Converter>,
+    /// Sorted by version.
+    snapshots: RwLock<VecDeque<Arc<Catalog>>>,
+    /// Held while a version is loaded, so that only one session loads it.
+    loading: Mutex<()>,
+    rows_read: AtomicUsize,
+}
+
+impl CatalogCache {
+    /// A cache for callers that evaluate no expressions and views: it leaves the text of earlier releases unbound.
+    pub fn new(client: TxnClient) -> Arc<CatalogCache> {
+        CatalogCache::create(client, None)
+    }
+
+    pub fn with_converter(client: TxnClient, converter: &'static dyn Converter) -> Arc<CatalogCache> {
+        CatalogCache::create(client, Some(converter))
+    }
+
+    fn create(client: TxnClient, converter: Option<&'static dyn Converter>) -> Arc<CatalogCache> {
+        let (snapshots, loading, rows_read) = Default::default();
+        Arc::new(CatalogCache { client, converter, snapshots, loading, rows_read })
+    }
+
+    /// The catalog at `stamp`, with the temporary objects and uncommitted changes in `held`, which the caller used last.
+    pub async fn at(&self, stamp: Stamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
+        self.at_for(stamp, held, None).await
+    }
+
+    /// Like [`CatalogCache::at`], for a transaction that is committing. It must not wait for its own catalog change.
+    pub async fn at_for(
+        &self,
+        stamp: Stamp,
+        held: Option<&Arc<Catalog>>,
+        reads_for: Option<TxnId>,
+    ) -> TxnResult<Arc<Catalog>> {
+        let reader = Reader { client: &self.client, at: stamp.at, reads_for };
+        let version = if stamp.unsettled { Box::pin(reader.version()).await? } else { stamp.catalog };
+        if let Some(held) = held.filter(|held| held.base() == version) {
+            return Ok(held.clone());
+        }
+        let base = match self.cached(version) {
+            Some(snapshot) => snapshot,
+            None => Box::pin(self.load(reader, version)).await?,
+        };
+        Ok(rebase(held, base))
+    }
+
+    /// Like [`CatalogCache::at`], for a statement that changes the catalog. It always rebases, because `held` may show
+    /// relations as the transaction's queries see them ([`Catalog::shown_at`]).
+    pub async fn to_change(&self, stamp: Stamp, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
+        Ok(rebase(held, self.at(stamp, None).await?))
+    }
+
+    /// The newest snapshot that this node has loaded. No message is sent.
+    pub fn newest(&self) -> Option<Arc<Catalog>> {
+        self.snapshots.read().back().cloned()
+    }
+
+    pub fn client(&self) -> &TxnClient {
+        &self.client
+    }
+
+    /// The number of descriptor rows that this cache has read so far.
+    pub fn rows_read(&self) -> usize {
+        self.rows_read.load(Ordering::Relaxed)
+    }
+
+    fn cached(&self, version: Timestamp) -> Option<Arc<Catalog>> {
+        self.snapshots.read().iter().rev().find(|snapshot| snapshot.base() == version).cloned()
+    }
+
+    async fn load(&self, reader: Reader<'_>, version: Timestamp) -> TxnResult<Arc<Catalog>> {
+        let _loading = self.loading.lock().await;
+        if let Some(snapshot) = self.cached(version) {
+            return Ok(snapshot);
+        }
+        let mut catalog = self.nearest(version);
+        let difference = reader.difference(&catalog).await?;
+        self.apply(difference, &mut catalog);
+        catalog.set_base(version);
+        let catalog = Arc::new(catalog);
+        let mut snapshots = self.snapshots.write();
+        let position = snapshots.partition_point(|snapshot| snapshot.base() < version);
+        snapshots.insert(position, catalog.clone());
+        if snapshots.len() > SNAPSHOTS_MAX {
+            snapshots.pop_front();
+        }
+        Ok(catalog)
+    }
+
+    /// The snapshot to start from: the newest one before `version`, or else the oldest.
+    fn nearest(&self, version: Timestamp) -> Catalog {
+        let snapshots = self.snapshots.read();
+        let earlier = snapshots.iter().rev().find(|snapshot| snapshot.base() < version);
+        earlier.or(snapshots.front()).map(|snapshot| Catalog::clone(snapshot)).unwrap_or_default()
+    }
+
+    fn apply(&self, difference: Difference, catalog: &mut Catalog) {
+        self.rows_read.fetch_add(difference.rows_read, Ordering::Relaxed);
+        difference.deleted.into_iter().for_each(|(kind, oid)| catalog.remove(kind, oid));
+        difference.written.iter().for_each(|(committed, descriptor)| catalog.put(*committed, descriptor.clone()));
+        let Some(converter) = self.converter else { return };
+        for (committed, descriptor) in difference.written {
+            if let Descriptor::Relation(table) = descriptor
+                && let Some(converted) = convert(converter, catalog, &table)
+            {
+                catalog.put(committed, converted.into());
+            }
+        }
+    }
+}
+
+fn rebase(held: Option<&Arc<Catalog>>, base: Arc<Catalog>) -> Arc<Catalog> {
+    match held.filter(|held| held.version().is_none()) {
+        Some(held) => Arc::new(held.rebase(&base)),
+        None => base,
+    }
+}

@@ -1,0 +1,216 @@
+//! The layers above the committed catalog: a transaction's own changes, and a session's temporary objects.
+
+use std::sync::Arc;
+
+use expr::Oid;
+use imbl::{OrdMap, OrdSet};
+use keyspace::Timestamp;
+
+use super::Catalog;
+use super::objects::Entry;
+use crate::descriptor::{
+    Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, IndexDescriptor, IndexState, NameClass, NameEntry,
+    ObjectId, Table, TableDescriptor,
+};
+
+impl Catalog {
+    /// Adds or replaces a descriptor on behalf of the transaction.
+    pub fn put_own(&mut self, descriptor: Descriptor) {
+        if !self.is_temporary(&descriptor) {
+            self.own.insert(descriptor.id(), Some(descriptor.clone()));
+        } else {
+            if let Descriptor::Schema(schema) = &descriptor {
+                self.temporary_schema = Some(schema.oid);
+            }
+            self.temporary.insert(descriptor.id(), descriptor.clone());
+        }
+        self.put(Timestamp::ZERO, descriptor);
+    }
+
+    /// Drops a descriptor on behalf of the transaction.
+    pub fn remove_own(&mut self, kind: DescriptorKind, oid: Oid) {
+        if self.temporary.remove(&(kind, oid)).is_none() {
+            self.own.insert((kind, oid), None);
+        }
+        self.temporary_schema.take_if(|schema| (kind, oid) == (DescriptorKind::Schema, *schema));
+        self.remove(kind, oid);
+    }
+
+    /// True if the transaction has changed a permanent object.
+    pub fn has_own_changes(&self) -> bool {
+        !self.own.is_empty()
+    }
+
+    /// The permanent relations that the transaction has created or changed.
+    pub fn changed_relations(&self) -> impl Iterator<Item = &Table> {
+        self.own.values().flatten().filter_map(TableDescriptor::of)
+    }
+
+    /// Applies the temporary objects and the transaction's changes to another committed catalog. The transaction's locks
+    /// guarantee that no other transaction has changed the same descriptors.
+    pub fn rebase(&self, base: &Catalog) -> Catalog {
+        assert!(base.own.is_empty(), "a base is a committed catalog");
+        let (own, temporary) = (self.own.clone(), self.temporary.clone());
+        let mut catalog = Catalog { own, temporary, temporary_schema: self.temporary_schema, ..base.clone() };
+        for descriptor in self.temporary.values().chain(self.own.values().flatten()) {
+            catalog.put(Timestamp::ZERO, descriptor.clone());
+        }
+        for ((kind, oid), _) in self.own.iter().filter(|(_, own)| own.is_none()) {
+            catalog.remove(*kind, *oid);
+        }
+        catalog
+    }
+
+    // ---- temporary objects ----
+
+    /// The session's temporary schema, once it has created one.
+    pub fn temporary_schema(&self) -> Option<Oid> {
+        self.temporary_schema
+    }
+
+    /// True if the descriptor belongs to the session alone. It must be neither locked nor written.
+    pub fn is_temporary(&self, descriptor: &Descriptor) -> bool {
+        let is_known = |id: DescriptorId| self.temporary.contains_key(&id);
+        match descriptor {
+            Descriptor::Schema(schema) => schema.is_temporary(),
+            Descriptor::Comment(comment) => {
+                is_known(descriptor.id()) || self.object(comment.object).map(ObjectId::descriptor).is_some_and(is_known)
+            }
+            other => other.schema().is_some() && other.schema() == self.temporary_schema,
+        }
+    }
+
+    /// The session's temporary tables, views and sequences.
+    pub fn temporary_relations(&self) -> impl Iterator<Item = &Table> {
+        self.temporary.values().filter_map(TableDescriptor::of)
+    }
+
+    /// The catalog that the session must hold once this one's transaction has committed, so that its temporary objects
+    /// live on. It is `None` if there are none. The result is only an argument for [`CatalogCache::at`](crate::CatalogCache::at).
+    pub fn after_commit(self: &Arc<Catalog>) -> Option<Arc<Catalog>> {
+        if self.temporary.is_empty() {
+            return None;
+        }
+        if self.own.is_empty() && self.newer.is_empty() {
+            return Some(self.clone());
+        }
+        // No committed catalog has this version, so the next statement rebases it.
+        let version = Timestamp::MAX;
+        Some(Arc::new(Catalog { version, own: OrdMap::new(), newer: OrdSet::new(), ..Catalog::clone(self) }))
+    }
+
+    // ---- transactions that read at an older snapshot ----
+
+    /// The catalog for queries that read at the older version `then`, in a transaction that has changed the current one.
+    /// Relations are as they were then, unless the transaction has changed them. Those that others have created since are
+    /// visible and empty.
+    pub fn shown_at(&self, then: &Catalog) -> Catalog {
+        let mut catalog = self.clone();
+        for (id, entry) in then.differences_from(self).filter(|(id, _)| !self.own.contains_key(*id)) {
+            let is_dropped = !self.objects.descriptors.contains_key(id);
+            let is_restored = match id.0 {
+                DescriptorKind::Schema | DescriptorKind::Relation => true,
+                kind => is_dropped && is_used_by_queries(kind),
+            };
+            if is_restored {
+                catalog.put(entry.committed, entry.descriptor.clone());
+            }
+        }
+        // These come last, so that they win a name that is now taken twice.
+        for table in self.changed_relations() {
+            let table = then.table(table.oid).map_or_else(|| table.clone(), |old| with_indexes_of(old, table));
+            catalog.put(Timestamp::ZERO, Descriptor::Relation(table));
+        }
+        catalog.version = then.version;
+        catalog
+    }
+
+    /// This catalog with the objects that other transactions have created or altered in `now`, for a transaction that goes
+    /// on reading at this version's snapshot. A relation keeps its old definition if it is among `used` or was rewritten.
+    /// Also returns the relations that were added.
+    pub fn extended_by(&self, now: &Catalog, used: &[Oid]) -> (Catalog, Vec<Table>) {
+        let mut catalog = self.clone();
+        let changed =
+            now.differences_from(self).filter(|(id, _)| is_used_by_queries(id.0) && !self.own.contains_key(*id));
+        let mut changed: Vec<_> = changed.map(|(id, entry)| (self.objects.descriptors.get(id), entry)).collect();
+        // Schemas come first, then known objects, because a rename may free the name of a new one.
+        changed.sort_by_key(|(old, new)| (new.descriptor.kind() != DescriptorKind::Schema, old.is_none()));
+        let mut added = Vec::new();
+        for (old, Entry { committed, descriptor, .. }) in changed {
+            let shown = match (old.map(|old| &old.descriptor), descriptor) {
+                (Some(Descriptor::Schema(_)), _) => continue,
+                (Some(Descriptor::Relation(old)), Descriptor::Relation(table)) => {
+                    if old.storage() != table.storage() || used.contains(&table.oid) {
+                        continue;
+                    }
+                    Descriptor::Relation(with_indexes_of(old, table))
+                }
+                _ => descriptor.clone(),
+            };
+            if catalog.put_newer(*committed, shown) && old.is_none() {
+                added.extend(TableDescriptor::of(descriptor).cloned());
+            }
+        }
+        (catalog, added)
+    }
+
+    /// The entries that `other` lacks or has in another version.
+    fn differences_from(&self, other: &Catalog) -> impl Iterator<Item = (&DescriptorId, &Entry)> {
+        let is_shared = Arc::ptr_eq(&self.objects, &other.objects);
+        let entries = (!is_shared).then(|| self.objects.descriptors.iter()).into_iter().flatten();
+        let theirs = other.objects.descriptors.clone();
+        entries.filter(move |(id, entry)| theirs.get(*id).is_none_or(|theirs| theirs.committed != entry.committed))
+    }
+
+    /// False if another object has the descriptor's name here, or its schema is missing.
+    fn put_newer(&mut self, committed: Timestamp, descriptor: Descriptor) -> bool {
+        let is_free = |entry: &NameEntry| {
+            matches!(entry.class, NameClass::Routine | NameClass::Operator)
+                || self.named(entry.class, entry.parent, &entry.name).iter().all(|oid| *oid == entry.oid)
+        };
+        let fits = descriptor.names().first().is_none_or(is_free)
+            && descriptor.schema().is_none_or(|schema| self.schema_by_oid(schema).is_some());
+        if fits {
+            self.newer.insert(descriptor.oid());
+            self.put(committed, descriptor);
+        }
+        fits
+    }
+
+    /// True if the object's definition comes from a later version than this catalog's.
+    pub fn is_newer(&self, oid: Oid) -> bool {
+        self.newer.contains(&oid)
+    }
+
+    /// A table that the transaction has changed since `before`, and that another transaction rewrote after `then`. A read
+    /// at `then` would find it empty.
+    pub fn rewritten_since(&self, then: &Catalog, before: &Catalog) -> Option<&Table> {
+        let was_rewritten = |table: &&Table| {
+            let theirs =
+                before.entry((DescriptorKind::Relation, table.oid)).filter(|entry| entry.committed != Timestamp::ZERO);
+            let theirs = theirs.and_then(|entry| TableDescriptor::of(&entry.descriptor));
+            theirs.is_some_and(|theirs| theirs.storage() == table.storage())
+                && then.table(table.oid).is_some_and(|old| old.storage() != table.storage())
+        };
+        self.changed_relations().filter(|table| table.stores_rows()).find(was_rewritten)
+    }
+}
+
+fn is_used_by_queries(kind: DescriptorKind) -> bool {
+    !matches!(kind, DescriptorKind::Role | DescriptorKind::Database | DescriptorKind::Comment)
+}
+
+/// `now`, with the indexes that `old` does not have marked as newer: they lack entries for the rows as they were then.
+/// That does not apply if the rows have moved to other storage.
+fn with_indexes_of(old: &Table, now: &Table) -> Table {
+    let is_newer = |index: &IndexDescriptor| {
+        let existed = old.index(index.id).is_some_and(|old| old.state == IndexState::Public);
+        index.state == IndexState::Public && !existed
+    };
+    if old.storage() != now.storage() || !now.indexes.iter().any(is_newer) {
+        return now.clone();
+    }
+    let mut shown = TableDescriptor::clone(now);
+    shown.indexes.iter_mut().filter(|index| is_newer(index)).for_each(|index| index.state = IndexState::Newer);
+    Arc::new(shown)
+}

@@ -1,0 +1,266 @@
+//! Types, functions, operators and casts as name resolution sees them: the built-in ones and those in the catalog.
+
+use std::sync::Arc;
+
+use expr::casts::CastEntry;
+use expr::functions::FunctionKind;
+use expr::types::{self, UserTypeId, UserTypeKind};
+use expr::{Attribute, Function, Operator, TypeShape, UserFunction, UserType};
+use expr::{BuiltIn, CastMethod, Collation, Definitions, Domain, DomainCheck, FunctionId, Oid, SqlType, operators};
+
+use super::{Catalog, SearchPath};
+use crate::builtin::{self, PG_CATALOG};
+use crate::descriptor::*;
+use crate::quote::quote_ident;
+
+/// A catalog under a search path.
+#[derive(Clone, Copy)]
+pub struct CatalogDefinitions<'a> {
+    pub catalog: &'a Catalog,
+    pub path: &'a SearchPath,
+}
+
+impl Catalog {
+    pub fn definitions<'a>(&'a self, path: &'a SearchPath) -> CatalogDefinitions<'a> {
+        CatalogDefinitions { catalog: self, path }
+    }
+
+    /// The schema of a built-in object: `pg_catalog`, or that of its extension. `None` if the extension is not created.
+    pub fn builtin_schema(&self, database: Oid, extension: Option<&str>) -> Option<Oid> {
+        extension.map_or(Some(PG_CATALOG), |name| Some(self.extension(database, name)?.schema))
+    }
+
+    /// A built-in or user type by its name. `schema` is the qualifier as written, and `_name` is the array of `name`.
+    pub fn resolve_type(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Option<Oid> {
+        self.searched(path, schema).into_iter().find_map(|schema| self.any_type_in(path.database, schema, name))
+    }
+
+    /// A built-in or user type by its name in one schema.
+    pub fn any_type_in(&self, database: Oid, schema: Oid, name: &str) -> Option<Oid> {
+        let built_in =
+            types::by_name(name).filter(|entry| self.builtin_schema(database, entry.extension) == Some(schema));
+        let array = || Some(SqlType::from(self.type_in(schema, name.strip_prefix('_')?)?).array()?.oid);
+        built_in.map(|entry| entry.oid).or_else(|| self.type_in(schema, name)).or_else(array)
+    }
+
+    /// The schema and `pg_type.typname` of any type.
+    pub fn type_identity(&self, database: Oid, oid: Oid) -> Option<(Oid, String)> {
+        let Some(id) = UserTypeId::of(oid) else {
+            let entry = types::by_oid(oid)?;
+            return Some((self.builtin_schema(database, entry.extension)?, entry.name.to_owned()));
+        };
+        let (schema, name) = match id.kind {
+            UserTypeKind::Composite => {
+                let table = self.table(id.object).filter(|table| table.row_type().is_some())?;
+                (table.schema, table.name.as_str())
+            }
+            kind => {
+                let ty = self.user_type(ObjectId::of_type(oid)?.oid())?;
+                (ty.schema, if kind == UserTypeKind::Multirange { ty.multirange()?.1 } else { &ty.name })
+            }
+        };
+        Some((schema, if id.is_array { array_name(name) } else { name.to_owned() }))
+    }
+}
+
+/// `_name`, cut to the length of an identifier.
+fn array_name(element: &str) -> String {
+    const NAME_MAX: usize = 63;
+    format!("_{}", &element[..element.floor_char_boundary(NAME_MAX - 1)])
+}
+
+impl CatalogDefinitions<'_> {
+    /// The schemas to search for a function or operator.
+    fn schemas(&self, schema: Option<&str>) -> Vec<Oid> {
+        if schema.is_some() { self.catalog.searched(self.path, schema) } else { self.path.permanent().collect() }
+    }
+
+    fn is_in(&self, schema: Oid, extension: Option<&str>) -> bool {
+        self.catalog.builtin_schema(self.path.database, extension) == Some(schema)
+    }
+
+    /// A domain merged with those that it is based on. It is not cached, because it depends on other descriptors.
+    fn merged_domain(&self, ty: &TypeDescriptor) -> Domain {
+        let chain: Vec<&DomainDefinition> = self.catalog.domain_chain(ty.oid).map(|(_, domain)| domain).collect();
+        let mut checks = Vec::new();
+        // PostgreSQL checks the innermost domain first, and the constraints of each by name.
+        for domain in chain.iter().rev() {
+            let mut own: Vec<DomainCheck> =
+                domain.checks.iter().filter_map(|check| self.domain_check(ty, check)).collect();
+            own.sort_by(|a, b| a.name.cmp(&b.name));
+            checks.extend(own);
+        }
+        let mut base = self.erase_domain(self.catalog.base_type(ty.oid.into()));
+        if let Some(collation) = chain.iter().find_map(|domain| domain.collation) {
+            base = base.with_collation(Collation::from_oid(collation));
+        }
+        Domain {
+            oid: ty.oid,
+            name: ty.name.clone(),
+            base,
+            not_null: chain.iter().any(|domain| domain.not_null),
+            checks,
+        }
+    }
+
+    fn domain_check(&self, ty: &TypeDescriptor, check: &CheckDescriptor) -> Option<DomainCheck> {
+        let mut condition = check.condition.to_expr().ok()?;
+        // Only older domains are expanded, so that conditions which cast to each other's domains cannot recurse.
+        let is_older = |object: &ObjectId| {
+            !matches!(object, ObjectId::Type(_)) || object.age_order() < ObjectId::Type(ty.oid).age_order()
+        };
+        if check.condition.objects().iter().all(is_older) {
+            condition.refresh(self);
+        }
+        Some(DomainCheck { name: check.name.clone(), condition })
+    }
+
+    fn user_function(&self, routine: &RoutineDescriptor) -> Function {
+        let is_procedure = routine.kind == RoutineKind::Procedure;
+        let passed: Vec<&Parameter> = routine.parameters.iter().filter(|it| is_procedure || it.is_input()).collect();
+        let name_of = |parameter: &Parameter| parameter.name.clone().unwrap_or_default();
+        let variadic = passed.iter().find(|parameter| parameter.mode == ArgMode::Variadic);
+        Function::User(Arc::new(UserFunction {
+            oid: routine.oid,
+            schema: routine.schema,
+            name: routine.name.clone(),
+            kind: routine.function_kind(),
+            returns_set: routine.returns_set,
+            volatility: routine.volatility,
+            strict: routine.strict,
+            args: passed.iter().map(|parameter| parameter.ty).collect(),
+            arg_names: passed.iter().map(|parameter| name_of(parameter)).collect(),
+            defaults: passed.iter().filter_map(|parameter| parameter.default.as_ref()?.to_expr().ok()).collect(),
+            variadic: variadic.map(|parameter| parameter.variadic_element()),
+            outputs: routine.outputs().map(|parameter| (name_of(parameter), parameter.ty)).collect(),
+            result: routine.result,
+            aggregate: routine.aggregate().map(|aggregate| expr::AggregateDefinition {
+                transition: FunctionId(aggregate.transition.0),
+                finish: aggregate.finish.map(|finish| FunctionId(finish.0)),
+                state: aggregate.state_type,
+                initial: aggregate.initial.clone(),
+            }),
+        }))
+    }
+}
+
+impl RoutineDescriptor {
+    pub fn function_kind(&self) -> FunctionKind {
+        match self.kind {
+            RoutineKind::Function => FunctionKind::Function,
+            RoutineKind::Procedure => FunctionKind::Procedure,
+            RoutineKind::Aggregate(_) => FunctionKind::Aggregate,
+        }
+    }
+}
+
+impl Parameter {
+    /// The type of the single arguments of a VARIADIC parameter (`pg_proc.provariadic`).
+    pub fn variadic_element(&self) -> Oid {
+        match SqlType::from(self.ty) {
+            SqlType::ANYARRAY => SqlType::ANYELEMENT.oid,
+            SqlType::ANYCOMPATIBLEARRAY => SqlType::ANYCOMPATIBLE.oid,
+            other => other.element().unwrap_or(other).oid,
+        }
+    }
+}
+
+fn composite(oid: Oid, table: &TableDescriptor) -> Arc<UserType> {
+    let attribute = |column: &ColumnDescriptor| Attribute {
+        id: column.id.0,
+        name: column.name.as_str().into(),
+        ty: column.declared_type(),
+    };
+    let shape = TypeShape::Composite(table.visible_columns().map(attribute).collect());
+    Arc::new(UserType { oid, name: table.name.clone(), shape })
+}
+
+impl Definitions for CatalogDefinitions<'_> {
+    fn user_type(&self, oid: Oid) -> Option<Arc<UserType>> {
+        let id = UserTypeId::of(oid).filter(|id| !id.is_array)?;
+        let Some(object) = ObjectId::of_type(oid) else {
+            return builtin::relation(id.object).map(|table| composite(oid, table));
+        };
+        let entry = self.catalog.entry(object.descriptor())?;
+        let ty = match &entry.descriptor {
+            Descriptor::Relation(table) => {
+                return Some(entry.defined_type.get_or_init(|| composite(oid, table)).clone());
+            }
+            Descriptor::Type(ty) => ty,
+            _ => return None,
+        };
+        let make = |name: &str, shape| Arc::new(UserType { oid, name: name.to_owned(), shape });
+        Some(match &ty.kind {
+            TypeDefinition::Enum(labels) => {
+                let label = |label: &EnumLabel| expr::EnumLabel { label: label.name.clone(), key: label.key.to_vec() };
+                entry
+                    .defined_type
+                    .get_or_init(|| make(&ty.name, TypeShape::Enum(labels.iter().map(label).collect())))
+                    .clone()
+            }
+            TypeDefinition::Domain(_) => make(&ty.name, TypeShape::Domain(Arc::new(self.merged_domain(ty)))),
+            TypeDefinition::Range(range) => {
+                let name = if oid == ty.oid { &ty.name } else { &range.multirange_name };
+                make(name, TypeShape::Range { subtype: range.subtype.into() })
+            }
+        })
+    }
+
+    fn type_name(&self, oid: Oid) -> Option<String> {
+        let (schema, name) = self.catalog.type_identity(self.path.database, oid)?;
+        if self.catalog.resolve_type(self.path, None, &name) == Some(oid) {
+            return Some(quote_ident(&name));
+        }
+        Some(self.catalog.qualified_name(schema, &name))
+    }
+
+    fn functions(&self, schema: Option<&str>, name: &str) -> Vec<Function> {
+        let built_in = expr::functions::by_name(name);
+        let mut found = Vec::new();
+        for schema in self.schemas(schema) {
+            found.extend(built_in.iter().filter(|entry| self.is_in(schema, entry.extension)).map(Function::BuiltIn));
+            if schema != PG_CATALOG {
+                found.extend(
+                    self.catalog.routines_in(schema, name).into_iter().map(|routine| self.user_function(routine)),
+                );
+            }
+        }
+        found
+    }
+
+    fn function(&self, id: FunctionId) -> Option<Function> {
+        BuiltIn.function(id).or_else(|| Some(self.user_function(self.catalog.routine(Oid(id.0))?)))
+    }
+
+    fn operators(&self, schema: Option<&str>, name: &str) -> Vec<Operator> {
+        let user = |operator: &Arc<OperatorDescriptor>| {
+            let OperatorDescriptor { oid, left, right, result, function, .. } = **operator;
+            Operator { oid, left, right, result, function: FunctionId(function.0) }
+        };
+        let built_in = operators::by_name(name);
+        let mut found = Vec::new();
+        for schema in self.schemas(schema) {
+            found.extend(built_in.iter().filter(|entry| self.is_in(schema, entry.extension)).map(Operator::from));
+            if schema != PG_CATALOG {
+                found.extend(self.catalog.operators_in(schema, name).into_iter().map(user));
+            }
+        }
+        found
+    }
+
+    fn cast(&self, from: Oid, to: Oid) -> Option<CastEntry> {
+        BuiltIn.cast(from, to).or_else(|| Some(self.catalog.cast(self.path.database, from, to)?.entry()))
+    }
+}
+
+impl CastDescriptor {
+    /// The cast in the form that the built-in ones have.
+    pub fn entry(&self) -> CastEntry {
+        let (method, function) = match self.conversion {
+            CastConversion::Function(function) => (CastMethod::Function, Some(FunctionId(function.0))),
+            CastConversion::InOut => (CastMethod::InOut, None),
+            CastConversion::Binary => (CastMethod::Relabel, None),
+        };
+        CastEntry { oid: self.oid, from: self.from, to: self.to, function, context: self.context, method }
+    }
+}

@@ -1,0 +1,128 @@
+//! Queries on the dependency graph, for DROP, CASCADE and `pg_depend`.
+
+use expr::Oid;
+
+use super::Catalog;
+use super::edges::edges_of;
+use crate::descriptor::{ColumnId, Dependency, DependencyKind, Descriptor, ObjectId, Table};
+
+/// The first and the last object in the order of [`ObjectId`].
+const FIRST: ObjectId = ObjectId::Schema(Oid(0));
+const LAST: ObjectId = ObjectId::Collation(Oid(u32::MAX));
+
+impl Descriptor {
+    /// The edges that start at the object or at one of its parts.
+    pub fn dependencies(&self) -> Vec<Dependency> {
+        edges_of(self)
+    }
+}
+
+impl Catalog {
+    /// The edges that lead to an object, to a relation's columns, or to an extension's members. The oldest dependent comes first. The cost
+    /// is proportional to the result.
+    pub fn dependents(&self, object: ObjectId) -> Vec<Dependency> {
+        let mut edges = self.edges_to(object, object);
+        match object {
+            ObjectId::Relation(table) => edges.extend(self.edges_to_columns(table)),
+            ObjectId::Index { table, .. } => {
+                let keys =
+                    self.edges_to_columns(table).into_iter().filter_map(|edge| self.edge_to_index(edge.dependent));
+                edges.extend(keys.filter(|edge| edge.referenced == object));
+            }
+            ObjectId::Extension(oid) => edges.extend(self.edges_to_members(oid)),
+            _ => {}
+        }
+        edges.sort_by_key(|edge| (edge.dependent.age_order(), edge.dependent, edge.referenced, edge.kind));
+        keep_strongest(edges)
+    }
+
+    /// The edges that start at an object.
+    pub fn dependencies_of(&self, object: ObjectId) -> Vec<Dependency> {
+        let Some(entry) = self.entry(object.descriptor()) else { return Vec::new() };
+        let mut edges: Vec<Dependency> = edges_of(&entry.descriptor);
+        edges.retain(|edge| edge.dependent == object);
+        // The edge from an identity sequence is implied by the table that owns it.
+        let owners = edges.iter().filter(|edge| edge.kind == DependencyKind::Auto).map(|edge| edge.referenced);
+        let internal =
+            owners.map(|referenced| Dependency { referenced, dependent: object, kind: DependencyKind::Internal });
+        let internal: Vec<Dependency> =
+            internal.filter(|edge| self.all_objects().dependencies.contains(edge)).collect();
+        edges.extend(internal.into_iter().chain(self.edge_to_index(object)));
+        edges.sort_unstable();
+        keep_strongest(edges)
+    }
+
+    /// All edges, in all databases.
+    pub fn dependencies(&self) -> Vec<Dependency> {
+        let mut edges = self.edges_to(FIRST, LAST);
+        let to_indexes: Vec<Dependency> = edges.iter().filter_map(|edge| self.edge_to_index(edge.dependent)).collect();
+        edges.extend(to_indexes);
+        edges.sort_unstable();
+        keep_strongest(edges)
+    }
+
+    /// The views and materialized views whose queries name a relation.
+    pub fn views_on(&self, relation: Oid) -> Vec<&Table> {
+        let this = ObjectId::Relation(relation);
+        let tables = self.edges_to(this, this).into_iter().filter_map(|edge| match edge.dependent {
+            ObjectId::Relation(oid) => self.table(oid),
+            _ => None,
+        });
+        tables.filter(|table| table.query().is_some()).collect()
+    }
+
+    /// The sequences that a column owns.
+    pub fn owned_sequences(&self, table: Oid, column: ColumnId) -> Vec<&Table> {
+        let edges = self.dependents(ObjectId::Column { table, column }).into_iter();
+        let owned = edges.filter(|edge| edge.kind != DependencyKind::Normal).filter_map(|edge| match edge.dependent {
+            ObjectId::Relation(oid) => self.table(oid),
+            _ => None,
+        });
+        owned.collect()
+    }
+
+    fn edges_to(&self, first: ObjectId, last: ObjectId) -> Vec<Dependency> {
+        let start = Dependency { referenced: first, dependent: FIRST, kind: DependencyKind::Normal };
+        let end = Dependency { referenced: last, dependent: LAST, kind: DependencyKind::Internal };
+        self.all_objects().dependencies.range(start..=end).copied().collect()
+    }
+
+    fn edges_to_columns(&self, table: Oid) -> Vec<Dependency> {
+        let column = |id| ObjectId::Column { table, column: ColumnId(id) };
+        self.edges_to(column(0), column(u32::MAX))
+    }
+
+    /// The edges to the types, functions and operators of an extension, from the extension's database.
+    fn edges_to_members(&self, extension: Oid) -> Vec<Dependency> {
+        let Some(extension) = self.extension_by_oid(extension) else { return Vec::new() };
+        let edges = ObjectId::members_of(&extension.name).into_iter().flat_map(|member| self.edges_to(member, member));
+        edges.filter(|edge| self.database_of(edge.dependent) == Some(extension.database)).collect()
+    }
+
+    /// The database that contains a user object.
+    pub fn database_of(&self, object: ObjectId) -> Option<Oid> {
+        match &self.entry(object.descriptor())?.descriptor {
+            Descriptor::Schema(schema) => Some(schema.database),
+            Descriptor::Cast(cast) => Some(cast.database),
+            Descriptor::Extension(extension) => Some(extension.database),
+            other => self.schema_by_oid(other.schema()?).map(|schema| schema.database),
+        }
+    }
+
+    /// If `dependent` is a foreign key, the edge to the unique index that it relies on.
+    fn edge_to_index(&self, dependent: ObjectId) -> Option<Dependency> {
+        let ObjectId::Constraint { table, constraint } = dependent else { return None };
+        let key = self.table(table)?.foreign_keys.iter().find(|key| key.oid == constraint)?;
+        let index = self.table(key.target)?.unique_index_on(&key.target_columns)?;
+        let referenced = ObjectId::Index { table: key.target, index: index.oid };
+        Some(Dependency { referenced, dependent, kind: DependencyKind::Normal })
+    }
+}
+
+/// Of adjacent edges between the same two objects, which must be sorted by kind, keeps the last.
+fn keep_strongest(mut edges: Vec<Dependency>) -> Vec<Dependency> {
+    edges.reverse();
+    edges.dedup_by_key(|edge| (edge.referenced, edge.dependent));
+    edges.reverse();
+    edges
+}

@@ -1,0 +1,135 @@
+//! The decoded catalog at one version.
+//!
+//! A [`Catalog`] does not change once it is shared. It has up to three layers: the committed descriptors, the temporary
+//! objects of one session, and the uncommitted changes of one transaction. All are persistent structures, so a copy is
+//! cheap and shares what it does not change.
+
+mod changes;
+mod definitions;
+mod dependencies;
+mod edges;
+mod lookup;
+mod objects;
+mod reads;
+mod search_path;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use expr::Oid;
+use imbl::{OrdMap, OrdSet};
+use keyspace::Timestamp;
+use parking_lot::Mutex;
+
+pub use self::definitions::CatalogDefinitions;
+pub use self::lookup::Named;
+use self::objects::{Entry, Objects};
+pub use self::reads::CatalogReads;
+use self::reads::Lookups;
+pub use self::search_path::SearchPath;
+use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, NameClass};
+
+#[derive(Clone, Debug, Default)]
+pub struct Catalog {
+    version: Timestamp,
+    /// All layers, merged.
+    objects: Arc<Objects>,
+    /// The transaction's uncommitted changes to permanent objects; `None` is a dropped one.
+    own: OrdMap<DescriptorId, Option<Descriptor>>,
+    /// The session's temporary schema and the objects in it.
+    temporary: OrdMap<DescriptorId, Descriptor>,
+    temporary_schema: Option<Oid>,
+    /// Objects that were taken from a later version by [`Catalog::extended_by`].
+    newer: OrdSet<Oid>,
+    recorder: Option<Arc<Mutex<Lookups>>>,
+}
+
+impl Catalog {
+    /// The commit timestamp of the last change, if the catalog has only committed descriptors of that version. It is `None`
+    /// for a catalog that is private to a session or transaction.
+    pub fn version(&self) -> Option<Timestamp> {
+        (self.own.is_empty() && self.newer.is_empty() && self.temporary.is_empty()).then_some(self.version)
+    }
+
+    /// The commit timestamp of the last committed change.
+    pub fn base(&self) -> Timestamp {
+        self.version
+    }
+
+    pub fn set_base(&mut self, version: Timestamp) {
+        self.version = version;
+    }
+
+    /// A descriptor with the commit timestamp of its row.
+    pub fn get(&self, kind: DescriptorKind, oid: Oid) -> Option<(Timestamp, Descriptor)> {
+        self.entry((kind, oid)).map(|entry| (entry.committed, entry.descriptor.clone()))
+    }
+
+    /// Inserts a committed descriptor, or replaces the one with its OID.
+    pub fn put(&mut self, committed: Timestamp, descriptor: Descriptor) {
+        Arc::make_mut(&mut self.objects).insert(Entry { committed, descriptor, defined_type: Arc::default() });
+    }
+
+    /// Removes a committed descriptor, if it exists.
+    pub fn remove(&mut self, kind: DescriptorKind, oid: Oid) {
+        Arc::make_mut(&mut self.objects).remove((kind, oid));
+    }
+
+    /// All descriptors, in all databases.
+    pub fn descriptors(&self) -> impl Iterator<Item = &Descriptor> {
+        self.all_objects().descriptors.values().map(|entry| &entry.descriptor)
+    }
+
+    // Every lookup goes through one of the following methods, which record it.
+
+    fn entry(&self, id: DescriptorId) -> Option<&Entry> {
+        let entry = self.objects.descriptors.get(&id);
+        if let Some(recorder) = &self.recorder {
+            recorder.lock().descriptors.insert(id, entry.map(|entry| entry.descriptor.clone()));
+        }
+        entry
+    }
+
+    fn named(&self, class: NameClass, parent: Oid, name: &str) -> &[Oid] {
+        let oids = self.objects.named(class, parent, name);
+        if let Some(recorder) = &self.recorder {
+            recorder.lock().names.insert((class, parent, name.to_owned()), oids.into());
+        }
+        oids
+    }
+
+    fn children(&self, class: NameClass, parent: Oid) -> Vec<Oid> {
+        let oids = self.objects.children(class, parent);
+        if let Some(recorder) = &self.recorder {
+            recorder.lock().children.insert((class, parent), oids.clone());
+        }
+        oids
+    }
+
+    fn all_objects(&self) -> &Objects {
+        if let Some(recorder) = &self.recorder {
+            recorder.lock().everything = true;
+        }
+        &self.objects
+    }
+
+    fn find<T: DescriptorVariant>(&self, oid: Oid) -> Option<&Arc<T>> {
+        T::of(&self.entry((T::KIND, oid))?.descriptor)
+    }
+
+    /// The object with a name, in a class without overloads.
+    fn find_named<T: DescriptorVariant>(&self, class: NameClass, parent: Oid, name: &str) -> Option<&Arc<T>> {
+        self.find(*self.named(class, parent, name).last()?)
+    }
+
+    fn find_children<T: DescriptorVariant>(&self, class: NameClass, parent: Oid) -> Vec<&Arc<T>> {
+        self.children(class, parent).into_iter().filter_map(|oid| self.find(oid)).collect()
+    }
+
+    /// All descriptors of one kind, sorted by OID.
+    fn find_all<T: DescriptorVariant>(&self) -> impl Iterator<Item = &Arc<T>> {
+        let of_kind = self.all_objects().descriptors.range((T::KIND, Oid(0))..=(T::KIND, Oid(u32::MAX)));
+        of_kind.filter_map(|(_, entry)| T::of(&entry.descriptor))
+    }
+}

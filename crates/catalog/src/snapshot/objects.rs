@@ -1,0 +1,109 @@
+//! A set of descriptors with its indexes, as persistent maps: a copy costs nothing, and a change costs O(log n).
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use expr::{Oid, UserType};
+
+use imbl::{OrdMap, OrdSet};
+use keyspace::Timestamp;
+use smallvec::SmallVec;
+
+use super::edges::edges_of;
+use crate::descriptor::{Dependency, Descriptor, DescriptorId, NameClass, NameEntry, ObjectId};
+
+/// The objects that have one name: overloads, or at most one object in the other name classes.
+pub(super) type Oids = SmallVec<[Oid; 2]>;
+
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    /// The commit timestamp of the descriptor's row; zero if it is not committed.
+    pub committed: Timestamp,
+    pub descriptor: Descriptor,
+    /// The type that the descriptor defines, computed on first use.
+    pub defined_type: Arc<OnceLock<Arc<UserType>>>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Objects {
+    /// Identifies the contents within this process: every change assigns a new one.
+    generation: u64,
+    pub descriptors: OrdMap<DescriptorId, Entry>,
+    /// By name class and parent, then by name.
+    pub names: OrdMap<(NameClass, Oid), OrdMap<String, Oids>>,
+    /// Indexes, constraints and triggers by their own OIDs.
+    pub parts: OrdMap<Oid, ObjectId>,
+    /// Sorted by the referenced object, so that its dependents are adjacent.
+    pub dependencies: OrdSet<Dependency>,
+}
+
+impl Objects {
+    pub fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    pub fn named(&self, class: NameClass, parent: Oid, name: &str) -> &[Oid] {
+        self.names.get(&(class, parent)).and_then(|names| names.get(name)).map_or(&[], |oids| oids)
+    }
+
+    /// All objects of a class in a parent, sorted by name.
+    pub fn children(&self, class: NameClass, parent: Oid) -> Vec<Oid> {
+        self.names.get(&(class, parent)).into_iter().flat_map(OrdMap::values).flatten().copied().collect()
+    }
+
+    /// Inserts a descriptor or replaces the one with its id. Descriptors can be inserted in any order.
+    pub fn insert(&mut self, entry: Entry) {
+        let descriptor = &entry.descriptor;
+        self.remove(descriptor.id());
+        for NameEntry { class, parent, name, oid } in descriptor.names() {
+            self.names.entry((class, parent)).or_default().entry(name).or_default().push(oid);
+        }
+        self.parts.extend(parts_of(descriptor).into_iter().map(|part| (part.oid(), part)));
+        self.dependencies.extend(edges_of(descriptor));
+        self.descriptors.insert(descriptor.id(), entry);
+    }
+
+    pub fn remove(&mut self, id: DescriptorId) {
+        static NEXT_GENERATION: AtomicU64 = AtomicU64::new(1);
+        self.generation = NEXT_GENERATION.fetch_add(1, Ordering::Relaxed);
+        let Some(Entry { descriptor, .. }) = self.descriptors.remove(&id) else { return };
+        for name in descriptor.names() {
+            self.remove_name(&name);
+        }
+        for part in parts_of(&descriptor) {
+            self.parts.remove(&part.oid());
+        }
+        for edge in edges_of(&descriptor) {
+            self.dependencies.remove(&edge);
+        }
+    }
+
+    fn remove_name(&mut self, entry: &NameEntry) {
+        let Some(names) = self.names.get_mut(&(entry.class, entry.parent)) else { return };
+        let Some(oids) = names.get_mut(&entry.name) else { return };
+        oids.retain(|oid| *oid != entry.oid);
+        if oids.is_empty() {
+            names.remove(&entry.name);
+        }
+        if names.is_empty() {
+            self.names.remove(&(entry.class, entry.parent));
+        }
+    }
+}
+
+fn parts_of(descriptor: &Descriptor) -> Vec<ObjectId> {
+    match descriptor {
+        Descriptor::Relation(relation) => {
+            let table = relation.oid;
+            let indexes = relation.named_indexes().map(|index| ObjectId::Index { table, index: index.oid });
+            let constraints = relation.constraint_oids().map(|constraint| ObjectId::Constraint { table, constraint });
+            let triggers = relation.triggers.iter().map(|trigger| ObjectId::Trigger { table, trigger: trigger.oid });
+            indexes.chain(constraints).chain(triggers).collect()
+        }
+        Descriptor::Type(ty) => {
+            let checks = ty.domain().into_iter().flat_map(|domain| &domain.checks);
+            checks.map(|check| ObjectId::DomainConstraint { domain: ty.oid, constraint: check.oid }).collect()
+        }
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,65 @@
+//! The schemas in which unqualified names are looked up.
+
+use expr::Oid;
+
+use super::Catalog;
+use crate::builtin::PG_CATALOG;
+
+/// The alias of the session's temporary schema.
+pub(super) const TEMPORARY_ALIAS: &str = "pg_temp";
+
+/// The setting `search_path`, resolved in one database.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct SearchPath {
+    pub database: Oid,
+    /// In lookup order. The temporary schema and `pg_catalog` come first unless the setting lists them.
+    pub schemas: Vec<Oid>,
+    /// The number of leading schemas that the setting does not list. Nothing is created in them.
+    implicit: usize,
+    /// The session's temporary schema, which is never searched for functions and operators.
+    temporary: Option<Oid>,
+    /// The setting lists `pg_temp` before any existing schema, so new objects are temporary.
+    pub creates_temporary: bool,
+}
+
+impl SearchPath {
+    /// The path of an empty setting, under which only built-in objects need no schema.
+    pub fn empty(database: Oid) -> SearchPath {
+        SearchPath { database, schemas: vec![PG_CATALOG], implicit: 1, ..SearchPath::default() }
+    }
+
+    /// The existing schemas that the setting lists (`current_schemas(false)`).
+    pub fn explicit(&self) -> &[Oid] {
+        &self.schemas[self.implicit..]
+    }
+
+    /// The schema in which objects with unqualified names are created (`current_schema`).
+    pub fn creation(&self) -> Option<Oid> {
+        self.explicit().first().copied()
+    }
+
+    /// The schemas that are searched for functions and operators.
+    pub fn permanent(&self) -> impl Iterator<Item = Oid> {
+        self.schemas.iter().copied().filter(|schema| Some(*schema) != self.temporary)
+    }
+}
+
+impl Catalog {
+    /// Resolves the setting `search_path`. `"$user"` is the schema named after the user, and missing schemas are skipped.
+    pub fn search_path<S: AsRef<str>>(&self, database: Oid, user: &str, setting: &[S]) -> SearchPath {
+        let temporary = self.temporary_schema();
+        let mut path = SearchPath { database, temporary, ..SearchPath::default() };
+        for name in setting.iter().map(S::as_ref) {
+            path.creates_temporary |= name == TEMPORARY_ALIAS && path.schemas.is_empty();
+            let schema = self.schema(database, if name == "$user" { user } else { name }).map(|schema| schema.oid);
+            path.schemas.extend(schema.filter(|schema| !path.schemas.contains(schema)));
+        }
+        for schema in [PG_CATALOG].into_iter().chain(temporary) {
+            if !path.schemas.contains(&schema) {
+                path.schemas.insert(0, schema);
+                path.implicit += 1;
+            }
+        }
+        path
+    }
+}

@@ -1,0 +1,134 @@
+//! Tests of lookups, layers, dependencies and plan validity.
+
+use expr::SqlType;
+use keyspace::{IndexId, TableId};
+
+use super::*;
+use crate::descriptor::*;
+use crate::testing;
+
+const DB: Oid = Oid(16_384);
+const PUBLIC: Oid = Oid(2200);
+const SHOP: Oid = Oid(16_400);
+
+fn catalog() -> Catalog {
+    testing::catalog(
+        DB,
+        &[(PUBLIC, "public"), (SHOP, "shop")],
+        vec![
+            testing::table(Oid(16_401), PUBLIC, "t", &[("a", SqlType::INT4)]),
+            testing::table(Oid(16_402), SHOP, "t", &[("a", SqlType::TEXT)]),
+            testing::with_primary_key(
+                testing::table(Oid(16_403), SHOP, "item", &[("id", SqlType::INT8)]),
+                Oid(16_500),
+                &["id"],
+            ),
+        ],
+    )
+}
+
+fn found(catalog: &Catalog, path: &[&str], schema: Option<&str>, name: &str) -> Option<u32> {
+    let path = catalog.search_path(DB, "root", path);
+    catalog.resolve_relation(&path, schema, name).map(|table| table.oid.0)
+}
+
+#[test]
+fn the_first_schema_of_the_path_that_has_the_name_wins() {
+    let catalog = catalog();
+    assert_eq!(found(&catalog, &["public", "shop"], None, "t"), Some(16_401));
+    assert_eq!(found(&catalog, &["shop", "public"], None, "t"), Some(16_402));
+    assert_eq!(found(&catalog, &["public"], None, "item"), None);
+    assert_eq!(found(&catalog, &["nowhere"], None, "t"), None);
+    assert_eq!(found(&catalog, &["public"], Some("shop"), "item"), Some(16_403));
+    assert_eq!(found(&catalog, &["public"], Some("nowhere"), "item"), None);
+}
+
+#[test]
+fn visibility_is_what_the_path_would_find() {
+    let catalog = catalog();
+    let path = catalog.search_path(DB, "root", &["$user", "public", "shop"]);
+    assert_eq!(path.creation(), Some(PUBLIC), "there is no schema root");
+    assert!(catalog.is_visible(&path, PUBLIC, "t"));
+    assert!(!catalog.is_visible(&path, SHOP, "t"), "public's t hides it");
+    assert!(catalog.is_visible(&path, SHOP, "item"));
+}
+
+#[test]
+fn a_descriptor_that_is_replaced_leaves_no_name_behind() {
+    let mut catalog = catalog();
+    let mut renamed = TableDescriptor::clone(catalog.table(Oid(16_403)).unwrap());
+    renamed.name = "article".into();
+    renamed.indexes[0].name = "article_pkey".into();
+    catalog.put(Timestamp(7), Descriptor::Relation(Arc::new(renamed)));
+    assert_eq!(found(&catalog, &["shop"], None, "item"), None);
+    assert_eq!(found(&catalog, &["shop"], None, "article"), Some(16_403));
+    let path = catalog.search_path(DB, "root", &["shop"]);
+    assert_eq!(catalog.index_by_name(&path, None, "article_pkey").map(|(table, _)| table.oid), Some(Oid(16_403)));
+    assert!(catalog.resolve_relation(&path, None, "article_pkey").is_none(), "an index is not a table");
+
+    catalog.remove(DescriptorKind::Relation, Oid(16_403));
+    assert!(catalog.index(Oid(16_500)).is_none() && catalog.constraint(Oid(16_501)).is_none());
+    assert!(catalog.index_by_name(&path, None, "article_pkey").is_none());
+    assert_eq!(catalog.relations(DB).len(), 2);
+}
+
+#[test]
+fn own_changes_follow_to_another_base() {
+    let mut own = catalog();
+    own.remove_own(DescriptorKind::Relation, Oid(16_401));
+    own.put_own(Descriptor::Relation(Arc::new(testing::table(Oid(16_600), PUBLIC, "mine", &[]))));
+    assert_eq!(own.version(), None);
+
+    let mut base = catalog();
+    base.put(Timestamp(9), Descriptor::Relation(Arc::new(testing::table(Oid(16_700), PUBLIC, "theirs", &[]))));
+    base.set_base(Timestamp(9));
+    let moved = own.rebase(&base);
+    assert_eq!(found(&moved, &["public"], None, "t"), None, "dropped here");
+    assert_eq!(found(&moved, &["public"], None, "mine"), Some(16_600));
+    assert_eq!(found(&moved, &["public"], None, "theirs"), Some(16_700));
+    assert_eq!((moved.base(), moved.version()), (Timestamp(9), None));
+}
+
+#[test]
+fn an_older_version_shows_old_relations_and_own_changes() {
+    let then = catalog();
+    let mut now = catalog();
+    now.set_base(Timestamp(9));
+    // Other transactions renamed a table, created one under its old name, and dropped a third.
+    let mut renamed = TableDescriptor::clone(now.table(Oid(16_403)).unwrap());
+    renamed.name = "article".into();
+    now.put(Timestamp(9), Descriptor::Relation(Arc::new(renamed)));
+    now.put(Timestamp(9), Descriptor::Relation(Arc::new(testing::table(Oid(16_700), SHOP, "item", &[]))));
+    now.remove(DescriptorKind::Relation, Oid(16_402));
+    // This transaction adds an index.
+    let mut indexed = TableDescriptor::clone(now.table(Oid(16_401)).unwrap());
+    let index = IndexDescriptor { id: IndexId(7), oid: Oid(16_701), name: "i".into(), ..indexed.indexes[0].clone() };
+    indexed.indexes.push(index);
+    now.put_own(Descriptor::Relation(Arc::new(indexed)));
+
+    let shown = now.shown_at(&then);
+    assert_eq!((shown.base(), shown.version()), (then.base(), None));
+    assert_eq!(found(&shown, &["shop"], None, "item"), Some(16_403));
+    assert_eq!(found(&shown, &["shop"], None, "article"), None);
+    assert!(shown.table(Oid(16_402)).is_some() && shown.table(Oid(16_700)).is_some());
+    let states = |catalog: &Catalog| catalog.table(Oid(16_401)).unwrap().indexes.iter().map(|i| i.state).collect();
+    let states: [Vec<IndexState>; 2] = [states(&shown), states(&shown.rebase(&now_committed()))];
+    assert_eq!(states[0], [IndexState::Public, IndexState::Newer]);
+    assert_eq!(states[1], [IndexState::Public, IndexState::Public], "DDL sees the real state");
+}
+
+fn now_committed() -> Catalog {
+    let mut catalog = catalog();
+    catalog.set_base(Timestamp(9));
+    catalog
+}
+
+#[test]
+fn renaming_a_schema_keeps_what_is_in_it() {
+    let mut catalog = catalog();
+    let renamed = SchemaDescriptor { oid: SHOP, database: DB, name: "store".into(), owner: Oid(10) };
+    catalog.put(Timestamp(8), Descriptor::Schema(Arc::new(renamed)));
+    assert_eq!(found(&catalog, &["public"], Some("store"), "item"), Some(16_403));
+    assert_eq!(found(&catalog, &["public"], Some("shop"), "item"), None);
+    assert_eq!(catalog.table(Oid(16_403)).and_then(|t| t.storage()), Some(TableId(16_403)));
+}
