@@ -4,26 +4,59 @@
 //! max(t.a)) FROM t` it aggregates the rows of `t`. The subquery then receives its value through a parameter slot, like
 //! an outer column.
 
-use expr::functions::{self, FunctionKind};
-use expr::resolve::{self, CallShape};
-use expr::{Aggregate, AggregateKind, Expr, SortKey};
+use std::sync::Arc;
 
-use super::call::result_type;
+use catalog::SqlResult;
+use expr::definitions::Function;
+use expr::functions::FunctionKind;
+use expr::resolve::{FunctionMatch, Resolver};
+use expr::{
+    Aggregate, AggregateKind, Datum, EvalContext, Expr, Oid, Settings, SortKey, SqlType, UserAggregate, WithDefinitions,
+};
+use syntax::ast;
+
+use super::Binder;
+use super::call::FunctionCall;
+use super::lookup::QualifiedName;
 use super::marks::Mark;
+use super::ordered_set::is_ordered_set;
 use super::pending::{aggregate_exprs, same_value};
 use super::scope::Clause;
 use super::stage::{any_column, children};
 use super::subquery::PendingSubquery;
-use super::{Binder, type_of};
-use crate::plan::expression::walk;
-use catalog::SqlResult;
-use syntax::ast;
 
 impl Binder<'_> {
-    pub(super) fn aggregate(&mut self, call: &ast::Call, name: &str, at: ast::At) -> SqlResult<Expr> {
+    /// Binds a call without OVER whose candidates are aggregates or window functions.
+    pub(super) fn aggregate(
+        &mut self,
+        call: &ast::Call,
+        name: QualifiedName<'_>,
+        overloads: &[Function],
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        if call.within_group {
+            return self.ordered_set(call, name, overloads, at);
+        }
         let known_slots = self.known_slots();
-        let mut aggregate = self.aggregate_call(call, name, Clause::AggregateArguments, at)?;
-        let depth = self.move_to_own_level(aggregate_exprs(&mut aggregate), &known_slots, at)?;
+        let args = self.in_clause(Clause::AggregateArguments, |binder| binder.exprs(&call.args))?;
+        let found = self.resolve_call(call, name, overloads, &args, at)?;
+        if found.function.kind() == FunctionKind::Window {
+            let message = format!("window function {} requires an OVER clause", name.name);
+            return Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message));
+        }
+        let aggregate = self.aggregate_call(call, found, args, Clause::AggregateArguments, at)?;
+        self.add_aggregate(aggregate, &known_slots, at)
+    }
+
+    /// Adds an aggregate to the level that it belongs to, and returns its value. `known_slots` must have been taken
+    /// before its arguments were bound.
+    pub(super) fn add_aggregate(
+        &mut self,
+        mut aggregate: Aggregate,
+        known_slots: &[usize],
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let depth = self.move_to_own_level(aggregate_exprs(&mut aggregate), known_slots, at)?;
         self.check_clause(self.levels[depth].clause, at)?;
         let ty = aggregate.ty;
         let level = &mut self.levels[depth];
@@ -32,62 +65,103 @@ impl Binder<'_> {
         Ok(self.reach(depth, value, at))
     }
 
-    /// The call itself, its arguments as the innermost level sees them. `clause` says what they may hold.
+    /// Binds the DISTINCT, ORDER BY and FILTER of an aggregate call. `clause` is that of its arguments.
     pub(super) fn aggregate_call(
         &mut self,
         call: &ast::Call,
-        name: &str,
+        found: FunctionMatch,
+        args: Vec<Expr>,
         clause: Clause,
         at: ast::At,
     ) -> SqlResult<Aggregate> {
-        if call.within_group {
-            return Err(self.error_at(
-                at,
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "ordered-set aggregates (WITHIN GROUP) are not supported",
-            ));
-        }
-        let args = self.in_clause(clause, |binder| binder.exprs(&call.args))?;
-        let oids: Vec<_> = args.iter().map(|arg| type_of(arg).oid).collect();
-        let shape = CallShape { types: &oids, names: &[], variadic: call.variadic };
-        let found = resolve::function(name, functions::by_name(name), shape).map_err(self.placed(at))?;
-        if found.function.kind != FunctionKind::Aggregate {
-            return Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, format!("{name} is not an aggregate function")));
-        }
-        if args.is_empty() && !call.star {
-            let message = format!("{name}(*) must be used to call a parameterless aggregate function");
-            return Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message));
-        }
-        if !call.arg_names.is_empty() {
-            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "aggregates cannot use named arguments"));
-        }
+        self.check_aggregate_syntax(call, &found.function, at)?;
+        self.record_function(&found.function, at);
         let mut order_by = self.in_clause(clause, |binder| binder.sort_keys(&call.order_by))?;
         let subqueries = &self.level().pending.subqueries;
         let position = |key: &SortKey| args.iter().position(|arg| same_value(arg, &key.expr, subqueries));
         let sorted_args: Option<Vec<usize>> = order_by.iter().map(position).collect();
-        let args = self.call_args(&found, args, at)?;
+        // PostgreSQL removes duplicates by sorting, which shows in aggregates that depend on the order of their input.
+        let shows_order = matches!(found.function, Function::User(_)) || found.function.name().ends_with("_agg");
+        let bound = self.function_call(found, args, at)?;
         if call.distinct {
             let Some(sorted_args) = sorted_args else {
                 let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
                 return Err(self.error_at(at, sqlstate::INVALID_COLUMN_REFERENCE, message));
             };
-            for (position, arg) in args.iter().enumerate() {
-                self.require_equality(type_of(arg), at)?;
-                // PostgreSQL removes duplicates by sorting, which shows in the aggregates that collect their input.
-                if name.ends_with("_agg") && !sorted_args.contains(&position) {
+            for (position, arg) in bound.args.iter().enumerate() {
+                self.require_equality(arg.ty(), at)?;
+                if shows_order && !sorted_args.contains(&position) {
                     order_by.push(SortKey { expr: arg.clone(), descending: false, nulls_first: false });
                 }
             }
         }
-        let filter = match &call.filter {
-            Some(written) => {
-                let bound = self.in_clause(Clause::AggregateFilter, |binder| binder.expr(written))?;
-                Some(self.condition(bound, "FILTER", written.at)?)
-            }
-            None => None,
+        let filter = self.aggregate_filter(call)?;
+        Ok(Aggregate { distinct: call.distinct, filter, order_by, ..self.plain_aggregate(bound, at)? })
+    }
+
+    fn check_aggregate_syntax(&self, call: &ast::Call, function: &Function, at: ast::At) -> SqlResult<()> {
+        let name = function.name();
+        let (state, message) = if is_ordered_set(function) {
+            (sqlstate::WRONG_OBJECT_TYPE, format!("WITHIN GROUP is required for ordered-set aggregate {name}"))
+        } else if call.args.is_empty() && !call.star {
+            (sqlstate::WRONG_OBJECT_TYPE, format!("{name}(*) must be used to call a parameterless aggregate function"))
+        } else if !call.arg_names.is_empty() {
+            (sqlstate::FEATURE_NOT_SUPPORTED, "aggregates cannot use named arguments".to_owned())
+        } else {
+            return Ok(());
         };
-        let function = AggregateKind(found.function.id.0);
-        Ok(Aggregate { function, ty: result_type(&found, &args), args, distinct: call.distinct, filter, order_by })
+        Err(self.error_at(at, state, message))
+    }
+
+    pub(super) fn aggregate_filter(&mut self, call: &ast::Call) -> SqlResult<Option<Expr>> {
+        let Some(written) = &call.filter else { return Ok(None) };
+        let bound = self.in_clause(Clause::AggregateFilter, |binder| binder.expr(written))?;
+        self.condition(bound, "FILTER", written.at).map(Some)
+    }
+
+    /// An aggregate without DISTINCT, ORDER BY and FILTER.
+    pub(super) fn plain_aggregate(&mut self, call: FunctionCall, at: ast::At) -> SqlResult<Aggregate> {
+        let user = self.user_aggregate(&call, at)?.map(Arc::new);
+        let function = AggregateKind(call.found.function.id().0);
+        Ok(Aggregate {
+            function,
+            args: call.args,
+            distinct: false,
+            filter: None,
+            order_by: Vec::new(),
+            ty: call.ty,
+            user,
+        })
+    }
+
+    /// Instantiates the support functions of a user-defined aggregate for the argument types of a call.
+    fn user_aggregate(&mut self, call: &FunctionCall, at: ast::At) -> SqlResult<Option<UserAggregate>> {
+        let Function::User(function) = &call.found.function else { return Ok(None) };
+        let Some(definition) = &function.aggregate else { return Ok(None) };
+        let types: Vec<SqlType> = call.args.iter().map(Expr::ty).collect();
+        let oids: Vec<Oid> = types.iter().map(|ty| ty.oid).collect();
+        let definitions = self.definitions();
+        let state = Resolver::new(&definitions).instantiate(&oids, &function.args, definition.state);
+        let state = self.erase_domain(state.map_err(self.placed(at))?.into());
+        let row = [state].into_iter().chain(types.iter().copied()).enumerate();
+        let row: Vec<Expr> = row.map(|(index, ty)| Expr::Column { index, ty }).collect();
+        let finish = definition.finish.map(|finish| {
+            let finish = self.function_by_id(finish)?;
+            // With FINALFUNC_EXTRA it takes a NULL for each argument of the aggregate.
+            let extra = types.iter().map(|ty| Expr::Const { value: Datum::Null, ty: *ty });
+            let args = [row[0].clone()].into_iter().chain(extra).take(finish.args().len()).collect();
+            self.call_function(finish, args, at)
+        });
+        let (settings, environment) = (Settings::default(), WithDefinitions(&definitions));
+        let read = |text| Datum::parse(text, state, &EvalContext::new(&settings, &environment));
+        let transition = self.function_by_id(definition.transition)?;
+        Ok(Some(UserAggregate {
+            name: function.name.clone(),
+            initial: definition.initial.as_deref().map_or(Ok(Datum::Null), read)?,
+            strict: transition.strict(),
+            transition: self.call_function(transition, row, at)?,
+            finish: finish.transpose()?,
+        }))
     }
 
     /// `clause` is the current clause of the query that the aggregate belongs to.
@@ -106,7 +180,7 @@ impl Binder<'_> {
     pub(super) fn depth_of(&self, expr: &Expr) -> Option<usize> {
         let own = self.levels.len() - 1;
         let mut depth: Option<usize> = None;
-        walk(expr, &mut |part| {
+        expr.walk(&mut |part| {
             let here = match part {
                 Expr::Column { index, .. } => match Mark::of(*index) {
                     Some(Mark::Subquery(number)) => {
@@ -128,7 +202,7 @@ impl Binder<'_> {
         }
         let mut depth = subquery.operands().iter().filter_map(|operand| self.depth_of(operand)).max();
         subquery.inner.all_exprs(&mut |expr| {
-            walk(expr, &mut |part| {
+            expr.walk(&mut |part| {
                 if let Expr::Param { index, .. } = part {
                     depth = depth.max(self.depth_of_slot(*index));
                 }

@@ -1,114 +1,181 @@
-//! Function calls: scalar and set-returning; aggregates and windows are in `aggregate.rs` and `window.rs`.
+//! Calls of scalar and set-returning functions. Aggregates are in `aggregate.rs`, window functions in `window.rs`.
 
+use catalog::{ObjectId, Referent, SqlError, SqlResult};
 use expr::casts::CastContext;
-use expr::functions::{self, FunctionKind};
-use expr::resolve::{self, ArgSource, CallShape, ResolvedFunction};
-use expr::{Expr, SqlType};
+use expr::definitions::Function;
+use expr::functions::FunctionKind;
+use expr::resolve::{ArgSource, CallShape, FunctionMatch, Resolver};
+use expr::{BuiltIn, Collation, Datum, Definitions, Expr, Oid, SqlType, Volatility};
+use syntax::ast;
 
+use super::Binder;
+use super::lookup::QualifiedName;
 use super::marks::Mark;
 use super::row::holds_records;
 use super::scope::Clause;
-use super::{Binder, literal, type_of};
-use crate::plan::SetCall;
-use catalog::SqlResult;
-use syntax::ast;
+use crate::plan::{Callee, SetCall};
+
+/// PostgreSQL's FUNC_MAX_ARGS.
+const ARGUMENTS_MAX: usize = 100;
+
+/// A call whose arguments have the order and the types that the function declares.
+pub(super) struct FunctionCall {
+    pub found: FunctionMatch,
+    pub args: Vec<Expr>,
+    /// The type of the result, or of each row of a set.
+    pub ty: SqlType,
+}
+
+/// What the syntax of a call turns out to mean.
+pub(super) enum Called {
+    Function(FunctionCall),
+    /// An aggregate, a window function, a function-style cast or a field selection.
+    Other(Expr),
+}
+
+impl FunctionCall {
+    /// A built-in function produces a column for each OUT parameter. A routine produces one column, which may be a row.
+    pub fn into_set_call(self) -> SetCall {
+        match (&self.found.function, self.ty.record_columns()) {
+            (Function::BuiltIn(entry), Some(columns)) if self.found.outputs.len() > 1 => {
+                let columns = columns.iter().map(|(_, ty)| *ty).collect();
+                SetCall { function: Callee::Builtin(entry.id), args: self.args, columns }
+            }
+            (Function::BuiltIn(entry), _) => {
+                SetCall { function: Callee::Builtin(entry.id), args: self.args, columns: vec![self.ty] }
+            }
+            (Function::User(function), _) => {
+                SetCall { function: Callee::Routine(function.routine()), args: self.args, columns: vec![self.ty] }
+            }
+        }
+    }
+}
 
 impl Binder<'_> {
     pub(super) fn call(&mut self, call: &ast::Call, at: ast::At) -> SqlResult<Expr> {
-        let name = self.function_name(&call.name, at)?;
+        match self.called(call, at)? {
+            Called::Function(call) if call.found.function.returns_set() => self.set_in_expression(call, at),
+            Called::Function(call) => Ok(self.scalar(call)),
+            Called::Other(expr) => Ok(expr),
+        }
+    }
+
+    pub(super) fn called(&mut self, call: &ast::Call, at: ast::At) -> SqlResult<Called> {
+        if call.args.len() > ARGUMENTS_MAX {
+            let message = format!("cannot pass more than {ARGUMENTS_MAX} arguments to a function");
+            return Err(self.error_at(at, sqlstate::TOO_MANY_ARGUMENTS, message));
+        }
+        let name = self.qualified_name(&call.name, at)?;
+        let overloads = self.overloads(name, at);
+        let is_plain =
+            |function: &Function| matches!(function.kind(), FunctionKind::Function | FunctionKind::Procedure);
         if call.over.is_some() {
-            return self.window_call(call, name, at);
+            return self.window_call(call, name, &overloads, at).map(Called::Other);
         }
-        match functions::by_name(name).first().map(|entry| entry.kind) {
-            Some(FunctionKind::Window) if !call.within_group => {
-                return Err(self.error_at(
-                    at,
-                    sqlstate::WRONG_OBJECT_TYPE,
-                    format!("window function {name} requires an OVER clause"),
-                ));
+        // The arguments of an aggregate are bound under other rules, before the overload is known.
+        if !overloads.is_empty() && !overloads.iter().any(is_plain) {
+            return self.aggregate(call, name, &overloads, at).map(Called::Other);
+        }
+        let mut args = self.exprs(&call.args)?;
+        let found = self.resolve_call(call, name, &overloads, &args, at);
+        let is_exact =
+            |found: &FunctionMatch| args.iter().map(|arg| arg.ty().oid).eq(found.function.args().iter().copied());
+        if args.len() == 1 && call.arg_names.is_empty() && !found.as_ref().is_ok_and(is_exact) {
+            let field = self.named_field(&args[0], name.name).filter(|_| found.is_err() && name.schema.is_none());
+            if let Some(expr) = field.map(Ok).or_else(|| self.function_style_cast(name, &mut args, at)) {
+                self.refuse_aggregate_syntax(call, name.name, at)?;
+                return expr.map(Called::Other);
             }
-            Some(FunctionKind::Aggregate | FunctionKind::Window) => return self.aggregate(call, name, at),
-            _ => {}
         }
-        let args = self.exprs(&call.args)?;
-        // `name(row)` is another way to write `(row).name`.
-        if let ([row], [_], []) = (&args[..], &call.name[..], functions::by_name(name))
-            && let Some(field) = self.named_field(row, name)
-        {
-            self.refuse_aggregate_syntax(call, name, at)?;
-            return Ok(field);
-        }
-        let found = match self.resolve_call(name, call, &args, at)? {
-            Ok(found) => found,
-            Err(cast_to) => {
-                let [arg] = <[Expr; 1]>::try_from(args).map_err(|_| {
-                    self.error_at(at, sqlstate::UNDEFINED_FUNCTION, format!("function {name} does not exist"))
-                })?;
-                return self.coerce(arg, cast_to, CastContext::Explicit, at);
+        let found = found?;
+        match found.function.kind() {
+            FunctionKind::Function => self.refuse_aggregate_syntax(call, name.name, at)?,
+            FunctionKind::Procedure => {
+                let message = format!("{}({}) is a procedure", name.name, self.type_list(&args));
+                let error = self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message);
+                return Err(error.with_hint("To call a procedure, use CALL."));
             }
+            _ => return self.aggregate(call, name, &[found.function], at).map(Called::Other),
+        }
+        self.record_function(&found.function, at);
+        self.plain_call(found, call.variadic, args, at)
+    }
+
+    fn plain_call(
+        &mut self,
+        mut found: FunctionMatch,
+        variadic: bool,
+        args: Vec<Expr>,
+        at: ast::At,
+    ) -> SqlResult<Called> {
+        let Function::BuiltIn(entry) = found.function else {
+            return self.function_call(found, args, at).map(Called::Function);
         };
-        if found.function.kind == FunctionKind::Procedure {
-            let hint = "To call a procedure, use CALL.";
-            return Err(self
-                .error_at(at, sqlstate::WRONG_OBJECT_TYPE, format!("{name}() is a procedure"))
-                .with_hint(hint));
-        }
-        self.refuse_aggregate_syntax(call, name, at)?;
-        if found.function.returns_set {
-            return self.set_in_expression(&found, args, at);
-        }
-        self.scalar_call(&found, args, at)
-    }
-
-    fn function_name<'n>(&self, names: &'n [ast::Name], at: ast::At) -> SqlResult<&'n str> {
-        match names {
-            [name] => Ok(name.as_str()),
-            [schema, name] if self.has_functions(schema.as_str()) => Ok(name.as_str()),
-            _ => {
-                let written = names.iter().map(ast::Name::as_str).collect::<Vec<_>>().join(".");
-                Err(self.error_at(at, sqlstate::UNDEFINED_FUNCTION, format!("function {written}() does not exist")))
+        if let ("pg_typeof", [arg]) = (entry.name, &args[..]) {
+            let declared = self.declared_type(arg);
+            let is_literal = matches!(arg, Expr::Const { ty: SqlType::UNKNOWN, .. });
+            if is_literal || declared.oid != arg.ty().oid {
+                return Ok(Called::Other(Expr::Const { value: Datum::Oid(declared.oid.0), ty: SqlType::REGTYPE }));
             }
         }
+        if variadic && entry.variadic == Some(SqlType::ANY.oid) {
+            if args.last().is_none_or(|array| array.ty().element().is_none()) {
+                return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, "VARIADIC argument must be an array"));
+            }
+            // Each of these functions has a counterpart that takes its arguments from an array.
+            found = self.match_builtin(&format!("variadic_{}", entry.name), &args, at)?;
+        }
+        self.function_call(found, args, at).map(Called::Function)
     }
 
-    /// All functions are built in. They can be qualified with any schema that PostgreSQL might have them in.
-    fn has_functions(&self, schema: &str) -> bool {
-        let (catalog, database) = (self.catalog(), self.environment.path.database);
-        let has_extension = |oid| catalog.extensions(database).iter().any(|extension| extension.schema == oid);
-        matches!(schema, "pg_catalog" | "public")
-            || catalog.schema(database, schema).is_some_and(|schema| has_extension(schema.oid))
+    /// `typename(x)` as a cast. It takes the argument out of `args`.
+    fn function_style_cast(
+        &mut self,
+        name: QualifiedName<'_>,
+        args: &mut Vec<Expr>,
+        at: ast::At,
+    ) -> Option<SqlResult<Expr>> {
+        if matches!(self.referent(at), Some(Referent::Routine(_))) {
+            return None;
+        }
+        let to = self.find_type(name, at)?;
+        let arg = args.pop_if(|arg| Resolver::new(&self.definitions()).is_function_style_cast(arg.ty().oid, to))?;
+        self.record(at, ObjectId::of_type(to), || Referent::Type(to));
+        Some(self.coerce(arg, to.into(), CastContext::Explicit, at))
     }
 
-    /// The overload; or (inner `Err`) the type that a call of a type's name converts to.
-    fn resolve_call(
+    /// Chooses the overload for a written call with these bound arguments.
+    pub(super) fn resolve_call(
         &self,
-        name: &str,
         call: &ast::Call,
+        name: QualifiedName<'_>,
+        overloads: &[Function],
         args: &[Expr],
         at: ast::At,
-    ) -> SqlResult<Result<ResolvedFunction<'static>, SqlType>> {
-        let oids: Vec<_> = args.iter().map(|arg| type_of(arg).oid).collect();
-        let names: Vec<&str> = call.arg_names.iter().map(ast::Name::as_str).collect();
-        let shape = CallShape { types: &oids, names: &names, variadic: call.variadic };
-        match resolve::function(name, functions::by_name(name), shape) {
-            Ok(found) if call.variadic && found.function.variadic == Some(SqlType::ANY.oid) => {
-                if args.last().is_none_or(|array| type_of(array).element().is_none()) {
-                    return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, "VARIADIC argument must be an array"));
-                }
-                // Each of these functions has a counterpart that takes its arguments from an array.
-                let name = format!("variadic_{name}");
-                let shape = CallShape { variadic: false, ..shape };
-                resolve::function(&name, functions::by_name(&name), shape).map(Ok).map_err(self.placed(at))
-            }
-            Ok(found) => Ok(Ok(found)),
-            Err(error) => match oids[..] {
-                [arg] if let Some(to) = resolve::as_coercion(name, arg) => Ok(Err(SqlType::from(to))),
-                _ => Err(self.placed(at)(error)),
-            },
+    ) -> SqlResult<FunctionMatch> {
+        let mut earlier = call.arg_names.iter().enumerate();
+        if let Some((_, twice)) = earlier.find(|(position, name)| call.arg_names[..*position].contains(name)) {
+            let message = format!("argument name \"{twice}\" used more than once");
+            return Err(self.error_at(twice.at, sqlstate::SYNTAX_ERROR, message));
         }
+        // Only a user-defined function can be declared for a domain.
+        let sees_domains = overloads.iter().any(|function| matches!(function, Function::User(_)));
+        let type_of = |arg: &Expr| if sees_domains { self.declared_type(arg).oid } else { arg.ty().oid };
+        let types: Vec<Oid> = args.iter().map(type_of).collect();
+        let names: Vec<&str> = call.arg_names.iter().map(ast::Name::as_str).collect();
+        self.choose_overload(name, overloads, CallShape { types: &types, names: &names, variadic: call.variadic }, at)
     }
 
-    fn refuse_aggregate_syntax(&self, call: &ast::Call, name: &str, at: ast::At) -> SqlResult<()> {
+    pub(super) fn record_function(&mut self, function: &Function, at: ast::At) {
+        let oid = Oid(function.id().0);
+        self.record(at, ObjectId::of_function(oid), || Referent::Routine(oid));
+    }
+
+    pub(super) fn type_list(&self, args: &[Expr]) -> String {
+        args.iter().map(|arg| self.type_text(arg.ty())).collect::<Vec<_>>().join(", ")
+    }
+
+    pub(super) fn refuse_aggregate_syntax(&self, call: &ast::Call, name: &str, at: ast::At) -> SqlResult<()> {
         let what: &str = if call.star {
             &format!("{name}(*)")
         } else if call.within_group {
@@ -122,190 +189,120 @@ impl Binder<'_> {
         } else {
             return Ok(());
         };
-        Err(self.error_at(
-            at,
-            sqlstate::WRONG_OBJECT_TYPE,
-            format!("{what} specified, but {name} is not an aggregate function"),
-        ))
+        let message = format!("{what} specified, but {name} is not an aggregate function");
+        Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message))
     }
 
-    /// The arguments in the order and types that the function declares.
-    pub(super) fn call_args(
+    /// Orders and converts the arguments, adds defaults, and collects VARIADIC arguments into an array.
+    pub(super) fn function_call(
         &mut self,
-        found: &ResolvedFunction<'_>,
+        found: FunctionMatch,
         args: Vec<Expr>,
         at: ast::At,
-    ) -> SqlResult<Vec<Expr>> {
+    ) -> SqlResult<FunctionCall> {
         let mut given: Vec<Option<Expr>> = args.into_iter().map(Some).collect();
-        let mut out = Vec::with_capacity(found.args.len());
+        let mut args = Vec::with_capacity(found.args.len());
         for (source, ty) in found.args.iter().zip(&found.arg_types) {
             let arg = match source {
-                ArgSource::Given(position) => given[*position].take().expect("each argument is used once"),
-                ArgSource::Default(position) => match found.function.default_of(*position) {
-                    Some((text, ty)) => literal::typed(expr::Datum::text(text), ty, false).map_err(self.placed(at))?,
-                    None => {
-                        return Err(self.error_at(
-                            at,
-                            sqlstate::INTERNAL_ERROR,
-                            "a default argument without a default",
-                        ));
-                    }
-                },
+                ArgSource::Given(position) => given[*position].take(),
+                ArgSource::Default(position) => found.function.default_of(*position).map(|mut default| {
+                    self.refresh(&mut default);
+                    default
+                }),
             };
-            let wanted = SqlType::from(*ty);
-            let any = matches!(wanted, SqlType::ANY | SqlType::UNKNOWN);
-            out.push(match arg {
-                Expr::Const { .. } if found.function.name == "pg_typeof" => arg,
-                _ if any => self.settle(arg, at)?,
-                _ => self.implicit(arg, wanted, at)?,
+            let arg = arg.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a function argument has no value"))?;
+            args.push(match SqlType::from(*ty) {
+                SqlType::ANY | SqlType::UNKNOWN => self.settle(arg, at)?,
+                wanted => self.implicit(arg, wanted, at)?,
             });
         }
         if let Some(first) = found.variadic_from {
-            let elements: Vec<Expr> = out.drain(first..).collect();
-            let element = elements
-                .first()
-                .map(type_of)
-                .or_else(|| found.function.variadic.map(SqlType::from))
-                .unwrap_or(SqlType::TEXT);
-            let ty = element.base().array().ok_or_else(|| {
-                self.error_at(
-                    at,
-                    sqlstate::UNDEFINED_OBJECT,
-                    format!("could not find array type for data type {element}"),
-                )
-            })?;
-            out.push(Expr::Array { elements, ty });
+            let elements = args.split_off(first);
+            let ty = self.array_type(elements.first().map_or(SqlType::TEXT, |element| element.ty().base()), at)?;
+            args.push(Expr::Array { elements, ty });
         }
-        Ok(out)
+        if let Function::User(function) = &found.function {
+            self.calls_volatile_routine |= function.volatility == Volatility::Volatile;
+        }
+        Ok(FunctionCall { ty: self.result_type(&found, &args), found, args })
     }
 
-    pub(super) fn scalar_call(
-        &mut self,
-        found: &ResolvedFunction<'_>,
-        args: Vec<Expr>,
+    /// The type of a call's result. A record keeps the columns that OUT parameters or polymorphic arguments give it.
+    fn result_type(&self, found: &FunctionMatch, args: &[Expr]) -> SqlType {
+        let result = self.definitions().erase_domain(found.result.into());
+        if !holds_records(result) {
+            let collation = args.iter().map(|arg| arg.ty().collation).find(|it| *it != Collation::DEFAULT);
+            return collation.filter(|_| result.is_collatable()).map_or(result, |it| result.with_collation(it));
+        }
+        let mut modifiers = args.iter().map(Expr::ty).filter(|ty| holds_records(*ty)).map(|ty| ty.typmod);
+        let modifier = modifiers.next().filter(|first| modifiers.all(|other| other == *first));
+        let of_arguments = |ty: SqlType| modifier.filter(|_| holds_records(ty)).map_or(ty, |it| ty.with_typmod(it));
+        if found.outputs.len() > 1 {
+            return SqlType::record_of(found.outputs.iter().enumerate().map(|(position, (name, ty))| {
+                let name = if name.is_empty() { format!("column{}", position + 1) } else { name.clone() };
+                (name.into(), self.definitions().erase_domain((*ty).into()))
+            }));
+        }
+        if found.function.result() == found.result { result } else { of_arguments(result) }
+    }
+
+    /// The expression for a call of a function that does not return a set.
+    pub(super) fn scalar(&mut self, call: FunctionCall) -> Expr {
+        self.inline(&call).unwrap_or_else(|| call.found.function.call(call.args, call.ty))
+    }
+
+    /// Calls a known scalar function, such as that of a cast or an aggregate's transition function.
+    pub(super) fn call_function(&mut self, function: Function, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
+        let found = self.match_positional(function.name(), std::slice::from_ref(&function), &args, at)?;
+        let call = self.function_call(found, args, at)?;
+        Ok(self.scalar(call))
+    }
+
+    /// Calls a built-in scalar function on behalf of some SQL syntax.
+    pub(super) fn catalog_function(&mut self, name: &str, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
+        let call = self.builtin_call(name, args, at)?;
+        Ok(self.scalar(call))
+    }
+
+    pub(super) fn builtin_call(&mut self, name: &str, args: Vec<Expr>, at: ast::At) -> SqlResult<FunctionCall> {
+        let found = self.match_builtin(name, &args, at)?;
+        self.function_call(found, args, at)
+    }
+
+    fn match_builtin(&self, name: &str, args: &[Expr], at: ast::At) -> SqlResult<FunctionMatch> {
+        self.match_positional(name, &BuiltIn.functions(None, name), args, at)
+    }
+
+    fn match_positional(
+        &self,
+        name: &str,
+        overloads: &[Function],
+        args: &[Expr],
         at: ast::At,
-    ) -> SqlResult<Expr> {
-        let args = self.call_args(found, args, at)?;
-        Ok(Expr::Call { function: found.function.id, ty: result_type(found, &args), args })
+    ) -> SqlResult<FunctionMatch> {
+        let types: Vec<Oid> = args.iter().map(|arg| arg.ty().oid).collect();
+        self.choose_overload(name.into(), overloads, CallShape { types: &types, ..CallShape::default() }, at)
     }
 
-    /// Binds part of a statement under the rules of another clause.
-    pub(super) fn in_clause<T>(
-        &mut self,
-        clause: Clause,
-        bind: impl FnOnce(&mut Self) -> SqlResult<T>,
-    ) -> SqlResult<T> {
-        let outside = std::mem::replace(&mut self.level().clause, clause);
-        let result = bind(self);
-        self.level().clause = outside;
-        result
-    }
-
-    // ---- set-returning functions ----
-
-    /// In a select list: a mark that `ProjectSet` replaces.
-    fn set_in_expression(&mut self, found: &ResolvedFunction<'_>, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
+    /// A set-returning call in an expression: a placeholder that `ProjectSet` replaces.
+    fn set_in_expression(&mut self, call: FunctionCall, at: ast::At) -> SqlResult<Expr> {
+        let unsupported =
+            |binder: &Self, message: String| Err(binder.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         match self.level().clause {
             Clause::SelectList | Clause::OrderBy | Clause::DistinctOn | Clause::GroupBy | Clause::SingleRow => {}
             Clause::FromFunction => {
-                return Err(self.error_at(
-                    at,
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    "set-returning functions must appear at top level of FROM",
-                ));
+                return unsupported(self, "set-returning functions must appear at top level of FROM".to_owned());
             }
-            Clause::AggregateArguments => {
-                return Err(self.misplaced_set(
-                    at,
-                    "aggregate function calls cannot contain set-returning function calls".to_owned(),
-                ));
+            clause @ (Clause::AggregateArguments | Clause::WindowArguments) => {
+                return Err(
+                    self.misplaced_set(at, format!("{} cannot contain set-returning function calls", clause.name()))
+                );
             }
-            Clause::WindowArguments => {
-                return Err(self.misplaced_set(
-                    at,
-                    "window function calls cannot contain set-returning function calls".to_owned(),
-                ));
-            }
-            other => {
-                return Err(self.error_at(
-                    at,
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    format!("set-returning functions are not allowed in {}", other.name()),
-                ));
-            }
+            other => return unsupported(self, format!("set-returning functions are not allowed in {}", other.name())),
         }
-        let (call, _) = self.set_call(found, args, at)?;
-        let ty = result_type(found, &call.args);
+        let ty = call.ty;
         let level = self.level();
-        let mark = Mark::Set(level.pending.add_set(call, level.clause, at));
+        let mark = Mark::Set(level.pending.add_set(call.into_set_call(), level.clause, at));
         Ok(self.marked(mark, ty))
     }
-
-    /// The call, and the names of its columns. A function without OUT parameters has one column and no name for it.
-    pub(super) fn set_call(
-        &mut self,
-        found: &ResolvedFunction<'_>,
-        args: Vec<Expr>,
-        at: ast::At,
-    ) -> SqlResult<(SetCall, Vec<String>)> {
-        let args = self.call_args(found, args, at)?;
-        let (names, mut columns): (Vec<String>, Vec<SqlType>) =
-            out_columns(found, &args).map(|(name, ty)| (name.to_owned(), ty)).unzip();
-        if columns.is_empty() {
-            columns.push(result_type(found, &args));
-        }
-        Ok((SetCall { function: found.function.id, args, columns }, names))
-    }
-
-    /// A function call in FROM, whatever it returns.
-    pub(super) fn call_in_from(&mut self, call: &ast::Call, at: ast::At) -> SqlResult<(SetCall, Vec<String>)> {
-        let name = self.function_name(&call.name, at)?.to_owned();
-        let args = self.exprs(&call.args)?;
-        match self.resolve_call(&name, call, &args, at)? {
-            Ok(found) if found.function.kind == FunctionKind::Function => {
-                let found = found.clone();
-                self.set_call(&found, args, at)
-            }
-            Ok(_) => Err(self.error_at(
-                at,
-                sqlstate::GROUPING_ERROR,
-                "aggregate functions are not allowed in functions in FROM",
-            )),
-            Err(_) => Err(self.error_at(
-                at,
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                format!("a conversion to {name} in FROM is not supported"),
-            )),
-        }
-    }
-}
-
-/// The type of a call's result. A record keeps the columns that OUT parameters or polymorphic arguments give it.
-pub(super) fn result_type(found: &ResolvedFunction<'_>, args: &[Expr]) -> SqlType {
-    let result = SqlType::from(found.result);
-    if !holds_records(result) {
-        return result;
-    }
-    if found.function.out_columns().count() > 1 {
-        return SqlType::record_of(out_columns(found, args).map(|(name, ty)| (name.into(), ty)));
-    }
-    let mut modifiers = args.iter().map(type_of).filter(|ty| holds_records(*ty)).map(|ty| ty.typmod);
-    match modifiers.next() {
-        Some(first) if found.function.result != found.result && modifiers.all(|other| other == first) => {
-            result.with_typmod(first)
-        }
-        _ => result,
-    }
-}
-
-/// The OUT columns of a call, with polymorphic types resolved by the arguments.
-fn out_columns(found: &ResolvedFunction<'_>, args: &[Expr]) -> impl Iterator<Item = (&'static str, SqlType)> {
-    let types = || args.iter().map(type_of);
-    let element = types().find_map(SqlType::element).or_else(|| types().next()).unwrap_or(SqlType::TEXT);
-    let array = types().find(|ty| ty.element().is_some()).unwrap_or(SqlType::TEXT_ARRAY);
-    found.function.out_columns().map(move |(name, ty)| match ty {
-        SqlType::ANYELEMENT => (name, element),
-        SqlType::ANYARRAY => (name, array),
-        _ => (name, ty),
-    })
 }

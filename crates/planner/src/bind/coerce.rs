@@ -1,205 +1,239 @@
-//! Conversions, and what types names stand for.
+//! Type conversions.
 
 use std::sync::Arc;
 
-use expr::casts::{self, CastContext};
-use expr::{CastMethod, Datum, Expr, Oid, SqlType, resolve, types};
+use catalog::{ObjectId, SqlResult};
+use expr::casts::CastContext;
+use expr::resolve::{self, Coercion, Resolver};
+use expr::{CastMethod, Collation, Datum, Definitions, Domain, Expr, FunctionId, Oid, SqlType};
+use syntax::ast;
 
 use super::pending::Pending;
-use super::row::holds_records;
+use super::row::{field_of, holds_records};
 use super::sets::needs_sets;
-use super::{Binder, literal, type_of};
-use catalog::SqlError;
-use catalog::SqlResult;
-use syntax::ast::{self, ExprKind};
+use super::{Binder, literal};
+
+/// The result of a conversion that may be impossible. `Err` returns the expression unchanged.
+pub(super) type Converted = Result<Expr, Expr>;
 
 impl Binder<'_> {
-    /// `expr` as a value of type `to`, if the context allows it.
+    /// Converts `expr` to the type `to`, which may be a domain. Fails if the context does not allow that.
     pub(super) fn coerce(&mut self, expr: Expr, to: SqlType, context: CastContext, at: ast::At) -> SqlResult<Expr> {
-        match self.try_coerce(expr, to, context, at)? {
-            Ok(expr) => Ok(expr),
-            Err(expr) => {
-                let from = types::format_type_be(type_of(&expr).oid);
-                Err(self.error_at(
-                    at,
-                    sqlstate::CANNOT_COERCE,
-                    format!("cannot cast type {from} to {}", types::format_type_be(to.oid)),
-                ))
-            }
-        }
+        self.try_coerce(expr, to, context, at)?.map_err(|expr| self.cannot_cast(expr.ty(), to, at))
+    }
+
+    fn cannot_cast(&self, from: SqlType, to: SqlType, at: ast::At) -> catalog::SqlError {
+        let message = format!("cannot cast type {} to {}", self.type_text(from), self.type_text(to));
+        self.error_at(at, sqlstate::CANNOT_COERCE, message)
     }
 
     pub(super) fn implicit(&mut self, expr: Expr, to: SqlType, at: ast::At) -> SqlResult<Expr> {
         self.coerce(expr, to, CastContext::Implicit, at)
     }
 
-    /// The inner `Err` gives the expression back where there is no such conversion.
     pub(super) fn try_coerce(
         &mut self,
         expr: Expr,
         to: SqlType,
         context: CastContext,
         at: ast::At,
-    ) -> SqlResult<Result<Expr, Expr>> {
-        let from = type_of(&expr);
+    ) -> SqlResult<Converted> {
+        if let Some(domain) = self.definitions().domain(to) {
+            return self.coerce_to_domain(expr, to, domain, context, at);
+        }
+        let from = expr.ty();
         if from.oid == SqlType::UNKNOWN.oid && to.oid != SqlType::UNKNOWN.oid {
             return self.type_unknown(expr, to, context, at).map(Ok);
         }
-        let explicit = context == CastContext::Explicit;
-        if from.oid == to.oid {
-            return Ok(Ok(if to.typmod >= 0 && to.typmod != from.typmod {
-                cast(expr, CastMethod::Relabel, to, explicit)
-            } else {
-                expr
-            }));
+        let is_other_row = from.is_row() && to.is_row() && (from.oid, from.typmod) != (to.oid, to.typmod);
+        if is_other_row && !(from.is_composite() && to.is_composite()) {
+            return self.coerce_row(expr, to, context, at).map(Ok);
         }
-        Ok(match casts::pathway(from.oid, to.oid, context) {
-            Some(method) => Ok(cast(expr, method, to, explicit)),
+        if from.oid == to.oid {
+            return Ok(Ok(with_modifier(expr, to, context)));
+        }
+        Ok(match Resolver::new(&self.definitions()).coercion(from.oid, to.oid, context) {
+            // The elements keep their composite type, which output needs.
+            Some(_) if to.oid == SqlType::RECORD_ARRAY.oid && from.element().is_some_and(SqlType::is_row) => Ok(expr),
+            Some(Coercion::Cast(method)) => Ok(self.fold_object_name(cast(expr, method, to, context))),
+            Some(Coercion::Call(function)) => Ok(self.user_cast(function, expr, to, context, at)?),
             None => Err(expr),
         })
     }
 
-    /// A literal, parameter or NULL whose type its surroundings decide.
+    fn coerce_to_domain(
+        &mut self,
+        expr: Expr,
+        to: SqlType,
+        domain: Arc<Domain>,
+        context: CastContext,
+        at: ast::At,
+    ) -> SqlResult<Converted> {
+        let base = self.definitions().erase_domain(to);
+        if base.oid == to.oid {
+            let message = format!("arrays of domain {} are not supported, because it is an array", domain.name);
+            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        let checked = |arg| Expr::CheckDomain { arg: Box::new(arg), domain, each_element: !to.is_domain() };
+        Ok(self.try_coerce(expr, base, context, at)?.map(checked))
+    }
+
+    /// Converts between `record` and other row types, field by field.
+    fn coerce_row(&mut self, row: Expr, to: SqlType, context: CastContext, at: ast::At) -> SqlResult<Expr> {
+        let from = row.ty();
+        let wanted: Vec<SqlType> = match (self.definitions().user_type(to.oid), to.record_columns()) {
+            (Some(composite), _) => composite.attributes().iter().map(|attribute| attribute.ty).collect(),
+            (None, Some(columns)) => columns.iter().map(|(_, ty)| *ty).collect(),
+            (None, None) => return Ok(row),
+        };
+        let Some(given) = self.row_columns_of(from) else { return Ok(cast(row, CastMethod::InOut, to, context)) };
+        if given.len() != wanted.len() {
+            let amount = if given.len() < wanted.len() { "few" } else { "many" };
+            return Err(self.cannot_cast(from, to, at).with_detail(format!("Input has too {amount} columns.")));
+        }
+        let build = |binder: &mut Self, row: &Expr| -> SqlResult<Expr> {
+            let mut fields = Vec::with_capacity(wanted.len());
+            for (index, ((_, given), wanted)) in given.iter().zip(&wanted).enumerate() {
+                fields.push(binder.try_coerce(field_of(row, index, *given), *wanted, context, at)?.map_err(
+                    |field| {
+                        let (given, wanted) = (binder.type_text(field.ty()), binder.type_text(*wanted));
+                        let detail = format!("Cannot cast type {given} to {wanted} in column {}.", index + 1);
+                        binder.cannot_cast(from, to, at).with_detail(detail)
+                    },
+                )?);
+            }
+            Ok(Expr::Row { fields, ty: to })
+        };
+        if matches!(row, Expr::Row { .. }) {
+            return build(self, &row);
+        }
+        self.evaluated_once(row, |binder, row| {
+            let converted = build(binder, &row)?;
+            let exists = binder.is_null_value(row, true, at)?;
+            Ok(Expr::Case { whens: vec![(exists, converted)], otherwise: None, ty: to })
+        })
+    }
+
+    /// Calls the function of a CREATE CAST. It may also take the type modifier, and whether the cast is explicit.
+    fn user_cast(
+        &mut self,
+        function: FunctionId,
+        value: Expr,
+        to: SqlType,
+        context: CastContext,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let function = self.function_by_id(function)?;
+        self.depend_on(ObjectId::of_function(Oid(function.id().0)));
+        let mut args = vec![value, literal::integer(to.typmod), literal::boolean(context == CastContext::Explicit)];
+        args.truncate(function.args().len());
+        let result = self.call_function(function, args, at)?;
+        Ok(if result.ty().oid == to.oid {
+            with_modifier(result, to, context)
+        } else {
+            cast(result, CastMethod::Relabel, to, context)
+        })
+    }
+
+    /// Gives a literal, a parameter or NULL the type that its context requires.
     fn type_unknown(&mut self, expr: Expr, to: SqlType, context: CastContext, at: ast::At) -> SqlResult<Expr> {
-        let explicit = context == CastContext::Explicit;
         match expr {
-            Expr::Param { index, ty: _ }
-                if self.params.get(index).is_some_and(|known| known.is_none_or(|ty| ty == SqlType::UNKNOWN)) =>
-            {
-                self.params[index] = Some(to.base());
-                let param = Expr::Param { index, ty: to.base() };
-                Ok(if to.typmod >= 0 { cast(param, CastMethod::Relabel, to, explicit) } else { param })
-            }
-            // It got its type elsewhere in the statement, after this reference was bound.
-            Expr::Param { index, ty } => match self.params.get(index).copied().flatten() {
-                Some(known) => self.coerce(Expr::Param { index, ty: known }, to, context, at),
-                None => Ok(cast(Expr::Param { index, ty }, CastMethod::InOut, to, explicit)),
+            Expr::Param { index, .. } if index < self.params.len() => match self.params[index] {
+                // The parameter got its type elsewhere in the statement, after this reference was bound.
+                Some(known) if known != SqlType::UNKNOWN => {
+                    self.coerce(Expr::Param { index, ty: known }, to, context, at)
+                }
+                _ => {
+                    self.params[index] = Some(to.base());
+                    Ok(with_modifier(Expr::Param { index, ty: to.base() }, to, context))
+                }
             },
-            Expr::Const { value, .. } => {
-                let bound = literal::typed(value.clone(), to, explicit);
-                bound.map_err(|error| self.placed(self.place_of(&value).unwrap_or(at))(error))
-            }
-            other => Ok(cast(other, CastMethod::InOut, to, explicit)),
+            Expr::Const { value: Datum::Text(text), .. } => self.typed_literal(text, to, context, at),
+            Expr::Const { value, .. } if value.is_null() => Ok(Expr::Const { value, ty: to }),
+            other => Ok(cast(other, CastMethod::InOut, to, context)),
         }
     }
 
-    /// A text literal. What is wrong with it turns out when it gets a type: the error should then point at it, not at
-    /// what gives the type.
-    pub(super) fn text(&mut self, text: &str, at: ast::At) -> Expr {
-        let literal = literal::text(text);
-        if let Expr::Const { value: Datum::Text(text), .. } = &literal {
-            self.literals.push((text.clone(), at));
-        }
-        literal
-    }
-
-    fn place_of(&self, value: &Datum) -> Option<ast::At> {
-        let Datum::Text(text) = value else { return None };
-        self.literals.iter().rev().find(|(known, _)| Arc::ptr_eq(known, text)).map(|(_, at)| *at)
-    }
-
-    /// A condition: boolean, or an error that names the clause.
+    /// Converts a condition to boolean. The error names the clause.
     pub(super) fn condition(&mut self, expr: Expr, clause: &str, at: ast::At) -> SqlResult<Expr> {
         let Pending { sets, subqueries, .. } = &self.level().pending;
         if !sets.is_empty() && needs_sets(&expr, sets, subqueries) {
-            return Err(self.error_at(
-                at,
-                sqlstate::DATATYPE_MISMATCH,
-                format!("argument of {clause} must not return a set"),
-            ));
+            let message = format!("argument of {clause} must not return a set");
+            return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
         }
-        match self.try_coerce(expr, SqlType::BOOL, CastContext::Implicit, at)? {
-            Ok(expr) => Ok(expr),
-            Err(expr) => {
-                let message = format!(
-                    "argument of {clause} must be type boolean, not type {}",
-                    types::format_type_be(type_of(&expr).oid)
-                );
-                Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message))
-            }
-        }
+        self.try_coerce(expr, SqlType::BOOL, CastContext::Assignment, at)?.map_err(|expr| {
+            let message = format!("argument of {clause} must be type boolean, not type {}", self.type_text(expr.ty()));
+            self.error_at(at, sqlstate::DATATYPE_MISMATCH, message)
+        })
     }
 
-    /// All expressions in one type, by PostgreSQL's rules for UNION, CASE and the like.
-    pub(super) fn unify(&mut self, exprs: Vec<(Expr, ast::At)>, context: &str) -> SqlResult<(Vec<Expr>, SqlType)> {
-        let types: Vec<SqlType> = exprs.iter().map(|(expr, _)| type_of(expr)).collect();
-        let oids: Vec<_> = types.iter().map(|ty| ty.oid).collect();
-        let common = resolve::common_type(&oids, context).map_err(|error| {
-            // The first one that does not go with those before it.
-            let odd = (1..=oids.len()).find(|count| resolve::common_type(&oids[..*count], context).is_err());
-            let at = odd.map_or(0, |count| exprs[count - 1].1);
-            self.placed(at)(error)
+    /// The common type by PostgreSQL's rules for UNION, CASE and the like, with the modifier that all types share.
+    /// `place` gives the position of an entry of `types`, for errors.
+    pub(super) fn common_type(
+        &self,
+        types: &[SqlType],
+        construct: &str,
+        place: impl Fn(usize) -> ast::At,
+    ) -> SqlResult<SqlType> {
+        let definitions = self.definitions();
+        let resolver = Resolver::new(&definitions);
+        let oids: Vec<Oid> = types.iter().map(|ty| ty.oid).collect();
+        let common = resolver.common_type(&oids, construct).map_err(|error| {
+            let odd = (0..oids.len()).find(|last| resolver.common_type(&oids[..=*last], construct).is_err());
+            self.placed(place(odd.unwrap_or(0)))(error)
         })?;
-        let ty = with_common_modifier(common, &types);
-        let coerced =
-            exprs.into_iter().map(|(expr, at)| self.implicit(expr, ty.base(), at)).collect::<SqlResult<_>>()?;
-        Ok((coerced, ty))
+        // A NULL among records does not erase their columns.
+        let counts = |ty: &SqlType| *ty != SqlType::UNKNOWN || !holds_records(common.into());
+        let types: Vec<SqlType> = types.iter().copied().filter(counts).collect();
+        let common = SqlType::from(common).with_typmod(resolve::common_typmod(&types, common));
+        let collation = types.iter().map(|ty| ty.collation).find(|collation| *collation != Collation::DEFAULT);
+        Ok(collation.filter(|_| common.is_collatable()).map_or(common, |collation| common.with_collation(collation)))
     }
 
-    /// What is still of unknown type when a query's output is fixed is text.
+    /// Converts all expressions to their common type.
+    pub(super) fn unify(&mut self, exprs: Vec<(Expr, ast::At)>, construct: &str) -> SqlResult<(Vec<Expr>, SqlType)> {
+        let types: Vec<SqlType> = exprs.iter().map(|(expr, _)| expr.ty()).collect();
+        let ty = self.common_type(&types, construct, |position| exprs[position].1)?;
+        let mut converted = Vec::with_capacity(exprs.len());
+        for (expr, at) in exprs {
+            converted.push(self.try_coerce(expr, ty.base(), CastContext::Implicit, at)?.map_err(|expr| {
+                let (from, to) = (self.type_text(expr.ty()), self.type_text(ty));
+                self.error_at(at, sqlstate::CANNOT_COERCE, format!("{construct} could not convert type {from} to {to}"))
+            })?);
+        }
+        Ok((converted, ty))
+    }
+
+    /// Converts an expression that is still of unknown type to text.
     pub(super) fn settle(&mut self, expr: Expr, at: ast::At) -> SqlResult<Expr> {
-        if type_of(&expr) == SqlType::UNKNOWN { self.implicit(expr, SqlType::TEXT, at) } else { Ok(expr) }
+        if expr.ty() == SqlType::UNKNOWN { self.implicit(expr, SqlType::TEXT, at) } else { Ok(expr) }
     }
 
-    /// The name of a type in messages, without its modifier.
-    pub(super) fn type_text(&self, ty: SqlType) -> String {
-        types::format_type_be(ty.oid)
-    }
-
-    pub(super) fn type_name(&self, name: &ast::TypeName) -> SqlResult<SqlType> {
-        resolve_type(name, self.environment.source)
+    /// The type of an expression of the current level before domains were erased, as far as that is known.
+    pub(super) fn declared_type(&self, expr: &Expr) -> SqlType {
+        let domain = match expr {
+            Expr::CheckDomain { domain, each_element: true, .. } => SqlType::from(domain.oid).array(),
+            Expr::CheckDomain { domain, .. } => Some(domain.oid.into()),
+            Expr::Routine { routine, .. } => self.catalog().routine(routine.oid).map(|routine| routine.result.into()),
+            Expr::Column { .. } => self.origin_of(expr).and_then(|(oid, attnum)| {
+                let mut columns = self.catalog().table(oid)?.visible_columns();
+                columns.find(|column| column.attnum == attnum)?.domain.map(SqlType::from)
+            }),
+            _ => None,
+        };
+        domain.filter(|ty| ty.element().unwrap_or(*ty).is_domain()).unwrap_or_else(|| expr.ty())
     }
 }
 
-/// The common type with the modifier that all of `types` share. A NULL among records does not erase their columns.
-pub(super) fn with_common_modifier(common: Oid, types: &[SqlType]) -> SqlType {
-    let counts = |ty: &SqlType| *ty != SqlType::UNKNOWN || !holds_records(common.into());
-    let types: Vec<SqlType> = types.iter().copied().filter(counts).collect();
-    SqlType::from(common).with_typmod(resolve::common_typmod(&types, common))
+/// Applies the modifier of `to` to an expression that already has that type.
+pub(super) fn with_modifier(expr: Expr, to: SqlType, context: CastContext) -> Expr {
+    if to.typmod >= 0 && to.typmod != expr.ty().typmod { cast(expr, CastMethod::Relabel, to, context) } else { expr }
 }
 
-fn cast(arg: Expr, method: CastMethod, ty: SqlType, explicit: bool) -> Expr {
-    Expr::Cast { arg: Box::new(arg), method, ty, explicit }
-}
-
-/// The type that a written type name means.
-pub fn resolve_type(name: &ast::TypeName, source: &str) -> SqlResult<SqlType> {
-    let place = |error: SqlError| error.at(Some(syntax::position(source, name.at)));
-    if name.of_column || name.setof {
-        return Err(place(SqlError::not_supported("%TYPE and SETOF in a type name")));
+/// A cast keeps the collation of its argument, unless the target has one.
+pub(super) fn cast(arg: Expr, method: CastMethod, mut ty: SqlType, context: CastContext) -> Expr {
+    if ty.collation == Collation::DEFAULT && ty.is_collatable() {
+        ty = ty.with_collation(arg.ty().collation);
     }
-    let found = match &name.names[..] {
-        [bare] => types::by_name(bare.as_str()),
-        [schema, bare] if schema.as_str() == "pg_catalog" => types::by_name(bare.as_str()),
-        _ => None,
-    };
-    let Some(entry) = found else {
-        let written = name.names.iter().map(ast::Name::as_str).collect::<Vec<_>>().join(".");
-        return Err(place(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("type \"{written}\" does not exist"))));
-    };
-    let mut ty = SqlType::from(entry.oid);
-    if !name.modifiers.is_empty() {
-        let modifiers = name.modifiers.iter().map(modifier).collect::<Option<Vec<i32>>>();
-        let modifiers = modifiers.ok_or_else(|| {
-            place(SqlError::new(sqlstate::SYNTAX_ERROR, "type modifiers must be simple constants or identifiers"))
-        })?;
-        ty.typmod = types::typmod_in(ty.oid, &modifiers).map_err(|error| place(error.into()))?;
-    }
-    if name.dimensions > 0 {
-        ty = ty.array().ok_or_else(|| {
-            place(SqlError::new(
-                sqlstate::UNDEFINED_OBJECT,
-                format!("could not find array type for data type {}", types::format_type_be(ty.oid)),
-            ))
-        })?;
-    }
-    Ok(ty)
-}
-
-fn modifier(expr: &ast::Expr) -> Option<i32> {
-    match &expr.kind {
-        ExprKind::Number(digits) => digits.parse().ok(),
-        ExprKind::Prefix(operator, arg) if operator.symbol == "-" => modifier(arg).map(std::ops::Neg::neg),
-        _ => None,
-    }
+    Expr::Cast { arg: Box::new(arg), method, ty, explicit: context == CastContext::Explicit }
 }

@@ -1,81 +1,67 @@
-//! COLLATE in expressions.
+//! Collation derivation.
 //!
-//! Every collation sorts text by its bytes. They differ in case mapping: the default one maps all letters, the others
-//! only ASCII. An explicit collation passes from an operand to any result that is text.
+//! The collation of an expression is part of its type. It passes from operands to a collatable result. One that COLLATE
+//! states is explicit and overrides that of a column, and two different explicit collations cannot be combined.
 
-use expr::{CastMethod, Expr, SqlType, functions, types};
-
-use super::{Binder, type_of};
 use catalog::SqlResult;
-use syntax::ast::{self, ExprKind};
+use expr::casts::CastContext;
+use expr::{CastMethod, Collation, Expr, SqlType, functions};
+use syntax::ast;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Collation(&'static str);
-
-const DEFAULT: Collation = Collation("default");
-const ALL: [Collation; 4] = [DEFAULT, Collation("C"), Collation("POSIX"), Collation("ucs_basic")];
-
-fn is_collatable(ty: SqlType) -> bool {
-    ty.element().unwrap_or(ty).is_string()
-}
+use super::Binder;
+use super::coerce::cast;
 
 impl Binder<'_> {
-    /// Binds an expression with `bind`, applies the collation of its operands, and passes its own on to its parent.
-    pub(super) fn with_collation(
-        &mut self,
-        written: &ast::Expr,
-        bind: impl FnOnce(&mut Self) -> SqlResult<Expr>,
-    ) -> SqlResult<Expr> {
-        self.level().collations.push(Vec::new());
-        let mut bound = bind(self)?;
-        let operands = self.level().collations.pop().unwrap_or_default();
-        let collation = match &written.kind {
-            ExprKind::Collate(_, name) => self.named_collation(name, written.at)?,
-            _ if operands.is_empty() => return Ok(bound),
-            _ => operands[0].0,
-        };
-        let combines_operands = match &written.kind {
-            ExprKind::Binary(binary) => !matches!(binary.left.kind, ExprKind::Row(_)),
-            ExprKind::Call(_) => matches!(bound, Expr::Call { .. }),
-            kind => matches!(kind, ExprKind::Like(_) | ExprKind::Coalesce(_)),
-        };
-        if combines_operands {
-            if let Some((other, at)) = operands.iter().find(|(other, _)| *other != collation) {
-                let message =
-                    format!("collation mismatch between explicit collations \"{}\" and \"{}\"", collation.0, other.0);
-                return Err(self.error_at(*at, sqlstate::COLLATION_MISMATCH, message));
-            }
-            if collation != DEFAULT {
-                bound = self.with_ascii_case(bound, written.at)?;
-            }
-        }
-        if is_collatable(type_of(&bound))
-            && let Some(siblings) = self.level().collations.last_mut()
-        {
-            siblings.push((collation, written.at));
-        }
-        Ok(bound)
-    }
-
-    /// The operand of COLLATE.
-    pub(super) fn collated(&mut self, arg: &ast::Expr, at: ast::At) -> SqlResult<Expr> {
+    /// Binds `arg COLLATE name`.
+    pub(super) fn collate(&mut self, arg: &ast::Expr, name: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
         let bound = self.expr(arg)?;
         let bound = self.settle(bound, arg.at)?;
-        let ty = type_of(&bound);
-        if !is_collatable(ty) {
-            let message = format!("collations are not supported by type {}", types::format_type_be(ty.oid));
+        let ty = bound.ty();
+        if !ty.is_collatable() {
+            let message = format!("collations are not supported by type {}", self.type_text(ty));
             return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
         }
-        Ok(bound)
+        self.has_explicit_collation = true;
+        Ok(Expr::Collate { ty: ty.with_collation(self.collation(name, at)?), arg: Box::new(bound) })
     }
 
-    fn named_collation(&self, name: &[ast::Name], at: ast::At) -> SqlResult<Collation> {
-        let parts: Vec<&str> = name.iter().map(ast::Name::as_str).collect();
-        let is_named = |known: &Collation| matches!(parts[..], [name] | ["pg_catalog", name] if name == known.0);
-        ALL.into_iter().find(is_named).ok_or_else(|| {
-            let message = format!("collation \"{}\" for encoding \"UTF8\" does not exist", parts.join("."));
-            self.error_at(at, sqlstate::UNDEFINED_OBJECT, message)
-        })
+    /// Gives a newly bound expression the collation of its operands.
+    pub(super) fn derive_collation(&mut self, mut expr: Expr, at: ast::At) -> SqlResult<Expr> {
+        if result_type(&mut expr).is_none() {
+            return Ok(expr);
+        }
+        let Some(collation) = self.input_collation(&expr, at)? else { return Ok(expr) };
+        if collation.is_ascii() {
+            expr = self.with_ascii_case(expr, at)?;
+        }
+        if let Some(ty) = result_type(&mut expr).filter(|ty| ty.is_collatable()) {
+            *ty = ty.with_collation(collation);
+        }
+        Ok(expr)
+    }
+
+    /// The collation that results from the operands of `expr`, unless that is the default by omission.
+    pub(super) fn input_collation(&self, expr: &Expr, at: ast::At) -> SqlResult<Option<Collation>> {
+        let (mut explicit, mut implicit) = (Vec::new(), None);
+        expr.for_each_child(&mut |operand| {
+            let collation = operand.ty().collation;
+            if self.has_explicit_collation && is_explicit(operand) {
+                explicit.push(collation);
+            } else if collation != Collation::DEFAULT {
+                implicit.get_or_insert(collation);
+            }
+        });
+        if let Some(other) = explicit.iter().find(|other| **other != explicit[0]) {
+            let (first, other) = (self.collation_name(explicit[0]), self.collation_name(*other));
+            let message = format!("collation mismatch between explicit collations \"{first}\" and \"{other}\"");
+            return Err(self.error_at(at, sqlstate::COLLATION_MISMATCH, message));
+        }
+        Ok(explicit.first().copied().or(implicit))
+    }
+
+    fn collation_name(&self, collation: Collation) -> &str {
+        let user = || self.catalog().collation(collation.oid()).map(|found| found.name.as_str());
+        collation.name().or_else(user).unwrap_or_default()
     }
 
     /// Replaces a call that maps or ignores case by one that does so for ASCII only.
@@ -87,12 +73,7 @@ impl Binder<'_> {
             }
             (name @ ("texticlike" | "nameiclike" | "texticnlike" | "nameicnlike"), [text, pattern]) => {
                 // Relabelling keeps the padding of char(n), which ILIKE sees and a conversion would remove.
-                let text = Expr::Cast {
-                    arg: Box::new(text.clone()),
-                    method: CastMethod::Relabel,
-                    ty: SqlType::TEXT,
-                    explicit: false,
-                };
+                let text = cast(text.clone(), CastMethod::Relabel, SqlType::TEXT, CastContext::Implicit);
                 let text = self.catalog_function("lower_ascii", vec![text], at)?;
                 let pattern = self.catalog_function("lower_ascii", vec![pattern.clone()], at)?;
                 self.binary(if name.ends_with("nlike") { "!~~" } else { "~~" }, text, pattern, at)
@@ -100,4 +81,29 @@ impl Binder<'_> {
             _ => Ok(call),
         }
     }
+}
+
+/// The type of an expression that combines the collations of its operands.
+fn result_type(expr: &mut Expr) -> Option<&mut SqlType> {
+    match expr {
+        Expr::Call { ty, .. }
+        | Expr::Routine { ty, .. }
+        | Expr::Case { ty, .. }
+        | Expr::Coalesce { ty, .. }
+        | Expr::NullIf { ty, .. }
+        | Expr::Extreme { ty, .. }
+        | Expr::Array { ty, .. }
+        | Expr::Subscript { ty, .. }
+        | Expr::Slice { ty, .. } => Some(ty),
+        _ => None,
+    }
+}
+
+/// Whether the collation of an expression comes from a COLLATE clause in it.
+fn is_explicit(expr: &Expr) -> bool {
+    let mut found = matches!(expr, Expr::Collate { .. });
+    if expr.ty().is_collatable() {
+        expr.for_each_child(&mut |operand| found = found || is_explicit(operand));
+    }
+    found
 }

@@ -4,10 +4,12 @@
 //! value of type record, in which NULL fields are equal.
 
 use expr::casts::CastContext;
-use expr::{Expr, SqlType, resolve, types};
+use expr::resolve::Resolver;
+use expr::{Expr, SqlType, functions};
 
-use super::row::{anonymous_row, field_of, is_record};
-use super::{Binder, lift, type_of};
+use super::lookup::QualifiedName;
+use super::row::{anonymous_row, field_of};
+use super::{Binder, lift};
 use crate::plan::expression::{is_row_free, is_volatile};
 use catalog::SqlError;
 use catalog::SqlResult;
@@ -29,21 +31,15 @@ impl Operand {
     }
 }
 
-/// Whether values of the type, or the elements of its arrays, have this operator.
-fn has_operator(symbol: &str, ty: SqlType) -> bool {
-    let oid = ty.element().unwrap_or(ty).oid;
-    resolve::operator(symbol, Some(oid), oid).is_ok()
-}
-
 impl Binder<'_> {
     /// Refuses a type whose values cannot be grouped or made distinct.
     pub(super) fn require_equality(&self, ty: SqlType, at: ast::At) -> SqlResult<()> {
-        if has_operator("=", ty) { Ok(()) } else { Err(self.missing_operator("an equality", ty, at)) }
+        if self.has_comparison("=", ty) { Ok(()) } else { Err(self.missing_operator("an equality", ty, at)) }
     }
 
     /// Refuses a type whose values cannot be sorted.
     pub(super) fn require_ordering(&self, ty: SqlType, at: ast::At) -> SqlResult<()> {
-        if has_operator("<", ty) {
+        if self.has_comparison("<", ty) {
             return Ok(());
         }
         let hint = "Use an explicit ordering operator or modify the query.";
@@ -51,7 +47,7 @@ impl Binder<'_> {
     }
 
     fn missing_operator(&self, kind: &str, ty: SqlType, at: ast::At) -> SqlError {
-        let message = format!("could not identify {kind} operator for type {}", types::format_type_be(ty.oid));
+        let message = format!("could not identify {kind} operator for type {}", self.type_text(ty));
         self.error_at(at, sqlstate::UNDEFINED_FUNCTION, message)
     }
 
@@ -64,7 +60,6 @@ impl Binder<'_> {
 
     /// `left op right` as it is written.
     pub(super) fn operation(&mut self, binary: &ast::Binary, at: ast::At) -> SqlResult<Expr> {
-        let symbol = self.operator_symbol(&binary.operator, at)?;
         let left = self.operand(&binary.left)?;
         let right = match (&left, &binary.right.kind) {
             (Operand::Row(fields), ExprKind::Subquery(query)) => {
@@ -74,15 +69,21 @@ impl Binder<'_> {
             }
             _ => self.operand(&binary.right)?,
         };
-        let mut bound = self.compare(symbol, left, right, at)?;
-        self.lift_operands(&mut bound, symbol, &binary.left, &binary.right);
+        let mut bound = self.compare(&binary.operator, left, right, at)?;
+        self.lift_operands(&mut bound, &binary.operator.symbol, &binary.left, &binary.right);
         Ok(bound)
     }
 
-    fn compare(&mut self, symbol: &str, left: Operand, right: Operand, at: ast::At) -> SqlResult<Expr> {
+    fn compare<'n>(
+        &mut self,
+        name: impl Into<QualifiedName<'n>>,
+        left: Operand,
+        right: Operand,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
         match (left, right) {
-            (Operand::Row(left), Operand::Row(right)) => self.compare_rows(symbol, left, right, at),
-            (left, right) => self.binary(symbol, left.into_value(), right.into_value(), at),
+            (Operand::Row(left), Operand::Row(right)) => self.compare_rows(name.into(), left, right, at),
+            (left, right) => self.binary(name, left.into_value(), right.into_value(), at),
         }
     }
 
@@ -94,9 +95,9 @@ impl Binder<'_> {
     }
 
     /// `(a, b) op (c, d)`: pairwise for = and <>, lexicographic for the others.
-    pub(super) fn compare_rows(
+    fn compare_rows(
         &mut self,
-        symbol: &str,
+        name: QualifiedName<'_>,
         left: Vec<Expr>,
         right: Vec<Expr>,
         at: ast::At,
@@ -105,16 +106,16 @@ impl Binder<'_> {
         let Some((a, b)) = pairs.pop() else {
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "cannot compare rows of zero length"));
         };
-        let last = self.binary(symbol, a, b, at)?;
-        if type_of(&last) != SqlType::BOOL {
-            let ty = types::format_type_be(type_of(&last).oid);
+        let (symbol, last) = (name.name, self.binary(name, a, b, at)?);
+        if last.ty() != SqlType::BOOL {
+            let ty = self.type_text(last.ty());
             let message = format!("row comparison operator must yield type boolean, not type {ty}");
             return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
         }
         match symbol {
             _ if pairs.is_empty() => Ok(last),
             "=" | "<>" => {
-                let tests = pairs.into_iter().map(|(a, b)| self.binary(symbol, a, b, at));
+                let tests = pairs.into_iter().map(|(a, b)| self.binary(name, a, b, at));
                 let tests = tests.chain([Ok(last)]).collect::<SqlResult<_>>()?;
                 Ok(if symbol == "=" { Expr::And(tests) } else { Expr::Or(tests) })
             }
@@ -131,7 +132,7 @@ impl Binder<'_> {
 
     /// `a < b OR a = b AND rest`, with the operator `strict`.
     fn ordered_by_field(&mut self, strict: &str, a: Expr, b: Expr, rest: Expr, at: ast::At) -> SqlResult<Expr> {
-        let (left, right, equals) = self.equality(a, b, at)?;
+        let (left, right, equals) = self.equality(a, b, "a row comparison", at)?;
         let build = |binder: &mut Self, a: Expr, b: Expr| -> SqlResult<Expr> {
             let decides = binder.binary(strict, a.clone(), b.clone(), at)?;
             let equal = Expr::Call { function: equals, args: vec![a, b], ty: SqlType::BOOL };
@@ -140,7 +141,7 @@ impl Binder<'_> {
         if !is_volatile(&left) && !is_volatile(&right) {
             return build(self, left, right);
         }
-        let types = [type_of(&left), type_of(&right)];
+        let types = [left.ty(), right.ty()];
         self.evaluated_once(anonymous_row(vec![left, right]), |binder, pair| {
             build(binder, field_of(&pair, 0, types[0]), field_of(&pair, 1, types[1]))
         })
@@ -161,8 +162,8 @@ impl Binder<'_> {
     }
 
     /// Tests the value itself for NULL, without looking into a row.
-    fn is_null_value(&mut self, value: Expr, negated: bool, at: ast::At) -> SqlResult<Expr> {
-        if is_record(type_of(&value)) {
+    pub(super) fn is_null_value(&mut self, value: Expr, negated: bool, at: ast::At) -> SqlResult<Expr> {
+        if value.ty().is_row() {
             return self.distinct_pair(value, super::literal::null(), !negated, at);
         }
         Ok(Expr::IsNull { arg: Box::new(self.settle(value, at)?), negated })
@@ -195,8 +196,8 @@ impl Binder<'_> {
         }
     }
 
-    fn distinct_pair(&mut self, left: Expr, right: Expr, negated: bool, at: ast::At) -> SqlResult<Expr> {
-        let (left, right, equals) = self.equality(left, right, at)?;
+    pub(super) fn distinct_pair(&mut self, left: Expr, right: Expr, negated: bool, at: ast::At) -> SqlResult<Expr> {
+        let (left, right, equals) = self.equality(left, right, "IS DISTINCT FROM", at)?;
         Ok(Expr::IsDistinct { left: Box::new(left), right: Box::new(right), equals, negated })
     }
 
@@ -241,7 +242,7 @@ impl Binder<'_> {
             }
         }
         let mut terms = Vec::new();
-        match (list_type(&left, &constants), &left) {
+        match (self.list_type(&left, &constants, at), &left) {
             (Some(common), Operand::Value(value)) => {
                 terms.push(self.in_constants(value.clone(), constants, common, negated, at)?);
             }
@@ -263,6 +264,20 @@ impl Binder<'_> {
         })
     }
 
+    /// The type in which the operand of IN can be compared with all the items at once, by a built-in operator.
+    fn list_type(&self, left: &Operand, items: &[(Expr, &ast::Expr)], at: ast::At) -> Option<SqlType> {
+        let (Operand::Value(left), [_, _, ..]) = (left, items) else { return None };
+        let values = std::iter::once(left).chain(items.iter().map(|(item, _)| item));
+        let mut oids: Vec<_> = values.map(|value| value.ty().oid).collect();
+        oids.dedup();
+        let definitions = self.definitions();
+        let resolver = Resolver::new(&definitions);
+        let common = SqlType::from(resolver.common_type(&oids, "IN").ok()?);
+        let equals = self.find_operator("=".into(), Some(common), common, at).ok()?;
+        let all_coerce = oids.iter().all(|oid| resolver.can_coerce(*oid, common.oid, CastContext::Implicit));
+        (all_coerce && !common.is_row() && functions::by_id(equals.operator.function).is_some()).then_some(common)
+    }
+
     fn in_constants(
         &mut self,
         left: Expr,
@@ -272,11 +287,10 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Expr> {
         // An exact number is compared with reals in double precision; it is not rounded to a real.
-        let is_exact = [SqlType::INT2, SqlType::INT4, SqlType::INT8, SqlType::NUMERIC]
-            .map(|ty| ty.oid)
-            .contains(&type_of(&left).oid);
+        let is_exact =
+            [SqlType::INT2, SqlType::INT4, SqlType::INT8, SqlType::NUMERIC].map(|ty| ty.oid).contains(&left.ty().oid);
         let compared = if is_exact && common == SqlType::FLOAT4 { SqlType::FLOAT8 } else { common };
-        let found = resolve::operator("=", Some(compared.oid), compared.oid).map_err(self.placed(at))?;
+        let found = self.find_operator("=".into(), Some(compared), compared, at)?;
         let left = self.implicit(left, found.left.map_or(common, SqlType::from), at)?;
         let mut list = Vec::with_capacity(items.len());
         let is_short = items.len() <= lift::IN_LIST_MAX;
@@ -292,15 +306,4 @@ impl Binder<'_> {
         }
         Ok(Expr::InList { left: Box::new(left), list, equals: found.operator.function, negated })
     }
-}
-
-/// The type in which the operand of IN can be compared with all the items at once.
-fn list_type(left: &Operand, items: &[(Expr, &ast::Expr)]) -> Option<SqlType> {
-    let Operand::Value(left) = left else { return None };
-    let values = std::iter::once(left).chain(items.iter().map(|(item, _)| item));
-    let mut oids: Vec<_> = values.map(|value| type_of(value).oid).collect();
-    oids.dedup();
-    let common = SqlType::from(resolve::common_type(&oids, "IN").ok()?);
-    let all_coerce = oids.iter().all(|oid| resolve::can_coerce(*oid, common.oid, CastContext::Implicit));
-    (items.len() > 1 && all_coerce && !is_record(common)).then_some(common)
 }

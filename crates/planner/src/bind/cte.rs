@@ -6,10 +6,9 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use expr::{SqlType, resolve};
+use expr::{Definitions, SqlType};
 
 use super::Binder;
-use super::coerce::with_common_modifier;
 use super::query::column_place;
 use super::row::holds_records;
 use super::search_cycle::term_is_no_select;
@@ -99,6 +98,13 @@ impl Binder<'_> {
                 return Err(self.error_at(cte.name.at, sqlstate::DUPLICATE_ALIAS, message));
             }
 
+            if matches!(cte.statement, Statement::Merge(_)) {
+                return Err(self.error_at(
+                    cte.name.at,
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    "MERGE not supported in WITH query",
+                ));
+            }
             if self.nesting > 1 && !matches!(cte.statement, Statement::Query(_)) {
                 let message = "WITH clause containing a data-modifying statement must be at the top level";
                 return Err(self.error_at(cte.name.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
@@ -332,12 +338,12 @@ impl Binder<'_> {
         step: SqlType,
         at: ast::At,
     ) -> SqlResult<()> {
-        let common = resolve::common_type(&[base.oid, step.oid], "UNION").map_err(self.placed(at))?;
-        let overall = with_common_modifier(common, &[base, step]);
-        if overall == base || overall.oid == base.oid && holds_records(base) {
+        let overall = self.common_type(&[base, step], "UNION", |_| at)?;
+        if overall.oid == base.oid && (overall.typmod == base.typmod || holds_records(base)) {
             return Ok(());
         }
-        let column = column + 1;
+        let name_of = |ty: SqlType| self.definitions().format_type(ty.oid, Some(ty.typmod));
+        let (column, base, overall) = (column + 1, name_of(base), name_of(overall));
         let message = format!(
             "recursive query \"{name}\" column {column} has type {base} in non-recursive term but type {overall} overall"
         );

@@ -1,7 +1,9 @@
 //! The input of the binder besides the syntax tree.
 
-use catalog::{Catalog, SearchPath, Table};
-use expr::Oid;
+use std::sync::Arc;
+
+use catalog::{Catalog, SearchPath, StoredQuery, Table};
+use expr::{EvalContext, Oid};
 
 use super::variables::Variables;
 
@@ -18,6 +20,8 @@ pub struct Environment<'a> {
     pub(super) variables: Option<&'a dyn Variables>,
     pub(super) relations: &'a [NamedRelation],
     pub(super) lifts_literals: bool,
+    pub(super) bindings: Option<&'a Arc<StoredQuery>>,
+    pub(super) session: Option<EvalContext<'a>>,
 }
 
 /// Rows that the caller supplies under a name, such as a trigger's transition table.
@@ -42,6 +46,8 @@ impl<'a> Environment<'a> {
             variables: None,
             relations: &[],
             lifts_literals: false,
+            bindings: None,
+            session: None,
         }
     }
 
@@ -62,6 +68,18 @@ impl<'a> Environment<'a> {
 
     pub fn with_relations(self, relations: &'a [NamedRelation]) -> Environment<'a> {
         Environment { relations, ..self }
+    }
+
+    /// Resolves names by the bindings of a stored query, not by the search path. The statement must have been parsed from
+    /// `query.text`.
+    pub fn with_bindings(self, query: &'a Arc<StoredQuery>) -> Environment<'a> {
+        Environment { bindings: Some(query).filter(|query| query.is_bound), ..self }
+    }
+
+    /// Reads every string literal at once, under the settings of a session. This is for definitions: it fixes the meaning
+    /// of `'now'`, of a local time, or of the name in a `regclass`.
+    pub fn read_literals_in(self, session: EvalContext<'a>) -> Environment<'a> {
+        Environment { session: Some(session), ..self }
     }
 
     /// Turns literals into parameters where one plan serves every value. [`super::Bound::lifted`] lists them.

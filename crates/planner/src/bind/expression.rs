@@ -1,10 +1,12 @@
 //! Scalar expressions.
 
 use expr::casts::CastContext;
-use expr::{Expr, SqlType, types};
+use expr::resolve::{self, Resolver};
+use expr::{Datum, EvalContext, Expr, SqlType, types};
 
 use super::row::anonymous_row;
-use super::{Binder, literal, type_of};
+use super::scope::Clause;
+use super::{Binder, literal};
 use crate::plan::expression::is_volatile;
 use catalog::SqlResult;
 use syntax::ast::{self, ExprKind, SpecialValue};
@@ -12,7 +14,8 @@ use syntax::ast::{self, ExprKind, SpecialValue};
 impl Binder<'_> {
     pub(super) fn expr(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
         // A tree is at most `syntax::DEPTH_MAX` high, and each level takes a few frames.
-        stacker::maybe_grow(64 << 10, 2 << 20, || self.with_collation(written, |binder| binder.expr_here(written)))
+        let bound = stacker::maybe_grow(64 << 10, 2 << 20, || self.expr_here(written))?;
+        self.derive_collation(bound, written.at)
     }
 
     pub(super) fn exprs(&mut self, written: &[ast::Expr]) -> SqlResult<Vec<Expr>> {
@@ -26,9 +29,7 @@ impl Binder<'_> {
             ExprKind::Bool(value) => Ok(literal::boolean(*value)),
             ExprKind::Number(digits) => Ok(literal::number(digits)),
             ExprKind::Text(text) => Ok(self.text(text, at)),
-            ExprKind::Bits(_) => {
-                Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "bit strings are not supported"))
-            }
+            ExprKind::Bits(digits) => self.bit_string(digits, at),
             ExprKind::Param(number) => self.param(*number, at),
             ExprKind::Column(names) => self.name_reference(names, at),
             // A table's row as a value: `t.* = u.*`.
@@ -39,15 +40,8 @@ impl Binder<'_> {
             ExprKind::Field(arg, name) => self.field(arg, name, at),
             ExprKind::Subscript(arg, subscripts) => self.subscript(arg, subscripts, at),
             ExprKind::Prefix(operator, arg) => {
-                let symbol = self.operator_symbol(operator, at)?;
-                // The grammar folds the sign into a number, so that -2147483648 is an int4.
-                if let ("-", ExprKind::Number(digits)) = (symbol, &arg.kind)
-                    && !digits.starts_with('-')
-                {
-                    return Ok(literal::number(&format!("-{digits}")));
-                }
                 let arg = self.expr(arg)?;
-                self.prefix(symbol, arg, at)
+                self.prefix(operator.into(), arg, at)
             }
             ExprKind::Binary(binary) => self.operation(binary, at),
             ExprKind::And(list) => Ok(Expr::And(self.conditions(list, "AND")?)),
@@ -72,27 +66,16 @@ impl Binder<'_> {
             ExprKind::InList { arg, list, negated } => self.in_list(arg, list, *negated, at),
             ExprKind::InQuery { arg, query, negated } => self.in_query(arg, query, *negated, at),
             ExprKind::AnyArray { left, operator, array, all } => {
-                let symbol = self.operator_symbol(operator, at)?;
                 let (left, array) = (self.expr(left)?, self.expr(array)?);
-                self.any_array(symbol, left, array, *all, at)
+                self.any_array(operator, left, array, *all, at)
             }
             ExprKind::AnyQuery { left, operator, query, all } => self.any_query(left, operator, query, *all, at),
             ExprKind::Exists(query) => self.exists(query),
             ExprKind::Subquery(query) => self.scalar_query(query, at),
             ExprKind::ArrayQuery(query) => self.array_query(query, at),
             ExprKind::Case(case) => self.without_sets("CASE", |binder| binder.case(case)),
-            ExprKind::Cast(arg, ty) => {
-                let to = self.type_name(ty)?;
-                // ARRAY[] has no type of its own: the cast gives it one.
-                let bound = match &arg.kind {
-                    ExprKind::Array(elements) if to.element().is_some() => {
-                        self.array(elements, to.element(), arg.at)?
-                    }
-                    _ => self.expr(arg)?,
-                };
-                self.coerce(bound, to, CastContext::Explicit, at)
-            }
-            ExprKind::Collate(arg, _) => self.collated(arg, at),
+            ExprKind::Cast(arg, ty) => self.explicit_cast(arg, ty, at),
+            ExprKind::Collate(arg, name) => self.collate(arg, name, at),
             ExprKind::Call(call) => self.call(call, at),
             ExprKind::Special(value, precision) => self.special(*value, *precision, at),
             ExprKind::Coalesce(args) => {
@@ -101,8 +84,8 @@ impl Binder<'_> {
             }
             ExprKind::NullIf(pair) => {
                 let (left, right) = (self.expr(&pair.0)?, self.expr(&pair.1)?);
-                let (left, right, equals) = self.equality(left, right, at)?;
-                let ty = type_of(&left);
+                let (left, right, equals) = self.equality(left, right, "NULLIF", at)?;
+                let ty = left.ty();
                 Ok(Expr::NullIf { left: Box::new(left), right: Box::new(right), equals, ty })
             }
             ExprKind::Greatest(args) => self.extreme(args, true, at),
@@ -117,6 +100,41 @@ impl Binder<'_> {
                 Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "WHERE CURRENT OF is not supported"))
             }
         }
+    }
+
+    fn explicit_cast(&mut self, arg: &ast::Expr, ty: &ast::TypeName, at: ast::At) -> SqlResult<Expr> {
+        let to = self.type_name(ty)?;
+        // ARRAY[] has no type of its own: the cast gives it one.
+        let bound = match (&arg.kind, self.erase_domain(to).element()) {
+            (ExprKind::Array(elements), element @ Some(_)) => self.array(elements, element, arg.at)?,
+            _ => self.expr(arg)?,
+        };
+        let (definitions, from) = (self.definitions(), bound.ty());
+        // A cast to a polymorphic type changes nothing, if the value is acceptable.
+        if resolve::is_polymorphic(to.oid)
+            && Resolver::new(&definitions).can_coerce(from.oid, to.oid, CastContext::Explicit)
+        {
+            return Ok(bound);
+        }
+        self.coerce(bound, to, CastContext::Explicit, at)
+    }
+
+    /// `B'101'` or `X'1F'`. `digits` starts with the letter.
+    fn bit_string(&mut self, digits: &str, at: ast::At) -> SqlResult<Expr> {
+        let value = Datum::parse(digits, SqlType::BIT, &EvalContext::detached()).map_err(self.placed(at))?;
+        Ok(Expr::Const { value, ty: SqlType::BIT })
+    }
+
+    /// Binds part of a statement under the rules of another clause.
+    pub(super) fn in_clause<T>(
+        &mut self,
+        clause: Clause,
+        bind: impl FnOnce(&mut Self) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        let outside = std::mem::replace(&mut self.level().clause, clause);
+        let result = bind(self);
+        self.level().clause = outside;
+        result
     }
 
     /// Binds a conditionally evaluated expression, in which set-returning functions are not allowed.
@@ -170,7 +188,7 @@ impl Binder<'_> {
             return build(self, value);
         }
         let slot = self.slots.for_let();
-        let body = build(self, Expr::Param { index: slot, ty: type_of(&value) })?;
+        let body = build(self, Expr::Param { index: slot, ty: value.ty() })?;
         Ok(Expr::Let { slot, value: Box::new(value), body: Box::new(body) })
     }
 
@@ -204,7 +222,7 @@ impl Binder<'_> {
             };
             bound.push((expr, written.at));
         }
-        let inner_arrays = bound.iter().any(|(expr, _)| type_of(expr).element().is_some());
+        let inner_arrays = bound.iter().any(|(expr, _)| expr.ty().element().is_some());
         let (elements, ty) = match element {
             Some(element) => {
                 let wanted = if inner_arrays { element.array().unwrap_or(element) } else { element };
@@ -218,17 +236,8 @@ impl Binder<'_> {
             }
             None => self.unify(bound, "ARRAY")?,
         };
-        let ty = if ty.element().is_some() && (inner_arrays || element.is_none()) {
-            ty
-        } else {
-            ty.array().ok_or_else(|| {
-                self.error_at(
-                    at,
-                    sqlstate::UNDEFINED_OBJECT,
-                    format!("could not find array type for data type {}", types::format_type_be(ty.oid)),
-                )
-            })?
-        };
+        let ty =
+            if ty.element().is_some() && (inner_arrays || element.is_none()) { ty } else { self.array_type(ty, at)? };
         Ok(Expr::Array { elements, ty })
     }
 
@@ -243,7 +252,7 @@ impl Binder<'_> {
             _ => (SqlType::NAME, false),
         };
         if is_time {
-            let now = self.catalog_function("now", Vec::new(), at)?;
+            let now = self.catalog_function("current_timestamp", Vec::new(), at)?;
             let ty = match precision {
                 Some(precision) => ty.with_typmod(types::typmod_in(ty.oid, &[precision]).map_err(self.placed(at))?),
                 None => ty,

@@ -1,20 +1,20 @@
-//! FROM: tables, views, CTEs, subqueries and functions. Joins are in `join.rs`.
+//! The FROM clause: tables, views, CTEs and subqueries. Joins are in `join.rs`, functions in `from_function.rs`.
 
-use expr::{Expr, SqlType};
-
-use super::row::field_of;
-use super::scope::{Clause, Column, Level, Relation, Scope};
-use super::stage::{Applied, apply_subqueries};
-use super::subquery::PendingSubquery;
-use super::{Binder, marks};
-use crate::plan::{Apply, ApplyKind, Field, JoinKind, KeyRanges, Node, Plan, Scan, SetCall};
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{RelationKind, SystemColumn, Table, TableUse};
+use catalog::{
+    ColumnId, PartitionScheme, Referent, RelationKind, SqlError, SqlResult, SystemColumn, Table, TableDescriptor,
+    TableUse,
+};
+use expr::casts::CastContext;
+use expr::{Datum, Expr, SqlType};
 use syntax::DEPTH_MAX;
-use syntax::ast::{self, Statement, TableRef};
+use syntax::ast::{self, TableRef};
 
-/// An item of FROM: its rows, its names, and what it needs of the items to its left (LATERAL).
+use super::lookup::{QualifiedName, dotted};
+use super::scope::{Clause, Column, Level, Relation, Scope};
+use super::{Binder, literal};
+use crate::plan::{Append, Field, JoinKind, KeyRanges, Node, Partitioning, Plan, SampleMethod, Scan, TableSample};
+
+/// An item of FROM: its rows, its names, and the columns of preceding items that it refers to laterally.
 pub(super) struct Item {
     pub plan: Plan,
     pub scope: Scope,
@@ -22,7 +22,8 @@ pub(super) struct Item {
 }
 
 impl Binder<'_> {
-    /// Binds FROM and makes its names the level's scope. `target`: the table of an UPDATE or DELETE, which comes first.
+    /// Binds FROM and makes its names the scope of the level. `target` is the table of an UPDATE or DELETE, which comes
+    /// first.
     pub(super) fn from(&mut self, target: Option<Item>, items: &[TableRef]) -> SqlResult<Plan> {
         // Each item costs time in proportion to those before it.
         if items.len() > DEPTH_MAX as usize {
@@ -63,7 +64,9 @@ impl Binder<'_> {
     /// Only tables of different schemas, both without an alias, may share a name.
     pub(super) fn refuse_same_names(&self, left: &Scope, right: &Scope) -> SqlResult<()> {
         let collide = |a: &Relation, b: &Relation| {
-            a.name == b.name && (a.schema.is_none() || b.schema.is_none() || a.schema == b.schema)
+            self.stored.is_none()
+                && a.name == b.name
+                && (a.schema.is_none() || b.schema.is_none() || a.schema == b.schema)
         };
         match right.relations.iter().find(|b| left.relations.iter().any(|a| collide(a, b))) {
             Some(Relation { name, .. }) => {
@@ -73,14 +76,19 @@ impl Binder<'_> {
         }
     }
 
-    /// `left`: what LATERAL items may refer to.
+    /// `left` is the scope that lateral references can see.
     pub(super) fn table_ref(&mut self, item: &TableRef, left: &Scope) -> SqlResult<Item> {
         match item {
-            TableRef::Relation { name, alias, sampled, .. } => {
-                if let Some(at) = sampled {
-                    return Err(self.error_at(at.at, sqlstate::FEATURE_NOT_SUPPORTED, "TABLESAMPLE is not supported"));
+            TableRef::Relation { name, alias, sampled, only } => {
+                let mut item = self.relation(name, alias.as_ref())?;
+                // ONLY leaves nothing of a partitioned table, which stores no rows itself.
+                if *only && matches!(&item.plan.node, Node::Append(Append { partitioning: Some(_), .. })) {
+                    item.plan = item.plan.filter(literal::boolean(false));
                 }
-                self.relation(name, alias.as_ref())
+                match sampled {
+                    Some(sample) => self.sampled(item, name, sample),
+                    None => Ok(item),
+                }
             }
             TableRef::Query { query, lateral, alias, at } => {
                 let beside = if *lateral { left.clone() } else { Scope::default() };
@@ -94,7 +102,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Binds with `scope` as the level's names; gives what was referred to of them.
+    /// Runs `bind` with `scope` as the scope of the level. Also returns the columns of it that subqueries refer to.
     pub(super) fn beside<T>(
         &mut self,
         scope: Scope,
@@ -133,108 +141,133 @@ impl Binder<'_> {
         Some(Plan::new(Node::WorkingTable { id }, fields.collect()))
     }
 
-    /// A table or view, whatever CTEs are in scope.
+    /// A relation of the catalog, whatever CTEs are in scope.
     pub(super) fn catalog_relation(&mut self, name: &ast::ObjectName, alias: Option<&ast::Alias>) -> SqlResult<Item> {
         let table = self.resolve_table(name)?;
-        let plan = match &table.kind {
-            RelationKind::View { definition, .. } => self.view(&table, definition)?,
-            RelationKind::Table { .. } | RelationKind::Sequence(_) | RelationKind::Virtual => {
-                self.uses(&table, TableUse::Read);
-                scan(&table, &self.system_columns)
-            }
-        };
-        let schema = self.catalog().schema_by_oid(table.schema).map(|schema| schema.name.clone());
-        let mut columns = Vec::with_capacity(plan.width());
-        for (index, field) in plan.fields.iter().enumerate() {
-            let hidden = field.origin.is_some_and(|(oid, attnum)| oid == table.oid && attnum <= 0);
-            columns.push(Column { hidden, ..Column::of_field(index, field) });
-        }
-        let key = table.primary().and_then(|primary| primary.columns.first());
-        let witness = key.and_then(|key| row_columns(&table).position(|column| column.id == key.column));
-        let mut relation =
-            Relation { schema, table: Some(table.oid), witness, ..Relation::derived(&table.name, columns) };
-        if let Some(alias) = alias {
-            relation.name.clone_from(&alias.name.text);
-            relation.schema = None;
-            self.rename_columns(&mut relation.columns, alias)?;
-        }
-        let scope = Scope::of(relation, plan.width());
+        let plan = self.rows_of(&table, name.at())?;
+        let scope = Scope::of(self.relation_names(&table, &plan.fields, name, alias)?, plan.width());
         Ok(Item { plan, scope, bindings: Vec::new() })
     }
 
-    pub(super) fn resolve_table(&self, name: &ast::ObjectName) -> SqlResult<Table> {
-        let schema = name.schema.as_ref().map(ast::Name::as_str);
-        if let Some(database) = &name.database {
-            let parts: Vec<ast::Name> =
-                [database].into_iter().chain(&name.schema).chain([&name.name]).cloned().collect();
-            self.check_database(database, &parts, name.at())?;
-        }
-        match self.catalog().resolve_relation(self.environment.path, schema, name.name.as_str()) {
-            Some(table) => Ok(table.clone()),
-            None => {
-                let written = schema.map_or_else(|| name.name.text.clone(), |schema| format!("{schema}.{}", name.name));
-                Err(self.error_at(
-                    name.at(),
-                    sqlstate::UNDEFINED_TABLE,
-                    format!("relation \"{written}\" does not exist"),
-                ))
+    /// Reads a relation: its [`TableDescriptor::row_columns`], then the system columns that the statement needs.
+    pub(super) fn rows_of(&mut self, table: &Table, at: ast::At) -> SqlResult<Plan> {
+        match &table.kind {
+            RelationKind::View { .. } => self.view(table),
+            RelationKind::Partitioned(scheme) => self.partitioned(table, scheme, at),
+            RelationKind::Composite => {
+                Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is a composite type", table.name)))
+            }
+            RelationKind::MaterializedView { populated: false, .. } if !self.is_definition => {
+                let message = format!("materialized view \"{}\" has not been populated", table.name);
+                Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                    .with_hint("Use the REFRESH MATERIALIZED VIEW command."))
+            }
+            _ => {
+                self.uses(table, TableUse::Read);
+                Ok(scan(table, &self.system_columns))
             }
         }
     }
 
-    /// Refuses a name, made of `parts`, that is qualified by another database than the current one.
-    pub(super) fn check_database(&self, database: &ast::Name, parts: &[ast::Name], at: ast::At) -> SqlResult<()> {
-        if self.catalog().database_by_oid(self.environment.path.database).is_some_and(|own| own.name == database.text) {
-            return Ok(());
+    /// The rows of all partitions, in the column order of the partitioned table.
+    fn partitioned(&mut self, table: &Table, scheme: &PartitionScheme, at: ast::At) -> SqlResult<Plan> {
+        self.uses(table, TableUse::Read);
+        let (columns, fields) = scanned_columns(table, &self.system_columns);
+        let partitions: Vec<_> = scheme.partitions.iter().filter_map(|it| self.catalog().table(it.table)).collect();
+        let mut inputs = Vec::with_capacity(partitions.len());
+        for partition in &partitions {
+            let input = self.rows_of(partition, at)?;
+            // Only the hidden row id can be missing, in a partition that has a primary key of its own.
+            let is_row_id = |field: &Field| field.origin.is_some_and(|(_, attnum)| attnum == 0);
+            let column = |field: &Field| {
+                let is_same = |own: &Field| own.name == field.name && is_row_id(own) == is_row_id(field);
+                let index = input.fields.iter().position(is_same);
+                index.map_or(Expr::Const { value: Datum::Null, ty: field.ty }, |index| Expr::Column {
+                    index,
+                    ty: field.ty,
+                })
+            };
+            let exprs = fields.iter().map(column).collect();
+            inputs.push(Plan::new(Node::Project { input: Box::new(input), exprs }, fields.clone()));
         }
-        let name = parts.iter().map(ast::Name::as_str).collect::<Vec<_>>().join(".");
-        Err(self.error_at(
-            at,
-            sqlstate::FEATURE_NOT_SUPPORTED,
-            format!("cross-database references are not implemented: {name}"),
-        ))
+        let partitions = partitions.iter().map(|partition| partition.oid).collect();
+        let partitioning = Partitioning { table: table.clone(), columns, partitions, ranges: KeyRanges::All };
+        Ok(Plan::new(Node::Append(Append { inputs, partitioning: Some(Box::new(partitioning)) }), fields))
     }
 
-    /// A view is its query, bound where nothing around it can be seen.
-    fn view(&mut self, table: &Table, definition: &str) -> SqlResult<Plan> {
-        if self.views.contains(&table.oid) || self.views.len() > 100 {
-            return Err(SqlError::new(
-                sqlstate::INVALID_OBJECT_DEFINITION,
-                format!("infinite recursion detected in rules for relation \"{}\"", table.name),
-            ));
+    /// Applies TABLESAMPLE to the item that reads `name`.
+    fn sampled(&mut self, item: Item, name: &ast::ObjectName, written: &ast::TableSample) -> SqlResult<Item> {
+        let table = item.scope.relations[0].table.and_then(|oid| self.catalog().table(oid));
+        if !table.is_some_and(|table| table.stores_rows() || table.is_table()) {
+            let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
+            return Err(self.error_at(name.at(), sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        let statements = syntax::parse(definition)?;
-        let [syntax::ParsedStatement { statement: Statement::Query(query), .. }] = &statements[..] else {
-            return Err(SqlError::new(
-                sqlstate::INTERNAL_ERROR,
-                format!("the definition of view \"{}\" is not a query", table.name),
-            ));
+        let QualifiedName { name: method_name, .. } = self.qualified_name(&written.method, written.at)?;
+        let method = match method_name {
+            "bernoulli" => SampleMethod::Bernoulli,
+            "system" => SampleMethod::System,
+            _ => {
+                let message = format!("tablesample method {} does not exist", dotted(&written.method));
+                return Err(self.error_at(written.at, sqlstate::UNDEFINED_OBJECT, message));
+            }
         };
-        self.uses(table, TableUse::Read);
-        self.views.push(table.oid);
-        let levels = std::mem::take(&mut self.levels);
-        let ctes = std::mem::take(&mut self.ctes);
-        let inner = super::Environment::new(self.catalog(), self.environment.path, "");
-        let environment = std::mem::replace(&mut self.environment, inner);
-        let plan = self.query(query);
-        self.environment = environment;
-        self.levels = levels;
-        self.ctes = ctes;
-        self.views.pop();
-        let mut plan = plan.map_err(|mut error| {
-            // It points into the view's text, which the client did not send.
-            error.0.position = None;
-            error
-        })?;
-        for (field, column) in plan.fields.iter_mut().zip(table.visible_columns()) {
-            field.name.clone_from(&column.name);
-            field.origin = Some((table.oid, column.attnum));
+        let [percent] = &written.args[..] else {
+            let message = format!("tablesample method {method_name} requires 1 argument, not {}", written.args.len());
+            return Err(self.error_at(written.at, sqlstate::INVALID_TABLESAMPLE_ARGUMENT, message));
+        };
+        let mut argument = |written: &ast::Expr, ty| {
+            let (value, level) =
+                self.in_level(Scope::default(), Clause::FromFunction, |binder| binder.expr(written))?;
+            if !level.pending.is_empty() {
+                let message = "a subquery in the arguments of TABLESAMPLE is not supported";
+                return Err(self.error_at(written.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+            self.coerce(value, ty, CastContext::Assignment, written.at)
+        };
+        let percent = argument(percent, SqlType::FLOAT4)?;
+        let seed = written.seed.as_ref().map(|seed| argument(seed, SqlType::FLOAT8)).transpose()?;
+        Ok(Item { plan: item.plan.sample(TableSample { method, percent, seed }), ..item })
+    }
+
+    /// The names by which a query refers to a catalog relation and its columns, which are `fields`.
+    fn relation_names(
+        &self,
+        table: &Table,
+        fields: &[Field],
+        name: &ast::ObjectName,
+        alias: Option<&ast::Alias>,
+    ) -> SqlResult<Relation> {
+        let mut columns = columns_of(fields);
+        let width = table.visible_columns().count();
+        columns.iter_mut().skip(width).for_each(|column| column.hidden = true);
+        match (self.referent(name.at()), alias) {
+            // A stored query sees the columns that existed when it was created, under the names that they had.
+            (Some(Referent::Relation(stored)), _) => {
+                for (column, descriptor) in columns.iter_mut().zip(table.visible_columns()) {
+                    let position = stored.columns.iter().position(|(id, _)| *id == descriptor.id);
+                    column.hidden = position.is_none();
+                    if let Some(position) = position {
+                        let renamed = alias.and_then(|alias| alias.columns.get(position));
+                        column.name.clone_from(renamed.map_or(&stored.columns[position].1, |name| &name.text));
+                    }
+                }
+            }
+            (_, Some(alias)) => self.rename_columns(&mut columns, alias)?,
+            (_, None) => {}
         }
-        Ok(plan)
+        let schema = match &name.schema {
+            _ if alias.is_some() => None,
+            Some(written) if self.stored.is_some() => Some(written.text.clone()),
+            _ => Some(self.catalog().schema_name(table.schema).to_owned()),
+        };
+        let key = table.primary().filter(|_| table.stores_rows()).and_then(|primary| primary.columns.first());
+        let witness = key.and_then(|key| table.row_columns().position(|column| column.id == key.column));
+        let name = alias.map_or(&name.name, |alias| &alias.name);
+        Ok(Relation { schema, table: Some(table.oid), witness, ..Relation::derived(name.as_str(), columns) })
     }
 
     /// The names of a subquery's columns under its alias.
-    fn named_scope(&self, plan: &Plan, alias: Option<&ast::Alias>, at: ast::At) -> SqlResult<Scope> {
+    pub(super) fn named_scope(&self, plan: &Plan, alias: Option<&ast::Alias>, at: ast::At) -> SqlResult<Scope> {
         let mut columns = columns_of(&plan.fields);
         let Some(alias) = alias else {
             return Err(self
@@ -261,124 +294,8 @@ impl Binder<'_> {
         Ok(())
     }
 
-    fn functions(&mut self, functions: &ast::FunctionsRef, left: &Scope) -> SqlResult<Item> {
-        let ((bound, mut subqueries), mut bindings) = self.beside(left.clone(), |binder| {
-            let outside = std::mem::take(&mut binder.level().pending.subqueries);
-            let bound = binder.in_clause(Clause::FromFunction, |binder| binder.calls_in_from(functions));
-            let subqueries = std::mem::replace(&mut binder.level().pending.subqueries, outside);
-            Ok((bound?, subqueries))
-        })?;
-        // Arguments are over the row of the items to the left, which an Apply hands in as parameters.
-        let single = bound.len() == 1;
-        let mut calls = Vec::with_capacity(bound.len());
-        let mut fields = Vec::new();
-        for (mut call, out_names) in bound {
-            for arg in &mut call.args {
-                self.outer_arguments(arg, left.width, &mut bindings);
-            }
-            // A result without a name of its own is called after the alias, or else after the function.
-            let names = match (&functions.alias, out_names.is_empty()) {
-                (_, false) => out_names,
-                (Some(alias), true) if single => vec![alias.name.text.clone()],
-                (_, true) => vec![expr::functions::by_id(call.function).map_or("", |entry| entry.name).to_owned()],
-            };
-            fields.extend(names.into_iter().zip(&call.columns).map(|(name, ty)| Field { name, ty: *ty, origin: None }));
-            calls.push(call);
-        }
-        if functions.ordinality {
-            fields.push(Field { name: "ordinality".to_owned(), ty: SqlType::INT8, origin: None });
-        }
-        for expr in subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs) {
-            self.outer_arguments(expr, left.width, &mut bindings);
-        }
-        let plan = self.function_scan(calls, functions.ordinality, fields, &subqueries);
-        let has_records = plan.fields.iter().any(|field| field.ty.record_columns().is_some());
-        let plan = if has_records { with_records_expanded(plan) } else { plan };
-        let name = functions.calls.first().and_then(|function| function.call.name.last().cloned());
-        let alias = functions.alias.clone().or_else(|| name.map(|name| ast::Alias { name, columns: Vec::new() }));
-        let mut scope = self.named_scope(&plan, alias.as_ref(), functions.at)?;
-        scope.relations[0].is_scalar = plan.width() == 1 && !has_records;
-        Ok(Item { plan, scope, bindings })
-    }
-
-    fn calls_in_from(&mut self, functions: &ast::FunctionsRef) -> SqlResult<Vec<(SetCall, Vec<String>)>> {
-        let mut out = Vec::with_capacity(functions.calls.len());
-        for function in &functions.calls {
-            if !function.columns.is_empty() {
-                return Err(self.error_at(
-                    function.at,
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    "a column definition list is not supported",
-                ));
-            }
-            let several_arrays = function.call.args.len() > 1
-                && !function.call.variadic
-                && function.call.name.last().is_some_and(|name| name.text == "unnest");
-            if !several_arrays {
-                out.push(self.call_in_from(&function.call, function.at)?);
-                continue;
-            }
-            // unnest(a, b) is ROWS FROM (unnest(a), unnest(b)).
-            for array in &function.call.args {
-                let call = ast::Call { args: vec![array.clone()], ..function.call.clone() };
-                out.push(self.call_in_from(&call, function.at)?);
-            }
-        }
-        Ok(out)
-    }
-
-    /// Subqueries in the arguments are computed once, beside the scan, and handed in as parameters.
-    fn function_scan(
-        &mut self,
-        mut calls: Vec<SetCall>,
-        ordinality: bool,
-        fields: Vec<Field>,
-        subqueries: &[PendingSubquery],
-    ) -> Plan {
-        if subqueries.is_empty() {
-            return Plan::new(Node::FunctionScan { calls, ordinality }, fields);
-        }
-        let args = calls.iter_mut().flat_map(|call| &mut call.args);
-        let outer = apply_subqueries(Plan::one_row(), args, subqueries, &mut Applied::default());
-        let width = outer.width();
-        let mut bindings = Vec::new();
-        for arg in calls.iter_mut().flat_map(|call| &mut call.args) {
-            self.outer_arguments(arg, width, &mut bindings);
-        }
-        let mut together = outer.fields.clone();
-        together.extend(fields.iter().cloned());
-        let columns =
-            fields.iter().enumerate().map(|(at, field)| Expr::Column { index: width + at, ty: field.ty }).collect();
-        let inner = Box::new(Plan::new(Node::FunctionScan { calls, ordinality }, fields));
-        let kind = ApplyKind::Lateral { left_join: false, condition: None };
-        let apply = Apply { outer: Box::new(outer), inner, bindings, kind, guard: None };
-        Plan::new(Node::Apply(apply), together).project(columns)
-    }
-
-    /// Turns columns of the items to the left into parameter slots; marks stay.
-    fn outer_arguments(&mut self, arg: &mut Expr, width: usize, bindings: &mut Vec<(usize, Expr)>) {
-        super::stage::substitute_typed(arg, &mut |index, ty| {
-            if index >= marks::FIRST {
-                return None;
-            }
-            debug_assert!(index < width, "it refers to the items to its left");
-            let known = bindings
-                .iter()
-                .find(|(_, bound)| matches!(bound, Expr::Column { index: known, .. } if *known == index));
-            let slot = match known {
-                Some((slot, _)) => *slot,
-                None => {
-                    let slot = self.new_slot();
-                    bindings.push((slot, Expr::Column { index, ty }));
-                    slot
-                }
-            };
-            Some(Expr::Param { index: slot, ty })
-        });
-    }
-
-    /// A scope of its own over a table's row: for defaults, checks, RETURNING.
-    pub(super) fn table_scope(table: &Table, alias: Option<&str>) -> Scope {
+    /// The scope of a table's row, for definitions and RETURNING.
+    pub(super) fn table_scope(table: &TableDescriptor, alias: Option<&str>) -> Scope {
         let columns: Vec<Column> = row_columns(table)
             .enumerate()
             .map(|(index, column)| Column {
@@ -399,7 +316,7 @@ impl Binder<'_> {
     }
 
     /// The names of the table that an INSERT writes to. Without an alias it may be qualified by its schema.
-    pub(super) fn insert_scope(&self, table: &Table, alias: Option<&ast::Name>) -> Scope {
+    pub(super) fn insert_scope(&self, table: &TableDescriptor, alias: Option<&ast::Name>) -> Scope {
         let mut scope = Binder::table_scope(table, alias.map(ast::Name::as_str));
         if alias.is_none() {
             scope.relations[0].schema = self.catalog().schema_by_oid(table.schema).map(|schema| schema.name.clone());
@@ -407,7 +324,7 @@ impl Binder<'_> {
         scope
     }
 
-    /// Runs `bind` in a level of its own with these names.
+    /// Runs `bind` in a new query level.
     pub(super) fn in_level<T>(
         &mut self,
         scope: Scope,
@@ -421,57 +338,29 @@ impl Binder<'_> {
     }
 }
 
-/// A function in FROM that returns rows, such as `unnest` of an array of them, has a column for each of their fields.
-fn with_records_expanded(plan: Plan) -> Plan {
-    let (mut exprs, mut fields) = (Vec::new(), Vec::new());
-    for (column, field) in plan.columns().into_iter().zip(&plan.fields) {
-        let Some(parts) = field.ty.record_columns() else {
-            exprs.push(column);
-            fields.push(field.clone());
-            continue;
-        };
-        for (index, (name, ty)) in parts.iter().enumerate() {
-            exprs.push(field_of(&column, index, *ty));
-            fields.push(Field { name: name.to_string(), ty: *ty, origin: None });
-        }
-    }
-    Plan::new(Node::Project { input: Box::new(plan), exprs }, fields)
-}
-
 /// A table's row as plans have it: its live columns in their order, the hidden row id last.
-pub(super) fn row_columns(table: &Table) -> impl Iterator<Item = &catalog::ColumnDescriptor> {
+pub(super) fn row_columns(table: &TableDescriptor) -> impl Iterator<Item = &catalog::ColumnDescriptor> {
     let shown = table.columns.iter().filter(|column| !column.dropped && !column.hidden);
     shown.chain(table.columns.iter().filter(|column| !column.dropped && column.hidden))
 }
 
-/// All of a table, then its system columns.
-fn scan(table: &Table, system_columns: &[SystemColumn]) -> Plan {
-    let mut columns: Vec<_> = row_columns(table).map(|column| column.id).collect();
-    let fields = row_columns(table).map(|column| Field {
-        name: column.name.clone(),
-        ty: column.ty,
-        origin: Some((table.oid, column.attnum)),
+/// The columns that a scan of a table produces: [`TableDescriptor::row_columns`], then the system columns.
+fn scanned_columns(table: &Table, system_columns: &[SystemColumn]) -> (Vec<ColumnId>, Vec<Field>) {
+    let own = table.row_columns().map(|column| {
+        (column.id, Field { name: column.name.clone(), ty: column.ty, origin: Some((table.oid, column.attnum)) })
     });
-    let mut fields: Vec<Field> = fields.collect();
-    if table.has_system_columns() {
-        columns.extend(system_columns.iter().map(|column| column.id()));
-        fields.extend(system_columns.iter().map(|column| system_field(table, *column)));
-    }
+    let system = system_columns.iter().filter(|_| table.has_system_columns());
+    own.chain(system.map(|column| (column.id(), system_field(table, *column)))).unzip()
+}
+
+/// A full scan of a table.
+fn scan(table: &Table, system_columns: &[SystemColumn]) -> Plan {
+    let (columns, fields) = scanned_columns(table, system_columns);
     let node = match &table.kind {
         RelationKind::Sequence(_) | RelationKind::Virtual => {
             Node::VirtualScan { table: table.clone(), columns, equal: Vec::new(), filter: None }
         }
-        _ => Node::Scan(Scan {
-            table: table.clone(),
-            index: table.primary().map_or(keyspace::IndexId::PRIMARY, |index| index.id),
-            columns,
-            ranges: KeyRanges::All,
-            filter: None,
-            reverse: false,
-            ordered: false,
-            limit_hint: None,
-            lock: None,
-        }),
+        _ => Node::Scan(Scan::new(table.clone(), columns)),
     };
     Plan::new(node, fields)
 }

@@ -9,10 +9,10 @@ use super::pending::{Pending, same_value};
 use super::scope::{Clause, Level};
 use super::stage::{any_column, children};
 use super::target::BoundTarget;
-use super::{Binder, literal, type_of};
-use catalog::IndexState;
+use super::{Binder, literal};
 use catalog::SqlError;
 use catalog::SqlResult;
+use catalog::{IndexState, ObjectId};
 use syntax::ast::{self, ExprKind, GroupItem};
 
 /// PostgreSQL's limit.
@@ -38,7 +38,7 @@ impl Grouping {
     }
 
     fn column(&self, key: usize) -> Expr {
-        Expr::Column { index: key, ty: type_of(&self.keys[key]) }
+        Expr::Column { index: key, ty: self.keys[key].ty() }
     }
 
     fn find(&self, expr: &Expr, pending: &Pending) -> Option<usize> {
@@ -147,7 +147,7 @@ impl Binder<'_> {
             return Ok(keys.collect::<SqlResult<Vec<_>>>()?.concat());
         }
         let (bound, target) = self.clause_item(written, targets, Clause::GroupBy)?;
-        self.require_equality(type_of(&bound), written.at)?;
+        self.require_equality(bound.ty(), written.at)?;
         if self.holds_aggregate(&bound) {
             return Err(self.error_at(
                 written.at,
@@ -223,7 +223,7 @@ impl Binder<'_> {
             return Ok(());
         }
         if let Some(key) = grouping.find(expr, pending) {
-            *expr = Expr::Column { index: key, ty: type_of(expr) };
+            *expr = Expr::Column { index: key, ty: expr.ty() };
             return Ok(());
         }
         let Expr::Column { index, .. } = *expr else {
@@ -262,11 +262,12 @@ impl Binder<'_> {
             return false;
         };
         let Some(table) = relation.table.and_then(|oid| catalog.table(oid)) else { return false };
-        let Some(primary) = table.indexes.iter().find(|index| index.primary && index.state == IndexState::Public)
+        let Some(primary) =
+            table.indexes.iter().find(|index| index.primary && !index.deferrable && index.state == IndexState::Public)
         else {
             return false;
         };
-        primary.columns.iter().all(|part| {
+        let is_grouped = primary.columns.iter().all(|part| {
             let attnum = table.column(part.column).map(|column| column.attnum);
             let position = relation
                 .columns
@@ -274,7 +275,11 @@ impl Binder<'_> {
                 .find(|other| other.origin.map(|(_, attnum)| attnum) == attnum)
                 .map(|other| other.index);
             keys.iter().any(|key| matches!(key, Expr::Column { index, .. } if Some(*index) == position))
-        })
+        });
+        if is_grouped {
+            self.depend_on(primary.constraint.map(|constraint| ObjectId::Constraint { table: table.oid, constraint }));
+        }
+        is_grouped
     }
 
     /// The error for an ungrouped column. It points at the first reference in the expression that begins at `start`.

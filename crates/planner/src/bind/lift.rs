@@ -4,7 +4,7 @@
 //! clauses, or the choice of an index. Its conversion to the target type stays outside the plan, in [`Lifted::value`].
 //! A value that fails to convert is therefore planned the ordinary way and raises the ordinary error.
 
-use catalog::{ColumnId, Table};
+use catalog::{ColumnId, StoredExpr, Table};
 use expr::{Datum, EvalContext, Expr, SqlType};
 use syntax::ast::{self, ExprKind};
 
@@ -87,6 +87,9 @@ impl Binder<'_> {
         if !self.may_lift() {
             return;
         }
+        if let Expr::CheckDomain { arg, .. } = bound {
+            return self.lift(arg, written);
+        }
         let Some((at, kind)) = literal_token(written, self.environment.source) else { return };
         let mut conversion = bound.clone();
         let Some(source) = parameterize(&mut conversion) else { return };
@@ -112,7 +115,7 @@ impl Binder<'_> {
             let mut columns = level.scope.relations.iter().flat_map(|relation| &relation.columns);
             let origin = columns.find(|column| column.index == index).and_then(|column| column.origin);
             let base = origin.and_then(|(oid, attnum)| {
-                let (table, _) = self.tables.iter().find(|(table, _)| table.oid == oid && table.storage().is_some())?;
+                let (table, _) = self.tables.iter().find(|(table, _)| table.oid == oid && table.query().is_none())?;
                 Some((table, table.columns.iter().find(|column| column.attnum == attnum)?.id))
             });
             match base {
@@ -123,9 +126,21 @@ impl Binder<'_> {
     }
 }
 
-/// The columns that occur beside a constant in the definition of an index or a partition.
-fn columns_matched_by_value(_table: &Table) -> Vec<ColumnId> {
-    Vec::new()
+/// The columns of the partition key, and those that occur beside a constant in an index predicate.
+fn columns_matched_by_value(table: &Table) -> Vec<ColumnId> {
+    let has_constant = |stored: &&StoredExpr| {
+        stored.to_expr().is_ok_and(|expr| expr.any(&mut |node| matches!(node, Expr::Const { .. })))
+    };
+    let predicates = table.indexes.iter().filter_map(|index| index.predicate.as_ref());
+    let is_condition = |stored: &&StoredExpr| stored.ty() == SqlType::BOOL;
+    let keys = table.indexes.iter().flat_map(|index| &index.expressions).filter(is_condition);
+    let mut columns: Vec<ColumnId> =
+        predicates.chain(keys).filter(has_constant).flat_map(StoredExpr::columns).collect();
+    if let Some(scheme) = table.partition_scheme() {
+        columns.extend(scheme.columns.iter().map(|part| part.column));
+        columns.extend(scheme.expressions.iter().flat_map(StoredExpr::columns));
+    }
+    columns
 }
 
 /// The token of a literal, which may have casts around it.

@@ -8,13 +8,13 @@
 //! ```
 
 use expr::casts::CastContext;
-use expr::{Expr, SortKey, SqlType, types};
+use expr::{Expr, SortKey, SqlType};
 
+use super::Binder;
 use super::scope::{Clause, Scope};
 use super::select::Around;
 use super::stage::{Applied, apply_subqueries};
 use super::subquery::PendingSubquery;
-use super::{Binder, type_of};
 use crate::plan::{Apply, ApplyKind, Node, Plan};
 use catalog::SqlError;
 use catalog::SqlResult;
@@ -87,7 +87,7 @@ impl Binder<'_> {
         match self.try_coerce(bound, SqlType::INT8, CastContext::Assignment, written.at)? {
             Ok(count) => Ok((Some(count), level.pending.subqueries)),
             Err(other) => {
-                let ty = types::format_type_be(type_of(&other).oid);
+                let ty = self.type_text(other.ty());
                 let message = format!("argument of {} must be type bigint, not type {ty}", clause.name());
                 Err(self.error_at(written.at, sqlstate::DATATYPE_MISMATCH, message))
             }

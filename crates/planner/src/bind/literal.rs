@@ -1,10 +1,17 @@
-//! Constants as written, and as the type their surroundings give them.
+//! Literals, and their conversion to the type that their context requires.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
+use catalog::quote::split_name;
+use catalog::{Referent, SqlResult, StoredExpr};
+use expr::casts::CastContext;
 use expr::{
-    CastMethod, DateOrder, DateStyle, Datum, EvalContext, EvalResult, Expr, NoEnvironment, Numeric, Settings, SqlType,
+    CastMethod, DateOrder, DateStyle, Datum, EvalContext, Expr, Numeric, Oid, Settings, SqlType, WithDefinitions,
 };
+use syntax::ast;
+
+use super::Binder;
+use super::coerce::{cast, with_modifier};
 
 /// `42`, `4200000000`, `4.2`: the smallest of int4, int8 and numeric that holds it, as PostgreSQL has it.
 pub(super) fn number(digits: &str) -> Expr {
@@ -16,13 +23,12 @@ pub(super) fn number(digits: &str) -> Expr {
     }
     match digits.parse::<Numeric>() {
         Ok(value) => Expr::Const { value: Datum::Numeric(value), ty: SqlType::NUMERIC },
-        // Out of range: said when it is computed.
-        Err(_) => from_text(Datum::text(digits), SqlType::NUMERIC, false),
+        // The cast reports that the number is out of range.
+        Err(_) => {
+            let text = Expr::Const { value: Datum::text(digits), ty: SqlType::UNKNOWN };
+            cast(text, CastMethod::InOut, SqlType::NUMERIC, CastContext::Implicit)
+        }
     }
-}
-
-pub(super) fn text(text: &str) -> Expr {
-    Expr::Const { value: Datum::text(text), ty: SqlType::UNKNOWN }
 }
 
 pub(super) fn null() -> Expr {
@@ -37,21 +43,95 @@ pub(super) fn boolean(value: bool) -> Expr {
     Expr::Const { value: Datum::Bool(value), ty: SqlType::BOOL }
 }
 
-/// A constant of unknown type as a value of `to`. A text whose meaning depends on settings or on the catalog is read by
-/// a cast when the plan runs; any other is read here, so that its error points at it.
-pub(super) fn typed(value: Datum, to: SqlType, explicit: bool) -> EvalResult<Expr> {
-    if value.is_null() || is_read_verbatim(to) {
-        return Ok(Expr::Const { value, ty: to });
+impl Binder<'_> {
+    /// A string literal. Its position is remembered, because errors in it appear only when it gets a type.
+    pub(super) fn text(&mut self, text: &str, at: ast::At) -> Expr {
+        let text: Arc<str> = text.into();
+        self.literals.insert(Arc::as_ptr(&text).addr(), (text.clone(), at));
+        Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN }
     }
-    match &value {
-        Datum::Text(text) if to.typmod < 0 && means_one_thing(text, to) => {
-            Ok(Expr::Const { value: Datum::parse(text, to, &EvalContext::detached())?, ty: to })
+
+    /// Converts a string literal to a type. `at` is the position of the construct that requires the type.
+    ///
+    /// A literal whose meaning depends on settings is read by a cast when the plan runs, so that the plan can be cached.
+    /// In a definition, every literal is read at once.
+    pub(super) fn typed_literal(
+        &mut self,
+        text: Arc<str>,
+        to: SqlType,
+        context: CastContext,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let own_position = self.literals.get(&Arc::as_ptr(&text).addr()).map(|(_, at)| *at);
+        // The modifier of an interval says what its numbers mean. Other modifiers apply to a value that has been read.
+        let ty = if to.oid == SqlType::INTERVAL.oid { to } else { to.base() };
+        let value = match own_position.and_then(|at| self.referent(at)) {
+            Some(Referent::Literal(stored)) if stored.ty().oid == ty.oid => stored.value().cloned(),
+            _ => self.read_literal(&text, ty).map_err(self.placed(own_position.unwrap_or(at)))?,
+        };
+        let Some(value) = value else {
+            return Ok(cast(
+                Expr::Const { value: Datum::Text(text), ty: SqlType::UNKNOWN },
+                CastMethod::InOut,
+                to,
+                context,
+            ));
+        };
+        let constant = Expr::Const { value, ty };
+        if let Some(at) = own_position.filter(|_| self.recorder.is_some()) {
+            let stored = StoredExpr::new(constant.clone());
+            self.depend_on(stored.objects());
+            self.record(at, None, || Referent::Literal(stored));
         }
-        Datum::Text(text) => {
-            refuse_nonsense(text, to)?;
-            Ok(from_text(value, to, explicit))
+        Ok(with_modifier(constant, to, context))
+    }
+
+    /// The value of a literal, if it can be read now.
+    fn read_literal(&self, text: &Arc<str>, ty: SqlType) -> SqlResult<Option<Datum>> {
+        if is_read_verbatim(ty) {
+            return Ok(Some(Datum::Text(text.clone())));
         }
-        _ => Ok(from_text(value, to, explicit)),
+        if let Some(session) = &self.environment.session {
+            return Ok(Some(Datum::parse(text, ty, session)?));
+        }
+        let definitions = self.definitions();
+        let environment = WithDefinitions(&definitions);
+        let read = |settings| Datum::parse(text, ty, &EvalContext::new(settings, &environment));
+        let [usual, others @ ..] = &*DATE_ORDERS;
+        if means_one_thing(text, ty) {
+            Ok(Some(read(usual)?))
+        } else if self.is_definition && ty == SqlType::REGCLASS {
+            Ok(self.relation_named(text).map(|oid| Datum::Oid(oid.0)))
+        } else if is_time(ty) {
+            // Text that is invalid under every setting is reported here, where its position is known.
+            let is_valid = || others.iter().any(|settings| read(settings).is_ok());
+            read(usual).map(|_| None).or_else(|error| if is_valid() { Ok(None) } else { Err(error.into()) })
+        } else if self.is_definition && !ty.element().is_some_and(is_time) && !names_objects(ty) {
+            Ok(read(usual).ok())
+        } else {
+            Ok(None)
+        }
+    }
+
+    fn relation_named(&self, text: &str) -> Option<Oid> {
+        let parts = split_name(text).ok()?;
+        let (name, qualifiers) = parts.split_last()?;
+        let schema = qualifiers.last().map(String::as_str);
+        self.catalog().resolve_relation(self.environment.path, schema, name).map(|table| table.oid)
+    }
+
+    /// In a definition, turns `16390::regclass` into a constant, so that it counts as a dependency.
+    pub(super) fn fold_object_name(&self, expr: Expr) -> Expr {
+        match &expr {
+            Expr::Cast { arg, ty: SqlType::REGCLASS, .. }
+                if self.is_definition
+                    && matches!(**arg, Expr::Const { value: Datum::Int4(_) | Datum::Int8(_), .. }) =>
+            {
+                let value = expr.eval(&[], &EvalContext::detached());
+                value.map_or(expr, |value| Expr::Const { value, ty: SqlType::REGCLASS })
+            }
+            _ => expr,
+        }
     }
 }
 
@@ -85,23 +165,12 @@ static DATE_ORDERS: LazyLock<[Settings; 3]> = LazyLock::new(|| {
         .map(|order| Settings { date_style: DateStyle { order, ..DateStyle::default() }, ..Settings::default() })
 });
 
-/// An error for a text that is read by a cast, but is no value of the type whatever the settings.
-fn refuse_nonsense(text: &str, to: SqlType) -> EvalResult<()> {
-    let is_time = matches!(
-        to.base(),
-        SqlType::DATE | SqlType::TIME | SqlType::TIMETZ | SqlType::TIMESTAMP | SqlType::TIMESTAMPTZ | SqlType::INTERVAL
-    );
-    if !is_time && !means_one_thing(text, to) {
-        return Ok(());
-    }
-    // The modifier of an interval says what its numbers are; others are for a value that has been read.
-    let ty = if to.base() == SqlType::INTERVAL { to } else { to.base() };
-    let read = |settings: &Settings| Datum::parse(text, ty, &EvalContext::new(settings, &NoEnvironment)).map(drop);
-    let [usual, others @ ..] = &*DATE_ORDERS;
-    read(usual).or_else(|error| if others.iter().any(|settings| read(settings).is_ok()) { Ok(()) } else { Err(error) })
+fn is_time(ty: SqlType) -> bool {
+    use SqlType as T;
+    matches!(ty.base(), T::DATE | T::TIME | T::TIMETZ | T::TIMESTAMP | T::TIMESTAMPTZ | T::INTERVAL)
 }
 
-/// Is the text read alike under all settings?
+/// Whether the text has the same meaning under all settings.
 fn means_one_thing(text: &str, to: SqlType) -> bool {
     match to.base() {
         SqlType::BOOL
@@ -112,6 +181,7 @@ fn means_one_thing(text: &str, to: SqlType) -> bool {
         | SqlType::FLOAT8
         | SqlType::NUMERIC
         | SqlType::NAME
+        | SqlType::BPCHAR
         | SqlType::UUID
         | SqlType::OID
         | SqlType::BYTEA
@@ -122,11 +192,6 @@ fn means_one_thing(text: &str, to: SqlType) -> bool {
             let bytes = text.trim_start().as_bytes();
             bytes.len() >= 10 && bytes[..4].iter().all(u8::is_ascii_digit) && bytes[4] == b'-' && bytes[7] == b'-'
         }
-        _ => false,
+        other => other.is_enum(),
     }
-}
-
-fn from_text(value: Datum, to: SqlType, explicit: bool) -> Expr {
-    let arg = Box::new(Expr::Const { value, ty: SqlType::UNKNOWN });
-    Expr::Cast { arg, method: CastMethod::InOut, ty: to, explicit }
 }

@@ -19,26 +19,30 @@
 
 mod aggregate;
 mod call;
+mod clause;
 mod coerce;
 mod collation;
 mod comparison;
 mod cte;
 mod default;
+mod definition;
 mod environment;
 mod expression;
 mod from;
+mod from_function;
 mod grouping;
-mod insert;
+mod inline;
 mod join;
 mod lift;
 mod limit;
 mod literal;
+mod lookup;
 mod marks;
-mod modify;
 mod operator;
+mod ordered_set;
 mod pending;
+mod procedure;
 mod query;
-mod returning;
 mod row;
 mod scope;
 mod search_cycle;
@@ -53,22 +57,28 @@ mod target;
 #[cfg(test)]
 mod tests;
 mod variables;
+mod view;
 mod window;
+mod write;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlError, SqlResult, SystemColumn, Table, TableUse};
+use catalog::{Catalog, SqlError, SqlResult, StoredQuery, SystemColumn, Table, TableUse};
 use expr::{Oid, SqlType};
 use syntax::{ast, position};
 
-pub use self::coerce::resolve_type;
-pub use self::default::{bind_alone, bind_column_default, bind_over_row};
+pub use self::default::{bind_column_default, bind_over_row, resolve_type};
+pub use self::definition::{Definition, TextConverter, bind_definition, coerce_definition, column_default};
 pub use self::environment::{Environment, NamedRelation};
 pub use self::lift::Lifted;
+pub use self::lookup::{bind_collation, bind_type};
+pub use self::procedure::{BoundCall, bind_procedure_call};
 use self::slots::Slots;
-pub use self::standalone::{BoundExpr, bind_conversion, bind_expression};
+pub use self::standalone::{BoundExpr, bind_alone, bind_conversion, bind_expression};
 pub use self::variables::{Variable, VariableConflict, Variables};
+pub use self::view::{bind_stored_query, bind_view};
+pub use self::write::{ViewUpdatability, load_rows, view_updatability};
 use crate::plan::Plan;
 pub use crate::plan::expression::type_of;
 
@@ -162,8 +172,17 @@ struct Binder<'a> {
     adds_witnesses: bool,
     /// The statement uses the whole row of such a subquery, which has no witness.
     missed_witness: bool,
-    /// String literals and their positions, for errors in their conversion.
-    literals: Vec<(Arc<str>, ast::At)>,
+    /// String literals and their positions, by the address of their text. The entry keeps that address in use.
+    literals: BTreeMap<usize, (Arc<str>, ast::At)>,
+    /// The stored query whose bindings resolve names, if one is being expanded.
+    stored: Option<Arc<StoredQuery>>,
+    /// Set while binding a query that is about to be stored.
+    recorder: Option<view::Recorder>,
+    /// The result will be stored in the catalog, not run.
+    is_definition: bool,
+    /// The number of SQL functions that are being inlined around this binder.
+    inline_depth: usize,
+    has_explicit_collation: bool,
     /// The result of [`stars`].
     stars: Vec<(ast::At, String)>,
     variables_read: BTreeSet<usize>,
@@ -191,7 +210,12 @@ impl<'a> Binder<'a> {
             missed: Vec::new(),
             adds_witnesses: false,
             missed_witness: false,
-            literals: Vec::new(),
+            literals: BTreeMap::new(),
+            stored: environment.bindings.cloned(),
+            recorder: None,
+            is_definition: false,
+            inline_depth: 0,
+            has_explicit_collation: false,
             stars: Vec::new(),
             variables_read: BTreeSet::new(),
             lifted: Vec::new(),
@@ -205,7 +229,7 @@ impl<'a> Binder<'a> {
             ast::Statement::Insert(insert) => self.insert(insert),
             ast::Statement::Update(update) => self.update(update),
             ast::Statement::Delete(delete) => self.delete(delete),
-            ast::Statement::Merge(_) => Err(SqlError::not_supported("MERGE")),
+            ast::Statement::Merge(merge) => self.merge(merge),
             ast::Statement::NotSupported { what } => Err(SqlError::not_supported(what)),
             _ => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a statement without a plan was given to the binder")),
         }
@@ -213,25 +237,25 @@ impl<'a> Binder<'a> {
 
     fn finish(self, plan: Plan) -> SqlResult<Bound> {
         plan.check_depth()?;
-        let mut params = Vec::with_capacity(self.params.len());
-        for (number, ty) in self.params.iter().enumerate() {
-            match ty {
-                Some(ty) if *ty != SqlType::UNKNOWN => params.push(*ty),
-                _ => {
-                    let message = format!("could not determine data type of parameter ${}", number + 1);
-                    return Err(SqlError::new(sqlstate::INDETERMINATE_DATATYPE, message));
-                }
-            }
-        }
         Ok(Bound {
             plan,
-            params,
+            params: self.param_types()?,
             slots: self.slots.count(),
             tables: self.tables,
             variables: self.variables_read.into_iter().collect(),
             lifted: self.lifted,
             calls_volatile_routine: self.calls_volatile_routine,
         })
+    }
+
+    fn param_types(&self) -> SqlResult<Vec<SqlType>> {
+        let known = |(index, ty): (usize, &Option<SqlType>)| {
+            ty.filter(|ty| *ty != SqlType::UNKNOWN).ok_or_else(|| {
+                let message = format!("could not determine data type of parameter ${}", index + 1);
+                SqlError::new(sqlstate::INDETERMINATE_DATATYPE, message)
+            })
+        };
+        self.params.iter().enumerate().map(known).collect()
     }
 
     fn catalog(&self) -> &'a Catalog {

@@ -1,31 +1,41 @@
-//! Operators, and the pattern matches that SQL defines through them.
+//! Operators, and the pattern matches that SQL defines in terms of them.
 
-use expr::{Expr, FunctionId, Quantifier, SqlType, functions, resolve};
-
-use super::{Binder, type_of};
 use catalog::SqlResult;
-use syntax::ast::{self, LikeKind, OperatorName};
+use expr::definitions::Function;
+use expr::resolve::OperatorMatch;
+use expr::{Expr, FunctionId, Quantifier, SqlType, functions};
+use syntax::ast::{self, LikeKind};
+
+use super::Binder;
+use super::lookup::QualifiedName;
 
 impl Binder<'_> {
-    pub(super) fn operator_symbol<'n>(&self, name: &'n OperatorName, at: ast::At) -> SqlResult<&'n str> {
-        match &name.schema {
-            Some(schema) if schema.as_str() != "pg_catalog" => Err(self.error_at(
-                at,
-                sqlstate::UNDEFINED_FUNCTION,
-                format!("operator does not exist: {schema}.{}", name.symbol),
-            )),
-            _ => Ok(&name.symbol),
-        }
+    pub(super) fn prefix(&mut self, name: QualifiedName<'_>, arg: Expr, at: ast::At) -> SqlResult<Expr> {
+        let found = self.use_operator(name, None, arg.ty(), at)?;
+        let arg = self.implicit(arg, found.right.into(), at)?;
+        self.apply_operator(found, vec![arg], at)
     }
 
-    pub(super) fn prefix(&mut self, symbol: &str, arg: Expr, at: ast::At) -> SqlResult<Expr> {
-        let found = resolve::operator(symbol, None, type_of(&arg).oid).map_err(self.placed(at))?;
-        let arg = self.implicit(arg, SqlType::from(found.right), at)?;
-        Ok(Expr::Call { function: found.operator.function, args: vec![arg], ty: SqlType::from(found.result) })
+    pub(super) fn binary<'n>(
+        &mut self,
+        name: impl Into<QualifiedName<'n>>,
+        left: Expr,
+        right: Expr,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let (left, right, found) = self.operands(name.into(), left, right, at)?;
+        self.apply_operator(found, vec![left, right], at)
     }
 
-    pub(super) fn binary(&mut self, symbol: &str, mut left: Expr, mut right: Expr, at: ast::At) -> SqlResult<Expr> {
-        // An operand that is used twice may be a parameter that its first use has given a type.
+    /// Chooses a binary operator and converts its operands.
+    fn operands(
+        &mut self,
+        name: QualifiedName<'_>,
+        mut left: Expr,
+        mut right: Expr,
+        at: ast::At,
+    ) -> SqlResult<(Expr, Expr, OperatorMatch)> {
+        // An operand that is used twice may be a parameter that got its type from the first use.
         for operand in [&mut left, &mut right] {
             if let Expr::Param { index, ty } = operand
                 && *ty == SqlType::UNKNOWN
@@ -34,66 +44,75 @@ impl Binder<'_> {
                 *ty = *known;
             }
         }
-        let found =
-            resolve::operator(symbol, Some(type_of(&left).oid), type_of(&right).oid).map_err(self.placed(at))?;
+        let found = self.use_operator(name, Some(&left), right.ty(), at)?;
         self.align_records(&mut left, &mut right, at)?;
-        let left_type = found.left.map_or_else(|| type_of(&left), SqlType::from);
-        let left = self.implicit(left, left_type, at)?;
-        let right = self.implicit(right, SqlType::from(found.right), at)?;
-        Ok(Expr::Call { function: found.operator.function, args: vec![left, right], ty: SqlType::from(found.result) })
+        let left_type = found.left.map_or_else(|| left.ty(), SqlType::from);
+        Ok((self.implicit(left, left_type, at)?, self.implicit(right, found.right.into(), at)?, found))
     }
 
-    /// The operands as `=` wants them, and its function.
-    pub(super) fn equality(&mut self, left: Expr, right: Expr, at: ast::At) -> SqlResult<(Expr, Expr, FunctionId)> {
-        match self.binary("=", left, right, at)? {
-            Expr::Call { function, mut args, .. } if args.len() == 2 => {
-                let right = args.pop().expect("there are two");
-                let left = args.pop().expect("there is one left");
-                Ok((left, right, function))
-            }
-            _ => Err(self.error_at(at, sqlstate::INTERNAL_ERROR, "an equality is not a call with two arguments")),
+    fn apply_operator(&mut self, found: OperatorMatch, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
+        match self.function_by_id(found.operator.function)? {
+            Function::BuiltIn(entry) => Ok(Expr::Call { function: entry.id, args, ty: found.result.into() }),
+            function => self.call_function(function, args, at),
         }
     }
 
-    /// `left op ANY|ALL (array)`.
-    pub(super) fn any_array(
+    /// The function of an operator that is used in a construct such as ANY, which can evaluate only built-in ones.
+    pub(super) fn builtin_operator(
+        &self,
+        found: &OperatorMatch,
+        construct: &str,
+        at: ast::At,
+    ) -> SqlResult<FunctionId> {
+        functions::by_id(found.operator.function).map(|entry| entry.id).ok_or_else(|| {
+            let message = format!("an operator with a user-defined function is not supported in {construct}");
+            self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message)
+        })
+    }
+
+    /// The operands converted for `=`, and the function of that operator.
+    pub(super) fn equality(
         &mut self,
-        symbol: &str,
+        left: Expr,
+        right: Expr,
+        construct: &str,
+        at: ast::At,
+    ) -> SqlResult<(Expr, Expr, FunctionId)> {
+        let (left, right, found) = self.operands("=".into(), left, right, at)?;
+        if found.result != SqlType::BOOL.oid {
+            let message = format!("{construct} requires = operator to yield boolean");
+            return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
+        }
+        Ok((left, right, self.builtin_operator(&found, construct, at)?))
+    }
+
+    /// `left op ANY|ALL (array)`.
+    pub(super) fn any_array<'n>(
+        &mut self,
+        name: impl Into<QualifiedName<'n>>,
         left: Expr,
         array: Expr,
         all: bool,
         at: ast::At,
     ) -> SqlResult<Expr> {
-        let array_type = type_of(&array);
-        let element = match array_type.element() {
-            Some(element) => element.base(),
-            None if array_type == SqlType::UNKNOWN => SqlType::UNKNOWN,
-            None => {
-                return Err(self.error_at(
-                    at,
-                    sqlstate::WRONG_OBJECT_TYPE,
-                    "op ANY/ALL (array) requires array on right side",
-                ));
-            }
+        let requires = |binder: &Self, what: &str| {
+            binder.error_at(at, sqlstate::WRONG_OBJECT_TYPE, format!("op ANY/ALL (array) requires {what}"))
         };
-        let found = resolve::operator(symbol, Some(type_of(&left).oid), element.oid).map_err(self.placed(at))?;
-        if SqlType::from(found.result) != SqlType::BOOL {
-            return Err(self.error_at(
-                at,
-                sqlstate::WRONG_OBJECT_TYPE,
-                "op ANY/ALL (array) requires operator to yield boolean",
-            ));
+        let element = match array.ty().element() {
+            Some(element) => element.base(),
+            None if array.ty() == SqlType::UNKNOWN => SqlType::UNKNOWN,
+            None => return Err(requires(self, "array on right side")),
+        };
+        let found = self.use_operator(name.into(), Some(&left), element, at)?;
+        if found.result != SqlType::BOOL.oid {
+            return Err(requires(self, "operator to yield boolean"));
         }
         let wanted = SqlType::from(found.right);
-        let array_wanted = wanted.array().ok_or_else(|| {
-            self.error_at(at, sqlstate::UNDEFINED_OBJECT, format!("could not find array type for data type {wanted}"))
-        })?;
-        let left = self.implicit(left, found.left.map_or(wanted, SqlType::from), at)?;
-        let array = if element == wanted { array } else { self.implicit(array, array_wanted, at)? };
+        let array_type = self.array_type(wanted, at)?;
         Ok(Expr::AnyAll {
-            left: Box::new(left),
-            array: Box::new(array),
-            operator: found.operator.function,
+            left: Box::new(self.implicit(left, found.left.map_or(wanted, SqlType::from), at)?),
+            array: Box::new(if element == wanted { array } else { self.implicit(array, array_type, at)? }),
+            operator: self.builtin_operator(&found, "ANY or ALL", at)?,
             quantifier: if all { Quantifier::All } else { Quantifier::Any },
         })
     }
@@ -125,13 +144,5 @@ impl Binder<'_> {
             (_, None) => pattern,
         };
         self.binary(symbol, arg, pattern, at)
-    }
-
-    /// A scalar function of pg_catalog.
-    pub(super) fn catalog_function(&mut self, name: &str, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
-        let oids: Vec<_> = args.iter().map(|arg| type_of(arg).oid).collect();
-        let shape = resolve::CallShape { types: &oids, names: &[], variadic: false };
-        let found = resolve::function(name, functions::by_name(name), shape).map_err(self.placed(at))?;
-        self.scalar_call(&found, args, at)
     }
 }

@@ -11,7 +11,7 @@ use expr::{Aggregate, Expr};
 
 use super::marks::Mark;
 use super::scope::Clause;
-use super::stage::{any_column, same};
+use super::stage::any_column;
 use super::subquery::PendingSubquery;
 use crate::plan::expression::{is_volatile, map_columns};
 use crate::plan::{FrameBound, SetCall, WindowCall, WindowFunction};
@@ -27,6 +27,8 @@ pub(super) struct Pending {
     pub last_set: Option<ast::At>,
     /// The arguments of each `GROUPING(…)`.
     pub groupings: Vec<(Vec<Expr>, ast::At)>,
+    /// The direct arguments of ordered-set aggregates, which may use only grouped columns.
+    pub direct_arguments: Vec<Expr>,
     pub named_windows: Vec<(ast::Name, ast::WindowSpec)>,
     /// The number of each aggregate, window and set-returning call, by its structure.
     numbers: BTreeMap<String, usize>,
@@ -88,7 +90,7 @@ pub(super) fn same_value(a: &Expr, b: &Expr, subqueries: &[PendingSubquery]) -> 
         expr
     };
     let has_subquery = || any_column(a, &mut |index| matches!(Mark::of(index), Some(Mark::Subquery(_))));
-    same(a, b) || !subqueries.is_empty() && has_subquery() && same(&canonical(a), &canonical(b))
+    a.same_as(b) || !subqueries.is_empty() && has_subquery() && canonical(a).same_as(&canonical(b))
 }
 
 /// Replaces the placeholder of each subquery by that of the first equal one.

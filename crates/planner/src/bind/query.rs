@@ -1,9 +1,8 @@
 //! Queries: set operations, VALUES, and their ORDER BY and LIMIT.
 
-use expr::{Expr, SortKey, SqlType, resolve};
+use expr::{Expr, SortKey, SqlType};
 
 use super::Binder;
-use super::coerce::with_common_modifier;
 use super::from::columns_of;
 use super::row::is_star;
 use super::scope::{Clause, Level, Relation, Scope};
@@ -128,15 +127,11 @@ impl Binder<'_> {
         }
         let mut types = Vec::with_capacity(left.width());
         for (column, (a, b)) in left.fields.iter().zip(&right.fields).enumerate() {
-            if a.ty == SqlType::UNKNOWN && b.ty == SqlType::UNKNOWN {
-                types.push(SqlType::TEXT);
-                continue;
-            }
-            let common = resolve::common_type(&[a.ty.oid, b.ty.oid], word).map_err(self.placed(place(column)))?;
+            let common = self.common_type(&[a.ty, b.ty], word, |_| place(column))?;
             if kind != SetKind::Union || !all {
-                self.require_equality(common.into(), place(column))?;
+                self.require_equality(common, place(column))?;
             }
-            types.push(with_common_modifier(common, &[a.ty, b.ty]));
+            types.push(common);
         }
         let (left, right) = (self.convert(left, &types, at)?, self.convert(right, &types, at)?);
         let named = left.fields.iter().zip(&types);

@@ -1,14 +1,15 @@
 //! Rows as values: row constructors, whole rows of relations, and their fields.
 
-use expr::{Expr, SqlType, types};
+use expr::{Definitions, Expr, SqlType, types};
 
-use super::{Binder, type_of};
+use super::Binder;
+use super::scope::Relation;
 use catalog::SqlResult;
 use syntax::ast::{self, ExprKind};
 
 /// The value of `ROW(…)`. Its fields are called `f1`, `f2` and so on.
 pub(super) fn anonymous_row(fields: Vec<Expr>) -> Expr {
-    let columns = fields.iter().enumerate().map(|(index, field)| (format!("f{}", index + 1).into(), type_of(field)));
+    let columns = fields.iter().enumerate().map(|(index, field)| (format!("f{}", index + 1).into(), field.ty()));
     Expr::Row { ty: SqlType::record_of(columns), fields }
 }
 
@@ -59,13 +60,18 @@ impl Binder<'_> {
         if relation.is_scalar {
             return Ok(self.reach(depth, relation.columns[0].expr(), at));
         }
-        let columns: Vec<_> = relation.columns.iter().filter(|column| !column.hidden).collect();
-        // Column aliases do not rename the fields of a table's row type.
-        let names: Vec<&str> = match relation.table.and_then(|oid| self.catalog().table(oid)) {
-            Some(table) => table.visible_columns().map(|column| column.name.as_str()).collect(),
-            None => columns.iter().map(|column| column.name.as_str()).collect(),
+        // A relation's row type has all its current columns, whatever their aliases and whenever they were added.
+        let table = relation.table.and_then(|oid| self.catalog().table(oid));
+        let row_type = table.and_then(|table| Some((table.row_type()?, table.visible_columns().count())));
+        let (ty, columns): (SqlType, Vec<_>) = match row_type {
+            Some((oid, width)) if self.matches_row_type(&relation, oid.into()) => {
+                (oid.into(), relation.columns.iter().take(width).collect())
+            }
+            _ => {
+                let columns: Vec<_> = relation.columns.iter().filter(|column| !column.hidden).collect();
+                (SqlType::record_of(columns.iter().map(|column| (column.name.as_str().into(), column.ty))), columns)
+            }
         };
-        let ty = SqlType::record_of(names.into_iter().zip(&columns).map(|(name, column)| (name.into(), column.ty)));
         let mut row = Expr::Row { fields: columns.iter().map(|column| column.expr()).collect(), ty };
         match relation.witness {
             _ if !relation.nullable => {}
@@ -78,6 +84,14 @@ impl Binder<'_> {
             }
         }
         Ok(self.reach(depth, row, at))
+    }
+
+    /// False while DDL binds an expression for a new version of the table, which the catalog does not have yet.
+    fn matches_row_type(&self, relation: &Relation, ty: SqlType) -> bool {
+        self.row_columns_of(ty).is_some_and(|fields| {
+            fields.len() <= relation.columns.len()
+                && fields.iter().zip(&relation.columns).all(|((_, ty), column)| ty.oid == column.ty.oid)
+        })
     }
 
     /// The relation whose row the expression names, if it names one.
@@ -96,9 +110,9 @@ impl Binder<'_> {
             return self.name_reference(&column, at);
         }
         let row = self.expr(row)?;
-        let ty = type_of(&row);
-        if !is_record(ty) {
-            let ty = types::format_type_be(ty.oid);
+        let ty = row.ty();
+        if !ty.is_row() {
+            let ty = self.type_text(ty);
             let message = format!("column notation .{name} applied to type {ty}, which is not a composite type");
             return Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message));
         }
@@ -106,7 +120,10 @@ impl Binder<'_> {
             self.error_at(
                 at,
                 sqlstate::UNDEFINED_COLUMN,
-                format!("could not identify column \"{name}\" in record data type"),
+                match ty.is_composite() {
+                    true => format!("column \"{name}\" not found in data type {}", self.type_text(ty)),
+                    false => format!("could not identify column \"{name}\" in record data type"),
+                },
             )
         })
     }
@@ -126,7 +143,7 @@ impl Binder<'_> {
         let Some(columns) = self.row_columns_of(ty) else {
             let message = match is_record(ty) {
                 true => "record type has not been registered".to_owned(),
-                false => format!("type {} is not composite", types::format_type_be(ty.oid)),
+                false => format!("type {} is not composite", self.type_text(ty)),
             };
             return Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message));
         };
@@ -139,7 +156,7 @@ impl Binder<'_> {
 
     /// The columns of a composite type, or of a record whose columns are known.
     pub(super) fn row_columns_of(&self, ty: SqlType) -> Option<types::RecordColumns> {
-        ty.record_columns()
+        self.definitions().columns(ty)
     }
 
     pub(super) fn has_field(&self, ty: SqlType, name: &str) -> bool {
@@ -156,7 +173,13 @@ impl Binder<'_> {
     /// Prepares two records for an operator that compares them as values. The types of their fields must agree; a
     /// literal in a row constructor takes the type of its counterpart.
     pub(super) fn align_records(&mut self, left: &mut Expr, right: &mut Expr, at: ast::At) -> SqlResult<()> {
-        let (Some(a), Some(b)) = (type_of(left).record_columns(), type_of(right).record_columns()) else {
+        // A literal or a parameter is read as the composite type that it is compared with.
+        if left.ty() == SqlType::UNKNOWN && right.ty().is_composite() {
+            *left = self.implicit(left.clone(), right.ty(), at)?;
+        } else if right.ty() == SqlType::UNKNOWN && left.ty().is_composite() {
+            *right = self.implicit(right.clone(), left.ty(), at)?;
+        }
+        let (Some(a), Some(b)) = (self.row_columns_of(left.ty()), self.row_columns_of(right.ty())) else {
             return Ok(());
         };
         if a.len() != b.len() {
@@ -176,7 +199,7 @@ impl Binder<'_> {
                     fields[index] = self.implicit(fields[index].clone(), a.base(), at)?;
                 }
                 _ => {
-                    let (a, b) = (types::format_type_be(a.oid), types::format_type_be(b.oid));
+                    let (a, b) = (self.type_text(a), self.type_text(b));
                     let message =
                         format!("cannot compare dissimilar column types {a} and {b} at record column {}", index + 1);
                     return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
@@ -189,7 +212,7 @@ impl Binder<'_> {
 
 pub(super) fn field_of(row: &Expr, index: usize, ty: SqlType) -> Expr {
     match row {
-        Expr::Row { fields, .. } => fields[index].clone(),
+        Expr::Row { fields, .. } if fields[index].ty().oid == ty.oid => fields[index].clone(),
         _ => Expr::Field { arg: Box::new(row.clone()), index, ty },
     }
 }

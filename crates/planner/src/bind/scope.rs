@@ -3,7 +3,7 @@
 use expr::{Expr, Oid, SqlType};
 
 use super::Binder;
-use super::collation::Collation;
+pub(super) use super::clause::Clause;
 use super::marks::Mark;
 use super::pending::Pending;
 use super::stage::substitute_typed;
@@ -26,82 +26,6 @@ pub(super) struct Level {
     pub clause: Clause,
     /// Column references in clauses that are evaluated after grouping, for the position of a grouping error.
     pub mentions: Vec<(usize, ast::At)>,
-    /// For each expression being bound, outermost first: the explicit collations of its operands so far.
-    pub collations: Vec<Vec<(Collation, ast::At)>>,
-}
-
-/// The clause that contains an expression. It decides whether aggregates, window functions and set-returning functions
-/// are allowed, and appears in error messages.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Clause {
-    #[default]
-    SelectList,
-    OrderBy,
-    DistinctOn,
-    GroupBy,
-    Having,
-    Where,
-    JoinCondition,
-    FromQuery,
-    FromFunction,
-    AggregateArguments,
-    AggregateFilter,
-    WindowArguments,
-    WindowDefinition,
-    WindowFrame,
-    Values,
-    /// The only row of an INSERT, which may hold set-returning functions.
-    SingleRow,
-    Limit,
-    Offset,
-    Update,
-    Returning,
-    Check,
-    Default,
-    SystemTime,
-}
-
-impl Clause {
-    /// Whether the clause is evaluated after grouping, and so may contain aggregates.
-    pub fn is_over_groups(self) -> bool {
-        matches!(
-            self,
-            Clause::SelectList
-                | Clause::OrderBy
-                | Clause::DistinctOn
-                | Clause::Having
-                | Clause::WindowArguments
-                | Clause::WindowDefinition
-        )
-    }
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Clause::SelectList => "SELECT",
-            Clause::OrderBy => "ORDER BY",
-            Clause::DistinctOn => "DISTINCT ON",
-            Clause::GroupBy => "GROUP BY",
-            Clause::Having => "HAVING",
-            Clause::Where => "WHERE",
-            Clause::JoinCondition => "JOIN conditions",
-            // The clause of the query that contains a LATERAL subquery. That query's aggregates are computed later.
-            Clause::FromQuery => "FROM clause of their own query level",
-            Clause::FromFunction => "functions in FROM",
-            Clause::AggregateArguments => "aggregate function calls",
-            Clause::AggregateFilter => "FILTER",
-            Clause::WindowArguments => "window function calls",
-            Clause::WindowDefinition => "window definitions",
-            Clause::WindowFrame => "window frame offsets",
-            Clause::Values | Clause::SingleRow => "VALUES",
-            Clause::Limit => "LIMIT",
-            Clause::Offset => "OFFSET",
-            Clause::Update => "UPDATE",
-            Clause::Returning => "RETURNING",
-            Clause::Check => "check constraints",
-            Clause::Default => "DEFAULT expressions",
-            Clause::SystemTime => "AS OF SYSTEM TIME",
-        }
-    }
 }
 
 /// The names that a FROM clause defines.
@@ -210,7 +134,7 @@ impl Column {
         self.computed.clone().unwrap_or(Expr::Column { index: self.index, ty: self.ty })
     }
 
-    fn is(&self, other: &Column) -> bool {
+    pub fn is(&self, other: &Column) -> bool {
         self.index == other.index && self.computed.is_some() == other.computed.is_some()
     }
 }
@@ -241,6 +165,10 @@ impl Binder<'_> {
 
     /// `a`, `t.a`, `s.t.a`; a relation's name alone is its whole row.
     pub(super) fn column(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
+        if let Some(place) = self.levels.last().and_then(|level| level.clause.without_columns()) {
+            let message = format!("cannot use column reference in {place}");
+            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
         let system_column = names.last().and_then(|name| SystemColumn::named(name.as_str()));
         let is_at_hand = |column: &SystemColumn| self.system_columns.contains(column) || self.missed.contains(column);
         if let Some(column) = system_column.filter(|column| !is_at_hand(column)) {
@@ -265,6 +193,7 @@ impl Binder<'_> {
                 }
             };
             if let Some(column) = found {
+                self.record_column(depth, &column, at);
                 return Ok(self.reach(depth, column.expr(), at));
             }
         }
@@ -308,7 +237,14 @@ impl Binder<'_> {
         name: &ast::Name,
         at: ast::At,
     ) -> SqlResult<Option<&Relation>> {
-        match self.levels[depth].scope.relation(schema.map(ast::Name::as_str), name.as_str())[..] {
+        let scope = &self.levels[depth].scope;
+        let mut found = scope.relation(schema.map(ast::Name::as_str), name.as_str());
+        // The schema in the text of a stored query may have been renamed since.
+        if found.is_empty() && self.stored.is_some() {
+            found = scope.relation(None, name.as_str());
+            found.retain(|relation| relation.schema.is_some());
+        }
+        match found[..] {
             [] => Ok(None),
             [relation] => Ok(Some(relation)),
             _ => Err(self.error_at(at, sqlstate::AMBIGUOUS_ALIAS, format!("table reference \"{name}\" is ambiguous"))),
@@ -490,7 +426,9 @@ impl Binder<'_> {
             let (depth, relation) = self.named_relation(qualifier, at)?;
             (depth, relation.columns)
         };
-        let shown = columns.into_iter().filter(|column| !column.hidden && !column.unexpanded);
+        let shown: Vec<Column> = columns.into_iter().filter(|column| !column.hidden && !column.unexpanded).collect();
+        self.record_star(depth, &shown, at);
+        let shown = shown.into_iter();
         Ok(shown.map(|column| (column.name.clone(), self.reach(depth, column.expr(), at), column.origin)).collect())
     }
 

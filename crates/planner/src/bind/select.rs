@@ -4,15 +4,15 @@ mod locking;
 
 use expr::{Datum, Expr, SortKey};
 
+use super::Binder;
 use super::grouping::Grouping;
 use super::marks::Mark;
 use super::pending::{Pending, aggregate_exprs, same_value, window_exprs};
 use super::scope::{Clause, Level};
 use super::sets::{needs_sets, project_sets};
-use super::stage::{Applied, apply_subqueries, same, substitute};
+use super::stage::{Applied, apply_subqueries, substitute};
 use super::subquery::PendingSubquery;
 use super::target::BoundTarget;
-use super::{Binder, type_of};
 use crate::plan::expression::{is_volatile, map_columns};
 use crate::plan::{Field, LockTarget, Node, Plan, SetCall};
 use catalog::SqlError;
@@ -161,13 +161,13 @@ impl Binder<'_> {
             Distinctness::Distinct => {
                 for target in &mut targets {
                     target.expr = self.settle(target.expr.clone(), target.at)?;
-                    self.require_equality(type_of(&target.expr), target.at)?;
+                    self.require_equality(target.expr.ty(), target.at)?;
                 }
             }
             Distinctness::On(list) => {
                 for written in list {
                     let (expr, position) = self.clause_item(written, &mut targets, Clause::DistinctOn)?;
-                    self.require_equality(type_of(&expr), written.at)?;
+                    self.require_equality(expr.ty(), written.at)?;
                     let subqueries = &self.level().pending.subqueries;
                     let sorted = order_by.iter().find(|(key, _)| same_value(&key.expr, &expr, subqueries));
                     distinct_on.push((sorted.map_or(expr, |(key, _)| key.expr.clone()), position));
@@ -190,6 +190,10 @@ impl Binder<'_> {
                 Some(column) => *expr = column,
                 None => self.regroup(expr, grouping, pending, start)?,
             }
+        }
+        for mut argument in std::mem::take(&mut pending.direct_arguments) {
+            let detail = "Direct arguments of an ordered-set aggregate must use only grouped columns.";
+            self.regroup(&mut argument, grouping, pending, 0).map_err(|error| error.with_detail(detail))?;
         }
         let mut windows = std::mem::take(&mut pending.windows);
         for expr in windows.iter_mut().flat_map(window_exprs) {
@@ -220,7 +224,7 @@ impl Binder<'_> {
         let plan = apply_subqueries(plan, keys.iter_mut().map(|(key, _)| &mut **key), &pending.subqueries, applied);
         let mut exprs = plan.columns();
         for (key, position) in keys {
-            *key = Expr::Column { index: place(&mut exprs, key.clone(), None), ty: type_of(key) };
+            *key = Expr::Column { index: place(&mut exprs, key.clone(), None), ty: key.ty() };
             if let Some(position) = position {
                 targets[position].expr = key.clone();
             }
@@ -244,7 +248,7 @@ impl Binder<'_> {
         let distinct = matches!(select.distinct, Distinctness::Distinct);
         let mut keys = Vec::with_capacity(upper.order_by.len());
         for ((key, position), item) in upper.order_by.into_iter().zip(around.order_by) {
-            let ty = type_of(&key.expr);
+            let ty = key.expr.ty();
             let index = place(&mut exprs, key.expr, position);
             if distinct && index >= width {
                 let message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
@@ -254,7 +258,7 @@ impl Binder<'_> {
         }
         let mut on = Vec::with_capacity(upper.distinct_on.len());
         for (expr, position) in upper.distinct_on {
-            let ty = type_of(&expr);
+            let ty = expr.ty();
             on.push(Expr::Column { index: place(&mut exprs, expr, position), ty });
         }
         for column in locks.iter_mut().flat_map(|target| &mut target.key) {
@@ -265,8 +269,8 @@ impl Binder<'_> {
             .iter()
             .enumerate()
             .map(|(index, expr)| match upper.targets.get(index) {
-                Some(target) => Field { name: target.name.clone(), ty: type_of(expr), origin: target.origin },
-                None => Field { name: "?column?".to_owned(), ty: type_of(expr), origin: None },
+                Some(target) => Field { name: target.name.clone(), ty: expr.ty(), origin: target.origin },
+                None => Field { name: "?column?".to_owned(), ty: expr.ty(), origin: None },
             })
             .collect();
         let sorted_by: Vec<&Expr> = keys.iter().map(|key| &key.expr).chain(&on).collect();
@@ -297,9 +301,9 @@ impl Binder<'_> {
 
     /// DISTINCT ON. Rows must be sorted by all of `on` before they are sorted by anything else.
     fn first_of_each(&self, plan: Plan, on: Vec<Expr>, mut keys: Vec<SortKey>) -> SqlResult<Plan> {
-        let leading = keys.iter().take_while(|key| on.iter().any(|expr| same(expr, &key.expr))).count();
+        let leading = keys.iter().take_while(|key| on.iter().any(|expr| expr.same_as(&key.expr))).count();
         let unsorted: Vec<&Expr> =
-            on.iter().filter(|expr| !keys[..leading].iter().any(|key| same(expr, &key.expr))).collect();
+            on.iter().filter(|expr| !keys[..leading].iter().any(|key| expr.same_as(&key.expr))).collect();
         if leading < keys.len() && !unsorted.is_empty() {
             return Err(SqlError::new(
                 sqlstate::INVALID_COLUMN_REFERENCE,
@@ -317,7 +321,7 @@ impl Binder<'_> {
 
 /// The position of `expr` in a projection, unless it is `known`. Appends `expr` if it is missing.
 fn place(exprs: &mut Vec<Expr>, expr: Expr, known: Option<usize>) -> usize {
-    known.or_else(|| exprs.iter().position(|other| same(other, &expr))).unwrap_or_else(|| {
+    known.or_else(|| exprs.iter().position(|other| other.same_as(&expr))).unwrap_or_else(|| {
         exprs.push(expr);
         exprs.len() - 1
     })
@@ -337,10 +341,10 @@ fn postponed(
     if late.is_empty() {
         return None;
     }
-    let columns = exprs.iter().enumerate().map(|(index, expr)| Expr::Column { index, ty: type_of(expr) });
+    let columns = exprs.iter().enumerate().map(|(index, expr)| Expr::Column { index, ty: expr.ty() });
     let mut above: Vec<Expr> = columns.collect();
     for at in late {
-        let nothing = Expr::Const { value: Datum::Null, ty: type_of(&exprs[at]) };
+        let nothing = Expr::Const { value: Datum::Null, ty: exprs[at].ty() };
         let mut expr = std::mem::replace(&mut exprs[at], nothing);
         map_columns(&mut expr, &mut |column| pass_on(column, input, exprs, fields));
         above[at] = expr;
@@ -367,7 +371,7 @@ fn distinct_rows(input: Plan, on: Option<Vec<Expr>>) -> Plan {
 fn key_field(plan: &Plan, key: &Expr) -> Field {
     match key {
         Expr::Column { index, .. } => plan.fields[*index].clone(),
-        other => Field { name: "?column?".to_owned(), ty: type_of(other), origin: None },
+        other => Field { name: "?column?".to_owned(), ty: other.ty(), origin: None },
     }
 }
 

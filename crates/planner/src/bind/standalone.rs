@@ -1,10 +1,11 @@
 //! Expressions outside a statement: PL/pgSQL's simple expressions, and conversions of its values.
 
-use catalog::SqlResult;
+use catalog::{Catalog, SearchPath, SqlError, SqlResult};
 use expr::casts::CastContext;
-use expr::{CastMethod, Expr, SqlType};
+use expr::{CastMethod, Definitions, Expr, SqlType};
 use syntax::ast;
 
+use super::coerce::cast;
 use super::scope::{Clause, Scope};
 use super::{Binder, Environment, bind_until_stable};
 
@@ -43,20 +44,31 @@ pub fn bind_expression(
 /// An expression that converts column 0 from `from` to `to` by PL/pgSQL's rules: with an assignment cast if there is
 /// one, otherwise through the text form.
 pub fn bind_conversion(from: SqlType, to: SqlType, environment: Environment<'_>) -> SqlResult<Expr> {
-    let value = Expr::Column { index: 0, ty: from };
+    let value = Expr::Column { index: 0, ty: environment.catalog.definitions(environment.path).erase_domain(from) };
     let convert = |binder: &mut Binder<'_>| binder.convert_for_variable(value, to, 0);
     let bound = Binder::new(environment).in_level(Scope::default(), Clause::SelectList, convert);
     bound.map(|(expr, _)| expr).map_err(|error| error.at(None))
 }
 
+/// Binds the timestamp of AS OF SYSTEM TIME, and returns it with its type.
+pub fn bind_alone(catalog: &Catalog, path: &SearchPath, text: &str) -> SqlResult<(Expr, SqlType)> {
+    let written = syntax::parse_expression(text)?;
+    let mut binder = Binder::new(Environment::new(catalog, path, text));
+    let bound = binder.in_level(Scope::default(), Clause::SystemTime, |binder| binder.expr(&written));
+    let (expr, _) = bound.map_err(|error| error.at(None))?;
+    if !binder.params.is_empty() {
+        return Err(SqlError::new(sqlstate::UNDEFINED_PARAMETER, "there is no parameter $1 in AS OF SYSTEM TIME"));
+    }
+    let ty = expr.ty();
+    Ok((expr, ty))
+}
+
 impl Binder<'_> {
     fn convert_for_variable(&mut self, expr: Expr, to: SqlType, at: ast::At) -> SqlResult<Expr> {
         let converted = self.try_coerce(expr, to, CastContext::Assignment, at)?;
-        Ok(converted.unwrap_or_else(|expr| Expr::Cast {
-            arg: Box::new(expr),
-            method: CastMethod::InOut,
-            ty: to,
-            explicit: false,
-        }))
+        converted.or_else(|expr| {
+            let read = cast(expr, CastMethod::InOut, self.erase_domain(to), CastContext::Assignment);
+            self.coerce(read, to, CastContext::Assignment, at)
+        })
     }
 }

@@ -1,12 +1,13 @@
 //! Subqueries in expressions. Each is a placeholder column until its stage adds an `Apply`.
 
-use expr::{Expr, SqlType, resolve};
+use expr::{Expr, SqlType};
 
+use super::Binder;
 use super::comparison::Operand;
+use super::lookup::QualifiedName;
 use super::marks::Mark;
 use super::pending::same_value;
 use super::row::holds_records;
-use super::{Binder, type_of};
 use crate::plan::{ApplyKind, Plan};
 use catalog::SqlResult;
 use syntax::ast::{self, OperatorName};
@@ -58,6 +59,10 @@ impl PendingSubquery {
 impl Binder<'_> {
     /// Binds a subquery, and returns its plan and the columns of the current level that it refers to.
     fn inner_query(&mut self, query: &ast::Query) -> SqlResult<(Plan, Vec<(usize, Expr)>)> {
+        if let Some(place) = self.level().clause.without_subqueries() {
+            let message = format!("cannot use subquery in {place}");
+            return Err(self.error_at(query.at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
         let outside = std::mem::take(&mut self.level().bindings);
         let inner = self.query(query)?;
         let bindings = std::mem::replace(&mut self.level().bindings, outside);
@@ -122,10 +127,7 @@ impl Binder<'_> {
     pub(super) fn array_query(&mut self, query: &ast::Subquery, at: ast::At) -> SqlResult<Expr> {
         let (inner, bindings) = self.inner_query(query)?;
         let element = self.single_column(&inner, at)?;
-        let ty = if element.element().is_some() { Some(element) } else { element.array() };
-        let ty = ty.ok_or_else(|| {
-            self.error_at(at, sqlstate::UNDEFINED_OBJECT, format!("could not find array type for data type {element}"))
-        })?;
+        let ty = if element.element().is_some() { element } else { self.array_type(element, at)? };
         Ok(self.pend(query, inner, bindings, ApplyKind::Array, if holds_records(ty) { ty } else { ty.base() }))
     }
 
@@ -136,7 +138,7 @@ impl Binder<'_> {
         negated: bool,
         at: ast::At,
     ) -> SqlResult<Expr> {
-        let found = self.compare_query(arg, "=", query, false, at)?;
+        let found = self.compare_query(arg, "=".into(), query, false, at)?;
         Ok(if negated { Expr::Not(Box::new(found)) } else { found })
     }
 
@@ -148,19 +150,19 @@ impl Binder<'_> {
         all: bool,
         at: ast::At,
     ) -> SqlResult<Expr> {
-        let symbol = self.operator_symbol(operator, at)?;
-        self.compare_query(left, symbol, query, all, at)
+        self.compare_query(left, operator.into(), query, all, at)
     }
 
     /// `left op ANY|ALL (query)`. A row on the left is compared field by field.
     fn compare_query(
         &mut self,
         left: &ast::Expr,
-        symbol: &str,
+        name: QualifiedName<'_>,
         query: &ast::Subquery,
         all: bool,
         at: ast::At,
     ) -> SqlResult<Expr> {
+        let symbol = name.name;
         let left = match self.operand(left)? {
             Operand::Row(fields) => fields,
             Operand::Value(value) => vec![value],
@@ -183,15 +185,15 @@ impl Binder<'_> {
         let mut converted = false;
         for (position, operand) in left.into_iter().enumerate() {
             let given = inner.fields[position].ty;
-            let found = resolve::operator(symbol, Some(type_of(&operand).oid), given.oid).map_err(self.placed(at))?;
+            let found = self.use_operator(name, Some(&operand), given, at)?;
             if SqlType::from(found.result) != SqlType::BOOL {
-                let ty = expr::types::format_type_be(found.result);
+                let ty = self.type_text(found.result.into());
                 let message = format!("row comparison operator must yield type boolean, not type {ty}");
                 return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
             }
-            let wanted = found.left.map_or_else(|| type_of(&operand), SqlType::from);
+            let wanted = found.left.map_or_else(|| operand.ty(), SqlType::from);
             operands.push(self.implicit(operand, wanted, at)?);
-            operators.push(found.operator.function);
+            operators.push(self.builtin_operator(&found, "ANY or ALL", at)?);
             let column = Expr::Column { index: position, ty: given };
             let wanted = SqlType::from(found.right);
             converted |= wanted.oid != given.oid;

@@ -1,9 +1,10 @@
 //! Subscripts of arrays, of jsonb and of names.
 
 use expr::casts::CastContext;
-use expr::{Expr, SqlType, resolve, types};
+use expr::resolve::Resolver;
+use expr::{Expr, SqlType};
 
-use super::{Binder, literal, type_of};
+use super::{Binder, literal};
 use catalog::SqlError;
 use catalog::SqlResult;
 use syntax::ast::{self, Subscript};
@@ -14,7 +15,11 @@ const DIMENSIONS_MAX: usize = 6;
 impl Binder<'_> {
     pub(super) fn subscript(&mut self, value: &ast::Expr, subscripts: &[Subscript], at: ast::At) -> SqlResult<Expr> {
         let value = self.expr(value)?;
-        let ty = type_of(&value);
+        self.subscript_of(value, subscripts, at)
+    }
+
+    pub(super) fn subscript_of(&mut self, value: Expr, subscripts: &[Subscript], at: ast::At) -> SqlResult<Expr> {
+        let ty = value.ty();
         let indexes = subscripts.iter().map(|subscript| match subscript {
             Subscript::Index(index) => Some(index),
             Subscript::Slice(..) => None,
@@ -50,7 +55,7 @@ impl Binder<'_> {
             // A slice of int2vector or oidvector is an ordinary array.
             (_, Some(element), None) => self.slice(value, subscripts, element.array().unwrap_or(ty)),
             (_, None, _) => {
-                let ty = types::format_type_be(ty.oid);
+                let ty = self.type_text(ty);
                 let message = format!("cannot subscript type {ty} because it does not support subscripting");
                 Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message))
             }
@@ -82,10 +87,10 @@ impl Binder<'_> {
     /// A key or a position: whichever of text and integer the value converts to.
     fn jsonb_index(&mut self, written: &ast::Expr) -> SqlResult<Expr> {
         let index = self.expr(written)?;
-        let from = type_of(&index).oid;
-        let fits = |to: &SqlType| resolve::can_coerce(from, to.oid, CastContext::Implicit);
+        let from = index.ty().oid;
+        let fits = |to: &SqlType| Resolver::new(&self.definitions()).can_coerce(from, to.oid, CastContext::Implicit);
         let Some(to) = [SqlType::TEXT, SqlType::INT4].into_iter().find(fits) else {
-            let message = format!("subscript type {} is not supported", types::format_type_be(from));
+            let message = format!("subscript type {} is not supported", self.type_text(from.into()));
             let hint = "jsonb subscript must be coercible to either integer or text.";
             return Err(self.error_at(written.at, sqlstate::DATATYPE_MISMATCH, message).with_hint(hint));
         };

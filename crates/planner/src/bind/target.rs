@@ -2,10 +2,10 @@
 
 use expr::{Expr, Oid, SortKey};
 
+use super::Binder;
 use super::marks::Mark;
 use super::pending::same_value;
 use super::scope::Clause;
-use super::{Binder, type_of};
 use catalog::SqlError;
 use catalog::SqlResult;
 use syntax::ast::{self, Direction, ExprKind, OrderItem};
@@ -66,9 +66,10 @@ impl Binder<'_> {
         column_name(written).unwrap_or_else(|| "?column?".to_owned())
     }
 
-    fn origin_of(&mut self, expr: &Expr) -> Option<(Oid, i16)> {
+    /// The table column that an expression of the current level is, if it is one.
+    pub(super) fn origin_of(&self, expr: &Expr) -> Option<(Oid, i16)> {
         let Expr::Column { index, .. } = expr else { return None };
-        let relations = &self.level().scope.relations;
+        let relations = &self.levels.last()?.scope.relations;
         relations.iter().flat_map(|relation| &relation.columns).find(|column| column.index == *index)?.origin
     }
 
@@ -167,13 +168,13 @@ impl Binder<'_> {
                 }
             },
         };
-        self.require_ordering(type_of(&expr), item.expr.at)?;
+        self.require_ordering(expr.ty(), item.expr.at)?;
         Ok(SortKey { expr, descending, nulls_first: item.nulls_first.unwrap_or(descending) })
     }
 }
 
 /// The name that PostgreSQL gives a column without an alias.
-fn column_name(kind: &ExprKind) -> Option<String> {
+pub(super) fn column_name(kind: &ExprKind) -> Option<String> {
     weighted_name(kind).map(|(name, _)| name)
 }
 

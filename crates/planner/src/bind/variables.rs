@@ -7,6 +7,7 @@ use expr::{Expr, SqlType};
 use syntax::ast;
 
 use super::Binder;
+use super::lookup::dotted;
 
 /// The highest parameter number that the wire protocol can carry.
 const PARAMS_MAX: u32 = 65_535;
@@ -63,7 +64,8 @@ impl Binder<'_> {
             self.params.resize(index + 1, None);
             self.slots.reserve(index + 1);
         }
-        Ok(Expr::Param { index, ty: self.params[index].unwrap_or(SqlType::UNKNOWN) })
+        let declared = self.params[index].unwrap_or(SqlType::UNKNOWN);
+        self.implicit(Expr::Param { index, ty: self.erase_domain(declared) }, declared, at)
     }
 
     /// Binds a possibly qualified name: a column, a whole row, a variable or a field of a variable.
@@ -77,7 +79,7 @@ impl Binder<'_> {
         }
         match self.column(names, at) {
             Ok(_) if conflict == VariableConflict::Error && self.is_variable(names) => {
-                let name = names.iter().map(ast::Name::as_str).collect::<Vec<_>>().join(".");
+                let name = dotted(names);
                 Err(self
                     .error_at(at, sqlstate::AMBIGUOUS_COLUMN, format!("column reference \"{name}\" is ambiguous"))
                     .with_detail("It could refer to either a PL/pgSQL variable or a table column."))
@@ -129,6 +131,6 @@ impl Binder<'_> {
 
     fn read_variable(&mut self, variable: Variable) -> Expr {
         self.variables_read.insert(variable.slot);
-        Expr::Param { index: variable.slot, ty: variable.ty }
+        Expr::Param { index: variable.slot, ty: self.erase_domain(variable.ty) }
     }
 }

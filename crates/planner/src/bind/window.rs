@@ -1,97 +1,82 @@
 //! Window functions and the windows they are computed over.
 
 use expr::casts::CastContext;
-use expr::functions::{self, FunctionKind};
-use expr::resolve::{self, CallShape};
-use expr::{Expr, SortKey, SqlType, types};
+use expr::definitions::Function;
+use expr::functions::FunctionKind;
+use expr::{Expr, SortKey, SqlType};
 
-use super::call::result_type;
+use super::Binder;
+use super::lookup::QualifiedName;
 use super::marks::Mark;
 use super::scope::Clause;
-use super::{Binder, type_of};
 use crate::plan::{FrameBound, FrameExclude, FrameUnit, WindowCall, WindowFrame, WindowFunction};
 use catalog::SqlResult;
 use syntax::ast::{self, Bound};
 
 impl Binder<'_> {
-    pub(super) fn window_call(&mut self, call: &ast::Call, name: &str, at: ast::At) -> SqlResult<Expr> {
+    pub(super) fn window_call(
+        &mut self,
+        call: &ast::Call,
+        name: QualifiedName<'_>,
+        overloads: &[Function],
+        at: ast::At,
+    ) -> SqlResult<Expr> {
         let clause = self.level().clause;
-        match clause {
-            Clause::SelectList | Clause::OrderBy | Clause::DistinctOn => {}
-            Clause::WindowArguments | Clause::WindowDefinition => {
-                return Err(self.error_at(at, sqlstate::WINDOWING_ERROR, "window function calls cannot be nested"));
+        self.check_window_call(call, name.name, clause, at)?;
+        let args = self.in_clause(Clause::WindowArguments, |binder| binder.exprs(&call.args))?;
+        let found = self.resolve_call(call, name, overloads, &args, at)?;
+        let (function, args, ty) = match found.function.kind() {
+            FunctionKind::Aggregate => {
+                let aggregate = self.aggregate_call(call, found, args, Clause::WindowArguments, at)?;
+                let ty = aggregate.ty;
+                (WindowFunction::Aggregate(aggregate), Vec::new(), ty)
             }
-            Clause::AggregateArguments => {
-                return Err(self.error_at(
-                    at,
-                    sqlstate::GROUPING_ERROR,
-                    "aggregate function calls cannot contain window function calls",
-                ));
+            FunctionKind::Window if call.filter.is_some() => {
+                let message = "FILTER is not implemented for non-aggregate window functions";
+                return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
-            other => {
-                return Err(self.error_at(
-                    at,
-                    sqlstate::WINDOWING_ERROR,
-                    format!("window functions are not allowed in {}", other.name()),
-                ));
+            FunctionKind::Window => {
+                self.record_function(&found.function, at);
+                let bound = self.function_call(found, args, at)?;
+                (WindowFunction::Builtin(bound.found.function.id()), bound.args, bound.ty)
             }
-        }
-        if call.distinct {
-            return Err(self.error_at(
-                at,
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "DISTINCT is not implemented for window functions",
-            ));
-        }
-        if call.within_group {
-            return Err(self.error_at(
-                at,
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                format!("OVER is not supported for ordered-set aggregate {name}"),
-            ));
-        }
-        if !call.order_by.is_empty() {
-            return Err(self.error_at(
-                at,
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "aggregate ORDER BY is not implemented for window functions",
-            ));
-        }
-        let is_aggregate = functions::by_name(name).first().is_some_and(|entry| entry.kind == FunctionKind::Aggregate);
-        let (function, args, filter, ty) = if is_aggregate {
-            let aggregate = self.aggregate_call(call, name, Clause::WindowArguments, at)?;
-            let ty = aggregate.ty;
-            (WindowFunction::Aggregate(aggregate), Vec::new(), None, ty)
-        } else {
-            let args = self.in_clause(Clause::WindowArguments, |binder| binder.exprs(&call.args))?;
-            let oids: Vec<_> = args.iter().map(|arg| type_of(arg).oid).collect();
-            let shape = CallShape { types: &oids, names: &[], variadic: call.variadic };
-            let found = resolve::function(name, functions::by_name(name), shape).map_err(self.placed(at))?;
-            if found.function.kind != FunctionKind::Window {
-                return Err(self.error_at(
-                    at,
-                    sqlstate::WRONG_OBJECT_TYPE,
-                    format!("OVER specified, but {name} is not a window function nor an aggregate function"),
-                ));
+            _ => {
+                let message =
+                    format!("OVER specified, but {} is not a window function nor an aggregate function", name.name);
+                return Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message));
             }
-            if call.filter.is_some() {
-                return Err(self.error_at(
-                    at,
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    "FILTER is not implemented for non-aggregate window functions",
-                ));
-            }
-            let args = self.call_args(&found, args, at)?;
-            let ty = result_type(&found, &args);
-            (WindowFunction::Builtin(found.function.id), args, None, ty)
         };
         let Some(spec) = &call.over else {
             return Err(self.error_at(at, sqlstate::WINDOWING_ERROR, "a window function call without OVER"));
         };
         let (partition_by, order_by, frame) = self.window(spec, usize::MAX)?;
-        let call = WindowCall { function, args, filter, partition_by, order_by, frame, ty };
+        let call = WindowCall { function, args, filter: None, partition_by, order_by, frame, ty };
         let mark = Mark::Window(self.level().pending.add_window(call, clause));
         Ok(self.marked(mark, ty))
+    }
+
+    fn check_window_call(&self, call: &ast::Call, name: &str, clause: Clause, at: ast::At) -> SqlResult<()> {
+        use sqlstate::{FEATURE_NOT_SUPPORTED, GROUPING_ERROR, WINDOWING_ERROR};
+        let (state, message) = match clause {
+            Clause::WindowArguments => (WINDOWING_ERROR, "window function calls cannot be nested".to_owned()),
+            Clause::AggregateArguments => {
+                (GROUPING_ERROR, "aggregate function calls cannot contain window function calls".to_owned())
+            }
+            _ if !matches!(clause, Clause::SelectList | Clause::OrderBy | Clause::DistinctOn) => {
+                (WINDOWING_ERROR, format!("window functions are not allowed in {}", clause.name()))
+            }
+            _ if call.distinct => {
+                (FEATURE_NOT_SUPPORTED, "DISTINCT is not implemented for window functions".to_owned())
+            }
+            _ if call.within_group => {
+                (FEATURE_NOT_SUPPORTED, format!("OVER is not supported for ordered-set aggregate {name}"))
+            }
+            _ if !call.order_by.is_empty() => {
+                (FEATURE_NOT_SUPPORTED, "aggregate ORDER BY is not implemented for window functions".to_owned())
+            }
+            _ => return Ok(()),
+        };
+        Err(self.error_at(at, state, message))
     }
 
     /// Binds the WINDOW clause. Each definition is checked, even if no call uses it.
@@ -157,7 +142,7 @@ impl Binder<'_> {
             for written in &spec.partition_by {
                 let bound = binder.expr(written)?;
                 let bound = binder.settle(bound, written.at)?;
-                binder.require_equality(type_of(&bound), written.at)?;
+                binder.require_equality(bound.ty(), written.at)?;
                 partition_by.push(bound);
             }
             order_by.extend(binder.sort_keys(&spec.order_by)?);
@@ -209,7 +194,7 @@ impl Binder<'_> {
             return self.range_offset(offset, key.expr.ty(), written.at);
         }
         self.try_coerce(offset, SqlType::INT8, CastContext::Assignment, written.at)?.map_err(|other| {
-            let ty = types::format_type_be(type_of(&other).oid);
+            let ty = self.type_text(other.ty());
             self.error_at(
                 written.at,
                 sqlstate::DATATYPE_MISMATCH,

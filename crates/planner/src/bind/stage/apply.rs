@@ -10,7 +10,7 @@ use expr::Expr;
 use super::{any_column, children};
 use crate::bind::marks::Mark;
 use crate::bind::subquery::PendingSubquery;
-use crate::plan::expression::{conjunction, is_volatile, same, with_slot_filled};
+use crate::plan::expression::{conjunction, is_volatile, with_slot_filled};
 use crate::plan::{Apply, ApplyKind, Field, Node, Plan};
 
 /// The subqueries that have an `Apply` already, by number.
@@ -131,7 +131,7 @@ impl Planner<'_> {
     fn apply(&mut self, mut plan: Plan, number: usize, column: &mut usize) -> Plan {
         if let Some(output) = self.applied.0.get(&number)
             && output.guard.len() <= self.guard.len()
-            && output.guard.iter().zip(&self.guard).all(|(earlier, now)| same(earlier, now))
+            && output.guard.iter().zip(&self.guard).all(|(earlier, now)| earlier.same_as(now))
         {
             *column = output.column;
             return plan;

@@ -1,0 +1,174 @@
+//! Expressions in definitions: defaults, checks, generated columns, index keys, trigger conditions and partition bounds.
+
+use catalog::{Catalog, ColumnDescriptor, SearchPath, SqlError, SqlResult, StoredQuery, Table, TableDescriptor};
+use expr::casts::CastContext;
+use expr::{Datum, Definitions, Expr, SqlType, Volatility};
+use syntax::ast;
+
+use super::scope::{Clause, Column, Relation, Scope};
+use super::stage::new_field;
+use super::{Binder, Environment, bind_view};
+
+/// What an expression defines, and which columns it can refer to.
+///
+/// Column indexes refer to [`TableDescriptor::row_columns`].
+#[derive(Clone, Copy)]
+pub enum Definition<'t> {
+    /// The default of a column, a domain or a routine's parameter.
+    Default,
+    Check(&'t TableDescriptor),
+    /// VALUE is column 0, of this type.
+    DomainCheck(SqlType),
+    Generated(&'t TableDescriptor),
+    IndexKey(&'t TableDescriptor),
+    IndexPredicate(&'t TableDescriptor),
+    /// The columns of OLD are followed by those of NEW.
+    TriggerWhen(&'t TableDescriptor),
+    /// `ALTER COLUMN … TYPE … USING`
+    Transform(&'t TableDescriptor),
+    PartitionKey(&'t TableDescriptor),
+    PartitionBound,
+}
+
+impl Definition<'_> {
+    fn clause(self) -> Clause {
+        match self {
+            Definition::Default => Clause::Default,
+            Definition::Check(_) | Definition::DomainCheck(_) => Clause::Check,
+            Definition::Generated(_) => Clause::Generated,
+            Definition::IndexKey(_) => Clause::IndexKey,
+            Definition::IndexPredicate(_) => Clause::IndexPredicate,
+            Definition::TriggerWhen(_) => Clause::TriggerWhen,
+            Definition::Transform(_) => Clause::Transform,
+            Definition::PartitionKey(_) => Clause::PartitionKey,
+            Definition::PartitionBound => Clause::PartitionBound,
+        }
+    }
+
+    /// The keyword that errors name, if the expression is a condition.
+    fn condition(self) -> Option<&'static str> {
+        match self {
+            Definition::Check(_) | Definition::DomainCheck(_) => Some("CHECK"),
+            Definition::IndexPredicate(_) => Some("WHERE"),
+            Definition::TriggerWhen(_) => Some("WHEN"),
+            _ => None,
+        }
+    }
+}
+
+/// Binds the expression of a definition. A condition is converted to boolean. Any other result has its own type, which
+/// is unknown for a bare literal; see [`coerce_definition`].
+///
+/// Literals become constants, and calls of SQL functions are not inlined.
+pub fn bind_definition(written: &ast::Expr, kind: Definition<'_>, environment: Environment<'_>) -> SqlResult<Expr> {
+    let mut binder = Binder { is_definition: true, ..Binder::new(environment) };
+    let scope = binder.definition_scope(kind);
+    let (expr, _) = binder.in_level(scope, kind.clause(), |binder| {
+        let expr = binder.expr(written)?;
+        match kind.condition() {
+            Some(keyword) => binder.condition(expr, keyword, written.at),
+            None => Ok(expr),
+        }
+    })?;
+    if !binder.params.is_empty() {
+        let message = format!("there is no parameter ${}", binder.params.len());
+        return Err(binder.error_at(written.start(), sqlstate::UNDEFINED_PARAMETER, message));
+    }
+    Ok(expr)
+}
+
+/// Converts a result of [`bind_definition`] to a type, which may be a domain. Returns `None` if the context allows no
+/// conversion.
+pub fn coerce_definition(
+    expr: Expr,
+    to: SqlType,
+    context: CastContext,
+    environment: Environment<'_>,
+) -> SqlResult<Option<Expr>> {
+    let mut binder = Binder { is_definition: true, ..Binder::new(environment) };
+    binder.try_coerce(expr, to, context, 0).map(Result::ok).map_err(|error| error.at(None))
+}
+
+/// The value of a column that INSERT leaves out: its default, else the default of its domain, else NULL.
+pub fn column_default(catalog: &Catalog, path: &SearchPath, column: &ColumnDescriptor) -> SqlResult<Expr> {
+    Binder::new(Environment::new(catalog, path, "")).default_of(column)
+}
+
+/// Binds the SQL text that earlier releases stored in descriptors.
+pub struct TextConverter;
+
+impl catalog::Converter for TextConverter {
+    fn expression(
+        &self,
+        catalog: &Catalog,
+        path: &SearchPath,
+        table: &Table,
+        text: &str,
+        ty: SqlType,
+    ) -> SqlResult<Expr> {
+        let environment = Environment::new(catalog, path, text);
+        let expr = bind_definition(&syntax::parse_expression(text)?, Definition::Transform(table), environment)?;
+        let mut binder = Binder { is_definition: true, ..Binder::new(environment) };
+        binder.coerce(expr, ty, CastContext::Assignment, 0)
+    }
+
+    fn query(&self, catalog: &Catalog, path: &SearchPath, text: &str) -> SqlResult<StoredQuery> {
+        bind_view(Environment::new(catalog, path, text)).map(|(_, query)| query)
+    }
+}
+
+impl Binder<'_> {
+    fn definition_scope(&self, kind: Definition<'_>) -> Scope {
+        match kind {
+            Definition::Default | Definition::PartitionBound => Scope::default(),
+            Definition::DomainCheck(ty) => {
+                let value = Column::of_field(0, &new_field("value", self.definitions().erase_domain(ty)));
+                Scope::of(Relation { anonymous: true, ..Relation::derived("", vec![value]) }, 1)
+            }
+            Definition::TriggerWhen(table) => {
+                Binder::table_scope(table, Some("old")).joined(Binder::table_scope(table, Some("new")))
+            }
+            Definition::Check(table)
+            | Definition::Generated(table)
+            | Definition::IndexKey(table)
+            | Definition::IndexPredicate(table)
+            | Definition::Transform(table)
+            | Definition::PartitionKey(table) => self.insert_scope(table, None),
+        }
+    }
+
+    /// See [`column_default`]. The result is checked against the column's domain.
+    pub(super) fn default_of(&mut self, column: &ColumnDescriptor) -> SqlResult<Expr> {
+        let of_domain = || {
+            let mut chain = self.catalog().domain_chain(column.domain?);
+            chain.find_map(|(_, domain)| domain.default.as_ref())
+        };
+        let mut value = match column.default.as_ref().or_else(of_domain) {
+            Some(stored) => stored.to_expr()?,
+            None => Expr::Const { value: Datum::Null, ty: column.ty.base() },
+        };
+        self.refresh(&mut value);
+        let has_check = matches!(&value, Expr::CheckDomain { domain, .. } if Some(domain.oid) == column.domain);
+        match column.domain {
+            Some(domain) if !has_check => self.coerce(value, domain.into(), CastContext::Assignment, 0),
+            _ => Ok(value),
+        }
+    }
+
+    /// Prepares an expression from the catalog for use in this statement.
+    pub(super) fn refresh(&mut self, stored: &mut Expr) {
+        stored.refresh(&self.definitions());
+        stored.walk_mut(&mut |node| match node {
+            Expr::Routine { routine, .. } => self.calls_volatile_routine |= routine.volatility == Volatility::Volatile,
+            Expr::Let { slot, body, .. } => {
+                let (old, new) = (*slot, self.slots.for_let());
+                body.walk_mut(&mut |node| match node {
+                    Expr::Param { index, .. } if *index == old => *index = new,
+                    _ => {}
+                });
+                *slot = new;
+            }
+            _ => {}
+        });
+    }
+}

@@ -1,0 +1,268 @@
+//! Functions in FROM: `f(…)`, `ROWS FROM (…)`, WITH ORDINALITY and column definition lists.
+
+use catalog::{SqlError, SqlResult};
+use expr::casts::CastContext;
+use expr::definitions::Function;
+use expr::{CastMethod, Expr, SqlType};
+use syntax::ast::{self, ExprKind};
+
+use super::call::{Called, FunctionCall};
+use super::coerce::cast;
+use super::from::Item;
+use super::row::{anonymous_row, field_of};
+use super::scope::{Clause, Scope};
+use super::stage::{Applied, apply_subqueries, new_field, substitute, substitute_typed};
+use super::subquery::PendingSubquery;
+use super::target::column_name;
+use super::{Binder, marks};
+use crate::plan::{Apply, ApplyKind, Node, Plan, SetCall};
+
+/// One function of a FROM item.
+struct TableFunction {
+    call: SetCall,
+    /// The name and value of each column, over the columns of `call`.
+    columns: Vec<(String, Expr)>,
+    /// The function returns a scalar, not a row.
+    is_scalar: bool,
+}
+
+impl Binder<'_> {
+    /// `left` is the scope of the preceding FROM items. Functions can refer to them without LATERAL.
+    pub(super) fn functions(&mut self, written: &ast::FunctionsRef, left: &Scope) -> SqlResult<Item> {
+        let ((mut functions, mut subqueries), mut bindings) = self.beside(left.clone(), |binder| {
+            let outside = std::mem::take(&mut binder.level().pending.subqueries);
+            let bound = binder.in_clause(Clause::FromFunction, |binder| binder.table_functions(written));
+            let subqueries = std::mem::replace(&mut binder.level().pending.subqueries, outside);
+            Ok((bound?, subqueries))
+        })?;
+        let args = functions.iter_mut().flat_map(|function| &mut function.call.args);
+        for expr in args.chain(subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs)) {
+            self.columns_to_slots(expr, &mut bindings);
+        }
+        let is_scalar = matches!(&functions[..], [function] if function.is_scalar) && !written.ordinality;
+        let plan = self.function_scan(functions, written.ordinality, &subqueries);
+        let name =
+            written.calls.first().and_then(|function| column_name(&expression(function).kind)).unwrap_or_default();
+        let own_name = || ast::Alias { name: ast::Name::new(name, written.at), columns: Vec::new() };
+        let mut scope = self.named_scope(&plan, Some(&written.alias.clone().unwrap_or_else(own_name)), written.at)?;
+        scope.relations[0].is_scalar = is_scalar;
+        Ok(Item { plan, scope, bindings })
+    }
+
+    fn table_functions(&mut self, written: &ast::FunctionsRef) -> SqlResult<Vec<TableFunction>> {
+        let mut functions = Vec::with_capacity(written.calls.len());
+        for function in &written.calls {
+            let expr = expression(function);
+            match &expr.kind {
+                // unnest(a, b) is ROWS FROM (unnest(a), unnest(b)).
+                ExprKind::Call(call) if is_unnest_of_several(call) && function.columns.is_empty() => {
+                    for array in &call.args {
+                        let array = self.expr(array)?;
+                        let call = self.builtin_call("unnest", vec![array], function.at)?;
+                        functions.push(self.table_function(Called::Function(call), "unnest", function)?);
+                    }
+                }
+                kind => {
+                    let called = match kind {
+                        ExprKind::Call(call) => self.called(call, expr.at)?,
+                        _ => Called::Other(self.expr(&expr)?),
+                    };
+                    // A lone function's scalar result is named after the alias.
+                    let alias = written.alias.as_ref().filter(|_| written.calls.len() == 1);
+                    let name = alias.map(|alias| alias.name.text.clone()).or_else(|| column_name(kind));
+                    functions.push(self.table_function(called, &name.unwrap_or_default(), function)?);
+                }
+            }
+        }
+        Ok(functions)
+    }
+
+    /// `name` is the column name for a scalar result that no OUT parameter names.
+    fn table_function(
+        &mut self,
+        mut called: Called,
+        name: &str,
+        written: &ast::FunctionRef,
+    ) -> SqlResult<TableFunction> {
+        let defined = self.column_definitions(&called, written)?;
+        let mut name = name.to_owned();
+        if let Called::Function(call) = &mut called {
+            call.ty = defined.filter(|_| adapts_to_definition(call)).unwrap_or(call.ty);
+            if let [(output, _)] = &call.found.outputs[..]
+                && !output.is_empty()
+            {
+                name.clone_from(output);
+            }
+        }
+        let (call, mut value) = self.scanned(called, written.at)?;
+        if let Some(defined) = defined {
+            value = self.with_definition(value, defined, written.at)?;
+        }
+        let is_scalar = !value.ty().is_row();
+        let columns = match self.row_columns_of(value.ty()) {
+            Some(_) => self.fields_of(&value, written.at)?,
+            None if is_scalar => vec![(name, value)],
+            None => {
+                let message = "a column definition list is required for functions returning \"record\"";
+                return Err(self.error_at(written.at, sqlstate::SYNTAX_ERROR, message));
+            }
+        };
+        Ok(TableFunction { call, columns, is_scalar })
+    }
+
+    /// The call that a `FunctionScan` runs, and the function's result over the columns of that call.
+    fn scanned(&mut self, called: Called, at: ast::At) -> SqlResult<(SetCall, Expr)> {
+        let is_scannable = |call: &FunctionCall| {
+            call.found.function.returns_set()
+                || matches!(call.found.function, Function::BuiltIn(_)) && !call.ty.is_row()
+        };
+        let value = match called {
+            Called::Function(call) if is_scannable(&call) => {
+                let (ty, call) = (call.ty, call.into_set_call());
+                let columns = call.columns.iter().enumerate().map(|(index, ty)| Expr::Column { index, ty: *ty });
+                let mut fields: Vec<Expr> = columns.collect();
+                return Ok((call, if fields.len() == 1 { fields.remove(0) } else { Expr::Row { fields, ty } }));
+            }
+            Called::Function(call) => self.scalar(call),
+            Called::Other(value) => self.settle(value, at)?,
+        };
+        // Any other expression is scanned as `unnest(ARRAY[ROW(value)])`, which evaluates it once for all its fields.
+        let (ty, row) = (value.ty(), anonymous_row(vec![value]));
+        let column = Expr::Column { index: 0, ty: row.ty() };
+        let array = Expr::Array { ty: self.array_type(row.ty(), at)?, elements: vec![row] };
+        Ok((self.builtin_call("unnest", vec![array], at)?.into_set_call(), field_of(&column, 0, ty)))
+    }
+
+    /// The record type that a column definition list describes.
+    fn column_definitions(&mut self, called: &Called, written: &ast::FunctionRef) -> SqlResult<Option<SqlType>> {
+        let Some(first) = written.columns.first() else { return Ok(None) };
+        let (ty, outputs) = match called {
+            Called::Function(call) => (call.ty, call.found.outputs.len()),
+            Called::Other(value) => (value.ty(), 0),
+        };
+        let problem = match ty.base() {
+            SqlType::RECORD if outputs <= 1 => None,
+            SqlType::RECORD => Some("is redundant for a function with OUT parameters"),
+            _ if ty.is_composite() => Some("is redundant for a function returning a named composite type"),
+            _ => Some("is only allowed for functions returning \"record\""),
+        };
+        if let Some(problem) = problem {
+            let message = format!("a column definition list {problem}");
+            return Err(self.error_at(first.name.at, sqlstate::SYNTAX_ERROR, message));
+        }
+        let mut columns = Vec::with_capacity(written.columns.len());
+        for (position, column) in written.columns.iter().enumerate() {
+            if written.columns[..position].iter().any(|other| other.name == column.name) {
+                let message = format!("column name \"{}\" specified more than once", column.name);
+                return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, message));
+            }
+            let declared = self.type_name(&column.ty)?;
+            let mut ty = self.erase_domain(declared);
+            if let Some(collation) = &column.collation {
+                ty = ty.with_collation(self.collation(collation, column.name.at)?);
+            }
+            columns.push((column.name.as_str().into(), ty));
+        }
+        Ok(Some(SqlType::record_of(columns)))
+    }
+
+    /// Gives a record the columns of a definition list. The types of its fields must match them.
+    fn with_definition(&mut self, value: Expr, defined: SqlType, at: ast::At) -> SqlResult<Expr> {
+        let (Some(given), Some(wanted)) = (value.ty().record_columns(), defined.record_columns()) else {
+            return Ok(cast(value, CastMethod::InOut, defined, CastContext::Implicit));
+        };
+        let mut pairs = given.iter().zip(wanted.iter()).map(|((_, given), (_, wanted))| (*given, *wanted)).enumerate();
+        let detail = if given.len() != wanted.len() {
+            let plural = if given.len() == 1 { "" } else { "s" };
+            format!("Returned row contains {} attribute{plural}, but query expects {}.", given.len(), wanted.len())
+        } else if let Some((index, (given, wanted))) = pairs.find(|(_, (given, wanted))| given.oid != wanted.oid) {
+            let (given, wanted) = (self.type_text(given), self.type_text(wanted));
+            format!("Returned type {given} at ordinal position {}, but query expects {wanted}.", index + 1)
+        } else {
+            let fields = wanted.iter().enumerate().map(|(index, (_, ty))| field_of(&value, index, *ty));
+            return Ok(Expr::Row { fields: fields.collect(), ty: defined });
+        };
+        let message = "function return row and query-specified return row do not match";
+        Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message).with_detail(detail))
+    }
+
+    /// Scans the functions side by side. Subqueries in their arguments run first and are passed in as parameters.
+    fn function_scan(
+        &mut self,
+        functions: Vec<TableFunction>,
+        ordinality: bool,
+        subqueries: &[PendingSubquery],
+    ) -> Plan {
+        let (mut calls, columns): (Vec<_>, Vec<_>) = functions.into_iter().map(|it| (it.call, it.columns)).unzip();
+        let args = calls.iter_mut().flat_map(|call| &mut call.args);
+        let outer = apply_subqueries(Plan::one_row(), args, subqueries, &mut Applied::default());
+        let mut bindings = Vec::new();
+        calls.iter_mut().flat_map(|call| &mut call.args).for_each(|arg| self.columns_to_slots(arg, &mut bindings));
+        let (mut scanned, mut exprs, mut fields) = (Vec::new(), Vec::new(), Vec::new());
+        for (call, columns) in calls.iter().zip(columns) {
+            let first = outer.width() + scanned.len();
+            for (name, mut value) in columns {
+                substitute(&mut value, &mut |index| {
+                    Some(Expr::Column { index: first + index, ty: call.columns[index] })
+                });
+                fields.push(new_field(&name, value.ty()));
+                exprs.push(value);
+            }
+            scanned.extend(call.columns.iter().map(|ty| new_field("?column?", *ty)));
+        }
+        if ordinality {
+            exprs.push(Expr::Column { index: outer.width() + scanned.len(), ty: SqlType::INT8 });
+            [&mut scanned, &mut fields].map(|list| list.push(new_field("ordinality", SqlType::INT8)));
+        }
+        let node = Node::FunctionScan { calls, ordinality };
+        if outer.width() == 0
+            && exprs.len() == scanned.len()
+            && exprs.iter().all(|expr| matches!(expr, Expr::Column { .. }))
+        {
+            return Plan::new(node, fields);
+        }
+        let mut input = Plan::new(node, scanned);
+        if outer.width() > 0 {
+            let both = [&outer.fields[..], &input.fields].concat();
+            let kind = ApplyKind::Lateral { left_join: false, condition: None };
+            let apply = Apply { outer: Box::new(outer), inner: Box::new(input), bindings, kind, guard: None };
+            input = Plan::new(Node::Apply(apply), both);
+        }
+        Plan::new(Node::Project { input: Box::new(input), exprs }, fields)
+    }
+
+    /// Replaces columns by parameter slots, and adds those to `bindings`. Placeholders stay.
+    pub(super) fn columns_to_slots(&mut self, expr: &mut Expr, bindings: &mut Vec<(usize, Expr)>) {
+        substitute_typed(expr, &mut |index, ty| {
+            if index >= marks::FIRST {
+                return None;
+            }
+            let is_same = |bound: &Expr| matches!(bound, Expr::Column { index: known, .. } if *known == index);
+            let slot = bindings.iter().find(|(_, bound)| is_same(bound)).map(|(slot, _)| *slot).unwrap_or_else(|| {
+                let slot = self.new_slot();
+                bindings.push((slot, Expr::Column { index, ty }));
+                slot
+            });
+            Some(Expr::Param { index: slot, ty })
+        });
+    }
+}
+
+fn expression(function: &ast::FunctionRef) -> ast::Expr {
+    ast::Expr::new(ExprKind::Call(Box::new(function.call.clone())), function.at)
+}
+
+fn is_unnest_of_several(call: &ast::Call) -> bool {
+    call.args.len() > 1
+        && !call.variadic
+        && call.arg_names.is_empty()
+        && call.name.last().is_some_and(|name| name.text == "unnest")
+}
+
+/// Whether the function builds its records for the result type that it is given, as `json_to_record` does.
+fn adapts_to_definition(call: &FunctionCall) -> bool {
+    match &call.found.function {
+        Function::BuiltIn(entry) => entry.name.contains("_record") && call.ty.record_columns().is_none(),
+        Function::User(function) => function.result == SqlType::RECORD.oid,
+    }
+}

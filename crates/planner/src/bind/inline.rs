@@ -1,0 +1,162 @@
+//! Inlining of SQL functions whose body is `SELECT expression`.
+//!
+//! The conditions are those of PostgreSQL's `inline_function`. A call that does not meet them stays a call, and any error
+//! in the body is reported when it runs.
+
+use catalog::{Language, RoutineDescriptor, SqlResult};
+use expr::casts::CastContext;
+use expr::definitions::Function;
+use expr::{Expr, SqlType, Volatility, functions};
+use syntax::ast::{self, Distinctness, QueryBody, Statement};
+
+use super::call::FunctionCall;
+use super::scope::{Clause, Scope};
+use super::sets::needs_sets;
+use super::variables::{Variable, VariableConflict, Variables};
+use super::{Binder, Environment};
+
+/// How deeply inlined bodies may be nested. This also stops recursion.
+const DEPTH_MAX: usize = 4;
+
+/// An argument with more nodes than this is not duplicated.
+const CHEAP_NODES_MAX: usize = 10;
+
+/// The arguments of the function being inlined. Argument `n` has slot `n`.
+struct Arguments<'a> {
+    routine: &'a RoutineDescriptor,
+    values: &'a [Expr],
+}
+
+impl Variables for Arguments<'_> {
+    fn slots(&self) -> usize {
+        self.values.len()
+    }
+
+    fn named(&self, parts: &[&str]) -> SqlResult<Option<(Variable, usize)>> {
+        let find = |name: &str| self.routine.inputs().position(|parameter| parameter.name.as_deref() == Some(name));
+        let qualified = match parts {
+            [routine, name, ..] if *routine == self.routine.name => find(name).map(|slot| (slot, 2)),
+            _ => None,
+        };
+        let found = qualified.or_else(|| Some((find(parts.first()?)?, 1)));
+        Ok(found.map(|(slot, used)| (Variable { slot, ty: self.values[slot].ty() }, used)))
+    }
+
+    fn numbered(&self, number: u32) -> SqlResult<Option<Variable>> {
+        let slot = number as usize - 1;
+        Ok(self.values.get(slot).map(|value| Variable { slot, ty: value.ty() }))
+    }
+
+    fn conflict(&self) -> VariableConflict {
+        VariableConflict::UseColumn
+    }
+}
+
+impl Binder<'_> {
+    /// The body of the called function with the arguments substituted, if that has the same effect as the call.
+    pub(super) fn inline(&mut self, call: &FunctionCall) -> Option<Expr> {
+        let Function::User(function) = &call.found.function else { return None };
+        let routine = self.catalog().routine(function.oid)?;
+        let is_plain = routine.language == Language::Sql && !routine.security_definer && routine.settings.is_empty();
+        let returns_scalar = !call.ty.is_row() && call.ty != SqlType::VOID;
+        if !is_plain
+            || !returns_scalar
+            || self.is_definition
+            || self.inline_depth >= DEPTH_MAX
+            || self.is_indexed(routine)
+        {
+            return None;
+        }
+        let mut body = self.bind_body(routine, call)?;
+        if body.volatility() > routine.volatility || body.any(&mut |node| matches!(node, Expr::Let { .. })) {
+            return None;
+        }
+        for (slot, arg) in call.args.iter().enumerate() {
+            let uses = count_nodes(&body, |node| matches!(node, Expr::Param { index, .. } if *index == slot));
+            if routine.strict && uses == 0 || uses != 1 && !is_cheap(arg) || self.returns_set(arg) {
+                return None;
+            }
+        }
+        if routine.strict && body.any(&mut |node| !is_strict(node)) {
+            return None;
+        }
+        body.walk_mut(&mut |node| {
+            if let Expr::Param { index, .. } = node {
+                *node = call.args[*index].clone();
+            }
+        });
+        Some(body)
+    }
+
+    fn bind_body(&self, routine: &RoutineDescriptor, call: &FunctionCall) -> Option<Expr> {
+        let stored = match routine.standard_body.as_ref().map(|body| &body.statements[..]) {
+            Some([statement]) => Some(statement),
+            Some(_) => return None,
+            None => None,
+        };
+        let text = stored.map_or(&routine.source, |stored| &stored.text);
+        let statements = syntax::parse(text).ok()?;
+        let [parsed] = &statements[..] else { return None };
+        let written = only_expression(&parsed.statement)?;
+        let arguments = Arguments { routine, values: &call.args };
+        let environment = Environment::new(self.catalog(), self.environment.path, text).with_variables(&arguments);
+        let environment = stored.map_or(environment, |stored| environment.with_bindings(stored));
+        let mut binder = Binder { inline_depth: self.inline_depth + 1, ..Binder::new(environment) };
+        let bound = binder.in_level(Scope::default(), Clause::SelectList, |binder| {
+            let value = binder.expr(written)?;
+            let value = binder.settle(value, written.at)?;
+            binder.coerce(value, call.found.result.into(), CastContext::Assignment, written.at)
+        });
+        bound.ok().filter(|(_, level)| level.pending.is_empty()).map(|(body, _)| body)
+    }
+
+    /// Index definitions keep their calls, and the optimiser can match only an equal expression.
+    fn is_indexed(&self, routine: &RoutineDescriptor) -> bool {
+        let indexes = self.tables.iter().flat_map(|(table, _)| &table.indexes);
+        let mut exprs = indexes.flat_map(|index| index.expressions.iter().chain(&index.predicate));
+        exprs.any(|expr| expr.objects().contains(&catalog::ObjectId::Routine(routine.oid)))
+    }
+
+    fn returns_set(&self, expr: &Expr) -> bool {
+        self.levels.last().is_some_and(|level| needs_sets(expr, &level.pending.sets, &level.pending.subqueries))
+    }
+}
+
+/// The expression of `SELECT expression` without any other clause.
+fn only_expression(statement: &Statement) -> Option<&ast::Expr> {
+    let Statement::Query(query) = statement else { return None };
+    let QueryBody::Select(select) = &query.body else { return None };
+    let [target] = &select.targets[..] else { return None };
+    let is_bare = query.with.is_none()
+        && query.order_by.is_empty()
+        && query.limit.is_none()
+        && query.offset.is_none()
+        && select.from.is_empty()
+        && select.into.is_none()
+        && select.filter.is_none()
+        && select.group_by.is_empty()
+        && select.having.is_none()
+        && matches!(select.distinct, Distinctness::All);
+    is_bare.then_some(&target.expr)
+}
+
+fn count_nodes(expr: &Expr, counts: impl Fn(&Expr) -> bool) -> usize {
+    let mut count = 0;
+    expr.walk(&mut |node| count += usize::from(counts(node)));
+    count
+}
+
+/// Whether an argument may be evaluated any number of times.
+fn is_cheap(arg: &Expr) -> bool {
+    arg.volatility() != Volatility::Volatile && !arg.calls_routine() && count_nodes(arg, |_| true) <= CHEAP_NODES_MAX
+}
+
+/// Whether a node is NULL whenever one of its operands is.
+fn is_strict(node: &Expr) -> bool {
+    match node {
+        Expr::Const { .. } | Expr::Param { .. } | Expr::Cast { .. } | Expr::Not(_) | Expr::Field { .. } => true,
+        Expr::Call { function, .. } => functions::by_id(*function).is_some_and(|entry| entry.strict),
+        Expr::Routine { routine, .. } => routine.strict,
+        _ => false,
+    }
+}

@@ -1,0 +1,359 @@
+//! Lookup of relations, types, functions, operators and collations by name.
+//!
+//! An ordinary statement uses the search path. A stored query uses the objects that it was bound to when it was
+//! created, so that neither the caller's search path nor a rename can change its meaning.
+
+use std::sync::Arc;
+
+use catalog::{CatalogDefinitions, ObjectId, Referent, RelationReference, SqlError, SqlResult, StoredQuery, Table};
+use expr::casts::CastEntry;
+use expr::definitions::{Function, Operator, UserType};
+use expr::resolve::{CallShape, FunctionMatch, OperatorMatch, Resolver};
+use expr::{BuiltIn, Collation, Definitions, Expr, FunctionId, Oid, SqlType, types};
+use syntax::ast::{self, ExprKind, OperatorName};
+
+use super::{Binder, Environment};
+
+pub(super) const PG_CATALOG: Option<&str> = Some("pg_catalog");
+
+/// The type that a type name means. It may be a domain.
+pub fn bind_type(name: &ast::TypeName, environment: Environment<'_>) -> SqlResult<SqlType> {
+    Binder::new(environment).type_name(name)
+}
+
+/// The collation that a possibly qualified name means.
+pub fn bind_collation(name: &[ast::Name], environment: Environment<'_>) -> SqlResult<Collation> {
+    Binder::new(environment).collation(name, name.first().map_or(0, |first| first.at))
+}
+
+/// The name of a function or an operator, as written or as the binder generates it.
+#[derive(Clone, Copy)]
+pub(super) struct QualifiedName<'n> {
+    pub schema: Option<&'n str>,
+    pub name: &'n str,
+}
+
+impl<'n> From<&'n str> for QualifiedName<'n> {
+    fn from(name: &'n str) -> QualifiedName<'n> {
+        QualifiedName { schema: None, name }
+    }
+}
+
+impl<'n> From<&'n OperatorName> for QualifiedName<'n> {
+    fn from(operator: &'n OperatorName) -> QualifiedName<'n> {
+        QualifiedName { schema: operator.schema.as_ref().map(ast::Name::as_str), name: &operator.symbol }
+    }
+}
+
+/// Definitions in which every name has the same, already known overloads.
+struct Candidates<'a> {
+    definitions: CatalogDefinitions<'a>,
+    functions: &'a [Function],
+    operators: &'a [Operator],
+}
+
+impl Definitions for Candidates<'_> {
+    fn user_type(&self, oid: Oid) -> Option<Arc<UserType>> {
+        self.definitions.user_type(oid)
+    }
+
+    fn type_name(&self, oid: Oid) -> Option<String> {
+        self.definitions.type_name(oid)
+    }
+
+    fn functions(&self, _: Option<&str>, _: &str) -> Vec<Function> {
+        self.functions.to_vec()
+    }
+
+    fn function(&self, id: FunctionId) -> Option<Function> {
+        self.definitions.function(id)
+    }
+
+    fn operators(&self, _: Option<&str>, _: &str) -> Vec<Operator> {
+        self.operators.to_vec()
+    }
+
+    fn cast(&self, from: Oid, to: Oid) -> Option<CastEntry> {
+        self.definitions.cast(from, to)
+    }
+}
+
+impl<'a> Binder<'a> {
+    pub(super) fn definitions(&self) -> CatalogDefinitions<'a> {
+        self.catalog().definitions(self.environment.path)
+    }
+
+    /// What the token at `at` of the stored query being expanded was bound to.
+    pub(super) fn referent(&self, at: ast::At) -> Option<&Referent> {
+        self.stored.as_ref()?.referent(at)
+    }
+
+    /// Splits `[[database.]schema.]name`.
+    pub(super) fn qualified_name<'n>(&self, names: &'n [ast::Name], at: ast::At) -> SqlResult<QualifiedName<'n>> {
+        let (schema, name) = match names {
+            [name] => (None, name),
+            [schema, name] => (Some(schema), name),
+            [database, schema, name] => {
+                self.check_database(database, names, at)?;
+                (Some(schema), name)
+            }
+            _ => {
+                let message = format!("improper qualified name (too many dotted names): {}", dotted(names));
+                return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, message));
+            }
+        };
+        Ok(QualifiedName { schema: schema.map(ast::Name::as_str), name: name.as_str() })
+    }
+
+    /// Rejects a name, made of `parts`, that is qualified by a database other than the current one.
+    pub(super) fn check_database(&self, database: &ast::Name, parts: &[ast::Name], at: ast::At) -> SqlResult<()> {
+        let current = self.catalog().database_by_oid(self.environment.path.database);
+        if self.stored.is_some() || current.is_some_and(|current| current.name == database.text) {
+            return Ok(());
+        }
+        let message = format!("cross-database references are not implemented: {}", dotted(parts));
+        Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message))
+    }
+
+    /// The error for a failed lookup: `error`, unless the qualifying schema does not exist.
+    fn not_found(&self, schema: Option<&str>, error: impl Into<SqlError>, at: ast::At) -> SqlError {
+        let exists = |schema| {
+            self.stored.is_some()
+                || schema == "pg_temp"
+                || self.catalog().schema(self.environment.path.database, schema).is_some()
+        };
+        match schema.filter(|schema| !exists(schema)) {
+            Some(schema) => {
+                self.error_at(at, sqlstate::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist"))
+            }
+            None => self.placed(at)(error),
+        }
+    }
+
+    // ---- relations ----
+
+    pub(super) fn resolve_table(&mut self, name: &ast::ObjectName) -> SqlResult<Table> {
+        let schema = name.schema.as_ref().map(ast::Name::as_str);
+        if let Some(database) = &name.database {
+            let parts: Vec<ast::Name> =
+                [database].into_iter().chain(&name.schema).chain([&name.name]).cloned().collect();
+            self.check_database(database, &parts, name.at())?;
+        }
+        let found = match self.referent(name.at()) {
+            Some(Referent::Relation(relation)) => self.catalog().table(relation.oid),
+            _ => self.catalog().resolve_relation(self.environment.path, schema, name.name.as_str()),
+        };
+        let Some(table) = found else {
+            let written = schema.map_or_else(|| name.name.text.clone(), |schema| format!("{schema}.{}", name.name));
+            let message = format!("relation \"{written}\" does not exist");
+            return Err(self.error_at(name.at(), sqlstate::UNDEFINED_TABLE, message));
+        };
+        self.record(name.at(), ObjectId::of_relation(table.oid), || {
+            let columns = table.visible_columns().map(|column| (column.id, column.name.clone())).collect();
+            Referent::Relation(RelationReference { oid: table.oid, columns })
+        });
+        Ok(table.clone())
+    }
+
+    // ---- types ----
+
+    /// The type that represents `ty` at run time.
+    pub(super) fn erase_domain(&self, ty: SqlType) -> SqlType {
+        self.definitions().erase_domain(ty)
+    }
+
+    /// The name of a type in messages, without its modifier.
+    pub(super) fn type_text(&self, ty: SqlType) -> String {
+        self.definitions().describe_type(ty.oid)
+    }
+
+    /// Finds the type that the name at `at` means.
+    pub(super) fn find_type(&self, name: QualifiedName<'_>, at: ast::At) -> Option<Oid> {
+        match self.referent(at) {
+            Some(Referent::Type(oid)) => Some(*oid),
+            _ if self.stored.is_some() => self.catalog().resolve_type(self.environment.path, PG_CATALOG, name.name),
+            _ => self.catalog().resolve_type(self.environment.path, name.schema, name.name),
+        }
+    }
+
+    pub(super) fn type_name(&mut self, written: &ast::TypeName) -> SqlResult<SqlType> {
+        let at = written.at;
+        let mut ty = if written.of_column { self.type_of_column(written)? } else { self.named_type(written)? };
+        if !written.modifiers.is_empty() {
+            let modifiers = written.modifiers.iter().map(modifier).collect::<Option<Vec<i32>>>().ok_or_else(|| {
+                self.error_at(at, sqlstate::SYNTAX_ERROR, "type modifiers must be simple constants or identifiers")
+            })?;
+            if ty.user_id().is_some() {
+                let message = format!("type modifier is not allowed for type \"{}\"", dotted(&written.names));
+                return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, message));
+            }
+            ty = ty.with_typmod(types::typmod_in(ty.oid, &modifiers).map_err(self.placed(at))?);
+        }
+        if written.dimensions > 0 { self.array_type(ty, at) } else { Ok(ty) }
+    }
+
+    fn named_type(&mut self, written: &ast::TypeName) -> SqlResult<SqlType> {
+        let name = self.qualified_name(&written.names, written.at)?;
+        let Some(oid) = self.find_type(name, written.at) else {
+            let brackets = if written.dimensions > 0 { "[]" } else { "" };
+            let message = format!("type \"{}{brackets}\" does not exist", dotted(&written.names));
+            return Err(self.not_found(name.schema, SqlError::new(sqlstate::UNDEFINED_OBJECT, message), written.at));
+        };
+        self.record(written.at, ObjectId::of_type(oid), || Referent::Type(oid));
+        Ok(oid.into())
+    }
+
+    /// `[schema.]table.column%TYPE`
+    fn type_of_column(&mut self, written: &ast::TypeName) -> SqlResult<SqlType> {
+        let [qualifiers @ .., table, column] = &written.names[..] else {
+            let message = format!("improper %TYPE reference (too few dotted names): {}", dotted(&written.names));
+            return Err(self.error_at(written.at, sqlstate::SYNTAX_ERROR, message));
+        };
+        let mut qualifiers = qualifiers.iter().rev().cloned();
+        let (schema, database) = (qualifiers.next(), qualifiers.next());
+        let table = self.resolve_table(&ast::ObjectName { database, schema, name: table.clone() })?;
+        table.column_named(column.as_str()).map(|column| column.declared_type()).ok_or_else(|| {
+            let message = format!("column \"{column}\" of relation \"{}\" does not exist", table.name);
+            self.error_at(written.at, sqlstate::UNDEFINED_COLUMN, message)
+        })
+    }
+
+    pub(super) fn array_type(&self, element: SqlType, at: ast::At) -> SqlResult<SqlType> {
+        element.array().ok_or_else(|| {
+            let message = format!("could not find array type for data type {}", self.type_text(element));
+            self.error_at(at, sqlstate::UNDEFINED_OBJECT, message)
+        })
+    }
+
+    // ---- functions ----
+
+    /// The overloads of the function name that is written at `at`.
+    pub(super) fn overloads(&self, name: QualifiedName<'_>, at: ast::At) -> Vec<Function> {
+        let definitions = self.definitions();
+        match self.referent(at) {
+            Some(Referent::Routine(oid)) => definitions.function(FunctionId(oid.0)).into_iter().collect(),
+            Some(Referent::Type(_)) => Vec::new(),
+            _ if self.stored.is_some() => definitions.functions(PG_CATALOG, name.name),
+            _ => definitions.functions(name.schema, name.name),
+        }
+    }
+
+    /// Chooses one of `overloads`. `name` is for error messages.
+    pub(super) fn choose_overload(
+        &self,
+        name: QualifiedName<'_>,
+        overloads: &[Function],
+        shape: CallShape<'_>,
+        at: ast::At,
+    ) -> SqlResult<FunctionMatch> {
+        let candidates = Candidates { definitions: self.definitions(), functions: overloads, operators: &[] };
+        let found = Resolver::new(&candidates).function(name.schema, name.name, shape);
+        found.map_err(|error| self.not_found(name.schema, error, at))
+    }
+
+    /// A function that an operator, a cast or an aggregate refers to.
+    pub(super) fn function_by_id(&self, id: FunctionId) -> SqlResult<Function> {
+        let missing =
+            || SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function with OID {} does not exist", id.0));
+        self.definitions().function(id).ok_or_else(missing)
+    }
+
+    // ---- operators ----
+
+    pub(super) fn find_operator(
+        &self,
+        name: QualifiedName<'_>,
+        left: Option<SqlType>,
+        right: SqlType,
+        at: ast::At,
+    ) -> SqlResult<OperatorMatch> {
+        let (definitions, left) = (self.definitions(), left.map(|left| left.oid));
+        let found = match &self.stored {
+            None => Resolver::new(&definitions).operator(name.schema, name.name, left, right.oid),
+            Some(query) => {
+                let operators = self.operators_of_stored(query, name.name, at);
+                let candidates = Candidates { definitions, functions: &[], operators: &operators };
+                Resolver::new(&candidates).operator(name.schema, name.name, left, right.oid)
+            }
+        };
+        found.map_err(|error| self.not_found(name.schema, error, at))
+    }
+
+    /// Like [`Binder::find_operator`], for an operator that becomes part of the result.
+    pub(super) fn use_operator(
+        &mut self,
+        name: QualifiedName<'_>,
+        left: Option<&Expr>,
+        right: SqlType,
+        at: ast::At,
+    ) -> SqlResult<OperatorMatch> {
+        let found = self.find_operator(name, left.map(Expr::ty), right, at)?;
+        let oid = found.operator.oid;
+        if expr::operators::by_oid(oid).is_none_or(|entry| entry.extension.is_some()) {
+            self.record(at, ObjectId::of_operator(oid), || Referent::Operator(oid));
+            self.depend_on(ObjectId::of_function(Oid(found.operator.function.0)));
+        }
+        Ok(found)
+    }
+
+    /// The operators that a stored query can mean. One token, such as BETWEEN or USING, may stand for several, so these
+    /// are the user's operators that the query depends on, and the built-in ones.
+    fn operators_of_stored(&self, query: &StoredQuery, symbol: &str, at: ast::At) -> Vec<Operator> {
+        let (catalog, database) = (self.catalog(), self.environment.path.database);
+        let user = query.depends_on.iter().filter_map(|object| match object {
+            ObjectId::Operator(oid) => catalog.operator(*oid).filter(|operator| operator.name == symbol),
+            _ => None,
+        });
+        let user = user.map(|operator| Operator {
+            oid: operator.oid,
+            left: operator.left,
+            right: operator.right,
+            result: operator.result,
+            function: FunctionId(operator.function.0),
+        });
+        let built_in = expr::operators::by_name(symbol).iter();
+        let built_in = built_in.filter(|entry| catalog.builtin_schema(database, entry.extension).is_some());
+        let mut operators: Vec<Operator> = built_in.map(Operator::from).chain(user).collect();
+        // Of two operators with the same operand types, the first one wins.
+        operators.sort_by_key(|operator| query.referent(at) != Some(&Referent::Operator(operator.oid)));
+        operators
+    }
+
+    /// Whether a type, or the element type of an array, has a built-in comparison operator. As with PostgreSQL's default
+    /// operator classes, the search path plays no part.
+    pub(super) fn has_comparison(&self, symbol: &str, ty: SqlType) -> bool {
+        let oid = ty.element().unwrap_or(ty).oid;
+        let operators = BuiltIn.operators(None, symbol);
+        let candidates = Candidates { definitions: self.definitions(), functions: &[], operators: &operators };
+        Resolver::new(&candidates).operator(None, symbol, Some(oid), oid).is_ok()
+    }
+
+    // ---- collations ----
+
+    pub(super) fn collation(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Collation> {
+        let name_at = names.first().map_or(at, |first| first.at);
+        if let Some(Referent::Collation(oid)) = self.referent(name_at) {
+            return Ok(Collation::from_oid(*oid));
+        }
+        let QualifiedName { schema, name } = self.qualified_name(names, at)?;
+        let built_in = Collation::by_name(name).filter(|_| schema.is_none() || schema == PG_CATALOG);
+        let user = || self.catalog().resolve_collation(self.environment.path, schema, name).map(|found| found.oid);
+        let Some(oid) = built_in.map(Collation::oid).or_else(user) else {
+            let message = format!("collation \"{}\" for encoding \"UTF8\" does not exist", dotted(names));
+            return Err(self.not_found(schema, SqlError::new(sqlstate::UNDEFINED_OBJECT, message), at));
+        };
+        self.record(name_at, ObjectId::of_collation(oid), || Referent::Collation(oid));
+        Ok(Collation::from_oid(oid))
+    }
+}
+
+pub(super) fn dotted(names: &[ast::Name]) -> String {
+    names.iter().map(ast::Name::as_str).collect::<Vec<_>>().join(".")
+}
+
+fn modifier(written: &ast::Expr) -> Option<i32> {
+    match &written.kind {
+        ExprKind::Number(digits) | ExprKind::Text(digits) => digits.parse().ok(),
+        _ => None,
+    }
+}

@@ -1,0 +1,144 @@
+//! Stored queries: recording what their names are bound to, and expanding them again.
+
+use std::sync::Arc;
+
+use catalog::{
+    ColumnUse, ObjectId, Reference, Referent, SqlError, SqlResult, StoredQuery, Table, TableDescriptor, TableUse,
+};
+use syntax::ast::{self, Statement};
+
+use super::scope::Column;
+use super::{Binder, Bound, Environment, bind_until_stable};
+use crate::plan::Plan;
+
+/// How deeply views may be nested.
+const VIEW_DEPTH_MAX: usize = 100;
+
+/// Collects the bindings of a statement that is about to be stored.
+#[derive(Default)]
+pub(super) struct Recorder {
+    references: Vec<Reference>,
+    depends_on: Vec<ObjectId>,
+}
+
+/// Binds the query of a view, or a statement of a routine's SQL-standard body, and records its bindings.
+///
+/// `environment.source` must be the text of that statement alone. The positions of errors count from its start.
+pub fn bind_view(environment: Environment<'_>) -> SqlResult<(Bound, StoredQuery)> {
+    let statement = parse_one(environment.source)?;
+    let (mut binder, plan) = bind_until_stable(environment, |binder| {
+        binder.recorder = Some(Recorder::default());
+        binder.is_definition = true;
+        binder.statement(&statement)
+    })?;
+    if !binder.params.is_empty() {
+        let message = format!("there is no parameter ${}", binder.params.len());
+        return Err(SqlError::new(sqlstate::UNDEFINED_PARAMETER, message));
+    }
+    let Recorder { references, depends_on } = binder.recorder.take().unwrap_or_default();
+    Ok((binder.finish(plan)?, StoredQuery::new(environment.source.to_owned(), references, depends_on)))
+}
+
+/// Binds a stored query by its recorded bindings, as REFRESH MATERIALIZED VIEW does.
+pub fn bind_stored_query(query: &Arc<StoredQuery>, environment: Environment<'_>) -> SqlResult<Bound> {
+    let environment = Environment { source: &query.text, ..environment }.with_bindings(query);
+    super::bind(&parse_one(&query.text)?, environment).map_err(|error| error.at(None))
+}
+
+fn parse_one(text: &str) -> SqlResult<Statement> {
+    match <[_; 1]>::try_from(syntax::parse(text)?) {
+        Ok([parsed]) => Ok(parsed.statement),
+        Err(_) => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a stored query is not exactly one statement")),
+    }
+}
+
+impl Binder<'_> {
+    /// The rows of a view.
+    pub(super) fn view(&mut self, view: &Table) -> SqlResult<Plan> {
+        self.uses(view, TableUse::Read);
+        let mut plan = self.in_view(view, |binder, query| binder.query(query))?;
+        for (field, column) in plan.fields.iter_mut().zip(view.visible_columns()) {
+            field.name.clone_from(&column.name);
+            field.origin = Some((view.oid, column.attnum));
+        }
+        Ok(plan)
+    }
+
+    /// Runs `bind` on the query of a view. Nothing of the enclosing statement is in scope meanwhile.
+    pub(super) fn in_view<T>(
+        &mut self,
+        view: &TableDescriptor,
+        bind: impl FnOnce(&mut Self, &ast::Query) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        if self.views.contains(&view.oid) || self.views.len() > VIEW_DEPTH_MAX {
+            let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
+            return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+        }
+        let no_query = || SqlError::new(sqlstate::INTERNAL_ERROR, format!("\"{}\" has no query", view.name));
+        let stored = view.query().ok_or_else(no_query)?;
+        let Statement::Query(query) = parse_one(&stored.text)? else { return Err(no_query()) };
+        let inner = Environment::new(self.catalog(), self.environment.path, "");
+        let outside = (
+            std::mem::replace(&mut self.environment, inner),
+            std::mem::replace(&mut self.stored, stored.is_bound.then(|| stored.clone())),
+            self.recorder.take(),
+            std::mem::take(&mut self.levels),
+            std::mem::take(&mut self.ctes),
+        );
+        self.views.push(view.oid);
+        let bound = bind(self, &query);
+        self.views.pop();
+        (self.environment, self.stored, self.recorder, self.levels, self.ctes) = outside;
+        // A position would point into the view's text, which the client did not send.
+        bound.map_err(|error| error.at(None))
+    }
+
+    /// Records what the token at `at` means, if the statement is to be stored.
+    pub(super) fn record(&mut self, at: ast::At, object: Option<ObjectId>, referent: impl FnOnce() -> Referent) {
+        if let Some(recorder) = &mut self.recorder {
+            recorder.references.push(Reference { at, target: referent() });
+            recorder.depends_on.extend(object);
+        }
+    }
+
+    pub(super) fn depend_on(&mut self, objects: impl IntoIterator<Item = ObjectId>) {
+        if let Some(recorder) = &mut self.recorder {
+            recorder.depends_on.extend(objects);
+        }
+    }
+
+    /// Records a dependency on the table column behind `column`.
+    pub(super) fn depend_on_column(&mut self, column: &Column) {
+        let Some((oid, attnum)) = column.origin.filter(|_| self.recorder.is_some()) else { return };
+        let table = ObjectId::of_relation(oid).and_then(|_| self.catalog().table(oid));
+        let found = table.and_then(|table| table.visible_columns().find(|column| column.attnum == attnum));
+        self.depend_on(found.map(|column| ObjectId::Column { table: oid, column: column.id }));
+    }
+
+    /// Records a reference to a column of level `depth`.
+    pub(super) fn record_column(&mut self, depth: usize, column: &Column, at: ast::At) {
+        if self.recorder.is_some() {
+            let column = self.column_use(depth, column);
+            self.record(at, None, || Referent::Column(column));
+        }
+    }
+
+    /// Records the columns of level `depth` that a star expands to.
+    pub(super) fn record_star(&mut self, depth: usize, columns: &[Column], at: ast::At) {
+        if self.recorder.is_some() {
+            let columns = columns.iter().map(|column| self.column_use(depth, column)).collect();
+            self.record(at, None, || Referent::Star(columns));
+        }
+    }
+
+    fn column_use(&mut self, depth: usize, column: &Column) -> ColumnUse {
+        self.depend_on_column(column);
+        let mut relations = self.levels[depth].scope.relations.iter();
+        let relation = relations.find(|relation| relation.columns.iter().any(|other| other.is(column)));
+        ColumnUse {
+            qualifier: relation.filter(|relation| !relation.anonymous).map(|relation| relation.name.clone()),
+            name: column.name.clone(),
+            relation: relation.and_then(|relation| relation.table),
+        }
+    }
+}
