@@ -3,10 +3,9 @@
 //! PostgreSQL computes one row at a time, so a row beyond a LIMIT cannot make a query fail. Operators here work in
 //! batches. They return the rows before the failing one, and raise the error only if they are asked for more.
 
-use expr::Row;
+use catalog::{SqlError, SqlResult};
 
-use catalog::SqlError;
-use catalog::SqlResult;
+use crate::batch::Batch;
 
 #[derive(Default)]
 pub struct DeferredError(Option<SqlError>);
@@ -17,17 +16,17 @@ impl DeferredError {
         self.0.clone().map_or(Ok(()), Err)
     }
 
-    /// What `Operator::next` returns, given the rows made so far and how making them ended.
-    pub fn batch(&mut self, rows: Vec<Row>, outcome: SqlResult<()>) -> SqlResult<Option<Vec<Row>>> {
+    /// The result of `Operator::next`, given the rows produced so far and the outcome of producing them.
+    pub fn batch(&mut self, rows: Batch, outcome: SqlResult<()>) -> SqlResult<Option<Batch>> {
         match outcome {
             Err(error) if rows.is_empty() || !is_caused_by_row(&error) => return Err(error),
             outcome => self.0 = outcome.err(),
         }
-        Ok(Some(rows).filter(|rows| !rows.is_empty()))
+        Ok(rows.non_empty())
     }
 }
 
-/// A cardinality violation or a data exception.
+/// A cardinality violation, a data exception, or an exception raised by PL/pgSQL.
 fn is_caused_by_row(error: &SqlError) -> bool {
-    error.state().starts_with("21") || error.state().starts_with("22")
+    ["21", "22", "P0"].iter().any(|class| error.state().starts_with(class))
 }

@@ -1,23 +1,25 @@
-//! What each operator of a statement has done, for EXPLAIN ANALYZE.
+//! Per-operator row counts and timings, for EXPLAIN ANALYZE.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-
-use super::{BoxOperator, Context, NextBatch, Operator};
 use planner::plan::Plan;
 
-/// By the address of a plan node, which stays where it is while it runs.
-#[derive(Default)]
-pub struct Profile(Mutex<BTreeMap<usize, Figures>>);
+use crate::context::Context;
+use crate::operator::{BoxOperator, NextBatch, Operator};
+
+/// Figures by the address of a plan node, which does not move while the plan runs. Clones share the figures.
+#[derive(Clone, Default)]
+pub struct Profile(Arc<Mutex<BTreeMap<usize, Figures>>>);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Figures {
     pub rows: u64,
-    /// How often it was started.
+    /// How often the operator was opened.
     pub loops: u64,
-    /// With everything below it.
+    /// Includes the time of its inputs.
     pub time: Duration,
 }
 
@@ -26,14 +28,14 @@ impl Profile {
         self.0.lock().get(&address(plan)).copied()
     }
 
-    /// Before another try, whose figures would be added.
+    /// Discards the figures of a failed attempt before the statement is retried.
     pub fn clear(&self) {
         self.0.lock().clear();
     }
 
-    pub fn watch<'p>(&'p self, plan: &'p Plan, operator: BoxOperator<'p>) -> BoxOperator<'p> {
+    pub(crate) fn instrument(&self, plan: &Plan, operator: BoxOperator) -> BoxOperator {
         self.0.lock().entry(address(plan)).or_default().loops += 1;
-        Box::new(Watched { profile: self, plan: address(plan), operator })
+        Box::new(Instrumented { profile: self.clone(), plan: address(plan), operator })
     }
 }
 
@@ -41,13 +43,13 @@ fn address(plan: &Plan) -> usize {
     std::ptr::from_ref(plan).addr()
 }
 
-struct Watched<'p> {
-    profile: &'p Profile,
+struct Instrumented {
+    profile: Profile,
     plan: usize,
-    operator: BoxOperator<'p>,
+    operator: BoxOperator,
 }
 
-impl Operator for Watched<'_> {
+impl Operator for Instrumented {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             let start = ctx.shared.env.now();
@@ -55,8 +57,8 @@ impl Operator for Watched<'_> {
             let mut figures = self.profile.0.lock();
             let figures = figures.entry(self.plan).or_default();
             figures.time += ctx.shared.env.now().since(start);
-            if let Ok(Some(rows)) = &result {
-                figures.rows += rows.len() as u64;
+            if let Ok(Some(batch)) = &result {
+                figures.rows += batch.len() as u64;
             }
             result
         })

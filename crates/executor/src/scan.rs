@@ -17,28 +17,28 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use expr::rows::{Layout, take_tuple};
-use expr::{Datum, Expr, Row};
+use expr::{Datum, Row};
 use keyspace::{Key, Span};
 use txn::{LockMode, LockSpec, LockWait, ScanSpec, Visible};
 
 use self::merge::Merge;
 pub use self::skip_locked::SkipLockedScan;
 use super::deferred_error::DeferredError;
+use super::expressions::Predicate;
 use super::row_format::{IndexFormat, TableFormat, malformed};
-use super::sorted_lists::Specialised;
 use super::spans::{Targets, targets};
-use super::{BATCH_ROWS, Context, Demand, NextBatch, Operator};
+use super::{BATCH_ROWS, Context, Demand, NextBatch, Operator, PlanRef};
 use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::SystemColumn;
 use planner::plan;
 use planner::plan::failure::can_fail;
 
-pub struct Scan<'p> {
-    node: &'p plan::Scan,
+pub struct Scan {
+    node: PlanRef<plan::Scan>,
     /// Rows are to be locked.
     lock: Option<(LockMode, LockWait)>,
-    filter: Option<Specialised<'p>>,
+    filter: Option<Predicate>,
     demand: Demand,
     state: State,
     error: DeferredError,
@@ -78,6 +78,12 @@ enum Access {
 pub struct Located {
     pub key: Key,
     pub row: Row,
+}
+
+impl AsRef<[Datum]> for Located {
+    fn as_ref(&self) -> &[Datum] {
+        &self.row
+    }
 }
 
 #[expect(clippy::large_enum_variant, reason = "there is one for each scan of a plan")]
@@ -230,38 +236,38 @@ impl Reader {
     }
 }
 
-impl<'p> Scan<'p> {
-    pub fn new(node: &'p plan::Scan) -> Scan<'p> {
-        let (filter, error) = (node.filter.as_ref().map(Specialised::new), DeferredError::default());
-        Scan { node, lock: node.lock, filter, demand: Demand::default(), state: State::NotStarted, error }
+impl Scan {
+    pub fn new(node: PlanRef<plan::Scan>) -> Scan {
+        let (filter, error) = (node.try_map(|node| node.filter.as_ref()).map(Predicate::new), DeferredError::default());
+        Scan { lock: node.lock, node, filter, demand: Demand::default(), state: State::NotStarted, error }
     }
 
     /// A scan whose consumer may stop early.
-    pub fn for_demand(node: &'p plan::Scan, demand: &Demand) -> Scan<'p> {
+    pub fn for_demand(node: PlanRef<plan::Scan>, demand: &Demand) -> Scan {
         Scan { demand: demand.clone(), ..Scan::new(node) }
     }
 
     /// A scan whose filter, which no range could evaluate, is evaluated by the operator above.
-    pub fn unfiltered(node: &'p plan::Scan) -> Scan<'p> {
+    pub fn unfiltered(node: PlanRef<plan::Scan>) -> Scan {
         Scan { filter: None, ..Scan::new(node) }
     }
 
     /// A scan for a statement that is going to change the rows.
-    pub fn locking(node: &'p plan::Scan, mode: LockMode) -> Scan<'p> {
+    pub fn locking(node: PlanRef<plan::Scan>, mode: LockMode) -> Scan {
         Scan { lock: node.lock.or(Some((mode, LockWait::Block { timeout: None }))), ..Scan::new(node) }
     }
 
     async fn start(&mut self, ctx: &Context) -> SqlResult<()> {
-        let reader = Reader::new(self.node, ctx)?;
+        let reader = Reader::new(&self.node, ctx)?;
         // A range that does not know where the consumer stops would raise the errors of rows beyond that.
         let may_stop_early = self.demand.rows() < usize::MAX && self.node.limit_hint.is_none();
         if may_stop_early && self.node.filter.as_ref().is_some_and(can_fail) {
             reader.program.get_or_init(|| None);
         }
-        let source = match targets(ctx, reader.index(), &self.node.ranges, &Row::new()).await? {
+        let source = match targets(ctx, reader.index(), &self.node.ranges, &[]).await? {
             Targets::Points(keys) => Source::Points(in_order(keys, self.node.reverse)),
             Targets::Spans(spans) if self.node.shards_read().is_some() => {
-                let request = Request { node: self.node, reader: &reader, lock: self.lock };
+                let request = Request { node: &self.node, reader: &reader, lock: self.lock };
                 Source::Shards(Box::new(Merge::new(ctx, &request, &spans)))
             }
             Targets::Spans(spans) => Source::Spans { left: in_order(spans, self.node.reverse), open: None },
@@ -374,21 +380,6 @@ fn unpack(entries: Vec<(Key, Bytes)>, width: usize) -> SqlResult<Vec<Located>> {
     Ok(out)
 }
 
-/// Moves the rows that pass the filter to `kept`, up to the first for which it fails.
-pub(super) async fn keep_passing(
-    ctx: &Context,
-    filter: &Expr,
-    rows: Vec<Located>,
-    kept: &mut Vec<Located>,
-) -> SqlResult<()> {
-    for located in rows {
-        if ctx.holds(filter, &located.row).await? {
-            kept.push(located);
-        }
-    }
-    Ok(())
-}
-
 /// Locks rows and drops those that were skipped because somebody else has them.
 pub async fn lock(ctx: &Context, rows: &mut Vec<Located>, mode: LockMode, wait: LockWait) -> SqlResult<()> {
     let keys: Vec<Key> = rows.iter().map(|row| row.key.clone()).collect();
@@ -400,14 +391,14 @@ pub async fn lock(ctx: &Context, rows: &mut Vec<Located>, mode: LockMode, wait: 
     Ok(())
 }
 
-impl Operator for Scan<'_> {
+impl Operator for Scan {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;
             if matches!(self.state, State::NotStarted) {
                 self.start(ctx).await?;
             }
-            let (node, lock_wanted) = (self.node, self.lock);
+            let (node, lock_wanted) = (&*self.node, self.lock);
             loop {
                 let State::Running { reader, source } = &mut self.state else { return Ok(None) };
                 ctx.breathe().await?;
@@ -427,7 +418,7 @@ impl Operator for Scan<'_> {
                 let mut outcome = Ok(());
                 if let Some(filter) = self.filter.as_mut().filter(|_| !page.is_pushed) {
                     let read = std::mem::take(&mut rows);
-                    outcome = keep_passing(ctx, filter.get(ctx), read, &mut rows).await;
+                    outcome = filter.select(ctx, &mut read.into_iter(), usize::MAX, &mut rows).await;
                 }
                 if let Some((mode, wait)) = lock_wanted.filter(|_| !page.is_locked && !rows.is_empty()) {
                     lock(ctx, &mut rows, mode, wait).await?;

@@ -10,7 +10,7 @@ use smallvec::{SmallVec, smallvec};
 use self::convert::Position;
 use self::interval::Interval;
 use super::row_format::IndexFormat;
-use super::{Context, Operator};
+use super::{Batch, Context, Operator, PlanRef};
 use catalog::SqlResult;
 use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan, like_prefix};
 
@@ -40,7 +40,7 @@ impl Targets {
 }
 
 /// The part of an index that `ranges` describe; `outer` is the row that the expressions are over.
-pub async fn targets(ctx: &Context, index: &IndexFormat, ranges: &KeyRanges, outer: &Row) -> SqlResult<Targets> {
+pub async fn targets(ctx: &Context, index: &IndexFormat, ranges: &KeyRanges, outer: &[Datum]) -> SqlResult<Targets> {
     let list = match ranges {
         KeyRanges::All => return Ok(Targets::of_index(index)),
         KeyRanges::Nothing => return Ok(Targets::Points(Vec::new())),
@@ -79,7 +79,7 @@ async fn combinations(
     ctx: &Context,
     index: &IndexFormat,
     range: &KeyRange,
-    outer: &Row,
+    outer: &[Datum],
 ) -> SqlResult<SmallVec<[Row; 1]>> {
     let mut all: SmallVec<[Row; 1]> = smallvec![Row::with_capacity(range.equal.len())];
     for (part, (column, _)) in range.equal.iter().zip(&index.key) {
@@ -110,7 +110,7 @@ async fn combinations(
     Ok(all)
 }
 
-async fn interval(ctx: &Context, bounds: &[KeyBound], column: SqlType, outer: &Row) -> SqlResult<Interval> {
+async fn interval(ctx: &Context, bounds: &[KeyBound], column: SqlType, outer: &[Datum]) -> SqlResult<Interval> {
     let mut interval = Interval::default();
     for bound in bounds {
         let (KeyBound::Lower { value: expr, .. } | KeyBound::Upper { value: expr, .. } | KeyBound::Like(expr)) = bound
@@ -139,8 +139,8 @@ async fn union(ctx: &Context, primary: &IndexFormat, scans: &[Scan]) -> SqlResul
     let mut keys = Vec::new();
     let mut held = ctx.reservation();
     for scan in scans {
-        let mut entries = super::scan::Scan::new(scan);
-        while let Some(rows) = entries.next(ctx).await? {
+        let mut entries = super::scan::Scan::new(PlanRef::new(scan.clone()));
+        while let Some(rows) = entries.next(ctx).await?.map(Batch::into_rows) {
             // The table is larger than the keys of these rows, but reading it needs no memory.
             if held.grow(rows.iter().map(super::row_bytes).sum()).is_err() {
                 return Ok(Targets::of_index(primary));

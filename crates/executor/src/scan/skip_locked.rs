@@ -3,18 +3,17 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use expr::Row;
 use keyspace::{Key, Span};
 use txn::{LockMode, ScanOp};
 
 use super::{Reader, Request, in_order, unpack};
 use crate::spans::{Targets, targets};
-use crate::{BATCH_ROWS, Context, Demand, NextBatch, Operator};
+use crate::{BATCH_ROWS, Context, Demand, NextBatch, Operator, PlanRef};
 use catalog::SqlResult;
 use planner::plan;
 
-pub struct SkipLockedScan<'p> {
-    node: &'p plan::Scan,
+pub struct SkipLockedScan {
+    node: PlanRef<plan::Scan>,
     reader: Reader,
     /// Not scanned yet, in scan order.
     spans: VecDeque<Span>,
@@ -23,24 +22,24 @@ pub struct SkipLockedScan<'p> {
     demand: Demand,
 }
 
-impl<'p> SkipLockedScan<'p> {
+impl SkipLockedScan {
     /// `None` if the leaders cannot tell which rows of `node` qualify, or in which order.
     pub async fn open(
         ctx: &Context,
-        node: &'p plan::Scan,
+        node: PlanRef<plan::Scan>,
         mode: LockMode,
         demand: &Demand,
-    ) -> SqlResult<Option<SkipLockedScan<'p>>> {
-        let reader = Reader::new(node, ctx)?;
+    ) -> SqlResult<Option<SkipLockedScan>> {
+        let reader = Reader::new(&node, ctx)?;
         if !reader.is_primary() || node.shards_read().is_some() {
             return Ok(None);
         }
         let whole = Span::prefix(Key::from(reader.index().prefix()));
-        let program = Request { node, reader: &reader, lock: None }.program(ctx, &whole);
+        let program = Request { node: &node, reader: &reader, lock: None }.program(ctx, &whole);
         if program.is_none() && node.filter.is_some() {
             return Ok(None);
         }
-        let spans = match targets(ctx, reader.index(), &node.ranges, &Row::new()).await? {
+        let spans = match targets(ctx, reader.index(), &node.ranges, &[]).await? {
             Targets::Spans(spans) => spans,
             Targets::Points(keys) if keys.len() == 1 => keys.into_iter().map(Span::point).collect(),
             // Each span costs a request.
@@ -52,7 +51,7 @@ impl<'p> SkipLockedScan<'p> {
     }
 }
 
-impl Operator for SkipLockedScan<'_> {
+impl Operator for SkipLockedScan {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             while let Some(span) = self.spans.pop_front() {

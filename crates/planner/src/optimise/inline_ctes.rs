@@ -3,7 +3,6 @@
 //! `MATERIALIZED` prevents that, as in PostgreSQL. A `NOT MATERIALIZED` CTE with several readers is still computed once.
 
 use super::{deeper, take};
-use crate::plan::expression::is_volatile;
 use crate::plan::{Cte, Node, Plan};
 
 pub fn inline_ctes(plan: &mut Plan) {
@@ -48,7 +47,7 @@ fn reads(plan: &Plan, id: usize) -> usize {
 }
 
 fn is_pure(plan: &Plan) -> bool {
-    !plan.any_expr(is_volatile) && !plan.has_effects() && !has_recursion(plan)
+    plan.is_repeatable() && !has_recursion(plan)
 }
 
 fn has_recursion(plan: &Plan) -> bool {

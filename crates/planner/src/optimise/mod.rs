@@ -121,11 +121,24 @@ fn optimise_traced(
 
 /// Takes a plan out of its place; what is left behind has no rows and is about to be overwritten.
 fn take(plan: &mut Plan) -> Plan {
-    let empty = Plan { node: Node::Values { rows: Vec::new() }, fields: Vec::new(), rows: 0.0, cost: 0.0 };
+    let empty = Plan::new(Node::Values { rows: Vec::new() }, Vec::new());
     std::mem::replace(plan, empty)
 }
 
 /// A plan without rows in the place of one that cannot have any.
 fn make_empty(plan: &mut Plan) {
     plan.node = Node::Values { rows: Vec::new() };
+}
+
+impl Plan {
+    /// A join whose keys are not chosen yet.
+    fn join(kind: crate::plan::JoinKind, left: Plan, right: Plan, condition: Option<expr::Expr>) -> Plan {
+        let mut fields = left.fields.clone();
+        if kind.returns_right() {
+            fields.extend(right.fields.iter().cloned());
+        }
+        let join =
+            crate::plan::Join { kind, left: Box::new(left), right: Box::new(right), equal: Vec::new(), condition };
+        Plan::new(Node::Join(join), fields)
+    }
 }

@@ -217,7 +217,7 @@ pub fn conditions_of(filter: &Expr) -> &[Expr] {
 
 /// The indexes that a scan may read.
 pub fn usable(scan: &Scan) -> impl Iterator<Item = &IndexDescriptor> {
-    scan.table.indexes.iter().filter(|index| index.state == IndexState::Public)
+    scan.table.indexes.iter().filter(|index| index.state == IndexState::Public && index.is_plain() && !index.deferrable)
 }
 
 fn value_of(sargs: &[Sarg], column: ColumnId) -> Option<&Expr> {

@@ -14,7 +14,7 @@ use super::{Planning, optimise_traced};
 use crate::bind::{self, Environment};
 use crate::plan::{ExplainStyle, Plan, explain};
 use catalog::SqlResult;
-use catalog::{Catalog, IndexColumn, IndexDescriptor, IndexState, RelationKind, TableDescriptor, testing};
+use catalog::{Catalog, IndexColumn, IndexDescriptor, RelationKind, TableDescriptor, testing};
 use syntax::ast::{
     self, ColumnConstraintKind, Ddl, Direction, IndexExpr, Statement, TableConstraintKind, TableElement,
 };
@@ -58,10 +58,7 @@ impl Story {
     ) -> Result<(), Box<dyn Error>> {
         let catalog = self.catalog();
         let path = catalog.search_path(DATABASE, "root", &["public"]);
-        let bound = bind::bind(
-            statement,
-            Environment { catalog: &catalog, path: &path, source, param_types: &[], may_be_historic: false },
-        )?;
+        let bound = bind::bind(statement, Environment::new(&catalog, &path, source))?;
         let style = ExplainStyle {
             costs: context.tags.contains("costs"),
             verbose: context.tags.contains("verbose"),
@@ -126,7 +123,9 @@ impl Story {
                                 primary_shards = shards(options);
                             }
                             ColumnConstraintKind::Unique { .. } => unique.push(vec![name.clone()]),
-                            ColumnConstraintKind::Default(source) => descriptor.default = Some(source.text.clone()),
+                            ColumnConstraintKind::Default(source) => {
+                                descriptor.default = Some(catalog::StoredExpr::from_text(&source.text))
+                            }
                             other => panic!("the scripts have no {other:?}"),
                         }
                     }
@@ -170,21 +169,16 @@ impl Story {
     ) {
         let id = |name: &str| table.column_named(name).expect("a column of the table").id;
         let part = |(name, descending): &(&str, bool)| IndexColumn {
-            column: id(name),
             descending: *descending,
             nulls_first: *descending,
+            ..IndexColumn::new(id(name))
         };
+        let index_id = IndexId(table.indexes.len() as u64 + 1);
         let index = IndexDescriptor {
-            id: IndexId(table.indexes.len() as u64 + 1),
-            oid: self.oid(),
-            name: name.to_owned(),
             unique,
-            primary: false,
-            columns: columns.iter().map(part).collect(),
             include: include.iter().map(|name| id(name)).collect(),
-            constraint: None,
-            state: IndexState::Public,
             shards,
+            ..IndexDescriptor::new(index_id, self.oid(), name, columns.iter().map(part).collect())
         };
         table.indexes.push(index);
     }

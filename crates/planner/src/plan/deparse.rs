@@ -34,7 +34,10 @@ pub fn sort_keys(keys: &[SortKey], names: &[String]) -> String {
 }
 
 pub fn aggregate(aggregate: &Aggregate, names: &[String]) -> String {
-    let name = expr::aggregates::by_kind(aggregate.function).map_or("?", |entry| entry.function.name);
+    let name = match &aggregate.user {
+        Some(user) => &user.name,
+        None => expr::aggregates::by_kind(aggregate.function).map_or("?", |entry| entry.function.name),
+    };
     let mut args = match aggregate.args.is_empty() {
         true => "*".to_owned(),
         false => list(&aggregate.args, names),
@@ -66,6 +69,14 @@ impl Deparse<'_> {
                 format!("({})::{}", self.expr(arg), format_type(ty.oid, Some(ty.typmod)))
             }
             Expr::Cast { arg, .. } => self.expr(arg),
+            Expr::Routine { routine, args, .. } => format!("{}({})", routine.name, self.list(args)),
+            Expr::Collate { arg, ty } => {
+                format!("({} COLLATE {})", self.expr(arg), expr::quote_identifier(ty.collation.name().unwrap_or("?")))
+            }
+            Expr::CheckDomain { arg, domain, .. } => format!("({})::{}", self.expr(arg), domain.name),
+            Expr::SetElement { .. } | Expr::SetSlice { .. } | Expr::SetField { .. } => {
+                format!("ASSIGN({})", list(expr.children(), self.names))
+            }
             Expr::And(list) => self.joined(list, " AND "),
             Expr::Or(list) => self.joined(list, " OR "),
             Expr::Not(arg) => format!("(NOT {})", self.expr(arg)),

@@ -77,7 +77,7 @@ impl Conversion {
             | (T::OID, T::REGCLASS | T::REGTYPE | T::REGPROC | T::REGPROCEDURE | T::REGNAMESPACE | T::REGROLE) => {
                 Conversion::None
             }
-            // A bigint is missing among the floats: several of them equal the same double.
+            // A bigint column does not qualify for floats: several bigints equal the same double.
             (T::INT2 | T::INT4 | T::INT8, T::NUMERIC)
             | (T::INT2 | T::INT4, T::FLOAT4 | T::FLOAT8)
             | (T::DATE, T::TIMESTAMP)
@@ -103,59 +103,9 @@ pub fn like_prefix(pattern: &str) -> String {
     }
 }
 
-impl KeyRanges {
-    pub(super) fn exprs<'p>(&'p self, visit: &mut dyn FnMut(&'p Expr)) {
-        match self {
-            KeyRanges::Some(ranges) => ranges.iter().for_each(|range| range.exprs(visit)),
-            KeyRanges::Union(scans) => scans.iter().for_each(|scan| scan.ranges.exprs(visit)),
-            KeyRanges::All | KeyRanges::Nothing => {}
-        }
-    }
-
-    pub fn exprs_mut(&mut self, visit: &mut dyn FnMut(&mut Expr)) {
-        match self {
-            KeyRanges::Some(ranges) => ranges.iter_mut().for_each(|range| range.exprs_mut(visit)),
-            KeyRanges::Union(scans) => scans.iter_mut().for_each(|scan| scan.ranges.exprs_mut(visit)),
-            KeyRanges::All | KeyRanges::Nothing => {}
-        }
-    }
-}
-
 impl KeyRange {
-    /// Does it restrict nothing?
+    /// Whether the range is the whole index.
     pub fn is_whole(&self) -> bool {
         self.equal.is_empty() && self.bounds.is_empty()
-    }
-
-    fn exprs<'p>(&'p self, visit: &mut dyn FnMut(&'p Expr)) {
-        for part in &self.equal {
-            match part {
-                KeyMatch::Value(expr) | KeyMatch::AnyOf(expr) => visit(expr),
-                KeyMatch::OneOf(list) => list.iter().for_each(&mut *visit),
-                KeyMatch::Null => {}
-            }
-        }
-        for bound in &self.bounds {
-            match bound {
-                KeyBound::Lower { value, .. } | KeyBound::Upper { value, .. } | KeyBound::Like(value) => visit(value),
-                KeyBound::NotNull => {}
-            }
-        }
-    }
-
-    fn exprs_mut(&mut self, visit: &mut dyn FnMut(&mut Expr)) {
-        for part in &mut self.equal {
-            match part {
-                KeyMatch::Value(expr) | KeyMatch::AnyOf(expr) => visit(expr),
-                KeyMatch::OneOf(list) => list.iter_mut().for_each(&mut *visit),
-                KeyMatch::Null => {}
-            }
-        }
-        for bound in &mut self.bounds {
-            match bound {
-                KeyBound::Lower { value, .. } | KeyBound::Upper { value, .. } | KeyBound::Like(value) => visit(value),
-                KeyBound::NotNull => {}
-            }
-        }
     }
 }

@@ -1,38 +1,45 @@
-//! Plans: one typed tree for queries and for statements that change rows, from `bind` through
-//! `optimise` to `exec`.
+//! Plans: one tree type for queries and writes, from the binder through the optimiser to the executor.
 //!
-//! Expressions refer to the columns of a node's input by position; a join's input is the left row followed by the
-//! right one. A correlated subquery is an [`Node::Apply`]: for each row of the outer side it fills parameter slots and
-//! runs the inner plan again; the optimiser turns most of them into joins.
+//! Expressions refer to the columns of a node's input by position. The input of a join is the left row followed by the
+//! right one. Only inside the optimiser do they refer to plan-wide column ids instead.
+//!
+//! A correlated subquery is a [`Node::Apply`]: for each outer row it fills parameter slots and runs the inner plan. The
+//! optimiser turns most of them into joins.
 
+mod build;
 mod deparse;
 mod depth;
 pub mod explain;
 pub mod expression;
 pub mod failure;
 pub mod index;
-mod inputs;
 mod key_range;
+mod properties;
+mod walk;
+pub mod write;
 
 use std::sync::Arc;
 
 pub use depth::deeper;
 pub use explain::{ExplainStyle, explain};
 pub use key_range::{Conversion, KeyBound, KeyMatch, KeyRange, KeyRanges, like_prefix};
+pub use write::Modify;
 
-use expr::{Aggregate, Expr, FunctionId, Oid, SortKey, SqlType};
+use expr::{Aggregate, Expr, FunctionId, Oid, Routine, SortKey, SqlType};
 use keyspace::IndexId;
 pub use syntax::ast::{FrameExclude, FrameUnit, SetKind};
 use txn::{LockMode, LockWait};
 
 use catalog::{ColumnId, Table};
 
-/// A node and what comes out of it.
+/// A node and its output columns.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub node: Node,
     pub fields: Vec<Field>,
-    /// Estimates for EXPLAIN and join order.
+    /// Empty outside the optimiser: the ids of the columns that this node defines.
+    pub(crate) ids: Vec<usize>,
+    /// Estimates for EXPLAIN and for choosing joins.
     pub rows: f64,
     pub cost: f64,
 }
@@ -52,7 +59,7 @@ pub enum Node {
         rows: Vec<Vec<Expr>>,
     },
     Scan(Scan),
-    /// A table made from memory, with equality conditions it may use for look-ups.
+    /// A system view, with equality conditions that it may use for lookups.
     VirtualScan {
         table: Table,
         columns: Vec<ColumnId>,
@@ -67,6 +74,11 @@ pub enum Node {
     Filter {
         input: Box<Plan>,
         condition: Expr,
+    },
+    /// TABLESAMPLE, directly above a scan.
+    Sample {
+        input: Box<Plan>,
+        sample: Box<TableSample>,
     },
     Project {
         input: Box<Plan>,
@@ -112,13 +124,14 @@ pub enum Node {
         input: Box<Plan>,
         on: Option<Vec<Expr>>,
     },
+    Append(Append),
     SetOperation {
         kind: SetKind,
         all: bool,
         left: Box<Plan>,
         right: Box<Plan>,
     },
-    /// `WITH RECURSIVE`: `step` reads the rows of the round before through `WorkingTable { id }`.
+    /// `WITH RECURSIVE`: `step` reads the rows of the previous iteration through `WorkingTable { id }`.
     Recursive {
         id: usize,
         base: Box<Plan>,
@@ -128,7 +141,7 @@ pub enum Node {
     WorkingTable {
         id: usize,
     },
-    /// Materialised CTEs, run at first use or (when they change rows) to their end, in order.
+    /// Materialised CTEs, computed as they are read. Data-modifying ones always run to completion.
     With {
         ctes: Vec<Cte>,
         body: Box<Plan>,
@@ -142,13 +155,14 @@ pub enum Node {
         value: Box<Plan>,
         body: Box<Plan>,
     },
-    /// Locks the rows of tables below it (`FOR UPDATE …`): `columns` locate each table's key columns in the input.
+    /// Locks the rows of tables below it (`FOR UPDATE` and its relatives).
     LockRows {
         input: Box<Plan>,
         targets: Vec<LockTarget>,
-        /// No more than so many rows are wanted, and locked.
+        /// The most rows that are needed, and therefore locked.
         limit: Option<Expr>,
     },
+    Modify(Box<Modify>),
     Insert(Box<Insert>),
     Update(Box<Update>),
     Delete(Box<Delete>),
@@ -162,21 +176,68 @@ pub struct Scan {
     /// Output: these columns, in this order; system columns come last.
     pub columns: Vec<ColumnId>,
     pub ranges: KeyRanges,
-    /// Over the output columns; pushed down to the ranges where nothing is buffered.
+    /// Over the output columns. Ranges evaluate it unless the transaction has written in the span.
     pub filter: Option<Expr>,
     pub reverse: bool,
     /// The rows are wanted in the order of the index, which a sharded one does not have by itself.
     pub ordered: bool,
-    /// Rows at most, when nothing above needs more (an upper bound to fetch by, not a semantic limit).
+    /// The most rows that the consumer reads. It bounds what is fetched and does not change the result.
     pub limit_hint: Option<u64>,
     pub lock: Option<(LockMode, LockWait)>,
 }
 
 #[derive(Clone, Debug)]
+pub struct TableSample {
+    pub method: SampleMethod,
+    /// A `real`.
+    pub percent: Expr,
+    /// The `double precision` argument of REPEATABLE.
+    pub seed: Option<Expr>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SampleMethod {
+    /// Chooses each row independently.
+    Bernoulli,
+    /// Chooses runs of consecutive rows.
+    System,
+}
+
+/// The rows of several inputs, one input after the other.
+#[derive(Clone, Debug)]
+pub struct Append {
+    pub inputs: Vec<Plan>,
+    /// Set if the inputs read the partitions of a table.
+    pub partitioning: Option<Box<Partitioning>>,
+}
+
+/// What is needed to skip the partitions that cannot have a wanted row.
+#[derive(Clone, Debug)]
+pub struct Partitioning {
+    pub table: Table,
+    /// The column of `table` that each output column is.
+    pub columns: Vec<ColumnId>,
+    /// The partition that each input reads.
+    pub partitions: Vec<Oid>,
+    /// The wanted values of the partition key.
+    pub ranges: KeyRanges,
+}
+
+/// The function of a [`SetCall`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Callee {
+    /// If it does not return a set, the call yields one row.
+    Builtin(FunctionId),
+    /// A user-defined function that returns a set.
+    Routine(Arc<Routine>),
+}
+
+/// A call of a function in FROM, or of a set-returning function in a select list.
+#[derive(Clone, Debug)]
 pub struct SetCall {
-    pub function: FunctionId,
+    pub function: Callee,
     pub args: Vec<Expr>,
-    /// Its columns' types.
+    /// The types of its output columns.
     pub columns: Vec<SqlType>,
 }
 
@@ -202,9 +263,9 @@ pub struct Join {
     pub kind: JoinKind,
     pub left: Box<Plan>,
     pub right: Box<Plan>,
-    /// Equalities `left = right` (each over its own side) by which rows are hashed or merged; empty: nested loop.
+    /// Equalities `left = right` (each over its own side) by which rows are hashed. Without any, the join is a nested loop.
     pub equal: Vec<JoinKey>,
-    /// What else must hold, over left row ++ right row.
+    /// The remaining condition, over left row ++ right row.
     pub condition: Option<Expr>,
 }
 
@@ -216,7 +277,7 @@ pub struct JoinKey {
 }
 
 impl JoinKey {
-    /// Is this the function of an `=` that holds exactly for the values that the executor hashes and sorts alike?
+    /// Whether this is the function of an `=` that holds exactly for the values that the executor hashes and sorts alike.
     pub fn hashes(equals: FunctionId) -> bool {
         expr::operators::by_function(equals).is_some_and(|operator| {
             let is_one_family = |left: Oid| {
@@ -307,7 +368,7 @@ pub struct Cte {
 #[derive(Clone, Debug)]
 pub struct LockTarget {
     pub table: Table,
-    /// Where in the input row the columns of the primary key are.
+    /// The input columns that hold the primary key.
     pub key: Vec<usize>,
     pub mode: LockMode,
     pub wait: LockWait,

@@ -86,8 +86,8 @@ pub(super) fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, relationship: Op
 fn relationship_of(above: &Shown<'_>, input: &Shown<'_>, at: usize) -> Relationship {
     match &above.plan.node {
         _ if input.subplan.is_some() => Relationship::InitPlan,
-        Node::SetOperation { .. } => Relationship::Member,
-        Node::Apply(_) | Node::Insert(_) if at > 0 => Relationship::SubPlan,
+        Node::SetOperation { .. } | Node::Append(_) => Relationship::Member,
+        node if at > 0 && (node.is_write() || matches!(node, Node::Apply(_))) => Relationship::SubPlan,
         _ if at > 0 && !matches!(above.plan.node, Node::With { .. }) => Relationship::Inner,
         _ => Relationship::Outer,
     }

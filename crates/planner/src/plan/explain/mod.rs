@@ -198,12 +198,11 @@ impl Viewer {
                 Title::of("Catalog Scan").on_table(&table.name, self.relations.name(&table.name, columns))
             }
             Node::FunctionScan { calls, .. } => {
-                let name = |call: &SetCall| expr::functions::by_id(call.function).map_or("?", |entry| entry.name);
                 if self.verbose {
-                    let call = |call: &SetCall| format!("{}({})", name(call), list(&call.args, &[]));
+                    let call = |call: &SetCall| format!("{}({})", call.function.name(), list(&call.args, &[]));
                     details.push(("Function Call", one(calls.iter().map(call).collect::<Vec<_>>().join(", "))));
                 }
-                let first = calls.first().map_or("?", name);
+                let first = calls.first().map_or("?", |call| call.function.name());
                 Title::of("Function Scan").on(first, "Function Name", first)
             }
             Node::ProjectSet { .. } => Title::of("ProjectSet"),
@@ -265,6 +264,19 @@ impl Viewer {
                 let command = format!("{command}{}", if *all { " All" } else { "" });
                 let title = Title::of("SetOp").written(format!("HashSetOp {command}"));
                 title.with("Strategy", "Hashed").with("Command", command)
+            }
+            Node::Append(_) => Title::of("Append"),
+            Node::Sample { sample, .. } => {
+                let method = if sample.method == SampleMethod::System { "system" } else { "bernoulli" };
+                let seed = sample.seed.iter().map(|seed| format!(" REPEATABLE ({})", expression(seed, &[])));
+                let sampling = format!("{method} ({}){}", expression(&sample.percent, &[]), seed.collect::<String>());
+                details.push(("Sampling", one(sampling)));
+                Title::of("Sample Scan")
+            }
+            Node::Modify(modify) => {
+                let (operation, labelled) = modify.explain();
+                details.extend(labelled.into_iter().map(|(label, text)| (label, one(text))));
+                Title::of_change(operation, &modify.table.name)
             }
             Node::Recursive { .. } => Title::of("Recursive Union"),
             Node::WorkingTable { .. } => Title::of("WorkTable Scan"),
@@ -377,6 +389,7 @@ impl Viewer {
             Node::VirtualScan { table, columns, .. } => self.table_columns(table, columns),
             Node::Filter { input, .. }
             | Node::Sort { input, .. }
+            | Node::Sample { input, .. }
             | Node::Limit { input, .. }
             | Node::Distinct { input, .. }
             | Node::LockRows { input, .. } => self.names(input),
@@ -421,6 +434,7 @@ impl Viewer {
                 names.extend(calls);
                 names
             }
+            Node::Append(append) if !append.inputs.is_empty() => self.names(&append.inputs[0]),
             Node::SetOperation { left, .. } => self.names(left),
             Node::With { body, .. } | Node::InitPlan { body, .. } => self.names(body),
             _ => plan.fields.iter().map(|field| field.name.clone()).collect(),

@@ -1,0 +1,191 @@
+//! How operators evaluate the expressions of their plan node.
+//!
+//! Expressions are classified once, when an operator is opened. Pure ones are evaluated synchronously, a batch at a
+//! time. The others go through the asynchronous [`Context::value`], row by row, which keeps their side effects in order.
+
+mod sorted_lists;
+
+use catalog::SqlResult;
+use expr::{Datum, Expr, Row, SortKey};
+use planner::plan::Node;
+use planner::plan::expression::is_pure;
+
+use self::sorted_lists::with_sorted_lists;
+use crate::batch::Batch;
+use crate::context::Context;
+use crate::plan_ref::PlanRef;
+
+/// The number of rows that are evaluated synchronously between two checks for cancellation.
+const ROWS_PER_CHECK: usize = 16;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Evaluator {
+    Synchronous,
+    Asynchronous,
+}
+
+impl Evaluator {
+    pub fn for_exprs<'e>(exprs: impl IntoIterator<Item = &'e Expr>) -> Evaluator {
+        if exprs.into_iter().all(is_pure) { Evaluator::Synchronous } else { Evaluator::Asynchronous }
+    }
+
+    /// An evaluator for all expressions of a plan node.
+    pub fn for_node(node: &Node) -> Evaluator {
+        let mut all_pure = true;
+        node.exprs(&mut |expr| all_pure = all_pure && is_pure(expr));
+        if all_pure { Evaluator::Synchronous } else { Evaluator::Asynchronous }
+    }
+
+    pub async fn value(self, ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {
+        match self {
+            Evaluator::Synchronous => Ok(expr.eval(row, &ctx.eval())?),
+            Evaluator::Asynchronous => ctx.value(expr, row).await,
+        }
+    }
+
+    /// Whether the condition is true, as opposed to false or NULL.
+    pub async fn holds(self, ctx: &Context, condition: &Expr, row: &[Datum]) -> SqlResult<bool> {
+        match self {
+            Evaluator::Synchronous => Ok(condition.eval_bool(row, &ctx.eval())? == Some(true)),
+            Evaluator::Asynchronous => ctx.holds(condition, row).await,
+        }
+    }
+
+    /// Evaluates `exprs` over one row.
+    pub async fn row<E: AsExpr>(self, ctx: &Context, exprs: &[E], row: &[Datum]) -> SqlResult<Row> {
+        if self == Evaluator::Synchronous {
+            return evaluate_pure(ctx, exprs, row);
+        }
+        let mut values = Row::with_capacity(exprs.len());
+        for expr in exprs {
+            values.push(ctx.value(expr.as_expr(), row).await?);
+        }
+        Ok(values)
+    }
+
+    /// Evaluates `exprs` over each row of a batch.
+    pub async fn batch<E: AsExpr>(self, ctx: &Context, exprs: &[E], input: &Batch) -> SqlResult<Batch> {
+        let mut output = Batch::with_capacity(input.len());
+        self.extend(ctx, exprs, input, &mut output).await.map(|()| output)
+    }
+
+    /// Like [`Evaluator::batch`]. After an error, `output` has the results for the rows before the failing one.
+    async fn extend<E: AsExpr>(self, ctx: &Context, exprs: &[E], input: &Batch, output: &mut Batch) -> SqlResult<()> {
+        for index in 0..input.len() {
+            if (index + 1).is_multiple_of(ROWS_PER_CHECK) {
+                ctx.breathe().await?;
+            }
+            output.push(match self {
+                Evaluator::Synchronous => evaluate_pure(ctx, exprs, input.row(index))?,
+                Evaluator::Asynchronous => self.row(ctx, exprs, input.row(index)).await?,
+            });
+        }
+        Ok(())
+    }
+}
+
+fn evaluate_pure<E: AsExpr>(ctx: &Context, exprs: &[E], row: &[Datum]) -> SqlResult<Row> {
+    let eval = ctx.eval();
+    let mut values = Row::with_capacity(exprs.len());
+    for expr in exprs {
+        values.push(expr.as_expr().eval(row, &eval)?);
+    }
+    Ok(values)
+}
+
+/// An element of a list of expressions.
+pub trait AsExpr: Sync {
+    fn as_expr(&self) -> &Expr;
+}
+
+impl AsExpr for Expr {
+    fn as_expr(&self) -> &Expr {
+        self
+    }
+}
+
+impl AsExpr for PlanRef<Expr> {
+    fn as_expr(&self) -> &Expr {
+        self
+    }
+}
+
+impl AsExpr for SortKey {
+    fn as_expr(&self) -> &Expr {
+        &self.expr
+    }
+}
+
+/// A list of expressions that is evaluated for many rows, always with the same parameters.
+pub struct Projection {
+    exprs: PlanRef<[Expr]>,
+    evaluator: Evaluator,
+    is_specialised: bool,
+}
+
+impl Projection {
+    pub fn new(exprs: PlanRef<[Expr]>) -> Projection {
+        Projection { evaluator: Evaluator::for_exprs(exprs.iter()), exprs, is_specialised: false }
+    }
+
+    /// Appends the result for each input row to `output`, up to the first row that fails.
+    pub async fn apply(&mut self, ctx: &Context, input: &Batch, output: &mut Batch) -> SqlResult<()> {
+        self.specialise(ctx);
+        if self.evaluator == Evaluator::Asynchronous && input.len() > 1 {
+            ctx.shared.host.expect_evaluations(&mut self.exprs.iter(), input.len(), &ctx.eval());
+        }
+        self.evaluator.extend(ctx, &self.exprs, input, output).await
+    }
+
+    /// Parameters are known only once the operator runs.
+    fn specialise(&mut self, ctx: &Context) {
+        if !std::mem::replace(&mut self.is_specialised, true)
+            && let Some(exprs) = with_sorted_lists(&self.exprs, ctx)
+        {
+            self.exprs = PlanRef::new(exprs).map(Vec::as_slice);
+        }
+    }
+}
+
+/// A condition that is evaluated for many rows, always with the same parameters.
+pub struct Predicate(Projection);
+
+impl Predicate {
+    pub fn new(condition: PlanRef<Expr>) -> Predicate {
+        Predicate(Projection::new(condition.map(std::slice::from_ref)))
+    }
+
+    pub async fn holds(&mut self, ctx: &Context, row: &[Datum]) -> SqlResult<bool> {
+        self.0.specialise(ctx);
+        self.0.evaluator.holds(ctx, &self.0.exprs[0], row).await
+    }
+
+    /// Moves the rows that satisfy the condition to `selected`. Stops after `rows_max` of them, or at the first error.
+    pub async fn select<R: AsRef<[Datum]> + Send>(
+        &mut self,
+        ctx: &Context,
+        rows: &mut (impl Iterator<Item = R> + Send),
+        rows_max: usize,
+        selected: &mut (impl Extend<R> + Send),
+    ) -> SqlResult<()> {
+        self.0.specialise(ctx);
+        let (condition, mut left) = (&self.0.exprs[0], rows_max);
+        for (index, row) in rows.enumerate() {
+            if (index + 1).is_multiple_of(ROWS_PER_CHECK) {
+                ctx.breathe().await?;
+            }
+            let holds = match self.0.evaluator {
+                Evaluator::Synchronous => condition.eval_bool(row.as_ref(), &ctx.eval())? == Some(true),
+                Evaluator::Asynchronous => ctx.holds(condition, row.as_ref()).await?,
+            };
+            if holds {
+                selected.extend([row]);
+                left -= 1;
+                if left == 0 {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+}

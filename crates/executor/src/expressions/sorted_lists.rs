@@ -1,0 +1,80 @@
+//! Long IN lists and `= ANY` arrays are evaluated and sorted once, when an operator starts, and then searched for each row.
+
+use std::sync::Arc;
+
+use expr::{ArrayValue, Datum, Expr, FunctionId, Quantifier, SqlType, compare, operators};
+
+use crate::context::Context;
+use planner::plan::JoinKey;
+use planner::plan::expression::{boolean, contains, is_pure, is_row_free, parts_mut};
+
+/// Shorter lists are searched linearly.
+const LINEAR_SEARCH_MAX: usize = 8;
+
+/// A copy of `exprs` that uses binary search for long lists; `None` if they have no such list.
+pub fn with_sorted_lists(exprs: &[Expr], ctx: &Context) -> Option<Vec<Expr>> {
+    let mut exprs = exprs.iter().any(|expr| contains(expr, &mut may_be_long)).then(|| exprs.to_vec())?;
+    exprs.iter_mut().for_each(|expr| sort_lists(expr, ctx));
+    Some(exprs)
+}
+
+fn may_be_long(expr: &Expr) -> bool {
+    match expr {
+        Expr::InList { list, .. } => list.len() > LINEAR_SEARCH_MAX,
+        Expr::AnyAll { quantifier, .. } => *quantifier != Quantifier::AnyOfSorted,
+        _ => false,
+    }
+}
+
+fn sort_lists(expr: &mut Expr, ctx: &Context) {
+    // The body of a `Let` reads a slot that changes with each row.
+    if let Expr::Let { value, .. } = expr {
+        return sort_lists(value, ctx);
+    }
+    parts_mut(expr, &mut |part| sort_lists(part, ctx));
+    if !may_be_long(expr) {
+        return;
+    }
+    let (left, values, equals, negated) = match expr {
+        Expr::InList { left, list, equals, negated } => (left, values_of_list(list, ctx), Some(*equals), *negated),
+        Expr::AnyAll { left, array, operator, quantifier: Quantifier::All } => {
+            (left, values_of_array(array, ctx), operators::negator(*operator), true)
+        }
+        Expr::AnyAll { left, array, operator, .. } => (left, values_of_array(array, ctx), Some(*operator), false),
+        _ => return,
+    };
+    let (Some((element, values)), Some(equals)) = (values, equals.filter(|equals| JoinKey::hashes(*equals))) else {
+        return;
+    };
+    if values.len() > LINEAR_SEARCH_MAX
+        && let Some(search) = search(left, element, values, equals)
+    {
+        *expr = if negated { Expr::Not(Box::new(search)) } else { search };
+    }
+}
+
+fn search(left: &mut Expr, element: SqlType, mut elements: Vec<Datum>, operator: FunctionId) -> Option<Expr> {
+    let ty = element.array()?;
+    let dimensions = vec![(i32::try_from(elements.len()).ok()?, 1)];
+    elements.sort_unstable_by(|a, b| compare(a, b, element));
+    let value = Datum::Array(Arc::new(ArrayValue { element, dimensions, elements }));
+    let (left, array) = (Box::new(std::mem::replace(left, boolean(false))), Box::new(Expr::Const { value, ty }));
+    Some(Expr::AnyAll { left, array, operator, quantifier: Quantifier::AnyOfSorted })
+}
+
+fn values_of_list(list: &[Expr], ctx: &Context) -> Option<(SqlType, Vec<Datum>)> {
+    let values = list.iter().map(|item| constant_value(item, ctx)).collect::<Option<_>>()?;
+    Some((list.first()?.ty().base(), values))
+}
+
+fn values_of_array(array: &Expr, ctx: &Context) -> Option<(SqlType, Vec<Datum>)> {
+    match constant_value(array, ctx)? {
+        Datum::Array(array) => Some((array.element, array.elements.clone())),
+        _ => None,
+    }
+}
+
+/// `None` if it depends on the row or the session, or fails: the error is raised if a row gets that far.
+fn constant_value(expr: &Expr, ctx: &Context) -> Option<Datum> {
+    if is_row_free(expr) && is_pure(expr) { expr.eval(&[], &ctx.eval()).ok() } else { None }
+}

@@ -1,0 +1,44 @@
+//! Concatenates the rows of several inputs. An input is opened only when its turn comes.
+
+use std::collections::VecDeque;
+
+use planner::plan::Node;
+
+use super::open_for;
+use crate::plan_ref::node_part;
+use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
+
+pub struct Append {
+    pending: VecDeque<PlanRef>,
+    current: Option<BoxOperator>,
+    scope: Scope,
+    demand: Demand,
+}
+
+impl Append {
+    /// `plan` is an `Append` or a UNION.
+    pub fn new(plan: &PlanRef, scope: &Scope, demand: &Demand) -> Append {
+        let pending = match plan.node {
+            Node::Append(_) => node_part!(plan, Node::Append(append) => append.inputs.as_slice()).each().collect(),
+            _ => [plan.input(0), plan.input(1)].into(),
+        };
+        Append { pending, current: None, scope: scope.clone(), demand: demand.clone() }
+    }
+}
+
+impl Operator for Append {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            loop {
+                if let Some(input) = &mut self.current
+                    && let Some(batch) = input.next(ctx).await?
+                {
+                    return Ok(Some(batch));
+                }
+                let Some(input) = self.pending.pop_front() else { return Ok(None) };
+                ctx.step().await?;
+                self.current = Some(open_for(&input, &self.scope, &self.demand)?);
+            }
+        })
+    }
+}

@@ -1,0 +1,24 @@
+//! Subqueries that run once for each outer row.
+
+mod lateral;
+mod membership;
+mod subquery;
+mod value;
+
+use planner::plan::{ApplyKind, Node};
+
+use self::lateral::LateralJoin;
+use self::subquery::Subquery;
+use self::value::SubqueryValue;
+use crate::expressions::Evaluator;
+use crate::plan_ref::node_part;
+use crate::{BoxOperator, Demand, PlanRef, Scope};
+
+pub fn open(outer: BoxOperator, plan: &PlanRef, scope: &Scope, demand: &Demand) -> BoxOperator {
+    let node = node_part!(plan, Node::Apply(apply) => apply);
+    let subquery = Subquery::new(node.clone(), Evaluator::for_node(&plan.node), scope);
+    match node.kind {
+        ApplyKind::Lateral { left_join, .. } => Box::new(LateralJoin::new(outer, subquery, left_join, demand)),
+        _ => Box::new(SubqueryValue::new(outer, subquery, demand)),
+    }
+}

@@ -1,0 +1,104 @@
+//! LATERAL: joins each outer row with the rows that a subquery returns for it.
+
+use std::sync::Arc;
+
+use catalog::SqlResult;
+use expr::Row;
+use planner::plan::{ApplyKind, JoinKind};
+
+use super::subquery::Subquery;
+use crate::batch::copy_batch;
+use crate::deferred_error::DeferredError;
+use crate::operator::BufferedInput;
+use crate::operators::join::{JoinCondition, left_only};
+use crate::{Batch, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator};
+
+pub struct LateralJoin {
+    outer: BufferedInput,
+    subquery: Subquery,
+    kind: JoinKind,
+    condition: JoinCondition,
+    demand: Demand,
+    current: Option<Current>,
+    error: DeferredError,
+}
+
+/// The outer row that is being joined.
+struct Current {
+    outer: Row,
+    inner: Inner,
+    has_match: bool,
+}
+
+enum Inner {
+    Running(BoxOperator),
+    Cached { rows: Arc<HeldRows>, position: usize },
+}
+
+impl LateralJoin {
+    pub fn new(outer: BoxOperator, subquery: Subquery, is_left_join: bool, demand: &Demand) -> LateralJoin {
+        let condition = subquery.node.try_map(|node| match &node.kind {
+            ApplyKind::Lateral { condition, .. } => condition.as_ref(),
+            _ => None,
+        });
+        LateralJoin {
+            outer: BufferedInput::new(outer),
+            subquery,
+            kind: if is_left_join { JoinKind::Left } else { JoinKind::Inner },
+            condition: JoinCondition::new(condition),
+            demand: demand.clone(),
+            current: None,
+            error: DeferredError::default(),
+        }
+    }
+
+    async fn start(&mut self, ctx: &Context, outer: Row) -> SqlResult<Current> {
+        let inner = match self.subquery.is_correlated() {
+            true => Inner::Running(self.subquery.open(ctx, &outer, &Demand::default()).await?),
+            false => Inner::Cached { rows: self.subquery.rows(ctx, &outer).await?, position: 0 },
+        };
+        Ok(Current { outer, inner, has_match: false })
+    }
+
+    async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
+        while !output.is_full() {
+            let Some(current) = &mut self.current else {
+                if output.len() >= self.demand.rows() {
+                    break;
+                }
+                let Some(outer) = self.outer.next_row(ctx).await? else { break };
+                self.current = Some(self.start(ctx, outer).await?);
+                continue;
+            };
+            ctx.breathe().await?;
+            let batch = match &mut current.inner {
+                Inner::Running(operator) => operator.next(self.subquery.context()).await?,
+                Inner::Cached { rows, position } => copy_batch(rows.rows(), position),
+            };
+            let Some(batch) = batch else {
+                let inner_width = self.subquery.node.inner.fields.len();
+                output.extend(left_only(self.kind, std::mem::take(&mut current.outer), current.has_match, inner_width));
+                self.current = None;
+                continue;
+            };
+            for inner in batch {
+                ctx.step().await?;
+                let joined = self.condition.join(ctx, &current.outer, &inner).await?;
+                current.has_match |= joined.is_some();
+                output.extend(joined);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Operator for LateralJoin {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            self.error.raise()?;
+            let mut output = Batch::default();
+            let outcome = self.fill(ctx, &mut output).await;
+            self.error.batch(output, outcome)
+        })
+    }
+}

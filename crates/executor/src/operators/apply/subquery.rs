@@ -1,0 +1,64 @@
+//! Runs the inner plan of an `Apply` with the values of an outer row in its parameter slots.
+
+use std::sync::Arc;
+
+use catalog::SqlResult;
+use expr::Datum;
+use planner::plan::Apply;
+
+use crate::expressions::Evaluator;
+use crate::operators::open_for;
+use crate::{BoxOperator, Context, Demand, HeldRows, PlanRef, Scope, collect};
+
+pub struct Subquery {
+    pub node: PlanRef<Apply>,
+    /// For the node's expressions over the outer row.
+    pub evaluator: Evaluator,
+    inner: PlanRef,
+    scope: Scope,
+    /// Has the slots of the current outer row.
+    ctx: Option<Context>,
+    /// The rows of an uncorrelated subquery.
+    cached: Option<Arc<HeldRows>>,
+}
+
+impl Subquery {
+    pub fn new(node: PlanRef<Apply>, evaluator: Evaluator, scope: &Scope) -> Subquery {
+        Subquery {
+            inner: node.map(|node| &*node.inner),
+            node,
+            evaluator,
+            scope: scope.clone(),
+            ctx: None,
+            cached: None,
+        }
+    }
+
+    pub fn is_correlated(&self) -> bool {
+        !self.node.bindings.is_empty()
+    }
+
+    /// Opens the inner plan for an outer row. The operator must run under [`Subquery::context`].
+    pub async fn open(&mut self, ctx: &Context, outer: &[Datum], demand: &Demand) -> SqlResult<BoxOperator> {
+        let inner_ctx = self.ctx.get_or_insert_with(|| ctx.clone());
+        for (slot, expr) in &self.node.bindings {
+            inner_ctx.bind(*slot, self.evaluator.value(ctx, expr, outer).await?);
+        }
+        open_for(&self.inner, &self.scope, demand)
+    }
+
+    pub fn context(&self) -> &Context {
+        self.ctx.as_ref().expect("the subquery has been opened")
+    }
+
+    /// All rows of the inner plan for an outer row.
+    pub async fn rows(&mut self, ctx: &Context, outer: &[Datum]) -> SqlResult<Arc<HeldRows>> {
+        if let Some(rows) = &self.cached {
+            return Ok(rows.clone());
+        }
+        let mut inner = self.open(ctx, outer, &Demand::default()).await?;
+        let rows = Arc::new(collect(&mut *inner, self.context()).await?);
+        self.cached = (!self.is_correlated()).then(|| rows.clone());
+        Ok(rows)
+    }
+}

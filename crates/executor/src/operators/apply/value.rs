@@ -1,0 +1,142 @@
+//! Appends the value of a scalar, EXISTS, ARRAY, ANY or ALL subquery to each outer row.
+
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, FunctionId};
+use planner::plan::ApplyKind;
+
+use super::membership::Membership;
+use super::subquery::Subquery;
+use crate::deferred_error::DeferredError;
+use crate::eval::{array_of, is_inequality};
+use crate::operator::BufferedInput;
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator};
+
+pub struct SubqueryValue {
+    outer: BufferedInput,
+    subquery: Subquery,
+    demand: Demand,
+    /// The value of an uncorrelated scalar, EXISTS or ARRAY subquery.
+    cached: Option<Datum>,
+    /// The rows of an uncorrelated IN or NOT IN subquery.
+    members: Option<Box<Membership>>,
+    error: DeferredError,
+}
+
+impl SubqueryValue {
+    pub fn new(outer: BoxOperator, subquery: Subquery, demand: &Demand) -> SubqueryValue {
+        let (outer, demand) = (BufferedInput::new(outer), demand.clone());
+        SubqueryValue { outer, subquery, demand, cached: None, members: None, error: DeferredError::default() }
+    }
+
+    /// Produces no more rows than are demanded, since each may cost a query.
+    async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
+        for mut row in self.outer.next(ctx, self.demand.rows()).await?.unwrap_or_default() {
+            ctx.step().await?;
+            let value = self.value(ctx, &row).await?;
+            row.push(value);
+            output.push(row);
+        }
+        Ok(())
+    }
+
+    async fn value(&mut self, ctx: &Context, outer: &[Datum]) -> SqlResult<Datum> {
+        let (node, evaluator) = (&self.subquery.node, self.subquery.evaluator);
+        if let Some(guard) = &node.guard
+            && !evaluator.holds(ctx, guard, outer).await?
+        {
+            return Ok(Datum::Null);
+        }
+        if let Some(value) = &self.cached {
+            return Ok(value.clone());
+        }
+        let node = node.clone();
+        let value = match &node.kind {
+            ApplyKind::Scalar => self.scalar(ctx, outer).await?,
+            ApplyKind::Exists => {
+                let mut inner = self.subquery.open(ctx, outer, &Demand::at_most(1)).await?;
+                Datum::Bool(inner.next(self.subquery.context()).await?.is_some())
+            }
+            ApplyKind::Array => {
+                let rows = self.subquery.rows(ctx, outer).await?;
+                array_of(node.inner.fields[0].ty, rows.rows().iter().map(|row| row[0].clone()).collect())?
+            }
+            ApplyKind::Compare { left, operators, all } => {
+                let left = evaluator.row(ctx, left, outer).await?;
+                return Ok(self.compare(ctx, outer, &left, operators, *all).await?.map_or(Datum::Null, Datum::Bool));
+            }
+            ApplyKind::Lateral { .. } => unreachable!("a lateral join has its own operator"),
+        };
+        self.cached = (!self.subquery.is_correlated()).then(|| value.clone());
+        Ok(value)
+    }
+
+    /// NULL for no row, and an error for more than one.
+    async fn scalar(&mut self, ctx: &Context, outer: &[Datum]) -> SqlResult<Datum> {
+        let mut inner = self.subquery.open(ctx, outer, &Demand::at_most(2)).await?;
+        let ctx = self.subquery.context();
+        let Some(batch) = inner.next(ctx).await? else { return Ok(Datum::Null) };
+        if batch.len() > 1 || inner.next(ctx).await?.is_some() {
+            let message = "more than one row returned by a subquery used as an expression";
+            return Err(SqlError::new(sqlstate::CARDINALITY_VIOLATION, message));
+        }
+        Ok(batch.row(0)[0].clone())
+    }
+
+    /// `left op ANY|ALL (subquery)`. The result is unknown if a comparison is and no other one decides.
+    async fn compare(
+        &mut self,
+        ctx: &Context,
+        outer: &[Datum],
+        left: &[Datum],
+        operators: &[FunctionId],
+        all: bool,
+    ) -> SqlResult<Option<bool>> {
+        if self.members.is_none() && !self.subquery.is_correlated() && Membership::serves(operators, all) {
+            let mut inner = self.subquery.open(ctx, outer, &Demand::default()).await?;
+            self.members = Some(Box::new(Membership::read(&mut *inner, self.subquery.node.inner.types(), ctx).await?));
+        }
+        if let Some(members) = &mut self.members {
+            return Ok(members.contains(left).map(|found| found != all));
+        }
+        let mut is_unknown = false;
+        for right in self.subquery.rows(ctx, outer).await?.rows() {
+            match compare_rows(ctx, operators, left, right).await? {
+                None => is_unknown = true,
+                // The first TRUE decides ANY, the first FALSE decides ALL.
+                Some(result) if result != all => return Ok(Some(result)),
+                Some(_) => {}
+            }
+        }
+        Ok((!is_unknown).then_some(all))
+    }
+}
+
+/// `(a, b) op (c, d)`: rows differ if any column does, and are equal if all columns are.
+async fn compare_rows(
+    ctx: &Context,
+    operators: &[FunctionId],
+    left: &[Datum],
+    right: &[Datum],
+) -> SqlResult<Option<bool>> {
+    let decisive = operators.first().is_some_and(|operator| is_inequality(*operator));
+    let mut is_unknown = false;
+    for ((operator, left), right) in operators.iter().zip(left).zip(right) {
+        match ctx.call(*operator, left.clone(), right.clone()).await? {
+            Datum::Null => is_unknown = true,
+            Datum::Bool(result) if result == decisive => return Ok(Some(result)),
+            _ => {}
+        }
+    }
+    Ok((!is_unknown).then_some(!decisive))
+}
+
+impl Operator for SubqueryValue {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            self.error.raise()?;
+            let mut output = Batch::default();
+            let outcome = self.fill(ctx, &mut output).await;
+            self.error.batch(output, outcome)
+        })
+    }
+}

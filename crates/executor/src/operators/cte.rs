@@ -1,0 +1,111 @@
+//! WITH queries that are not inlined.
+//!
+//! The rows of a CTE are computed on demand and buffered, and each scan has its own position in the buffer. An infinite
+//! recursion under a LIMIT therefore ends. As in PostgreSQL, a data-modifying CTE runs as far as it is read, and to
+//! completion after the main query.
+
+use catalog::SqlResult;
+use planner::plan::{Node, Plan};
+
+use super::open_for;
+use crate::batch::copy_batch;
+use crate::plan_ref::node_part;
+use crate::scope::{CteBuffer, SharedCte};
+use crate::write::StatementWrites;
+use crate::{BoxOperator, Context, Demand, HeldRows, NextBatch, Operator, PlanRef, Scope, collect};
+
+pub struct With {
+    body: BoxOperator,
+    /// The data-modifying CTEs that have not run to completion.
+    modifying: Vec<SharedCte>,
+    /// Set in the outermost data-modifying WITH, which finishes the statement's writes.
+    writes: Option<StatementWrites>,
+    demand: Demand,
+    /// The rest of the body's rows, if it ran ahead of the consumer, and the position of the next one.
+    ahead: Option<(HeldRows, usize)>,
+}
+
+impl With {
+    pub fn open(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<With> {
+        let ctes = node_part!(plan, Node::With { ctes, .. } => ctes.as_slice());
+        let body = node_part!(plan, Node::With { body, .. } => &**body);
+        let mut scope = scope.clone();
+        let mut writes = None;
+        if !scope.writes.is_shared() && ctes.iter().any(|cte| modifies_rows(&cte.plan)) {
+            scope.writes = StatementWrites::shared_by(plan.node.inputs());
+            writes = Some(scope.writes.clone());
+        }
+        let mut modifying = Vec::new();
+        for cte in ctes.each() {
+            let of_readers = Demand::adjustable();
+            let buffer = CteBuffer::shared(open_for(&cte.map(|cte| &cte.plan), &scope, &of_readers)?, of_readers);
+            if modifies_rows(&cte.plan) {
+                modifying.push(buffer.clone());
+            }
+            scope = scope.with_cte(cte.id, buffer);
+        }
+        Ok(With { body: open_for(&body, &scope, demand)?, modifying, writes, demand: demand.clone(), ahead: None })
+    }
+
+    /// Completes the data-modifying CTEs, and then the statement's writes. The last CTE goes first: an earlier one
+    /// cannot read its rows, so they need not be buffered.
+    async fn finish_writes(&mut self, ctx: &Context) -> SqlResult<()> {
+        while let Some(cte) = self.modifying.pop() {
+            cte.lock().await.drain(ctx).await?;
+        }
+        match self.writes.take() {
+            Some(writes) => writes.finish(ctx).await,
+            None => Ok(()),
+        }
+    }
+}
+
+/// A write can only be at the top of a CTE, below the projection of its RETURNING list.
+fn modifies_rows(plan: &Plan) -> bool {
+    match &plan.node {
+        Node::Project { .. } | Node::With { .. } => plan.node.inputs().into_iter().any(modifies_rows),
+        node => node.is_write(),
+    }
+}
+
+impl Operator for With {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            // A consumer that may stop early must not leave writes undone.
+            if !self.modifying.is_empty() && self.demand.rows() < usize::MAX {
+                self.ahead = Some((collect(&mut *self.body, ctx).await?, 0));
+                self.finish_writes(ctx).await?;
+            }
+            if let Some((held, position)) = &mut self.ahead {
+                return Ok(copy_batch(held.rows(), position));
+            }
+            let batch = self.body.next(ctx).await?;
+            if batch.is_none() {
+                self.finish_writes(ctx).await?;
+            }
+            Ok(batch)
+        })
+    }
+
+    fn changed(&self) -> Option<u64> {
+        self.body.changed()
+    }
+}
+
+pub struct CteScan {
+    cte: SharedCte,
+    demand: Demand,
+    position: usize,
+}
+
+impl CteScan {
+    pub fn new(cte: SharedCte, demand: &Demand) -> CteScan {
+        CteScan { cte, demand: demand.clone(), position: 0 }
+    }
+}
+
+impl Operator for CteScan {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move { self.cte.lock().await.read(ctx, &mut self.position, self.demand.rows()).await })
+    }
+}

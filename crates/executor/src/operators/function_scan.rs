@@ -1,0 +1,55 @@
+//! Functions in FROM: `f(…)` and `ROWS FROM (f(…), g(…)) WITH ORDINALITY`.
+
+use expr::Datum;
+use planner::plan::{Node, SetCall};
+
+use super::set_rows::SetRows;
+use crate::expressions::Evaluator;
+use crate::plan_ref::node_part;
+use crate::{Batch, Context, NextBatch, Operator, PlanRef};
+
+pub struct FunctionScan {
+    calls: PlanRef<Vec<SetCall>>,
+    evaluator: Evaluator,
+    /// The ordinality of the last row, if the query asks for it.
+    ordinality: Option<i64>,
+    /// `None` until the calls have started.
+    sets: Option<SetRows>,
+}
+
+impl FunctionScan {
+    pub fn new(plan: &PlanRef, with_ordinality: bool) -> FunctionScan {
+        FunctionScan {
+            calls: node_part!(plan, Node::FunctionScan { calls, .. } => calls),
+            evaluator: Evaluator::for_node(&plan.node),
+            ordinality: with_ordinality.then_some(0),
+            sets: None,
+        }
+    }
+}
+
+impl Operator for FunctionScan {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            ctx.breathe().await?;
+            let sets = match &mut self.sets {
+                Some(sets) => sets,
+                none => {
+                    let calls: Vec<&SetCall> = self.calls.iter().collect();
+                    none.insert(SetRows::start(ctx, self.evaluator, &calls, &[]).await?)
+                }
+            };
+            let mut batch = Batch::default();
+            while !batch.is_full()
+                && let Some(mut row) = sets.next()?
+            {
+                if let Some(ordinality) = &mut self.ordinality {
+                    *ordinality += 1;
+                    row.push(Datum::Int8(*ordinality));
+                }
+                batch.push(row);
+            }
+            Ok(batch.non_empty())
+        })
+    }
+}

@@ -1,0 +1,126 @@
+//! LIMIT, OFFSET and FETCH FIRST … WITH TIES.
+
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, Expr, Row, SortKey};
+use planner::plan::Node;
+
+use super::open_for;
+use crate::expressions::Evaluator;
+use crate::ordering::RowOrder;
+use crate::plan_ref::node_part;
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
+
+pub struct Limit {
+    input: BoxOperator,
+    input_demand: Demand,
+    demand: Demand,
+    limit: PlanRef<Option<Expr>>,
+    offset: PlanRef<Option<Expr>>,
+    ties: Option<Ties>,
+    /// `None` until the counts have been evaluated.
+    remaining: Option<Remaining>,
+    is_done: bool,
+}
+
+struct Remaining {
+    to_skip: usize,
+    /// `usize::MAX` without a limit.
+    to_return: usize,
+}
+
+struct Ties {
+    keys: PlanRef<Vec<SortKey>>,
+    evaluator: Evaluator,
+    /// The sort key of the last row within the limit.
+    last: Row,
+}
+
+impl Limit {
+    pub fn open(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<Limit> {
+        let input_demand = Demand::adjustable();
+        let ties = node_part!(plan, Node::Limit { with_ties, .. } => with_ties).transpose();
+        Ok(Limit {
+            input: open_for(&plan.input(0), scope, &input_demand)?,
+            input_demand,
+            demand: demand.clone(),
+            limit: node_part!(plan, Node::Limit { limit, .. } => limit),
+            offset: node_part!(plan, Node::Limit { offset, .. } => offset),
+            ties: ties.map(|keys| Ties { keys, evaluator: Evaluator::for_node(&plan.node), last: Row::new() }),
+            remaining: None,
+            is_done: false,
+        })
+    }
+}
+
+impl Ties {
+    /// The number of leading rows of `batch` that are within the limit or tie with the last row that is.
+    async fn extend(&mut self, ctx: &Context, batch: &Batch, within_limit: usize) -> SqlResult<usize> {
+        if within_limit > 0 {
+            self.last = self.evaluator.row(ctx, &self.keys, batch.row(within_limit - 1)).await?;
+        }
+        let order = RowOrder::new(self.keys.iter());
+        for index in within_limit..batch.len() {
+            let key = self.evaluator.row(ctx, &self.keys, batch.row(index)).await?;
+            if order.compare(&key, &self.last).is_ne() {
+                return Ok(index);
+            }
+        }
+        Ok(batch.len())
+    }
+}
+
+/// The value of a LIMIT clause; `usize::MAX` if it is absent or NULL.
+pub async fn limit_count(ctx: &Context, limit: &Option<Expr>) -> SqlResult<usize> {
+    Ok(count(ctx, limit, sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE, "LIMIT").await?.unwrap_or(usize::MAX))
+}
+
+async fn offset_count(ctx: &Context, offset: &Option<Expr>) -> SqlResult<usize> {
+    Ok(count(ctx, offset, sqlstate::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE, "OFFSET").await?.unwrap_or(0))
+}
+
+async fn count(ctx: &Context, expr: &Option<Expr>, state: &'static str, clause: &str) -> SqlResult<Option<usize>> {
+    let Some(expr) = expr else { return Ok(None) };
+    match ctx.value(expr, &[]).await? {
+        Datum::Null => Ok(None),
+        Datum::Int8(..0) => Err(SqlError::new(state, format!("{clause} must not be negative"))),
+        Datum::Int8(count) => Ok(Some(usize::try_from(count).unwrap_or(usize::MAX))),
+        other => unreachable!("the binder casts {clause} to bigint, not {other:?}"),
+    }
+}
+
+impl Operator for Limit {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            let remaining = match &mut self.remaining {
+                Some(remaining) => remaining,
+                none => {
+                    let to_return = limit_count(ctx, &self.limit).await?;
+                    self.is_done = to_return == 0;
+                    none.insert(Remaining { to_skip: offset_count(ctx, &self.offset).await?, to_return })
+                }
+            };
+            while !self.is_done {
+                self.input_demand.set(remaining.to_return.min(self.demand.rows()).saturating_add(remaining.to_skip));
+                let Some(mut batch) = self.input.next(ctx).await? else { break };
+                let skipped = remaining.to_skip.min(batch.len());
+                remaining.to_skip -= skipped;
+                batch.skip(skipped);
+                let mut kept = remaining.to_return.min(batch.len());
+                if remaining.to_return < usize::MAX {
+                    remaining.to_return -= kept;
+                }
+                if remaining.to_return == 0 {
+                    if let Some(ties) = &mut self.ties {
+                        kept = ties.extend(ctx, &batch, kept).await?;
+                    }
+                    self.is_done = self.ties.is_none() || kept < batch.len();
+                    batch.truncate(kept);
+                }
+                if !batch.is_empty() {
+                    return Ok(Some(batch));
+                }
+            }
+            Ok(None)
+        })
+    }
+}

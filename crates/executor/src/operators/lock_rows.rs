@@ -1,0 +1,190 @@
+//! Row locks of FOR UPDATE, FOR NO KEY UPDATE, FOR SHARE and FOR KEY SHARE.
+
+mod candidates;
+mod skip_locked;
+
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, Expr};
+use keyspace::Key;
+use planner::plan::{ApplyKind, JoinKind, LockTarget, Node, Plan};
+use txn::{LockMode, LockSpec};
+
+use self::candidates::Candidates;
+use self::skip_locked::{FirstAvailable, open_locking_scan, sole_target};
+use super::limit::limit_count;
+use super::open_for;
+use crate::plan_ref::node_part;
+use crate::row_locks::{Locked, RowLocks};
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
+
+/// Chooses how rows are locked when the first ones are requested, and locks no more than are demanded.
+pub struct LockRows {
+    input: PlanRef,
+    targets: PlanRef<[LockTarget]>,
+    limit: PlanRef<Option<Expr>>,
+    scope: Scope,
+    demand: Demand,
+    /// Produces locked rows, at most `locking_demand` in a batch.
+    locking: Option<BoxOperator>,
+    locking_demand: Demand,
+    /// The number of rows that may still be locked; `usize::MAX` without a limit.
+    remaining: usize,
+}
+
+impl LockRows {
+    pub fn open(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<LockRows> {
+        let (input, targets) = (plan.input(0), node_part!(plan, Node::LockRows { targets, .. } => targets.as_slice()));
+        let is_nullable = |target: &&LockTarget| target.key.iter().any(|column| is_null_extended(&input, *column));
+        if let Some(target) = targets.iter().find(is_nullable) {
+            let message = format!("{} cannot be applied to the nullable side of an outer join", clause(target.mode));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        Ok(LockRows {
+            input,
+            targets,
+            limit: node_part!(plan, Node::LockRows { limit, .. } => limit),
+            scope: scope.clone(),
+            demand: demand.clone(),
+            locking: None,
+            locking_demand: Demand::adjustable(),
+            remaining: usize::MAX,
+        })
+    }
+
+    async fn open_locking(&mut self, ctx: &Context) -> SqlResult<BoxOperator> {
+        let (input, targets, demand) = (&self.input, &self.targets, &self.locking_demand);
+        let skipping = sole_target(ctx, targets, self.scope.on_newer).await;
+        if let Some(target) = &skipping
+            && let Some(scan) = open_locking_scan(ctx, input, target.mode, &self.scope, demand).await?
+        {
+            return Ok(scan);
+        }
+        let candidates = Candidates::new(ctx, open_for(input, &self.scope, &self.demand)?, input, targets);
+        Ok(match skipping {
+            Some(target) => Box::new(FirstAvailable::new(candidates, target, demand)),
+            None => {
+                let locks = RowLocks::new(input.clone(), self.scope.on_newer);
+                Box::new(LockEach { candidates, targets: targets.clone(), locks, demand: demand.clone() })
+            }
+        })
+    }
+}
+
+impl Operator for LockRows {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if self.locking.is_none() {
+                self.remaining = limit_count(ctx, &self.limit).await?;
+                self.locking = Some(self.open_locking(ctx).await?);
+            }
+            let Some(locking) = self.locking.as_mut().filter(|_| self.remaining > 0) else { return Ok(None) };
+            self.locking_demand.set(self.remaining.min(self.demand.rows()));
+            let batch = locking.next(ctx).await?;
+            if self.remaining < usize::MAX {
+                self.remaining -= batch.as_ref().map_or(0, Batch::len);
+            }
+            Ok(batch)
+        })
+    }
+}
+
+/// Locks as many candidates as rows are demanded, table by table.
+struct LockEach {
+    candidates: Candidates,
+    targets: PlanRef<[LockTarget]>,
+    locks: RowLocks,
+    demand: Demand,
+}
+
+impl Operator for LockEach {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            let wanted = self.demand.rows();
+            while let Some(mut rows) = self.candidates.next(ctx, wanted).await? {
+                ctx.breathe().await?;
+                self.candidates.check_snapshot(ctx)?;
+                for target in self.targets.iter() {
+                    rows = lock_target(ctx, &mut self.locks, target, rows, wanted == usize::MAX).await?;
+                }
+                if !self.locks.is_in_vain() && !rows.is_empty() {
+                    return Ok(Some(rows));
+                }
+            }
+            self.locks.finish().map(|()| None)
+        })
+    }
+}
+
+/// Whether an outer join null-extends the column. Inner joins are not inspected, because they may have removed those
+/// rows. Null-extended rows that remain are not locked.
+fn is_null_extended(plan: &Plan, column: usize) -> bool {
+    match &plan.node {
+        Node::Project { input, exprs } => {
+            matches!(&exprs[column], Expr::Column { index, .. } if is_null_extended(input, *index))
+        }
+        Node::Filter { input, .. } | Node::Sort { input, .. } => is_null_extended(input, column),
+        Node::Join(join) => {
+            let left = join.left.fields.len();
+            match join.kind {
+                JoinKind::Left => column >= left || is_null_extended(&join.left, column),
+                JoinKind::Right => column < left || is_null_extended(&join.right, column - left),
+                JoinKind::Full => true,
+                JoinKind::Inner | JoinKind::Semi | JoinKind::Anti => false,
+            }
+        }
+        Node::LookupJoin { input, kind: JoinKind::Left, .. } => {
+            column >= input.fields.len() || is_null_extended(input, column)
+        }
+        Node::Apply(apply) => match apply.kind {
+            ApplyKind::Lateral { left_join: false, .. } => false,
+            _ => column >= apply.outer.fields.len() || is_null_extended(&apply.outer, column),
+        },
+        _ => false,
+    }
+}
+
+fn clause(mode: LockMode) -> &'static str {
+    match mode {
+        LockMode::KeyShare => "FOR KEY SHARE",
+        LockMode::Share => "FOR SHARE",
+        LockMode::NoKeyUpdate => "FOR NO KEY UPDATE",
+        _ => "FOR UPDATE",
+    }
+}
+
+/// Locks one table's rows; drops those that SKIP LOCKED passes over. The nullable side of an outer join has no row to lock.
+async fn lock_target(
+    ctx: &Context,
+    locks: &mut RowLocks,
+    target: &LockTarget,
+    rows: Batch,
+    wants_all: bool,
+) -> SqlResult<Batch> {
+    let row_keys = row_keys(ctx, target, &rows)?;
+    let keys: Vec<Key> = row_keys.iter().flatten().cloned().collect();
+    let lock = LockSpec { mode: target.mode, wait: target.wait, absent_too: false };
+    let mut locked = locks.lock(ctx, &keys, lock, wants_all).await?.into_iter();
+    let kept = |(row, key): (_, Option<Key>)| match key {
+        Some(_) => locked.next().unwrap_or(Locked::Gone).row(row),
+        None => Some(row),
+    };
+    Ok(rows.into_iter().zip(row_keys).filter_map(kept).collect())
+}
+
+/// The primary key of the target's row in each of `rows`; `None` on the nullable side of an outer join.
+fn row_keys(ctx: &Context, target: &LockTarget, rows: &Batch) -> SqlResult<Vec<Option<Key>>> {
+    let format = ctx.shared.formats.of(&target.table)?;
+    let primary = format.primary();
+    let mut sparse = vec![Datum::Null; format.columns.len()];
+    let key = |row: &[Datum]| {
+        let parts = || target.key.iter().map(|at| &row[*at]);
+        if parts().any(Datum::is_null) {
+            return Ok(None);
+        }
+        for ((_, position), part) in primary.key.iter().zip(parts()) {
+            sparse[*position] = part.clone();
+        }
+        primary.key_of(&sparse).map(Some)
+    };
+    rows.iter().map(key).collect()
+}

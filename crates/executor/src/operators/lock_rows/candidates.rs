@@ -1,0 +1,52 @@
+//! The rows that are offered for locking.
+
+use keyspace::{Span, Timestamp, table_span};
+use txn::{Conflict, Isolation, LockWait, TxnError};
+
+use crate::operator::BufferedInput;
+use crate::{Batch, BoxOperator, Context};
+use catalog::SqlResult;
+use planner::plan::{LockTarget, Node, Plan};
+
+/// An input whose reads of the tables under `SKIP LOCKED` stay out of the transaction's read set. Otherwise every consumer of
+/// a queue would conflict with every other one, and with every producer.
+pub(super) struct Candidates {
+    input: BufferedInput,
+    untracked: Vec<Span>,
+    read_at: Timestamp,
+}
+
+impl Candidates {
+    /// `input` runs `plan`.
+    pub fn new(ctx: &Context, input: BoxOperator, plan: &Plan, targets: &[LockTarget]) -> Candidates {
+        // A second use of the table, in a subquery or a self-join, is an ordinary read.
+        let is_untracked = |target: &&LockTarget| target.wait == LockWait::SkipLocked && is_only_read(plan, target);
+        let untracked =
+            targets.iter().filter(is_untracked).filter_map(|target| target.table.storage()).map(table_span).collect();
+        Candidates { input: BufferedInput::new(input), untracked, read_at: ctx.txn().stamp().at }
+    }
+
+    /// The next rows, at least one and at most `rows_max`; `None` at the end.
+    pub async fn next(&mut self, ctx: &Context, rows_max: usize) -> SqlResult<Option<Batch>> {
+        let _untracked = ctx.txn().untracked(&self.untracked);
+        self.input.next(ctx, rows_max).await
+    }
+
+    /// To be called before rows are locked. If a cursor was open while its SERIALIZABLE transaction moved to a later
+    /// timestamp, untracked rows that it had read were not refreshed, and a lock would not notice that they have changed.
+    pub fn check_snapshot(&self, ctx: &Context) -> SqlResult<()> {
+        let txn = ctx.txn();
+        if self.untracked.is_empty() || txn.isolation() != Isolation::Serializable || txn.stamp().at == self.read_at {
+            return Ok(());
+        }
+        Err(TxnError::Serialization { why: Conflict::ReadChanged, key: None, other: None }.into())
+    }
+}
+
+/// Whether exactly one operator in `plan` can read the target's table. A CTE or a user-defined function may read any.
+fn is_only_read(plan: &Plan, target: &LockTarget) -> bool {
+    let may_read = |node: &&Node| {
+        matches!(node, Node::CteScan { .. }) || node.scan().is_some_and(|scan| scan.table.oid == target.table.oid)
+    };
+    plan.nodes().filter(may_read).count() == 1 && !plan.calls_routine()
+}

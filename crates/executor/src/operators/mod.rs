@@ -1,0 +1,101 @@
+//! One operator for each kind of plan node, and the dispatch from nodes to operators.
+
+mod aggregate;
+mod append;
+mod apply;
+mod cte;
+mod distinct;
+mod filter;
+mod function_scan;
+mod init_plan;
+mod join;
+mod limit;
+mod lock_rows;
+mod lookup_join;
+mod project;
+mod project_set;
+mod recursive;
+mod sample;
+mod set_operation;
+mod set_rows;
+mod sort;
+mod values;
+mod virtual_scan;
+mod window;
+
+use catalog::SqlResult;
+use planner::plan::{self, Node, deeper};
+
+use crate::plan_ref::node_part;
+use crate::scan::Scan;
+use crate::{BoxOperator, Demand, PlanRef, Scope, write};
+
+/// Opens the operators of `plan` for a consumer that reads all rows. Nothing runs until the first `next`.
+pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<BoxOperator> {
+    open_for(plan, scope, &Demand::default())
+}
+
+/// Like [`open`], for a consumer that may stop early.
+pub fn open_for(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
+    let operator = deeper(|| open_node(plan, scope, demand))?;
+    Ok(scope.measured(plan, operator))
+}
+
+fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
+    // A streaming operator passes its consumer's demand on. A blocking one reads all of its input.
+    let streamed = || open_for(&plan.input(0), scope, demand);
+    let whole = || open(&plan.input(0), scope);
+    Ok(match &plan.node {
+        Node::Values { .. } => Box::new(values::Values::new(plan)),
+        Node::Scan(_) => open_scan(node_part!(plan, Node::Scan(scan) => scan), demand),
+        Node::VirtualScan { .. } => {
+            let scan = Box::new(virtual_scan::VirtualScan::new(plan));
+            match node_part!(plan, Node::VirtualScan { filter, .. } => filter).transpose() {
+                Some(filter) => Box::new(filter::Filter::new(scan, filter, demand)),
+                None => scan,
+            }
+        }
+        Node::FunctionScan { ordinality, .. } => Box::new(function_scan::FunctionScan::new(plan, *ordinality)),
+        Node::Filter { .. } => {
+            let condition = node_part!(plan, Node::Filter { condition, .. } => condition);
+            Box::new(filter::Filter::new(streamed()?, condition, demand))
+        }
+        Node::Project { .. } => Box::new(project::Project::new(streamed()?, plan, demand)),
+        Node::ProjectSet { .. } => Box::new(project_set::ProjectSet::new(streamed()?, plan, demand)),
+        Node::Join(_) => Box::new(join::Join::new(streamed()?, open(&plan.input(1), scope)?, plan, demand)),
+        Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(streamed()?, *kind, plan, demand)),
+        Node::Apply(_) => apply::open(streamed()?, plan, scope, demand),
+        Node::Aggregate { .. } => Box::new(aggregate::HashAggregate::new(whole()?, plan)),
+        Node::Window { .. } => Box::new(window::Window::new(whole()?, plan)),
+        Node::Sort { .. } => Box::new(sort::Sort::new(whole()?, plan)),
+        Node::Limit { .. } => Box::new(limit::Limit::open(plan, scope, demand)?),
+        Node::Distinct { .. } => {
+            let on = node_part!(plan, Node::Distinct { on, .. } => on).transpose();
+            Box::new(distinct::Distinct::new(whole()?, plan, on))
+        }
+        Node::Sample { .. } => Box::new(sample::Sample::new(whole()?, plan)),
+        Node::Append(_) => Box::new(append::Append::new(plan, scope, demand)),
+        Node::SetOperation { kind, all, .. } => set_operation::open(plan, *kind, *all, scope, demand)?,
+        Node::Recursive { id, distinct, .. } => {
+            Box::new(recursive::Recursive::new(streamed()?, plan, *id, *distinct, scope, demand))
+        }
+        Node::WorkingTable { id } => Box::new(recursive::WorkingTable::new(scope.working_table(*id))),
+        Node::With { .. } => Box::new(cte::With::open(plan, scope, demand)?),
+        Node::CteScan { id } => Box::new(cte::CteScan::new(scope.cte(*id), demand)),
+        Node::InitPlan { slot, .. } => {
+            Box::new(init_plan::InitPlan::new(*slot, whole()?, open_for(&plan.input(1), scope, demand)?))
+        }
+        Node::LockRows { .. } => Box::new(lock_rows::LockRows::open(plan, scope, demand)?),
+        Node::Modify(_) | Node::Insert(_) | Node::Update(_) | Node::Delete(_) => write::open(plan, scope)?,
+    })
+}
+
+/// A scan filters a whole page at a time, so a filter with side effects goes into an operator that observes the demand.
+fn open_scan(scan: PlanRef<plan::Scan>, demand: &Demand) -> BoxOperator {
+    match scan.try_map(|scan| scan.filter.as_ref()) {
+        Some(filter) if scan.lock.is_none() && demand.restricts(&filter) => {
+            Box::new(filter::Filter::new(Box::new(Scan::unfiltered(scan)), filter, demand))
+        }
+        _ => Box::new(Scan::for_demand(scan, demand)),
+    }
+}

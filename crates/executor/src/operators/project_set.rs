@@ -1,0 +1,80 @@
+//! Set-returning functions in a select list. Each input row yields as many rows as its longest set has.
+
+use catalog::SqlResult;
+use expr::Row;
+use planner::plan::{Node, SetCall, SetExpr};
+
+use super::set_rows::SetRows;
+use crate::deferred_error::DeferredError;
+use crate::expressions::Evaluator;
+use crate::operator::BufferedInput;
+use crate::plan_ref::node_part;
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
+
+pub struct ProjectSet {
+    input: BufferedInput,
+    exprs: PlanRef<Vec<SetExpr>>,
+    evaluator: Evaluator,
+    /// Calling the functions for surplus input rows could have a visible effect.
+    is_volatile: bool,
+    demand: Demand,
+    /// The input row that is being expanded, and its sets.
+    current: Option<(Row, SetRows)>,
+    error: DeferredError,
+}
+
+impl ProjectSet {
+    pub fn new(input: BoxOperator, plan: &PlanRef, demand: &Demand) -> ProjectSet {
+        ProjectSet {
+            input: BufferedInput::new(input),
+            exprs: node_part!(plan, Node::ProjectSet { exprs, .. } => exprs),
+            evaluator: Evaluator::for_node(&plan.node),
+            is_volatile: plan.node.is_volatile(),
+            demand: demand.clone(),
+            current: None,
+            error: DeferredError::default(),
+        }
+    }
+
+    async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
+        while !output.is_full() {
+            ctx.step().await?;
+            let may_stop = self.is_volatile || self.current.is_none() && self.input.is_drained();
+            if may_stop && output.len() >= self.demand.rows() {
+                break;
+            }
+            let Some((input, sets)) = &mut self.current else {
+                let Some(row) = self.input.next_row(ctx).await? else { break };
+                let calls: Vec<&SetCall> = self.exprs.iter().filter_map(SetExpr::call).collect();
+                let sets = SetRows::start(ctx, self.evaluator, &calls, &row).await?;
+                self.current = Some((row, sets));
+                continue;
+            };
+            let Some(from_sets) = sets.next()? else {
+                self.current = None;
+                continue;
+            };
+            let mut row = Row::with_capacity(self.exprs.len() + from_sets.len());
+            let mut from_sets = from_sets.into_iter();
+            for expr in self.exprs.iter() {
+                match expr {
+                    SetExpr::Scalar(expr) => row.push(self.evaluator.value(ctx, expr, input).await?),
+                    SetExpr::Set(call) => row.extend(from_sets.by_ref().take(call.columns.len())),
+                }
+            }
+            output.push(row);
+        }
+        Ok(())
+    }
+}
+
+impl Operator for ProjectSet {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            self.error.raise()?;
+            let mut output = Batch::default();
+            let outcome = self.fill(ctx, &mut output).await;
+            self.error.batch(output, outcome)
+        })
+    }
+}

@@ -1,0 +1,95 @@
+//! Runs set-returning functions side by side, for `ROWS FROM` and for select lists.
+//!
+//! The calls advance in lockstep. One that has ended yields NULLs until all have ended.
+
+use catalog::{SqlError, SqlResult};
+use expr::functions::{self, Call};
+use expr::{Datum, Expr, FunctionId, Row, SqlType, set_returning};
+use planner::plan::{Callee, SetCall};
+
+use crate::Context;
+use crate::expressions::Evaluator;
+
+/// The running calls for one set of arguments.
+pub(super) struct SetRows {
+    calls: Vec<Running>,
+}
+
+struct Running {
+    /// `None` after its end.
+    rows: Option<set_returning::Rows>,
+    width: usize,
+}
+
+impl SetRows {
+    /// Evaluates the arguments over `row` and starts the calls.
+    pub async fn start(ctx: &Context, evaluator: Evaluator, calls: &[&SetCall], row: &[Datum]) -> SqlResult<SetRows> {
+        let mut running = Vec::with_capacity(calls.len());
+        for call in calls {
+            let args = evaluator.row(ctx, &call.args, row).await?;
+            running.push(Running { rows: Some(rows_of(ctx, call, args).await?), width: call.columns.len() });
+        }
+        Ok(SetRows { calls: running })
+    }
+
+    /// The next rows of all calls, concatenated; `None` when all have ended.
+    pub fn next(&mut self) -> SqlResult<Option<Row>> {
+        let mut output = Row::new();
+        let mut has_row = false;
+        for call in &mut self.calls {
+            let row = call.next()?;
+            has_row |= row.is_some();
+            output.extend(row.unwrap_or_else(|| vec![Datum::Null; call.width]));
+        }
+        Ok(has_row.then_some(output))
+    }
+}
+
+impl Running {
+    fn next(&mut self) -> SqlResult<Option<Row>> {
+        let Some(row) = self.rows.as_mut().and_then(Iterator::next) else {
+            self.rows = None;
+            return Ok(None);
+        };
+        let row = row?;
+        if row.len() != self.width {
+            return Err(SqlError::new(
+                sqlstate::INTERNAL_ERROR,
+                "a set-returning function returned a row of the wrong width",
+            ));
+        }
+        Ok(Some(row))
+    }
+}
+
+async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_returning::Rows> {
+    let types: Vec<SqlType> = call.args.iter().map(Expr::ty).collect();
+    let host = &ctx.shared.host;
+    let rows = match &call.function {
+        Callee::Routine(routine) if routine.strict && args.iter().any(Datum::is_null) => Vec::new(),
+        Callee::Routine(_) => return Err(SqlError::not_supported("set-returning user functions")),
+        Callee::Builtin(function) if !functions::by_id(*function).is_some_and(|entry| entry.returns_set) => {
+            vec![one_row(ctx, *function, call, args).await?]
+        }
+        Callee::Builtin(function) if set_returning::is_native(*function) => {
+            let result = call.columns.first().copied().unwrap_or(SqlType::RECORD);
+            let args: Vec<&Datum> = args.iter().collect();
+            return Ok(set_returning::call(*function, &Call::new(&ctx.eval(), &types, result), &args)?);
+        }
+        Callee::Builtin(function) => host.call_set(*function, &args.iter().collect::<Vec<_>>())?,
+    };
+    Ok(Box::new(rows.into_iter().map(Ok)))
+}
+
+/// A scalar function yields one row, which has several columns if it returns a record.
+async fn one_row(ctx: &Context, function: FunctionId, call: &SetCall, args: Row) -> SqlResult<Row> {
+    let ty = if let [ty] = call.columns[..] { ty } else { SqlType::RECORD };
+    let args = args.into_iter().zip(&call.args).map(|(value, arg)| Expr::Const { value, ty: arg.ty() }).collect();
+    let expr = Expr::Call { function, args, ty };
+    let width = call.columns.len();
+    Ok(match ctx.value(&expr, &[]).await? {
+        Datum::Record(fields) if width != 1 => fields.to_vec(),
+        Datum::Null if width != 1 => vec![Datum::Null; width],
+        value => vec![value],
+    })
+}

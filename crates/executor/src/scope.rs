@@ -1,0 +1,126 @@
+//! What an operator inherits from the operators above it.
+
+use std::sync::Arc;
+
+use catalog::SqlResult;
+use expr::Row;
+use planner::plan::Plan;
+
+use crate::batch::{Batch, copy_batch};
+use crate::context::{Context, HeldRows};
+use crate::demand::Demand;
+use crate::operator::BoxOperator;
+use crate::profile::Profile;
+use crate::row_locks::OnNewer;
+use crate::write::StatementWrites;
+
+/// The CTEs and working tables that a part of a plan may read, and the options of the statement. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct Scope {
+    innermost: Option<Arc<Binding>>,
+    profile: Option<Profile>,
+    pub(crate) on_newer: OnNewer,
+    pub(crate) writes: StatementWrites,
+}
+
+struct Binding {
+    id: usize,
+    source: Source,
+    outer: Option<Arc<Binding>>,
+}
+
+enum Source {
+    Cte(SharedCte),
+    WorkingTable(Arc<Vec<Row>>),
+}
+
+pub(crate) type SharedCte = Arc<tokio::sync::Mutex<CteBuffer>>;
+
+impl Scope {
+    pub fn profiled(profile: &Profile) -> Scope {
+        Scope { profile: Some(profile.clone()), ..Scope::default() }
+    }
+
+    pub fn with_on_newer(self, on_newer: OnNewer) -> Scope {
+        Scope { on_newer, ..self }
+    }
+
+    /// Wraps the operator of `plan` so that it is measured, if the statement is profiled.
+    pub(crate) fn measured(&self, plan: &Plan, operator: BoxOperator) -> BoxOperator {
+        match &self.profile {
+            None => operator,
+            Some(profile) => profile.instrument(plan, operator),
+        }
+    }
+
+    /// A scope in which `Node::WorkingTable { id }` reads `rows`.
+    pub fn with_rows(&self, id: usize, rows: impl Into<Arc<Vec<Row>>>) -> Scope {
+        self.with(id, Source::WorkingTable(rows.into()))
+    }
+
+    pub(crate) fn with_cte(&self, id: usize, cte: SharedCte) -> Scope {
+        self.with(id, Source::Cte(cte))
+    }
+
+    fn with(&self, id: usize, source: Source) -> Scope {
+        Scope { innermost: Some(Arc::new(Binding { id, source, outer: self.innermost.clone() })), ..self.clone() }
+    }
+
+    fn sources(&self, id: usize) -> impl Iterator<Item = &Source> {
+        let bindings = std::iter::successors(self.innermost.as_deref(), |binding| binding.outer.as_deref());
+        bindings.filter(move |binding| binding.id == id).map(|binding| &binding.source)
+    }
+
+    pub(crate) fn cte(&self, id: usize) -> SharedCte {
+        let found = self.sources(id).find_map(|source| match source {
+            Source::Cte(cte) => Some(cte.clone()),
+            Source::WorkingTable(_) => None,
+        });
+        found.expect("a plan reads only CTEs that are in scope")
+    }
+
+    pub(crate) fn working_table(&self, id: usize) -> Arc<Vec<Row>> {
+        let found = self.sources(id).find_map(|source| match source {
+            Source::WorkingTable(rows) => Some(rows.clone()),
+            Source::Cte(_) => None,
+        });
+        found.expect("a plan reads only working tables that are in scope")
+    }
+}
+
+/// The rows of a CTE, computed as far as its readers have needed them.
+pub(crate) struct CteBuffer {
+    operator: BoxOperator,
+    /// The demand on `operator`, set by the reader that needs more rows than are buffered.
+    demand: Demand,
+    rows: Option<HeldRows>,
+    is_done: bool,
+}
+
+impl CteBuffer {
+    pub fn shared(operator: BoxOperator, demand: Demand) -> SharedCte {
+        Arc::new(tokio::sync::Mutex::new(CteBuffer { operator, demand, rows: None, is_done: false }))
+    }
+
+    /// The batch that starts at `position`, for a reader that needs `rows_needed` rows. Advances `position`.
+    pub async fn read(&mut self, ctx: &Context, position: &mut usize, rows_needed: usize) -> SqlResult<Option<Batch>> {
+        self.demand.set(rows_needed);
+        let rows = self.rows.get_or_insert_with(|| HeldRows::new(ctx));
+        while !self.is_done && rows.len() <= *position {
+            match self.operator.next(ctx).await? {
+                Some(batch) => rows.extend(batch.into_rows())?,
+                None => self.is_done = true,
+            }
+        }
+        Ok(copy_batch(rows.rows(), position))
+    }
+
+    /// Runs the CTE to its end for its side effects, and discards the remaining rows.
+    pub async fn drain(&mut self, ctx: &Context) -> SqlResult<()> {
+        self.demand.set(usize::MAX);
+        while !self.is_done {
+            self.is_done = self.operator.next(ctx).await?.is_none();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+//! Constructors for plans whose expressions refer to columns by position.
+
+use catalog::{ColumnId, Table};
+use expr::{Expr, SortKey, SqlType};
+use keyspace::IndexId;
+
+use super::{Append, Field, KeyRanges, Node, Plan, Scan, TableSample};
+
+impl Plan {
+    pub fn new(node: Node, fields: Vec<Field>) -> Plan {
+        Plan { node, fields, ids: Vec::new(), rows: 0.0, cost: 0.0 }
+    }
+
+    /// One row without columns: the input of a SELECT without FROM.
+    pub fn one_row() -> Plan {
+        Plan::new(Node::Values { rows: vec![Vec::new()] }, Vec::new())
+    }
+
+    /// UNION ALL of any number of inputs, whose columns have the types of `fields`.
+    pub fn append(inputs: Vec<Plan>, fields: Vec<Field>) -> Plan {
+        Plan::new(Node::Append(Append { inputs, partitioning: None }), fields)
+    }
+
+    pub fn filter(self, condition: Expr) -> Plan {
+        self.below(|input| Node::Filter { input, condition })
+    }
+
+    pub fn sort(self, keys: Vec<SortKey>) -> Plan {
+        if keys.is_empty() { self } else { self.below(|input| Node::Sort { input, keys, limit: None }) }
+    }
+
+    /// TABLESAMPLE over the scan of a table.
+    pub fn sample(self, sample: TableSample) -> Plan {
+        self.below(|input| Node::Sample { input, sample: Box::new(sample) })
+    }
+
+    /// A plain column keeps its name and origin.
+    pub fn project(self, exprs: Vec<Expr>) -> Plan {
+        let field = |expr: &Expr| match expr {
+            Expr::Column { index, .. } => self.fields[*index].clone(),
+            Expr::Cast { arg, ty, .. } => match &**arg {
+                Expr::Column { index, .. } => Field { ty: *ty, origin: None, ..self.fields[*index].clone() },
+                _ => Field::unnamed(*ty),
+            },
+            other => Field::unnamed(other.ty()),
+        };
+        let fields = exprs.iter().map(field).collect();
+        Plan::new(Node::Project { input: Box::new(self), exprs }, fields)
+    }
+
+    /// Keeps the first `width` columns.
+    pub fn keep(self, width: usize) -> Plan {
+        if self.width() == width {
+            return self;
+        }
+        let mut columns = self.columns();
+        columns.truncate(width);
+        self.project(columns)
+    }
+
+    /// Makes this plan the input of a node that returns the same columns.
+    fn below(self, node: impl FnOnce(Box<Plan>) -> Node) -> Plan {
+        let fields = self.fields.clone();
+        Plan::new(node(Box::new(self)), fields)
+    }
+}
+
+impl Field {
+    pub fn unnamed(ty: SqlType) -> Field {
+        Field { name: "?column?".to_owned(), ty, origin: None }
+    }
+}
+
+impl Scan {
+    /// Reads `columns` of all rows through the primary index.
+    pub fn new(table: Table, columns: Vec<ColumnId>) -> Scan {
+        Scan {
+            index: table.primary().map_or(IndexId::PRIMARY, |primary| primary.id),
+            table,
+            columns,
+            ranges: KeyRanges::All,
+            filter: None,
+            reverse: false,
+            ordered: false,
+            limit_hint: None,
+            lock: None,
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! What can be told about a plan without running it.
+
+use expr::functions::{self, Volatility};
+use expr::{Aggregate, Expr, SqlType};
+
+use super::expression::is_volatile;
+use super::{Callee, JoinKind, Node, Plan, Scan, SetCall, SetExpr, WindowFunction};
+
+impl Plan {
+    pub fn width(&self) -> usize {
+        self.fields.len()
+    }
+
+    pub fn types(&self) -> Vec<SqlType> {
+        self.fields.iter().map(|field| field.ty).collect()
+    }
+
+    /// References to all output columns, by position.
+    pub fn columns(&self) -> Vec<Expr> {
+        self.fields.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect()
+    }
+
+    /// Whether any node writes or locks rows.
+    pub fn has_effects(&self) -> bool {
+        self.nodes().any(|node| node.is_write() || matches!(node, Node::LockRows { .. }))
+    }
+
+    /// Whether running the plan twice in one statement gives the same rows and has no side effect.
+    pub fn is_repeatable(&self) -> bool {
+        !self.has_effects() && !self.nodes().any(Node::is_volatile)
+    }
+
+    /// Whether any node calls a user-defined function.
+    pub fn calls_routine(&self) -> bool {
+        self.nodes().any(|node| {
+            node.any_expr(Expr::calls_routine)
+                || node.set_calls().any(|call| matches!(call.function, Callee::Routine(_)))
+                || node.aggregates().any(|call| call.user.is_some())
+        })
+    }
+
+    /// Whether the choice of indexes may depend on the values of literals, so that they must not become parameters.
+    /// The predicate of a partial index and the keys of an expression index are matched against constants.
+    pub fn depends_on_literals(&self) -> bool {
+        let mut indexes = self.nodes().filter_map(Node::scan).flat_map(|scan| &scan.table.indexes);
+        indexes.any(|index| index.predicate.is_some() || !index.expressions.is_empty())
+    }
+}
+
+impl Node {
+    pub fn is_write(&self) -> bool {
+        matches!(self, Node::Modify(_) | Node::Insert(_) | Node::Update(_) | Node::Delete(_))
+    }
+
+    /// The table scan of this node itself.
+    pub fn scan(&self) -> Option<&Scan> {
+        match self {
+            Node::Scan(scan) => Some(scan),
+            Node::LookupJoin { scan, .. } => Some(scan),
+            _ => None,
+        }
+    }
+
+    /// Whether this node itself calls a volatile function or draws random numbers.
+    pub fn is_volatile(&self) -> bool {
+        self.any_expr(is_volatile)
+            || self.set_calls().any(|call| call.function.volatility() == Volatility::Volatile)
+            || matches!(self, Node::Sample { sample, .. } if sample.seed.is_none())
+    }
+
+    fn set_calls(&self) -> impl Iterator<Item = &SetCall> {
+        let (in_from, in_select): (&[SetCall], &[SetExpr]) = match self {
+            Node::FunctionScan { calls, .. } => (calls, &[]),
+            Node::ProjectSet { exprs, .. } => (&[], exprs),
+            _ => (&[], &[]),
+        };
+        in_from.iter().chain(in_select.iter().filter_map(SetExpr::call))
+    }
+
+    fn aggregates(&self) -> impl Iterator<Item = &Aggregate> {
+        let (grouped, windowed) = match self {
+            Node::Aggregate { aggregates, .. } => (&aggregates[..], &[][..]),
+            Node::Window { calls, .. } => (&[][..], &calls[..]),
+            _ => (&[][..], &[][..]),
+        };
+        grouped.iter().chain(windowed.iter().filter_map(|call| match &call.function {
+            WindowFunction::Aggregate(aggregate) => Some(aggregate),
+            WindowFunction::Builtin(_) => None,
+        }))
+    }
+}
+
+impl Callee {
+    pub fn name(&self) -> &str {
+        match self {
+            Callee::Builtin(function) => functions::by_id(*function).map_or("?", |entry| entry.name),
+            Callee::Routine(routine) => &routine.name,
+        }
+    }
+
+    fn volatility(&self) -> Volatility {
+        match self {
+            Callee::Builtin(function) => {
+                functions::by_id(*function).map_or(Volatility::Volatile, |entry| entry.volatility)
+            }
+            Callee::Routine(routine) => routine.volatility,
+        }
+    }
+}
+
+impl SetExpr {
+    pub fn call(&self) -> Option<&SetCall> {
+        match self {
+            SetExpr::Set(call) => Some(call),
+            SetExpr::Scalar(_) => None,
+        }
+    }
+}
+
+impl JoinKind {
+    /// Whether the output has the columns of the right input.
+    pub fn returns_right(self) -> bool {
+        !matches!(self, JoinKind::Semi | JoinKind::Anti)
+    }
+}
