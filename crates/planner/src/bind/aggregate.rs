@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use catalog::SqlResult;
-use expr::definitions::Function;
+use expr::Function;
 use expr::functions::FunctionKind;
 use expr::resolve::{FunctionMatch, Resolver};
 use expr::{

@@ -1,8 +1,8 @@
 //! Calls of scalar and set-returning functions. Aggregates are in `aggregate.rs`, window functions in `window.rs`.
 
 use catalog::{ObjectId, Referent, SqlError, SqlResult};
+use expr::Function;
 use expr::casts::CastContext;
-use expr::definitions::Function;
 use expr::functions::FunctionKind;
 use expr::resolve::{ArgSource, CallShape, FunctionMatch, Resolver};
 use expr::{BuiltIn, Collation, Datum, Definitions, Expr, Oid, SqlType, Volatility};

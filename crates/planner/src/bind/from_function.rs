@@ -1,8 +1,8 @@
 //! Functions in FROM: `f(…)`, `ROWS FROM (…)`, WITH ORDINALITY and column definition lists.
 
 use catalog::{SqlError, SqlResult};
+use expr::Function;
 use expr::casts::CastContext;
-use expr::definitions::Function;
 use expr::{CastMethod, Expr, SqlType};
 use syntax::ast::{self, ExprKind};
 

@@ -4,8 +4,8 @@
 //! in the body is reported when it runs.
 
 use catalog::{Language, RoutineDescriptor, SqlResult};
+use expr::Function;
 use expr::casts::CastContext;
-use expr::definitions::Function;
 use expr::{Expr, SqlType, Volatility, functions};
 use syntax::ast::{self, Distinctness, QueryBody, Statement};
 

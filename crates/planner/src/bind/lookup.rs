@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use catalog::{CatalogDefinitions, ObjectId, Referent, RelationReference, SqlError, SqlResult, StoredQuery, Table};
 use expr::casts::CastEntry;
-use expr::definitions::{Function, Operator, UserType};
 use expr::resolve::{CallShape, FunctionMatch, OperatorMatch, Resolver};
 use expr::{BuiltIn, Collation, Definitions, Expr, FunctionId, Oid, SqlType, types};
+use expr::{Function, Operator, UserType};
 use syntax::ast::{self, ExprKind, OperatorName};
 
 use super::{Binder, Environment};

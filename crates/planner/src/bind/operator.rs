@@ -1,7 +1,7 @@
 //! Operators, and the pattern matches that SQL defines in terms of them.
 
 use catalog::SqlResult;
-use expr::definitions::Function;
+use expr::Function;
 use expr::resolve::OperatorMatch;
 use expr::{Expr, FunctionId, Quantifier, SqlType, functions};
 use syntax::ast::{self, LikeKind};

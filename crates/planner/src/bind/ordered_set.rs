@@ -1,8 +1,8 @@
 //! Ordered-set and hypothetical-set aggregates: `f(direct arguments) WITHIN GROUP (ORDER BY …)`.
 
 use catalog::SqlResult;
+use expr::Function;
 use expr::casts::CastContext;
-use expr::definitions::Function;
 use expr::{Aggregate, AggregateKind, Datum, Expr, SortKey, SqlType, aggregates};
 use syntax::ast;
 

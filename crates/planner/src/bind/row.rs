@@ -199,7 +199,7 @@ impl Binder<'_> {
                     fields[index] = self.implicit(fields[index].clone(), a.base(), at)?;
                 }
                 _ => {
-                    let (a, b) = (self.type_text(a), self.type_text(b));
+                    let (a, b) = (self.type_text(*a), self.type_text(*b));
                     let message =
                         format!("cannot compare dissimilar column types {a} and {b} at record column {}", index + 1);
                     return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));

@@ -1,7 +1,7 @@
 //! Window functions and the windows they are computed over.
 
+use expr::Function;
 use expr::casts::CastContext;
-use expr::definitions::Function;
 use expr::functions::FunctionKind;
 use expr::{Expr, SortKey, SqlType};
 
