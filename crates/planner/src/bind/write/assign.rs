@@ -2,7 +2,7 @@
 
 use catalog::{ColumnDescriptor, Identity, SqlError, SqlResult, SystemColumn, TriggerEvent};
 use expr::casts::CastContext;
-use expr::{Datum, Expr, SqlType};
+use expr::{Datum, Definitions, Expr, SqlType};
 use syntax::ast::{self, ExprKind, Indirection};
 
 use super::target::{Target, TargetColumn};
