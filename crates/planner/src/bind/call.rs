@@ -54,8 +54,7 @@ impl FunctionCall {
 impl Binder<'_> {
     pub(super) fn call(&mut self, call: &ast::Call, at: ast::At) -> SqlResult<Expr> {
         match self.called(call, at)? {
-            Called::Function(call) if call.found.function.returns_set() => self.set_in_expression(call, at),
-            Called::Function(call) => Ok(self.scalar(call)),
+            Called::Function(call) => self.function_value(call, at),
             Called::Other(expr) => Ok(expr),
         }
     }
@@ -126,6 +125,23 @@ impl Binder<'_> {
             found = self.match_builtin(&format!("variadic_{}", entry.name), &args, at)?;
         }
         self.function_call(found, args, at).map(Called::Function)
+    }
+
+    /// `value.name` as another way to write `name(value)`. Returns `None` if there is no such function.
+    pub(super) fn computed_field(&mut self, value: Expr, name: &ast::Name) -> SqlResult<Option<Expr>> {
+        let (args, at) = (vec![value], name.at);
+        let overloads = self.overloads(name.as_str().into(), at);
+        let found = self.match_positional(name.as_str(), &overloads, &args, at);
+        let Some(found) = found.ok().filter(|found| found.function.kind() == FunctionKind::Function) else {
+            return Ok(None);
+        };
+        self.record_function(&found.function, at);
+        let call = self.function_call(found, args, at)?;
+        self.function_value(call, at).map(Some)
+    }
+
+    fn function_value(&mut self, call: FunctionCall, at: ast::At) -> SqlResult<Expr> {
+        if call.found.function.returns_set() { self.set_in_expression(call, at) } else { Ok(self.scalar(call)) }
     }
 
     /// `typename(x)` as a cast. It takes the argument out of `args`.

@@ -95,7 +95,7 @@ impl Binder<'_> {
     }
 
     /// `(a, b) op (c, d)`: pairwise for = and <>, lexicographic for the others.
-    fn compare_rows(
+    pub(super) fn compare_rows(
         &mut self,
         name: QualifiedName<'_>,
         left: Vec<Expr>,

@@ -7,7 +7,7 @@ use expr::{Expr, SqlType};
 use super::{Binder, Definition, Environment, bind_definition, bind_type};
 
 pub fn resolve_type(name: &syntax::ast::TypeName, source: &str) -> SqlResult<SqlType> {
-    let path = SearchPath { schemas: vec![catalog::builtin::PG_CATALOG], ..SearchPath::default() };
+    let path = SearchPath::empty(expr::Oid(0));
     bind_type(name, Environment::new(&Catalog::default(), &path, source))
 }
 

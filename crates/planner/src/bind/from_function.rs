@@ -212,7 +212,8 @@ impl Binder<'_> {
         }
         if ordinality {
             exprs.push(Expr::Column { index: outer.width() + scanned.len(), ty: SqlType::INT8 });
-            [&mut scanned, &mut fields].map(|list| list.push(new_field("ordinality", SqlType::INT8)));
+            scanned.push(new_field("ordinality", SqlType::INT8));
+            fields.extend(scanned.last().cloned());
         }
         let node = Node::FunctionScan { calls, ordinality };
         if outer.width() == 0

@@ -3,11 +3,9 @@
 use expr::Expr;
 
 use super::from::Item;
-use super::marks::Mark;
+use super::join_subquery::Condition;
 use super::scope::{Clause, Column, Relation, Scope};
-use super::stage::{Applied, any_column, apply_subqueries};
-use super::subquery::PendingSubquery;
-use super::{Binder, literal, marks};
+use super::{Binder, literal};
 use crate::plan::expression::conjunction;
 use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
 use catalog::SqlError;
@@ -85,112 +83,31 @@ impl Binder<'_> {
         kind: JoinKind,
         on: Option<&ast::Expr>,
     ) -> SqlResult<Item> {
-        let scope = left.scope.clone().joined(right.scope.clone());
-        let (condition, subqueries) = match on {
-            Some(written) => {
-                let (condition, subqueries) = self.on_condition(written, &scope)?;
-                (Some(condition), subqueries)
-            }
-            None => (None, Vec::new()),
-        };
-        let plan = match condition {
-            Some(condition) if !subqueries.is_empty() => {
-                let at = on.map_or(0, |written| written.at);
-                self.join_with_subqueries(left.plan, right, kind, condition, subqueries, at)?
-            }
-            condition => self.join_plans(left.plan, right, kind, condition)?,
+        let scope = left.scope.joined(right.scope.clone());
+        let plan = match on.map(|written| self.on_condition(written, &scope)).transpose()? {
+            Some(on) if !on.subqueries.is_empty() => self.join_with_subqueries(left.plan, right, kind, on)?,
+            on => self.join_plans(left.plan, right, kind, on.map(|on| on.expr))?,
         };
         Ok(Item { plan, scope, bindings: left.bindings })
     }
 
-    fn on_condition(&mut self, written: &ast::Expr, scope: &Scope) -> SqlResult<(Expr, Vec<PendingSubquery>)> {
-        let ((bound, subqueries), bindings) = self.beside(scope.clone(), |binder| {
+    fn on_condition(&mut self, written: &ast::Expr, scope: &Scope) -> SqlResult<Condition> {
+        let (condition, _) = self.beside(scope.clone(), |binder| {
             let outside = std::mem::take(&mut binder.level().pending.subqueries);
             let bound = binder.in_clause(Clause::JoinCondition, |binder| binder.expr(written));
             let subqueries = std::mem::replace(&mut binder.level().pending.subqueries, outside);
-            Ok((binder.condition(bound?, "JOIN/ON", written.at)?, subqueries))
+            Ok(Condition { expr: binder.condition(bound?, "JOIN/ON", written.at)?, subqueries, at: written.at })
         })?;
-        if !bindings.is_empty()
-            || any_column(&bound, &mut |index| {
-                index >= marks::FIRST && !matches!(Mark::of(index), Some(Mark::Subquery(_)))
-            })
-        {
-            return Err(self.error_at(
-                written.at,
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "this is not supported in a join condition",
-            ));
-        }
-        Ok((bound, subqueries))
+        Ok(condition)
     }
 
-    /// A join whose condition contains subqueries. An inner join is filtered afterwards. An outer join scans and
-    /// filters its nullable side for each row of the preserved side.
-    fn join_with_subqueries(
+    pub(super) fn join_plans(
         &mut self,
         left: Plan,
         right: Item,
         kind: JoinKind,
-        mut condition: Expr,
-        mut subqueries: Vec<PendingSubquery>,
-        at: ast::At,
+        condition: Option<Expr>,
     ) -> SqlResult<Plan> {
-        let (left_width, right_width) = (left.width(), right.plan.width());
-        if kind == JoinKind::Inner {
-            let plan = self.join_plans(left, right, kind, None)?;
-            let plan = apply_subqueries(plan, [&mut condition], &subqueries, &mut Applied::default());
-            return Ok(plan.filter(condition).keep(left_width + right_width));
-        }
-        let (kept, other) = match kind {
-            JoinKind::Left => (left, right.plan),
-            JoinKind::Right if right.bindings.is_empty() => (right.plan, left),
-            _ => {
-                return Err(self.error_at(
-                    at,
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    "a subquery in the condition of this join is not supported",
-                ));
-            }
-        };
-        // The positions of the preserved side's columns in the joined row, and where the other side's columns start.
-        let (kept_range, other_start) = if kind == JoinKind::Left {
-            (0..left_width, left_width)
-        } else {
-            (left_width..left_width + right_width, 0)
-        };
-        let mut bindings = right.bindings;
-        let mut adapt = |binder: &mut Self, expr: &mut Expr| {
-            super::stage::substitute_typed(expr, &mut |index, ty| {
-                if index >= marks::FIRST {
-                    return None;
-                }
-                if !kept_range.contains(&index) {
-                    return Some(Expr::Column { index: index - other_start, ty });
-                }
-                let slot = binder.new_slot();
-                bindings.push((slot, Expr::Column { index: index - kept_range.start, ty }));
-                Some(Expr::Param { index: slot, ty })
-            });
-        };
-        adapt(self, &mut condition);
-        subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs).for_each(|expr| adapt(self, expr));
-        let other_width = other.width();
-        let inner = apply_subqueries(other, [&mut condition], &subqueries, &mut Applied::default());
-        let inner = inner.filter(condition).keep(other_width);
-        let mut fields = kept.fields.clone();
-        fields.extend(inner.fields.iter().cloned());
-        let lateral = ApplyKind::Lateral { left_join: true, condition: None };
-        let apply = Apply { outer: Box::new(kept), inner: Box::new(inner), bindings, kind: lateral, guard: None };
-        let plan = Plan::new(Node::Apply(apply), fields);
-        if kind == JoinKind::Left {
-            return Ok(plan);
-        }
-        let order = (right_width..right_width + left_width).chain(0..right_width);
-        let columns = order.map(|index| Expr::Column { index, ty: plan.fields[index].ty }).collect();
-        Ok(plan.project(columns))
-    }
-
-    fn join_plans(&mut self, left: Plan, right: Item, kind: JoinKind, condition: Option<Expr>) -> SqlResult<Plan> {
         let mut fields = left.fields.clone();
         fields.extend(right.plan.fields.iter().cloned());
         if right.bindings.is_empty() {

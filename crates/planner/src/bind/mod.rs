@@ -33,6 +33,7 @@ mod from_function;
 mod grouping;
 mod inline;
 mod join;
+mod join_subquery;
 mod lift;
 mod limit;
 mod literal;

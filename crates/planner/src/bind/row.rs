@@ -111,20 +111,25 @@ impl Binder<'_> {
         }
         let row = self.expr(row)?;
         let ty = row.ty();
-        if !ty.is_row() {
-            let ty = self.type_text(ty);
-            let message = format!("column notation .{name} applied to type {ty}, which is not a composite type");
-            return Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, message));
+        if let Some(field) = self.named_field(&row, name.as_str()) {
+            self.depend_on_attribute(ty, name.as_str());
+            return Ok(field);
         }
-        self.named_field(&row, name.as_str()).ok_or_else(|| {
-            self.error_at(
-                at,
-                sqlstate::UNDEFINED_COLUMN,
-                match ty.is_composite() {
-                    true => format!("column \"{name}\" not found in data type {}", self.type_text(ty)),
-                    false => format!("could not identify column \"{name}\" in record data type"),
-                },
-            )
+        self.computed_field(row, name)?.ok_or_else(|| {
+            let type_name = self.type_text(ty);
+            let (state, message) = match ty.base() {
+                SqlType::RECORD => {
+                    (sqlstate::UNDEFINED_COLUMN, format!("could not identify column \"{name}\" in record data type"))
+                }
+                _ if ty.is_composite() => {
+                    (sqlstate::UNDEFINED_COLUMN, format!("column \"{name}\" not found in data type {type_name}"))
+                }
+                _ => (
+                    sqlstate::WRONG_OBJECT_TYPE,
+                    format!("column notation .{name} applied to type {type_name}, which is not a composite type"),
+                ),
+            };
+            self.error_at(at, state, message)
         })
     }
 

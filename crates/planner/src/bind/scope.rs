@@ -177,6 +177,19 @@ impl Binder<'_> {
         if let [database, _, _, _] = names {
             self.check_database(database, names, at)?;
         }
+        self.find_column(names, at).or_else(|error| match names {
+            [qualifier @ .., name] if error.state() == sqlstate::UNDEFINED_COLUMN && !qualifier.is_empty() => {
+                if self.overloads(name.as_str().into(), name.at).is_empty() {
+                    return Err(error);
+                }
+                let row = self.whole_row_of(qualifier, at)?;
+                self.computed_field(row, name)?.ok_or(error)
+            }
+            _ => Err(error),
+        })
+    }
+
+    fn find_column(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
         for depth in (0..self.levels.len()).rev() {
             let found = match names {
                 [name] => self.unqualified(depth, name.as_str(), at)?,

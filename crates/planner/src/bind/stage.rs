@@ -4,7 +4,7 @@ mod apply;
 
 use expr::{Expr, SqlType};
 
-pub(super) use self::apply::{Applied, apply_subqueries};
+pub(super) use self::apply::{Applied, apply_subqueries, has_subquery};
 use crate::plan::Field;
 
 /// The direct operands of an expression.

@@ -2,12 +2,13 @@
 
 use expr::{Expr, SqlType};
 
-use super::Binder;
 use super::comparison::Operand;
 use super::lookup::QualifiedName;
 use super::marks::Mark;
 use super::pending::same_value;
 use super::row::holds_records;
+use super::stage::has_subquery;
+use super::{Binder, literal};
 use crate::plan::{ApplyKind, Plan};
 use catalog::SqlResult;
 use syntax::ast::{self, OperatorName};
@@ -71,7 +72,7 @@ impl Binder<'_> {
 
     fn pend(
         &mut self,
-        written: &ast::Subquery,
+        fingerprint: u64,
         inner: Plan,
         bindings: Vec<(usize, Expr)>,
         kind: ApplyKind,
@@ -79,8 +80,7 @@ impl Binder<'_> {
     ) -> Expr {
         let subqueries = &mut self.level().pending.subqueries;
         let number = subqueries.len();
-        let mut new =
-            PendingSubquery { inner, bindings, kind, ty, first_alike: number, fingerprint: written.fingerprint };
+        let mut new = PendingSubquery { inner, bindings, kind, ty, first_alike: number, fingerprint };
         new.first_alike = subqueries.iter().position(|other| other.is_like(&new, subqueries)).unwrap_or(number);
         subqueries.push(new);
         self.marked(Mark::Subquery(number), ty)
@@ -105,7 +105,7 @@ impl Binder<'_> {
     pub(super) fn scalar_query(&mut self, query: &ast::Subquery, at: ast::At) -> SqlResult<Expr> {
         let (inner, bindings) = self.inner_query(query)?;
         let ty = self.single_column(&inner, at)?;
-        Ok(self.pend(query, inner, bindings, ApplyKind::Scalar, ty))
+        Ok(self.pend(query.fingerprint, inner, bindings, ApplyKind::Scalar, ty))
     }
 
     /// The columns of a query's only row. They are NULL if it has none.
@@ -114,21 +114,27 @@ impl Binder<'_> {
         let types: Vec<SqlType> = inner.fields.iter().map(|field| field.ty).collect();
         let columns = types.iter().enumerate().map(|(index, ty)| Expr::Column { index, ty: *ty }).collect();
         let inner = inner.project(vec![Expr::Row { fields: columns, ty: SqlType::RECORD }]);
-        let row = self.pend(query, inner, bindings, ApplyKind::Scalar, SqlType::RECORD);
+        let row = self.pend(query.fingerprint, inner, bindings, ApplyKind::Scalar, SqlType::RECORD);
         let field = |(index, ty)| Expr::Field { arg: Box::new(row.clone()), index, ty };
         Ok(types.into_iter().enumerate().map(field).collect())
     }
 
     pub(super) fn exists(&mut self, query: &ast::Subquery) -> SqlResult<Expr> {
         let (inner, bindings) = self.inner_query(query)?;
-        Ok(self.pend(query, inner, bindings, ApplyKind::Exists, SqlType::BOOL))
+        Ok(self.pend(query.fingerprint, inner, bindings, ApplyKind::Exists, SqlType::BOOL))
     }
 
     pub(super) fn array_query(&mut self, query: &ast::Subquery, at: ast::At) -> SqlResult<Expr> {
         let (inner, bindings) = self.inner_query(query)?;
         let element = self.single_column(&inner, at)?;
         let ty = if element.element().is_some() { element } else { self.array_type(element, at)? };
-        Ok(self.pend(query, inner, bindings, ApplyKind::Array, if holds_records(ty) { ty } else { ty.base() }))
+        Ok(self.pend(
+            query.fingerprint,
+            inner,
+            bindings,
+            ApplyKind::Array,
+            if holds_records(ty) { ty } else { ty.base() },
+        ))
     }
 
     pub(super) fn in_query(
@@ -153,6 +159,20 @@ impl Binder<'_> {
         self.compare_query(left, operator.into(), query, all, at)
     }
 
+    /// Makes a value of the current level available in a subquery, through a parameter slot.
+    fn correlated(&mut self, value: Expr, bindings: &mut Vec<(usize, Expr)>, at: ast::At) -> SqlResult<Expr> {
+        if value.ty() == SqlType::UNKNOWN {
+            return Ok(value);
+        }
+        if has_subquery(&value) {
+            let message = "a subquery in a row that is compared with another subquery is not supported";
+            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        let (index, ty) = (self.new_slot(), value.ty());
+        bindings.push((index, value));
+        Ok(Expr::Param { index, ty })
+    }
+
     /// `left op ANY|ALL (query)`. A row on the left is compared field by field.
     fn compare_query(
         &mut self,
@@ -173,11 +193,16 @@ impl Binder<'_> {
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "cannot compare rows of zero length"));
         }
         if left.len() > 1 && !matches!((symbol, all), ("=", false) | ("<>", true)) {
-            return Err(self.error_at(
-                at,
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                format!("row comparison {symbol} with a subquery is not supported"),
-            ));
+            let mut bindings = bindings;
+            let fields =
+                left.into_iter().map(|field| self.correlated(field, &mut bindings, at)).collect::<SqlResult<_>>()?;
+            // The subquery compares each of its rows itself, and the results are combined as `true = ANY|ALL (…)`.
+            let test = self.compare_rows(name, fields, inner.columns(), at)?;
+            let (always, _, equals) = self.equality(literal::boolean(true), literal::boolean(true), "ANY", at)?;
+            let kind = ApplyKind::Compare { left: vec![always], operators: vec![equals], all };
+            // The row is now part of the subquery, so its text no longer identifies it.
+            let fingerprint = query.fingerprint ^ u64::from(at);
+            return Ok(self.pend(fingerprint, inner.project(vec![test]), bindings, kind, SqlType::BOOL));
         }
         let mut operands = Vec::with_capacity(left.len());
         let mut operators = Vec::with_capacity(left.len());
@@ -202,6 +227,12 @@ impl Binder<'_> {
         if converted {
             inner = inner.project(columns);
         }
-        Ok(self.pend(query, inner, bindings, ApplyKind::Compare { left: operands, operators, all }, SqlType::BOOL))
+        Ok(self.pend(
+            query.fingerprint,
+            inner,
+            bindings,
+            ApplyKind::Compare { left: operands, operators, all },
+            SqlType::BOOL,
+        ))
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use catalog::{
     ColumnUse, ObjectId, Reference, Referent, SqlError, SqlResult, StoredQuery, Table, TableDescriptor, TableUse,
 };
+use expr::SqlType;
 use syntax::ast::{self, Statement};
 
 use super::scope::Column;
@@ -113,6 +114,14 @@ impl Binder<'_> {
         let table = ObjectId::of_relation(oid).and_then(|_| self.catalog().table(oid));
         let found = table.and_then(|table| table.visible_columns().find(|column| column.attnum == attnum));
         self.depend_on(found.map(|column| ObjectId::Column { table: oid, column: column.id }));
+    }
+
+    pub(super) fn depend_on_attribute(&mut self, composite: SqlType, name: &str) {
+        let relation = self.recorder.as_ref().and_then(|_| self.catalog().relation_of_type(composite.oid));
+        let relation = relation.filter(|relation| ObjectId::of_relation(relation.oid).is_some());
+        self.depend_on(
+            relation.and_then(|it| Some(ObjectId::Column { table: it.oid, column: it.column_named(name)?.id })),
+        );
     }
 
     /// Records a reference to a column of level `depth`.

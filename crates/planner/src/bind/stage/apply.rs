@@ -161,7 +161,7 @@ impl Planner<'_> {
     }
 }
 
-fn has_subquery(expr: &Expr) -> bool {
+pub(in crate::bind) fn has_subquery(expr: &Expr) -> bool {
     any_column(expr, &mut |index| matches!(Mark::of(index), Some(Mark::Subquery(_))))
 }
 
