@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 
 use env::{Budget, Env, Reservation};
 use expr::{Datum, Row};
-use txn::Transaction;
+use txn::{RegisteredSnapshot, Snapshot, Transaction};
 
 use super::pace::Pace;
 use super::row_format::Formats;
@@ -27,6 +27,7 @@ pub struct Context {
 pub struct Shared {
     pub env: Env,
     pub txn: Arc<Transaction>,
+    pub snapshot: Arc<RegisteredSnapshot>,
     pub catalog: Arc<Catalog>,
     pub memory: Budget,
     pub cancel: Arc<CancelToken>,
@@ -34,18 +35,30 @@ pub struct Shared {
     /// Microseconds since 2000.
     pub statement_time: i64,
     pub transaction_time: i64,
+    /// The statement is the first attempt of its whole transaction, which commits right after it.
+    pub autocommit: bool,
     /// The transaction's counter of hidden row ids.
     pub row_ids: Arc<AtomicU64>,
     /// Where checks of the transaction wait; `None`: every check is made at the end of the statement.
     pub deferred: Option<Arc<DeferredChecks>>,
     pub formats: Arc<Formats>,
+    pub write_plans: Arc<crate::write::WritePlans>,
     pub places: RowPlaces,
-    pub pace: Pace,
+    pub pace: Arc<Pace>,
 }
 
 impl Context {
     pub fn txn(&self) -> &Transaction {
         &self.shared.txn
+    }
+
+    pub fn snapshot(&self) -> Snapshot {
+        self.shared.snapshot.get()
+    }
+
+    /// True under `session_replication_role = replica`.
+    pub fn is_replica(&self) -> bool {
+        self.shared.host.is_replica()
     }
 
     /// The same statement over another catalog: its own changes.
@@ -55,6 +68,8 @@ impl Context {
             env: shared.env.clone(),
             txn: shared.txn.clone(),
             host: shared.host.with_catalog(catalog.clone()),
+            snapshot: shared.snapshot.clone(),
+            autocommit: false,
             catalog,
             memory: shared.memory.clone(),
             cancel: shared.cancel.clone(),
@@ -63,8 +78,9 @@ impl Context {
             row_ids: shared.row_ids.clone(),
             deferred: None,
             formats: Arc::default(),
+            write_plans: Arc::default(),
             places: RowPlaces::default(),
-            pace: Pace::default(),
+            pace: shared.pace.clone(),
         };
         Context { shared: Arc::new(shared), params: self.params.clone() }
     }
@@ -108,8 +124,13 @@ impl HeldRows {
         Ok(())
     }
 
+    /// Charges rows that are kept elsewhere.
+    pub fn charge(&mut self, rows: &[Row]) -> SqlResult<()> {
+        Ok(self.held.grow(rows.iter().map(row_bytes).sum())?)
+    }
+
     pub fn extend(&mut self, rows: Vec<Row>) -> SqlResult<()> {
-        self.held.grow(rows.iter().map(row_bytes).sum())?;
+        self.charge(&rows)?;
         self.rows.extend(rows);
         Ok(())
     }

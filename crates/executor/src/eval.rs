@@ -1,16 +1,14 @@
-//! Where operators meet `expr`: computing values, and doing what a value has to wait for.
+//! Evaluates expressions in a running statement.
 //!
-//! Evaluation itself never waits. A function that would have to (`nextval`, `pg_sleep`) stops the evaluation and leaves a
-//! request with the session. The request is carried out, and the expression is evaluated again with the results of all
-//! earlier calls replayed ([`Replay`]).
+//! `expr` evaluates synchronously. An expression that may have to wait, because it calls a routine or a function such as
+//! `nextval`, goes through the [`effectful`] walker instead. Either way each part is evaluated once, in order.
 
-mod replay;
+mod effectful;
 
+use catalog::SqlResult;
 use expr::{Datum, EvalContext, Expr, FunctionId, Row};
 
-use self::replay::Replay;
 use super::Context;
-use catalog::SqlResult;
 
 impl Context {
     /// What expressions are evaluated under.
@@ -21,44 +19,22 @@ impl Context {
             statement_time: shared.statement_time,
             transaction_time: shared.transaction_time,
             settings: shared.host.settings(),
-            environment: &*shared.host,
+            environment: shared.host.environment(),
         }
     }
 
     pub async fn value(&self, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {
         self.step().await?;
-        let replay = Replay::new(&*self.shared.host);
-        match expr.eval(row, &EvalContext { environment: &replay, ..self.eval() }) {
-            Err(error) if self.shared.host.is_waiting(&error) => Box::pin(self.resume(expr, row, replay)).await,
-            result => Ok(result?),
+        if effectful::may_wait(expr) {
+            effectful::value(self, expr, row).await
+        } else {
+            Ok(expr.eval(row, &self.eval())?)
         }
     }
 
-    /// Is it true, neither false nor NULL?
+    /// True if the condition is neither false nor NULL.
     pub async fn holds(&self, condition: &Expr, row: &[Datum]) -> SqlResult<bool> {
-        self.step().await?;
-        let replay = Replay::new(&*self.shared.host);
-        match condition.eval_bool(row, &EvalContext { environment: &replay, ..self.eval() }) {
-            Err(error) if self.shared.host.is_waiting(&error) => {
-                Ok(matches!(Box::pin(self.resume(condition, row, replay)).await?, Datum::Bool(true)))
-            }
-            truth => Ok(truth? == Some(true)),
-        }
-    }
-
-    /// Continues an evaluation that has stopped for a request, until it needs no further one.
-    async fn resume(&self, expr: &Expr, row: &[Datum], replay: Replay<'_>) -> SqlResult<Datum> {
-        let functions = &*self.shared.host;
-        loop {
-            functions.answer(self).await?;
-            replay.rewind();
-            let result = expr.eval(row, &EvalContext { environment: &replay, ..self.eval() });
-            functions.forget_answer();
-            match result {
-                Err(error) if functions.is_waiting(&error) => {}
-                result => return Ok(result?),
-            }
-        }
+        Ok(matches!(self.value(condition, row).await?, Datum::Bool(true)))
     }
 
     pub async fn compute<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>, row: &[Datum]) -> SqlResult<Row> {

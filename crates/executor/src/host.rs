@@ -4,23 +4,55 @@ use std::sync::Arc;
 
 use catalog::{Catalog, ColumnId, SqlResult};
 use env::BoxFuture;
-use expr::{Datum, Environment, EvalContext, EvalError, Expr, FunctionId, Oid, Row};
+use expr::{Datum, Environment, EvalContext, Expr, FunctionId, Oid, Row, SqlType};
 
 use crate::Context;
+use crate::write::TriggerCall;
 
 /// The session and the node, as a running statement sees them.
-pub trait Host: Environment + Send + Sync {
+pub trait Host: Send + Sync {
+    /// Evaluates the built-in functions that need the session and never wait.
+    fn environment(&self) -> &dyn Environment;
+
+    fn definitions(&self) -> &dyn expr::Definitions {
+        self.environment().definitions()
+    }
+
     fn settings(&self) -> &expr::Settings;
 
     /// The same host over another catalog snapshot.
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host>;
 
-    /// True if the evaluation stopped for a request that [`Host::answer`] must carry out.
-    fn is_waiting(&self, error: &EvalError) -> bool;
+    /// Starts a call of a built-in function that may wait, such as `nextval`. `None` for any other function.
+    fn call_blocking<'a>(
+        &'a self,
+        ctx: &'a Context,
+        function: FunctionId,
+        args: &'a [Datum],
+    ) -> Option<BoxFuture<'a, SqlResult<Datum>>>;
 
-    fn answer<'a>(&'a self, ctx: &'a Context) -> BoxFuture<'a, SqlResult<()>>;
+    /// Calls a user-defined function whose result has type `ty`.
+    fn call_routine<'a>(
+        &'a self,
+        ctx: &'a Context,
+        routine: Oid,
+        args: Vec<Datum>,
+        arg_types: &'a [SqlType],
+        ty: SqlType,
+    ) -> BoxFuture<'a, SqlResult<Datum>>;
 
-    fn forget_answer(&self);
+    /// Calls a user-defined function that returns a set of values of type `ty`.
+    fn call_routine_set<'a>(
+        &'a self,
+        ctx: &'a Context,
+        routine: Oid,
+        args: Vec<Datum>,
+        arg_types: &'a [SqlType],
+        ty: SqlType,
+    ) -> BoxFuture<'a, SqlResult<Vec<Datum>>>;
+
+    fn call_trigger<'a>(&'a self, ctx: &'a Context, call: &'a TriggerCall<'a>)
+    -> BoxFuture<'a, SqlResult<Option<Row>>>;
 
     /// The rows of a built-in set-returning function that needs the session.
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>>;

@@ -1,15 +1,15 @@
 //! Keeps a statement that computes without waiting from holding its thread.
 //!
 //! Until a statement yields, neither its timeout nor a cancel request nor any other task of that thread gets to run.
-//! Operators call [`Context::breathe`] for each batch, and [`Context::step`] in loops over rows. Evaluating an
+//! Operators call [`Context::yield_if_due`] for each batch, and [`Context::step`] in loops over rows. Evaluating an
 //! expression is a step too.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use env::Mono;
+use env::{Env, Mono};
 
-use super::Context;
+use super::{CancelToken, Context};
 use catalog::SqlResult;
 
 const TIME_SLICE: Duration = Duration::from_millis(2);
@@ -36,28 +36,34 @@ fn completes(counter: &AtomicU32, period: u32) -> bool {
     count == 0
 }
 
-impl Context {
-    /// Fails if the statement was cancelled, and yields if its time slice is over.
-    pub async fn breathe(&self) -> SqlResult<()> {
-        if self.check_slice()? {
+impl Pace {
+    /// Fails if the statement was cancelled, and yields if its time slice is over. The next slice begins at the next check.
+    pub async fn yield_if_due(&self, env: &Env, cancel: &CancelToken) -> SqlResult<()> {
+        cancel.check()?;
+        let now = env.now();
+        let began = Some(self.slice_began.load(Relaxed)).filter(|began| *began != 0).map_or(now, Mono);
+        let is_over = completes(&self.checks, CHECKS_PER_SLICE) || now.since(began) >= TIME_SLICE;
+        self.slice_began.store(if is_over { 0 } else { began.0 }, Relaxed);
+        if is_over {
             tokio::task::yield_now().await;
         }
         Ok(())
+    }
+}
+
+impl Context {
+    /// See [`Pace::yield_if_due`].
+    pub async fn yield_if_due(&self) -> SqlResult<()> {
+        self.shared.pace.yield_if_due(&self.shared.env, &self.shared.cancel).await
+    }
+
+    pub async fn breathe(&self) -> SqlResult<()> {
+        self.yield_if_due().await
     }
 
     /// The same for a unit of work that may be tiny.
     #[inline]
     pub async fn step(&self) -> SqlResult<()> {
-        if completes(&self.shared.pace.steps, STEPS_PER_CHECK) { self.breathe().await } else { Ok(()) }
-    }
-
-    /// Is the slice over? The next one begins at the next check.
-    fn check_slice(&self) -> SqlResult<bool> {
-        self.shared.cancel.check()?;
-        let (pace, now) = (&self.shared.pace, self.shared.env.now());
-        let began = Some(pace.slice_began.load(Relaxed)).filter(|began| *began != 0).map_or(now, Mono);
-        let is_over = completes(&pace.checks, CHECKS_PER_SLICE) || now.since(began) >= TIME_SLICE;
-        pace.slice_began.store(if is_over { 0 } else { began.0 }, Relaxed);
-        Ok(is_over)
+        if completes(&self.shared.pace.steps, STEPS_PER_CHECK) { self.yield_if_due().await } else { Ok(()) }
     }
 }

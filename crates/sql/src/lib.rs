@@ -1,14 +1,25 @@
-//! Sessions and the statements that they run.
+//! Sessions and the statements that they run. Each module uses only those below it in this list.
 //!
-//! * [`session`]: one connection: its transaction block, settings, prepared statements and portals.
-//! * [`ddl`]: statements that change the catalog.
+//! * [`session`]: one connection, in the terms of the wire protocol.
+//! * `commands`: statements without a plan, such as SET, COPY and EXPLAIN.
+//! * `routines`: SQL and PL/pgSQL functions, procedures and triggers.
+//! * `statement`: the one runner of statements, with transaction blocks, portals and retries.
+//! * `functions`: built-in functions that need the session, the catalog or the cluster.
 //! * [`system_views`]: the rows of `pg_catalog`, `information_schema` and `cairn`.
-//! * [`services`]: what the sessions of a node share.
+//! * [`services`]: what the sessions of a node share, and how they reach other nodes.
+//! * `prepared`: parsed statements, their plans, and the statement cache.
+//! * [`ddl`]: statements that change the catalog.
+//! * `settings`: configuration parameters.
 
+mod commands;
 pub mod ddl;
 mod functions;
+mod prepared;
+mod routines;
 pub mod services;
 pub mod session;
+mod settings;
+mod statement;
 pub mod system_views;
 
 pub use catalog::{NO_QUORUM, Retry, Severity, SqlError, SqlFailure, SqlResult};

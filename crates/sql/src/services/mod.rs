@@ -1,3 +1,22 @@
-//! What the sessions of a node share, and how they reach the rest of the cluster.
+//! What the sessions of a node share, and how they reach the sessions of other nodes.
 
+pub(crate) mod advisory;
+mod broadcast;
+mod cluster_version;
+mod modes;
+pub(crate) mod notify;
+pub(crate) mod peers;
+mod proto;
 pub mod providers;
+pub(crate) mod registry;
+pub(crate) mod sequence;
+mod server;
+mod session_state;
+pub(crate) mod shared_snapshot;
+pub(crate) mod table_locks;
+
+pub(crate) use self::modes::Modes;
+pub(crate) use self::registry::{SessionCounts, Signal};
+pub(crate) use self::server::EPOCH_MS;
+pub use self::server::{Server, ServerConfig};
+pub(crate) use self::session_state::{Effect, SessionState};

@@ -2,19 +2,90 @@
 
 use std::sync::Arc;
 
-use super::{Server, Startup, neighbours};
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
+use catalog::{Catalog, DatabaseDescriptor, Notice, RoleDescriptor, Severity, SqlError, SqlResult};
 
-/// How many sessions a role has, and how many a database has.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct SessionCounts {
-    pub of_role: u64,
-    pub of_database: u64,
+use super::{Reported, Session};
+use crate::commands::Dispatcher;
+use crate::services::{Server, SessionState, peers};
+use crate::settings::{Identity, Settings};
+use crate::statement::SessionContext;
+
+/// A client's StartupMessage, after authentication.
+#[derive(Clone, Debug, Default)]
+pub struct Startup {
+    pub user: String,
+    pub database: String,
+    /// Every other parameter of the message, `options` too.
+    pub settings: Vec<(String, String)>,
+    /// For `pg_stat_activity` and `inet_client_addr()`.
+    pub client_address: Option<std::net::SocketAddr>,
+    /// The session limit of the listener that admitted the client.
+    pub max_connections: Option<usize>,
 }
 
-pub(crate) fn identify<'c>(
+/// The largest value of `max_connections`, as in PostgreSQL.
+pub const MAX_CONNECTIONS_LIMIT: usize = 262_143;
+
+impl Server {
+    /// Opens a session. Fails for an unknown role or database, an invalid setting, or an exceeded connection limit.
+    pub async fn connect(self: &Arc<Server>, startup: Startup) -> SqlResult<Session> {
+        if self.is_refusing() {
+            return Err(fatal(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, "the node is being drained"))
+                .with_hint("Connect to another node of the cluster."));
+        }
+        let stamp = self.config.txn.oracle().fresh().await?;
+        let catalog = self.catalogs.at(stamp, None).await?;
+        let (role, found) = identify(&catalog, &startup).map_err(fatal)?;
+        let (settings, warnings) = self.settings_of(&startup, &catalog, role, found).map_err(fatal)?;
+        let user = Identity { oid: role.oid, name: role.name.as_str().into() };
+        let database = Identity { oid: found.oid, name: found.name.as_str().into() };
+        let id = self.sessions.number();
+        let reported = settings.reported().map(|(_, _, value)| value).collect();
+        let generation = settings.generation();
+        let state = SessionState::new(id, user, database, startup.client_address, self.now_micros(), settings);
+        let state = Arc::new(state);
+        let cancel_key = self.config.env.random_u64() as u32;
+        for error in warnings {
+            state.notice(Notice { severity: "WARNING", error });
+        }
+        self.sessions.add(&state, cancel_key);
+        let context = Arc::new(SessionContext::new(self.clone(), state, catalog.clone(), &Dispatcher));
+        let reported = Reported { generation, values: reported };
+        let session = Session { context, reported, sync_follows: false, execute_follows: false, cancel_key };
+        check_connection_limits(self, role, found).await.map_err(fatal)?;
+        Ok(session)
+    }
+
+    /// Also returns warnings about stored settings that could not be applied.
+    fn settings_of(
+        &self,
+        startup: &Startup,
+        catalog: &Catalog,
+        role: &RoleDescriptor,
+        database: &DatabaseDescriptor,
+    ) -> SqlResult<(Settings, Vec<SqlError>)> {
+        let version = format!("15.0 (Cairn {})", self.config.version);
+        let statement_kb = (self.config.env.knobs().statement_bytes >> 10).to_string();
+        let max_connections = startup.max_connections.unwrap_or(MAX_CONNECTIONS_LIMIT).to_string();
+        let fixed: [(&str, &str); _] = [
+            ("max_connections", &max_connections),
+            ("superuser_reserved_connections", "0"),
+            ("server_version", &version),
+            ("statement_memory", &statement_kb),
+        ];
+        let mut client = Vec::new();
+        for (name, value) in &startup.settings {
+            if name == "options" {
+                client.extend(parse_options(value)?);
+            } else if !name.starts_with("_pq_.") {
+                client.push((name.clone(), value.clone()));
+            }
+        }
+        Settings::at_login(catalog, role, database, &fixed, &client)
+    }
+}
+
+fn identify<'c>(
     catalog: &'c Catalog,
     startup: &Startup,
 ) -> SqlResult<(&'c Arc<RoleDescriptor>, &'c Arc<DatabaseDescriptor>)> {
@@ -44,7 +115,7 @@ pub(crate) fn identify<'c>(
 
 /// Counts the sessions of all nodes that respond. The new session must be registered already: as in PostgreSQL, two
 /// logins that compete for the last slot may then both fail, but cannot both succeed. Superusers are exempt.
-pub(crate) async fn check_connection_limits(
+async fn check_connection_limits(
     server: &Server,
     role: &RoleDescriptor,
     database: &DatabaseDescriptor,
@@ -54,7 +125,7 @@ pub(crate) async fn check_connection_limits(
     if role.superuser || of_role.is_none() && of_database.is_none() {
         return Ok(());
     }
-    let counts = neighbours::count_sessions(server, role.oid, database.oid).await;
+    let counts = peers::count_sessions(server, role.oid, database.oid).await;
     for (kind, name, count, limit) in
         [("role", &role.name, counts.of_role, of_role), ("database", &database.name, counts.of_database, of_database)]
     {
@@ -66,4 +137,66 @@ pub(crate) async fn check_connection_limits(
         }
     }
     Ok(())
+}
+
+pub(crate) fn fatal(mut error: SqlError) -> SqlError {
+    error.0.severity = Severity::Fatal;
+    error
+}
+
+/// `-c name=value`, `-cname=value` and `--name=value`, as PostgreSQL's command line has them. A backslash keeps the blank
+/// (or backslash) behind it.
+fn parse_options(text: &str) -> SqlResult<Vec<(String, String)>> {
+    let mut words: Vec<String> = Vec::new();
+    let mut chars = text.chars().peekable();
+    while let Some(&c) = chars.peek() {
+        if c.is_whitespace() {
+            chars.next();
+            continue;
+        }
+        let mut word = String::new();
+        while let Some(c) = chars.next_if(|c| !c.is_whitespace()) {
+            word.push(if c == '\\' { chars.next().unwrap_or('\\') } else { c });
+        }
+        words.push(word);
+    }
+    let mut settings = Vec::new();
+    let mut words = words.into_iter();
+    while let Some(word) = words.next() {
+        let (assignment, is_long) = match (word.strip_prefix("--"), word.strip_prefix("-c")) {
+            (Some(long), _) => (long.to_owned(), true),
+            (None, Some("")) => (words.next().unwrap_or_default(), false),
+            (None, Some(short)) => (short.to_owned(), false),
+            (None, None) => {
+                return Err(SqlError::new(
+                    sqlstate::SYNTAX_ERROR,
+                    format!("invalid command-line argument for server process: {word}"),
+                ));
+            }
+        };
+        let Some((name, value)) = assignment.split_once('=') else {
+            let form = if is_long { "--" } else { "-c " };
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("{form}{assignment} requires a value")));
+        };
+        settings.push((name.replace('-', "_"), value.to_owned()));
+    }
+    Ok(settings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_of_the_startup_message() {
+        let parse = |text| parse_options(text).map_err(|error| error.0.message);
+        let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
+        assert_eq!(
+            parse(r"-c statement_timeout=5s --search-path=a -cDateStyle=ISO,\ DMY").unwrap(),
+            [pair("statement_timeout", "5s"), pair("search_path", "a"), pair("DateStyle", "ISO, DMY")]
+        );
+        assert_eq!(parse("").unwrap(), []);
+        assert_eq!(parse("-c work_mem").unwrap_err(), "-c work_mem requires a value");
+        assert!(parse("-x").is_err());
+    }
 }

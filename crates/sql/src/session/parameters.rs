@@ -6,14 +6,39 @@ use expr::{Datum, EvalContext, SqlType};
 use catalog::SqlError;
 use catalog::SqlResult;
 
+use crate::statement::SessionContext;
+
+/// Converts the parameters of a Bind message for the named statement.
+pub fn read_parameters(
+    session: &SessionContext,
+    statement: &str,
+    types: &[SqlType],
+    params: &[Option<Bytes>],
+    formats: &[i16],
+) -> SqlResult<Vec<Datum>> {
+    let violation = |message| Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
+    let (given, required) = (params.len(), types.len());
+    if given != required {
+        return violation(format!(
+            "bind message supplies {given} parameters, but prepared statement \"{statement}\" requires {required}"
+        ));
+    }
+    if formats.len() > 1 && formats.len() != given {
+        return violation(format!("bind message has {} parameter formats but {given} parameters", formats.len()));
+    }
+    if params.is_empty() {
+        return Ok(Vec::new());
+    }
+    let scope = session.eval_scope();
+    let read = |(at, (param, ty)): (usize, (&Option<Bytes>, &SqlType))| {
+        let format = formats.get(at).or(formats.first()).copied().unwrap_or(0);
+        param.as_ref().map_or(Ok(Datum::Null), |bytes| read_parameter(at, bytes, format, *ty, &scope.eval()))
+    };
+    params.iter().zip(types).enumerate().map(read).collect()
+}
+
 /// Format 0 is text, 1 is binary.
-pub(crate) fn read_parameter(
-    at: usize,
-    bytes: &Bytes,
-    format: i16,
-    ty: SqlType,
-    eval: &EvalContext<'_>,
-) -> SqlResult<Datum> {
+fn read_parameter(at: usize, bytes: &Bytes, format: i16, ty: SqlType, eval: &EvalContext<'_>) -> SqlResult<Datum> {
     let value = match format {
         0 => Datum::parse(expr::encoding::utf8_text(bytes)?, ty.base(), eval)?,
         1 => Datum::from_binary(bytes, ty.base(), eval).map_err(|error| with_parameter(error.into(), at))?,

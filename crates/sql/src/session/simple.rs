@@ -3,133 +3,121 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catalog::{Retry, SqlError, SqlResult};
 use env::Mono;
+use syntax::ast::Utility;
 
-use super::answer::Answer;
-use super::prepared::Prepared;
-use super::run::{Place, TRIES_MAX};
-use super::{Mark, Output, Session};
-use catalog::Retry;
-use catalog::SqlError;
-use catalog::SqlResult;
-use syntax::ParsedStatement;
-use syntax::ast::{Statement, Utility};
+use super::{Mark, Output, Reported, Session};
+use crate::prepared::{Lookup, Prepared};
+use crate::statement::retry::{Attempt, Unit, retry};
+use crate::statement::{Placement, Request, ResultWriter, StatementContext, transaction};
 
-/// Where in a message the transaction began that is open, and what the client knew then.
-struct Beginning {
-    at: usize,
-    mark: Mark,
-    reported: (u64, Vec<String>),
-    since: Mono,
-    tries: u32,
-}
+/// How long a transaction within one message is retried, unless `statement_timeout` is shorter.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a message starts over for before the client hears of it; `statement_timeout` may be shorter.
-const PATIENCE: Duration = Duration::from_secs(10);
-
-/// A message of one statement.
-const ALONE: Place = Place { alone: true, commits: true, in_message: false };
+const ALONE: Placement = Placement { is_alone: true, commits: true, in_message: false };
 
 impl Session {
-    /// A simple Query message: several statements, one after the other, in one implicit transaction block. After an
-    /// error, which is returned and not written to `out`, the rest of the text is not run.
+    /// Handles a Query message: its statements run in order, in one implicit transaction block. An error ends the message,
+    /// and is returned instead of written to `out`.
     pub async fn simple(&mut self, text: &str, out: &mut dyn Output) -> SqlResult<()> {
-        self.watch.start_statement();
-        // A simple query does away with the unnamed statement and portal.
-        self.statements.remove("");
-        self.portals.remove("");
-        let result = self.simple_text(text, out).await;
+        self.context.state.cancel.start_statement();
+        self.context.statements.remove("");
+        self.context.portals.close("");
+        let result = self.run_text(text, out).await;
         if result.is_err() {
-            self.statement_failed().await;
+            transaction::fail(&self.context).await;
             self.report(out)?;
         }
         result
     }
 
-    async fn simple_text(&mut self, text: &str, out: &mut dyn Output) -> SqlResult<()> {
-        if let Some(known) = self.server.texts.find(text, &[]) {
-            return self.simple_statement(&known, out, ALONE).await;
-        }
-        let statements = syntax::parse(text)?;
+    async fn run_text(&mut self, text: &str, out: &mut dyn Output) -> SqlResult<()> {
+        let (prepared, literals) = match self.context.server.statements.lookup(text)? {
+            Lookup::Statement(prepared) => (prepared, None),
+            Lookup::Template(template, literals) => (template, Some(literals)),
+            Lookup::Script(statements) => return Box::pin(self.run_script(&statements, out)).await,
+        };
+        self.run_simple(Request { literals: literals.as_ref(), ..Request::new(&prepared, &[]) }, out, ALONE).await
+    }
+
+    async fn run_script(&mut self, mut statements: &[Arc<Prepared>], out: &mut dyn Output) -> SqlResult<()> {
         if statements.is_empty() {
             return out.empty_query();
         }
-        let source: Arc<str> = text.into();
-        let now = self.server.now_micros();
-        let prepare = |parsed: ParsedStatement| {
-            let mut prepared = Prepared::new(source.clone(), Some(parsed.statement), Vec::new(), now);
-            prepared.parameter = parsed.parameter;
-            Arc::new(prepared)
-        };
-        let statements: Vec<Arc<Prepared>> = statements.into_iter().map(prepare).collect();
-        if let [prepared] = &statements[..] {
-            self.server.texts.keep(prepared);
-            return self.simple_statement(prepared, out, ALONE).await;
-        }
-        self.simple_statements(&statements, out).await
-    }
-
-    /// A transaction that lies within the message runs again as a whole when it met others, like a single statement does,
-    /// as long as none of its answer has left.
-    async fn simple_statements(&mut self, statements: &[Arc<Prepared>], out: &mut dyn Output) -> SqlResult<()> {
-        let mut beginning: Option<Beginning> = None;
-        let mut at = 0;
-        while let Some(prepared) = statements.get(at) {
-            if self.block.is_none() && beginning.as_ref().is_none_or(|from| from.at != at) {
-                self.state.take_effects();
-                let (reported, since) = (self.reported.clone(), self.server.config.env.now());
-                beginning = Some(Beginning { at, mark: out.mark(), reported, since, tries: 0 });
-            }
-            let place = Place { alone: false, commits: at + 1 == statements.len(), in_message: true };
-            let Err(error) = self.simple_statement(prepared, out, place).await else {
-                at += 1;
-                continue;
-            };
-            let Some(from) = &mut beginning else { return Err(error) };
-            let patience = self.state.active().statement_timeout.map_or(PATIENCE, |timeout| timeout.min(PATIENCE));
-            let may_repeat = error.0.retry == Retry::Transaction
-                && from.tries < TRIES_MAX
-                && self.server.config.env.now().since(from.since) < patience
-                && !self.state.take_effects()
-                && statements[from.at..=at].iter().all(|prepared| prepared.repeats());
-            if !may_repeat || !out.rewind(from.mark) {
-                return Err(error);
-            }
-            env::probe!("transaction_started_over");
-            from.tries += 1;
-            at = from.at;
-            self.end_block_badly().await;
-            self.state.take_notices();
-            self.reported.clone_from(&from.reported);
-            let pause = self.back_off(from.tries);
-            self.limit().run(pause).await?;
+        while !statements.is_empty() {
+            let cx = self.statement_context(Placement::default());
+            cx.state().take_effects();
+            let timeout = cx.state().active().statement_timeout.map_or(RETRY_TIMEOUT, |it| it.min(RETRY_TIMEOUT));
+            let start = (!self.context.has_block()).then(|| (out.mark(), self.reported.clone()));
+            let deadline = cx.env().now() + timeout;
+            let mut next = ScriptTransaction { session: self, out, statements, started: 0, start, deadline };
+            retry(&cx, Unit::Transaction, &mut next).await?;
+            statements = &statements[next.started..];
         }
         Ok(())
     }
 
-    async fn simple_statement(
-        &mut self,
-        prepared: &Arc<Prepared>,
-        out: &mut dyn Output,
-        place: Place,
-    ) -> SqlResult<()> {
-        self.watch.check()?;
-        if prepared.parameter.is_some() {
-            self.check_block(prepared)?;
-            check_parameters(prepared)?;
+    async fn run_simple(&mut self, request: Request<'_>, out: &mut dyn Output, placement: Placement) -> SqlResult<()> {
+        self.context.state.cancel.check()?;
+        if request.prepared.parameter.is_some() {
+            self.check_block(request.prepared)?;
+            check_parameters(request.prepared)?;
         }
-        self.run(prepared, None, &[], Answer::new(out, true), place).await.map(drop)
+        self.run(request, ResultWriter::new(out, true), placement).await.map(drop)
     }
 }
 
-/// 42P02 for a statement that names a parameter: nobody gives it one. PREPARE is followed by who does.
+/// The statements of a message up to the end of the next transaction. They are retried as a whole, like a single
+/// statement, as long as none of their results has been sent.
+struct ScriptTransaction<'a> {
+    session: &'a mut Session,
+    out: &'a mut dyn Output,
+    /// The rest of the message.
+    statements: &'a [Arc<Prepared>],
+    started: usize,
+    /// What the client knew when the transaction began; `None` if it began in an earlier message.
+    start: Option<(Mark, Reported)>,
+    deadline: Mono,
+}
+
+impl Attempt for ScriptTransaction<'_> {
+    type Output = ();
+
+    async fn run(&mut self, _cx: &StatementContext) -> SqlResult<()> {
+        self.started = 0;
+        for prepared in self.statements {
+            self.started += 1;
+            let placement =
+                Placement { is_alone: false, commits: self.started == self.statements.len(), in_message: true };
+            self.session.run_simple(Request::new(prepared, &[]), self.out, placement).await?;
+            if !self.session.context.has_block() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn rewind(&mut self, error: &SqlError) -> bool {
+        let (Some((mark, reported)), context) = (&self.start, &self.session.context) else { return false };
+        let may_retry = error.0.retry == Retry::Transaction
+            && context.server.config.env.now() < self.deadline
+            && !context.state.take_effects()
+            && self.statements[..self.started].iter().all(|prepared| prepared.is_repeatable())
+            && self.out.rewind(*mark);
+        if may_retry {
+            self.session.reported.clone_from(reported);
+        }
+        may_retry
+    }
+}
+
+/// A Query message has no parameter values. Only PREPARE may name parameters.
 fn check_parameters(prepared: &Prepared) -> SqlResult<()> {
-    let is_prepare = |statement: &Statement| matches!(statement, Statement::Utility(utility) if matches!(**utility, Utility::Prepare { .. }));
     match prepared.parameter {
-        Some((number, at)) if !prepared.statement.as_ref().is_some_and(is_prepare) => {
-            let position = syntax::position(&prepared.source, at);
-            Err(SqlError::new(sqlstate::UNDEFINED_PARAMETER, format!("there is no parameter ${number}"))
-                .at(Some(position)))
+        Some((number, at)) if !matches!(prepared.utility(), Some(Utility::Prepare { .. })) => {
+            let error = SqlError::new(sqlstate::UNDEFINED_PARAMETER, format!("there is no parameter ${number}"));
+            Err(error.at(Some(syntax::position(&prepared.source, at))))
         }
         _ => Ok(()),
     }
@@ -140,11 +128,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_parameters_are_missed() {
+    fn only_real_parameters_are_reported() {
         let missed = |source: &str| {
-            let parsed = syntax::parse(source).unwrap().pop().unwrap();
-            let mut prepared = Prepared::new(source.into(), Some(parsed.statement), Vec::new(), 0);
-            prepared.parameter = parsed.parameter;
+            let prepared = Prepared::parsed(source.into(), syntax::parse(source).unwrap().pop().unwrap(), Vec::new());
             check_parameters(&prepared).err().map(|error| (error.0.message, error.0.position))
         };
         let no = |number: &str, position: u32| Some((format!("there is no parameter ${number}"), Some(position)));

@@ -1,0 +1,142 @@
+//! The asynchronous evaluator, for expressions that may wait. It passes every subtree that cannot to `expr`.
+
+use std::task::Poll;
+
+use catalog::SqlResult;
+use env::BoxFuture;
+use expr::functions::{self, Volatility};
+use expr::{Datum, Domain, Expr, FunctionId, SqlType};
+use planner::plan::deeper;
+
+use crate::Context;
+
+/// True if the expression calls a routine or a volatile built-in function.
+pub fn may_wait(expr: &Expr) -> bool {
+    match expr {
+        Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. } => false,
+        _ => expr.any(&mut |part| match part {
+            Expr::Routine { .. } => true,
+            Expr::Call { function, .. } => is_volatile(*function),
+            Expr::CheckDomain { domain, .. } => domain.checks.iter().any(|check| may_wait(&check.condition)),
+            _ => false,
+        }),
+    }
+}
+
+fn is_volatile(function: FunctionId) -> bool {
+    functions::by_id(function).is_some_and(|entry| entry.volatility == Volatility::Volatile)
+}
+
+pub async fn value(ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {
+    let mut work = boxed(ctx, expr, row);
+    std::future::poll_fn(|task| -> Poll<_> { deeper(|| work.as_mut().poll(task)) }).await
+}
+
+async fn operand(ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {
+    if may_wait(expr) { value(ctx, expr, row).await } else { Ok(expr.eval(row, &ctx.eval())?) }
+}
+
+async fn operands(ctx: &Context, exprs: &[Expr], row: &[Datum]) -> SqlResult<Vec<Datum>> {
+    let mut values = Vec::with_capacity(exprs.len());
+    for expr in exprs {
+        values.push(operand(ctx, expr, row).await?);
+    }
+    Ok(values)
+}
+
+fn boxed<'a>(ctx: &'a Context, expr: &'a Expr, row: &'a [Datum]) -> BoxFuture<'a, SqlResult<Datum>> {
+    Box::pin(async move {
+        match expr {
+            Expr::Routine { routine, args, ty } => {
+                let values = operands(ctx, args, row).await?;
+                if routine.strict && values.iter().any(Datum::is_null) {
+                    return Ok(Datum::Null);
+                }
+                let types: Vec<SqlType> = args.iter().map(Expr::ty).collect();
+                ctx.shared.host.call_routine(ctx, routine.oid, values, &types, *ty).await
+            }
+            Expr::Call { function, args, ty } => {
+                let values = operands(ctx, args, row).await?;
+                if let Some(call) = ctx.shared.host.call_blocking(ctx, *function, &values) {
+                    return call.await;
+                }
+                let args = args.iter().enumerate().map(|(index, arg)| Expr::Column { index, ty: arg.ty() }).collect();
+                Ok(Expr::Call { function: *function, args, ty: *ty }.eval(&values, &ctx.eval())?)
+            }
+            Expr::And(args) => connective(ctx, args, row, false).await,
+            Expr::Or(args) => connective(ctx, args, row, true).await,
+            Expr::Case { whens, otherwise, .. } => {
+                let mut chosen = otherwise.as_deref();
+                for (when, then) in whens {
+                    if let Datum::Bool(true) = operand(ctx, when, row).await? {
+                        chosen = Some(then);
+                        break;
+                    }
+                }
+                match chosen {
+                    Some(chosen) => operand(ctx, chosen, row).await,
+                    None => Ok(Datum::Null),
+                }
+            }
+            Expr::Coalesce { args, .. } => {
+                for arg in args {
+                    let value = operand(ctx, arg, row).await?;
+                    if !value.is_null() {
+                        return Ok(value);
+                    }
+                }
+                Ok(Datum::Null)
+            }
+            Expr::Let { slot, value, body } => {
+                let mut inner = ctx.clone();
+                inner.bind(*slot, operand(ctx, value, row).await?);
+                operand(&inner, body, row).await
+            }
+            Expr::CheckDomain { arg, domain, each_element } => {
+                let value = operand(ctx, arg, row).await?;
+                check_domain(ctx, domain, Domain::checked_values(&value, *each_element)).await?;
+                Ok(value)
+            }
+            _ => with_all_operands(ctx, expr, row).await,
+        }
+    })
+}
+
+/// AND if `decisive` is false, OR if it is true.
+async fn connective(ctx: &Context, args: &[Expr], row: &[Datum], decisive: bool) -> SqlResult<Datum> {
+    let mut result = Datum::Bool(!decisive);
+    for arg in args {
+        match operand(ctx, arg, row).await? {
+            Datum::Bool(value) if value == decisive => return Ok(Datum::Bool(decisive)),
+            Datum::Null => result = Datum::Null,
+            _ => {}
+        }
+    }
+    Ok(result)
+}
+
+async fn check_domain(ctx: &Context, domain: &Domain, values: &[Datum]) -> SqlResult<()> {
+    for value in values {
+        domain.check_not_null(value)?;
+        for check in &domain.checks {
+            if let Datum::Bool(false) = operand(ctx, &check.condition, std::slice::from_ref(value)).await? {
+                return Err(domain.violation(check).into());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Evaluates the operands in order, and then the expression itself over their values.
+async fn with_all_operands(ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {
+    let mut values = Vec::new();
+    for child in expr.children() {
+        values.push(operand(ctx, child, row).await?);
+    }
+    let (mut over_values, mut index) = (expr.clone(), 0);
+    over_values.for_each_child_mut(&mut |child| {
+        *child = Expr::Column { index, ty: child.ty() };
+        index += 1;
+    });
+    Ok(over_values.eval(&values, &ctx.eval())?)
+}

@@ -1,0 +1,60 @@
+//! CALL and DO.
+
+use catalog::{Catalog, SqlResult};
+use expr::{Expr, SqlType};
+use planner::bind::{BoundCall, bind_procedure_call};
+use planner::plan::Field;
+use syntax::ast::{Call, Name};
+
+use super::cluster;
+use crate::routines;
+use crate::statement::{Command, Execution, Prepared, StatementContext, named, snapshot};
+
+pub async fn run_do(cx: &StatementContext, language: Option<&Name>, body: &str) -> SqlResult<Execution> {
+    snapshot::begin_statement(cx).await?;
+    routines::run_do(cx, language, body).await?;
+    Ok(Execution::done("DO"))
+}
+
+pub async fn call(cx: &StatementContext, statement: &Call, command: Command<'_>) -> SqlResult<Execution> {
+    if cluster::is_procedure(statement) {
+        return cluster::call(cx, statement, command).await;
+    }
+    let (bound, args) = {
+        let snapshot = snapshot::begin_statement(cx).await?;
+        let bound = bind(cx, statement, command.prepared, &snapshot.catalog)?;
+        let mut ctx = snapshot.executor(cx);
+        ctx.params = command.params.to_vec();
+        let args = cx.guard(ctx.compute(&bound.args, &[])).await?;
+        // The procedure may commit, so nothing here keeps the transaction.
+        (bound, args)
+    };
+    let types: Vec<SqlType> = bound.args.iter().map(Expr::ty).collect();
+    let outputs = routines::run_call(cx, bound.oid, args, &types).await?;
+    Ok(match fields(&bound) {
+        Some(fields) => Execution::with_rows("CALL", fields, outputs.into_iter().collect()),
+        None => Execution::done("CALL"),
+    })
+}
+
+/// The types of the statement's parameters, and its result columns.
+pub async fn describe(
+    cx: &StatementContext,
+    statement: &Call,
+    prepared: &Prepared,
+) -> SqlResult<(Vec<SqlType>, Option<Vec<Field>>)> {
+    if cluster::is_procedure(statement) {
+        return Ok((Vec::new(), None));
+    }
+    let bound = bind(cx, statement, prepared, &*named::current_catalog(cx).await?)?;
+    Ok((bound.params.clone(), fields(&bound)))
+}
+
+fn bind(cx: &StatementContext, statement: &Call, prepared: &Prepared, catalog: &Catalog) -> SqlResult<BoundCall> {
+    bind_procedure_call(statement, prepared.environment(catalog, &cx.search_path(catalog)))
+}
+
+fn fields(call: &BoundCall) -> Option<Vec<Field>> {
+    let field = |(name, ty): &(String, SqlType)| Field { ty: *ty, ..super::text_field(name) };
+    (!call.outputs.is_empty()).then(|| call.outputs.iter().map(field).collect())
+}

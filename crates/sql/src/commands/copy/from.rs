@@ -1,0 +1,155 @@
+//! COPY FROM STDIN.
+//!
+//! The rows go the way of INSERT: a statement `INSERT INTO t (columns) VALUES ($1, …)` is planned once, and its parameters
+//! are each line's fields. They are written in batches to the transaction's buffer, which spills: memory does not grow
+//! with the number of lines.
+
+use std::sync::Arc;
+
+use expr::{Oid, Row};
+
+use super::columns::{Column, copied_columns};
+use super::csv::Forced;
+use super::options::Options;
+use super::rows::RowReader;
+use crate::commands::maintenance::require_rows;
+use crate::statement::{Output, Prepared, Request, ResultWriter, StatementContext};
+use crate::statement::{execution, snapshot, transaction};
+use catalog::SqlError;
+use catalog::SqlResult;
+use executor::write::Modification;
+use executor::{BATCH_ROWS, Context, PlanRef, Scope};
+use planner::plan::Node;
+use syntax::ast::{
+    Alias, AssignTarget, CopySource, CopyStatement, Expr, ExprKind, Insert, ObjectName, Query, QueryBody, Select,
+    Statement, TableRef, Target,
+};
+
+/// Returns the number of rows.
+pub async fn run(
+    cx: &StatementContext,
+    copy: &CopyStatement,
+    options: &Options,
+    within: &Prepared,
+    client: &mut ResultWriter<'_>,
+) -> SqlResult<u64> {
+    let CopySource::Table { name, columns } = &copy.source else {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "COPY FROM needs a table"));
+    };
+    let mut snapshot = snapshot::begin_statement(cx).await?;
+    let (table, columns, invocation) = loop {
+        let table = cx.find_table(&snapshot.catalog, name)?;
+        require_rows(&table, "copy to")?;
+        transaction::require_read_write(cx, "COPY FROM")?;
+        let columns = copied_columns(&table, columns)?;
+        let declared: Vec<Oid> = columns.iter().map(|column| column.ty.oid).collect();
+        let prepared =
+            Arc::new(Prepared::new(within.source.clone(), insert(name, &columns, copy.filter.as_ref()), declared));
+        let invocation = execution::admit(cx, Request::new(&prepared, &[]), &mut snapshot).await?;
+        // The table may have been altered while the statement waited for its lock.
+        if cx.find_table(&snapshot.catalog, name)? == table {
+            break (table, columns, invocation);
+        }
+    };
+    transaction::materialize_portals(cx).await?;
+    let names: Vec<String> = columns.iter().map(|column| column.name.text.clone()).collect();
+    let forced = Forced {
+        not_null: options.force_not_null.flags("FORCE_NOT_NULL", &names)?,
+        null: options.force_null.flags("FORCE_NULL", &names)?,
+    };
+    let plan = PlanRef::within(invocation.planned.clone(), |planned| &planned.plan);
+    let ctx = execution::executor_context(cx, &snapshot, invocation);
+    let out = client.begin_copy();
+    let work = async {
+        out.copy_in(options.format, columns.len()).await?;
+        let reader = RowReader::new(options, forced, table.name.clone(), columns);
+        let mut input = Input { reader, plan: plan.input(0), ctx: ctx.clone(), out, is_over: false };
+        let node = plan.try_map(|plan| if let Node::Modify(node) = &plan.node { Some(&**node) } else { None });
+        let node = node.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "COPY was not planned as an INSERT"))?;
+        let mut modification = Modification::start(&ctx, node, &Scope::default()).await?;
+        while let Some(rows) = input.next().await? {
+            modification.write(&ctx, rows).await?;
+        }
+        modification.finish(&ctx).await
+    };
+    cx.guard(work).await
+}
+
+/// `INSERT INTO name (columns) VALUES ($1, …)`; with a filter `… SELECT * FROM (VALUES ($1, …)) AS name (columns) WHERE …`.
+fn insert(name: &ObjectName, columns: &[Column], filter: Option<&Expr>) -> Statement {
+    let params = (1..=columns.len() as u32).map(|number| Expr::new(ExprKind::Param(number), 0)).collect();
+    let values = super::query(QueryBody::Values(vec![params]));
+    let source = match filter {
+        None => values,
+        Some(filter) => {
+            let names = columns.iter().map(|column| column.name.clone()).collect();
+            let alias = Some(Alias { name: name.name.clone(), columns: names });
+            let from = TableRef::Query { query: Box::new(values), lateral: false, alias, at: 0 };
+            let all = Target { expr: Expr::new(ExprKind::Star(Vec::new()), 0), alias: None };
+            let select =
+                Select { targets: vec![all], from: vec![from], filter: Some(filter.clone()), ..Select::default() };
+            super::query(QueryBody::Select(Box::new(select)))
+        }
+    };
+    let target = |column: &Column| AssignTarget { column: column.name.clone(), indirection: Vec::new() };
+    Statement::Insert(Box::new(Insert {
+        with: None,
+        table: name.clone(),
+        alias: None,
+        columns: columns.iter().map(target).collect(),
+        // As PostgreSQL has it, COPY gives identity columns their values whatever they are GENERATED as.
+        overriding: Some(syntax::ast::Overriding::SystemValue),
+        source: Some(source),
+        on_conflict: None,
+        returning: Vec::new(),
+    }))
+}
+
+/// Turns the client's data into the input rows of the INSERT.
+struct Input<'a, 'o> {
+    reader: RowReader<'o>,
+    /// Computes the row to insert from the parameters, which are the fields of one line.
+    plan: PlanRef,
+    ctx: Context,
+    out: &'a mut dyn Output,
+    is_over: bool,
+}
+
+impl Input<'_, '_> {
+    async fn next(&mut self) -> SqlResult<Option<Vec<Row>>> {
+        let mut rows = Vec::new();
+        self.ctx.yield_if_due().await?;
+        while rows.len() < BATCH_ROWS {
+            match self.reader.next(&self.ctx.eval())? {
+                Some(fields) => self.derive(fields, &mut rows).await?,
+                None if self.is_over => break,
+                None => match self.out.copy_data().await? {
+                    Some(data) => self.reader.feed(&data)?,
+                    None => {
+                        self.reader.finish()?;
+                        self.is_over = true;
+                    }
+                },
+            }
+        }
+        Ok(Some(rows).filter(|rows| !rows.is_empty()))
+    }
+
+    /// Appends the row of one line, unless the WHERE clause rejects it.
+    async fn derive(&mut self, fields: Row, out: &mut Vec<Row>) -> SqlResult<()> {
+        for (slot, value) in self.ctx.params.iter_mut().zip(fields) {
+            *slot = value;
+        }
+        if let Node::Values { rows } = &self.plan.node
+            && let [row] = &rows[..]
+        {
+            out.push(self.ctx.compute(row, &[]).await?);
+            return Ok(());
+        }
+        let mut root = executor::open(&self.plan, &Scope::default())?;
+        while let Some(rows) = root.next(&self.ctx).await? {
+            out.extend(rows);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,185 @@
+//! Turns the client's data into rows of values for the copied columns.
+
+use expr::encoding::utf8_text;
+use expr::{Datum, EvalContext, Row};
+
+use super::columns::Column;
+use super::csv::Forced;
+use super::lines::Lines;
+use super::options::Options;
+use super::{Fields, bad_format, binary, csv, text};
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::CopyFormat;
+use syntax::ast::CopyHeader;
+
+pub(crate) struct RowReader<'o> {
+    source: Source<'o>,
+    parser: RowParser<'o>,
+    /// The next line names the columns.
+    awaits_header: bool,
+    /// No more data will be fed.
+    is_complete: bool,
+}
+
+enum Source<'o> {
+    Lines(Lines<'o>),
+    Binary(binary::Reader),
+}
+
+impl<'o> RowReader<'o> {
+    pub fn new(options: &'o Options, forced: Forced, relation: String, columns: Vec<Column>) -> RowReader<'o> {
+        let source = match options.format {
+            CopyFormat::Text => Source::Lines(Lines::new(None, &options.converter)),
+            CopyFormat::Csv => Source::Lines(Lines::new(Some((options.quote, options.escape)), &options.converter)),
+            CopyFormat::Binary => Source::Binary(binary::Reader::default()),
+        };
+        let parser = RowParser { options, forced, relation, columns, fields: Fields::default(), line: 0 };
+        RowReader { source, parser, awaits_header: options.header != CopyHeader::No, is_complete: false }
+    }
+
+    pub fn feed(&mut self, data: &[u8]) -> SqlResult<()> {
+        match &mut self.source {
+            Source::Lines(lines) => lines.feed(data)?,
+            Source::Binary(reader) => reader.feed(data),
+        }
+        Ok(())
+    }
+
+    /// Notes that no more data will be fed.
+    pub fn finish(&mut self) -> SqlResult<()> {
+        self.is_complete = true;
+        match &mut self.source {
+            Source::Lines(lines) => lines.finish(),
+            Source::Binary(_) => Ok(()),
+        }
+    }
+
+    /// The values of the next row; `None` until more is fed, and after the last.
+    pub fn next(&mut self, eval: &EvalContext<'_>) -> SqlResult<Option<Row>> {
+        let parser = &mut self.parser;
+        match &mut self.source {
+            Source::Binary(reader) => {
+                if reader.next(parser.columns.len(), &mut parser.fields)? {
+                    return parser.binary_row(eval).map(Some);
+                }
+                if self.is_complete {
+                    reader.end()?;
+                }
+                Ok(None)
+            }
+            Source::Lines(lines) => loop {
+                let (line, number) = match lines.next() {
+                    Ok(Some(line)) => line,
+                    // Empty input has an empty header.
+                    Ok(None) if self.is_complete && self.awaits_header => (&[][..], 1),
+                    Ok(None) => return Ok(None),
+                    Err(error) => {
+                        parser.line = lines.number();
+                        return Err(parser.in_context(error, String::new()));
+                    }
+                };
+                parser.line = number;
+                if !std::mem::take(&mut self.awaits_header) {
+                    return parser.text_row(line, eval).map(Some);
+                }
+                if parser.options.header == CopyHeader::Match {
+                    let checked =
+                        parser.split(line).and_then(|()| check_header(parser.options, &parser.columns, &parser.fields));
+                    checked.map_err(|error| parser.in_line(error, line))?;
+                }
+            },
+        }
+    }
+}
+
+/// Makes a row of one line, or of one binary tuple.
+struct RowParser<'o> {
+    options: &'o Options,
+    forced: Forced,
+    relation: String,
+    columns: Vec<Column>,
+    fields: Fields,
+    /// The number of the line, for errors.
+    line: u64,
+}
+
+impl RowParser<'_> {
+    fn split(&mut self, line: &[u8]) -> SqlResult<()> {
+        match self.options.format {
+            // A table without columns has empty lines.
+            _ if self.columns.is_empty() && line.is_empty() => self.fields.clear(),
+            CopyFormat::Csv => csv::split(line, self.options, &self.forced, &mut self.fields)?,
+            _ => text::split(line, self.options.delimiter, &self.options.null, &mut self.fields)?,
+        }
+        Ok(())
+    }
+
+    fn text_row(&mut self, line: &[u8], eval: &EvalContext<'_>) -> SqlResult<Row> {
+        self.split(line).map_err(|error| self.in_line(error, line))?;
+        if self.fields.len() > self.columns.len() {
+            return Err(self.in_line(bad_format("extra data after last expected column"), line));
+        }
+        let value = |(at, column): (usize, &Column)| {
+            if at == self.fields.len() {
+                return Err(self.in_line(bad_format(format!("missing data for column \"{}\"", column.name)), line));
+            }
+            let Some(bytes) = self.fields.get(at) else { return Ok(Datum::Null) };
+            let value = utf8_text(bytes).and_then(|text| Datum::parse(text, column.ty, eval));
+            value.map_err(|error| {
+                self.in_context(error.into(), format!(", column {}: \"{}\"", column.name, shown(bytes)))
+            })
+        };
+        self.columns.iter().enumerate().map(value).collect()
+    }
+
+    fn binary_row(&mut self, eval: &EvalContext<'_>) -> SqlResult<Row> {
+        self.line += 1;
+        let value = |(at, column): (usize, &Column)| {
+            let value = self.fields.get(at).map_or(Ok(Datum::Null), |bytes| Datum::from_binary(bytes, column.ty, eval));
+            value.map_err(|error| self.in_context(error.into(), format!(", column {}", column.name)))
+        };
+        self.columns.iter().enumerate().map(value).collect()
+    }
+
+    fn in_line(&self, error: SqlError, line: &[u8]) -> SqlError {
+        self.in_context(error, format!(": \"{}\"", shown(line)))
+    }
+
+    fn in_context(&self, mut error: SqlError, particulars: String) -> SqlError {
+        error.0.context = Some(format!("COPY {}, line {}{particulars}", self.relation, self.line));
+        error
+    }
+}
+
+/// HEADER MATCH: the first line has the columns' names.
+fn check_header(options: &Options, columns: &[Column], fields: &Fields) -> SqlResult<()> {
+    let (got, expected) = (fields.len(), columns.len());
+    if got != expected {
+        let message = format!("wrong number of fields in header line: got {got}, expected {expected}");
+        return Err(bad_format(message));
+    }
+    for (at, column) in columns.iter().enumerate() {
+        let field = fields.get(at).map(String::from_utf8_lossy);
+        if field.as_deref() != Some(column.name.as_str()) {
+            let null = || format!("null value (\"{}\")", String::from_utf8_lossy(&options.null));
+            let got = field.map_or_else(null, |field| format!("\"{field}\""));
+            let expected = &column.name;
+            let message =
+                format!("column name mismatch in header line field {}: got {got}, expected \"{expected}\"", at + 1);
+            return Err(bad_format(message));
+        }
+    }
+    Ok(())
+}
+
+/// At most a hundred bytes of the data.
+fn shown(bytes: &[u8]) -> String {
+    const BYTES_MAX: usize = 100;
+    let text = String::from_utf8_lossy(bytes);
+    if text.len() <= BYTES_MAX {
+        text.into_owned()
+    } else {
+        format!("{}...", &text[..text.floor_char_boundary(BYTES_MAX)])
+    }
+}

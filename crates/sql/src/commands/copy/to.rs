@@ -1,0 +1,215 @@
+//! COPY TO STDOUT.
+
+use std::sync::Arc;
+
+use expr::{EvalContext, Row};
+
+use super::columns::copied_columns;
+use super::options::Options;
+use super::{binary, csv, text};
+use crate::commands::maintenance::require_rows;
+use crate::statement::execution::{self, Consumer};
+use crate::statement::{Prepared, Request, ResultWriter, StatementContext, history, snapshot};
+use catalog::Catalog;
+use catalog::RelationKind;
+use catalog::SqlError;
+use catalog::SqlResult;
+use planner::plan::Field;
+use syntax::ast::CopyFormat;
+use syntax::ast::{
+    CopyHeader, CopySource, CopyStatement, Distinctness, Expr, ExprKind, Name, ObjectName, Query, QueryBody, Select,
+    Statement, TableRef, Target,
+};
+
+/// What is gathered before it goes to the client.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// Returns the number of rows.
+pub async fn run(
+    cx: &StatementContext,
+    copy: &CopyStatement,
+    options: &Options,
+    within: &Prepared,
+    client: &mut ResultWriter<'_>,
+) -> SqlResult<u64> {
+    let prepare = |statement| Arc::new(within.part(statement));
+    let (prepared, mut snapshot) = match &copy.source {
+        CopySource::Statement(statement) => {
+            let prepared = prepare((**statement).clone());
+            let snapshot = history::begin_prepared(cx, &prepared).await?;
+            (prepared, snapshot)
+        }
+        CopySource::Table { name, columns } => {
+            let snapshot = snapshot::begin_statement(cx).await?;
+            (prepare(table_query(cx, &snapshot.catalog, name, columns)?), snapshot)
+        }
+    };
+    let invocation = execution::admit(cx, Request::new(&prepared, &[]), &mut snapshot).await?;
+    let Some(fields) = invocation.planned.fields().map(<[Field]>::to_vec) else {
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "COPY query must have a RETURNING clause"));
+    };
+    let names: Vec<String> = fields.iter().map(|field| field.name.clone()).collect();
+    let force = options.force_quote.flags("FORCE_QUOTE", &names)?;
+    let mut writer = Writer { options, fields: &fields, force, form: Vec::new() };
+    let mut execution = execution::open(cx, &snapshot, invocation, Consumer::Portal { first: usize::MAX }).await?;
+    let (scope, out) = (cx.eval_scope(), client.begin_copy());
+    let work = async {
+        out.copy_out(options.format, fields.len())?;
+        let mut piece = Piece { data: Vec::with_capacity(PIECE_BYTES), ends: Vec::new() };
+        writer.begin(&mut piece)?;
+        let mut count = 0;
+        while let Some(rows) = execution.next(executor::BATCH_ROWS).await? {
+            for row in &rows {
+                writer.put(&mut piece.data, row, &scope.eval())?;
+                piece.end_message();
+                count += 1;
+                if piece.data.len() >= PIECE_BYTES {
+                    out.copy_out_all(&piece.data, &piece.ends).await?;
+                    piece.clear();
+                }
+            }
+        }
+        writer.end(&mut piece);
+        out.copy_out_all(&piece.data, &piece.ends).await?;
+        out.copy_out_done().map(|()| count)
+    };
+    cx.guard(work).await
+}
+
+/// The query of `COPY name (columns) TO`.
+fn table_query(cx: &StatementContext, catalog: &Catalog, name: &ObjectName, columns: &[Name]) -> SqlResult<Statement> {
+    let table = cx.find_table(catalog, name)?;
+    let refused = |kind: &str| {
+        SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("cannot copy from {kind} \"{}\"", table.name))
+            .with_hint("Try the COPY (SELECT ...) TO variant.")
+    };
+    match table.kind {
+        RelationKind::View { .. } => return Err(refused("view")),
+        RelationKind::MaterializedView { .. } => return Err(refused("materialized view")),
+        RelationKind::Partitioned(_) => return Err(refused("partitioned table")),
+        RelationKind::Virtual => {}
+        _ => require_rows(&table, "copy from")?,
+    }
+    let columns: Vec<Name> = copied_columns(&table, columns)?.into_iter().map(|column| column.name).collect();
+    Ok(Statement::Query(Box::new(select(name, &columns, true))))
+}
+
+/// `SELECT columns FROM [ONLY] name`
+pub(crate) fn select(name: &ObjectName, columns: &[Name], only: bool) -> Query {
+    let target =
+        |column: &Name| Target { expr: Expr::new(ExprKind::Column(vec![column.clone()]), column.at), alias: None };
+    let select = Select {
+        distinct: Distinctness::All,
+        targets: columns.iter().map(target).collect(),
+        from: vec![TableRef::Relation { name: name.clone(), only, alias: None, sampled: None }],
+        ..Select::default()
+    };
+    super::query(QueryBody::Select(Box::new(select)))
+}
+
+/// Messages for the client, one for each row.
+struct Piece {
+    data: Vec<u8>,
+    /// Where each of them ends.
+    ends: Vec<usize>,
+}
+
+impl Piece {
+    fn end_message(&mut self) {
+        self.ends.push(self.data.len());
+    }
+
+    fn clear(&mut self) {
+        self.data.clear();
+        self.ends.clear();
+    }
+}
+
+struct Writer<'a> {
+    options: &'a Options,
+    fields: &'a [Field],
+    /// CSV: columns whose values always stand in quotes.
+    force: Vec<bool>,
+    /// A value's text before it is escaped.
+    form: Vec<u8>,
+}
+
+impl Writer<'_> {
+    fn begin(&self, piece: &mut Piece) -> SqlResult<()> {
+        let out = &mut piece.data;
+        if self.options.format == CopyFormat::Binary {
+            // It has no message of its own: as PostgreSQL has it, clients look for it in front of the first row.
+            binary::put_header(out);
+        } else if self.options.header != CopyHeader::No {
+            for (at, field) in self.fields.iter().enumerate() {
+                if at > 0 {
+                    out.push(self.options.delimiter);
+                }
+                match self.options.format {
+                    CopyFormat::Csv => {
+                        csv::put(out, field.name.as_bytes(), self.options, false, self.fields.len() == 1);
+                    }
+                    _ => text::put(out, field.name.as_bytes(), self.options.delimiter),
+                }
+            }
+            out.push(b'\n');
+            self.options.converter.encode(out, 0)?;
+            piece.end_message();
+        }
+        Ok(())
+    }
+
+    fn put(&mut self, out: &mut Vec<u8>, row: &Row, eval: &EvalContext<'_>) -> SqlResult<()> {
+        match self.options.format {
+            CopyFormat::Binary => self.put_binary(out, row, eval),
+            _ => {
+                let start = out.len();
+                self.put_line(out, row, eval);
+                Ok(self.options.converter.encode(out, start)?)
+            }
+        }
+    }
+
+    fn put_line(&mut self, out: &mut Vec<u8>, row: &Row, eval: &EvalContext<'_>) {
+        let form = &mut self.form;
+        for (at, (field, value)) in self.fields.iter().zip(row).enumerate() {
+            if at > 0 {
+                out.push(self.options.delimiter);
+            }
+            if value.is_null() {
+                out.extend_from_slice(&self.options.null);
+                continue;
+            }
+            form.clear();
+            value.to_text_bytes(field.ty, eval, form);
+            match self.options.format {
+                CopyFormat::Csv => csv::put(out, form, self.options, self.force[at], self.fields.len() == 1),
+                _ => text::put(out, form, self.options.delimiter),
+            }
+        }
+        out.push(b'\n');
+    }
+
+    fn put_binary(&self, out: &mut Vec<u8>, row: &Row, eval: &EvalContext<'_>) -> SqlResult<()> {
+        out.extend_from_slice(&binary::column_count(self.fields.len())?.to_be_bytes());
+        for (field, value) in self.fields.iter().zip(row) {
+            if value.is_null() {
+                out.extend_from_slice(&(-1_i32).to_be_bytes());
+                continue;
+            }
+            let at = out.len();
+            out.extend_from_slice(&[0; 4]);
+            value.to_binary(field.ty, eval, out)?;
+            let length = (out.len() - at - 4) as i32;
+            out[at..at + 4].copy_from_slice(&length.to_be_bytes());
+        }
+        Ok(())
+    }
+
+    fn end(&self, piece: &mut Piece) {
+        if self.options.format == CopyFormat::Binary {
+            binary::put_trailer(&mut piece.data);
+            piece.end_message();
+        }
+    }
+}

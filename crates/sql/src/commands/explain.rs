@@ -1,0 +1,179 @@
+//! EXPLAIN, and EXPLAIN ANALYZE, which runs the statement and discards its rows.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use catalog::{SqlError, SqlResult};
+use executor::{PlanRef, Profile};
+use expr::{Datum, SqlType};
+use planner::plan::explain::json::{Object, Value, document};
+use planner::plan::explain::{Actual, explain_json};
+use planner::plan::{ExplainStyle, Field, Plan, explain};
+use syntax::ast::{Explain, ExplainFormat, Statement, Utility};
+
+use super::schema_change::{self, Analysis, Change};
+use super::{prepare, text_field};
+use crate::prepared::planned_part;
+use crate::statement::execution::{self, Consumer};
+use crate::statement::snapshot::StatementSnapshot;
+use crate::statement::{Command, Execution, Prepared, Request, StatementContext, history, newer_relations};
+
+pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_>) -> SqlResult<Execution> {
+    check_options(statement)?;
+    let Some((prepared, params, mut snapshot)) = explained(cx, &statement.statement, command).await? else {
+        let nothing = match statement.format {
+            ExplainFormat::Json => "[\n  \"Utility Statement\"\n]",
+            _ => "Utility statements have no plan structure",
+        };
+        return Ok(result(statement, vec![nothing.to_owned()]));
+    };
+    let waits = snapshot.open.txn.waits();
+    cx.session().transaction().retries.baseline.get_or_insert(waits);
+    let (request, began) = (Request::new(&prepared, &params), cx.env().now());
+    let planned = newer_relations::plan(cx, request, &mut snapshot).await?.planned;
+    let elapsed = |since| statement.summary.unwrap_or(statement.analyze).then(|| ms(cx.env().now().since(since)));
+    let mut summary = Summary { planning: elapsed(began), ..Summary::default() };
+    let (mut plan, mut profile) = (PlanRef::within(planned, |planned| &planned.plan), Profile::default());
+    if statement.analyze {
+        let began = cx.env().now();
+        if let Statement::Ddl(create) = &statement.statement {
+            let analysis = Analysis::default();
+            schema_change::run(cx, Change::Statement(create), command, Some(&analysis)).await?;
+            if let Some((ran, figures)) = analysis.into_inner() {
+                // Of CREATE TABLE AS, PostgreSQL shows the query and not how its rows are written.
+                (plan, profile) = (if ran.node.is_write() { ran.input(0) } else { ran }, figures);
+            }
+        } else {
+            let invocation = execution::admit(cx, request, &mut snapshot).await?;
+            plan = PlanRef::within(invocation.planned.clone(), |planned| &planned.plan);
+            let mut execution = execution::open(cx, &snapshot, invocation, Consumer::Profiling(&profile)).await?;
+            while cx.guard(execution.next(usize::MAX)).await?.is_some() {}
+        }
+        summary.execution = elapsed(began);
+        summary.add_waits(cx, &snapshot, statement.timing);
+    }
+    Ok(result(statement, describe(&plan, statement, &profile, &summary)))
+}
+
+/// Begins the part of the statement that has a plan, and returns it with its parameters.
+async fn explained(
+    cx: &StatementContext,
+    statement: &Statement,
+    command: Command<'_>,
+) -> SqlResult<Option<(Arc<Prepared>, Vec<Datum>, StatementSnapshot)>> {
+    if let Statement::Utility(utility) = statement
+        && let Utility::Execute { name, args } = &**utility
+    {
+        let named = prepare::find(cx, name.as_str(), args)?;
+        let snapshot = history::begin_prepared(cx, &named.prepared).await?;
+        let params = prepare::evaluate(cx, &snapshot, args, named.param_types(), command).await?;
+        return Ok(Some((named.prepared, params, snapshot)));
+    }
+    let Some(part) = planned_part(statement) else { return Ok(None) };
+    let prepared = Arc::new(command.prepared.part(part));
+    let snapshot = history::begin_prepared(cx, &prepared).await?;
+    Ok(Some((prepared, command.params.to_vec(), snapshot)))
+}
+
+/// What is said below the plan. Times are in milliseconds.
+#[derive(Default)]
+struct Summary {
+    /// For locks, and for writers that were announced.
+    waits: Option<(f64, f64)>,
+    restarts: u64,
+    planning: Option<f64>,
+    execution: Option<f64>,
+}
+
+fn ms(time: Duration) -> f64 {
+    time.as_secs_f64() * 1000.0
+}
+
+/// The answer's rows: the plan, with what its operators have done if they have run, and the summary.
+fn describe(plan: &Plan, statement: &Explain, profile: &Profile, summary: &Summary) -> Vec<String> {
+    let actual = |plan: &Plan| {
+        let figures = profile.of(plan)?;
+        let time = statement.timing.then_some(figures.time);
+        Some(Actual { rows: figures.rows, loops: figures.loops, time })
+    };
+    let style = ExplainStyle {
+        costs: statement.costs,
+        verbose: statement.verbose,
+        actual: if statement.analyze { Some(&actual) } else { None },
+    };
+    match statement.format {
+        ExplainFormat::Json => {
+            let mut object = vec![("Plan", Value::Object(explain_json(plan, &style)))];
+            summary.add_to(&mut object, statement.analyze);
+            vec![document(object)]
+        }
+        _ => {
+            let mut lines = explain(plan, &style);
+            summary.write(&mut lines);
+            lines
+        }
+    }
+}
+
+impl Summary {
+    /// Adds the waits and restarts of all attempts at the statement.
+    fn add_waits(&mut self, cx: &StatementContext, snapshot: &StatementSnapshot, timing: bool) {
+        let (mut waits, restarts) = snapshot.open.txn.waits();
+        let retries = &cx.session().transaction().retries;
+        let (before, restarts_before) = retries.baseline.unwrap_or_default();
+        waits += retries.aborted.0;
+        let locks = ms(waits.locks.saturating_sub(before.locks));
+        let writers = ms(waits.writers.saturating_sub(before.writers));
+        self.waits = (timing && locks + writers > 0.0).then_some((locks, writers));
+        self.restarts = restarts + retries.aborted.1 - restarts_before;
+    }
+
+    fn write(&self, lines: &mut Vec<String>) {
+        let waits = self.waits.iter();
+        lines.extend(waits.map(|(locks, writers)| format!("Waits: locks={locks:.3} ms writers={writers:.3} ms")));
+        if self.restarts > 0 {
+            lines.push(format!("Restarts: {}", self.restarts));
+        }
+        lines.extend(self.planning.iter().map(|ms| format!("Planning Time: {ms:.3} ms")));
+        lines.extend(self.execution.iter().map(|ms| format!("Execution Time: {ms:.3} ms")));
+    }
+
+    fn add_to(&self, object: &mut Object, analyze: bool) {
+        let time = |ms: f64| Value::Real(ms, 3);
+        if let Some((locks, writers)) = self.waits {
+            object.extend([("Lock Wait Time", time(locks)), ("Writer Wait Time", time(writers))]);
+        }
+        if self.restarts > 0 {
+            object.push(("Restarts", Value::Count(self.restarts)));
+        }
+        object.extend(self.planning.map(|ms| ("Planning Time", time(ms))));
+        if analyze {
+            object.push(("Triggers", Value::Objects(Vec::new())));
+        }
+        object.extend(self.execution.map(|ms| ("Execution Time", time(ms))));
+    }
+}
+
+/// The answer's only column.
+pub(crate) fn plan_field(statement: &Explain) -> Field {
+    let ty = if statement.format == ExplainFormat::Json { SqlType::JSON } else { SqlType::TEXT };
+    Field { ty, ..text_field("QUERY PLAN") }
+}
+
+fn check_options(statement: &Explain) -> SqlResult<()> {
+    if let Some(option) = &statement.unknown {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("unrecognized EXPLAIN option \"{}\"", option.name)));
+    }
+    if statement.wal && !statement.analyze {
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "EXPLAIN option WAL requires ANALYZE"));
+    }
+    if !matches!(statement.format, ExplainFormat::Text | ExplainFormat::Json) {
+        return Err(SqlError::not_supported("EXPLAIN in another format than TEXT and JSON"));
+    }
+    Ok(())
+}
+
+fn result(statement: &Explain, lines: Vec<String>) -> Execution {
+    let rows = lines.into_iter().map(|line| vec![Datum::text(line)]).collect();
+    Execution::with_rows("EXPLAIN", vec![plan_field(statement)], rows)
+}

@@ -1,0 +1,157 @@
+//! Statements that have no plan: transaction control, settings, cursors, COPY, EXPLAIN, maintenance, and the driver of DDL.
+
+mod call;
+mod cluster;
+mod constraints;
+mod copy;
+mod cursor;
+mod discard;
+mod explain;
+mod lock_table;
+mod maintenance;
+mod online_index;
+mod placement_warning;
+mod prepare;
+mod schema_change;
+mod snapshot_import;
+mod transaction_control;
+mod variable;
+
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use env::BoxFuture;
+use executor::write::TriggerCall;
+use expr::{Datum, Row, SqlType};
+use planner::plan::Field;
+use syntax::ast::{Ddl, Statement, Utility};
+
+use crate::prepared::{Prepared, planned_part};
+use crate::routines;
+use crate::statement::{Command, Dispatch, Execution, ResultWriter, RoutineCall, StatementContext};
+use crate::statement::{named, newer_relations, transaction};
+
+/// Leads the statement runner to commands and routines.
+pub struct Dispatcher;
+
+impl Dispatch for Dispatcher {
+    fn run_command<'a>(
+        &self,
+        cx: &'a StatementContext,
+        command: Command<'a>,
+        client: Option<&'a mut ResultWriter<'_>>,
+    ) -> BoxFuture<'a, SqlResult<Execution>> {
+        Box::pin(async move {
+            newer_relations::include_for_command(cx, command.prepared).await?;
+            match &command.prepared.statement {
+                Some(Statement::Utility(utility)) => run_utility(cx, utility, command, client).await,
+                Some(Statement::Explain(statement)) => Box::pin(explain::run(cx, statement, command)).await,
+                Some(Statement::Ddl(ddl)) => Box::pin(run_ddl(cx, ddl, command)).await,
+                Some(Statement::NotSupported { what }) => Err(SqlError::not_supported(what)),
+                _ => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "the statement is not a command")),
+            }
+        })
+    }
+
+    fn call<'a>(&self, cx: &'a StatementContext, call: RoutineCall<'a>) -> BoxFuture<'a, SqlResult<Datum>> {
+        Box::pin(routines::call(cx, call.routine, call.args, call.arg_types, call.ty))
+    }
+
+    fn call_set<'a>(&self, cx: &'a StatementContext, call: RoutineCall<'a>) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
+        Box::pin(routines::call_set(cx, call.routine, call.args, call.arg_types, call.ty))
+    }
+
+    fn call_trigger<'a>(
+        &self,
+        cx: &'a StatementContext,
+        call: &'a TriggerCall<'a>,
+    ) -> BoxFuture<'a, SqlResult<Option<Row>>> {
+        Box::pin(routines::call_trigger(cx, call))
+    }
+}
+
+async fn run_ddl(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<Execution> {
+    if let Some(name) = crate::ddl::needs_own_transaction(statement) {
+        transaction::forbid_block(cx, name)?;
+    }
+    let tag = match statement {
+        Ddl::CreateIndex(create) if create.concurrently => online_index::create(cx, statement, command).await?,
+        _ => schema_change::run(cx, schema_change::Change::Statement(statement), command, None).await?.tag,
+    };
+    Ok(Execution::done(tag))
+}
+
+/// The frequent statements come first, and the others are boxed to keep the future of BEGIN and COMMIT small.
+async fn run_utility(
+    cx: &StatementContext,
+    utility: &Utility,
+    command: Command<'_>,
+    client: Option<&mut ResultWriter<'_>>,
+) -> SqlResult<Execution> {
+    if let Some(tag) = transaction_control::run(cx, utility).await? {
+        return Ok(Execution::done(tag));
+    }
+    Box::pin(async move {
+        match utility {
+            Utility::SetTransactionSnapshot(id) => snapshot_import::run(cx, id).await,
+            Utility::SetConstraints { names, deferred } => constraints::set(cx, names, *deferred).await,
+            Utility::Set(variable) => variable::set(cx, variable).await,
+            Utility::Reset(name) => variable::reset(cx, name.as_deref()),
+            Utility::Show(name) => variable::show(cx, name.as_deref()),
+            Utility::Prepare { name, types, statement } => {
+                prepare::prepare(cx, name.as_str(), types, statement, command.prepared).await
+            }
+            Utility::Execute { name, args } => prepare::execute(cx, name.as_str(), args, command).await,
+            Utility::Deallocate(name) => prepare::deallocate(cx, name.as_ref()),
+            Utility::DeclareCursor(declare) => cursor::declare(cx, declare, command).await,
+            Utility::Fetch(fetch) => cursor::fetch(cx, fetch).await,
+            Utility::CloseCursor(name) => cursor::close(cx, name.as_ref()),
+            Utility::Discard(what) => discard::run(cx, *what, command).await,
+            Utility::Copy(statement) => copy::run(cx, statement, command.prepared, client).await,
+            Utility::Call(statement) => call::call(cx, statement, command).await,
+            Utility::Do { language, body } => call::run_do(cx, language.as_ref(), body).await,
+            Utility::LockTable { tables, mode, nowait } => lock_table::run(cx, tables, *mode, *nowait).await,
+            _ => maintenance::run(cx, utility).await.map(Execution::done),
+        }
+    })
+    .await
+}
+
+/// The result columns of a command, for Describe.
+pub async fn result_fields(cx: &StatementContext, prepared: &Prepared) -> SqlResult<Option<Vec<Field>>> {
+    if let Some(Statement::Explain(statement)) = &prepared.statement {
+        return Ok(Some(vec![explain::plan_field(statement)]));
+    }
+    let session = cx.session();
+    Ok(match prepared.utility() {
+        Some(Utility::Show(name)) => Some(variable::fields(cx, name.as_deref())?),
+        Some(Utility::Fetch(fetch)) if !fetch.is_move => {
+            session.portals.with(fetch.cursor.as_str(), |portal| Some(portal.cursor.as_ref()?.fields.clone())).flatten()
+        }
+        Some(Utility::Execute { name, .. }) => {
+            let described = session.statements.get(name.as_str()).ok().and_then(|statement| statement.described);
+            described.and_then(|planned| planned.fields().map(<[Field]>::to_vec))
+        }
+        Some(Utility::Call(statement)) => call::describe(cx, statement, prepared).await?.1,
+        _ => None,
+    })
+}
+
+/// The parameter types of a command that has parameters, for Parse.
+pub async fn parameter_types(cx: &StatementContext, prepared: &Prepared) -> SqlResult<Option<Arc<[SqlType]>>> {
+    let statement = match (&prepared.statement, prepared.parameter) {
+        (Some(Statement::Explain(explain)), Some(_)) => &explain.statement,
+        (Some(statement), Some(_)) if !prepared.is_planned() => statement,
+        _ => return Ok(None),
+    };
+    if let Some(Utility::Call(statement)) = prepared.utility() {
+        return Ok(Some(call::describe(cx, statement, prepared).await?.0.into()));
+    }
+    let Some(inner) = planned_part(statement) else { return Ok(None) };
+    let planned = named::describe(cx, &Arc::new(prepared.part(inner)), false).await?;
+    Ok(planned.map(|planned| planned.params.as_slice().into()))
+}
+
+fn text_field(name: &str) -> Field {
+    Field { name: name.to_owned(), ty: SqlType::TEXT, origin: None }
+}

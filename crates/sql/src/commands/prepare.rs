@@ -1,0 +1,90 @@
+//! PREPARE, EXECUTE and DEALLOCATE.
+
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use expr::{Row, SqlType};
+use planner::bind;
+use syntax::ast::{Expr, Name, Statement, TypeName};
+
+use crate::statement::execution::{self, Consumer};
+use crate::statement::named::{self, NamedStatement};
+use crate::statement::snapshot::StatementSnapshot;
+use crate::statement::{Command, Execution, Prepared, Request, StatementContext, history};
+
+pub async fn prepare(
+    cx: &StatementContext,
+    name: &str,
+    types: &[TypeName],
+    statement: &Statement,
+    within: &Prepared,
+) -> SqlResult<Execution> {
+    cx.session().statements.check_unused(name)?;
+    let mut declared = Vec::with_capacity(types.len());
+    if !types.is_empty() {
+        let catalog = named::current_catalog(cx).await?;
+        let path = cx.search_path(&catalog);
+        for ty in types {
+            declared.push(bind::bind_type(ty, within.environment(&catalog, &path))?.oid);
+        }
+    }
+    let prepared = Arc::new(Prepared::new(within.source.clone(), statement.clone(), declared));
+    let statement = NamedStatement { from_sql: true, ..NamedStatement::new(cx, prepared, false).await? };
+    cx.session().statements.insert(name, statement);
+    Ok(Execution::done("PREPARE"))
+}
+
+pub async fn execute(cx: &StatementContext, name: &str, args: &[Expr], command: Command<'_>) -> SqlResult<Execution> {
+    let statement = find(cx, name, args)?;
+    let mut snapshot = history::begin_prepared(cx, &statement.prepared).await?;
+    let params = &evaluate(cx, &snapshot, args, statement.param_types(), command).await?;
+    let request = Request { described: statement.described.as_deref(), ..Request::new(&statement.prepared, params) };
+    let invocation = execution::admit(cx, request, &mut snapshot).await?;
+    execution::open(cx, &snapshot, invocation, if cx.is_nested() { Consumer::Routine } else { Consumer::Draining })
+        .await
+}
+
+/// The statement that EXECUTE names, if it takes as many arguments as were given.
+pub fn find(cx: &StatementContext, name: &str, args: &[Expr]) -> SqlResult<NamedStatement> {
+    let statement = cx.session().statements.get(name)?;
+    let expected = statement.param_types().len();
+    if args.len() != expected {
+        let message = format!("wrong number of parameters for prepared statement \"{name}\"");
+        let detail = format!("Expected {expected} parameters but got {}.", args.len());
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message).with_detail(detail));
+    }
+    Ok(statement)
+}
+
+/// Evaluates the arguments of a command as values of the given types.
+pub async fn evaluate(
+    cx: &StatementContext,
+    snapshot: &StatementSnapshot,
+    args: &[Expr],
+    types: &[SqlType],
+    command: Command<'_>,
+) -> SqlResult<Row> {
+    let mut values = Row::with_capacity(args.len());
+    let path = cx.search_path(&snapshot.catalog);
+    let environment = command.prepared.environment(&snapshot.catalog, &path);
+    let mut ctx = snapshot.executor(cx);
+    ctx.params = command.params.to_vec();
+    for (arg, ty) in args.iter().zip(types) {
+        let subquery = || SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot use subquery in EXECUTE parameter");
+        let bound = bind::bind_expression(arg, Some(*ty), environment)?.ok_or_else(subquery)?;
+        ctx.params.resize(bound.slots.max(command.params.len()), expr::Datum::Null);
+        values.push(cx.guard(ctx.value(&bound.expr, &[])).await?);
+    }
+    Ok(values)
+}
+
+pub fn deallocate(cx: &StatementContext, name: Option<&Name>) -> SqlResult<Execution> {
+    let statements = &cx.session().statements;
+    let Some(name) = name else {
+        statements.clear();
+        return Ok(Execution::done("DEALLOCATE ALL"));
+    };
+    statements.get(name.as_str())?;
+    statements.remove(name.as_str());
+    Ok(Execution::done("DEALLOCATE"))
+}

@@ -1,0 +1,233 @@
+//! Runs a DDL statement: takes its table locks, lends [`crate::ddl`] the executor, and keeps the changed catalog.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, ForeignKeyDescriptor, Notice, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN, Table};
+use env::BoxFuture;
+use executor::{Context, PlanRef, Profile, Scope};
+use expr::{Datum, EvalContext, Expr, Oid, Row, SqlType};
+use keyspace::{IndexId, Key};
+use parking_lot::Mutex;
+use planner::plan::Plan;
+use syntax::ast::{Ddl, SettingValue};
+use txn::Isolation;
+
+use super::{constraints, placement_warning, variable};
+use crate::ddl::{self, DdlContext, DdlHost, DdlOutcome};
+use crate::settings;
+use crate::statement::retry::{Attempt, Unit, retry};
+use crate::statement::snapshot::{self, StatementSnapshot};
+use crate::statement::{Command, StatementContext, locks, transaction};
+
+#[derive(Clone, Copy)]
+pub enum Change<'a> {
+    Statement(&'a Ddl),
+    /// See [`ddl::end_index_build`].
+    EndIndexBuild {
+        index: Oid,
+        succeeded: bool,
+    },
+}
+
+pub struct Changed {
+    pub tag: String,
+    /// See [`DdlOutcome::unfinished`].
+    pub unfinished: Option<Oid>,
+}
+
+/// The last plan that a schema change ran, with its figures, for EXPLAIN ANALYZE.
+pub type Analysis = Mutex<Option<(PlanRef, Profile)>>;
+
+/// Makes the change in the block's transaction.
+pub async fn run(
+    cx: &StatementContext,
+    change: Change<'_>,
+    command: Command<'_>,
+    analysis: Option<&Analysis>,
+) -> SqlResult<Changed> {
+    let mut snapshot = snapshot::begin_statement(cx).await?;
+    let statement = match change {
+        Change::Statement(statement) => Some(statement),
+        Change::EndIndexBuild { .. } => None,
+    };
+    if let Some(statement) = statement {
+        transaction::require_read_write(cx, &ddl::command_tag(statement))?;
+    }
+    transaction::materialize_portals(cx).await?;
+    let has_queried = cx.session().block_is(|block| block.has_queried);
+    let open = snapshot.open.clone();
+    // As in PostgreSQL, DDL acts on the latest state even if the transaction keeps its snapshot for queries.
+    let mut reads_latest = None;
+    if open.txn.isolation() == Isolation::RepeatableRead && !statement.is_some_and(ddl::runs_query) {
+        reads_latest = Some(cx.guard(open.txn.read_now(has_queried)).await?);
+        snapshot.catalog = cx.guard(cx.server().catalogs.to_change(open.txn.stamp(), Some(&snapshot.catalog))).await?;
+        snapshot.reads = open.txn.snapshot();
+        cx.session().set_catalog(Some(snapshot.catalog.clone()));
+    }
+    if let Some(statement) = statement {
+        lock_tables(cx, statement, &mut snapshot).await?;
+        constraints::forbid_pending_events(cx, statement, &snapshot.catalog)?;
+    }
+    let mut attempt = Execute { change, command, analysis, first: Some(snapshot) };
+    let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await?;
+    placement_warning::warn(cx, &before, &outcome.catalog).await;
+    let catalog = match reads_latest.take().is_some() && has_queried {
+        true => shown_at_snapshot(cx, open.txn.stamp(), &before, &outcome.catalog).await?,
+        false => outcome.catalog,
+    };
+    cx.session().set_catalog(Some(catalog));
+    cx.session().block(|block| block.after_commit.extend(outcome.after_commit));
+    Ok(Changed { tag: outcome.tag, unfinished: outcome.unfinished })
+}
+
+/// Waits until no other transaction writes to the statement's tables.
+async fn lock_tables(cx: &StatementContext, statement: &Ddl, snapshot: &mut StatementSnapshot) -> SqlResult<()> {
+    loop {
+        let mut waited = false;
+        for (table, mode) in ddl::locks_needed(statement, &snapshot.catalog, &cx.search_path(&snapshot.catalog)) {
+            waited |= locks::lock_table(cx, &snapshot.open, &table, mode, false).await?;
+        }
+        if !waited {
+            cx.session().block(|block| block.has_queried = true);
+            return Ok(());
+        }
+        locks::after_wait(cx, snapshot).await?;
+    }
+}
+
+/// The catalog for the queries of a REPEATABLE READ transaction, which continue at its snapshot after a schema change.
+async fn shown_at_snapshot(
+    cx: &StatementContext,
+    snapshot: txn::Stamp,
+    before: &Catalog,
+    changed: &Catalog,
+) -> SqlResult<Arc<Catalog>> {
+    let then = cx.guard(cx.server().catalogs.at(snapshot, None)).await?;
+    if let Some(table) = changed.rewritten_since(&then, before) {
+        let detail = format!("Table \"{}\" was rewritten by a concurrent transaction.", table.name);
+        return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED)
+            .with_detail(detail)
+            .with_hint(TRY_AGAIN));
+    }
+    Ok(Arc::new(changed.shown_at(&then)))
+}
+
+struct Execute<'a> {
+    change: Change<'a>,
+    command: Command<'a>,
+    analysis: Option<&'a Analysis>,
+    first: Option<StatementSnapshot>,
+}
+
+impl Attempt for Execute<'_> {
+    /// With the catalog before the change.
+    type Output = (Arc<Catalog>, DdlOutcome);
+
+    async fn run(&mut self, cx: &StatementContext) -> SqlResult<Self::Output> {
+        let snapshot = match self.first.take() {
+            Some(snapshot) => snapshot,
+            None => snapshot::begin_statement(cx).await?,
+        };
+        let StatementSnapshot { open, catalog, .. } = &snapshot;
+        let mut ctx = snapshot.executor(cx);
+        ctx.params = self.command.params.to_vec();
+        let context = DdlContext {
+            txn: &open.txn,
+            source: &self.command.prepared.source,
+            catalog,
+            path: &cx.search_path(catalog),
+            user: cx.state().role().oid,
+            ids: &cx.server().ids,
+            used: &open.used,
+            host: &Host { cx, ctx, analysis: self.analysis },
+        };
+        let outcome = match self.change {
+            Change::Statement(statement) => cx.guard(ddl::execute(context, statement)).await?,
+            Change::EndIndexBuild { index, succeeded } => {
+                cx.guard(ddl::end_index_build(context, index, succeeded)).await?
+            }
+        };
+        Ok((catalog.clone(), outcome))
+    }
+}
+
+struct Host<'a> {
+    cx: &'a StatementContext,
+    ctx: Context,
+    analysis: Option<&'a Analysis>,
+}
+
+impl DdlHost for Host<'_> {
+    fn evaluate(&self, expr: &Expr) -> SqlResult<Datum> {
+        Ok(expr.eval(&[], &self.ctx.eval())?)
+    }
+
+    fn run<'a>(
+        &'a self,
+        catalog: &'a Arc<Catalog>,
+        plan: &'a Plan,
+        each: &'a mut (dyn FnMut(Vec<Row>) -> SqlResult<()> + Send),
+    ) -> BoxFuture<'a, SqlResult<u64>> {
+        let (ctx, plan) = (self.ctx.with_catalog(catalog.clone()), PlanRef::new(plan.clone()));
+        let scope = self.analysis.map_or_else(Scope::default, |analysis| {
+            Scope::profiled(&analysis.lock().insert((plan.clone(), Profile::default())).1)
+        });
+        Box::pin(async move {
+            let mut root = executor::open(&plan, &scope)?;
+            let mut rows = 0;
+            while let Some(batch) = root.next(&ctx).await? {
+                rows += batch.len() as u64;
+                each(batch.into_rows())?;
+            }
+            Ok(root.changed().unwrap_or(rows))
+        })
+    }
+
+    fn validate_foreign_key<'a>(
+        &'a self,
+        catalog: &'a Arc<Catalog>,
+        table: &'a Table,
+        key: &'a ForeignKeyDescriptor,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        let ctx = self.ctx.with_catalog(catalog.clone());
+        Box::pin(async move { executor::verify::validate_foreign_key(&ctx, table, key).await })
+    }
+
+    fn check_cancellation(&self) -> SqlResult<()> {
+        self.cx.state().cancel.check()
+    }
+
+    fn to_text(&self, value: &Datum, ty: SqlType) -> SqlResult<String> {
+        Ok(value.text_form(ty, &EvalContext { environment: self.ctx.eval().environment, ..EvalContext::detached() }))
+    }
+
+    fn borders_at(&self, table: &Table, index: IndexId, values: &[Datum]) -> SqlResult<Vec<Key>> {
+        let format = self.ctx.shared.formats.of(table)?;
+        let index = format.indexes.iter().find(|format| format.id == index);
+        index.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "the index does not exist"))?.borders_at(values)
+    }
+
+    fn password_verifier(&self, _password: &str) -> SqlResult<String> {
+        Err(SqlError::not_supported("a role's password"))
+    }
+
+    fn stored_setting(&self, catalog: &Catalog, name: &str, values: &[SettingValue]) -> SqlResult<(String, String)> {
+        settings::stored_text(catalog, name, values)
+    }
+
+    fn current_setting(&self, name: &str) -> SqlResult<String> {
+        variable::value_of(self.cx, name)
+    }
+
+    fn notice(&self, notice: Notice) {
+        self.cx.notice(notice);
+    }
+
+    fn split_new_tables(&self) -> u32 {
+        self.cx.env().knobs().split_new_tables
+    }
+
+    fn works_at(&self, version: u32) -> BoxFuture<'_, bool> {
+        Box::pin(self.cx.server().is_version_active(version))
+    }
+}

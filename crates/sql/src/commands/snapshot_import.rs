@@ -1,0 +1,60 @@
+//! SET TRANSACTION SNAPSHOT.
+
+use catalog::{SqlError, SqlResult};
+use expr::Oid;
+use syntax::ast::IsolationLevel;
+use txn::Isolation;
+
+use crate::services::Modes;
+use crate::services::shared_snapshot::{SharedSnapshot, SnapshotId};
+use crate::statement::{Execution, StatementContext, snapshot, transaction};
+
+pub async fn run(cx: &StatementContext, id: &str) -> SqlResult<Execution> {
+    transaction::warn_outside_block(cx, "SET TRANSACTION");
+    transaction::ensure_block(cx.session());
+    let unused = cx.session().block(|block| (!block.has_begun && !block.has_savepoints()).then_some(block.modes));
+    let Some(modes) = unused.flatten() else {
+        let message = "SET TRANSACTION SNAPSHOT must be called before any query";
+        return Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
+    };
+    if modes.level() == Isolation::ReadCommitted {
+        return Err(refused(
+            "a snapshot-importing transaction must have isolation level SERIALIZABLE or REPEATABLE READ",
+        ));
+    }
+    if modes.system_time.is_some() {
+        return Err(refused("a transaction that reads AS OF SYSTEM TIME cannot import a snapshot"));
+    }
+    let invalid = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid snapshot identifier: \"{id}\""));
+    let found = cx.guard(cx.server().find_snapshot(SnapshotId::parse(id).ok_or_else(invalid)?)).await?;
+    let shared = found.ok_or_else(invalid)?;
+    check_import(&shared, modes, cx.state().database.oid)?;
+    snapshot::open_transaction(cx).await?.txn.adopt_snapshot(shared.stamp)?;
+    // The snapshot is fixed, as after a query.
+    cx.session().block(|block| block.has_queried = true);
+    Ok(Execution::done("SET"))
+}
+
+fn refused(why: &str) -> SqlError {
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, why)
+}
+
+/// PostgreSQL's rules, in its order.
+fn check_import(snapshot: &SharedSnapshot, modes: Modes, database: Oid) -> SqlResult<()> {
+    let is_serializable = modes.isolation == IsolationLevel::Serializable;
+    if is_serializable && !snapshot.is_serializable {
+        let why = "a serializable transaction cannot import a snapshot from a non-serializable transaction";
+        return Err(refused(why));
+    }
+    if is_serializable && snapshot.read_only && !modes.read_only {
+        let why = "a non-read-only serializable transaction cannot import a snapshot from a read-only transaction";
+        return Err(refused(why));
+    }
+    if snapshot.database != database {
+        return Err(refused("cannot import a snapshot from a different database"));
+    }
+    if is_serializable && modes.read_only && modes.deferrable {
+        return Err(refused("a snapshot-importing transaction must not be READ ONLY DEFERRABLE"));
+    }
+    Ok(())
+}

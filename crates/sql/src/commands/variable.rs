@@ -1,0 +1,91 @@
+//! SET, RESET and SHOW.
+
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use expr::Datum;
+use planner::plan::Field;
+use syntax::ast::{SetVariable, TransactionMode};
+
+use super::{text_field, transaction_control};
+use crate::services::Modes;
+use crate::settings::{self, Value};
+use crate::statement::{Execution, StatementContext, snapshot, transaction};
+
+pub async fn set(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Execution> {
+    let SetVariable { local, name, value } = variable;
+    transaction::ensure_block(cx.session());
+    if *local {
+        transaction::warn_outside_block(cx, "SET LOCAL");
+    }
+    match value {
+        None => reset_one(cx, name, *local)?,
+        Some(values) => set_text(cx, name, &settings::set_text(name, values)?, *local).await?,
+    }
+    Ok(Execution::done("SET"))
+}
+
+async fn set_text(cx: &StatementContext, name: &str, text: &str, local: bool) -> SqlResult<()> {
+    if let Some(mode) = as_transaction_mode(name, text)? {
+        return transaction_control::set_transaction(cx, &[mode]);
+    }
+    // Only a role's name needs the catalog. Other settings must not make the transaction take its snapshot.
+    let names_role = name == "session_authorization" || name == "role" && text != "none";
+    let catalog = if names_role { snapshot::begin_statement(cx).await?.catalog } else { Arc::default() };
+    cx.state().settings(|settings| settings.set(&catalog, name, text, local))
+}
+
+/// `SET transaction_isolation` and its relatives mean SET TRANSACTION.
+fn as_transaction_mode(name: &str, text: &str) -> SqlResult<Option<TransactionMode>> {
+    let Some(definition) = settings::find(name).map(|id| id.definition()) else { return Ok(None) };
+    let value = || Value::parse(definition, text);
+    Ok(Some(match definition.name {
+        "transaction_isolation" => TransactionMode::Isolation(settings::isolation(&value()?.setting())),
+        "transaction_read_only" => TransactionMode::ReadOnly(value()? == Value::Bool(true)),
+        "transaction_deferrable" => TransactionMode::Deferrable(value()? == Value::Bool(true)),
+        _ => return Ok(None),
+    }))
+}
+
+pub fn reset(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execution> {
+    transaction::ensure_block(cx.session());
+    match name {
+        Some(name) => reset_one(cx, name, false)?,
+        None => cx.state().settings(|settings| settings.reset_all()),
+    }
+    Ok(Execution::done("RESET"))
+}
+
+fn reset_one(cx: &StatementContext, name: &str, local: bool) -> SqlResult<()> {
+    if matches!(name, "transaction_isolation" | "transaction_read_only" | "transaction_deferrable") {
+        return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("parameter \"{name}\" cannot be reset")));
+    }
+    cx.state().settings(|settings| settings.reset(name, local))
+}
+
+pub fn show(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execution> {
+    let rows = match name {
+        Some(name) => vec![vec![Datum::text(value_of(cx, name)?)]],
+        None => {
+            let shown = settings::definitions().iter().filter(|definition| !definition.hidden);
+            let row = |name| [name, &value_of(cx, name).unwrap_or_default(), ""].map(Datum::text).to_vec();
+            shown.map(|definition| row(definition.name)).collect()
+        }
+    };
+    Ok(Execution::with_rows("SHOW", fields(cx, name)?, rows))
+}
+
+/// A setting as SHOW prints it. Outside a block, the transaction modes are those that the next block would have.
+pub fn value_of(cx: &StatementContext, name: &str) -> SqlResult<String> {
+    let modes = cx.session().block(|block| block.modes).unwrap_or_else(|| Modes::of(&cx.state().active()));
+    match modes.setting(name) {
+        Some(value) => Ok(value.to_owned()),
+        None => cx.state().settings(|settings| settings.show(name)),
+    }
+}
+
+pub fn fields(cx: &StatementContext, name: Option<&str>) -> SqlResult<Vec<Field>> {
+    let Some(name) = name else { return Ok(["name", "setting", "description"].map(text_field).to_vec()) };
+    value_of(cx, name)?;
+    Ok(vec![text_field(settings::find(name).map_or(name, |id| id.definition().name))])
+}

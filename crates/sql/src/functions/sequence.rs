@@ -1,0 +1,115 @@
+//! `nextval`, `setval`, `currval` and `lastval`.
+
+mod expected;
+
+use std::sync::Arc;
+
+use catalog::sequence::SequenceState;
+use catalog::{Catalog, RelationKind, SequenceDescriptor, SqlError, SqlResult};
+use executor::Context;
+use expr::Oid;
+
+use self::expected::ExpectedCalls;
+use super::Functions;
+use crate::services::sequence::Blocks;
+
+/// What one statement keeps of sequences.
+#[derive(Default)]
+pub(crate) struct StatementSequences {
+    /// Values of CACHE 1 sequences that were allocated together for a batch of rows. They must not outlive the statement:
+    /// later values have to be above those that other sessions have got meanwhile.
+    blocks: Blocks,
+    expected: ExpectedCalls,
+}
+
+impl Functions {
+    pub(crate) async fn nextval(&self, ctx: &Context, oid: Oid) -> SqlResult<i64> {
+        let (_, known) = find(&self.catalog, oid)?;
+        let wanted = self.sequences.lock().expected.take(oid);
+        let value = match self.with_blocks(known, |blocks| blocks.pop(oid, known)) {
+            Some(value) => value,
+            None => {
+                let catalog = self.current_catalog(ctx, oid).await?;
+                let (name, sequence) = find(&catalog, oid)?;
+                let count = wanted.next_multiple_of(sequence.cache.max(1).cast_unsigned());
+                let mut values = self.server.allocate(sequence, count).await?;
+                let first = values.pop_first(sequence.increment).ok_or_else(|| exhausted(name, sequence))?;
+                self.with_blocks(known, |blocks| blocks.put(oid, known, values, sequence.increment));
+                first
+            }
+        };
+        self.state.sequences(|sequences| sequences.note_nextval(oid, value));
+        Ok(value)
+    }
+
+    pub(crate) async fn setval(&self, ctx: &Context, oid: Oid, state: SequenceState) -> SqlResult<()> {
+        let catalog = self.current_catalog(ctx, oid).await?;
+        let (name, sequence) = find(&catalog, oid)?;
+        let (value, min, max) = (state.last_value, sequence.min, sequence.max);
+        if !(min..=max).contains(&value) {
+            let message = format!("setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})");
+            return Err(SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message));
+        }
+        self.server.set_sequence(sequence, state).await?;
+        self.sequences.lock().blocks.discard(oid);
+        self.state.sequences(|sequences| sequences.note_setval(oid, state));
+        Ok(())
+    }
+
+    pub(super) fn currval(&self, oid: Oid) -> SqlResult<i64> {
+        let (name, _) = find(&self.catalog, oid)?;
+        self.state.sequences(|sequences| sequences.currval(oid)).ok_or_else(|| {
+            let message = format!("currval of sequence \"{name}\" is not yet defined in this session");
+            SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+        })
+    }
+
+    pub(super) fn lastval(&self) -> SqlResult<i64> {
+        match self.state.sequences(|sequences| sequences.lastval()) {
+            Some((sequence, value)) if self.catalog.table(sequence).is_some() => Ok(value),
+            _ => Err(SqlError::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "lastval is not yet defined in this session",
+            )),
+        }
+    }
+
+    fn with_blocks<T>(&self, sequence: &SequenceDescriptor, action: impl FnOnce(&mut Blocks) -> T) -> T {
+        if sequence.cache > 1 {
+            self.state.sequences(|sequences| action(&mut sequences.blocks))
+        } else {
+            action(&mut self.sequences.lock().blocks)
+        }
+    }
+
+    /// A catalog with the sequence as it is now, and with the transaction's own changes. The statement's catalog may be so old
+    /// that the sequence has been restarted since, and then its old values must not be continued.
+    async fn current_catalog(&self, ctx: &Context, oid: Oid) -> SqlResult<Arc<Catalog>> {
+        if ctx.txn().is_fresh(ctx.snapshot()) {
+            return Ok(self.catalog.clone());
+        }
+        let stamp = self.server.config.txn.stamp().await?;
+        let now = Box::pin(self.server.catalogs.at(stamp, Some(&self.catalog))).await?;
+        // An old snapshot may still use a sequence that has been dropped.
+        Ok(if now.table(oid).is_some() { now } else { self.catalog.clone() })
+    }
+}
+
+/// The name and the descriptor of a sequence.
+fn find(catalog: &Catalog, oid: Oid) -> SqlResult<(&str, &SequenceDescriptor)> {
+    match catalog.table(oid) {
+        Some(table) => match &table.kind {
+            RelationKind::Sequence(sequence) => Ok((&table.name, sequence)),
+            _ => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", table.name))),
+        },
+        None => Err(SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation with OID {oid} does not exist"))),
+    }
+}
+
+fn exhausted(name: &str, sequence: &SequenceDescriptor) -> SqlError {
+    let (which, bound) = if sequence.increment > 0 { ("maximum", sequence.max) } else { ("minimum", sequence.min) };
+    SqlError::new(
+        sqlstate::SEQUENCE_GENERATOR_LIMIT_EXCEEDED,
+        format!("nextval: reached {which} value of sequence \"{name}\" ({bound})"),
+    )
+}

@@ -1,0 +1,235 @@
+//! The node's statement cache.
+//!
+//! A statement is found by its exact text and declared parameter types, or as a template by its fingerprint. A key is
+//! admitted when it is seen for the second time, so statements that run once do not evict others.
+
+use std::collections::VecDeque;
+use std::hash::BuildHasher;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use catalog::{SqlError, SqlResult};
+use expr::Oid;
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use parking_lot::Mutex;
+
+use super::literals::Lifting;
+use super::{Literals, Prepared};
+
+const SHARDS: usize = 16;
+const ENTRIES_PER_SHARD: usize = 128;
+/// Longer texts are not cached.
+const TEXT_BYTES_MAX: usize = 16 << 10;
+/// Slots for the hashes of keys that were seen once.
+const SEEN: usize = 4096;
+
+pub struct StatementCache {
+    hasher: FixedState,
+    shards: Box<[Mutex<Shard>]>,
+    seen: Box<[AtomicU64]>,
+}
+
+/// What the text of a Query message turned out to be.
+pub enum Lookup<'a> {
+    Statement(Arc<Prepared>),
+    Template(Arc<Prepared>, Literals<'a>),
+    /// No statement, or more than one.
+    Script(Vec<Arc<Prepared>>),
+}
+
+#[derive(Clone, Copy, Hash)]
+struct Key<'a> {
+    text: &'a str,
+    declared: &'a [Oid],
+    is_template: bool,
+}
+
+/// Evicts by the clock algorithm. Its order depends only on the calls, as the simulator requires.
+#[derive(Default)]
+struct Shard {
+    /// By hash. Of two keys with the same hash only the first is cached.
+    entries: HashMap<u64, Entry, FixedState>,
+    clock: VecDeque<u64>,
+}
+
+struct Entry {
+    text: Box<str>,
+    prepared: Arc<Prepared>,
+    was_used: bool,
+}
+
+impl Default for StatementCache {
+    fn default() -> StatementCache {
+        StatementCache {
+            hasher: FixedState::default(),
+            shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
+            seen: (0..SEEN).map(|_| AtomicU64::new(0)).collect(),
+        }
+    }
+}
+
+impl StatementCache {
+    /// Finds or parses the text of a Query message.
+    pub fn lookup<'a>(&self, text: &'a str) -> SqlResult<Lookup<'a>> {
+        let key = Key { text, declared: &[], is_template: false };
+        if let Some(prepared) = self.find(key) {
+            return Ok(Lookup::Statement(prepared));
+        }
+        let fingerprint = if text.len() <= TEXT_BYTES_MAX { syntax::fingerprint(text) } else { None };
+        if let Some(fingerprint) = fingerprint.filter(|it| !it.literals.is_empty() && !it.has_parameters) {
+            let literals = Literals { text, fingerprint };
+            if let Some(template) = self.template(&literals.fingerprint.key, &literals) {
+                return Ok(Lookup::Template(template, literals));
+            }
+        }
+        let source: Arc<str> = text.into();
+        let prepare = |parsed| Arc::new(Prepared::parsed(source.clone(), parsed, Vec::new()));
+        let statements: Vec<Arc<Prepared>> = syntax::parse(text)?.into_iter().map(prepare).collect();
+        let [prepared] = &statements[..] else { return Ok(Lookup::Script(statements)) };
+        self.offer(key, prepared);
+        Ok(Lookup::Statement(prepared.clone()))
+    }
+
+    /// Finds or parses a text that holds at most one statement.
+    pub fn prepare(&self, text: &str, declared: &[Oid]) -> SqlResult<Arc<Prepared>> {
+        let declared = if declared.iter().all(|oid| oid.0 == 0) { &[] } else { declared };
+        let key = Key { text, declared, is_template: false };
+        if let Some(prepared) = self.find(key) {
+            return Ok(prepared);
+        }
+        let mut statements = syntax::parse(text)?;
+        if statements.len() > 1 {
+            let message = "cannot insert multiple commands into a prepared statement";
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message));
+        }
+        let prepared = Arc::new(match statements.pop() {
+            Some(parsed) => Prepared::parsed(text.into(), parsed, declared.to_vec()),
+            None => Prepared::empty(text.into()),
+        });
+        self.offer(key, &prepared);
+        Ok(prepared)
+    }
+
+    /// A template for a text whose constants, such as its LIMIT, differ from those of the first template of its kind.
+    pub fn variant(&self, lifting: &Lifting, literals: &Literals<'_>) -> Option<Arc<Prepared>> {
+        self.template(&lifting.variant_key(literals)?, literals)
+    }
+
+    fn template(&self, text: &str, literals: &Literals<'_>) -> Option<Arc<Prepared>> {
+        let key = Key { text, declared: &[], is_template: true };
+        self.find(key).or_else(|| {
+            let hash = self.admit(key)?;
+            let parsed = syntax::parse(literals.text).ok()?.pop()?;
+            let prepared = Prepared::parsed(literals.text.into(), parsed, Vec::new());
+            // The runner evaluates AS OF SYSTEM TIME from the syntax tree, so that literal cannot vary.
+            if !prepared.is_planned() || prepared.statement.as_ref()?.system_time().is_some() {
+                return None;
+            }
+            let template = Arc::new(Prepared { literals: Some(literals.for_template()), ..prepared });
+            self.shard(hash).lock().insert(hash, key, &template);
+            Some(template)
+        })
+    }
+
+    fn find(&self, key: Key<'_>) -> Option<Arc<Prepared>> {
+        let hash = self.hash(key)?;
+        let mut shard = self.shard(hash).lock();
+        let entry = shard.entries.get_mut(&hash).filter(|entry| entry.has(key))?;
+        entry.was_used = true;
+        Some(entry.prepared.clone())
+    }
+
+    /// DDL is not cached, because it is seldom repeated.
+    fn offer(&self, key: Key<'_>, prepared: &Arc<Prepared>) {
+        if (prepared.is_planned() || prepared.utility().is_some())
+            && let Some(hash) = self.admit(key)
+        {
+            self.shard(hash).lock().insert(hash, key, prepared);
+        }
+    }
+
+    /// Returns the key's hash if the key has been seen before.
+    fn admit(&self, key: Key<'_>) -> Option<u64> {
+        self.hash(key).filter(|hash| self.seen[(hash >> 20) as usize % SEEN].swap(*hash, Ordering::Relaxed) == *hash)
+    }
+
+    fn hash(&self, key: Key<'_>) -> Option<u64> {
+        (key.text.len() <= TEXT_BYTES_MAX).then(|| self.hasher.hash_one(key))
+    }
+
+    fn shard(&self, hash: u64) -> &Mutex<Shard> {
+        &self.shards[hash as usize % SHARDS]
+    }
+}
+
+impl Entry {
+    fn has(&self, key: Key<'_>) -> bool {
+        let Entry { text, prepared, .. } = self;
+        **text == *key.text && prepared.declared == key.declared && prepared.literals.is_some() == key.is_template
+    }
+}
+
+impl Shard {
+    fn insert(&mut self, hash: u64, key: Key<'_>, prepared: &Arc<Prepared>) {
+        if self.entries.contains_key(&hash) {
+            return;
+        }
+        while self.entries.len() >= ENTRIES_PER_SHARD
+            && let Some(oldest) = self.clock.pop_front()
+        {
+            if self.entries.get_mut(&oldest).is_some_and(|entry| std::mem::take(&mut entry.was_used)) {
+                self.clock.push_back(oldest);
+            } else {
+                self.entries.remove(&oldest);
+            }
+        }
+        self.clock.push_back(hash);
+        self.entries.insert(hash, Entry { text: key.text.into(), prepared: prepared.clone(), was_used: false });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_cached(cache: &StatementCache, text: &str, declared: &[Oid]) -> bool {
+        cache.find(Key { text, declared, is_template: false }).is_some()
+    }
+
+    #[test]
+    fn a_text_is_cached_from_its_second_use_under_its_declared_types() {
+        let cache = StatementCache::default();
+        cache.prepare("select $1", &[Oid(20)]).unwrap();
+        assert!(!is_cached(&cache, "select $1", &[Oid(20)]));
+        cache.prepare("select $1", &[Oid(20)]).unwrap();
+        assert!(is_cached(&cache, "select $1", &[Oid(20)]));
+        assert!(!is_cached(&cache, "select $1", &[Oid(25)]));
+        assert!(!is_cached(&cache, "select $1", &[]));
+    }
+
+    #[test]
+    fn texts_that_differ_in_literals_share_a_template() {
+        let cache = StatementCache::default();
+        let template = |text| match cache.lookup(text).unwrap() {
+            Lookup::Template(template, _) => Some(template),
+            _ => None,
+        };
+        assert!(template("select a from t where b = 1").is_none());
+        let second = template("select a from t where b = 2").unwrap();
+        assert!(Arc::ptr_eq(&second, &template("select a from t where b = 3").unwrap()));
+        assert!(template("select a from t where b = '3'").is_none());
+    }
+
+    #[test]
+    fn used_entries_outlive_unused_ones() {
+        let cache = StatementCache::default();
+        let use_twice = |text: &str| (0..2).for_each(|_| drop(cache.prepare(text, &[])));
+        use_twice("begin");
+        for number in 0..SHARDS * ENTRIES_PER_SHARD * 4 {
+            use_twice(&format!("select {number}"));
+            assert!(is_cached(&cache, "begin", &[]), "after {number}");
+        }
+        assert!(cache.shards.iter().all(|shard| shard.lock().entries.len() <= ENTRIES_PER_SHARD));
+    }
+}

@@ -1,0 +1,86 @@
+//! Literal lifting: statements that differ only in their literals share one syntax tree and one plan.
+//!
+//! The shared statement is a *template*. The binder turns some of its literals into parameters. The others stay constants
+//! of the plan, which therefore serves only texts that have the same values there.
+
+use expr::{Datum, EvalContext};
+use planner::bind::Lifted;
+use syntax::Fingerprint;
+
+use super::Prepared;
+
+/// The literals of a client's text.
+pub struct Literals<'a> {
+    pub(super) text: &'a str,
+    pub(super) fingerprint: Fingerprint<'a>,
+}
+
+/// A literal of a template's own text.
+pub(super) struct TemplateLiteral {
+    at: usize,
+    value: Box<str>,
+}
+
+/// How a plan uses the literals of its template, which are numbered in the order of the text.
+#[derive(Default)]
+pub struct Lifting {
+    parameters: Vec<(usize, Lifted)>,
+    constants: Vec<usize>,
+}
+
+impl<'a> Literals<'a> {
+    pub fn text(&self) -> &'a str {
+        self.text
+    }
+
+    pub(super) fn for_template(&self) -> Box<[TemplateLiteral]> {
+        let literals = self.fingerprint.literals.iter();
+        literals
+            .map(|literal| TemplateLiteral { at: literal.range.start, value: literal.value.as_ref().into() })
+            .collect()
+    }
+
+    fn value(&self, number: usize) -> &str {
+        &self.fingerprint.literals[number].value
+    }
+}
+
+impl Lifting {
+    pub(super) fn new(template: &Prepared, lifted: Vec<Lifted>) -> Lifting {
+        let Some(literals) = &template.literals else { return Lifting::default() };
+        let mut is_constant = vec![true; literals.len()];
+        let number = |lifted: Lifted| {
+            // An unknown position leaves the slot without a value, and makes `fill` fail.
+            let number =
+                literals.binary_search_by_key(&(lifted.at as usize), |literal| literal.at).unwrap_or(usize::MAX);
+            if let Some(is_constant) = is_constant.get_mut(number) {
+                *is_constant = false;
+            }
+            (number, lifted)
+        };
+        let parameters = lifted.into_iter().map(number).collect();
+        Lifting { parameters, constants: (0..literals.len()).filter(|number| is_constant[*number]).collect() }
+    }
+
+    /// True if the literals that are constants of the plan are the same in the template and in the client's text.
+    pub fn has_constants_of(&self, template: &Prepared, literals: &Literals<'_>) -> bool {
+        let own = template.literals.as_deref().unwrap_or_default();
+        self.constants.iter().all(|number| *own[*number].value == *literals.value(*number))
+    }
+
+    /// Converts the lifted literals into `slots`. `None` if one of them does not fit the plan.
+    pub fn fill(&self, literals: &Literals<'_>, eval: &EvalContext<'_>, slots: &mut [Datum]) -> Option<()> {
+        for (number, lifted) in &self.parameters {
+            slots[lifted.slot] = lifted.value(&literals.fingerprint.literals.get(*number)?.value, eval)?;
+        }
+        Some(())
+    }
+
+    /// The cache key of a template that has the client's constants. `None` if nothing is lifted.
+    pub(super) fn variant_key(&self, literals: &Literals<'_>) -> Option<String> {
+        let parts = self.constants.iter().map(|number| literals.value(*number));
+        // SQL text cannot contain a NUL.
+        let key = || parts.fold(literals.fingerprint.key.clone(), |key, value| key + "\0" + value);
+        (!self.parameters.is_empty()).then(key)
+    }
+}

@@ -1,0 +1,206 @@
+//! Parsed statements with their cached plans, and the node's cache of them.
+
+mod cache;
+mod literals;
+mod planned;
+
+use std::sync::Arc;
+
+use catalog::{Catalog, SearchPath};
+use expr::Oid;
+use parking_lot::Mutex;
+use planner::bind::{Environment, NamedRelation, Variables};
+use syntax::ParsedStatement;
+use syntax::ast::{At, Ddl, Query, Statement, Utility};
+
+pub use self::cache::{Lookup, StatementCache};
+pub use self::literals::Literals;
+use self::literals::TemplateLiteral;
+pub use self::planned::{PlanSettings, Planned};
+
+/// Plans kept for one statement. Sessions share statements, and each role, database and search path needs its own plan.
+const PLANS_MAX: usize = 8;
+
+/// One parsed statement.
+pub struct Prepared {
+    /// The whole text, in which error positions count.
+    pub source: Arc<str>,
+    /// `None` for an empty statement.
+    pub statement: Option<Statement>,
+    /// The declared parameter types; 0 leaves one to inference.
+    pub declared: Vec<Oid>,
+    /// The first parameter that it names, with its position.
+    pub parameter: Option<(u32, At)>,
+    /// The bindings of a routine body that was stored bound.
+    bindings: Option<Arc<catalog::StoredQuery>>,
+    variables: Option<Arc<dyn Variables + Send + Sync>>,
+    relations: Vec<NamedRelation>,
+    /// Set for a template: a statement that stands for all that differ from it only in their literals.
+    literals: Option<Box<[TemplateLiteral]>>,
+    /// The newest is last.
+    plans: Mutex<Vec<Arc<Planned>>>,
+}
+
+impl Prepared {
+    pub fn new(source: Arc<str>, statement: Statement, declared: Vec<Oid>) -> Prepared {
+        Prepared { statement: Some(statement), declared, ..Prepared::empty(source) }
+    }
+
+    pub fn parsed(source: Arc<str>, parsed: ParsedStatement, declared: Vec<Oid>) -> Prepared {
+        Prepared { parameter: parsed.parameter, ..Prepared::new(source, parsed.statement, declared) }
+    }
+
+    fn empty(source: Arc<str>) -> Prepared {
+        Prepared {
+            source,
+            statement: None,
+            declared: Vec::new(),
+            parameter: None,
+            bindings: None,
+            variables: None,
+            relations: Vec::new(),
+            literals: None,
+            plans: Mutex::default(),
+        }
+    }
+
+    /// Resolves names as they were resolved when a routine body was stored.
+    pub fn with_bindings(self, stored: Arc<catalog::StoredQuery>) -> Prepared {
+        Prepared { bindings: Some(stored), ..self }
+    }
+
+    /// Lets the statement refer to the arguments and variables of a routine.
+    pub fn with_variables(self, variables: Arc<dyn Variables + Send + Sync>) -> Prepared {
+        Prepared { variables: Some(variables), ..self }
+    }
+
+    /// Lets the statement read a trigger's transition tables.
+    pub fn with_relations(self, relations: Vec<NamedRelation>) -> Prepared {
+        Prepared { relations, ..self }
+    }
+
+    /// A statement within this one, which has the same text, parameters and variables.
+    pub fn part(&self, statement: Statement) -> Prepared {
+        let (variables, relations) = (self.variables.clone(), self.relations.clone());
+        Prepared { variables, relations, ..Prepared::new(self.source.clone(), statement, self.declared.clone()) }
+    }
+
+    pub fn query(&self, query: Query) -> Arc<Prepared> {
+        Arc::new(self.part(Statement::Query(Box::new(query))))
+    }
+
+    /// What the statement is bound against.
+    pub fn environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath) -> Environment<'a> {
+        let mut environment = Environment::new(catalog, path, &self.source)
+            .with_param_types(&self.declared)
+            .with_relations(&self.relations);
+        if let Some(variables) = &self.variables {
+            environment = environment.with_variables(&**variables);
+        }
+        if let Some(stored) = &self.bindings {
+            environment = environment.with_bindings(stored);
+        }
+        if self.literals.is_some() { environment.lift_literals() } else { environment }
+    }
+
+    pub fn plan_for(&self, catalog: &Catalog, settings: &Arc<PlanSettings>) -> Option<Arc<Planned>> {
+        self.plans.lock().iter().rev().find(|planned| planned.is_valid(catalog, settings)).cloned()
+    }
+
+    /// Keeps a plan in place of the one for the same settings.
+    pub fn keep_plan(&self, planned: Arc<Planned>) {
+        let mut plans = self.plans.lock();
+        plans.retain(|kept| !kept.is_superseded_by(&planned));
+        if plans.len() == PLANS_MAX {
+            plans.remove(0);
+        }
+        plans.push(planned);
+    }
+
+    pub fn forget_plans(&self) {
+        self.plans.lock().clear();
+    }
+
+    /// True if its newest plan is a point read. The plan under the current catalog is then very likely one too.
+    pub fn is_point_read(&self) -> bool {
+        self.plans.lock().last().is_some_and(|planned| planned.point().is_some())
+    }
+
+    /// True for a query or a statement that changes rows.
+    pub fn is_planned(&self) -> bool {
+        self.statement.as_ref().is_some_and(is_planned)
+    }
+
+    pub fn utility(&self) -> Option<&Utility> {
+        match &self.statement {
+            Some(Statement::Utility(utility)) => Some(utility),
+            _ => None,
+        }
+    }
+
+    /// The name of a statement without a plan, for messages. `None` for one that changes nothing.
+    pub fn command_name(&self) -> Option<String> {
+        match self.statement.as_ref()? {
+            Statement::Ddl(ddl) => Some(crate::ddl::command_tag(ddl)),
+            Statement::Utility(utility) if matches!(**utility, Utility::Show(_)) => None,
+            Statement::Utility(utility) if matches!(**utility, Utility::Set(_)) => Some("SET".to_owned()),
+            Statement::Utility(_) => Some("a utility statement".to_owned()),
+            Statement::Explain(_) => Some("EXPLAIN".to_owned()),
+            _ => None,
+        }
+    }
+
+    /// True if a rollback undoes all that the statement does, so that it can run again in another transaction.
+    /// `COMMIT AND CHAIN` does not qualify: the message's block continues, but what came before is committed.
+    pub fn is_repeatable(&self) -> bool {
+        match self.utility() {
+            Some(utility) => matches!(
+                utility,
+                Utility::Begin { .. }
+                    | Utility::Commit { chain: false }
+                    | Utility::Savepoint(_)
+                    | Utility::Release(_)
+                    | Utility::RollbackTo(_)
+                    | Utility::SetTransaction { .. }
+                    | Utility::SetConstraints { .. }
+                    | Utility::LockTable { .. }
+                    | Utility::Do { .. }
+            ),
+            None => self.is_planned() || matches!(self.statement, Some(Statement::Ddl(_))),
+        }
+    }
+
+    /// True for the statements that a failed transaction block accepts.
+    pub fn ends_failed_block(&self) -> bool {
+        matches!(
+            self.utility(),
+            Some(
+                Utility::Commit { .. }
+                    | Utility::Rollback { .. }
+                    | Utility::RollbackTo(_)
+                    | Utility::PrepareTransaction(_)
+            )
+        )
+    }
+}
+
+fn is_planned(statement: &Statement) -> bool {
+    use Statement::{Ddl, Explain, NotSupported, Utility};
+    !matches!(statement, Ddl(_) | Explain(_) | Utility(_) | NotSupported { .. })
+}
+
+/// The part of a statement that has a plan: all of it, or the query of DECLARE or of CREATE TABLE AS.
+pub fn planned_part(statement: &Statement) -> Option<Statement> {
+    let query = match statement {
+        Statement::Ddl(ddl) => match &**ddl {
+            Ddl::CreateTableAs(create) => &create.query.query,
+            _ => return None,
+        },
+        Statement::Utility(utility) => match &**utility {
+            Utility::DeclareCursor(declare) => &declare.query,
+            _ => return None,
+        },
+        _ => return is_planned(statement).then(|| statement.clone()),
+    };
+    Some(Statement::Query(Box::new(query.clone())))
+}

@@ -1,0 +1,156 @@
+//! A plan, what the runner needs to know about it, and the conditions under which it can be reused.
+
+use std::sync::{Arc, OnceLock};
+
+use catalog::{Catalog, CatalogReads, Table, TableUse};
+use executor::{Formats, PointRead};
+use expr::{Expr, Oid, SqlType};
+use planner::bind::Bound;
+use planner::plan::{Field, Node, Plan};
+use syntax::ast::Statement;
+
+use super::Prepared;
+use super::literals::Lifting;
+
+pub struct Planned {
+    pub plan: Plan,
+    pub params: Vec<SqlType>,
+    pub slots: usize,
+    /// The slots of a routine's variables that the plan reads.
+    pub variables: Vec<usize>,
+    pub tables: Vec<(Table, TableUse)>,
+    /// The command tag without its row count.
+    pub tag: &'static str,
+    /// The statement itself is an INSERT, UPDATE, DELETE or MERGE.
+    pub changes_rows: bool,
+    /// It or one of its CTEs changes rows.
+    pub writes: bool,
+    /// It locks or writes rows, so it may have to restart.
+    pub locks: bool,
+    /// It calls a function that may write.
+    pub calls_volatile_routine: bool,
+    /// It reads `pg_prepared_statements` or `pg_cursors`.
+    pub shows_session: bool,
+    pub lifting: Lifting,
+    /// Filled by the first execution.
+    pub formats: Arc<Formats>,
+    pub write_plans: Arc<executor::write::WritePlans>,
+    point: OnceLock<Option<PointRead>>,
+    /// The descriptors and name lookups from which the plan was made.
+    reads: CatalogReads,
+    settings: Arc<PlanSettings>,
+}
+
+/// The settings under which names and constants were resolved.
+#[derive(Debug, PartialEq, Eq)]
+pub struct PlanSettings {
+    pub database: Oid,
+    pub user: Arc<str>,
+    pub search_path: Vec<String>,
+    pub eval: expr::Settings,
+    /// `cairn.optimizer`: if it is off, plans run as the binder makes them.
+    pub optimizer: bool,
+}
+
+impl Planned {
+    pub fn new(prepared: &Prepared, bound: Bound, reads: CatalogReads, settings: Arc<PlanSettings>) -> Planned {
+        let Bound { plan, params, slots, tables, lifted, variables, calls_volatile_routine, .. } = bound;
+        let writes = any_node(&plan, &Node::is_write);
+        let is_historic = prepared.statement.as_ref().is_some_and(|statement| statement.system_time().is_some());
+        Planned {
+            tag: tag(prepared.statement.as_ref()),
+            changes_rows: !matches!(prepared.statement, Some(Statement::Query(_))),
+            writes,
+            locks: writes || any_node(&plan, &locks),
+            calls_volatile_routine,
+            shows_session: any_node(&plan, &shows_session),
+            lifting: Lifting::new(prepared, lifted),
+            formats: Arc::default(),
+            write_plans: Arc::default(),
+            point: if is_historic { OnceLock::from(None) } else { OnceLock::new() },
+            reads,
+            settings,
+            plan,
+            params,
+            slots,
+            variables,
+            tables,
+        }
+    }
+
+    pub fn is_valid(&self, catalog: &Catalog, settings: &Arc<PlanSettings>) -> bool {
+        self.has_settings(settings) && self.reads.is_valid(catalog)
+    }
+
+    /// True if `newer` replaces this plan.
+    pub(super) fn is_superseded_by(&self, newer: &Planned) -> bool {
+        self.has_settings(&newer.settings)
+    }
+
+    fn has_settings(&self, settings: &Arc<PlanSettings>) -> bool {
+        Arc::ptr_eq(&self.settings, settings) || self.settings == *settings
+    }
+
+    /// The fast path of a plan that only reads one row by its primary key.
+    pub fn point(&self) -> Option<&PointRead> {
+        self.point.get_or_init(|| PointRead::of(&self.plan, &self.formats)).as_ref()
+    }
+
+    /// The result columns; `None` for a statement that returns no rows.
+    pub fn fields(&self) -> Option<&[Field]> {
+        (!self.changes_rows || !self.plan.fields.is_empty()).then_some(&self.plan.fields)
+    }
+
+    /// The expression of `SELECT expression`, if it reads no table and calls no user function.
+    pub fn simple_expression(&self) -> Option<&Expr> {
+        let is_one_empty_row =
+            |plan: &Plan| matches!(&plan.node, Node::Values { rows } if matches!(&rows[..], [row] if row.is_empty()));
+        let exprs = match &self.plan.node {
+            Node::Values { rows } if rows.len() == 1 => &rows[0],
+            Node::Project { input, exprs } if is_one_empty_row(input) => exprs,
+            _ => return None,
+        };
+        match &exprs[..] {
+            [expr] if !expr.calls_routine() => Some(expr),
+            _ => None,
+        }
+    }
+
+    /// The kind of a statement that locks or writes, for messages.
+    pub fn verb(&self) -> &'static str {
+        fn write(plan: &Plan) -> Option<&'static str> {
+            match &plan.node {
+                Node::Modify(modify) => Some(modify.verb()),
+                node => node.inputs().into_iter().find_map(write),
+            }
+        }
+        write(&self.plan).unwrap_or("SELECT FOR UPDATE")
+    }
+}
+
+fn tag(statement: Option<&Statement>) -> &'static str {
+    match statement {
+        Some(Statement::Insert(_)) => "INSERT 0",
+        Some(Statement::Update(_)) => "UPDATE",
+        Some(Statement::Delete(_)) => "DELETE",
+        Some(Statement::Merge(_)) => "MERGE",
+        _ => "SELECT",
+    }
+}
+
+fn any_node(plan: &Plan, test: &dyn Fn(&Node) -> bool) -> bool {
+    test(&plan.node) || plan.node.inputs().into_iter().any(|input| any_node(input, test))
+}
+
+fn shows_session(node: &Node) -> bool {
+    matches!(node, Node::VirtualScan { table, .. } if matches!(&*table.name, "pg_prepared_statements" | "pg_cursors"))
+}
+
+fn locks(node: &Node) -> bool {
+    match node {
+        Node::LockRows { .. } => true,
+        Node::Scan(scan) => scan.lock.is_some(),
+        Node::LookupJoin { scan, .. } => scan.lock.is_some(),
+        _ => false,
+    }
+}

@@ -1,0 +1,43 @@
+//! Events that one node's SQL layer sends to all others, as the messages of `proto/sessions.proto`.
+
+use bytes::Bytes;
+use keyspace::Timestamp;
+use prost::Message;
+
+use super::Server;
+use super::proto::broadcast::Event;
+use super::proto::{Broadcast, CancelQuery, NotificationsCommitted};
+use catalog::cluster_version::V3;
+
+/// The first byte of a broadcast. The requests of [`peers`](super::peers) use the same RPC and begin with 1.
+pub(crate) const FORMAT: u8 = 2;
+
+impl Server {
+    /// Carries out a CancelRequest, on whichever node has the session. The client is not told whether the key was right.
+    pub async fn cancel_query(&self, session: u32, key: u32) {
+        if !self.sessions.cancel(session, key) && self.is_version_active(V3).await {
+            self.broadcast(Event::CancelQuery(CancelQuery { session, key })).await;
+        }
+    }
+
+    /// Best effort: a node that does not respond promptly misses the event. The cluster version must be at least 3.
+    pub(crate) async fn broadcast(&self, event: Event) {
+        if let Some(cluster) = &self.views().cluster {
+            let message = [vec![FORMAT], Broadcast { event: Some(event) }.encode_to_vec()].concat();
+            cluster.ask_all_sessions(Bytes::from(message)).await;
+        }
+    }
+
+    /// `message` is what follows [`FORMAT`].
+    pub(crate) fn receive_broadcast(&self, message: &[u8]) {
+        match Broadcast::decode(message).ok().and_then(|broadcast| broadcast.event) {
+            Some(Event::CancelQuery(CancelQuery { session, key })) => {
+                self.sessions.cancel(session, key);
+            }
+            Some(Event::NotificationsCommitted(NotificationsCommitted { timestamp })) => {
+                self.channels.note_commit(Timestamp(timestamp));
+            }
+            None => tracing::warn!("ignored an unknown broadcast from another node"),
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The modes of a transaction: isolation level, access mode, and AS OF SYSTEM TIME.
+
+use keyspace::Timestamp;
+use syntax::ast::{IsolationLevel, TransactionMode};
+use txn::Isolation;
+
+use crate::settings::Active;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Modes {
+    pub isolation: IsolationLevel,
+    pub read_only: bool,
+    pub deferrable: bool,
+    /// AS OF SYSTEM TIME: the timestamp at which it reads. Such a transaction is read-only.
+    pub system_time: Option<Timestamp>,
+}
+
+impl Modes {
+    /// `transaction_isolation` and its relatives. `None`: another setting.
+    pub fn setting(&self, name: &str) -> Option<&'static str> {
+        let flag = |on: bool| if on { "on" } else { "off" };
+        match name.to_ascii_lowercase().as_str() {
+            "transaction_isolation" => Some(self.isolation.sql()),
+            "transaction_read_only" => Some(flag(self.read_only)),
+            "transaction_deferrable" => Some(flag(self.deferrable)),
+            _ => None,
+        }
+    }
+
+    pub fn of(defaults: &Active) -> Modes {
+        Modes {
+            isolation: defaults.default_isolation,
+            read_only: defaults.default_read_only,
+            deferrable: defaults.default_deferrable,
+            system_time: None,
+        }
+    }
+
+    pub fn apply(&mut self, modes: &[TransactionMode]) {
+        for mode in modes {
+            match mode {
+                TransactionMode::Isolation(level) => self.isolation = *level,
+                TransactionMode::ReadOnly(read_only) => self.read_only = *read_only,
+                TransactionMode::Deferrable(deferrable) => self.deferrable = *deferrable,
+            }
+        }
+    }
+
+    /// READ UNCOMMITTED is READ COMMITTED, as in PostgreSQL.
+    pub fn level(&self) -> Isolation {
+        match self.isolation {
+            IsolationLevel::ReadUncommitted | IsolationLevel::ReadCommitted => Isolation::ReadCommitted,
+            IsolationLevel::RepeatableRead => Isolation::RepeatableRead,
+            IsolationLevel::Serializable => Isolation::Serializable,
+        }
+    }
+}

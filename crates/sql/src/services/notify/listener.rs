@@ -1,0 +1,127 @@
+//! One session's side of LISTEN and NOTIFY.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use expr::Oid;
+use parking_lot::Mutex;
+use txn::{Transaction, TxnResult};
+
+use super::channels::Subscription;
+use super::mailbox::Mailbox;
+use super::{Notification, Pending, publisher, reader};
+use crate::services::Server;
+
+pub(crate) struct Listener {
+    server: Arc<Server>,
+    session: u32,
+    database: Oid,
+    subscribed: Mutex<Subscribed>,
+}
+
+#[derive(Default)]
+struct Subscribed {
+    channels: BTreeSet<Arc<str>>,
+    mailbox: Arc<Mailbox>,
+}
+
+impl Listener {
+    pub fn new(server: Arc<Server>, session: u32, database: Oid) -> Listener {
+        Listener { server, session, database, subscribed: Mutex::default() }
+    }
+
+    /// `None` while the session listens on no channel.
+    fn mailbox(&self) -> Option<Arc<Mailbox>> {
+        let subscribed = self.subscribed.lock();
+        (!subscribed.channels.is_empty()).then(|| subscribed.mailbox.clone())
+    }
+
+    pub fn notified(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mailbox = self.mailbox();
+        async move {
+            match mailbox {
+                Some(mailbox) => mailbox.filled().await,
+                None => std::future::pending().await,
+            }
+        }
+    }
+
+    pub async fn wait_for_delivery(&self) {
+        if self.mailbox().is_some() {
+            let env = &self.server.config.env;
+            Box::pin(env.timeout(env.knobs().rpc_timeout, self.server.channels.caught_up())).await;
+        }
+    }
+
+    pub fn take(&self) -> SqlResult<Vec<Notification>> {
+        let Some(mailbox) = self.mailbox() else { return Ok(Vec::new()) };
+        let mut notifications = mailbox.take()?;
+        let subscribed = self.subscribed.lock();
+        notifications.retain(|notification| subscribed.channels.contains(&notification.channel));
+        Ok(notifications)
+    }
+
+    /// Validates a notification that this session is about to send.
+    pub fn notification(&self, channel: &str, payload: &str) -> SqlResult<Notification> {
+        let problem = match (channel.len(), payload.len()) {
+            (0, _) => "channel name cannot be empty",
+            (64.., _) => "channel name too long",
+            (_, 8000..) => "payload string too long",
+            _ => return Ok(Notification { sender: self.session, channel: channel.into(), payload: payload.into() }),
+        };
+        Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, problem))
+    }
+
+    /// Commits a block's transaction, if it has begun one, together with its LISTEN, UNLISTEN and NOTIFY commands.
+    pub async fn commit(&self, txn: Option<Transaction>, pending: &Pending) -> TxnResult<()> {
+        if pending.is_empty() {
+            return match txn {
+                Some(txn) => txn.commit().await.map(drop),
+                None => Ok(()),
+            };
+        }
+        // Boxed, so that the future of every other commit stays small.
+        Box::pin(async move {
+            let (added, removed) = pending.channel_changes(&self.subscribed.lock().channels);
+            // A transaction receives its own notifications, so it subscribes before it commits.
+            self.subscribe(&added).await?;
+            let committed = publisher::commit(&self.server, txn, self.database, pending.sent()).await;
+            self.unsubscribe(if committed.is_ok() { &removed } else { &added });
+            committed
+        })
+        .await
+    }
+
+    /// UNLISTEN *, effective at once.
+    pub fn stop(&self) {
+        let channels: Vec<_> = self.subscribed.lock().channels.iter().cloned().collect();
+        self.unsubscribe(&channels);
+    }
+
+    async fn subscribe(&self, channels: &[Arc<str>]) -> TxnResult<()> {
+        if channels.is_empty() {
+            return Ok(());
+        }
+        let since = self.server.config.txn.stamp().await?.at;
+        let mut subscribed = self.subscribed.lock();
+        let subscription = Subscription { database: self.database, since, mailbox: subscribed.mailbox.clone() };
+        if self.server.channels.subscribe(self.session, channels, &subscription) {
+            self.server.config.env.spawn("notification reader", reader::run(self.server.clone(), since));
+        }
+        subscribed.channels.extend(channels.iter().cloned());
+        Ok(())
+    }
+
+    fn unsubscribe(&self, channels: &[Arc<str>]) {
+        if channels.is_empty() {
+            return;
+        }
+        self.server.channels.unsubscribe(self.session, channels);
+        let mut subscribed = self.subscribed.lock();
+        channels.iter().for_each(|channel| drop(subscribed.channels.remove(channel)));
+        if subscribed.channels.is_empty() {
+            subscribed.mailbox = Arc::default();
+        }
+    }
+}

@@ -1,0 +1,513 @@
+//! What the sessions of one node ask those of another.
+//!
+//! The messages below carry questions and answers as bytes that only this file reads. Both begin with a version; a node that does
+//! not know a question says so.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use expr::Oid;
+use keyspace::encoding::{put_bytes, put_uint, take_bytes, take_uint};
+use keyspace::{Key, NodeId, Timestamp, TxnId};
+use txn::{LockMode, Stamp};
+
+use super::SessionCounts;
+use super::Signal;
+use super::shared_snapshot::{SharedSnapshot, SnapshotId};
+use super::table_locks::Announcement;
+use super::{Server, broadcast};
+use crate::services::providers::{AdvisoryLockRow, OwnerRow, SessionView, TransactionRow, Views};
+use catalog::SqlError;
+use catalog::SqlResult;
+
+const VERSION: u8 = 1;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum PeerRequest {
+    /// Enter your transactions that use the table into the queue for its lock.
+    Announce(Announcement),
+    Withdraw {
+        owner: TxnId,
+        tables: Vec<Oid>,
+    },
+    /// What do your own sessions lock, or are about to?
+    Announced,
+    /// Which transactions are open?
+    Transactions,
+    /// Under which ids do sessions hold locks?
+    Owners,
+    /// The advisory locks that sessions hold.
+    AdvisoryLocks,
+    /// The sessions of a role and of a database, for their connection limits.
+    CountSessions {
+        role: Oid,
+        database: Oid,
+    },
+    /// Whose session is it?
+    UserOf(u32),
+    Signal {
+        session: u32,
+        signal: Signal,
+    },
+    /// Is the transaction that exported it still open?
+    Snapshot(SnapshotId),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum PeerResponse {
+    Done,
+    Failed,
+    Announced(Vec<Announcement>),
+    Transactions(Vec<TransactionRow>),
+    Owners(Vec<OwnerRow>),
+    AdvisoryLocks(Vec<AdvisoryLockRow>),
+    SessionCounts(SessionCounts),
+    /// `None`: there is no such session.
+    User(Option<Oid>),
+    /// `None`: it is not, or there never was such a snapshot.
+    Snapshot(Option<SharedSnapshot>),
+}
+
+impl Server {
+    /// Answers a node that asked with [`ClusterView::ask_sessions`](crate::services::providers::ClusterView::ask_sessions).
+    pub async fn answer(self: &Arc<Self>, question: Bytes) -> Bytes {
+        if let [broadcast::FORMAT, message @ ..] = &question[..] {
+            self.receive_broadcast(message);
+            return Bytes::new();
+        }
+        let answer = match PeerRequest::decode(&question) {
+            None => PeerResponse::Failed,
+            Some(PeerRequest::Announce(announcement)) => match self.enter_users(announcement).await {
+                Ok(()) => PeerResponse::Done,
+                Err(error) => {
+                    tracing::info!(%error, "a table lock of another node cannot be prepared yet");
+                    PeerResponse::Failed
+                }
+            },
+            Some(PeerRequest::Withdraw { owner, tables }) => {
+                self.table_locks.withdraw(owner, &tables.into_iter().collect());
+                PeerResponse::Done
+            }
+            Some(PeerRequest::Announced) => PeerResponse::Announced(self.table_locks.of_node(self.config.node)),
+            Some(PeerRequest::Transactions) => PeerResponse::Transactions(self.sessions.transactions()),
+            Some(PeerRequest::Owners) => PeerResponse::Owners(self.sessions.owners()),
+            Some(PeerRequest::AdvisoryLocks) => PeerResponse::AdvisoryLocks(self.sessions.advisory_locks()),
+            Some(PeerRequest::CountSessions { role, database }) => {
+                PeerResponse::SessionCounts(self.sessions.count(role, database))
+            }
+            Some(PeerRequest::UserOf(session)) => PeerResponse::User(self.sessions.user_of(session)),
+            Some(PeerRequest::Signal { session, signal }) => {
+                self.sessions.signal(session, signal);
+                PeerResponse::Done
+            }
+            Some(PeerRequest::Snapshot(id)) => PeerResponse::Snapshot(self.lend_snapshot(id)),
+        };
+        answer.encode()
+    }
+
+    /// Asks the sessions of another node.
+    pub(crate) async fn ask(&self, node: NodeId, question: &PeerRequest) -> SqlResult<PeerResponse> {
+        let Some(cluster) = self.views().cluster.clone() else {
+            return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "there is no other node"));
+        };
+        let answer = cluster.ask_sessions(node, question.encode()).await?;
+        match PeerResponse::decode(&answer) {
+            None | Some(PeerResponse::Failed) => {
+                Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, format!("{node} has no answer")))
+            }
+            Some(answer) => Ok(answer),
+        }
+    }
+}
+
+impl PeerRequest {
+    fn encode(&self) -> Bytes {
+        let mut out = vec![VERSION];
+        match self {
+            PeerRequest::Announce(announcement) => {
+                out.push(1);
+                put_announcement(&mut out, announcement);
+            }
+            PeerRequest::Withdraw { owner, tables } => {
+                out.push(2);
+                put_uint(&mut out, owner.0);
+                put_uint(&mut out, tables.len() as u64);
+                tables.iter().for_each(|table| put_uint(&mut out, u64::from(table.0)));
+            }
+            PeerRequest::Announced => out.push(3),
+            PeerRequest::Transactions => out.push(4),
+            PeerRequest::Owners => out.push(5),
+            PeerRequest::AdvisoryLocks => out.push(20),
+            PeerRequest::CountSessions { role, database } => {
+                out.push(21);
+                [role, database].iter().for_each(|oid| put_uint(&mut out, u64::from(oid.0)));
+            }
+            PeerRequest::UserOf(session) => {
+                out.push(6);
+                put_uint(&mut out, u64::from(*session));
+            }
+            PeerRequest::Signal { session, signal } => {
+                out.push(if *signal == Signal::Cancel { 7 } else { 8 });
+                put_uint(&mut out, u64::from(*session));
+            }
+            PeerRequest::Snapshot(SnapshotId { session, txn, number }) => {
+                out.push(9);
+                [u64::from(*session), txn.0, u64::from(*number)].iter().for_each(|part| put_uint(&mut out, *part));
+            }
+        }
+        out.into()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<PeerRequest> {
+        let [VERSION, kind, rest @ ..] = bytes else { return None };
+        let mut rest = rest;
+        Some(match kind {
+            1 => PeerRequest::Announce(take_announcement(&mut rest)?),
+            2 => {
+                let owner = TxnId(take_uint(&mut rest)?);
+                let count = take_uint(&mut rest)?;
+                PeerRequest::Withdraw { owner, tables: (0..count).map(|_| take_oid(&mut rest)).collect::<Option<_>>()? }
+            }
+            3 => PeerRequest::Announced,
+            4 => PeerRequest::Transactions,
+            5 => PeerRequest::Owners,
+            20 => PeerRequest::AdvisoryLocks,
+            21 => PeerRequest::CountSessions { role: take_oid(&mut rest)?, database: take_oid(&mut rest)? },
+            6 => PeerRequest::UserOf(take_session(&mut rest)?),
+            7 => PeerRequest::Signal { session: take_session(&mut rest)?, signal: Signal::Cancel },
+            8 => PeerRequest::Signal { session: take_session(&mut rest)?, signal: Signal::Terminate },
+            9 => PeerRequest::Snapshot(SnapshotId {
+                session: take_session(&mut rest)?,
+                txn: TxnId(take_uint(&mut rest)?),
+                number: take_uint(&mut rest)?.try_into().ok()?,
+            }),
+            _ => return None,
+        })
+    }
+}
+
+impl PeerResponse {
+    fn encode(&self) -> Bytes {
+        let mut out = vec![VERSION];
+        match self {
+            PeerResponse::Done => out.push(1),
+            PeerResponse::Failed => out.push(2),
+            PeerResponse::Announced(list) => {
+                out.push(3);
+                put_uint(&mut out, list.len() as u64);
+                list.iter().for_each(|announcement| put_announcement(&mut out, announcement));
+            }
+            PeerResponse::Transactions(list) => {
+                out.push(4);
+                put_uint(&mut out, list.len() as u64);
+                list.iter().for_each(|transaction| put_transaction(&mut out, transaction));
+            }
+            PeerResponse::Owners(list) => {
+                out.push(5);
+                put_uint(&mut out, list.len() as u64);
+                for OwnerRow { session, txn, advisory } in list {
+                    [u64::from(*session), txn.0, advisory.0].iter().for_each(|number| put_uint(&mut out, *number));
+                }
+            }
+            PeerResponse::AdvisoryLocks(list) => {
+                out.push(20);
+                put_uint(&mut out, list.len() as u64);
+                for AdvisoryLockRow { session, key, is_shared } in list {
+                    put_uint(&mut out, u64::from(*session));
+                    put_bytes(&mut out, key);
+                    put_uint(&mut out, u64::from(*is_shared));
+                }
+            }
+            PeerResponse::SessionCounts(SessionCounts { of_role, of_database }) => {
+                out.push(21);
+                put_uint(&mut out, *of_role);
+                put_uint(&mut out, *of_database);
+            }
+            PeerResponse::User(user) => {
+                out.push(6);
+                put_uint(&mut out, user.map_or(0, |user| u64::from(user.0) + 1));
+            }
+            PeerResponse::Snapshot(snapshot) => {
+                out.push(7);
+                snapshot.iter().for_each(|snapshot| put_snapshot(&mut out, snapshot));
+            }
+        }
+        out.into()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<PeerResponse> {
+        let [VERSION, kind, rest @ ..] = bytes else { return None };
+        let mut rest = rest;
+        Some(match kind {
+            1 => PeerResponse::Done,
+            2 => PeerResponse::Failed,
+            3 => {
+                let count = take_uint(&mut rest)?;
+                PeerResponse::Announced((0..count).map(|_| take_announcement(&mut rest)).collect::<Option<_>>()?)
+            }
+            4 => {
+                let count = take_uint(&mut rest)?;
+                PeerResponse::Transactions((0..count).map(|_| take_transaction(&mut rest)).collect::<Option<_>>()?)
+            }
+            5 => {
+                let count = take_uint(&mut rest)?;
+                let mut owner = || {
+                    let session = take_uint(&mut rest)?.try_into().ok()?;
+                    let (txn, advisory) = (TxnId(take_uint(&mut rest)?), TxnId(take_uint(&mut rest)?));
+                    Some(OwnerRow { session, txn, advisory })
+                };
+                PeerResponse::Owners((0..count).map(|_| owner()).collect::<Option<_>>()?)
+            }
+            20 => {
+                let count = take_uint(&mut rest)?;
+                let mut lock = || {
+                    let (session, key) = (take_session(&mut rest)?, Key::from(take_bytes(&mut rest)?));
+                    Some(AdvisoryLockRow { session, key, is_shared: take_uint(&mut rest)? != 0 })
+                };
+                PeerResponse::AdvisoryLocks((0..count).map(|_| lock()).collect::<Option<_>>()?)
+            }
+            21 => PeerResponse::SessionCounts(SessionCounts {
+                of_role: take_uint(&mut rest)?,
+                of_database: take_uint(&mut rest)?,
+            }),
+            6 => match take_uint(&mut rest)? {
+                0 => PeerResponse::User(None),
+                user => PeerResponse::User(Some(Oid((user - 1).try_into().ok()?))),
+            },
+            7 if rest.is_empty() => PeerResponse::Snapshot(None),
+            7 => PeerResponse::Snapshot(Some(take_snapshot(&mut rest)?)),
+            _ => return None,
+        })
+    }
+}
+
+/// The open transactions of all nodes, as far as they answer.
+pub(crate) async fn all_transactions(views: &Views) -> Vec<TransactionRow> {
+    let own = views.sessions.iter().flat_map(|sessions| sessions.transactions());
+    let mut all: Vec<_> = own.collect();
+    for answer in ask_others(views, &PeerRequest::Transactions).await {
+        if let PeerResponse::Transactions(list) = answer {
+            all.extend(list);
+        }
+    }
+    all
+}
+
+/// The advisory locks held on all nodes that respond. A node of an older release rejects the request and is left out.
+pub(crate) async fn all_advisory_locks(views: &Views) -> Vec<AdvisoryLockRow> {
+    let mut all: Vec<_> = views.sessions.iter().flat_map(|sessions| sessions.advisory_locks()).collect();
+    for answer in ask_others(views, &PeerRequest::AdvisoryLocks).await {
+        if let PeerResponse::AdvisoryLocks(list) = answer {
+            all.extend(list);
+        }
+    }
+    all
+}
+
+/// The sessions of a role and of a database on all nodes that respond.
+pub(crate) async fn count_sessions(server: &Server, role: Oid, database: Oid) -> SessionCounts {
+    let mut all = server.sessions.count(role, database);
+    for answer in ask_others(server.views(), &PeerRequest::CountSessions { role, database }).await {
+        if let PeerResponse::SessionCounts(counts) = answer {
+            all.of_role += counts.of_role;
+            all.of_database += counts.of_database;
+        }
+    }
+    all
+}
+
+/// The ids under which sessions of all nodes hold locks.
+async fn all_owners(views: &Views) -> Vec<OwnerRow> {
+    let mut all: Vec<_> = views.sessions.iter().flat_map(|sessions| sessions.owners()).collect();
+    for answer in ask_others(views, &PeerRequest::Owners).await {
+        if let PeerResponse::Owners(list) = answer {
+            all.extend(list);
+        }
+    }
+    all
+}
+
+/// `pg_blocking_pids`: the sessions, on whichever node, whose transactions are in the way of that of `session`.
+pub(crate) async fn blockers(views: &Views, session: u32) -> SqlResult<Vec<u32>> {
+    let Some(cluster) = &views.cluster else { return Ok(Vec::new()) };
+    let (waits, owners) = futures::join!(cluster.waits(), all_owners(views));
+    let waits = waits?;
+    let Some(waiter) = owners.iter().find(|owner| owner.session == session) else { return Ok(Vec::new()) };
+    // Who waits behind somebody names that one alone. All who stand before it in the key's queue are in the way, too.
+    let mut holders: Vec<TxnId> = Vec::new();
+    for first in waits.iter().filter(|wait| waiter.owns(wait.waiter)) {
+        let mut at = holders.len();
+        holders.push(first.holder);
+        while let Some(before) = holders.get(at).copied() {
+            let next =
+                waits.iter().filter(|wait| wait.waiter == before && wait.key == first.key).map(|wait| wait.holder);
+            let new: Vec<TxnId> = next.filter(|holder| !holders.contains(holder)).collect();
+            holders.extend(new);
+            at += 1;
+        }
+    }
+    let mut blockers: Vec<u32> = owners
+        .iter()
+        .filter(|owner| holders.iter().any(|holder| owner.owns(*holder)))
+        .map(|owner| owner.session)
+        .collect();
+    blockers.sort_unstable();
+    blockers.dedup();
+    Ok(blockers)
+}
+
+async fn ask_others(views: &Views, question: &PeerRequest) -> Vec<PeerResponse> {
+    let Some(cluster) = &views.cluster else { return Vec::new() };
+    let answers = cluster.ask_all_sessions(question.encode()).await;
+    answers.iter().filter_map(|answer| PeerResponse::decode(answer)).collect()
+}
+
+fn put_transaction(out: &mut Vec<u8>, transaction: &TransactionRow) {
+    let TransactionRow { node, session, database, id, advisory, started, buffered_bytes, .. } = transaction;
+    let numbers = [node.0, u64::from(*session), u64::from(database.0), id.0, advisory.0, *buffered_bytes];
+    numbers.iter().for_each(|number| put_uint(out, *number));
+    // Microseconds before 2000 are no start of a transaction.
+    put_uint(out, started.map_or(0, |started| started as u64 + 1));
+    for text in [&transaction.isolation, &transaction.state, &transaction.query] {
+        put_bytes(out, text.as_bytes());
+    }
+    put_uint(out, transaction.locks.len() as u64);
+    for (key, mode) in &transaction.locks {
+        put_bytes(out, key);
+        put_mode(out, *mode);
+    }
+    put_uint(out, transaction.uses.len() as u64);
+    for (table, mode) in &transaction.uses {
+        put_uint(out, u64::from(table.0));
+        put_mode(out, *mode);
+    }
+}
+
+fn take_transaction(rest: &mut &[u8]) -> Option<TransactionRow> {
+    let node = NodeId(take_uint(rest)?);
+    let session = take_uint(rest)?.try_into().ok()?;
+    let database = take_oid(rest)?;
+    let (id, advisory) = (TxnId(take_uint(rest)?), TxnId(take_uint(rest)?));
+    let buffered_bytes = take_uint(rest)?;
+    let started = take_uint(rest)?.checked_sub(1).map(|started| started as i64);
+    let mut text = || String::from_utf8(take_bytes(rest)?).ok();
+    let (isolation, state, query) = (text()?, text()?, text()?);
+    let count = take_uint(rest)?;
+    let mut lock = || Some((Key::from(take_bytes(rest)?), take_mode(rest)?));
+    let locks = (0..count).map(|_| lock()).collect::<Option<_>>()?;
+    let count = take_uint(rest)?;
+    let mut used = || Some((take_oid(rest)?, take_mode(rest)?));
+    let uses = (0..count).map(|_| used()).collect::<Option<_>>()?;
+    Some(TransactionRow {
+        node,
+        session,
+        database,
+        id,
+        advisory,
+        isolation,
+        state,
+        started,
+        query,
+        buffered_bytes,
+        locks,
+        uses,
+    })
+}
+
+fn put_mode(out: &mut Vec<u8>, mode: LockMode) {
+    put_uint(out, LockMode::ALL.iter().position(|known| *known == mode).unwrap_or(0) as u64);
+}
+
+fn take_mode(rest: &mut &[u8]) -> Option<LockMode> {
+    LockMode::ALL.get(usize::try_from(take_uint(rest)?).ok()?).copied()
+}
+
+fn put_announcement(out: &mut Vec<u8>, announcement: &Announcement) {
+    let Announcement { table, owner, node, mode } = announcement;
+    for number in [u64::from(table.0), owner.0, node.0] {
+        put_uint(out, number);
+    }
+    put_mode(out, *mode);
+}
+
+fn take_announcement(rest: &mut &[u8]) -> Option<Announcement> {
+    let (table, owner, node) = (take_oid(rest)?, TxnId(take_uint(rest)?), NodeId(take_uint(rest)?));
+    Some(Announcement { table, owner, node, mode: take_mode(rest)? })
+}
+
+fn put_snapshot(out: &mut Vec<u8>, snapshot: &SharedSnapshot) {
+    let SharedSnapshot { stamp: Stamp { at, catalog, unsettled }, database, is_serializable, read_only } = snapshot;
+    [at.0, catalog.0, u64::from(database.0)].iter().for_each(|number| put_uint(out, *number));
+    [unsettled, is_serializable, read_only].iter().for_each(|flag| put_uint(out, u64::from(**flag)));
+}
+
+fn take_snapshot(rest: &mut &[u8]) -> Option<SharedSnapshot> {
+    let (at, catalog) = (Timestamp(take_uint(rest)?), Timestamp(take_uint(rest)?));
+    let database = take_oid(rest)?;
+    let mut flag = || Some(take_uint(rest)? != 0);
+    let (unsettled, is_serializable, read_only) = (flag()?, flag()?, flag()?);
+    Some(SharedSnapshot { stamp: Stamp { at, catalog, unsettled }, database, is_serializable, read_only })
+}
+
+fn take_session(rest: &mut &[u8]) -> Option<u32> {
+    take_uint(rest)?.try_into().ok()
+}
+
+fn take_oid(rest: &mut &[u8]) -> Option<Oid> {
+    take_uint(rest)?.try_into().ok().map(Oid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn questions_and_answers_arrive_as_they_were_sent() {
+        let lock =
+            Announcement { table: Oid(70_000), owner: TxnId(1 << 60), node: NodeId(3), mode: LockMode::Exclusive };
+        let withdraw = PeerRequest::Withdraw { owner: TxnId(9), tables: vec![Oid(1), Oid(u32::MAX)] };
+        let asking = [PeerRequest::Announced, PeerRequest::Transactions, PeerRequest::Owners, PeerRequest::UserOf(7)];
+        let signals =
+            [Signal::Cancel, Signal::Terminate].map(|signal| PeerRequest::Signal { session: 1 << 23, signal });
+        let snapshot = PeerRequest::Snapshot(SnapshotId { session: 1 << 22 | 1, txn: TxnId(1 << 60), number: 2 });
+        let count = PeerRequest::CountSessions { role: Oid(10), database: Oid(70_000) };
+        let others = [PeerRequest::Announce(lock), withdraw, snapshot, count, PeerRequest::AdvisoryLocks];
+        for question in others.into_iter().chain(asking).chain(signals) {
+            let bytes = question.encode();
+            assert_eq!(PeerRequest::decode(&bytes), Some(question));
+            assert!((0..bytes.len()).all(|end| PeerRequest::decode(&bytes[..end]).is_none()), "cut short");
+        }
+        let transaction = TransactionRow {
+            node: NodeId(2),
+            session: 2 << 22 | 7,
+            database: Oid(5),
+            id: TxnId(1 << 60),
+            advisory: TxnId(0),
+            isolation: "serializable".into(),
+            state: "idle in transaction".into(),
+            started: Some(0),
+            query: "select 'ü'".into(),
+            buffered_bytes: 1 << 40,
+            locks: vec![(Key::from("k\0"), LockMode::KeyShare), (Key::MIN, LockMode::AccessExclusive)],
+            uses: vec![(Oid(16_384), LockMode::RowExclusive)],
+        };
+        let other = TransactionRow { started: None, locks: Vec::new(), uses: Vec::new(), ..transaction.clone() };
+        let owner = OwnerRow { session: 9, txn: TxnId(1 << 60), advisory: TxnId(3) };
+        let advisory = AdvisoryLockRow { session: 9, key: Key::from("k\0"), is_shared: true };
+        let lists = [
+            PeerResponse::Transactions(vec![transaction, other]),
+            PeerResponse::Owners(vec![owner, owner]),
+            PeerResponse::AdvisoryLocks(vec![advisory]),
+            PeerResponse::SessionCounts(SessionCounts { of_role: 3, of_database: 300 }),
+        ];
+        let users = [PeerResponse::User(None), PeerResponse::User(Some(Oid(u32::MAX)))];
+        let stamp = Stamp { at: Timestamp(1 << 60), catalog: Timestamp(7), unsettled: false };
+        let shared = SharedSnapshot { stamp, database: Oid(5), is_serializable: true, read_only: false };
+        let snapshots = [PeerResponse::Snapshot(None), PeerResponse::Snapshot(Some(shared))];
+        let short = [PeerResponse::Done, PeerResponse::Failed, PeerResponse::Announced(vec![lock, lock])];
+        for answer in short.into_iter().chain(lists).chain(users).chain(snapshots) {
+            assert_eq!(PeerResponse::decode(&answer.encode()), Some(answer));
+        }
+        assert_eq!(PeerRequest::decode(&[VERSION, 200]), None);
+    }
+}

@@ -1,0 +1,126 @@
+//! What all sessions of one node share.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use env::{Budget, Env, Mono};
+use keyspace::{NodeId, TableId, Timestamp};
+use parking_lot::Mutex;
+use txn::TxnClient;
+
+use super::notify::{Channels, Publisher};
+use super::providers::{ClusterView, SessionView, Views};
+use super::registry::Registry;
+use super::table_locks::TableLocks;
+use crate::ddl::IdPool;
+use crate::prepared::StatementCache;
+use catalog::CatalogCache;
+
+/// What `node` gives.
+pub struct ServerConfig {
+    pub env: Env,
+    pub node: NodeId,
+    pub txn: TxnClient,
+    /// Cairn's own version, behind the 15.0 in `server_version`.
+    pub version: String,
+    /// What all statements of the node may hold together; each has `statement_memory` of it at most.
+    pub memory: Budget,
+}
+
+/// One per node.
+pub struct Server {
+    pub(crate) config: ServerConfig,
+    pub(crate) catalogs: Arc<CatalogCache>,
+    pub(crate) statements: StatementCache,
+    pub(crate) channels: Channels,
+    pub(crate) publisher: Publisher,
+    pub(crate) ids: IdPool,
+    pub(crate) sessions: Arc<Registry>,
+    pub(crate) table_locks: TableLocks,
+    /// What virtual tables show of the cluster; registered by `node` once it is there.
+    views: OnceLock<Views>,
+    /// Until then no session begins: the node is drained.
+    refusing_until: Mutex<Option<Mono>>,
+}
+
+/// Milliseconds from 1970 to 2000, PostgreSQL's epoch.
+pub(crate) const EPOCH_MS: u64 = 946_684_800_000;
+
+impl Server {
+    pub fn new(config: ServerConfig) -> Arc<Server> {
+        let catalogs = CatalogCache::new(config.txn.clone());
+        let ids = IdPool::new(config.txn.clone());
+        let sessions = Arc::new(Registry::new(config.node));
+        Arc::new(Server {
+            config,
+            catalogs,
+            ids,
+            sessions,
+            table_locks: TableLocks::default(),
+            views: OnceLock::new(),
+            statements: StatementCache::default(),
+            channels: Channels::default(),
+            publisher: Publisher::default(),
+            refusing_until: Mutex::default(),
+        })
+    }
+
+    /// Takes no new sessions for that long; those that are open go on. Says how many they are.
+    pub fn refuse_sessions(&self, time: Duration) -> usize {
+        *self.refusing_until.lock() = Some(self.config.env.now() + time);
+        self.session_count()
+    }
+
+    /// Ends every session with 57P01, because the node is stopping.
+    pub fn terminate_sessions(&self) {
+        self.sessions.terminate_all();
+    }
+
+    pub fn is_refusing(&self) -> bool {
+        self.refusing_until.lock().is_some_and(|until| self.config.env.now() < until)
+    }
+
+    /// Says where `cairn.nodes` and `cairn.ranges` come from. Once, before the first session.
+    pub fn register_cluster(&self, cluster: Arc<dyn ClusterView>) {
+        let sessions: Arc<dyn SessionView> = self.sessions.clone();
+        let views = Views { cluster: Some(cluster), sessions: Some(sessions) };
+        assert!(self.views.set(views).is_ok(), "the cluster is registered once, before it is asked for");
+    }
+
+    pub(crate) fn views(&self) -> &Views {
+        let without_cluster = || {
+            let sessions: Arc<dyn SessionView> = self.sessions.clone();
+            Views { cluster: None, sessions: Some(sessions) }
+        };
+        self.views.get_or_init(without_cluster)
+    }
+
+    /// The catalog as the sessions of this node see it.
+    pub fn catalogs(&self) -> &CatalogCache {
+        &self.catalogs
+    }
+
+    /// The lowest number at which an open transaction of this node may still read: garbage collection stays below it.
+    pub fn oldest_read(&self) -> Option<Timestamp> {
+        self.sessions.oldest_read(self.config.env.now()).into_iter().chain(self.channels.oldest_read()).min()
+    }
+
+    /// The tables of all databases by their storage ids, as this node last knew them: also without a quorum.
+    pub fn table_names(&self) -> BTreeMap<TableId, String> {
+        let Some(catalog) = self.catalogs.newest() else { return BTreeMap::new() };
+        let databases = catalog.databases();
+        let tables = databases.iter().flat_map(|database| catalog.relations(database.oid));
+        tables.filter_map(|table| Some((table.storage()?, table.name.clone()))).collect()
+    }
+
+    /// Open sessions.
+    pub fn session_count(&self) -> usize {
+        self.sessions.len()
+    }
+
+    /// The wall clock, in PostgreSQL's microseconds since 2000.
+    pub(crate) fn now_micros(&self) -> i64 {
+        self.config.env.wall_micros() as i64 - EPOCH_MS as i64 * 1000
+    }
+}

@@ -1,0 +1,248 @@
+//! The part of a session that built-in functions use, and that other sessions can inspect.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+use expr::Oid;
+use keyspace::TxnId;
+use parking_lot::Mutex;
+use txn::{LockHandle, Transaction};
+
+use super::Modes;
+use super::advisory::AdvisoryLocks;
+use super::sequence::SessionSequences;
+use super::shared_snapshot::SharedSnapshot;
+use crate::services::providers::{CursorRow, PreparedRow};
+use crate::settings::{Active, Identity, Settings};
+use catalog::Notice;
+use catalog::UsedTables;
+use executor::CancelToken;
+
+pub(crate) struct SessionState {
+    pub id: u32,
+    pub user: Identity,
+    pub database: Identity,
+    pub client_address: Option<SocketAddr>,
+    /// Microseconds since 2000.
+    pub started_at: i64,
+    txn: AtomicU64,
+    pub advisory: Arc<AdvisoryLocks>,
+    pub cancel: Arc<CancelToken>,
+    inner: Mutex<Inner>,
+    open: Mutex<Option<OpenTransaction>>,
+}
+
+/// What others may ask of a session's open transaction.
+#[derive(Clone)]
+pub(crate) struct OpenTransaction {
+    pub handle: LockHandle,
+    pub used: Weak<UsedTables>,
+    /// Those that it has exported, in their order.
+    pub snapshots: Vec<SharedSnapshot>,
+}
+
+struct Inner {
+    settings: Settings,
+    /// Of the transaction of the statement that began last.
+    modes: Option<Modes>,
+    notices: Vec<Notice>,
+    /// What `pg_notify` was called with in the running statement.
+    notifies: Vec<(String, String)>,
+    activity: Activity,
+    lists: Lists,
+    sequences: SessionSequences,
+    has_effects: bool,
+    /// Of the running statement.
+    is_irreversible: bool,
+}
+
+/// An effect of a function that survives a rollback.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// It is undone when its own statement is retried, but not when an earlier part of the transaction is.
+    AdvisoryLock,
+    Irreversible,
+}
+
+/// What the session is doing. Times are microseconds since 2000.
+#[derive(Clone)]
+pub(crate) struct Activity {
+    pub state: &'static str,
+    pub query: Arc<str>,
+    pub query_start: Option<i64>,
+    pub transaction_start: Option<i64>,
+    pub state_change: i64,
+}
+
+/// The session's own statements and cursors, gathered when a statement asks for them.
+#[derive(Default)]
+pub(crate) struct Lists {
+    pub prepared: Vec<PreparedRow>,
+    pub cursors: Vec<CursorRow>,
+}
+
+impl SessionState {
+    pub fn new(
+        id: u32,
+        user: Identity,
+        database: Identity,
+        client_address: Option<SocketAddr>,
+        started_at: i64,
+        settings: Settings,
+    ) -> SessionState {
+        let activity = Activity {
+            state: "idle",
+            query: "".into(),
+            query_start: None,
+            transaction_start: None,
+            state_change: started_at,
+        };
+        let inner = Inner {
+            settings,
+            modes: None,
+            notices: Vec::new(),
+            notifies: Vec::new(),
+            activity,
+            lists: Lists::default(),
+            sequences: SessionSequences::default(),
+            has_effects: false,
+            is_irreversible: false,
+        };
+        SessionState {
+            id,
+            user,
+            database,
+            client_address,
+            started_at,
+            txn: AtomicU64::new(0),
+            advisory: Arc::default(),
+            cancel: CancelToken::new(),
+            inner: Mutex::new(inner),
+            open: Mutex::new(None),
+        }
+    }
+
+    pub fn settings<T>(&self, ask: impl FnOnce(&mut Settings) -> T) -> T {
+        ask(&mut self.inner.lock().settings)
+    }
+
+    /// The decoded settings as they are now.
+    pub fn active(&self) -> Arc<Active> {
+        self.inner.lock().settings.active().clone()
+    }
+
+    /// `current_user`.
+    pub fn role(&self) -> Identity {
+        self.inner.lock().settings.role().unwrap_or(&self.user).clone()
+    }
+
+    /// `session_user`: the role that logged in, unless SET SESSION AUTHORIZATION has changed it.
+    pub fn session_user(&self) -> Identity {
+        self.inner.lock().settings.session_user().unwrap_or(&self.user).clone()
+    }
+
+    /// To the client, before the statement's CommandComplete.
+    pub fn notice(&self, notice: Notice) {
+        self.inner.lock().notices.push(notice);
+    }
+
+    pub fn take_notices(&self) -> Vec<Notice> {
+        std::mem::take(&mut self.inner.lock().notices)
+    }
+
+    pub fn note_effect(&self, effect: Effect) {
+        let mut inner = self.inner.lock();
+        inner.has_effects = true;
+        inner.is_irreversible |= effect == Effect::Irreversible;
+    }
+
+    /// True if there has been an [`Effect`] since the last call.
+    pub fn take_effects(&self) -> bool {
+        std::mem::take(&mut self.inner.lock().has_effects)
+    }
+
+    /// False once the running statement has had an irreversible effect, which a retry would repeat.
+    pub fn may_retry_statement(&self) -> bool {
+        !self.inner.lock().is_irreversible
+    }
+
+    pub fn set_modes(&self, modes: Modes) {
+        self.inner.lock().modes = Some(modes);
+    }
+
+    /// [`Modes::setting`], as the running statement sees it.
+    pub fn transaction_setting(&self, name: &str) -> Option<&'static str> {
+        self.inner.lock().modes?.setting(name)
+    }
+
+    pub fn notify(&self, channel: &str, payload: &str) {
+        self.inner.lock().notifies.push((channel.to_owned(), payload.to_owned()));
+    }
+
+    pub fn take_notifies(&self) -> Vec<(String, String)> {
+        std::mem::take(&mut self.inner.lock().notifies)
+    }
+
+    // ---- what others see ----
+
+    pub fn set_txn(&self, txn: &Transaction, used: &Arc<UsedTables>) {
+        self.txn.store(txn.id().0, Ordering::Relaxed);
+        let (handle, used) = (txn.lock_handle(), Arc::downgrade(used));
+        *self.open.lock() = Some(OpenTransaction { handle, used, snapshots: Vec::new() });
+    }
+
+    /// The running transaction gives a snapshot away; which one of its own it is. `None`: there is no transaction.
+    pub fn share(&self, snapshot: SharedSnapshot) -> Option<u32> {
+        let mut open = self.open.lock();
+        let snapshots = &mut open.as_mut()?.snapshots;
+        snapshots.push(snapshot);
+        u32::try_from(snapshots.len()).ok()
+    }
+
+    /// The transaction that runs, or ran last.
+    pub fn open(&self) -> Option<OpenTransaction> {
+        self.open.lock().clone()
+    }
+
+    /// The transaction that runs, or ran last; zero: there was none.
+    pub fn txn(&self) -> TxnId {
+        TxnId(self.txn.load(Ordering::Relaxed))
+    }
+
+    pub fn activity(&self) -> Activity {
+        self.inner.lock().activity.clone()
+    }
+
+    pub fn begin_query(&self, query: Arc<str>, now: i64) {
+        let mut inner = self.inner.lock();
+        inner.is_irreversible = false;
+        let activity = &mut inner.activity;
+        activity.state = "active";
+        activity.query = query;
+        activity.query_start = Some(now);
+        activity.state_change = now;
+    }
+
+    pub fn end_query(&self, state: &'static str, transaction_start: Option<i64>, now: i64) {
+        let activity = &mut self.inner.lock().activity;
+        activity.state = state;
+        activity.transaction_start = transaction_start;
+        activity.state_change = now;
+    }
+
+    pub fn lists<T>(&self, ask: impl FnOnce(&mut Lists) -> T) -> T {
+        ask(&mut self.inner.lock().lists)
+    }
+
+    // ---- sequences ----
+
+    pub fn sequences<T>(&self, action: impl FnOnce(&mut SessionSequences) -> T) -> T {
+        action(&mut self.inner.lock().sequences)
+    }
+
+    /// DISCARD SEQUENCES.
+    pub fn forget_sequences(&self) {
+        self.inner.lock().sequences = SessionSequences::default();
+    }
+}

@@ -1,0 +1,99 @@
+//! Snapshots that transactions share: `pg_export_snapshot()` and `SET TRANSACTION SNAPSHOT`.
+//!
+//! A snapshot is a timestamp, which means the same on every node. PostgreSQL allows an import only while the exporting
+//! transaction is open, so the id names its session, and the importer checks with that session's node:
+//!
+//! ```text
+//! 00400007-068C2A4D5E800000-1      session, transaction, and a counter
+//! ```
+
+use std::fmt;
+
+use catalog::SqlResult;
+use expr::Oid;
+use keyspace::{NodeId, TxnId};
+use txn::Stamp;
+
+use super::peers::{PeerRequest, PeerResponse};
+use super::{Server, registry};
+
+/// The name of a snapshot, as clients hand it around.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SnapshotId {
+    pub session: u32,
+    pub txn: TxnId,
+    /// From 1.
+    pub number: u32,
+}
+
+/// What whoever reads there has to know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SharedSnapshot {
+    pub stamp: Stamp,
+    pub database: Oid,
+    pub is_serializable: bool,
+    pub read_only: bool,
+}
+
+impl fmt::Display for SnapshotId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:08X}-{:016X}-{}", self.session, self.txn.0, self.number)
+    }
+}
+
+impl SnapshotId {
+    pub fn parse(text: &str) -> Option<SnapshotId> {
+        // PostgreSQL's characters; and no sign that a number might have.
+        if !text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'A'..=b'F' | b'-')) {
+            return None;
+        }
+        let mut parts = text.split('-');
+        let session = u32::from_str_radix(parts.next()?, 16).ok()?;
+        let txn = TxnId(u64::from_str_radix(parts.next()?, 16).ok()?);
+        let number = parts.next()?.parse().ok()?;
+        parts.next().is_none().then_some(SnapshotId { session, txn, number })
+    }
+}
+
+impl Server {
+    /// The snapshot, wherever it was exported, if that transaction is still open.
+    pub(crate) async fn find_snapshot(&self, id: SnapshotId) -> SqlResult<Option<SharedSnapshot>> {
+        if let Some(snapshot) = self.lend_snapshot(id) {
+            return Ok(Some(snapshot));
+        }
+        let Some(cluster) = self.views().cluster.clone() else { return Ok(None) };
+        let nodes = cluster.nodes().await?;
+        let others = nodes.iter().filter(|row| row.live && row.node != self.config.node.0).map(|row| NodeId(row.node));
+        for node in others.filter(|node| registry::may_be_of(*node, id.session)) {
+            if let PeerResponse::Snapshot(Some(snapshot)) = self.ask(node, &PeerRequest::Snapshot(id)).await? {
+                return Ok(Some(snapshot));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Of a session of this node, for somebody who is going to read there. Until his own node has told the cluster of
+    /// that, this one keeps garbage collection away, also when the transaction ends at once.
+    pub(crate) fn lend_snapshot(&self, id: SnapshotId) -> Option<SharedSnapshot> {
+        let snapshot = self.sessions.snapshot(id)?;
+        let env = &self.config.env;
+        self.sessions.keep(snapshot.stamp.at, env.now(), env.knobs().node_expiry);
+        Some(snapshot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_come_back_as_they_were_given() {
+        let id = SnapshotId { session: 1 << 22 | 7, txn: TxnId(0x0068_C2A4_D5E8_0000), number: 12 };
+        assert_eq!(id.to_string(), "00400007-0068C2A4D5E80000-12");
+        assert_eq!(SnapshotId::parse(&id.to_string()), Some(id));
+        for text in ["", "-", "00400007", "00400007-0068C2A4D5E80000", "7-7-7-7", "7-7-+7", "a-7-1", "7-7-", "../x"] {
+            assert_eq!(SnapshotId::parse(text), None, "{text}");
+        }
+        assert_eq!(SnapshotId::parse("100000000-1-1"), None, "a session has 32 bits");
+    }
+}

@@ -1,0 +1,565 @@
+//! A session's settings: PostgreSQL's run-time parameters with their transaction semantics.
+//!
+//! Two layers lie over the defaults: what the session set, and what `SET LOCAL` set in this transaction. Both are small
+//! maps behind an `Arc`, so that a savepoint is a clone of two pointers, a roll-back puts them back, and a commit drops the
+//! upper one. What statements look at all the time is kept decoded in [`Active`].
+
+mod check;
+mod definition;
+mod login;
+mod overrides;
+mod support;
+mod value;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) use check::{split_identifiers, split_qualified};
+pub(crate) use definition::{Definition, Kind, SettingId, definitions, find};
+use expr::{ByteaOutput, DateStyle, IntervalStyle, TimeZone};
+pub(crate) use login::stored_text;
+pub(crate) use overrides::Overridden;
+pub(crate) use value::{Value, parse_bool};
+
+use catalog::Catalog;
+use catalog::SqlError;
+use catalog::SqlResult;
+use syntax::ast::{IsolationLevel, SettingValue};
+
+/// The value of `role` while statements run as the session user.
+const NO_ROLE: &str = "none";
+
+/// A role or a database, with the name that it had when it was looked up. Renaming does not end sessions.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Identity {
+    pub oid: expr::Oid,
+    pub name: Arc<str>,
+}
+
+pub(crate) struct Settings {
+    /// What RESET goes back to where it is not the built-in default, and where that value came from.
+    start: BTreeMap<SettingId, (Value, Source)>,
+    /// Every custom setting that the session has ever set, with the value that RESET goes back to. A rollback does not
+    /// remove a name from here.
+    custom_start: BTreeMap<String, Arc<str>>,
+    layers: Layers,
+    active: Arc<Active>,
+    /// Raised by each change; clients are told of reported settings when it moved.
+    generation: u64,
+}
+
+/// Where a setting's value at the start of a session came from, by rising precedence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Source {
+    Server,
+    Database,
+    Role,
+    RoleInDatabase,
+    Client,
+}
+
+/// What a savepoint keeps.
+#[derive(Clone, Default)]
+pub(crate) struct Layers {
+    session: Arc<Layer>,
+    local: Arc<Layer>,
+}
+
+#[derive(Clone, Default)]
+struct Layer {
+    known: BTreeMap<SettingId, Value>,
+    /// Names with a dot, which are the client's own (`myapp.user`).
+    custom: BTreeMap<String, Arc<str>>,
+}
+
+impl Layer {
+    fn is_empty(&self) -> bool {
+        self.known.is_empty() && self.custom.is_empty()
+    }
+}
+
+/// The settings that are looked at in every statement, decoded.
+#[derive(Clone, Debug)]
+pub(crate) struct Active {
+    pub statement_timeout: Option<Duration>,
+    pub lock_timeout: Option<Duration>,
+    /// Bytes that a statement may hold.
+    pub statement_memory: usize,
+    pub idle_in_transaction: Option<Duration>,
+    pub idle_session: Option<Duration>,
+    pub default_isolation: IsolationLevel,
+    pub default_read_only: bool,
+    pub default_deferrable: bool,
+    /// As `SET search_path` gave it, `$user` not yet replaced.
+    pub search_path: Vec<String>,
+    /// What values look like.
+    pub eval: expr::Settings,
+    pub array_nulls: bool,
+    pub quote_all_identifiers: bool,
+    /// Notices of this rank and above reach the client.
+    pub notice_rank: u8,
+    /// `cairn.optimizer`: when false, plans run as they were bound.
+    pub optimizer: bool,
+    /// `session_replication_role = replica`.
+    pub is_replica: bool,
+}
+
+impl Settings {
+    /// Before the start-up message: built-in defaults, and what the server fixes (`server_version` …).
+    fn new(fixed: &[(&str, &str)]) -> Settings {
+        let mut start = BTreeMap::new();
+        for (name, text) in fixed {
+            let id = SettingId::of(name);
+            let value = Value::parse(id.definition(), text);
+            let value = value.unwrap_or_else(|error| unreachable!("the server's own {name}: {error}"));
+            start.insert(id, (value, Source::Server));
+        }
+        let (custom_start, layers, active) = (BTreeMap::new(), Layers::default(), Arc::new(Active::defaults()));
+        let mut settings = Settings { start, custom_start, layers, active, generation: 0 };
+        settings.refresh();
+        settings
+    }
+
+    /// Sets the value that the session starts with, and that RESET goes back to.
+    fn set_at_start(&mut self, catalog: &Catalog, name: &str, text: &str, source: Source) -> SqlResult<()> {
+        let Some(id) = definition::find(name) else {
+            check_custom(name)?;
+            self.custom_start.insert(name.to_ascii_lowercase(), text.into());
+            return Ok(());
+        };
+        check::may_set(id.definition(), source == Source::Client)?;
+        let value = self.parse(catalog, id, text)?;
+        self.start.insert(id, (value, source));
+        self.refresh();
+        Ok(())
+    }
+
+    /// `SET [LOCAL] name = text` and `set_config`. Roles are looked up in `catalog`. 42704 for an unknown name.
+    pub fn set(&mut self, catalog: &Catalog, name: &str, text: &str, local: bool) -> SqlResult<()> {
+        let Some(id) = definition::find(name) else { return self.put_custom(name, Some(text), local) };
+        check::may_set(id.definition(), false)?;
+        let value = self.parse(catalog, id, text)?;
+        self.put(id, Some(value), local);
+        Ok(())
+    }
+
+    /// `SET name TO DEFAULT`, `RESET name`.
+    pub fn reset(&mut self, name: &str, local: bool) -> SqlResult<()> {
+        let Some(id) = definition::find(name) else { return self.put_custom(name, None, local) };
+        check::may_set(id.definition(), false)?;
+        self.put(id, None, local);
+        Ok(())
+    }
+
+    fn parse(&self, catalog: &Catalog, id: SettingId, text: &str) -> SqlResult<Value> {
+        let definition = id.definition();
+        if id == IDS.session_authorization || id == IDS.role && text != NO_ROLE {
+            let role = catalog.role(text);
+            let role = role.ok_or_else(|| {
+                SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("role \"{text}\" does not exist"))
+            })?;
+            return Ok(Value::role(role));
+        }
+        let value = check::canonical(definition, Value::parse(definition, text)?, self.get(id))?;
+        support::check(definition, &value)?;
+        Ok(value)
+    }
+
+    /// RESET ALL. What belongs to the transaction or to the identity of the session stays.
+    pub fn reset_all(&mut self) {
+        const KEPT: [&str; 5] = [
+            "transaction_isolation",
+            "transaction_read_only",
+            "transaction_deferrable",
+            "session_authorization",
+            "role",
+        ];
+        let is_kept = |id: &SettingId| KEPT.contains(&id.definition().name);
+        for layer in [&mut self.layers.local, &mut self.layers.session] {
+            let layer = Arc::make_mut(layer);
+            layer.known.retain(|id, _| is_kept(id));
+            layer.custom.clear();
+        }
+        self.refresh();
+    }
+
+    /// DISCARD ALL: also the session's identity goes back to what it was at the start.
+    pub fn discard(&mut self) {
+        self.restore(Layers::default());
+    }
+
+    /// Sets a value that needs no check. `None` resets it.
+    pub fn put(&mut self, id: SettingId, value: Option<Value>, local: bool) {
+        if id == IDS.session_authorization {
+            self.put(IDS.role, Some(Value::Text(NO_ROLE.into())), local);
+        }
+        if local {
+            let value = value.unwrap_or_else(|| self.default_of(id).clone());
+            Arc::make_mut(&mut self.layers.local).known.insert(id, value);
+        } else {
+            let Layers { session, local: upper } = &mut self.layers;
+            if upper.known.contains_key(&id) {
+                Arc::make_mut(upper).known.remove(&id);
+            }
+            match value {
+                Some(value) => Arc::make_mut(session).known.insert(id, value),
+                None => Arc::make_mut(session).known.remove(&id),
+            };
+        }
+        self.refresh();
+    }
+
+    /// `None` resets the value.
+    fn put_custom(&mut self, name: &str, text: Option<&str>, local: bool) -> SqlResult<()> {
+        check_custom(name)?;
+        let name = name.to_ascii_lowercase();
+        let start = self.custom_start.entry(name.clone()).or_insert_with(|| "".into());
+        let value = text.map_or_else(|| start.clone(), Arc::from);
+        if local {
+            Arc::make_mut(&mut self.layers.local).custom.insert(name, value);
+        } else {
+            Arc::make_mut(&mut self.layers.local).custom.remove(&name);
+            Arc::make_mut(&mut self.layers.session).custom.insert(name, value);
+        }
+        self.generation += 1;
+        Ok(())
+    }
+
+    /// `session_user`.
+    pub fn session_user(&self) -> Option<&Identity> {
+        self.get(IDS.session_authorization).identity()
+    }
+
+    /// `current_user`.
+    pub fn role(&self) -> Option<&Identity> {
+        self.get(IDS.role).identity().or_else(|| self.session_user())
+    }
+
+    /// `pg_settings.source`.
+    pub fn source(&self, id: SettingId) -> &'static str {
+        if self.layers.local.known.contains_key(&id) || self.layers.session.known.contains_key(&id) {
+            return "session";
+        }
+        match self.start.get(&id).map(|(_, source)| source) {
+            None | Some(Source::Server) => "default",
+            Some(Source::Database) => "database",
+            Some(Source::Role) => "user",
+            Some(Source::RoleInDatabase) => "database user",
+            Some(Source::Client) => "client",
+        }
+    }
+
+    pub fn get(&self, id: SettingId) -> &Value {
+        let layers = [&self.layers.local, &self.layers.session];
+        layers.into_iter().find_map(|layer| layer.known.get(&id)).unwrap_or_else(|| self.default_of(id))
+    }
+
+    /// What RESET would set.
+    pub fn default_of(&self, id: SettingId) -> &Value {
+        self.start.get(&id).map_or_else(|| &built_in()[usize::from(id.0)], |(value, _)| value)
+    }
+
+    /// SHOW. 42704 for a name that is none.
+    pub fn show(&self, name: &str) -> SqlResult<String> {
+        match definition::find(name) {
+            Some(id) => Ok(self.get(id).show(id.definition())),
+            None => self.custom(name).map(|text| text.to_string()).ok_or_else(|| unrecognized(name)),
+        }
+    }
+
+    pub fn custom(&self, name: &str) -> Option<&Arc<str>> {
+        let lower = name.to_ascii_lowercase();
+        let maps = [&self.layers.local.custom, &self.layers.session.custom, &self.custom_start];
+        maps.into_iter().find_map(|map| map.get(&lower))
+    }
+
+    pub fn active(&self) -> &Arc<Active> {
+        &self.active
+    }
+
+    pub fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// Settings that ParameterStatus reports, with their values.
+    pub fn reported(&self) -> impl Iterator<Item = (SettingId, &'static str, String)> + '_ {
+        definitions().iter().enumerate().filter(|(_, definition)| definition.report).map(|(at, definition)| {
+            let id = SettingId(at as u16);
+            (id, definition.name, self.get(id).show(definition))
+        })
+    }
+
+    // ---- transactions ----
+
+    pub fn mark(&self) -> Layers {
+        self.layers.clone()
+    }
+
+    /// Back to a savepoint, or to the transaction's begin.
+    pub fn restore(&mut self, mark: Layers) {
+        let unchanged =
+            Arc::ptr_eq(&mark.session, &self.layers.session) && Arc::ptr_eq(&mark.local, &self.layers.local);
+        if !unchanged {
+            self.layers = mark;
+            self.refresh();
+        }
+    }
+
+    /// The transaction has ended well: what was local to it goes.
+    pub fn end_transaction(&mut self) {
+        if !self.layers.local.is_empty() {
+            self.layers.local = Arc::default();
+            self.refresh();
+        }
+    }
+
+    fn refresh(&mut self) {
+        let superuser = [IDS.role, IDS.session_authorization].into_iter().find_map(|id| match self.get(id) {
+            Value::Role { superuser, .. } => Some(*superuser),
+            _ => None,
+        });
+        self.start.insert(IDS.is_superuser, (Value::Bool(superuser == Some(true)), Source::Server));
+        self.generation += 1;
+        self.active = Arc::new(Active::of(self));
+    }
+}
+
+/// The text that SET hands to a setting's own grammar.
+pub(crate) fn set_text(name: &str, values: &[SettingValue]) -> SqlResult<String> {
+    let is_list = definition::find(name).is_some_and(|id| id.definition().list);
+    if values.len() > 1 && !is_list {
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("SET {name} takes only one argument")));
+    }
+    let quotes = is_list && !name.eq_ignore_ascii_case("datestyle");
+    let text = |value: &SettingValue| match value {
+        SettingValue::Word(text) | SettingValue::Text(text) if quotes => expr::quote_identifier(text),
+        value => value.to_text(),
+    };
+    Ok(values.iter().map(text).collect::<Vec<_>>().join(", "))
+}
+
+pub(crate) fn unrecognized(name: &str) -> SqlError {
+    SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("unrecognized configuration parameter \"{name}\""))
+}
+
+/// A name of the client's own has two parts at least, each an identifier.
+fn check_custom(name: &str) -> SqlResult<()> {
+    if !name.contains('.') {
+        return Err(unrecognized(name));
+    }
+    let is_part = |part: &str| {
+        let mut chars = part.chars();
+        chars.next().is_some_and(|c| c.is_alphabetic() || c == '_')
+            && chars.all(|c| c.is_alphanumeric() || matches!(c, '_' | '$'))
+    };
+    if name.split('.').all(is_part) {
+        return Ok(());
+    }
+    Err(SqlError::new(sqlstate::INVALID_NAME, format!("invalid configuration parameter name \"{name}\""))
+        .with_detail("Custom parameter names must be two or more simple identifiers separated by dots."))
+}
+
+fn built_in() -> &'static [Value] {
+    static VALUES: std::sync::LazyLock<Vec<Value>> = std::sync::LazyLock::new(|| {
+        let parse = |definition: &Definition| match Value::parse(definition, definition.boot) {
+            Ok(value) => value,
+            Err(error) => unreachable!("the default of {}: {error}", definition.name),
+        };
+        definitions().iter().map(parse).collect()
+    });
+    &VALUES
+}
+
+/// Ids of the settings that are read often, looked up once.
+struct Ids {
+    role: SettingId,
+    session_authorization: SettingId,
+    is_superuser: SettingId,
+    statement_timeout: SettingId,
+    lock_timeout: SettingId,
+    statement_memory: SettingId,
+    idle_in_transaction: SettingId,
+    idle_session: SettingId,
+    default_isolation: SettingId,
+    default_read_only: SettingId,
+    default_deferrable: SettingId,
+    search_path: SettingId,
+    array_nulls: SettingId,
+    quote_all_identifiers: SettingId,
+    time_zone: SettingId,
+    date_style: SettingId,
+    interval_style: SettingId,
+    bytea_output: SettingId,
+    extra_float_digits: SettingId,
+    client_min_messages: SettingId,
+    optimizer: SettingId,
+    replication_role: SettingId,
+}
+
+static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
+    role: SettingId::of("role"),
+    session_authorization: SettingId::of("session_authorization"),
+    is_superuser: SettingId::of("is_superuser"),
+    statement_timeout: SettingId::of("statement_timeout"),
+    lock_timeout: SettingId::of("lock_timeout"),
+    statement_memory: SettingId::of("statement_memory"),
+    idle_in_transaction: SettingId::of("idle_in_transaction_session_timeout"),
+    idle_session: SettingId::of("idle_session_timeout"),
+    default_isolation: SettingId::of("default_transaction_isolation"),
+    default_read_only: SettingId::of("default_transaction_read_only"),
+    default_deferrable: SettingId::of("default_transaction_deferrable"),
+    search_path: SettingId::of("search_path"),
+    array_nulls: SettingId::of("array_nulls"),
+    quote_all_identifiers: SettingId::of("quote_all_identifiers"),
+    time_zone: SettingId::of("TimeZone"),
+    date_style: SettingId::of("DateStyle"),
+    interval_style: SettingId::of("IntervalStyle"),
+    bytea_output: SettingId::of("bytea_output"),
+    extra_float_digits: SettingId::of("extra_float_digits"),
+    client_min_messages: SettingId::of("client_min_messages"),
+    replication_role: SettingId::of("session_replication_role"),
+    optimizer: SettingId::of("cairn.optimizer"),
+});
+
+impl Active {
+    fn defaults() -> Active {
+        Active {
+            statement_timeout: None,
+            lock_timeout: None,
+            statement_memory: usize::MAX,
+            idle_in_transaction: None,
+            idle_session: None,
+            default_isolation: IsolationLevel::Serializable,
+            default_read_only: false,
+            default_deferrable: false,
+            search_path: Vec::new(),
+            eval: expr::Settings::default(),
+            array_nulls: true,
+            quote_all_identifiers: false,
+            notice_rank: rank("notice"),
+            optimizer: true,
+            is_replica: false,
+        }
+    }
+
+    fn of(settings: &Settings) -> Active {
+        let text = |id| match settings.get(id) {
+            Value::Text(text) => text.clone(),
+            other => unreachable!("a text, not {other:?}"),
+        };
+        let number = |id| match settings.get(id) {
+            Value::Integer(value) => *value,
+            other => unreachable!("an integer, not {other:?}"),
+        };
+        let flag = |id| *settings.get(id) == Value::Bool(true);
+        let limit = |id| Some(number(id)).filter(|ms| *ms > 0).map(|ms| Duration::from_millis(ms as u64));
+        Active {
+            statement_timeout: limit(IDS.statement_timeout),
+            lock_timeout: limit(IDS.lock_timeout),
+            statement_memory: (number(IDS.statement_memory) as usize) << 10,
+            idle_in_transaction: limit(IDS.idle_in_transaction),
+            idle_session: limit(IDS.idle_session),
+            default_isolation: isolation(&text(IDS.default_isolation)),
+            default_read_only: flag(IDS.default_read_only),
+            default_deferrable: flag(IDS.default_deferrable),
+            search_path: split_identifiers(&text(IDS.search_path)).unwrap_or_default(),
+            eval: expr::Settings {
+                time_zone: TimeZone::from_setting(&text(IDS.time_zone)).unwrap_or_else(|_| TimeZone::utc()),
+                date_style: DateStyle::default().parse(&text(IDS.date_style)).unwrap_or_default(),
+                interval_style: IntervalStyle::parse(&text(IDS.interval_style)).unwrap_or_default(),
+                bytea_output: match &*text(IDS.bytea_output) {
+                    "escape" => ByteaOutput::Escape,
+                    _ => ByteaOutput::Hex,
+                },
+                extra_float_digits: number(IDS.extra_float_digits) as i32,
+            },
+            array_nulls: flag(IDS.array_nulls),
+            quote_all_identifiers: flag(IDS.quote_all_identifiers),
+            notice_rank: rank(&text(IDS.client_min_messages)),
+            optimizer: flag(IDS.optimizer),
+            is_replica: &*text(IDS.replication_role) == "replica",
+        }
+    }
+}
+
+/// Of a notice's severity, or of `client_min_messages`.
+pub(crate) fn rank(severity: &str) -> u8 {
+    match severity.to_ascii_lowercase().as_str() {
+        "debug5" => 0,
+        "debug4" => 1,
+        "debug3" => 2,
+        "debug2" => 3,
+        "debug1" | "debug" => 4,
+        "log" => 5,
+        "notice" => 6,
+        "warning" => 7,
+        "error" => 8,
+        // INFO always reaches the client.
+        _ => u8::MAX,
+    }
+}
+
+pub(crate) fn isolation(text: &str) -> IsolationLevel {
+    match text {
+        "read uncommitted" => IsolationLevel::ReadUncommitted,
+        "read committed" => IsolationLevel::ReadCommitted,
+        "repeatable read" => IsolationLevel::RepeatableRead,
+        _ => IsolationLevel::Serializable,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn settings() -> Settings {
+        Settings::new(&[("server_version", "15.0 (Cairn 0)")])
+    }
+
+    #[test]
+    fn local_values_go_with_their_transaction() {
+        let mut s = settings();
+        s.set(&Catalog::default(), "work_mem", "8MB", false).unwrap();
+        let begin = s.mark();
+        s.set(&Catalog::default(), "work_mem", "16MB", true).unwrap();
+        s.set(&Catalog::default(), "myapp.user", "7", true).unwrap();
+        assert_eq!((s.show("work_mem").unwrap(), s.show("myapp.user").unwrap()), ("16MB".into(), "7".into()));
+        s.end_transaction();
+        assert_eq!(s.show("work_mem").unwrap(), "8MB");
+        assert_eq!(s.show("myapp.user").unwrap(), "");
+        s.set(&Catalog::default(), "work_mem", "32MB", false).unwrap();
+        s.restore(begin);
+        assert_eq!(s.show("WORK_MEM").unwrap(), "8MB", "a roll-back undoes SET");
+    }
+
+    #[test]
+    fn set_after_set_local_wins() {
+        let mut s = settings();
+        s.set(&Catalog::default(), "statement_timeout", "1s", true).unwrap();
+        s.set(&Catalog::default(), "statement_timeout", "2s", false).unwrap();
+        assert_eq!(s.active().statement_timeout, Some(Duration::from_secs(2)));
+        s.end_transaction();
+        assert_eq!(s.show("statement_timeout").unwrap(), "2s");
+    }
+
+    #[test]
+    fn reset_goes_back_to_the_start_up_message() {
+        let mut s = settings();
+        s.set_at_start(&Catalog::default(), "DateStyle", "ISO, DMY", Source::Client).unwrap();
+        s.set(&Catalog::default(), "datestyle", "German", false).unwrap();
+        assert_eq!(s.show("DateStyle").unwrap(), "German, DMY");
+        s.reset("datestyle", false).unwrap();
+        assert_eq!(s.show("DateStyle").unwrap(), "ISO, DMY");
+        assert_eq!(s.set(&Catalog::default(), "server_version", "16", false).unwrap_err().state(), "55P02");
+        assert_eq!(s.set(&Catalog::default(), "nonsense", "16", false).unwrap_err().state(), "42704");
+    }
+
+    #[test]
+    fn lists_are_quoted_where_they_hold_names() {
+        let words = [SettingValue::Text("$user".into()), SettingValue::Word("public".into())];
+        assert_eq!(set_text("search_path", &words).unwrap(), "\"$user\", public");
+        assert_eq!(set_text("datestyle", &[SettingValue::Text("ISO, DMY".into())]).unwrap(), "ISO, DMY");
+        assert_eq!(set_text("work_mem", &words).unwrap_err().state(), "22023");
+    }
+}

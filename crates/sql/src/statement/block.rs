@@ -1,0 +1,292 @@
+//! A session's transaction block: from BEGIN to COMMIT, or the implicit one around other statements.
+//!
+//! BEGIN, SAVEPOINT and SET only record what was requested. The transaction underneath begins, and fetches its timestamp,
+//! with the first statement that reads or writes.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use catalog::{Catalog, SqlError, SqlResult, TableModes, TableUse, UsedTables};
+use executor::write::{DeferredAtSavepoint, DeferredChecks};
+use keyspace::Timestamp;
+use syntax::ast::{IsolationLevel, TransactionMode};
+use txn::{Isolation, Savepoint, Transaction};
+
+use crate::ddl::AfterCommit;
+use crate::functions::BlockStatus;
+use crate::services::Modes;
+use crate::services::advisory::AtSavepoint;
+use crate::services::notify::{Pending, PendingMark};
+use crate::services::table_locks::Announcer;
+use crate::settings::Layers;
+
+pub struct Block {
+    /// BEGIN opened it. An implicit block ends with its statement, its message, or Sync.
+    pub explicit: bool,
+    pub failed: bool,
+    pub modes: Modes,
+    /// The transaction has fetched a timestamp, so its isolation level is fixed.
+    pub has_begun: bool,
+    /// A statement has read at that timestamp. LOCK TABLE does not, so the snapshot can still move after it has waited.
+    pub has_queried: bool,
+    /// [`TableLocks::ends`](crate::services::table_locks::TableLocks::ends) before the last timestamp was fetched.
+    pub ends_seen: u64,
+    /// `now()`, in microseconds since 2000.
+    pub began_at: i64,
+    pub after_commit: Vec<AfterCommit>,
+    pub notifications: Pending,
+    pub deferred: Arc<DeferredChecks>,
+    open: Option<Open>,
+    /// The settings before the block began.
+    settings: Layers,
+    savepoints: Vec<SavepointState>,
+}
+
+/// A transaction that has begun. Running statements and portals share it.
+#[derive(Clone)]
+pub struct Open {
+    pub txn: Arc<Transaction>,
+    pub used: Arc<UsedTables>,
+    /// Counts hidden row ids.
+    pub row_ids: Arc<AtomicU64>,
+    pub announcer: Arc<Announcer>,
+}
+
+/// The length of the block's lists of work to do at commit.
+#[derive(Clone, Copy)]
+pub struct BlockMark {
+    after_commit: usize,
+    notifications: PendingMark,
+}
+
+/// The session state outside the block that a savepoint restores.
+#[derive(Clone)]
+pub struct SessionMark {
+    pub settings: Layers,
+    pub advisory: AtSavepoint,
+    pub catalog: Option<Arc<Catalog>>,
+}
+
+struct SavepointState {
+    name: Option<String>,
+    /// `None` if the transaction had not begun.
+    savepoint: Option<Savepoint>,
+    read_only: bool,
+    tables: TableModes,
+    deferred: DeferredAtSavepoint,
+    block: BlockMark,
+    session: SessionMark,
+}
+
+impl Open {
+    /// If a portal still shares the transaction, it is rolled back when that portal is dropped.
+    pub async fn rollback(self) {
+        if let Some(txn) = Arc::into_inner(self.txn) {
+            txn.rollback().await;
+        }
+    }
+
+    /// Takes the transaction out for its commit. `catalog` is the one under which it has written.
+    pub(super) fn for_commit(self, catalog: Option<&Catalog>) -> (SqlResult<Transaction>, Arc<Announcer>) {
+        // Rows written under a definition that is newer than the snapshot must commit after that definition.
+        if let Some(catalog) = catalog.filter(|catalog| catalog.version().is_none())
+            && self.used.uses().iter().any(|(table, how)| *how > TableUse::Read && catalog.is_newer(table.oid))
+        {
+            self.txn.require_later_commit();
+        }
+        let in_use =
+            || SqlError::new(sqlstate::INVALID_TRANSACTION_TERMINATION, "cannot commit while a query is running");
+        (Arc::into_inner(self.txn).ok_or_else(in_use), self.announcer)
+    }
+}
+
+impl Block {
+    pub fn new(explicit: bool, modes: Modes, settings: Layers, began_at: i64) -> Block {
+        Block {
+            explicit,
+            failed: false,
+            modes,
+            has_begun: false,
+            has_queried: false,
+            ends_seen: 0,
+            began_at,
+            after_commit: Vec::new(),
+            notifications: Pending::default(),
+            deferred: Arc::default(),
+            open: None,
+            settings,
+            savepoints: Vec::new(),
+        }
+    }
+
+    pub fn open(&self) -> Option<&Open> {
+        self.open.as_ref()
+    }
+
+    pub fn status(&self) -> BlockStatus {
+        let is_serializable = self.modes.isolation == IsolationLevel::Serializable;
+        BlockStatus { is_serializable, read_only: self.modes.read_only, has_savepoints: self.has_savepoints() }
+    }
+
+    /// True if it stays read-only whichever savepoint it rolls back to.
+    pub fn never_writes(&self) -> bool {
+        self.modes.read_only && self.savepoints.first().is_none_or(|first| first.read_only)
+    }
+
+    /// True if its next statement may read at a later timestamp without any validation.
+    pub fn may_advance(&self) -> bool {
+        !self.has_queried || self.modes.level() == Isolation::ReadCommitted
+    }
+
+    pub(super) fn set_open(&mut self, open: Open) {
+        assert!(self.open.is_none(), "a block has one transaction");
+        self.has_begun = true;
+        self.open = Some(open);
+    }
+
+    pub(super) fn take_open(&mut self) -> Option<Open> {
+        self.has_queried = false;
+        self.deferred.forget();
+        self.open.take()
+    }
+
+    /// Takes the transaction out, so that a retry can begin another one in this block.
+    pub(super) fn reopen(&mut self) -> Option<Open> {
+        self.has_begun = false;
+        self.take_open()
+    }
+
+    /// Returns the modes under which the statement runs.
+    pub(super) fn begin_statement(&mut self) -> Modes {
+        self.deferred.begin_statement();
+        self.modes
+    }
+
+    pub(super) fn settings(&self) -> &Layers {
+        &self.settings
+    }
+
+    /// `SET TRANSACTION`. Only READ ONLY is allowed after the first query or savepoint.
+    pub fn set_modes(&mut self, modes: &[TransactionMode]) -> SqlResult<()> {
+        for mode in modes {
+            self.check_mode(*mode)?;
+        }
+        self.modes.apply(modes);
+        Ok(())
+    }
+
+    fn check_mode(&self, mode: TransactionMode) -> SqlResult<()> {
+        let (has_begun, is_nested) = (self.has_begun, self.has_savepoints());
+        let refusal = match mode {
+            TransactionMode::Isolation(level) if level == self.modes.isolation => return Ok(()),
+            TransactionMode::Isolation(_) if has_begun => {
+                "SET TRANSACTION ISOLATION LEVEL must be called before any query"
+            }
+            TransactionMode::Isolation(_) if is_nested => {
+                "SET TRANSACTION ISOLATION LEVEL must not be called in a subtransaction"
+            }
+            TransactionMode::ReadOnly(false) if self.modes.read_only && is_nested => {
+                "cannot set transaction read-write mode inside a read-only transaction"
+            }
+            TransactionMode::ReadOnly(false) if self.modes.read_only && has_begun => {
+                "transaction read-write mode must be set before any query"
+            }
+            TransactionMode::ReadOnly(false) if self.modes.system_time.is_some() => {
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "AS OF SYSTEM TIME specified with READ WRITE mode"));
+            }
+            TransactionMode::Deferrable(_) if is_nested => {
+                "SET TRANSACTION [NOT] DEFERRABLE cannot be called within a subtransaction"
+            }
+            TransactionMode::Deferrable(_) if has_begun => {
+                "SET TRANSACTION [NOT] DEFERRABLE must be called before any query"
+            }
+            _ => return Ok(()),
+        };
+        Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, refusal))
+    }
+
+    /// Makes the block a read-only one at a past timestamp.
+    pub fn read_at(&mut self, at: Timestamp) -> SqlResult<()> {
+        if self.has_begun && self.modes.system_time != Some(at) {
+            let message = match self.modes.system_time {
+                Some(set) => format!("inconsistent AS OF SYSTEM TIME timestamp; expected: {set}, got: {at}"),
+                None => "AS OF SYSTEM TIME must be given before any query of the transaction".to_owned(),
+            };
+            return Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
+        }
+        self.modes.system_time = Some(at);
+        self.modes.read_only = true;
+        Ok(())
+    }
+
+    pub(super) fn mark(&self) -> BlockMark {
+        BlockMark { after_commit: self.after_commit.len(), notifications: self.notifications.mark() }
+    }
+
+    pub(super) fn rewind(&mut self, mark: BlockMark) {
+        self.after_commit.truncate(mark.after_commit);
+        self.notifications.rollback_to(mark.notifications);
+    }
+
+    pub fn has_savepoints(&self) -> bool {
+        !self.savepoints.is_empty()
+    }
+
+    /// The number of open savepoints.
+    pub fn depth(&self) -> usize {
+        self.savepoints.len()
+    }
+
+    /// The position of the latest savepoint with this name.
+    pub fn find_savepoint(&self, name: &str) -> SqlResult<usize> {
+        self.savepoints.iter().rposition(|savepoint| savepoint.name.as_deref() == Some(name)).ok_or_else(|| {
+            SqlError::new(sqlstate::INVALID_SAVEPOINT_SPECIFICATION, format!("savepoint \"{name}\" does not exist"))
+        })
+    }
+
+    pub(super) fn savepoint(&mut self, name: Option<&str>, session: SessionMark) -> usize {
+        self.savepoints.push(SavepointState {
+            name: name.map(str::to_owned),
+            savepoint: self.open.as_ref().map(|open| open.txn.savepoint()),
+            read_only: self.modes.read_only,
+            tables: self.open.as_ref().map(|open| open.used.modes_at_savepoint()).unwrap_or_default(),
+            deferred: self.deferred.at_savepoint(),
+            block: self.mark(),
+            session,
+        });
+        self.savepoints.len() - 1
+    }
+
+    pub(super) fn release(&mut self, position: usize) {
+        let Some(released) = self.savepoints.get(position) else { return };
+        if let (Some(open), Some(savepoint)) = (&self.open, released.savepoint) {
+            open.txn.release_savepoint(savepoint);
+        }
+        self.restore_read_only(released.read_only);
+        self.savepoints.truncate(position);
+    }
+
+    /// Returns to a savepoint. The caller restores the session, and rolls the transaction back if there is one.
+    pub(super) fn rollback_to(
+        &mut self,
+        position: usize,
+    ) -> Option<(SessionMark, Option<(Arc<Transaction>, Savepoint)>)> {
+        self.savepoints.truncate(position + 1);
+        let state = self.savepoints.get(position)?;
+        self.deferred.rollback_to(state.deferred.clone());
+        // A transaction that began after the savepoint continues, because the client has seen what it read.
+        let undo = self.open.as_ref().map(|open| {
+            open.used.rollback_modes_to(state.tables.clone());
+            (open.txn.clone(), state.savepoint.unwrap_or_else(|| open.txn.beginning()))
+        });
+        let (session, mark, read_only) = (state.session.clone(), state.block, state.read_only);
+        self.rewind(mark);
+        self.restore_read_only(read_only);
+        Some((session, undo))
+    }
+
+    /// A READ ONLY that was set after a savepoint ends with that savepoint. AS OF SYSTEM TIME does not.
+    fn restore_read_only(&mut self, before: bool) {
+        self.modes.read_only = before || self.modes.system_time.is_some();
+    }
+}

@@ -1,0 +1,165 @@
+//! What one statement runs in.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, Notice, SearchPath, SqlError, SqlResult, Table};
+use env::{Budget, Env, Mono};
+use syntax::ast::ObjectName;
+
+use super::SessionContext;
+use crate::functions::EvalScope;
+use crate::services::{Server, SessionState};
+
+/// A statement's session, time limit and nesting. It is cheap to clone, and does not keep the transaction alive.
+#[derive(Clone)]
+pub struct StatementContext {
+    pub(super) session: Arc<SessionContext>,
+    pub(super) placement: Placement,
+    deadline: Option<Mono>,
+    /// `statement_timestamp()`, in microseconds since 2000.
+    pub(super) started_at: i64,
+    /// The number of routine calls that enclose the statement.
+    pub(super) depth: u16,
+    /// An enclosing function is STABLE or IMMUTABLE.
+    pub(super) is_read_only: bool,
+    /// Only procedures and DO blocks enclose the statement, and the client has no transaction block open.
+    pub(super) may_commit: bool,
+    /// Inherited from the running plan that calls a routine.
+    pub(super) caller: Option<Caller>,
+    /// Shared by nested statements, so that a loop of short ones yields too.
+    pub(super) pace: Option<Arc<executor::Pace>>,
+    /// The rows of a trigger's transition tables, in the order of [`Prepared::with_relations`](super::Prepared::with_relations).
+    pub(super) transition_tables: Option<Arc<[Arc<Vec<expr::Row>>]>>,
+}
+
+#[derive(Clone)]
+pub(super) struct Caller {
+    pub memory: Budget,
+    pub snapshot: txn::Snapshot,
+}
+
+/// The position of a top-level statement among the client's messages.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Placement {
+    /// Its implicit transaction has no other statement, so it can be retried in a new one.
+    pub is_alone: bool,
+    /// Its implicit transaction commits before CommandComplete is sent.
+    pub commits: bool,
+    /// Its Query message has other statements. Their implicit transaction counts as a transaction block.
+    pub in_message: bool,
+}
+
+impl StatementContext {
+    /// The context of a client's statement that starts now. This arms `statement_timeout`.
+    pub fn top_level(session: &Arc<SessionContext>, placement: Placement) -> StatementContext {
+        let SessionContext { server, state, .. } = &**session;
+        let env = &server.config.env;
+        let deadline = state.active().statement_timeout.map(|timeout| env.now() + timeout);
+        match deadline {
+            Some(deadline) => state.cancel.set_deadline(deadline, env),
+            None => state.cancel.clear_deadline(),
+        }
+        let mut transaction = session.transaction();
+        transaction.retries = Default::default();
+        let in_block = transaction.block.as_ref().is_some_and(|block| block.explicit);
+        StatementContext {
+            session: session.clone(),
+            placement,
+            deadline,
+            started_at: server.now_micros(),
+            depth: 0,
+            is_read_only: false,
+            may_commit: !in_block && !placement.in_message,
+            caller: None,
+            pace: None,
+            transition_tables: None,
+        }
+    }
+
+    pub fn session(&self) -> &Arc<SessionContext> {
+        &self.session
+    }
+
+    pub fn server(&self) -> &Arc<Server> {
+        &self.session.server
+    }
+
+    pub fn state(&self) -> &SessionState {
+        &self.session.state
+    }
+
+    pub fn env(&self) -> &Env {
+        &self.session.server.config.env
+    }
+
+    pub fn placement(&self) -> Placement {
+        self.placement
+    }
+
+    pub fn started_at(&self) -> i64 {
+        self.started_at
+    }
+
+    pub fn is_nested(&self) -> bool {
+        self.depth > 0
+    }
+
+    pub fn notice(&self, notice: Notice) {
+        self.state().notice(notice);
+    }
+
+    /// The catalog as the session's last statement saw or left it.
+    pub fn catalog(&self) -> Arc<Catalog> {
+        self.session.catalog().unwrap_or_default()
+    }
+
+    pub fn search_path(&self, catalog: &Catalog) -> SearchPath {
+        let state = self.state();
+        catalog.search_path(state.database.oid, &state.role().name, &state.active().search_path)
+    }
+
+    /// The settings and names under which values are converted to and from text now.
+    pub fn eval_scope(&self) -> EvalScope {
+        self.session.eval_scope_at(self.started_at)
+    }
+
+    /// Abandons `work` when the statement is cancelled, times out, or is the victim of an advisory lock deadlock.
+    pub async fn guard<T, E: Into<SqlError>>(&self, work: impl Future<Output = Result<T, E>>) -> SqlResult<T> {
+        let timeout = async {
+            match self.deadline {
+                Some(deadline) => self.env().sleep(deadline.since(self.env().now())).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            done = work => done.map_err(Into::into),
+            error = self.state().cancel.cancelled() => Err(error),
+            error = self.state().advisory.deadlock() => Err(error),
+            () = timeout => Err(executor::timed_out()),
+        }
+    }
+
+    /// Resolves a relation that a statement names outside the planner.
+    pub fn find_table(&self, catalog: &Catalog, name: &ObjectName) -> SqlResult<Table> {
+        self.check_database(name)?;
+        let path = self.search_path(catalog);
+        let schema = name.schema.as_ref().map(|schema| schema.as_str());
+        if let Some(table) = catalog.resolve_relation(&path, schema, name.name.as_str()) {
+            return Ok(table.clone());
+        }
+        Err(match schema.filter(|schema| catalog.schema(path.database, schema).is_none()) {
+            Some(schema) => SqlError::new(sqlstate::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")),
+            None => SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist")),
+        })
+    }
+
+    /// Fails if `name` is qualified with another database.
+    pub fn check_database(&self, name: &ObjectName) -> SqlResult<()> {
+        if name.database.as_ref().is_some_and(|database| *database.text != *self.state().database.name) {
+            let message = format!("cross-database references are not implemented: \"{name}\"");
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        Ok(())
+    }
+}

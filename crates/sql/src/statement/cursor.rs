@@ -1,0 +1,206 @@
+//! Cursors: portals that SQL can fetch from, also backwards.
+
+use catalog::{SqlError, SqlResult};
+use executor::HeldRows;
+use expr::Row;
+use planner::plan::Field;
+use syntax::ast::FetchDirection;
+
+use super::execution::{self, Consumer};
+use super::portal::Progress;
+use super::{Execution, Request, StatementContext, history, transaction};
+
+/// Rows read at a time when a cursor moves.
+const STEP: usize = 1024;
+
+#[derive(Clone, Copy, Default)]
+pub struct CursorOptions {
+    pub hold: bool,
+    /// `None` allows scrolling unless the query locks rows.
+    pub scroll: Option<bool>,
+    pub binary: bool,
+}
+
+pub struct Cursor {
+    pub options: CursorOptions,
+    pub declared_at: i64,
+    pub fields: Vec<Field>,
+    /// All rows read so far, if the cursor can scroll.
+    seen: Option<HeldRows>,
+    /// 0 is before the first row, n is on the nth.
+    position: u64,
+}
+
+impl Cursor {
+    pub fn is_scrollable(&self) -> bool {
+        self.seen.is_some()
+    }
+
+    /// True if `ahead` rows past its position is after the last row.
+    fn at_end(&self, ahead: u64) -> bool {
+        self.seen.as_ref().is_some_and(|seen| self.position + ahead > seen.len() as u64)
+    }
+}
+
+pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, options: CursorOptions) -> SqlResult<()> {
+    let portals = &cx.session.portals;
+    portals.check_unused(name)?;
+    let execution = match &request.prepared.statement {
+        Some(syntax::ast::Statement::Query(_)) => {
+            let mut snapshot = history::begin_prepared(cx, request.prepared).await?;
+            let invocation = execution::admit(cx, request, &mut snapshot).await?;
+            if invocation.planned.writes {
+                let message = "DECLARE CURSOR must not contain data-modifying statements in WITH";
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+            execution::open(cx, &snapshot, invocation, Consumer::Portal { first: 0 }).await?
+        }
+        _ => Box::pin(execution::start(cx, request, Consumer::Routine, None)).await?,
+    };
+    let Some(fields) = execution.fields().map(<[Field]>::to_vec) else {
+        return Err(SqlError::new(
+            sqlstate::INVALID_CURSOR_DEFINITION,
+            "cannot open a statement without results as cursor",
+        ));
+    };
+    let described = execution.planned().cloned();
+    let scrolls = options.scroll.unwrap_or(!described.as_ref().is_some_and(|planned| planned.locks));
+    let memory = cx.server().config.memory.child(cx.state().active().statement_memory);
+    let seen = scrolls.then(|| HeldRows::charged_to(memory.reservation()));
+    let cursor = Cursor { options, declared_at: cx.started_at, fields, seen, position: 0 };
+    let depth = cx.session.block(|block| block.depth()).unwrap_or(0);
+    portals.create(name, request.prepared.clone(), described, depth, Progress::Running(Box::new(execution)));
+    portals.with(name, |portal| portal.cursor = Some(Box::new(cursor)));
+    Ok(())
+}
+
+pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection) -> SqlResult<(Vec<Field>, Vec<Row>)> {
+    transaction::resume_statement(&cx.session);
+    let mut borrowed = cx.session.portals.borrow(name).ok_or_else(|| no_such_cursor(name))?;
+    let portal = &mut *borrowed;
+    let (Some(cursor), Progress::Running(execution)) = (&mut portal.cursor, &mut portal.progress) else {
+        let message = format!("portal \"{name}\" cannot be fetched from by SQL");
+        return Err(SqlError::new(sqlstate::INVALID_CURSOR_STATE, message));
+    };
+    let rows = Position { cursor, execution, cx }.fetch(direction).await?;
+    Ok((cursor.fields.clone(), rows))
+}
+
+pub fn close(cx: &StatementContext, name: &str) -> SqlResult<()> {
+    if cx.session.portals.close(name) { Ok(()) } else { Err(no_such_cursor(name)) }
+}
+
+fn no_such_cursor(name: &str) -> SqlError {
+    SqlError::new(sqlstate::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
+}
+
+/// Moves a cursor, which is before the first row (position 0), on a row, or after the last row.
+struct Position<'a> {
+    cursor: &'a mut Cursor,
+    execution: &'a mut Execution,
+    cx: &'a StatementContext,
+}
+
+impl Position<'_> {
+    async fn fetch(&mut self, direction: FetchDirection) -> SqlResult<Vec<Row>> {
+        match direction {
+            FetchDirection::Forward(0) | FetchDirection::Backward(0) | FetchDirection::Relative(0) => {
+                self.current().await
+            }
+            FetchDirection::Forward(count) if count > 0 => self.forward(count as u64).await,
+            FetchDirection::Backward(count) if count < 0 => self.forward(count.unsigned_abs()).await,
+            FetchDirection::Forward(count) | FetchDirection::Backward(count) => {
+                self.backward(count.unsigned_abs()).await
+            }
+            FetchDirection::Absolute(to) if to >= 0 => self.go_to(to as u64).await,
+            FetchDirection::Absolute(to) => {
+                while !self.forward(STEP as u64).await?.is_empty() {}
+                let end = self.cursor.position;
+                self.go_to(end.saturating_sub(to.unsigned_abs())).await
+            }
+            FetchDirection::Relative(by) => {
+                let to = self.cursor.position.saturating_add_signed(by);
+                self.go_to(to).await
+            }
+        }
+    }
+
+    /// The current row.
+    async fn current(&mut self) -> SqlResult<Vec<Row>> {
+        let position = self.cursor.position;
+        match position.checked_sub(1) {
+            None => Ok(Vec::new()),
+            Some(before) => {
+                self.must_scroll()?;
+                self.cursor.position = before;
+                self.forward(1).await
+            }
+        }
+    }
+
+    /// Moves to the row at this position, and returns it if it exists.
+    async fn go_to(&mut self, to: u64) -> SqlResult<Vec<Row>> {
+        let Some(before) = to.checked_sub(1) else {
+            if self.cursor.position > 0 {
+                self.must_scroll()?;
+            }
+            self.cursor.position = 0;
+            return Ok(Vec::new());
+        };
+        if before < self.cursor.position {
+            self.must_scroll()?;
+            self.cursor.position = before;
+        }
+        while self.cursor.position < before {
+            let step = (before - self.cursor.position).min(STEP as u64);
+            if self.forward(step).await?.is_empty() {
+                return Ok(Vec::new());
+            }
+        }
+        self.forward(1).await
+    }
+
+    async fn forward(&mut self, count: u64) -> SqlResult<Vec<Row>> {
+        let mut out = Vec::new();
+        // Rows that were read before it went back.
+        if let Some(seen) = &self.cursor.seen {
+            let from = (self.cursor.position as usize).min(seen.len());
+            let to = from.saturating_add(usize::try_from(count).unwrap_or(usize::MAX)).min(seen.len());
+            out.extend(seen.rows()[from..to].iter().cloned());
+        }
+        while (out.len() as u64) < count {
+            let step = (count - out.len() as u64).min(STEP as u64) as usize;
+            let Some(rows) = self.cx.guard(self.execution.resume(step)).await? else {
+                // After the last row, which is one further than on it.
+                self.cursor.position += out.len() as u64 + u64::from(!self.cursor.at_end(out.len() as u64));
+                return Ok(out);
+            };
+            if let Some(seen) = &mut self.cursor.seen {
+                seen.extend(rows.clone())?;
+            }
+            out.extend(rows);
+        }
+        self.cursor.position += out.len() as u64;
+        Ok(out)
+    }
+
+    async fn backward(&mut self, count: u64) -> SqlResult<Vec<Row>> {
+        self.must_scroll()?;
+        let Some(seen) = &self.cursor.seen else { return Ok(Vec::new()) };
+        let last = self.cursor.position.saturating_sub(1).min(seen.len() as u64);
+        let first = last.saturating_sub(count);
+        let mut rows = seen.rows()[first as usize..last as usize].to_vec();
+        rows.reverse();
+        // On the last row given out; before the first one if there were not enough.
+        self.cursor.position = if last - first < count { 0 } else { first + 1 };
+        Ok(rows)
+    }
+
+    fn must_scroll(&self) -> SqlResult<()> {
+        if self.cursor.is_scrollable() {
+            return Ok(());
+        }
+        Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "cursor can only scan forward")
+            .with_hint("Declare it with SCROLL option to enable backward scan."))
+    }
+}

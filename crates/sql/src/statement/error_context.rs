@@ -1,0 +1,74 @@
+//! Rewrites errors about keys and ranges in terms of tables and rows.
+
+use catalog::rows::parse_table_lock_key;
+use catalog::{Catalog, RelationKind, SqlError, Table};
+use executor::write::NamedKey;
+use expr::EvalContext;
+use keyspace::{Key, RangeId, table_span};
+use txn::TxnError;
+
+use super::SessionContext;
+use crate::functions::Functions;
+
+/// A key that turns out to exist at commit is reported as the statement that wrote it would have reported it.
+pub(super) fn commit_error(session: &SessionContext, error: TxnError) -> SqlError {
+    let duplicate = match &error {
+        TxnError::KeyExists { key } => with_key(session, key, |catalog, named| named.duplicate(catalog)),
+        _ => None,
+    };
+    duplicate.unwrap_or_else(|| name_location(session, error.into()))
+}
+
+/// Names the row on which two transactions conflicted, or the table of a range that is unavailable.
+pub fn name_location(session: &SessionContext, mut error: SqlError) -> SqlError {
+    if let Some(range) = error.0.range.take() {
+        return name_range(session, error, range);
+    }
+    let Some(key) = error.0.key.take() else { return error };
+    if let Some(table) = parse_table_lock_key(&key).and_then(|table| session.catalog()?.table(table).cloned()) {
+        return add_detail(error, format!("Lock of table \"{}\".", table.name));
+    }
+    let named = with_key(session, &key, |catalog, named| {
+        (schema_name(catalog, named.table).to_owned(), named.table.name.clone(), named.text())
+    });
+    let Some((schema, table, row)) = named else { return error };
+    if let Some(row) = row {
+        error = add_detail(error, format!("{row} of table \"{table}\"."));
+    }
+    if error.state() == sqlstate::LOCK_NOT_AVAILABLE {
+        error.0.message = format!("could not obtain lock on row in relation \"{table}\"");
+    }
+    error.on_table(&schema, &table)
+}
+
+/// Names the table only if the range holds no other.
+fn name_range(session: &SessionContext, error: SqlError, range: RangeId) -> SqlError {
+    let (Some(catalog), Some(span)) = (session.catalog(), session.server.config.txn.span_of(range)) else {
+        return error;
+    };
+    let overlaps = |table: &&Table| match &table.kind {
+        RelationKind::Table { storage } => table_span(*storage).overlaps(&span),
+        _ => false,
+    };
+    let tables: Vec<&Table> = catalog.relations(session.state.database.oid).into_iter().filter(overlaps).collect();
+    let [table] = tables[..] else { return error };
+    let detail = format!("{range} holds rows of table \"{}\".", table.name);
+    error.with_detail(detail).on_table(schema_name(&catalog, table), &table.name)
+}
+
+fn with_key<T>(session: &SessionContext, key: &Key, describe: impl FnOnce(&Catalog, NamedKey<'_>) -> T) -> Option<T> {
+    let catalog = session.catalog()?;
+    let functions = Functions::new(session.server.clone(), session.state.clone(), catalog.clone());
+    let eval = EvalContext::new(&functions.active.eval, &functions);
+    let named = NamedKey::of(catalog.relations(session.state.database.oid), key, &eval)?;
+    Some(describe(&catalog, named))
+}
+
+fn schema_name<'c>(catalog: &'c Catalog, table: &Table) -> &'c str {
+    catalog.schema_by_oid(table.schema).map_or("", |schema| &schema.name)
+}
+
+fn add_detail(mut error: SqlError, sentence: String) -> SqlError {
+    let detail = error.0.detail.take().map(|detail| format!("{detail} {sentence}"));
+    error.with_detail(detail.unwrap_or(sentence))
+}

@@ -1,0 +1,303 @@
+//! A statement that has started, and the steps that start it.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use catalog::{Retry, SqlError, SqlResult};
+use executor::{BoxOperator, Context, Demand, HeldRows, OnNewer, PlanRef, Profile, Scope};
+use expr::Row;
+use planner::plan::Field;
+use txn::Isolation;
+
+use super::planning::Invocation;
+use super::snapshot::StatementSnapshot;
+use super::{Command, Planned, Request, ResultWriter, StatementContext};
+use super::{history, host, locks, newer_relations, transaction};
+
+/// How the rows of a statement are going to be consumed.
+#[derive(Clone, Copy)]
+pub enum Consumer<'a> {
+    /// All of them, by a caller that can discard them if the statement restarts.
+    Draining,
+    /// The same, with figures for EXPLAIN ANALYZE.
+    Profiling(&'a Profile),
+    /// In pieces, of which the first has this many rows. The statement cannot restart after that.
+    Portal { first: usize },
+    /// In pieces, by a routine. A conflict restarts the outermost statement.
+    Routine,
+}
+
+/// A started statement. It produces rows on demand, so rows that are never requested are not locked.
+pub struct Execution {
+    shape: ResultShape,
+    running: Option<Running>,
+    ready: VecDeque<Row>,
+    /// Charges materialized rows to the statement's memory budget.
+    charge: Option<HeldRows>,
+    count: u64,
+    /// A call has failed or was cancelled, so rows may be lost.
+    has_failed: bool,
+}
+
+/// What the client is told about a result besides its rows.
+#[derive(Clone)]
+pub enum ResultShape {
+    Planned(Arc<Planned>),
+    Command { tag: String, fields: Option<Vec<Field>> },
+}
+
+struct Running {
+    root: BoxOperator,
+    ctx: Context,
+    demand: Option<Demand>,
+}
+
+/// Starts any statement. `client` is where COPY exchanges its data.
+pub async fn start(
+    cx: &StatementContext,
+    request: Request<'_>,
+    consumer: Consumer<'_>,
+    client: Option<&mut ResultWriter<'_>>,
+) -> SqlResult<Execution> {
+    if !request.prepared.is_planned() {
+        if cx.is_read_only
+            && let Some(name) = request.prepared.command_name()
+        {
+            return Err(not_volatile(&name));
+        }
+        let command = Command { prepared: request.prepared, params: request.params };
+        return cx.session.dispatch.run_command(cx, command, client).await;
+    }
+    let mut snapshot = history::begin_prepared(cx, request.prepared).await?;
+    let invocation = admit(cx, request, &mut snapshot).await?;
+    open(cx, &snapshot, invocation, consumer).await
+}
+
+/// Plans a statement, checks that it may run, and takes its table locks. A wait for one moves the snapshot.
+pub async fn admit(
+    cx: &StatementContext,
+    request: Request<'_>,
+    snapshot: &mut StatementSnapshot,
+) -> SqlResult<Invocation> {
+    loop {
+        let invocation = newer_relations::plan(cx, request, snapshot).await?;
+        let planned = &invocation.planned;
+        if planned.locks {
+            if cx.is_read_only {
+                return Err(not_volatile(planned.verb()));
+            }
+            transaction::require_read_write(cx, planned.verb())?;
+        }
+        if locks::lock_for_plan(cx, planned, snapshot).await? {
+            request.check_result_type(planned)?;
+            if planned.shows_session {
+                publish_session(cx);
+            }
+            return Ok(invocation);
+        }
+    }
+}
+
+/// Opens the operators of an admitted plan.
+pub async fn open(
+    cx: &StatementContext,
+    snapshot: &StatementSnapshot,
+    invocation: Invocation,
+    consumer: Consumer<'_>,
+) -> SqlResult<Execution> {
+    let planned = invocation.planned.clone();
+    if planned.writes || planned.calls_volatile_routine {
+        transaction::materialize_portals(cx).await?;
+    }
+    let mut execution = Execution::new(ResultShape::Planned(planned.clone()));
+    if !matches!(consumer, Consumer::Profiling(_))
+        && let Some(point) = planned.point()
+        && let Some(key) = point.key(&invocation.slots)?
+    {
+        let read = snapshot.open.txn.get(snapshot.reads, std::slice::from_ref(&key), None);
+        if let Some(value) = cx.guard(read).await?.pop().flatten() {
+            execution.ready.push_back(point.row(&key, &value)?);
+        }
+        return Ok(execution);
+    }
+    let isolation = snapshot.open.txn.isolation();
+    // Under READ COMMITTED a newer row version must not be an error. A portal cannot restart for one, so it rechecks such
+    // rows one by one. If its plan does not allow that, it locks all rows before the first is sent.
+    let (rechecks, prefetch) = match consumer {
+        Consumer::Portal { first } if planned.locks && first < usize::MAX && isolation == Isolation::ReadCommitted => {
+            if executor::rechecks_all(&planned.plan) {
+                (true, first)
+            } else {
+                (false, usize::MAX)
+            }
+        }
+        Consumer::Portal { first } if planned.locks || planned.calls_volatile_routine => (false, first),
+        Consumer::Routine if planned.writes => (false, usize::MAX),
+        _ => (false, 0),
+    };
+    let restarts = cx.session.transaction().retries.restarts;
+    let on_newer = if rechecks { OnNewer::Recheck } else { OnNewer::after(restarts, isolation) };
+    let scope = match consumer {
+        Consumer::Profiling(profile) => Scope::profiled(profile),
+        _ => Scope::default(),
+    };
+    let tables = cx.transition_tables.as_deref().unwrap_or_default().iter().enumerate();
+    let scope = tables.fold(scope, |scope, (id, rows)| scope.with_rows(id, rows.clone()));
+    let demand = matches!(consumer, Consumer::Portal { .. } | Consumer::Routine).then(Demand::adjustable);
+    let plan = PlanRef::within(planned, |planned| &planned.plan);
+    let root = executor::open_for(&plan, &scope.with_on_newer(on_newer), &demand.clone().unwrap_or_default())?;
+    execution.running = Some(Running { root, ctx: executor_context(cx, snapshot, invocation), demand });
+    if prefetch > 0 {
+        cx.guard(execution.prefetch(prefetch)).await?;
+    }
+    Ok(execution)
+}
+
+/// The context in which an admitted plan runs.
+pub fn executor_context(cx: &StatementContext, snapshot: &StatementSnapshot, invocation: Invocation) -> Context {
+    Context { params: invocation.slots, ..host::executor_context(cx, snapshot, Some(&invocation.planned)) }
+}
+
+fn not_volatile(what: &str) -> SqlError {
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{what} is not allowed in a non-volatile function"))
+}
+
+/// Makes the session's statements and cursors available to `pg_prepared_statements` and `pg_cursors`.
+fn publish_session(cx: &StatementContext) {
+    let (prepared, cursors) = (cx.session.statements.rows(), cx.session.portals.cursor_rows());
+    cx.state().lists(|lists| (lists.prepared, lists.cursors) = (prepared, cursors));
+}
+
+impl ResultShape {
+    /// The result columns; `None` for a statement that returns no rows.
+    pub fn fields(&self) -> Option<&[Field]> {
+        match self {
+            ResultShape::Planned(planned) => planned.fields(),
+            ResultShape::Command { fields, .. } => fields.as_deref(),
+        }
+    }
+
+    /// The tag of CommandComplete after `rows` rows.
+    pub fn tag(&self, rows: u64) -> String {
+        match self {
+            ResultShape::Planned(planned) => format!("{} {rows}", planned.tag),
+            ResultShape::Command { tag, fields: Some(_) } if tag == "FETCH" => format!("{tag} {rows}"),
+            ResultShape::Command { tag, .. } => tag.clone(),
+        }
+    }
+}
+
+impl Execution {
+    fn new(shape: ResultShape) -> Execution {
+        Execution { shape, running: None, ready: VecDeque::new(), charge: None, count: 0, has_failed: false }
+    }
+
+    /// The result of a command that returns no rows.
+    pub fn done(tag: impl Into<String>) -> Execution {
+        let tag = tag.into();
+        let count = tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0);
+        Execution { count, ..Execution::new(ResultShape::Command { tag, fields: None }) }
+    }
+
+    /// The result of a command that has computed its rows.
+    pub fn with_rows(tag: &str, fields: Vec<Field>, rows: Vec<Row>) -> Execution {
+        let shape = ResultShape::Command { tag: tag.to_owned(), fields: Some(fields) };
+        Execution { ready: rows.into(), ..Execution::new(shape) }
+    }
+
+    /// The result of a point read that needed no transaction.
+    pub fn of_point_read(planned: Arc<Planned>, row: Option<Row>) -> Execution {
+        Execution { ready: row.into_iter().collect(), ..Execution::new(ResultShape::Planned(planned)) }
+    }
+
+    pub fn shape(&self) -> &ResultShape {
+        &self.shape
+    }
+
+    pub fn planned(&self) -> Option<&Arc<Planned>> {
+        match &self.shape {
+            ResultShape::Planned(planned) => Some(planned),
+            ResultShape::Command { .. } => None,
+        }
+    }
+
+    pub fn fields(&self) -> Option<&[Field]> {
+        self.shape.fields()
+    }
+
+    /// The rows that the statement has changed, or else those that it has returned so far.
+    pub fn row_count(&self) -> u64 {
+        self.count
+    }
+
+    /// True while it needs its transaction.
+    pub fn is_running(&self) -> bool {
+        self.running.is_some()
+    }
+
+    /// The next rows, at least one and at most `rows_max`; `None` at the end.
+    pub async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
+        if self.ready.is_empty() {
+            self.ready = self.pull(rows_max).await?.unwrap_or_default().into();
+        }
+        let rows: Vec<Row> = match self.ready.len() <= rows_max {
+            true => std::mem::take(&mut self.ready).into(),
+            false => self.ready.drain(..rows_max).collect(),
+        };
+        if !self.planned().is_some_and(|planned| planned.changes_rows) {
+            self.count += rows.len() as u64;
+        }
+        Ok(Some(rows).filter(|rows| !rows.is_empty()))
+    }
+
+    /// As [`Execution::next`], for a portal that an earlier statement has started: a restart would not help it.
+    pub async fn resume(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
+        self.next(rows_max).await.map_err(without_restart)
+    }
+
+    /// Runs the statement to its end and keeps its remaining rows in memory. It then no longer needs its transaction.
+    pub async fn materialize(&mut self) -> SqlResult<()> {
+        if self.has_failed {
+            self.running = None;
+            return Ok(());
+        }
+        self.prefetch(usize::MAX).await
+    }
+
+    async fn prefetch(&mut self, rows: usize) -> SqlResult<()> {
+        let Some(running) = &self.running else { return Ok(()) };
+        let mut charge = self.charge.take().unwrap_or_else(|| HeldRows::new(&running.ctx));
+        while self.ready.len() < rows {
+            let wanted = if rows == usize::MAX { rows } else { rows - self.ready.len() };
+            let Some(batch) = self.pull(wanted).await? else { break };
+            charge.charge(&batch).inspect_err(|_| self.has_failed = true)?;
+            self.ready.extend(batch);
+        }
+        self.charge = Some(charge);
+        Ok(())
+    }
+
+    async fn pull(&mut self, wanted: usize) -> SqlResult<Option<Vec<Row>>> {
+        // After ROLLBACK TO, a client may fetch from a portal that has failed. It must not appear to be at its end.
+        if self.has_failed {
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "portal cannot be run")
+                .with_detail("It has failed before."));
+        }
+        let Some(Running { root, ctx, demand }) = &mut self.running else { return Ok(None) };
+        if let Some(demand) = demand {
+            demand.set(wanted);
+        }
+        self.has_failed = true;
+        let batch = root.next(ctx).await?;
+        self.has_failed = false;
+        if batch.is_none() {
+            self.count = root.changed().unwrap_or(self.count);
+            self.running = None;
+        }
+        Ok(batch.map(|batch| batch.into_rows()))
+    }
+}
+
+pub(super) fn without_restart(error: SqlError) -> SqlError {
+    if error.0.retry == Retry::Statement { error.retryable(Retry::No) } else { error }
+}

@@ -1,0 +1,158 @@
+//! AS OF SYSTEM TIME: a statement or a transaction that reads at a past timestamp.
+//!
+//! The clause has CockroachDB's meaning. The statement reads rows and schema at that timestamp, writes nothing, and waits
+//! only for transactions that may yet commit at or below it. The value may be
+//!
+//! * an interval, `'-10s'`, relative to now;
+//! * `follower_read_timestamp()`: 4.2 seconds ago, so that a local replica can serve the read;
+//! * a point in time, `'2026-11-21 04:00'`, in the session's time zone unless it names one;
+//! * an oracle timestamp, as errors, `cairn.transactions` and the log show them.
+//!
+//! "Now" comes from the oracle, not from this node's clock. A point in time means the first timestamp of its millisecond.
+
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, EvalContext, NoEnvironment, SqlType};
+use keyspace::Timestamp;
+use planner::bind;
+use syntax::ast::SourceExpr;
+use txn::Stamp;
+
+use super::snapshot::{self, StatementSnapshot};
+use super::{Prefetched, Prepared, StatementContext, transaction};
+use crate::services::EPOCH_MS;
+
+/// [`snapshot::begin_statement`] for a statement that may have the clause.
+pub async fn begin_prepared(cx: &StatementContext, prepared: &Prepared) -> SqlResult<StatementSnapshot> {
+    if let Some(at) = timestamp_of(cx, clause_of(prepared).filter(|_| !cx.is_nested())).await? {
+        transaction::ensure_block(&cx.session);
+        read_at(cx, Some(at))?;
+    }
+    snapshot::begin_statement(cx).await
+}
+
+/// The timestamp at which a statement is planned while no transaction is open.
+pub async fn planning_stamp(cx: &StatementContext, prepared: &Prepared, prefetches: bool) -> SqlResult<Stamp> {
+    let of_statement = timestamp_of(cx, clause_of(prepared)).await?;
+    if let Some(at) = of_statement.or_else(|| cx.session.block(|block| block.modes.system_time).flatten()) {
+        return Ok(Stamp { at, catalog: Timestamp::ZERO, unsettled: true });
+    }
+    let table_lock_ends = cx.server().table_locks.ends();
+    let stamp = cx.guard(cx.server().config.txn.stamp()).await?;
+    cx.session.transaction().prefetched = prefetches.then_some(Prefetched { stamp, table_lock_ends });
+    Ok(stamp)
+}
+
+/// Makes the block, if there is one, read at this timestamp.
+pub fn read_at(cx: &StatementContext, at: Option<Timestamp>) -> SqlResult<()> {
+    at.and_then(|at| cx.session.block(|block| block.read_at(at))).unwrap_or(Ok(()))
+}
+
+fn clause_of(prepared: &Prepared) -> Option<&SourceExpr> {
+    prepared.statement.as_ref()?.system_time()
+}
+
+pub async fn timestamp_of(cx: &StatementContext, clause: Option<&SourceExpr>) -> SqlResult<Option<Timestamp>> {
+    let Some(clause) = clause else { return Ok(None) };
+    Box::pin(async move {
+        let now = cx.guard(cx.server().config.txn.oracle().fresh()).await?;
+        let catalog = cx.guard(cx.server().catalogs.at(now, cx.session.catalog().as_ref())).await?;
+        let (expr, ty) = bind::bind_alone(&catalog, &cx.search_path(&catalog), &clause.text)?;
+        let (active, now_micros) = (cx.state().active(), micros(now.at.unix_ms()));
+        let eval = EvalContext::new(&active.eval, &NoEnvironment).with_times(now_micros, now_micros);
+        to_timestamp(expr.eval(&[], &eval)?, ty, now.at, &eval).map(Some)
+    })
+    .await
+}
+
+/// Microseconds since 2000.
+fn micros(unix_ms: u64) -> i64 {
+    (unix_ms as i64 - EPOCH_MS as i64) * 1000
+}
+
+fn to_timestamp(value: Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<'_>) -> SqlResult<Timestamp> {
+    let invalid = |what: String| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("AS OF SYSTEM TIME: {what}"));
+    let at = match &value {
+        Datum::Int4(number) => u64::try_from(*number).ok().map(Timestamp),
+        Datum::Int8(number) => u64::try_from(*number).ok().map(Timestamp),
+        Datum::Numeric(number) => number.to_string().parse().ok().map(Timestamp),
+        _ => match point_in_time(&value, ty, now, eval)? {
+            // The infinities too: no millisecond of ours.
+            Some(micros) => u64::try_from(micros.div_euclid(1000) + EPOCH_MS as i64)
+                .ok()
+                .map(|ms| if ms > now.unix_ms() { Timestamp::MAX } else { Timestamp::new(ms, 0) }),
+            None => as_text(&value).and_then(|text| text.trim().parse().ok()).map(Timestamp),
+        },
+    };
+    match at {
+        Some(at) if at >= now => Err(invalid("cannot specify timestamp in the future".to_owned())),
+        Some(Timestamp::ZERO) => Err(invalid("zero timestamp is invalid".to_owned())),
+        Some(at) => Ok(at),
+        None => {
+            let text = value.text_form(ty, &EvalContext::detached());
+            Err(invalid(format!("value \"{text}\" is neither timestamp, decimal, nor interval")))
+        }
+    }
+}
+
+fn as_text(value: &Datum) -> Option<&str> {
+    match value {
+        Datum::Text(text) => Some(text),
+        _ => None,
+    }
+}
+
+/// Microseconds since 2000; `None` for what is no time.
+fn point_in_time(value: &Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<'_>) -> SqlResult<Option<i64>> {
+    let parse = |text: &str, ty| Datum::parse(text, ty, eval).ok();
+    let value = match value {
+        Datum::Text(text) => parse(text, SqlType::TIMESTAMPTZ)
+            .or_else(|| parse(text, SqlType::INTERVAL).filter(|_| text.trim().parse::<u64>().is_err())),
+        // A local time is read as such.
+        Datum::Timestamp(_) | Datum::Date(_) => parse(&value.text_form(ty, eval), SqlType::TIMESTAMPTZ),
+        value => Some(value.clone()),
+    };
+    Ok(match value {
+        Some(Datum::TimestampTz(micros)) => Some(micros),
+        Some(Datum::Interval(interval)) => {
+            Some(expr::timestamptz_plus_interval(micros(now.unix_ms()), &interval, &eval.settings.time_zone)?)
+        }
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 2026-11-21 04:00:00 UTC.
+    const NOW_MS: u64 = 1_795_233_600_000;
+
+    fn parsed(text: &str) -> Result<Timestamp, String> {
+        let value = Datum::text(text);
+        let eval = EvalContext::detached();
+        to_timestamp(value, SqlType::UNKNOWN, Timestamp::new(NOW_MS, 7), &eval).map_err(|error| {
+            assert_eq!(error.state(), "22023");
+            error.0.message
+        })
+    }
+
+    #[test]
+    fn the_forms_of_a_time() {
+        let at = |ms| Ok(Timestamp::new(ms, 0));
+        assert_eq!(parsed("-10s"), at(NOW_MS - 10_000));
+        assert_eq!(parsed("-1 day"), at(NOW_MS - 86_400_000));
+        assert_eq!(parsed("2026-11-21 03:59:59.25+00"), at(NOW_MS - 750));
+        assert_eq!(parsed("2026-11-21 05:00:00.0009+01"), at(NOW_MS), "the millisecond that has begun");
+        assert_eq!(parsed("470600000000000000"), Ok(Timestamp(470_600_000_000_000_000)));
+    }
+
+    #[test]
+    fn what_is_refused() {
+        for future in ["10s", "2027-01-01", "infinity", "18446744073709551615"] {
+            assert_eq!(parsed(future), Err("AS OF SYSTEM TIME: cannot specify timestamp in the future".into()));
+        }
+        assert!(parsed("1960-01-01").is_err(), "timestamps begin with 1970");
+        assert!(parsed("yesteryear").unwrap_err().contains("neither timestamp, decimal, nor interval"));
+        assert!(parsed("0").unwrap_err().contains("zero"));
+    }
+}

@@ -1,0 +1,165 @@
+//! Connects a running plan to its session.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, ColumnId, SqlResult};
+use env::BoxFuture;
+use executor::write::TriggerCall;
+use executor::{Context, Host};
+use expr::{Datum, Environment, EvalContext, Expr, FunctionId, Oid, Row, SqlType};
+
+use super::context::Caller;
+use super::snapshot::StatementSnapshot;
+use super::{Planned, RoutineCall, StatementContext};
+use crate::functions::{self, Functions};
+use crate::system_views::{self, VirtualContext};
+
+/// Polling a routine polls everything that it calls, so the stack grows when less than this is left.
+const STACK_RED_ZONE: usize = if cfg!(debug_assertions) { 1 << 20 } else { 256 << 10 };
+const STACK_SEGMENT: usize = 8 * STACK_RED_ZONE;
+
+struct SessionHost {
+    cx: StatementContext,
+    functions: Functions,
+}
+
+/// The context in which the executor runs `planned`, or other work of the statement. Its parameters are left empty.
+pub fn executor_context(cx: &StatementContext, snapshot: &StatementSnapshot, planned: Option<&Planned>) -> Context {
+    let StatementSnapshot { open, catalog, reads } = snapshot;
+    let config = &cx.server().config;
+    let functions = Functions::new(cx.server().clone(), cx.session.state.clone(), catalog.clone());
+    let memory = match &cx.caller {
+        Some(caller) => caller.memory.clone(),
+        None => config.memory.child(functions.active.statement_memory),
+    };
+    let block = cx.session.block(|block| (block.began_at, block.deferred.clone(), block.explicit, block.status()));
+    let (transaction_time, deferred, explicit, status) = block.expect("a transaction is part of a block");
+    let shared = executor::Shared {
+        env: config.env.clone(),
+        txn: open.txn.clone(),
+        snapshot: Arc::new(open.txn.register(*reads)),
+        catalog: catalog.clone(),
+        memory,
+        cancel: cx.state().cancel.clone(),
+        host: Arc::new(SessionHost { cx: cx.clone(), functions: functions.in_block(status) }),
+        statement_time: cx.started_at,
+        transaction_time,
+        autocommit: cx.placement.is_alone && !explicit && cx.session.transaction().retries.aborted.1 == 0,
+        row_ids: open.row_ids.clone(),
+        deferred: Some(deferred),
+        formats: planned.map(|planned| planned.formats.clone()).unwrap_or_default(),
+        write_plans: planned.map(|planned| planned.write_plans.clone()).unwrap_or_default(),
+        places: Default::default(),
+        pace: cx.pace.clone().unwrap_or_default(),
+    };
+    Context { shared: Arc::new(shared), params: Vec::new() }
+}
+
+impl SessionHost {
+    /// The context that a routine gets as its caller's.
+    fn caller(&self, ctx: &Context) -> StatementContext {
+        let mut cx = self.cx.clone();
+        cx.may_commit = false;
+        cx.caller = Some(Caller { memory: ctx.shared.memory.clone(), snapshot: ctx.snapshot() });
+        cx.pace = Some(ctx.shared.pace.clone());
+        cx.transition_tables = None;
+        cx
+    }
+}
+
+async fn on_enough_stack<T>(mut work: BoxFuture<'_, T>) -> T {
+    std::future::poll_fn(|task| stacker::maybe_grow(STACK_RED_ZONE, STACK_SEGMENT, || work.as_mut().poll(task))).await
+}
+
+impl Host for SessionHost {
+    fn environment(&self) -> &dyn Environment {
+        &self.functions
+    }
+
+    fn settings(&self) -> &expr::Settings {
+        &self.functions.active.eval
+    }
+
+    fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host> {
+        Arc::new(SessionHost { cx: self.cx.clone(), functions: self.functions.with_catalog(catalog) })
+    }
+
+    fn call_blocking<'a>(
+        &'a self,
+        ctx: &'a Context,
+        function: FunctionId,
+        args: &'a [Datum],
+    ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
+        functions::blocking::call(&self.functions, ctx, function, args)
+    }
+
+    fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
+        self.functions.call_set(function, args)
+    }
+
+    fn call_routine<'a>(
+        &'a self,
+        ctx: &'a Context,
+        routine: Oid,
+        args: Vec<Datum>,
+        arg_types: &'a [SqlType],
+        ty: SqlType,
+    ) -> BoxFuture<'a, SqlResult<Datum>> {
+        Box::pin(async move {
+            let cx = self.caller(ctx);
+            on_enough_stack(cx.session.dispatch.call(&cx, RoutineCall { routine, args, arg_types, ty })).await
+        })
+    }
+
+    fn call_routine_set<'a>(
+        &'a self,
+        ctx: &'a Context,
+        routine: Oid,
+        args: Vec<Datum>,
+        arg_types: &'a [SqlType],
+        ty: SqlType,
+    ) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
+        Box::pin(async move {
+            let cx = self.caller(ctx);
+            on_enough_stack(cx.session.dispatch.call_set(&cx, RoutineCall { routine, args, arg_types, ty })).await
+        })
+    }
+
+    fn call_trigger<'a>(
+        &'a self,
+        ctx: &'a Context,
+        call: &'a TriggerCall<'a>,
+    ) -> BoxFuture<'a, SqlResult<Option<Row>>> {
+        Box::pin(async move {
+            let cx = self.caller(ctx);
+            on_enough_stack(cx.session.dispatch.call_trigger(&cx, call)).await
+        })
+    }
+
+    fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>) {
+        self.functions.expect_evaluations(exprs, times, ctx);
+    }
+
+    fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
+        let Functions { server, state, catalog, .. } = &self.functions;
+        Box::pin(async move {
+            let cx = VirtualContext {
+                catalog,
+                path: self.functions.path(),
+                user: state.role().oid,
+                views: server.views(),
+                sequences: Some(&**server),
+                session: state.id,
+            };
+            system_views::rows(&cx, table, equal).await
+        })
+    }
+
+    fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {
+        Box::pin(self.functions.server.is_version_active(version))
+    }
+
+    fn is_replica(&self) -> bool {
+        self.functions.active.is_replica
+    }
+}

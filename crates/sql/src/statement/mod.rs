@@ -1,0 +1,48 @@
+//! The statement runner: the one way in which SQL is run, for clients and for routines alike.
+//!
+//! ```text
+//! StatementContext ─ snapshot ─ planning ─ table locks ─► Execution ─► rows
+//!        ▲                                                    │
+//!        └──────────── nested() ◄── function, trigger ◄───────┘ (host)
+//! ```
+//!
+//! * [`StatementContext`] is what one statement runs in. [`StatementContext::nested`] makes one for a routine's body.
+//! * [`Execution`] is a started statement. A simple query drains it; a portal or a cursor keeps it.
+//! * [`retry`] is the only loop that runs a statement or a transaction again. Nested statements never retry.
+//! * [`transaction`] begins, commits and rolls back the session's [`Block`](block::Block).
+//! * Statements without a plan, and routines, are implemented above this module and reached through [`Dispatch`].
+
+mod after_commit;
+pub mod block;
+mod context;
+pub mod cursor;
+mod dispatch;
+mod error_context;
+pub mod execution;
+pub mod history;
+mod host;
+pub mod locks;
+pub mod named;
+mod nested;
+pub mod newer_relations;
+mod output;
+pub mod planning;
+pub mod portal;
+mod results;
+pub mod retry;
+mod row_buffer;
+mod session_context;
+pub mod snapshot;
+pub mod transaction;
+
+pub use self::context::{Placement, StatementContext};
+pub use self::dispatch::{Command, Dispatch, RoutineCall};
+pub use self::error_context::name_location;
+pub use self::execution::{Execution, ResultShape};
+pub use self::nested::{SettingsGuard, Subtransaction};
+pub use self::output::{Mark, Output, TransactionStatus};
+pub use self::planning::Request;
+pub use self::results::{ResultWriter, StoredResult};
+pub use self::row_buffer::RowBuffer;
+pub use self::session_context::{Prefetched, SessionContext};
+pub use crate::prepared::{Planned, Prepared};

@@ -1,0 +1,117 @@
+//! The session's prepared statements, by the names that Parse and PREPARE gave them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use expr::SqlType;
+use parking_lot::Mutex;
+
+use super::{Planned, Prepared, Request, StatementContext, history, newer_relations, planning, snapshot};
+use crate::services::providers::PreparedRow;
+
+#[derive(Default)]
+pub struct NamedStatements(Mutex<BTreeMap<String, NamedStatement>>);
+
+#[derive(Clone)]
+pub struct NamedStatement {
+    pub prepared: Arc<Prepared>,
+    /// The plan that was made when the statement was prepared. It fixes the parameter types and result columns.
+    pub described: Option<Arc<Planned>>,
+    /// For EXPLAIN, DECLARE and CALL with parameters: their types.
+    pub inner_params: Option<Arc<[SqlType]>>,
+    /// By PREPARE rather than by Parse.
+    pub from_sql: bool,
+    /// Microseconds since 2000.
+    pub prepared_at: i64,
+}
+
+impl NamedStatement {
+    /// Plans the statement, which reports its errors and fixes its types.
+    pub async fn new(cx: &StatementContext, prepared: Arc<Prepared>, prefetches: bool) -> SqlResult<NamedStatement> {
+        let described = describe(cx, &prepared, prefetches).await?;
+        Ok(NamedStatement { prepared, described, inner_params: None, from_sql: false, prepared_at: cx.started_at })
+    }
+
+    pub fn param_types(&self) -> &[SqlType] {
+        let of_plan = self.described.as_ref().map(|planned| &planned.params[..]);
+        of_plan.or(self.inner_params.as_deref()).unwrap_or_default()
+    }
+}
+
+/// The statement's plan as of now, without beginning a transaction. `None` if it has no plan.
+///
+/// If `prefetches`, the timestamp that is fetched for this also serves the statement's execution.
+pub async fn describe(
+    cx: &StatementContext,
+    prepared: &Arc<Prepared>,
+    prefetches: bool,
+) -> SqlResult<Option<Arc<Planned>>> {
+    if !prepared.is_planned() || cx.session.block_is(|block| block.failed) {
+        return Ok(None);
+    }
+    if let Some(open) = cx.session.open() {
+        snapshot::catalog_of(cx, &open).await?;
+        let mut snapshot = snapshot::current(cx, open);
+        return Ok(Some(newer_relations::plan(cx, Request::new(prepared, &[]), &mut snapshot).await?.planned));
+    }
+    let catalog = snapshot::catalog_at(cx, history::planning_stamp(cx, prepared, prefetches).await?).await?;
+    planning::plan(cx, prepared, &catalog).map(Some)
+}
+
+/// The catalog as a statement would see it now, without beginning a transaction.
+pub async fn current_catalog(cx: &StatementContext) -> SqlResult<Arc<catalog::Catalog>> {
+    let stamp = match cx.session.open() {
+        Some(open) => open.txn.stamp(),
+        None => cx.guard(cx.server().config.txn.stamp()).await?,
+    };
+    snapshot::catalog_at(cx, stamp).await
+}
+
+impl NamedStatements {
+    /// Fails if the name is taken. The unnamed statement is simply replaced.
+    pub fn check_unused(&self, name: &str) -> SqlResult<()> {
+        if !name.is_empty() && self.0.lock().contains_key(name) {
+            let message = format!("prepared statement \"{name}\" already exists");
+            return Err(SqlError::new(sqlstate::DUPLICATE_PREPARED_STATEMENT, message));
+        }
+        Ok(())
+    }
+
+    pub fn insert(&self, name: &str, statement: NamedStatement) {
+        self.0.lock().insert(name.to_owned(), statement);
+    }
+
+    pub fn get(&self, name: &str) -> SqlResult<NamedStatement> {
+        self.0.lock().get(name).cloned().ok_or_else(|| {
+            let message = match name {
+                "" => "unnamed prepared statement does not exist".to_owned(),
+                name => format!("prepared statement \"{name}\" does not exist"),
+            };
+            SqlError::new(sqlstate::INVALID_SQL_STATEMENT_NAME, message)
+        })
+    }
+
+    pub fn remove(&self, name: &str) {
+        self.0.lock().remove(name);
+    }
+
+    pub fn clear(&self) {
+        self.0.lock().clear();
+    }
+
+    pub fn forget_plans(&self) {
+        self.0.lock().values().for_each(|statement| statement.prepared.forget_plans());
+    }
+
+    pub(super) fn rows(&self) -> Vec<PreparedRow> {
+        let row = |(name, statement): (&String, &NamedStatement)| PreparedRow {
+            name: name.clone(),
+            statement: statement.prepared.source.to_string(),
+            prepared_at: statement.prepared_at,
+            parameter_types: statement.param_types().iter().map(|ty| ty.oid).collect(),
+            from_sql: statement.from_sql,
+        };
+        self.0.lock().iter().map(row).collect()
+    }
+}

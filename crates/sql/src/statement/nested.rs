@@ -1,0 +1,183 @@
+//! The interface through which routines run SQL.
+
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use executor::Context;
+use executor::write::TransitionTable;
+use expr::functions::Volatility;
+use expr::{Datum, Row};
+use planner::plan::Field;
+use syntax::ast::FetchDirection;
+
+use super::cursor::{self, CursorOptions};
+use super::execution::{self, Consumer};
+use super::{Execution, Placement, Planned, Prepared, Request, SessionContext, StatementContext};
+use super::{host, planning, snapshot, transaction};
+use crate::services::{Effect, SessionState};
+use crate::settings::Overridden;
+
+const DEPTH_MAX: u16 = 1000;
+
+impl StatementContext {
+    /// The context of a function's body. The statements of a function that is not volatile read at the caller's snapshot.
+    pub fn nested(&self, volatility: Volatility) -> SqlResult<StatementContext> {
+        let is_read_only = volatility != Volatility::Volatile;
+        Ok(StatementContext { is_read_only, may_commit: false, ..self.nested_procedure()? })
+    }
+
+    /// The context of a procedure's or a DO block's body, which may commit if its caller may.
+    pub fn nested_procedure(&self) -> SqlResult<StatementContext> {
+        if self.depth >= DEPTH_MAX {
+            return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+                .with_hint(format!("Routines can be nested {DEPTH_MAX} levels deep.")));
+        }
+        snapshot::keep_restart_point(self);
+        let mut nested = self.clone();
+        nested.depth += 1;
+        nested.pace.get_or_insert_default();
+        nested.placement = Placement { in_message: true, ..Placement::default() };
+        Ok(nested)
+    }
+
+    /// Gives the statements of a trigger function the rows of its transition tables.
+    pub fn with_transition_tables(mut self, tables: &[TransitionTable]) -> StatementContext {
+        self.transition_tables = (!tables.is_empty()).then(|| tables.iter().map(|table| table.rows.clone()).collect());
+        self
+    }
+
+    /// Starts any statement. One that writes has run to its end when this returns.
+    pub async fn start(&self, prepared: &Arc<Prepared>, params: &[Datum]) -> SqlResult<Execution> {
+        if let Some(pace) = &self.pace {
+            pace.yield_if_due(self.env(), &self.state().cancel).await?;
+        }
+        execution::start(self, Request::new(prepared, params), Consumer::Routine, None).await
+    }
+
+    /// The statement's plan under the current catalog, without starting it.
+    pub fn plan(&self, prepared: &Prepared) -> SqlResult<Arc<Planned>> {
+        planning::plan(self, prepared, &self.catalog())
+    }
+
+    /// True if a plan that was made earlier is still valid.
+    pub fn is_current(&self, planned: &Planned) -> bool {
+        planned.is_valid(&self.catalog(), &planning::plan_settings(self))
+    }
+
+    /// A context for expressions that read no table. It must be dropped before the transaction ends.
+    pub fn evaluator(&self) -> SqlResult<Context> {
+        let open = self.session.open();
+        let open = open.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a routine has no transaction"))?;
+        Ok(host::executor_context(self, &snapshot::current(self, open), None))
+    }
+
+    pub fn session_cache<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.session.cache()
+    }
+
+    /// Applies a routine's SET clauses until the guard is dropped.
+    pub fn override_settings(&self, values: &[(String, String)]) -> SqlResult<SettingsGuard> {
+        let catalog = self.catalog();
+        let mut guard = SettingsGuard { state: self.session.state.clone(), overridden: Vec::new() };
+        for (name, text) in values {
+            guard.overridden.push(self.state().settings(|settings| settings.override_with(&catalog, name, text))?);
+        }
+        Ok(guard)
+    }
+
+    pub async fn begin_subtransaction(&self) -> SqlResult<Subtransaction> {
+        let depth = transaction::savepoint(self, None).await?;
+        Ok(Subtransaction { session: self.session.clone(), depth })
+    }
+
+    /// COMMIT in a procedure. Executions that the caller keeps must be materialized first.
+    pub async fn commit(&self, chain: bool) -> SqlResult<()> {
+        self.end_transaction(true, chain).await
+    }
+
+    pub async fn rollback(&self, chain: bool) -> SqlResult<()> {
+        self.end_transaction(false, chain).await
+    }
+
+    async fn end_transaction(&self, commits: bool, chain: bool) -> SqlResult<()> {
+        let invalid = |message: &str| SqlError::new(sqlstate::INVALID_TRANSACTION_TERMINATION, message);
+        if !self.may_commit {
+            return Err(invalid("invalid transaction termination"));
+        }
+        if self.session.block_is(|block| block.has_savepoints()) {
+            let verb = if commits { "commit" } else { "roll back" };
+            return Err(invalid(&format!("cannot {verb} while a subtransaction is active")));
+        }
+        let modes = self.session.block(|block| block.modes).filter(|_| chain);
+        self.state().note_effect(Effect::Irreversible);
+        let ended = if commits {
+            transaction::commit(self).await
+        } else {
+            transaction::abort(&self.session).await;
+            Ok(())
+        };
+        transaction::begin(&self.session, false, modes);
+        snapshot::begin_statement(self).await?;
+        ended
+    }
+
+    pub async fn open_cursor(
+        &self,
+        name: &str,
+        prepared: &Arc<Prepared>,
+        params: &[Datum],
+        scroll: Option<bool>,
+    ) -> SqlResult<()> {
+        let options = CursorOptions { scroll, ..CursorOptions::default() };
+        cursor::open(self, name, Request::new(prepared, params), options).await
+    }
+
+    pub async fn fetch_cursor(&self, name: &str, direction: FetchDirection) -> SqlResult<(Vec<Field>, Vec<Row>)> {
+        cursor::fetch(self, name, direction).await
+    }
+
+    pub fn close_cursor(&self, name: &str) -> SqlResult<()> {
+        cursor::close(self, name)
+    }
+
+    pub fn has_cursor(&self, name: &str) -> bool {
+        self.session.portals.contains(name)
+    }
+}
+
+/// Restores the settings that a routine's SET clauses have replaced.
+#[must_use]
+pub struct SettingsGuard {
+    state: Arc<SessionState>,
+    overridden: Vec<Overridden>,
+}
+
+impl Drop for SettingsGuard {
+    fn drop(&mut self) {
+        while let Some(overridden) = self.overridden.pop() {
+            self.state.settings(|settings| settings.undo_override(overridden));
+        }
+    }
+}
+
+/// An unnamed savepoint. Dropping it releases it.
+#[must_use]
+pub struct Subtransaction {
+    session: Arc<SessionContext>,
+    /// The number of savepoints before this one.
+    depth: usize,
+}
+
+impl Subtransaction {
+    pub fn release(self) {}
+
+    pub async fn rollback(self) -> SqlResult<()> {
+        transaction::rollback_to(&self.session, self.depth).await
+    }
+}
+
+impl Drop for Subtransaction {
+    fn drop(&mut self) {
+        transaction::release(&self.session, self.depth);
+    }
+}

@@ -1,0 +1,133 @@
+//! Finds or makes the plan of a statement under the session's names and settings.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, SqlError, SqlResult};
+use expr::Datum;
+use planner::{bind, optimise};
+
+use super::StatementContext;
+use crate::prepared::{Literals, PlanSettings, Planned, Prepared};
+
+/// A statement with the values of its parameters.
+#[derive(Clone, Copy)]
+pub struct Request<'a> {
+    pub prepared: &'a Arc<Prepared>,
+    pub params: &'a [Datum],
+    /// The plan that Parse made. The client may have been told its result columns.
+    pub described: Option<&'a Planned>,
+    /// Set if `prepared` is a template, which differs from the client's text in its literals.
+    pub literals: Option<&'a Literals<'a>>,
+}
+
+/// A plan with a value for each of its parameter slots.
+pub struct Invocation {
+    pub planned: Arc<Planned>,
+    pub slots: Vec<Datum>,
+}
+
+impl<'a> Request<'a> {
+    pub fn new(prepared: &'a Arc<Prepared>, params: &'a [Datum]) -> Request<'a> {
+        Request { prepared, params, described: None, literals: None }
+    }
+
+    pub fn plan(&self, cx: &StatementContext, catalog: &Arc<Catalog>) -> SqlResult<Invocation> {
+        if let Some(literals) = self.literals {
+            return plan_with_literals(cx, self.prepared, literals, catalog);
+        }
+        Ok(Invocation::new(plan(cx, self.prepared, catalog)?, self.params))
+    }
+
+    /// Fails if the result columns are no longer those that the client was told.
+    pub fn check_result_type(&self, planned: &Planned) -> SqlResult<()> {
+        let Some(described) = self.described.filter(|described| !std::ptr::eq(*described, planned)) else {
+            return Ok(());
+        };
+        let types = |planned: &Planned| Some(planned.fields()?.iter().map(|field| field.ty).collect::<Vec<_>>());
+        if types(described) != types(planned) {
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
+        }
+        Ok(())
+    }
+}
+
+impl Invocation {
+    fn new(planned: Arc<Planned>, params: &[Datum]) -> Invocation {
+        let mut slots = Vec::with_capacity(planned.slots.max(params.len()));
+        slots.extend_from_slice(params);
+        slots.resize(planned.slots.max(params.len()), Datum::Null);
+        Invocation { planned, slots }
+    }
+}
+
+/// Uses the template's plan if it serves these literals. Otherwise, and for every error, the client's own text is planned.
+fn plan_with_literals(
+    cx: &StatementContext,
+    template: &Arc<Prepared>,
+    literals: &Literals<'_>,
+    catalog: &Arc<Catalog>,
+) -> SqlResult<Invocation> {
+    let cache = &cx.server().statements;
+    let lifted = || {
+        let mut planned = plan(cx, template, catalog).ok()?;
+        if !planned.lifting.has_constants_of(template, literals) {
+            let variant = cache.variant(&planned.lifting, literals)?;
+            planned = plan(cx, &variant, catalog).ok().filter(|it| it.lifting.has_constants_of(&variant, literals))?;
+        }
+        let mut invocation = Invocation::new(planned, &[]);
+        invocation.planned.lifting.fill(literals, &cx.eval_scope().eval(), &mut invocation.slots)?;
+        Some(invocation)
+    };
+    match lifted() {
+        Some(invocation) => Ok(invocation),
+        None => Ok(Invocation::new(plan(cx, &*cache.prepare(literals.text(), &[])?, catalog)?, &[])),
+    }
+}
+
+/// The plan of a query or of a statement that changes rows.
+pub fn plan(cx: &StatementContext, prepared: &Prepared, catalog: &Arc<Catalog>) -> SqlResult<Arc<Planned>> {
+    let settings = plan_settings(cx);
+    if let Some(planned) = prepared.plan_for(catalog, &settings) {
+        return Ok(planned);
+    }
+    let Some(statement) = &prepared.statement else {
+        return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "an empty statement has no plan"));
+    };
+    let catalog = &catalog.recording();
+    let path = cx.search_path(catalog);
+    let environment = prepared.environment(catalog, &path);
+    let environment = if cx.is_nested() { environment } else { environment.allow_system_time() };
+    let mut bound = bind::bind(statement, environment)?;
+    if settings.optimizer {
+        let mut planning = optimise::Planning { slots: bound.slots, cancellation: &|| cx.state().cancel.check() };
+        bound.plan = optimise::optimise(bound.plan, &mut planning)?;
+        bound.slots = planning.slots;
+    }
+    let planned = Arc::new(Planned::new(prepared, bound, catalog.reads(), settings));
+    prepared.keep_plan(planned.clone());
+    Ok(planned)
+}
+
+/// The settings that plans depend on. Equal ones are interned, so comparing them is nearly always comparing pointers.
+pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
+    let state = cx.state();
+    let generation = state.settings(|settings| settings.generation());
+    let interned = &mut *cx.session.plan_settings.lock();
+    if let Some((_, settings)) = interned.as_ref().filter(|(made_at, _)| *made_at == generation) {
+        return settings.clone();
+    }
+    let active = state.active();
+    let settings = PlanSettings {
+        database: state.database.oid,
+        user: state.role().name,
+        search_path: active.search_path.clone(),
+        eval: active.eval.clone(),
+        optimizer: active.optimizer,
+    };
+    let settings = match interned.take() {
+        Some((_, known)) if *known == settings => known,
+        _ => Arc::new(settings),
+    };
+    *interned = Some((generation, settings.clone()));
+    settings
+}

@@ -1,0 +1,198 @@
+//! Portals: statements with their parameters and their progress. SQL cursors are portals too.
+//!
+//! Later statements of the transaction must not change what a portal has yet to read. Before a top-level statement
+//! writes, or moves to another timestamp, open portals are therefore read to their end into memory.
+
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use expr::Datum;
+use parking_lot::Mutex;
+
+use super::cursor::Cursor;
+use super::execution::without_restart;
+use super::results::StoredResult;
+use super::{Execution, Planned, Prepared, StatementContext};
+use crate::services::providers::CursorRow;
+
+pub struct Portal {
+    pub prepared: Arc<Prepared>,
+    /// See [`NamedStatement::described`](super::named::NamedStatement::described).
+    pub described: Option<Arc<Planned>>,
+    pub progress: Progress,
+    pub cursor: Option<Box<Cursor>>,
+    /// The number of savepoints that enclose it. `None` for a cursor that has outlived its transaction.
+    depth: Option<usize>,
+    /// Portals are numbered in the order of their creation.
+    serial: u64,
+}
+
+pub enum Progress {
+    Bound(Vec<Datum>),
+    Running(Box<Execution>),
+    /// The statement has run to its end, and its rows are fetched with a row limit.
+    Stored(Box<StoredResult>),
+    Done,
+}
+
+impl Portal {
+    fn is_holdable(&self) -> bool {
+        self.cursor.as_ref().is_some_and(|cursor| cursor.options.hold)
+    }
+
+    fn is_running(&self) -> bool {
+        matches!(&self.progress, Progress::Running(execution) if execution.is_running())
+    }
+}
+
+#[derive(Default)]
+pub struct Portals(Mutex<Table>);
+
+#[derive(Default)]
+struct Table {
+    by_name: BTreeMap<String, Portal>,
+    created: u64,
+}
+
+/// A portal that is taken out of the table while it runs. Dropping this puts it back.
+pub struct Borrowed<'a> {
+    portals: &'a Portals,
+    entry: Option<(String, Portal)>,
+}
+
+impl Portals {
+    /// Fails if the name is taken. The unnamed portal is simply replaced.
+    pub fn check_unused(&self, name: &str) -> SqlResult<()> {
+        if !name.is_empty() && self.contains(name) {
+            return Err(SqlError::new(sqlstate::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
+        }
+        Ok(())
+    }
+
+    pub fn contains(&self, name: &str) -> bool {
+        self.0.lock().by_name.contains_key(name)
+    }
+
+    /// Creates a portal under `depth` savepoints.
+    pub fn create(
+        &self,
+        name: &str,
+        prepared: Arc<Prepared>,
+        described: Option<Arc<Planned>>,
+        depth: usize,
+        progress: Progress,
+    ) {
+        let table = &mut *self.0.lock();
+        let portal = Portal { prepared, described, progress, cursor: None, depth: Some(depth), serial: table.created };
+        table.created += 1;
+        table.by_name.insert(name.to_owned(), portal);
+    }
+
+    pub fn with<T>(&self, name: &str, action: impl FnOnce(&mut Portal) -> T) -> Option<T> {
+        self.0.lock().by_name.get_mut(name).map(action)
+    }
+
+    pub fn borrow(&self, name: &str) -> Option<Borrowed<'_>> {
+        let entry = self.0.lock().by_name.remove_entry(name)?;
+        Some(Borrowed { portals: self, entry: Some(entry) })
+    }
+
+    /// Returns false if there is no such portal.
+    pub fn close(&self, name: &str) -> bool {
+        self.0.lock().by_name.remove(name).is_some()
+    }
+
+    pub fn close_all(&self) {
+        self.retain(|_| false);
+    }
+
+    pub fn close_cursors(&self) {
+        self.retain(|portal| portal.cursor.is_none());
+    }
+
+    /// Closes all but the cursors of earlier transactions.
+    pub fn close_in_block(&self) {
+        self.retain(|portal| portal.depth.is_none());
+    }
+
+    pub(super) fn close_before_commit(&self) {
+        self.retain(|portal| portal.is_holdable() && !portal.is_running());
+    }
+
+    pub(super) fn keep_after_commit(&self) {
+        self.0.lock().by_name.values_mut().for_each(|portal| portal.depth = None);
+    }
+
+    pub(super) fn close_after_savepoint(&self, position: usize) {
+        self.retain(|portal| portal.depth.is_none_or(|depth| depth <= position));
+    }
+
+    /// Savepoints have been released, and `depth` are left.
+    pub(super) fn release(&self, depth: usize) {
+        self.0.lock().by_name.values_mut().for_each(|portal| portal.depth = portal.depth.map(|own| own.min(depth)));
+    }
+
+    pub(super) fn mark(&self) -> u64 {
+        self.0.lock().created
+    }
+
+    pub(super) fn close_since(&self, mark: u64) {
+        self.retain(|portal| portal.serial < mark);
+    }
+
+    fn retain(&self, keep: impl Fn(&Portal) -> bool) {
+        self.0.lock().by_name.retain(|_, portal| keep(portal));
+    }
+
+    /// Reads running portals to their end. Returns true if there was one.
+    pub(super) async fn materialize(&self, cx: &StatementContext, only_holdable: bool) -> SqlResult<bool> {
+        let is_meant = |portal: &Portal| portal.is_running() && (portal.is_holdable() || !only_holdable);
+        let names: Vec<String> =
+            self.0.lock().by_name.iter().filter(|(_, portal)| is_meant(portal)).map(|(name, _)| name.clone()).collect();
+        for name in &names {
+            if let Some(mut portal) = self.borrow(name)
+                && let Progress::Running(execution) = &mut portal.progress
+            {
+                Box::pin(cx.guard(execution.materialize())).await.map_err(without_restart)?;
+            }
+        }
+        Ok(!names.is_empty())
+    }
+
+    pub(super) fn cursor_rows(&self) -> Vec<CursorRow> {
+        let row = |(name, portal): (&String, &Portal)| {
+            let cursor = portal.cursor.as_ref()?;
+            Some(CursorRow {
+                name: name.clone(),
+                statement: portal.prepared.source.to_string(),
+                is_holdable: cursor.options.hold,
+                is_binary: cursor.options.binary,
+                is_scrollable: cursor.is_scrollable(),
+                created_at: cursor.declared_at,
+            })
+        };
+        self.0.lock().by_name.iter().filter_map(row).collect()
+    }
+}
+
+impl Deref for Borrowed<'_> {
+    type Target = Portal;
+
+    fn deref(&self) -> &Portal {
+        &self.entry.as_ref().expect("it is only taken on drop").1
+    }
+}
+
+impl DerefMut for Borrowed<'_> {
+    fn deref_mut(&mut self) -> &mut Portal {
+        &mut self.entry.as_mut().expect("it is only taken on drop").1
+    }
+}
+
+impl Drop for Borrowed<'_> {
+    fn drop(&mut self) {
+        self.portals.0.lock().by_name.extend(self.entry.take());
+    }
+}

@@ -1,0 +1,142 @@
+//! The result of one statement on its way to the client.
+//!
+//! The rows of a statement that may have to restart, because it locks or writes, are buffered until it has ended. The
+//! server can retry a statement only while the client has received nothing of it (protocol.md, rule 21).
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use catalog::SqlResult;
+use expr::{EvalContext, Row};
+use planner::plan::Field;
+use txn::Scratch;
+
+use super::{Output, Planned, ResultShape, RowBuffer};
+
+pub struct ResultWriter<'a> {
+    out: &'a mut dyn Output,
+    /// RowDescription has yet to be sent. In the extended protocol, Describe sends it instead.
+    owes_description: bool,
+    /// The rows are kept for a portal that is fetched with a row limit.
+    stores: bool,
+    buffers: bool,
+    buffer: RowBuffer,
+    scratch: Option<Arc<dyn Scratch>>,
+    has_sent: bool,
+    /// The plan of a query that has begun to run.
+    running: Option<Arc<Planned>>,
+}
+
+impl<'a> ResultWriter<'a> {
+    pub fn new(out: &'a mut dyn Output, describes: bool) -> ResultWriter<'a> {
+        ResultWriter {
+            out,
+            owes_description: describes,
+            stores: false,
+            buffers: false,
+            buffer: RowBuffer::default(),
+            scratch: None,
+            has_sent: false,
+            running: None,
+        }
+    }
+
+    /// A writer that keeps the rows for [`ResultWriter::take_stored`].
+    pub fn storing(out: &'a mut dyn Output, scratch: Option<Arc<dyn Scratch>>) -> ResultWriter<'a> {
+        ResultWriter { stores: true, buffers: true, scratch, ..ResultWriter::new(out, false) }
+    }
+
+    pub fn take_stored(&mut self, shape: &ResultShape) -> Option<StoredResult> {
+        let stored =
+            || StoredResult { shape: shape.clone(), buffer: std::mem::take(&mut self.buffer), ready: VecDeque::new() };
+        self.stores.then(stored)
+    }
+
+    /// PostgreSQL describes a query's rows before any run-time error. Here that waits until the plan is final.
+    pub fn begin_query(&mut self, planned: &Arc<Planned>) {
+        if self.owes_description {
+            self.running = Some(planned.clone());
+        }
+    }
+
+    /// Sends the RowDescription that a failed query still owes.
+    pub fn fail(&mut self) -> SqlResult<()> {
+        self.running.take().map_or(Ok(()), |planned| self.describe(&planned.plan.fields))
+    }
+
+    /// Buffers rows from now on, in `scratch` if there are many.
+    pub fn start_buffering(&mut self, scratch: Option<Arc<dyn Scratch>>) {
+        (self.buffers, self.scratch) = (true, scratch);
+    }
+
+    pub fn out(&mut self) -> &mut dyn Output {
+        self.out
+    }
+
+    /// The connection, for an exchange that rules out a retry.
+    pub fn begin_copy(&mut self) -> &mut dyn Output {
+        self.has_sent = true;
+        self.out
+    }
+
+    /// Discards the buffered rows. Returns false if the client has already received some.
+    pub fn rewind(&mut self) -> bool {
+        if !self.has_sent {
+            (self.buffer, self.running) = (RowBuffer::default(), None);
+        }
+        !self.has_sent
+    }
+
+    pub async fn rows(&mut self, fields: &[Field], rows: Vec<Row>, eval: &EvalContext<'_>) -> SqlResult<()> {
+        if self.buffers { self.buffer.push(rows, self.scratch.as_ref()) } else { self.send(fields, &rows, eval).await }
+    }
+
+    /// Sends the buffered rows of a statement that has succeeded.
+    pub async fn flush(&mut self, fields: &[Field], eval: &EvalContext<'_>) -> SqlResult<()> {
+        self.describe(fields)?;
+        while !self.buffer.is_empty() {
+            let rows = self.buffer.pop()?;
+            self.send(fields, &rows, eval).await?;
+        }
+        Ok(())
+    }
+
+    fn describe(&mut self, fields: &[Field]) -> SqlResult<()> {
+        if std::mem::take(&mut self.owes_description) { self.out.fields(fields) } else { Ok(()) }
+    }
+
+    async fn send(&mut self, fields: &[Field], rows: &[Row], eval: &EvalContext<'_>) -> SqlResult<()> {
+        self.describe(fields)?;
+        self.has_sent = true;
+        self.out.rows(fields, rows, eval).await
+    }
+}
+
+/// The rows of a statement that ran to its end at the first Execute, such as `INSERT … RETURNING` with a row limit.
+pub struct StoredResult {
+    shape: ResultShape,
+    buffer: RowBuffer,
+    /// Taken from `buffer` and not yet sent.
+    ready: VecDeque<Row>,
+}
+
+impl StoredResult {
+    /// Sends up to `rows_max` rows, then PortalSuspended if that many were sent, or else CommandComplete.
+    pub async fn fetch(&mut self, rows_max: usize, eval: &EvalContext<'_>, out: &mut dyn Output) -> SqlResult<()> {
+        let fields = self.shape.fields().unwrap_or_default();
+        let mut sent = 0;
+        while sent < rows_max {
+            if self.ready.is_empty() {
+                self.ready = self.buffer.pop()?.into();
+            }
+            let rows: Vec<Row> = self.ready.drain(..self.ready.len().min(rows_max - sent)).collect();
+            if rows.is_empty() {
+                // As in PostgreSQL, the tag counts the rows of the last Execute only.
+                return out.complete(&self.shape.tag(sent as u64));
+            }
+            sent += rows.len();
+            out.rows(fields, &rows, eval).await?;
+        }
+        out.suspended()
+    }
+}

@@ -1,0 +1,139 @@
+//! The one loop that runs a statement or a transaction again after a conflict.
+//!
+//! A statement that meets a newer row version under its locks restarts at a fresh timestamp and keeps its locks. A
+//! transaction that cannot be serialized is aborted and retried if the client has seen nothing of it. Neither happens after
+//! an effect that survives a rollback, such as `setval` (protocol.md, rule 21).
+
+use std::time::Duration;
+
+use catalog::{Retry, SqlError, SqlResult};
+use txn::TxnError;
+
+use super::{StatementContext, snapshot, transaction};
+
+/// Retries of each kind before the client gets the error.
+const RETRIES_MAX: u32 = 100;
+
+/// Work that [`retry`] can repeat.
+pub trait Attempt: Send {
+    type Output: Send;
+
+    fn run(&mut self, cx: &StatementContext) -> impl Future<Output = SqlResult<Self::Output>> + Send;
+
+    /// Discards the output of the attempt that failed with `error`. Returns false if that is too late.
+    fn rewind(&mut self, _error: &SqlError) -> bool {
+        true
+    }
+}
+
+/// What an attempt consists of.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Unit {
+    /// A client's statement. Its transaction is retried too if the statement is all that the transaction has done.
+    Statement,
+    /// A step of a statement, which restarts within the same transaction.
+    Step,
+    /// A whole transaction.
+    Transaction,
+}
+
+/// The transaction before the first attempt. A failed COMMIT has closed its block, so this cannot be read afterwards.
+#[derive(Clone, Copy)]
+struct Origin {
+    in_block: bool,
+    may_abort: bool,
+}
+
+pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut A) -> SqlResult<A::Output> {
+    let origin = Origin::of(cx, unit);
+    let (mut aborts, mut duplicate, mut recovered) = (0, None, Ok(()));
+    loop {
+        let result = match recovered {
+            Ok(()) => attempt.run(cx).await,
+            Err(error) => Err(error),
+        };
+        let error = match result {
+            Err(error) if !cx.is_nested() => error,
+            result => return result,
+        };
+        // The same violation twice predates this attempt, whatever else has changed.
+        let is_new_duplicate = error.state() == sqlstate::UNIQUE_VIOLATION && duplicate.as_ref() != Some(&error);
+        let error = if unit == Unit::Statement && is_new_duplicate {
+            Box::pin(as_conflict(cx, duplicate.insert(error))).await
+        } else {
+            error
+        };
+        let open = cx.session.open().filter(|_| cx.session.transaction().retries.restarts < RETRIES_MAX);
+        recovered = match (error.0.retry, open) {
+            (Retry::No, _) => return Err(error),
+            (Retry::Statement, Some(open)) if unit != Unit::Transaction && attempt.rewind(&error) => {
+                cx.session.transaction().retries.restarts += 1;
+                Box::pin(snapshot::restart_statement(cx, &open)).await
+            }
+            (Retry::Statement, _) if unit != Unit::Transaction => return Err(error),
+            (_, open) if aborts < RETRIES_MAX && origin.allows_abort(cx) && attempt.rewind(&error) => {
+                drop(open);
+                aborts += 1;
+                Box::pin(restart_transaction(cx, origin, aborts)).await
+            }
+            _ => return Err(error),
+        };
+    }
+}
+
+impl Origin {
+    fn of(cx: &StatementContext, unit: Unit) -> Origin {
+        let is_untouched = |block: &mut super::block::Block| !block.has_begun && !block.has_savepoints();
+        match (unit, cx.session.block(|block| block.explicit.then(|| is_untouched(block))).flatten()) {
+            (Unit::Statement, Some(is_untouched)) => Origin { in_block: true, may_abort: is_untouched },
+            (Unit::Statement, None) => Origin { in_block: false, may_abort: cx.placement.is_alone },
+            (unit, _) => Origin { in_block: false, may_abort: unit == Unit::Transaction },
+        }
+    }
+
+    fn allows_abort(self, cx: &StatementContext) -> bool {
+        self.may_abort && (!self.in_block || cx.session.has_block()) && cx.state().may_retry_statement()
+    }
+}
+
+/// A unique violation on a key that the transaction had found free is a conflict, not a mistake of the client.
+async fn as_conflict(cx: &StatementContext, violation: &SqlError) -> SqlError {
+    let Some(open) = cx.session.open() else { return violation.clone() };
+    match open.txn.check_reads().await {
+        Err(conflict @ TxnError::Serialization { .. }) => conflict.into(),
+        _ => violation.clone(),
+    }
+}
+
+/// Aborts the transaction, keeps the client's block if it has one, and backs off.
+async fn restart_transaction(cx: &StatementContext, origin: Origin, aborts: u32) -> SqlResult<()> {
+    env::probe!("transaction_started_over");
+    let session = &cx.session;
+    cx.state().take_notices();
+    cx.state().take_notifies();
+    cx.state().advisory.end_statement(cx.server(), true).await?;
+    snapshot::undo_nested_statements(cx);
+    let (waits, restarts) = session.open().map(|open| open.txn.waits()).unwrap_or_default();
+    {
+        let retries = &mut session.transaction().retries;
+        retries.aborted.0 += waits;
+        retries.aborted.1 += restarts + 1;
+        (retries.restarts, retries.is_restarted, retries.baseline) = (0, false, None);
+    }
+    if !origin.in_block {
+        transaction::abort(session).await;
+    } else if let Some(open) = session.block(|block| block.reopen()).flatten() {
+        open.rollback().await;
+    }
+    let backoff = Duration::from_micros(cx.env().random_below(100 << aborts.min(8)));
+    sleep(cx, backoff).await
+}
+
+/// Sleeps unless the statement is cancelled.
+pub async fn sleep(cx: &StatementContext, duration: Duration) -> SqlResult<()> {
+    let pause = async {
+        cx.env().sleep(duration).await;
+        SqlResult::Ok(())
+    };
+    cx.guard(pause).await
+}

@@ -1,0 +1,125 @@
+//! Rows that wait for the end of their statement: in memory, and what is too much for that in a temporary file.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+
+use expr::Row;
+use expr::rows::{put_tuple, take_tuple};
+use txn::{Scratch, ScratchFile};
+
+use catalog::SqlError;
+use catalog::SqlResult;
+use executor::row_bytes;
+
+/// Bytes of rows that are in memory at a time.
+const BYTES_MAX: usize = 4 << 20;
+
+/// A queue of rows of one width.
+#[derive(Default)]
+pub(crate) struct RowBuffer {
+    file: Option<Box<dyn ScratchFile>>,
+    /// They come before `rows`.
+    blocks: VecDeque<Block>,
+    rows: Vec<Row>,
+    bytes: usize,
+}
+
+/// Values in the file, row after row.
+struct Block {
+    offset: u64,
+    bytes: usize,
+    rows: usize,
+    width: usize,
+}
+
+impl RowBuffer {
+    pub fn is_empty(&self) -> bool {
+        self.rows.is_empty() && self.blocks.is_empty()
+    }
+
+    /// # Errors
+    /// 53200 if there are too many rows and no `scratch`; 53100 or 58030 if the file cannot be written.
+    pub fn push(&mut self, rows: Vec<Row>, scratch: Option<&Arc<dyn Scratch>>) -> SqlResult<()> {
+        self.bytes += rows.iter().map(row_bytes).sum::<usize>();
+        self.rows.extend(rows);
+        if self.bytes <= BYTES_MAX {
+            return Ok(());
+        }
+        let file = match (&mut self.file, scratch) {
+            (Some(file), _) => file,
+            (None, Some(scratch)) => self.file.insert(scratch.create().map_err(file_error)?),
+            (None, None) => {
+                return Err(SqlError::new(
+                    sqlstate::OUT_OF_MEMORY,
+                    "out of memory for the rows of a statement that locks",
+                ));
+            }
+        };
+        let mut encoded = Vec::new();
+        self.rows.iter().for_each(|row| put_tuple(&mut encoded, row));
+        let offset = file.append(&encoded).map_err(file_error)?;
+        self.blocks.push_back(Block { offset, bytes: encoded.len(), rows: self.rows.len(), width: self.rows[0].len() });
+        self.rows.clear();
+        self.bytes = 0;
+        Ok(())
+    }
+
+    /// The first rows; none at the end.
+    pub fn pop(&mut self) -> SqlResult<Vec<Row>> {
+        let (Some(block), Some(file)) = (self.blocks.pop_front(), &self.file) else {
+            self.bytes = 0;
+            return Ok(std::mem::take(&mut self.rows));
+        };
+        let encoded = file.read(block.offset, block.bytes).map_err(file_error)?;
+        let values = take_tuple(&encoded, block.rows * block.width);
+        let mut values =
+            values.map_err(|_| SqlError::new(sqlstate::DATA_CORRUPTED, "a temporary file is damaged"))?.into_iter();
+        Ok((0..block.rows).map(|_| values.by_ref().take(block.width).collect()).collect())
+    }
+}
+
+fn file_error(error: io::Error) -> SqlError {
+    let state = if error.kind() == io::ErrorKind::StorageFull { sqlstate::DISK_FULL } else { sqlstate::IO_ERROR };
+    SqlError::new(state, format!("could not use a temporary file: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use expr::Datum;
+
+    use super::*;
+
+    /// Takes so many bytes, and gives back something else.
+    #[derive(Clone, Copy)]
+    struct Broken(usize);
+
+    impl Scratch for Broken {
+        fn create(&self) -> io::Result<Box<dyn ScratchFile>> {
+            Ok(Box::new(*self))
+        }
+    }
+
+    impl ScratchFile for Broken {
+        fn append(&mut self, bytes: &[u8]) -> io::Result<u64> {
+            self.0 = self.0.checked_sub(bytes.len()).ok_or(io::ErrorKind::StorageFull)?;
+            Ok(0)
+        }
+
+        fn read(&self, _offset: u64, _bytes: usize) -> io::Result<Bytes> {
+            Ok(Bytes::new())
+        }
+    }
+
+    #[test]
+    fn rows_that_cannot_be_kept_are_an_error_and_not_fewer_rows() {
+        let too_many = || vec![vec![Datum::text("x".repeat(BYTES_MAX))]];
+        let disk = |room| Some(Arc::new(Broken(room)) as Arc<dyn Scratch>);
+        assert_eq!(RowBuffer::default().push(too_many(), None).unwrap_err().state(), "53200");
+        assert_eq!(RowBuffer::default().push(too_many(), disk(0).as_ref()).unwrap_err().state(), "53100");
+        let mut held = RowBuffer::default();
+        held.push(too_many(), disk(usize::MAX).as_ref()).unwrap();
+        assert_eq!(held.pop().unwrap_err().state(), "XX001");
+    }
+}

@@ -1,0 +1,140 @@
+//! The state that the statements of one session share.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use catalog::Catalog;
+use parking_lot::{Mutex, MutexGuard};
+use txn::{Stamp, Waits};
+
+use super::Dispatch;
+use super::block::{Block, Open};
+use super::named::NamedStatements;
+use super::portal::Portals;
+use super::snapshot::RestartPoint;
+use crate::functions::{EvalScope, Functions};
+use crate::prepared::PlanSettings;
+use crate::services::notify::Listener;
+use crate::services::{Server, SessionState};
+
+/// Only the session's own task takes these locks, and never across an await. They exist because statements nest.
+pub struct SessionContext {
+    pub server: Arc<Server>,
+    pub state: Arc<SessionState>,
+    pub portals: Portals,
+    pub statements: NamedStatements,
+    pub listener: Listener,
+    pub(super) dispatch: &'static dyn Dispatch,
+    /// With the generation of the settings from which they were taken.
+    pub(super) plan_settings: Mutex<Option<(u64, Arc<PlanSettings>)>>,
+    transaction: Mutex<TransactionState>,
+    caches: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
+}
+
+#[derive(Default)]
+pub struct TransactionState {
+    pub block: Option<Block>,
+    /// The snapshot that the last statement used, with the transaction's own changes.
+    pub catalog: Option<Arc<Catalog>>,
+    pub prefetched: Option<Prefetched>,
+    pub retries: Retries,
+}
+
+/// A timestamp that Parse has fetched, and that also serves the Execute which had already arrived.
+#[derive(Clone, Copy)]
+pub struct Prefetched {
+    pub stamp: Stamp,
+    /// [`TableLocks::ends`](crate::services::table_locks::TableLocks::ends) before the timestamp was fetched.
+    pub table_lock_ends: u64,
+}
+
+/// The earlier attempts of the running top-level statement.
+#[derive(Default)]
+pub struct Retries {
+    /// Restarts within the current transaction.
+    pub restarts: u32,
+    /// The transaction has already moved to the next attempt's timestamp.
+    pub is_restarted: bool,
+    pub restart_point: Option<RestartPoint>,
+    /// Waits and restarts of transactions that were aborted for a retry, for EXPLAIN ANALYZE.
+    pub aborted: (Waits, u64),
+    /// Waits and restarts of the current transaction before the statement began.
+    pub baseline: Option<(Waits, u64)>,
+}
+
+impl SessionContext {
+    pub fn new(
+        server: Arc<Server>,
+        state: Arc<SessionState>,
+        catalog: Arc<Catalog>,
+        dispatch: &'static dyn Dispatch,
+    ) -> SessionContext {
+        SessionContext {
+            listener: Listener::new(server.clone(), state.id, state.database.oid),
+            server,
+            state,
+            portals: Portals::default(),
+            statements: NamedStatements::default(),
+            dispatch,
+            plan_settings: Mutex::default(),
+            transaction: Mutex::new(TransactionState { catalog: Some(catalog), ..TransactionState::default() }),
+            caches: Mutex::default(),
+        }
+    }
+
+    pub fn transaction(&self) -> MutexGuard<'_, TransactionState> {
+        self.transaction.lock()
+    }
+
+    /// Applies `action` to the transaction block, if there is one.
+    pub fn block<T>(&self, action: impl FnOnce(&mut Block) -> T) -> Option<T> {
+        self.transaction().block.as_mut().map(action)
+    }
+
+    /// True if there is a transaction block that satisfies `test`.
+    pub fn block_is(&self, test: impl FnOnce(&Block) -> bool) -> bool {
+        self.transaction().block.as_ref().is_some_and(test)
+    }
+
+    pub fn has_block(&self) -> bool {
+        self.transaction().block.is_some()
+    }
+
+    /// The block's transaction, if it has begun.
+    pub fn open(&self) -> Option<Open> {
+        self.block(|block| block.open().cloned()).flatten()
+    }
+
+    pub fn catalog(&self) -> Option<Arc<Catalog>> {
+        self.transaction().catalog.clone()
+    }
+
+    pub fn set_catalog(&self, catalog: Option<Arc<Catalog>>) {
+        self.transaction().catalog = catalog;
+    }
+
+    /// The settings and names under which values are converted to and from text now.
+    pub fn eval_scope(&self) -> EvalScope {
+        self.eval_scope_at(self.server.now_micros())
+    }
+
+    pub(super) fn eval_scope_at(&self, now: i64) -> EvalScope {
+        EvalScope::new(Functions::new(self.server.clone(), self.state.clone(), self.catalog().unwrap_or_default()), now)
+    }
+
+    /// The session's one value of type `T`, which a layer above the runner keeps here.
+    pub fn cache<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        let mut caches = self.caches.lock();
+        caches.iter().find(|cache| cache.is::<T>()).and_then(|cache| cache.clone().downcast().ok()).unwrap_or_else(
+            || {
+                let cache = Arc::new(T::default());
+                caches.push(cache.clone());
+                cache
+            },
+        )
+    }
+
+    pub fn clear_caches(&self) {
+        let _dropped_without_the_lock = std::mem::take(&mut *self.caches.lock());
+    }
+}

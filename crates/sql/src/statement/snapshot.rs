@@ -1,0 +1,183 @@
+//! Gives a statement its transaction, read snapshot and catalog, and moves them when the statement restarts.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, SqlError, SqlResult, TRY_AGAIN, UsedTables};
+use executor::Context;
+use txn::{Isolation, Snapshot, TxnOptions};
+
+use super::block::{BlockMark, Open};
+use super::{StatementContext, host, transaction};
+use crate::services::table_locks::Announcer;
+use crate::settings::Layers;
+
+/// Everything that a statement sees.
+#[derive(Clone)]
+pub struct StatementSnapshot {
+    pub open: Open,
+    pub catalog: Arc<Catalog>,
+    pub reads: Snapshot,
+}
+
+impl StatementSnapshot {
+    /// A context for work of the executor that has no cached plan.
+    pub fn executor(&self, cx: &StatementContext) -> Context {
+        host::executor_context(cx, self, None)
+    }
+}
+
+/// The session state that nested statements may change, as it was before the first of them.
+pub struct RestartPoint {
+    catalog: Option<Arc<Catalog>>,
+    settings: Layers,
+    block: Option<BlockMark>,
+    portals: u64,
+}
+
+/// Begins a statement in the block's transaction, which begins too if it has not yet.
+pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapshot> {
+    let session = &cx.session;
+    transaction::ensure_block(session);
+    let is_outermost = !cx.is_nested() || !session.block_is(|block| block.open().is_some());
+    if !is_outermost
+        && cx.is_read_only
+        && let Some(open) = session.open()
+    {
+        return Ok(current(cx, open));
+    }
+    let is_restarted = {
+        let state = &mut *session.transaction();
+        if let Some(block) = state.block.as_mut().filter(|block| block.may_advance() && !state.retries.is_restarted) {
+            block.ends_seen = state.prefetched.map_or_else(|| cx.server().table_locks.ends(), |it| it.table_lock_ends);
+        }
+        std::mem::take(&mut state.retries.is_restarted)
+    };
+    let open = open_transaction(cx).await?;
+    if !is_outermost {
+        let reads = cx.guard(open.txn.nested_snapshot()).await?.get();
+        let catalog = catalog_of(cx, &open).await?;
+        return Ok(StatementSnapshot { open, catalog, reads });
+    }
+    if !is_restarted {
+        cx.state().advisory.begin_statement(cx.server(), open.txn.id());
+        if let Some(modes) = session.block(|block| block.begin_statement()) {
+            cx.state().set_modes(modes);
+        }
+        if open.txn.isolation() == Isolation::ReadCommitted {
+            // Open portals must go on reading at the timestamp at which they began.
+            transaction::materialize_portals(cx).await?;
+        }
+        cx.guard(open.txn.begin_statement()).await?;
+    }
+    let catalog = catalog_of(cx, &open).await?;
+    Ok(StatementSnapshot { reads: open.txn.snapshot(), open, catalog })
+}
+
+/// What the enclosing statement sees.
+pub fn current(cx: &StatementContext, open: Open) -> StatementSnapshot {
+    let reads = cx.caller.as_ref().map_or_else(|| open.txn.snapshot(), |caller| caller.snapshot);
+    StatementSnapshot { open, catalog: cx.catalog(), reads }
+}
+
+/// The block's transaction, which begins now if it has not yet.
+pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
+    let lock_timeout = cx.state().active().lock_timeout;
+    let (options, prefetched) = {
+        let state = &mut *cx.session.transaction();
+        let block = state.block.as_ref().expect("a transaction is part of a block");
+        if let Some(open) = block.open() {
+            open.txn.set_lock_timeout(lock_timeout);
+            return Ok(open.clone());
+        }
+        let options = TxnOptions {
+            isolation: block.modes.level(),
+            read_only: block.never_writes(),
+            as_of: block.modes.system_time,
+            lock_timeout,
+            ..TxnOptions::default()
+        };
+        (options, state.prefetched.take())
+    };
+    let server = cx.server();
+    let txn = match prefetched {
+        Some(prefetched) => server.config.txn.begin_at(prefetched.stamp, options)?,
+        None => cx.guard(server.config.txn.begin(options)).await?,
+    };
+    let used = UsedTables::new(server.catalogs.clone(), txn.isolation());
+    cx.state().set_txn(&txn, &used);
+    txn.set_schema_guard(used.clone());
+    let announcer = Announcer::new(server.clone(), txn.id());
+    let open = Open { txn: Arc::new(txn), used, row_ids: Arc::default(), announcer };
+    cx.session.block(|block| block.set_open(open.clone()));
+    Ok(open)
+}
+
+/// The catalog as the transaction sees it now. The session keeps it.
+pub async fn catalog_of(cx: &StatementContext, open: &Open) -> SqlResult<Arc<Catalog>> {
+    catalog_at(cx, open.txn.stamp()).await
+}
+
+pub async fn catalog_at(cx: &StatementContext, stamp: txn::Stamp) -> SqlResult<Arc<Catalog>> {
+    let held = cx.session.catalog();
+    let catalog = cx.guard(cx.server().catalogs.at(stamp, held.as_ref())).await?;
+    if !held.is_some_and(|held| Arc::ptr_eq(&held, &catalog)) {
+        cx.session.set_catalog(Some(catalog.clone()));
+    }
+    Ok(catalog)
+}
+
+/// Reloads `snapshot` after the transaction has moved to another timestamp.
+pub async fn reload(cx: &StatementContext, snapshot: &mut StatementSnapshot) -> SqlResult<()> {
+    snapshot.catalog = catalog_of(cx, &snapshot.open).await?;
+    if !cx.is_nested() {
+        snapshot.reads = snapshot.open.txn.snapshot();
+    } else if !cx.is_read_only {
+        snapshot.reads = cx.guard(snapshot.open.txn.nested_snapshot()).await?.get();
+    }
+    Ok(())
+}
+
+/// Called before a routine runs, so that [`restart_statement`] can undo what its statements change in the session.
+pub(super) fn keep_restart_point(cx: &StatementContext) {
+    let state = &mut *cx.session.transaction();
+    if state.retries.restart_point.is_none() {
+        state.retries.restart_point = Some(RestartPoint {
+            catalog: state.catalog.clone(),
+            settings: cx.state().settings(|settings| settings.mark()),
+            block: state.block.as_ref().map(|block| block.mark()),
+            portals: cx.session.portals.mark(),
+        });
+    }
+}
+
+/// Undoes the running top-level statement, and moves the transaction to a fresh timestamp. Its locks are kept.
+pub(super) async fn restart_statement(cx: &StatementContext, open: &Open) -> SqlResult<()> {
+    env::probe!("statement_ran_again");
+    if !cx.state().may_retry_statement() {
+        return Err(SqlError::new(
+            sqlstate::SERIALIZATION_FAILURE,
+            "could not serialize access due to concurrent update",
+        )
+        .with_detail("The statement is not retried, because it has had an effect that a rollback does not undo.")
+        .with_hint(TRY_AGAIN));
+    }
+    cx.state().take_notifies();
+    cx.state().advisory.end_statement(cx.server(), true).await?;
+    cx.state().advisory.begin_statement(cx.server(), open.txn.id());
+    undo_nested_statements(cx);
+    cx.session.block(|block| block.deferred.restart_statement());
+    cx.guard(open.txn.restart_statement()).await?;
+    cx.session.transaction().retries.is_restarted = true;
+    Ok(())
+}
+
+pub(super) fn undo_nested_statements(cx: &StatementContext) {
+    let Some(point) = cx.session.transaction().retries.restart_point.take() else { return };
+    cx.state().take_notices();
+    cx.state().settings(|settings| settings.restore(point.settings));
+    cx.session.portals.close_since(point.portals);
+    cx.session.set_catalog(point.catalog);
+    if let Some(mark) = point.block {
+        cx.session.block(|block| block.rewind(mark));
+    }
+}
