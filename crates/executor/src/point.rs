@@ -1,11 +1,11 @@
-//! A query for one row by its primary key, in its shortest form: from parameters to a key, from a value to an answer.
+//! The fast path for a query of one row by its primary key: parameters to a key, and a stored value to a result row.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use expr::keys::KeyColumn;
 use expr::rows::Layout;
-use expr::{Datum, Expr, Row, SqlType};
+use expr::{Datum, Expr, Row};
 use keyspace::Key;
 
 use super::row_format::{Formats, TableFormat, malformed};
@@ -16,7 +16,7 @@ pub struct PointRead {
     format: Arc<TableFormat>,
     key: Vec<Part>,
     layout: Layout,
-    /// Which columns of what is read make up the answer; `None`: all, in their order.
+    /// The decoded columns that make up the result; `None` for all of them in order.
     output: Option<Vec<usize>>,
 }
 
@@ -25,30 +25,10 @@ enum Part {
     Const(Datum),
 }
 
-/// Types whose text form depends on settings at most, not on the catalog.
-const PLAIN: [SqlType; 16] = [
-    SqlType::BOOL,
-    SqlType::INT2,
-    SqlType::INT4,
-    SqlType::INT8,
-    SqlType::FLOAT4,
-    SqlType::FLOAT8,
-    SqlType::NUMERIC,
-    SqlType::TEXT,
-    SqlType::VARCHAR,
-    SqlType::BPCHAR,
-    SqlType::BYTEA,
-    SqlType::UUID,
-    SqlType::DATE,
-    SqlType::TIME,
-    SqlType::TIMESTAMP,
-    SqlType::TIMESTAMPTZ,
-];
-
 impl PointRead {
-    /// `None`: the plan is more than that.
+    /// `None` if the plan is not such a query, or if printing its result needs the catalog.
     pub fn of(plan: &Plan, formats: &Formats) -> Option<PointRead> {
-        if !plan.fields.iter().all(|field| PLAIN.iter().any(|plain| plain.oid == field.ty.oid)) {
+        if plan.fields.iter().any(|field| field.ty.capabilities().needs_catalog) {
             return None;
         }
         let (scan, output) = match &plan.node {
@@ -61,12 +41,12 @@ impl PointRead {
         };
         let format = formats.of(&scan.table).ok()?;
         let key = key_parts(scan, &format)?;
-        let places = scan.columns.iter().map(|id| format.place(*id)).collect::<Option<Vec<_>>>()?;
-        let layout = format.primary().layout(&scan.table, &scan.columns, &places).ok()?;
+        let positions = scan.columns.iter().map(|id| format.position(*id)).collect::<Option<Vec<_>>>()?;
+        let layout = format.primary().layout(&scan.table, &scan.columns, &positions).ok()?;
         Some(PointRead { format, key, layout, output })
     }
 
-    /// `None`: a part of it is NULL, and equal to nothing.
+    /// `None` if a part of the key is NULL, so that no row matches.
     pub fn key(&self, params: &[Datum]) -> SqlResult<Option<Key>> {
         let value = |part: &Part| match part {
             Part::Param(index) => params[*index].clone(),
@@ -81,7 +61,7 @@ impl PointRead {
         self.layout.decode(key, value, &mut row).map_err(|_| malformed(key))?;
         Ok(match &self.output {
             None => row,
-            Some(places) => places.iter().map(|place| row[*place].clone()).collect(),
+            Some(positions) => positions.iter().map(|position| row[*position].clone()).collect(),
         })
     }
 }

@@ -1,7 +1,7 @@
-//! What `ctid` says: which row is which, as long as a statement runs.
+//! Values of the system column `ctid`, which identify rows within one statement.
 //!
-//! A row lies under its key, which does not fit into a `tid`. So the rows that a statement looks at get numbers as they
-//! are met.
+//! A row is identified by its primary key, which does not fit into a `tid`. So rows are numbered as the statement reads
+//! them.
 
 use std::collections::BTreeMap;
 
@@ -13,41 +13,41 @@ use parking_lot::Mutex;
 use super::Context;
 use catalog::SqlResult;
 
-/// Of one statement.
+/// The row numbers of one statement.
 #[derive(Default)]
-pub struct RowPlaces(Mutex<Option<Places>>);
+pub struct RowPlaces(Mutex<Option<Numbers>>);
 
-struct Places {
+struct Numbers {
     next: u64,
     known: BTreeMap<Key, u64>,
     held: Reservation,
 }
 
-/// The bits that a `tid` has.
-const PLACE: u64 = (1 << 48) - 1;
+/// The bits of a `tid`.
+const TID_MASK: u64 = (1 << 48) - 1;
 
-/// What an entry takes beside its key.
+/// The size of a map entry without its key.
 const ENTRY_BYTES: usize = 64;
 
 impl Context {
     /// The `ctid` of the row with this key in the primary index.
-    pub fn place_of(&self, key: &Key) -> SqlResult<Datum> {
-        let mut places = self.shared.places.0.lock();
-        // They begin anywhere: what another statement was told should name no row here.
-        let places = places.get_or_insert_with(|| Places {
+    pub fn ctid_of(&self, key: &Key) -> SqlResult<Datum> {
+        let mut numbers = self.shared.places.0.lock();
+        // Numbering starts at random, so that a `ctid` from another statement is unlikely to match.
+        let numbers = numbers.get_or_insert_with(|| Numbers {
             next: self.shared.env.random_u64(),
             known: BTreeMap::new(),
             held: self.reservation(),
         });
-        let place = match places.known.get(key) {
-            Some(place) => *place,
+        let number = match numbers.known.get(key) {
+            Some(number) => *number,
             None => {
-                places.held.grow(ENTRY_BYTES + key.len())?;
-                places.next = places.next.wrapping_add(1) & PLACE;
-                places.known.insert(key.clone(), places.next);
-                places.next
+                numbers.held.grow(ENTRY_BYTES + key.len())?;
+                numbers.next = numbers.next.wrapping_add(1) & TID_MASK;
+                numbers.known.insert(key.clone(), numbers.next);
+                numbers.next
             }
         };
-        Ok(Datum::Int8(place as i64))
+        Ok(Datum::Int8(number as i64))
     }
 }

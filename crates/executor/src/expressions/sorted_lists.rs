@@ -6,14 +6,14 @@ use expr::{ArrayValue, Datum, Expr, FunctionId, Quantifier, SqlType, compare, op
 
 use crate::context::Context;
 use planner::plan::JoinKey;
-use planner::plan::expression::{boolean, contains, is_pure, is_row_free, parts_mut};
+use planner::plan::expression::{boolean, is_pure, is_row_free};
 
 /// Shorter lists are searched linearly.
 const LINEAR_SEARCH_MAX: usize = 8;
 
 /// A copy of `exprs` that uses binary search for long lists; `None` if they have no such list.
 pub fn with_sorted_lists(exprs: &[Expr], ctx: &Context) -> Option<Vec<Expr>> {
-    let mut exprs = exprs.iter().any(|expr| contains(expr, &mut may_be_long)).then(|| exprs.to_vec())?;
+    let mut exprs = exprs.iter().any(|expr| expr.any(&mut may_be_long)).then(|| exprs.to_vec())?;
     exprs.iter_mut().for_each(|expr| sort_lists(expr, ctx));
     Some(exprs)
 }
@@ -31,7 +31,7 @@ fn sort_lists(expr: &mut Expr, ctx: &Context) {
     if let Expr::Let { value, .. } = expr {
         return sort_lists(value, ctx);
     }
-    parts_mut(expr, &mut |part| sort_lists(part, ctx));
+    expr.for_each_child_mut(&mut |part| sort_lists(part, ctx));
     if !may_be_long(expr) {
         return;
     }

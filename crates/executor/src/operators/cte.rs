@@ -32,7 +32,7 @@ impl With {
         let mut scope = scope.clone();
         let mut writes = None;
         if !scope.writes.is_shared() && ctes.iter().any(|cte| modifies_rows(&cte.plan)) {
-            scope.writes = StatementWrites::shared_by(plan.node.inputs());
+            scope.writes = StatementWrites::shared();
             writes = Some(scope.writes.clone());
         }
         let mut modifying = Vec::new();

@@ -106,7 +106,7 @@ impl Operator for LockEach {
                 for target in self.targets.iter() {
                     rows = lock_target(ctx, &mut self.locks, target, rows, wanted == usize::MAX).await?;
                 }
-                if !self.locks.is_in_vain() && !rows.is_empty() {
+                if !self.locks.will_restart() && !rows.is_empty() {
                     return Ok(Some(rows));
                 }
             }

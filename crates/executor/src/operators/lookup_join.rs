@@ -7,14 +7,14 @@ use catalog::SqlResult;
 use expr::Row;
 use keyspace::{Key, Span};
 use planner::plan::{JoinKind, Node, Scan};
-use txn::{ScanSpec, Visible};
+use txn::ScanSpec;
 
 use super::join::{JoinCondition, left_only};
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
-use crate::scan::{Located, Reader, lock};
+use crate::scan::{KeyedRow, Reader, lock};
 use crate::spans::{Targets, targets};
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
@@ -57,7 +57,7 @@ impl LookupJoin {
             ctx.breathe().await?;
             let reader = match &mut self.reader {
                 Some(reader) => reader,
-                none => none.insert(Reader::new(&self.lookup.scan, ctx)?),
+                none => none.insert(Reader::new(ctx, &self.lookup.scan)?),
             };
             let found = self.lookup.look_up(ctx, reader, &batch).await?;
             for (left, found) in batch.into_iter().zip(found) {
@@ -71,13 +71,13 @@ impl LookupJoin {
 
 impl Lookup {
     /// The table rows for each input row, before the filter and the join condition are applied.
-    async fn look_up(&self, ctx: &Context, reader: &Reader, outer: &Batch) -> SqlResult<Vec<Vec<Located>>> {
+    async fn look_up(&self, ctx: &Context, reader: &Reader, outer: &Batch) -> SqlResult<Vec<Vec<KeyedRow>>> {
         let mut wanted: Vec<Targets> = Vec::with_capacity(outer.len());
         for index in 0..outer.len() {
             wanted.push(targets(ctx, reader.index(), &self.scan.ranges, outer.row(index)).await?);
         }
-        let locate = self.scan.lock.is_some();
-        let mut found: Vec<Vec<Located>> = Vec::with_capacity(outer.len());
+        let is_locking = self.scan.lock.is_some();
+        let mut found: Vec<Vec<KeyedRow>> = Vec::with_capacity(outer.len());
         let mut points: Vec<(usize, Key)> = Vec::new();
         for (at, wanted) in wanted.into_iter().enumerate() {
             found.push(Vec::new());
@@ -87,7 +87,7 @@ impl Lookup {
                     for span in spans {
                         ctx.step().await?;
                         let entries = read_span(ctx, span, self.scan.reverse).await?;
-                        found[at].extend(reader.rows(ctx, entries, locate).await?);
+                        found[at].extend(reader.rows(ctx, entries, is_locking).await?);
                     }
                 }
             }
@@ -99,7 +99,7 @@ impl Lookup {
         let mut keys: Vec<Key> = points.iter().map(|(_, key)| key.clone()).collect();
         keys.sort_unstable();
         keys.dedup();
-        let values = ctx.txn().get_many(&keys, None, Visible::EarlierStatements, false).await?;
+        let values = ctx.txn().get(ctx.snapshot(), &keys, None).await?;
         let mut entries = Vec::new();
         let mut owners = Vec::new();
         for (at, key) in points {
@@ -109,14 +109,14 @@ impl Lookup {
                 owners.push(at);
             }
         }
-        let rows = reader.rows(ctx, entries, locate).await?;
+        let rows = reader.rows(ctx, entries, is_locking).await?;
         for (at, row) in owners.into_iter().zip(rows) {
             found[at].push(row);
         }
         Ok(found)
     }
 
-    async fn join(&mut self, ctx: &Context, left: Row, found: Vec<Located>, output: &mut Batch) -> SqlResult<()> {
+    async fn join(&mut self, ctx: &Context, left: Row, found: Vec<KeyedRow>, output: &mut Batch) -> SqlResult<()> {
         let mut has_match = false;
         for right in found {
             ctx.step().await?;
@@ -131,7 +131,7 @@ impl Lookup {
         Ok(())
     }
 
-    async fn filter_and_lock(&mut self, ctx: &Context, rows: Vec<Located>) -> SqlResult<Vec<Located>> {
+    async fn filter_and_lock(&mut self, ctx: &Context, rows: Vec<KeyedRow>) -> SqlResult<Vec<KeyedRow>> {
         let mut kept = match &mut self.filter {
             None => rows,
             Some(filter) => {
@@ -148,9 +148,7 @@ impl Lookup {
 }
 
 async fn read_span(ctx: &Context, span: Span, reverse: bool) -> SqlResult<Vec<(Key, bytes::Bytes)>> {
-    let visible = Visible::EarlierStatements;
-    let spec = ScanSpec { span, reverse, rows_max: 0, program: None, lock: None, visible, untracked: false };
-    let mut scan = ctx.txn().scan(spec);
+    let mut scan = ctx.txn().scan(ScanSpec { reverse, ..ScanSpec::new(ctx.snapshot(), span) });
     let mut entries = Vec::new();
     loop {
         let page = scan.next_page().await?;

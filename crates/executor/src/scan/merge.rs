@@ -1,8 +1,8 @@
-//! A hash-sharded index in its order: shards are in order each, and read side by side.
+//! Reads a hash-sharded index in key order, by merging its shards.
 //!
-//! An entry may be handed out when nothing that is still to be read of another shard can come before it. So each shard
-//! has some entries at hand, unless it is at its end, and what comes next is all up to the first of their last ones.
-//! Shards that run low are asked together.
+//! An entry can be returned once no unread entry of another shard can precede it. So each unfinished shard keeps some
+//! entries buffered, and everything up to the smallest of their last entries is returned. Shards whose buffers run low
+//! are read concurrently.
 
 use std::collections::VecDeque;
 
@@ -10,34 +10,33 @@ use bytes::Bytes;
 use env::Reservation;
 use futures::future::try_join_all;
 use keyspace::{Key, Span};
-use txn::{ScanSpec, Visible};
+use txn::ScanSpec;
 
 use super::{Page, Request};
 use crate::Context;
 use crate::row_format::IndexFormat;
 use catalog::SqlResult;
 
-/// Rows that are asked for before their turn has come, of all shards together.
+/// The rows that are read ahead, in all shards together.
 const ROWS_AHEAD: u64 = 16_384;
 
-/// A shard with fewer entries at hand is asked when another one has to be.
+/// A shard with fewer buffered entries is read whenever another one has to be.
 const ROWS_LOW: usize = 128;
 
 pub(super) struct Merge {
     shards: Vec<Shard>,
-    /// How each of them is read, apart from where.
+    /// The options of each request, without the span.
     pages: ScanSpec,
-    /// The reader wants no more rows than that.
+    /// The most rows that the consumer reads.
     rows_wanted: Option<usize>,
     held: Reservation,
 }
 
 struct Shard {
-    /// To be read, in the direction of the scan.
+    /// The spans still to read, in scan order.
     left: VecDeque<Span>,
-    /// In the first of these; with the rows that it may still give.
+    /// The open scan of the first span, and the number of rows that it may still return.
     scan: Option<(txn::Scan, u64)>,
-    /// At hand.
     entries: VecDeque<(Key, Bytes)>,
 }
 
@@ -45,21 +44,18 @@ impl Merge {
     pub fn new(ctx: &Context, request: &Request<'_>, spans: &[Span]) -> Merge {
         let index = request.reader.index();
         // All entries have one form: the ranges evaluate the filter for every shard or for none.
-        let program = request.program(ctx, &Span::prefix(Key::from(index.prefix())));
+        let program = request.program(ctx, &index.span());
         let wanted = request.rows_max(program.is_some());
         let reverse = request.node.reverse;
         let shard = |spans| Shard { left: super::in_order(spans, reverse), scan: None, entries: VecDeque::new() };
         let shards: Vec<Shard> = index.by_shard(spans).into_iter().map(shard).collect();
         let rows_each = ROWS_AHEAD / (shards.len() as u64).max(1);
         let pages = ScanSpec {
-            span: Span::default(),
             reverse,
             rows_max: if wanted > 0 { wanted.min(rows_each) } else { rows_each },
             program,
-            // Not all that is read is wanted: rows are locked when their turn has come.
-            lock: None,
-            visible: Visible::EarlierStatements,
-            untracked: false,
+            // Rows are read ahead, so they are locked only when they are returned.
+            ..ScanSpec::new(ctx.snapshot(), Span::default())
         };
         let rows_wanted = usize::try_from(wanted).ok().filter(|wanted| *wanted > 0);
         Merge { shards, pages, rows_wanted, held: ctx.reservation() }
@@ -67,12 +63,12 @@ impl Merge {
 
     /// Entries, at least one; `None` at the end.
     pub async fn next(&mut self, ctx: &Context, index: &IndexFormat) -> SqlResult<Option<Page>> {
-        if self.shards.iter().any(Shard::is_dry) {
-            let mut asked = Vec::new();
+        if self.shards.iter().any(Shard::is_starved) {
+            let mut reads = Vec::new();
             for shard in self.shards.iter_mut().filter(|shard| shard.is_low()) {
-                asked.push(shard.read_on(ctx, &self.pages));
+                reads.push(shard.read_page(ctx, &self.pages));
             }
-            try_join_all(asked).await?;
+            try_join_all(reads).await?;
         }
         self.held.clear();
         self.held.grow(self.shards.iter().map(Shard::bytes).sum())?;
@@ -104,15 +100,15 @@ impl Merge {
             };
             out.extend(shard.entries.drain(..count));
         }
-        // What is sorted already, piece by piece, is merged.
+        // The sort merges the runs that are in order already.
         out.sort_by(|(a, _), (b, _)| order(a, b));
         out
     }
 }
 
 impl Shard {
-    /// Nothing can be handed out before it has been asked.
-    fn is_dry(&self) -> bool {
+    /// Whether this shard must be read before any entry can be returned.
+    fn is_starved(&self) -> bool {
         self.entries.is_empty() && !self.left.is_empty()
     }
 
@@ -124,8 +120,8 @@ impl Shard {
         self.entries.iter().map(|(key, value)| size_of::<(Key, Bytes)>() + key.len() + value.len()).sum()
     }
 
-    /// Has one page more at hand, if there is one.
-    async fn read_on(&mut self, ctx: &Context, pages: &ScanSpec) -> SqlResult<()> {
+    /// Buffers the next page, if there is one.
+    async fn read_page(&mut self, ctx: &Context, pages: &ScanSpec) -> SqlResult<()> {
         while let Some(span) = self.left.front_mut() {
             let (scan, rows_left) = self.scan.get_or_insert_with(|| {
                 let spec = ScanSpec { span: span.clone(), ..pages.clone() };

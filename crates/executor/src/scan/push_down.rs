@@ -6,9 +6,9 @@ use expr::rows::Layout;
 use expr::{Datum, Expr};
 
 use crate::Context;
-use planner::plan::expression::{columns, contains, parts_mut};
+use planner::plan::expression::columns;
 
-/// A range walks a list for each row, and gets it again with each request. The gateway searches longer ones.
+/// A range scans a list for each row, and gets it again with each request. The gateway searches longer ones.
 const LIST_MAX: usize = 64;
 
 /// `None` if ranges cannot, or should not, evaluate the filter over entries of this layout.
@@ -21,7 +21,7 @@ pub(super) fn program(filter: &Expr, layout: &Layout, ctx: &Context) -> Option<B
     // The statement may have thousands of parameters that this filter does not use.
     let mut filter = filter.clone();
     inline_params(&mut filter, &ctx.params);
-    if contains(&filter, &mut is_long_list) {
+    if filter.any(&mut is_long_list) {
         return None;
     }
     let shared = &ctx.shared;
@@ -40,7 +40,7 @@ pub(super) fn program(filter: &Expr, layout: &Layout, ctx: &Context) -> Option<B
 fn inline_params(expr: &mut Expr, params: &[Datum]) {
     match expr {
         Expr::Param { index, ty } => *expr = Expr::Const { value: params[*index].clone(), ty: *ty },
-        other => parts_mut(other, &mut |part| inline_params(part, params)),
+        other => other.for_each_child_mut(&mut |part| inline_params(part, params)),
     }
 }
 

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use keyspace::{Key, Span};
+use keyspace::Span;
 use txn::{LockMode, ScanOp};
 
-use super::{Reader, Request, in_order, unpack};
+use super::{Reader, Request, in_order};
 use crate::spans::{Targets, targets};
 use crate::{BATCH_ROWS, Context, Demand, NextBatch, Operator, PlanRef};
 use catalog::SqlResult;
@@ -30,11 +30,11 @@ impl SkipLockedScan {
         mode: LockMode,
         demand: &Demand,
     ) -> SqlResult<Option<SkipLockedScan>> {
-        let reader = Reader::new(&node, ctx)?;
-        if !reader.is_primary() || node.shards_read().is_some() {
+        let reader = Reader::new(ctx, &node)?;
+        if !reader.index().is_primary() || node.shards_read().is_some() {
             return Ok(None);
         }
-        let whole = Span::prefix(Key::from(reader.index().prefix()));
+        let whole = reader.index().span();
         let program = Request { node: &node, reader: &reader, lock: None }.program(ctx, &whole);
         if program.is_none() && node.filter.is_some() {
             return Ok(None);
@@ -58,7 +58,7 @@ impl Operator for SkipLockedScan {
                 ctx.breathe().await?;
                 let rows_max = self.demand.rows().min(BATCH_ROWS) as u64;
                 let scan = ScanOp { span, reverse: self.node.reverse, rows_max, program: self.program.clone() };
-                let page = ctx.txn().scan_available(&scan, self.mode).await?;
+                let page = ctx.txn().scan_skip_locked(ctx.snapshot(), &scan, self.mode).await?;
                 if let Some(rest) = page.resume {
                     self.spans.push_front(rest);
                 }
@@ -67,13 +67,11 @@ impl Operator for SkipLockedScan {
                 }
                 let entries = page.rows.into_iter().map(|row| (row.key, row.value)).collect();
                 let rows = if self.program.is_some() {
-                    let mut rows = unpack(entries, self.node.columns.len() - self.reader.system_columns.len())?;
-                    self.reader.add_system_columns(ctx, &mut rows).await?;
-                    rows
+                    self.reader.pushed_rows(ctx, entries).await?
                 } else {
                     self.reader.rows(ctx, entries, false).await?
                 };
-                return Ok(Some(rows.into_iter().map(|located| located.row).collect()));
+                return Ok(Some(rows.into_iter().map(|keyed| keyed.row).collect()));
             }
             Ok(None)
         })

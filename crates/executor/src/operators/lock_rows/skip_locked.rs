@@ -26,8 +26,11 @@ pub(super) async fn sole_target(
     let applies = target.wait == LockWait::SkipLocked
         && target.mode != LockMode::KeyShare
         && on_newer != OnNewer::Recheck
-        && ctx.txn().has_fresh_snapshot()
-        && target.table.storage().is_some_and(|storage| !ctx.txn().has_buffered_writes_in(&table_span(storage)))
+        && ctx.txn().is_fresh(ctx.snapshot())
+        && target
+            .table
+            .storage()
+            .is_some_and(|storage| !ctx.txn().has_own_writes(ctx.snapshot(), &table_span(storage)))
         && ctx.shared.host.is_version_active(V3).await;
     applies.then(|| targets.map(|targets| &targets[0]))
 }
@@ -83,7 +86,9 @@ impl Operator for FirstAvailable {
                 let keys: Vec<Key> = self.waiting.iter().map_while(|(key, _)| key.clone()).collect();
                 let locked = match keys.is_empty() {
                     true => vec![true],
-                    false => ctx.txn().lock_available(&keys, self.target.mode, self.demand.rows()).await?,
+                    false => {
+                        ctx.txn().lock_skip_locked(ctx.snapshot(), &keys, self.target.mode, self.demand.rows()).await?
+                    }
                 };
                 let tried = self.waiting.drain(..locked.len()).zip(locked);
                 let rows: Batch = tried.filter_map(|((_, row), is_locked)| is_locked.then_some(row)).collect();

@@ -1,0 +1,144 @@
+//! Decodes the entries of an index to the rows of a scan.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use catalog::{SqlError, SqlResult, SystemColumn};
+use expr::rows::{Layout, take_tuple};
+use expr::{Datum, Expr, Row};
+use keyspace::{Key, Span};
+use planner::plan::Scan;
+
+use super::push_down;
+use crate::Context;
+use crate::row_format::{IndexFormat, TableFormat, decode_row, malformed};
+
+pub struct Reader {
+    format: Arc<TableFormat>,
+    index: usize,
+    /// Decodes an entry of the index if that is covering, and otherwise the row that the entry points to.
+    layout: Layout,
+    is_covering: bool,
+    /// They follow the stored columns.
+    system_columns: Vec<SystemColumn>,
+    /// The program with which ranges filter the rows, once it has been asked for.
+    program: OnceLock<Option<Bytes>>,
+}
+
+/// A row and its key. The key is that of the primary index if the caller has asked for that.
+pub struct KeyedRow {
+    pub key: Key,
+    pub row: Row,
+}
+
+impl AsRef<[Datum]> for KeyedRow {
+    fn as_ref(&self) -> &[Datum] {
+        &self.row
+    }
+}
+
+impl Reader {
+    pub fn new(ctx: &Context, scan: &Scan) -> SqlResult<Reader> {
+        let missing =
+            |what| SqlError::new(sqlstate::INTERNAL_ERROR, format!("a scan reads {what} that does not exist"));
+        let format = ctx.shared.formats.of(&scan.table)?;
+        let index =
+            format.indexes.iter().position(|index| index.id == scan.index).ok_or_else(|| missing("an index"))?;
+        let system_columns: Vec<_> = scan.columns.iter().filter_map(|id| SystemColumn::of(*id)).collect();
+        let columns = &scan.columns[..scan.columns.len() - system_columns.len()];
+        let positions: Option<Vec<usize>> = columns.iter().map(|id| format.position(*id)).collect();
+        let positions = positions.ok_or_else(|| missing("a column"))?;
+        let is_covering = format.indexes[index].covers(&positions);
+        let source = if is_covering { &format.indexes[index] } else { format.primary() };
+        let layout = source.layout(&scan.table, columns, &positions)?;
+        Ok(Reader { format, index, layout, is_covering, system_columns, program: OnceLock::new() })
+    }
+
+    pub fn index(&self) -> &IndexFormat {
+        &self.format.indexes[self.index]
+    }
+
+    fn needs_primary_key(&self) -> bool {
+        self.system_columns.iter().any(|column| matches!(column, SystemColumn::Xmin | SystemColumn::Ctid))
+    }
+
+    pub(super) fn disable_push_down(&self) {
+        self.program.get_or_init(|| None);
+    }
+
+    /// The program with which ranges evaluate `filter` in `span`, if they can. They cannot see buffered writes.
+    pub(super) fn program(&self, ctx: &Context, filter: &Expr, span: &Span, is_locking: bool) -> Option<Bytes> {
+        let has_needed_keys = self.index().is_primary() || !is_locking && !self.needs_primary_key();
+        if !self.is_covering || !has_needed_keys || ctx.txn().has_own_writes(ctx.snapshot(), span) {
+            return None;
+        }
+        self.program.get_or_init(|| push_down::program(filter, &self.layout, ctx)).clone()
+    }
+
+    /// The rows of index entries, in their order.
+    pub async fn rows(
+        &self,
+        ctx: &Context,
+        entries: Vec<(Key, Bytes)>,
+        with_primary_keys: bool,
+    ) -> SqlResult<Vec<KeyedRow>> {
+        let mut rows = Vec::with_capacity(entries.len());
+        if !self.is_covering {
+            self.fetch(ctx, self.primary_keys(&entries)?, &mut rows).await?;
+        } else if !self.index().is_primary() && (with_primary_keys || self.needs_primary_key()) {
+            for (key, (entry, value)) in self.primary_keys(&entries)?.into_iter().zip(entries) {
+                rows.push(KeyedRow { key, row: decode_row(&self.layout, &entry, &value)? });
+            }
+        } else {
+            for (key, value) in entries {
+                rows.push(KeyedRow { row: decode_row(&self.layout, &key, &value)?, key });
+            }
+        }
+        self.add_system_columns(ctx, rows).await
+    }
+
+    /// The rows that ranges have produced with [`Reader::program`].
+    pub(super) async fn pushed_rows(&self, ctx: &Context, entries: Vec<(Key, Bytes)>) -> SqlResult<Vec<KeyedRow>> {
+        let mut rows = Vec::with_capacity(entries.len());
+        for (key, value) in entries {
+            rows.push(KeyedRow { row: take_tuple(&value, self.layout.width).map_err(|_| malformed(&key))?, key });
+        }
+        self.add_system_columns(ctx, rows).await
+    }
+
+    fn primary_keys(&self, entries: &[(Key, Bytes)]) -> SqlResult<Vec<Key>> {
+        let locator = self.format.locator(self.index())?;
+        entries.iter().map(|(entry, value)| locator.row_key(entry, value)).collect()
+    }
+
+    async fn fetch(&self, ctx: &Context, keys: Vec<Key>, rows: &mut Vec<KeyedRow>) -> SqlResult<()> {
+        let values = ctx.txn().get(ctx.snapshot(), &keys, None).await?;
+        for (key, value) in keys.into_iter().zip(values) {
+            let Some(value) = value else {
+                let message = format!("an index entry points to the row {key}, which does not exist");
+                return Err(SqlError::new(sqlstate::DATA_CORRUPTED, message));
+            };
+            rows.push(KeyedRow { row: decode_row(&self.layout, &key, &value)?, key });
+        }
+        Ok(())
+    }
+
+    async fn add_system_columns(&self, ctx: &Context, mut rows: Vec<KeyedRow>) -> SqlResult<Vec<KeyedRow>> {
+        let mut writers = Vec::new();
+        if self.system_columns.contains(&SystemColumn::Xmin) {
+            let keys: Vec<Key> = rows.iter().map(|keyed| keyed.key.clone()).collect();
+            writers = ctx.txn().row_writers(ctx.snapshot(), &keys).await?;
+        }
+        for column in &self.system_columns {
+            for (index, KeyedRow { key, row }) in rows.iter_mut().enumerate() {
+                row.push(match column {
+                    SystemColumn::TableOid => Datum::Oid(self.format.table.oid.0),
+                    SystemColumn::Xmin => Datum::xid(writers[index].ok_or_else(|| malformed(key))?.0),
+                    SystemColumn::Ctid => ctx.ctid_of(key)?,
+                    SystemColumn::Xmax | SystemColumn::Cmin | SystemColumn::Cmax => Datum::Oid(0),
+                });
+            }
+        }
+        Ok(rows)
+    }
+}
