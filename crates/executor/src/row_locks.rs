@@ -1,7 +1,7 @@
-//! Locking rows that were read at the statement's number, and what becomes of one that has a newer version by then.
+//! Locks rows that were read at the statement's snapshot, and handles those that have a newer version by then.
 //!
-//! The statement runs again at a fresh number, with the locks that it has (protocol.md, rule 21). That alone does not bring a long
-//! statement to its end on a busy table: each try would get one batch further. So later tries do more ([`OnNewer`]).
+//! The statement is restarted at a new timestamp and keeps its locks (protocol rule 21). On a busy table that alone would
+//! take a long statement only one batch further per attempt, so later attempts do more ([`OnNewer`]).
 
 use bytes::Bytes;
 use expr::Row;
@@ -20,22 +20,21 @@ use planner::plan::{Node, Plan, Scan};
 /// What a statement does when a row that it has locked has a newer version than it read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnNewer {
-    /// It ends at once, to run again.
+    /// Fail at once, so that the statement is restarted.
     #[default]
     Restart,
-    /// It locks the rest of its rows first, and does nothing with them. The next try finds them all standing still; only rows that
-    /// have come to qualify since can make it run once more.
+    /// Lock the remaining rows without changing them, and then restart. Only rows that qualify for the first time can cause
+    /// another restart.
     LockTheRest,
-    /// It looks at that row alone again, and goes on with the newer version if that still qualifies, as PostgreSQL does
-    /// (EvalPlanQual). A row whose primary key was changed counts as deleted. For READ COMMITTED, and for rows of one table
-    /// ([`can_recheck`]); of others the rest is locked.
+    /// Continue with the newer version if it still qualifies, like PostgreSQL's EvalPlanQual. A row whose primary key was
+    /// changed counts as deleted. This needs READ COMMITTED and a plan over one table, and is otherwise `LockTheRest`.
     Recheck,
 }
 
 impl OnNewer {
-    /// After so many tries that came to nothing.
-    pub fn after(tries: u32, isolation: Isolation) -> OnNewer {
-        match tries {
+    /// The strategy after this many restarts.
+    pub fn after(restarts: u32, isolation: Isolation) -> OnNewer {
+        match restarts {
             0 | 1 => OnNewer::Restart,
             4.. if isolation == Isolation::ReadCommitted => OnNewer::Recheck,
             _ => OnNewer::LockTheRest,
@@ -43,12 +42,12 @@ impl OnNewer {
     }
 }
 
-/// What has become of a row.
+/// The state of a row once it is locked.
 pub(super) enum Locked {
     AsRead,
-    /// The input's row as it is made of the newer version.
+    /// The input row, recomputed from the newer version.
     Changed(Row),
-    /// It was skipped because somebody else has it, is deleted, or does not qualify any more.
+    /// It was deleted, no longer qualifies, or was skipped because another transaction has locked it.
     Gone,
 }
 
@@ -66,7 +65,7 @@ impl Locked {
 pub(super) struct RowLocks {
     input: PlanRef,
     on_newer: OnNewer,
-    /// The statement has to run again, and will be told when the rest is locked.
+    /// The error that restarts the statement once the remaining rows are locked.
     restart: Option<SqlError>,
 }
 
@@ -96,7 +95,7 @@ impl RowLocks {
             Err(error) => return Err(error),
         };
         match self.on_newer {
-            // Boxed: the futures of all writes would grow by it.
+            // Boxed, to keep the futures of all writes small.
             OnNewer::Recheck => Box::pin(self.recheck(ctx, keys, lock)).await,
             OnNewer::LockTheRest if wants_all => {
                 self.restart.get_or_insert(error);
@@ -106,7 +105,7 @@ impl RowLocks {
         }
     }
 
-    /// Are rows only locked from here on? Nothing else may be done with them.
+    /// Whether the statement is going to restart. Its remaining rows must only be locked.
     pub fn is_in_vain(&self) -> bool {
         self.restart.is_some()
     }
@@ -115,7 +114,7 @@ impl RowLocks {
         self.restart.is_some()
     }
 
-    /// At the end of the input.
+    /// Fails with the pending restart, if there is one. Called at the end of the input.
     pub fn finish(&mut self) -> SqlResult<()> {
         self.restart.take().map_or(Ok(()), Err)
     }
@@ -123,13 +122,13 @@ impl RowLocks {
     async fn recheck(&self, ctx: &Context, keys: &[Key], lock: LockSpec) -> SqlResult<Vec<Locked>> {
         env::probe!("rows_were_rechecked");
         let read = ctx.txn().get(ctx.snapshot(), keys, None).await?;
-        // As a constraint check: it sees what holds now, and the transaction commits above that.
+        // Like a constraint check, this reads the latest version, and the transaction commits above it.
         let newest = ctx.txn().get_latest(ctx.snapshot(), keys, Some(lock)).await?;
         let mut locked = Vec::with_capacity(keys.len());
         for ((key, read), newest) in keys.iter().zip(read).zip(newest) {
             locked.push(match newest {
                 None => Locked::Gone,
-                // Conditions may be volatile: a row that has passed them is not asked twice.
+                // Conditions may be volatile, so they are not evaluated again for an unchanged row.
                 Some(newest) if read.as_ref() == Some(&newest) => Locked::AsRead,
                 Some(newest) => row_of(ctx, &self.input, key, &newest).await?.map_or(Locked::Gone, Locked::Changed),
             });
@@ -138,7 +137,7 @@ impl RowLocks {
     }
 }
 
-/// Can all that the plan locks be rechecked row by row?
+/// Whether every row that the plan locks can be rechecked by itself.
 pub fn rechecks_all(plan: &Plan) -> bool {
     match &plan.node {
         Node::LockRows { input, .. } => can_recheck(input),
@@ -146,7 +145,7 @@ pub fn rechecks_all(plan: &Plan) -> bool {
     }
 }
 
-/// Is each row of the plan made of one row of one table, and of nothing else?
+/// Whether each output row is computed from exactly one row of one table.
 fn can_recheck(plan: &Plan) -> bool {
     match &plan.node {
         Node::Scan(scan) => {
@@ -160,7 +159,7 @@ fn can_recheck(plan: &Plan) -> bool {
     }
 }
 
-/// The row that such a plan makes of this entry of the primary index, if any.
+/// The row that such a plan computes from this entry of the primary index, if any.
 async fn row_of(ctx: &Context, plan: &Plan, key: &Key, value: &Bytes) -> SqlResult<Option<Row>> {
     let mut above = Vec::new();
     let mut node = &plan.node;
@@ -188,9 +187,9 @@ async fn scanned(ctx: &Context, scan: &Scan, key: &Key, value: &Bytes) -> SqlRes
     let format = ctx.shared.formats.of(&scan.table)?;
     let mut whole = Row::new();
     format.row_layout()?.decode(key, value, &mut whole).map_err(|_| malformed(key))?;
-    let missing = || SqlError::new(sqlstate::INTERNAL_ERROR, "a scan uses an index or a column that is not there");
+    let missing = || SqlError::new(sqlstate::INTERNAL_ERROR, "a scan uses an index or a column that does not exist");
     // Conditions that have become bounds of the index are not in the filter any more.
-    let index = format.indexes.iter().find(|index| index.id == scan.index).ok_or_else(missing)?;
+    let index = format.index(scan.index).ok_or_else(missing)?;
     let entry = index.key_of(&whole)?;
     let is_within = match targets(ctx, index, &scan.ranges, &Row::new()).await? {
         Targets::Points(keys) => keys.contains(&entry),
@@ -199,7 +198,7 @@ async fn scanned(ctx: &Context, scan: &Scan, key: &Key, value: &Bytes) -> SqlRes
     if !is_within {
         return Ok(None);
     }
-    let column = |id| format.place(id).map(|place| whole[place].clone()).ok_or_else(missing);
+    let column = |id| format.position(id).map(|position| whole[position].clone()).ok_or_else(missing);
     let row = scan.columns.iter().copied().map(column).collect::<SqlResult<Row>>()?;
     match &scan.filter {
         Some(filter) if !ctx.holds(filter, &row).await? => Ok(None),

@@ -1,12 +1,10 @@
-//! Which shard of a hash-sharded index an entry lies in.
+//! The shard of an entry in a hash-sharded index.
 //!
-//! The bytes of the index columns, as they stand in the key, go through FNV-1a with 64 bits, and through the finalizer of
-//! MurmurHash3, which spreads what differs in its last byte alone over all bits; the shard is the remainder. Both are
-//! published, short, and need no seed. **This is a format on disk**: with another function, or other bytes, rows are not
-//! found any more.
+//! The encoded index key is hashed with 64-bit FNV-1a, and then with MurmurHash3's finalizer, which spreads a difference in
+//! the last byte over all bits. The shard is the remainder. **This is a storage format**: a change loses existing rows.
 
 pub fn shard_of(columns: &[u8], shards: u32) -> u32 {
-    // It is less than `shards`.
+    // The remainder is less than `shards`, so it fits.
     (hash(columns) % u64::from(shards)) as u32
 }
 
@@ -35,9 +33,9 @@ mod tests {
         shard_of(&columns, shards)
     }
 
-    /// Rows that were written lie there. These numbers never change.
+    /// Stored rows depend on these values.
     #[test]
-    fn shards_are_what_they_have_always_been() {
+    fn shard_numbers_are_stable() {
         assert_eq!(hash(b""), 0xefd0_1f60_ba99_2926);
         assert_eq!(hash(b"a"), 0x82a2_a958_a9be_ce5b);
         assert_eq!(hash(b"foobar"), 0x2c22_1949_22d1_672b);
@@ -48,9 +46,9 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_grow_are_spread_evenly() {
+    fn ascending_keys_are_spread_evenly() {
         for shards in [2_u32, 3, 8, 16] {
-            // A sequence, one that counts in thousands, microseconds.
+            // A sequence, a sequence with increment 1000, and timestamps.
             for (start, step) in [(1, 1), (0, 1000), (1_700_000_000_000_000, 1)] {
                 let mut counts = vec![0_u32; shards as usize];
                 (0..100_000).for_each(|at| counts[of_number(start + at * step, shards) as usize] += 1);

@@ -208,7 +208,7 @@ impl Checker<'_> {
     }
 
     async fn read(&self, keys: &[Key]) -> SqlResult<Vec<Option<Bytes>>> {
-        self.ctx.breathe().await?;
+        self.ctx.yield_if_due().await?;
         Ok(self.ctx.txn().get(self.ctx.snapshot().with_own_writes(), keys, None).await?)
     }
 
@@ -257,7 +257,7 @@ impl Entries {
     }
 
     async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Vec<KeyValue>>> {
-        ctx.breathe().await?;
+        ctx.yield_if_due().await?;
         if self.page.as_slice().is_empty() {
             self.page = self.scan.next_page().await?.into_iter();
         }

@@ -202,7 +202,7 @@ impl AfterQueue {
 
     pub async fn run(&mut self, ctx: &Context) -> SqlResult<()> {
         while !self.is_empty() {
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             self.run_round(ctx).await?;
         }
         Ok(())

@@ -38,7 +38,7 @@ pub async fn backfill(ctx: &Context, table: &Table, index: IndexId, batch: &Back
         if page.is_empty() {
             return Ok(last.filter(|_| count >= batch.rows).map(|key: Key| key.successor()));
         }
-        ctx.breathe().await?;
+        ctx.yield_if_due().await?;
         let rows = page.iter().map(|entry| decode_row(layout, &entry.key, &entry.value));
         let rows = rows.collect::<SqlResult<Vec<_>>>()?;
         add_to_index(ctx, &plan, index, &rows).await?;

@@ -198,7 +198,7 @@ impl Due {
     pub async fn check(&self, ctx: &Context) -> SqlResult<()> {
         let mut events = self.events.clone();
         while !events.is_empty() {
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             run(ctx, events).await?;
             events = ctx.shared.deferred.as_ref().map(|it| it.take_due(self.at_end).events).unwrap_or_default();
         }

@@ -29,7 +29,7 @@ pub(super) async fn rows(
     keys: &[Key],
     lock: Option<LockSpec>,
 ) -> SqlResult<Vec<(Key, Row)>> {
-    ctx.breathe().await?;
+    ctx.yield_if_due().await?;
     // A key written before a TRUNCATE has another prefix, and its row no longer exists.
     let keys: Vec<Key> = keys.iter().filter(|key| key.starts_with(format.primary().prefix())).cloned().collect();
     let values = get(ctx, &keys, lock).await?;
@@ -50,7 +50,7 @@ pub(super) async fn scan(
 ) -> SqlResult<()> {
     let mut scan = ctx.txn().scan(spec);
     loop {
-        ctx.breathe().await?;
+        ctx.yield_if_due().await?;
         let page = scan.next_page().await?;
         if page.is_empty() {
             return Ok(());

@@ -63,7 +63,7 @@ impl Input {
         let Some(batch) = self.operator.next(ctx).await? else {
             return self.locks.as_mut().map_or(Ok(()), |(locks, _)| locks.finish()).map(|()| None);
         };
-        ctx.breathe().await?;
+        ctx.yield_if_due().await?;
         let mut rows: Vec<InputRow> = batch.into_iter().map(InputRow::from).collect();
         if self.locks.is_some() || self.may_repeat_rows {
             for row in rows.iter_mut().filter(|row| has_existing_row(&self.node.operation, &row.values)) {

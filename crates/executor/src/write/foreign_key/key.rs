@@ -10,7 +10,6 @@ use keyspace::Key;
 use txn::LockMode;
 
 use super::children;
-use crate::hash_key::put_key;
 use crate::row_format::{IndexFormat, TableFormat};
 use crate::write::deferred::Constraint;
 use crate::write::latest::{self, row_lock};
@@ -172,7 +171,7 @@ impl ForeignKey {
         let mut sparse = vec![Datum::Null; self.parent.format.columns.len()];
         let mut absent = Vec::new();
         for batch in all.chunks(BATCH_ROWS) {
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             let mut entries: Vec<Key> = Vec::with_capacity(batch.len());
             let mut is_looked_up = Vec::with_capacity(batch.len());
             for values in batch {
@@ -253,8 +252,10 @@ pub fn cast(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> EvalRes
 
 /// SQL equality of two keys, with NULL equal to NULL.
 pub(super) fn are_equal(types: &[SqlType], left: &[Datum], right: &[Datum]) -> bool {
-    let (mut left_bytes, mut right_bytes) = (Vec::new(), Vec::new());
-    put_key(&mut left_bytes, types, left);
-    put_key(&mut right_bytes, types, right);
-    left_bytes == right_bytes
+    let encode = |values: &[Datum]| {
+        let mut bytes = Vec::new();
+        values.iter().zip(types).for_each(|(value, ty)| expr::keys::put_grouping(&mut bytes, value, *ty));
+        bytes
+    };
+    encode(left) == encode(right)
 }
