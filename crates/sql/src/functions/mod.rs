@@ -27,6 +27,7 @@ pub(crate) struct Functions {
     /// The settings when the statement began.
     pub active: Arc<Active>,
     block: BlockStatus,
+    trigger_depth: u16,
     path: OnceLock<SearchPath>,
     sequences: Mutex<StatementSequences>,
 }
@@ -58,15 +59,24 @@ impl EvalScope {
 impl Functions {
     pub fn new(server: Arc<Server>, state: Arc<SessionState>, catalog: Arc<Catalog>) -> Functions {
         let (active, block) = (state.active(), BlockStatus::default());
-        Functions { server, state, catalog, active, block, path: OnceLock::new(), sequences: Mutex::default() }
+        Functions {
+            server,
+            state,
+            catalog,
+            active,
+            block,
+            trigger_depth: 0,
+            path: OnceLock::new(),
+            sequences: Mutex::default(),
+        }
     }
 
-    pub fn in_block(self, block: BlockStatus) -> Functions {
-        Functions { block, ..self }
+    pub fn within(self, block: BlockStatus, trigger_depth: u16) -> Functions {
+        Functions { block, trigger_depth, ..self }
     }
 
     pub fn with_catalog(&self, catalog: Arc<Catalog>) -> Functions {
-        Functions::new(self.server.clone(), self.state.clone(), catalog).in_block(self.block)
+        Functions::new(self.server.clone(), self.state.clone(), catalog).within(self.block, self.trigger_depth)
     }
 
     /// Where unqualified names are looked for.
@@ -208,6 +218,7 @@ impl Environment for Functions {
                 Datum::text("")
             }
             "pg_notification_queue_usage" => Datum::Float8(self.server.channels.usage()),
+            "pg_trigger_depth" => Datum::Int4(self.trigger_depth.into()),
             "pg_is_in_recovery" => Datum::Bool(false),
             "inet_client_addr" | "inet_server_addr" | "inet_server_port" => Datum::Null,
             "inet_client_port" => match self.state.client_address {

@@ -64,9 +64,11 @@ impl Prepared {
         }
     }
 
-    /// Resolves names as they were resolved when a routine body was stored.
-    pub fn with_bindings(self, stored: Arc<catalog::StoredQuery>) -> Prepared {
-        Prepared { bindings: Some(stored), ..self }
+    /// The statement of a routine body that was stored with its names bound.
+    pub fn of_stored(stored: Arc<catalog::StoredQuery>) -> catalog::SqlResult<Prepared> {
+        let statement = syntax::parse(&stored.text)?.pop().map(|parsed| parsed.statement);
+        let empty = Prepared::empty(stored.text.as_str().into());
+        Ok(Prepared { statement, bindings: Some(stored), ..empty })
     }
 
     /// Lets the statement refer to the arguments and variables of a routine.

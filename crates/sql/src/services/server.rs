@@ -49,7 +49,7 @@ pub(crate) const EPOCH_MS: u64 = 946_684_800_000;
 
 impl Server {
     pub fn new(config: ServerConfig) -> Arc<Server> {
-        let catalogs = CatalogCache::new(config.txn.clone());
+        let catalogs = CatalogCache::with_converter(config.txn.clone(), &planner::bind::TextConverter);
         let ids = IdPool::new(config.txn.clone());
         let sessions = Arc::new(Registry::new(config.node));
         Arc::new(Server {

@@ -20,6 +20,8 @@ pub struct StatementContext {
     pub(super) started_at: i64,
     /// The number of routine calls that enclose the statement.
     pub(super) depth: u16,
+    /// How many of them are triggers.
+    pub(super) trigger_depth: u16,
     /// An enclosing function is STABLE or IMMUTABLE.
     pub(super) is_read_only: bool,
     /// Only procedures and DO blocks enclose the statement, and the client has no transaction block open.
@@ -68,6 +70,7 @@ impl StatementContext {
             deadline,
             started_at: server.now_micros(),
             depth: 0,
+            trigger_depth: 0,
             is_read_only: false,
             may_commit: !in_block && !placement.in_message,
             caller: None,

@@ -14,10 +14,6 @@ use super::{Planned, RoutineCall, StatementContext};
 use crate::functions::{self, Functions};
 use crate::system_views::{self, VirtualContext};
 
-/// Polling a routine polls everything that it calls, so the stack grows when less than this is left.
-const STACK_RED_ZONE: usize = if cfg!(debug_assertions) { 1 << 20 } else { 256 << 10 };
-const STACK_SEGMENT: usize = 8 * STACK_RED_ZONE;
-
 struct SessionHost {
     cx: StatementContext,
     functions: Functions,
@@ -41,7 +37,7 @@ pub fn executor_context(cx: &StatementContext, snapshot: &StatementSnapshot, pla
         catalog: catalog.clone(),
         memory,
         cancel: cx.state().cancel.clone(),
-        host: Arc::new(SessionHost { cx: cx.clone(), functions: functions.in_block(status) }),
+        host: Arc::new(SessionHost { cx: cx.clone(), functions: functions.within(status, cx.trigger_depth) }),
         statement_time: cx.started_at,
         transaction_time,
         autocommit: cx.placement.is_alone && !explicit && cx.session.transaction().retries.aborted.1 == 0,
@@ -65,10 +61,6 @@ impl SessionHost {
         cx.transition_tables = None;
         cx
     }
-}
-
-async fn on_enough_stack<T>(mut work: BoxFuture<'_, T>) -> T {
-    std::future::poll_fn(|task| stacker::maybe_grow(STACK_RED_ZONE, STACK_SEGMENT, || work.as_mut().poll(task))).await
 }
 
 impl Host for SessionHost {
@@ -107,7 +99,7 @@ impl Host for SessionHost {
     ) -> BoxFuture<'a, SqlResult<Datum>> {
         Box::pin(async move {
             let cx = self.caller(ctx);
-            on_enough_stack(cx.session.dispatch.call(&cx, RoutineCall { routine, args, arg_types, ty })).await
+            cx.session.dispatch.call(&cx, RoutineCall { routine, args, arg_types, ty }).await
         })
     }
 
@@ -121,7 +113,7 @@ impl Host for SessionHost {
     ) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
         Box::pin(async move {
             let cx = self.caller(ctx);
-            on_enough_stack(cx.session.dispatch.call_set(&cx, RoutineCall { routine, args, arg_types, ty })).await
+            cx.session.dispatch.call_set(&cx, RoutineCall { routine, args, arg_types, ty }).await
         })
     }
 
@@ -131,8 +123,9 @@ impl Host for SessionHost {
         call: &'a TriggerCall<'a>,
     ) -> BoxFuture<'a, SqlResult<Option<Row>>> {
         Box::pin(async move {
-            let cx = self.caller(ctx);
-            on_enough_stack(cx.session.dispatch.call_trigger(&cx, call)).await
+            let mut cx = self.caller(ctx);
+            cx.trigger_depth += 1;
+            cx.session.dispatch.call_trigger(&cx, call).await
         })
     }
 
