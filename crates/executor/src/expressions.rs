@@ -8,11 +8,11 @@ mod sorted_lists;
 use catalog::SqlResult;
 use expr::{Datum, Expr, Row, SortKey};
 use planner::plan::Node;
-use planner::plan::expression::is_pure;
 
 use self::sorted_lists::with_sorted_lists;
 use crate::batch::Batch;
 use crate::context::Context;
+use crate::eval::may_wait;
 use crate::plan_ref::PlanRef;
 
 /// The number of rows that are evaluated synchronously between two checks for cancellation.
@@ -26,14 +26,12 @@ pub enum Evaluator {
 
 impl Evaluator {
     pub fn for_exprs<'e>(exprs: impl IntoIterator<Item = &'e Expr>) -> Evaluator {
-        if exprs.into_iter().all(is_pure) { Evaluator::Synchronous } else { Evaluator::Asynchronous }
+        if exprs.into_iter().any(may_wait) { Evaluator::Asynchronous } else { Evaluator::Synchronous }
     }
 
     /// An evaluator for all expressions of a plan node.
     pub fn for_node(node: &Node) -> Evaluator {
-        let mut all_pure = true;
-        node.exprs(&mut |expr| all_pure = all_pure && is_pure(expr));
-        if all_pure { Evaluator::Synchronous } else { Evaluator::Asynchronous }
+        if node.any_expr(may_wait) { Evaluator::Asynchronous } else { Evaluator::Synchronous }
     }
 
     pub async fn value(self, ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {
@@ -73,7 +71,7 @@ impl Evaluator {
     async fn extend<E: AsExpr>(self, ctx: &Context, exprs: &[E], input: &Batch, output: &mut Batch) -> SqlResult<()> {
         for index in 0..input.len() {
             if (index + 1).is_multiple_of(ROWS_PER_CHECK) {
-                ctx.breathe().await?;
+                ctx.yield_if_due().await?;
             }
             output.push(match self {
                 Evaluator::Synchronous => evaluate_pure(ctx, exprs, input.row(index))?,
@@ -172,7 +170,7 @@ impl Predicate {
         let (condition, mut left) = (&self.0.exprs[0], rows_max);
         for (index, row) in rows.enumerate() {
             if (index + 1).is_multiple_of(ROWS_PER_CHECK) {
-                ctx.breathe().await?;
+                ctx.yield_if_due().await?;
             }
             let holds = match self.0.evaluator {
                 Evaluator::Synchronous => condition.eval_bool(row.as_ref(), &ctx.eval())? == Some(true),

@@ -11,7 +11,8 @@ use hashbrown::HashMap;
 
 use crate::Context;
 
-fn put_key<'a>(out: &mut Vec<u8>, types: &[SqlType], values: impl IntoIterator<Item = &'a Datum>) {
+/// Replaces the contents of `out` by the encoded values.
+pub fn put_key<'a>(out: &mut Vec<u8>, types: &[SqlType], values: impl IntoIterator<Item = &'a Datum>) {
     out.clear();
     for (value, ty) in values.into_iter().zip(types) {
         keys::put_grouping(out, value, *ty);

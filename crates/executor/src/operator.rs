@@ -87,7 +87,7 @@ impl BufferedInput {
     pub async fn rows(&mut self, ctx: &Context) -> SqlResult<Option<&mut Rows>> {
         if self.is_drained() {
             let Some(batch) = self.operator.next(ctx).await? else { return Ok(None) };
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             self.buffered = batch.into_iter();
         }
         Ok(Some(&mut self.buffered))

@@ -158,7 +158,7 @@ impl Source {
         match self {
             Source::Points(keys) => {
                 while !keys.is_empty() {
-                    ctx.breathe().await?;
+                    ctx.yield_if_due().await?;
                     let now: Vec<Key> = keys.drain(..keys.len().min(BATCH_ROWS)).collect();
                     let lock = request.lock_spec(false);
                     let values = ctx.txn().get(ctx.snapshot(), &now, lock).await?;
@@ -213,7 +213,7 @@ impl Operator for Scan {
             let (node, lock_wanted) = (&*self.node, self.lock);
             loop {
                 let State::Running { reader, source } = &mut self.state else { return Ok(None) };
-                ctx.breathe().await?;
+                ctx.yield_if_due().await?;
                 let request = Request { node, reader, lock: lock_wanted };
                 let Some(page) = source.next(ctx, &request).await? else {
                     self.state = State::Done;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use expr::{ArrayValue, Datum, Expr, FunctionId, Quantifier, SqlType, compare, operators};
 
 use crate::context::Context;
+use crate::eval::may_wait;
 use planner::plan::JoinKey;
-use planner::plan::expression::{boolean, is_pure, is_row_free};
+use planner::plan::expression::{boolean, is_row_free};
 
 /// Shorter lists are searched linearly.
 const LINEAR_SEARCH_MAX: usize = 8;
@@ -74,7 +75,7 @@ fn values_of_array(array: &Expr, ctx: &Context) -> Option<(SqlType, Vec<Datum>)>
     }
 }
 
-/// `None` if it depends on the row or the session, or fails: the error is raised if a row gets that far.
+/// `None` if it depends on the row, has an effect, or fails: the error is raised if a row gets that far.
 fn constant_value(expr: &Expr, ctx: &Context) -> Option<Datum> {
-    if is_row_free(expr) && is_pure(expr) { expr.eval(&[], &ctx.eval()).ok() } else { None }
+    if is_row_free(expr) && !may_wait(expr) { expr.eval(&[], &ctx.eval()).ok() } else { None }
 }

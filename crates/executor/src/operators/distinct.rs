@@ -37,7 +37,7 @@ impl Operator for Distinct {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             while let Some(batch) = self.input.next(ctx).await? {
-                ctx.breathe().await?;
+                ctx.yield_if_due().await?;
                 if let Some(batch) = self.new_rows(ctx, batch).await?.non_empty() {
                     return Ok(Some(batch));
                 }

@@ -31,7 +31,7 @@ impl FunctionScan {
 impl Operator for FunctionScan {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             let sets = match &mut self.sets {
                 Some(sets) => sets,
                 none => {

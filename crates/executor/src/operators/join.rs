@@ -79,7 +79,7 @@ impl Join {
             next: Vec::new(),
         });
         while let Some(batch) = self.right.next(ctx).await? {
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             if let Some(index) = &mut index {
                 let keys = self.key_evaluator.batch(ctx, &self.right_keys, &batch).await?;
                 keys.iter().try_for_each(|key| index.push(key))?;

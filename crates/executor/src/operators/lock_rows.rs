@@ -101,7 +101,7 @@ impl Operator for LockEach {
         NextBatch::new(async move {
             let wanted = self.demand.rows();
             while let Some(mut rows) = self.candidates.next(ctx, wanted).await? {
-                ctx.breathe().await?;
+                ctx.yield_if_due().await?;
                 self.candidates.check_snapshot(ctx)?;
                 for target in self.targets.iter() {
                     rows = lock_target(ctx, &mut self.locks, target, rows, wanted == usize::MAX).await?;

@@ -54,7 +54,7 @@ impl LookupJoin {
         while output.is_empty() {
             self.keys_max = self.demand.rows().max(self.keys_max * 2).min(KEYS_MAX);
             let Some(batch) = self.input.next(ctx, self.keys_max).await? else { break };
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             let reader = match &mut self.reader {
                 Some(reader) => reader,
                 none => none.insert(Reader::new(ctx, &self.lookup.scan)?),
@@ -155,7 +155,7 @@ async fn read_span(ctx: &Context, span: Span, reverse: bool) -> SqlResult<Vec<(K
         if page.is_empty() {
             return Ok(entries);
         }
-        ctx.breathe().await?;
+        ctx.yield_if_due().await?;
         entries.extend(page.into_iter().map(|entry| (entry.key, entry.value)));
     }
 }

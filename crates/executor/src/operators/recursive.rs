@@ -40,7 +40,7 @@ impl Operator for Recursive {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             while let Some(iteration) = &mut self.iteration {
-                ctx.breathe().await?;
+                ctx.yield_if_due().await?;
                 let Some(mut batch) = iteration.next(ctx).await? else {
                     self.iteration = None;
                     if !self.produced.is_empty() {

@@ -55,7 +55,7 @@ impl HashSetOperation {
     async fn count_right(&mut self, ctx: &Context) -> SqlResult<KeyMap<Count>> {
         let mut counts: KeyMap<Count> = KeyMap::new(ctx, self.types.iter().copied());
         while let Some(batch) = self.right.next(ctx).await? {
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             for row in batch.iter() {
                 counts.entry(row, || Ok(Count::default()))?.0.unpaired += 1;
             }
@@ -84,7 +84,7 @@ impl Operator for HashSetOperation {
                 self.counts = Some(self.count_right(ctx).await?);
             }
             while let Some(batch) = self.left.next(ctx).await? {
-                ctx.breathe().await?;
+                ctx.yield_if_due().await?;
                 if let Some(batch) = batch.try_filter(|row| self.returns(row))?.non_empty() {
                     return Ok(Some(batch));
                 }

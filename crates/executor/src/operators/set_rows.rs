@@ -64,15 +64,18 @@ impl Running {
 
 async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_returning::Rows> {
     let types: Vec<SqlType> = call.args.iter().map(Expr::ty).collect();
+    let result = call.columns.first().copied().unwrap_or(SqlType::RECORD);
     let host = &ctx.shared.host;
     let rows = match &call.function {
         Callee::Routine(routine) if routine.strict && args.iter().any(Datum::is_null) => Vec::new(),
-        Callee::Routine(_) => return Err(SqlError::not_supported("set-returning user functions")),
+        Callee::Routine(routine) => {
+            let values = host.call_routine_set(ctx, routine.oid, args, &types, result).await?;
+            values.into_iter().map(|value| vec![value]).collect()
+        }
         Callee::Builtin(function) if !functions::by_id(*function).is_some_and(|entry| entry.returns_set) => {
             vec![one_row(ctx, *function, call, args).await?]
         }
         Callee::Builtin(function) if set_returning::is_native(*function) => {
-            let result = call.columns.first().copied().unwrap_or(SqlType::RECORD);
             let args: Vec<&Datum> = args.iter().collect();
             return Ok(set_returning::call(*function, &Call::new(&ctx.eval(), &types, result), &args)?);
         }

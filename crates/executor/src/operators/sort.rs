@@ -44,7 +44,7 @@ impl Sort {
         while limit > 0
             && let Some(batch) = self.input.next(ctx).await?
         {
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             let keys = self.evaluator.batch(ctx, &self.keys, &batch).await?;
             for entry in keys.into_iter().zip(batch) {
                 if cutoff.as_ref().is_none_or(|cutoff| order.compare(&entry.0, cutoff).is_lt()) {
@@ -71,7 +71,7 @@ impl Operator for Sort {
             if self.sorted.is_none() {
                 self.sorted = Some(self.sort(ctx).await?);
             }
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             Ok(self.sorted.as_mut().and_then(|(rows, _)| rows.next_batch(BATCH_ROWS)))
         })
     }

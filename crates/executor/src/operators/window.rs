@@ -37,7 +37,7 @@ impl Window {
     async fn compute(&mut self, ctx: &Context) -> SqlResult<(Rows, Reservation)> {
         let (mut rows, mut held) = (Batch::default(), ctx.reservation());
         while let Some(batch) = self.input.next(ctx).await? {
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             for row in batch {
                 held.grow(row_bytes(&row))?;
                 rows.push(row);

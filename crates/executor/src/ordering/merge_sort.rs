@@ -21,7 +21,7 @@ pub async fn sorted<T: Send>(
     let mut runs: Vec<Vec<T>> = Vec::new();
     let mut rest = items.into_iter();
     while rest.len() > 0 {
-        ctx.breathe().await?;
+        ctx.yield_if_due().await?;
         let mut run: Vec<T> = rest.by_ref().take(RUN).collect();
         run.sort_by(&order);
         runs.push(run);
@@ -46,7 +46,7 @@ async fn merged<T: Send>(
     let (mut first, mut second) = (first.into_iter(), second.into_iter());
     while first.len() > 0 && second.len() > 0 {
         if out.len().is_multiple_of(RUN) {
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
         }
         let second_is_less = order(&second.as_slice()[0], &first.as_slice()[0]).is_lt();
         out.extend(if second_is_less { second.next() } else { first.next() });

@@ -55,7 +55,7 @@ impl Operator for SkipLockedScan {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             while let Some(span) = self.spans.pop_front() {
-                ctx.breathe().await?;
+                ctx.yield_if_due().await?;
                 let rows_max = self.demand.rows().min(BATCH_ROWS) as u64;
                 let scan = ScanOp { span, reverse: self.node.reverse, rows_max, program: self.program.clone() };
                 let page = ctx.txn().scan_skip_locked(ctx.snapshot(), &scan, self.mode).await?;

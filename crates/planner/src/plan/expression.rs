@@ -1,6 +1,6 @@
 //! Helpers over bound expressions that the binder, the optimiser and the executor share.
 
-use expr::functions::{self, Volatility};
+use expr::Volatility;
 use expr::{Datum, Expr, SortKey, SqlType};
 
 pub fn type_of(expr: &Expr) -> SqlType {
@@ -76,13 +76,6 @@ pub fn columns(expr: &Expr, visit: &mut dyn FnMut(usize)) {
 pub fn is_volatile(expr: &Expr) -> bool {
     // No cast is volatile, and looking up the function of one is costly.
     expr.any(&mut |node| !matches!(node, Expr::Cast { .. }) && node.own_volatility() == Volatility::Volatile)
-}
-
-/// Whether the expression has no side effect and can be evaluated without waiting.
-pub fn is_pure(expr: &Expr) -> bool {
-    let needs_session =
-        |node: &Expr| matches!(node, Expr::Call { function, .. } if functions::native(*function).is_none());
-    !is_volatile(expr) && !expr.calls_routine() && !expr.any(&mut |node| needs_session(node))
 }
 
 /// Whether the expression refers to no column.

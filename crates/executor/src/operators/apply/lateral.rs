@@ -70,7 +70,7 @@ impl LateralJoin {
                 self.current = Some(self.start(ctx, outer).await?);
                 continue;
             };
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             let batch = match &mut current.inner {
                 Inner::Running(operator) => operator.next(self.subquery.context()).await?,
                 Inner::Cached { rows, position } => copy_batch(rows.rows(), position),

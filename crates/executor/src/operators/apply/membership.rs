@@ -28,7 +28,7 @@ impl Membership {
         let (mut complete, mut seen) = (KeySet::new(ctx, types.clone()), KeySet::new(ctx, types.clone()));
         let (mut partial, mut rows) = (HeldRows::new(ctx), HeldRows::new(ctx));
         while let Some(batch) = input.next(ctx).await? {
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             for row in batch {
                 if has_null(&row) {
                     if seen.insert(&row)? {

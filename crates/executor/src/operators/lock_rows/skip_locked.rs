@@ -77,7 +77,7 @@ impl Operator for FirstAvailable {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             loop {
-                ctx.breathe().await?;
+                ctx.yield_if_due().await?;
                 if self.waiting.is_empty() {
                     let Some(rows) = self.candidates.next(ctx, BATCH_ROWS).await? else { return Ok(None) };
                     self.waiting = row_keys(ctx, &self.target, &rows)?.into_iter().zip(rows).collect();
