@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ForeignKeyDescriptor, Notice, SearchPath, SqlResult, Table, UsedTables};
+use catalog::{Catalog, Notice, SearchPath, SqlResult, Table, UsedTables};
 use env::BoxFuture;
 use expr::{Datum, Expr, Oid, Row, SqlType};
 use keyspace::{IndexId, Key};
@@ -10,7 +10,7 @@ use planner::plan::Plan;
 use syntax::ast::SettingValue;
 use txn::Transaction;
 
-use super::IdPool;
+use crate::ddl::IdPool;
 
 /// The transaction and session state in which a DDL statement runs.
 pub struct DdlContext<'a> {
@@ -40,13 +40,8 @@ pub trait DdlHost: Send + Sync {
         each: &'a mut (dyn FnMut(Vec<Row>) -> SqlResult<()> + Send),
     ) -> BoxFuture<'a, SqlResult<u64>>;
 
-    /// Fails with 23503 unless every row, including those that this statement wrote, satisfies the foreign key.
-    fn validate_foreign_key<'a>(
-        &'a self,
-        catalog: &'a Arc<Catalog>,
-        table: &'a Table,
-        key: &'a ForeignKeyDescriptor,
-    ) -> BoxFuture<'a, SqlResult<()>>;
+    /// The statement's execution context, reading from another catalog.
+    fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<executor::Context>;
 
     /// Fails once the statement is cancelled.
     fn check_cancellation(&self) -> SqlResult<()>;

@@ -3,20 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use expr::Oid;
-
-use crate::ddl::Editor;
-use crate::ddl::object::drop;
-use crate::ddl::options::boolean;
-use crate::ddl::role;
-use crate::ddl::schema::{check_database_free, database_named};
-use catalog::SqlError;
-use catalog::SqlResult;
 use catalog::bootstrap::public_schema;
 use catalog::cluster_version::V3;
 use catalog::locale::Locale;
-use catalog::{DatabaseDescriptor, Descriptor, DescriptorKind, builtin};
+use catalog::{Catalog, DatabaseDescriptor, Descriptor, DescriptorKind, ObjectId, SqlError, SqlResult, builtin};
+use expr::Oid;
 use syntax::ast::{CreateDatabase, DatabaseChange, DropObjects, Name, SetVariable, SettingValueOrDefault};
+
+use crate::ddl::object::remove;
+use crate::ddl::{Editor, options, role};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
     let mut database = DatabaseDescriptor::new(editor.oid().await?, &create.name.text, editor.cx.user);
@@ -53,12 +48,11 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
             _ => return Err(unrecognized(option)),
         }
     }
-    check_database_free(editor, &database.name)?;
+    check_free(editor, &database.name)?;
     let (collate, ctype) = (collate.or_else(|| locale.clone()), ctype.or(locale));
     database.collate = stored_locale(editor, collate.as_deref())?;
     database.ctype = if ctype == collate { database.collate.clone() } else { stored_locale(editor, ctype.as_deref())? };
     let public = public_schema(editor.oid().await?, &database);
-    editor.rely_on((DescriptorKind::Role, database.owner));
     save(editor, database).await?;
     for descriptor in public {
         editor.save(descriptor);
@@ -71,7 +65,7 @@ pub async fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange
         DatabaseChange::Set(variable) => return set_variable(editor, name, None, variable).await,
         DatabaseChange::Options(given) => given,
     };
-    let mut database = DatabaseDescriptor::clone(&*database_named(editor, &name.text)?);
+    let mut database = DatabaseDescriptor::clone(&*named(editor, &name.text)?);
     for (option, value) in options(given)? {
         if option == "tablespace" {
             value.as_deref().map_or(Ok(()), check_tablespace)?;
@@ -95,7 +89,7 @@ pub async fn set_variable(
     of_role: Option<Oid>,
     variable: &SetVariable,
 ) -> SqlResult<()> {
-    let mut database = DatabaseDescriptor::clone(&*database_named(editor, &name.text)?);
+    let mut database = DatabaseDescriptor::clone(&*named(editor, &name.text)?);
     match of_role {
         None => role::assign(editor, &mut database.settings, variable)?,
         Some(oid) => {
@@ -115,9 +109,8 @@ async fn save(editor: &mut Editor<'_>, database: DatabaseDescriptor) -> SqlResul
         || database.connection_limit.is_some()
         || !database.settings.is_empty()
         || !database.role_settings.is_empty();
-    if needs_v3 && !editor.cx.host.works_at(V3).await {
-        return Err(SqlError::not_supported("configuring a database in a cluster with nodes of an older version")
-            .with_hint("Upgrade all nodes, and decommission those that are gone."));
+    if needs_v3 {
+        editor.require_version(V3, "configuring a database").await?;
     }
     editor.save(Descriptor::Database(Arc::new(database)));
     Ok(())
@@ -137,7 +130,7 @@ fn set_access_option(database: &mut DatabaseDescriptor, option: &str, value: Opt
     let requires = |what: &str| {
         SqlError::new(sqlstate::SYNTAX_ERROR, format!("{} requires {what} value", option.replace(' ', "_")))
     };
-    let flag = |default: bool| value.map_or(Some(default), boolean).ok_or_else(|| requires("a Boolean"));
+    let flag = |default: bool| value.map_or(Some(default), options::boolean).ok_or_else(|| requires("a Boolean"));
     match option {
         "is_template" => database.is_template = flag(false)?,
         "allow_connections" => database.refuses_connections = !flag(true)?,
@@ -204,7 +197,7 @@ fn check_tablespace(name: &str) -> SqlResult<()> {
 /// A new database is empty, as `template0` and `template1` are; the content of another one is not copied.
 fn check_template(editor: &Editor<'_>, template: &str) -> SqlResult<()> {
     let is_empty = match editor.catalog.database(template) {
-        Some(database) => editor.catalog.relations(database.oid).is_empty(),
+        Some(database) => contents(&editor.catalog, database.oid).is_empty(),
         None if matches!(template, "template0" | "template1") => true,
         None => {
             let message = format!("template database \"{template}\" does not exist");
@@ -239,31 +232,49 @@ pub fn drop_databases(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<
         if database.is_template {
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, "cannot drop a template database"));
         }
-        drop_database(editor, database.oid)?;
+        drop_database(editor, database.oid);
     }
     Ok(())
 }
 
-/// All that is in a database goes with it; nothing outside depends on any of it.
-fn drop_database(editor: &mut Editor<'_>, database: Oid) -> SqlResult<()> {
-    for table in editor.catalog.relations(database).into_iter().cloned().collect::<Vec<_>>() {
-        if let Some(storage) = table.storage() {
-            editor.drop_storage(storage);
-        }
-        for object in table.constraint_oids().chain(table.named_indexes().map(|index| index.oid)).chain([table.oid]) {
-            drop::remove_comment(editor, object, None);
-        }
-        editor.delete((DescriptorKind::Relation, table.oid));
-    }
-    for extension in editor.catalog.extensions(database).into_iter().map(|e| e.oid).collect::<Vec<_>>() {
-        editor.delete((DescriptorKind::Extension, extension));
-    }
+/// Nothing outside a database depends on an object in it.
+fn drop_database(editor: &mut Editor<'_>, database: Oid) {
     let schemas = editor.catalog.schemas(database).into_iter().map(|schema| schema.oid);
-    for schema in schemas.filter(|oid| !builtin::is_builtin_schema(*oid)).collect::<Vec<_>>() {
-        drop::remove_comment(editor, schema, None);
-        editor.delete((DescriptorKind::Schema, schema));
+    let schemas: Vec<ObjectId> =
+        schemas.filter(|oid| !builtin::is_builtin_schema(*oid)).map(ObjectId::Schema).collect();
+    let mut objects = contents(&editor.catalog, database);
+    objects.extend(editor.catalog.extensions(database).into_iter().map(|it| ObjectId::Extension(it.oid)));
+    objects.extend(editor.catalog.casts(database).into_iter().map(|cast| ObjectId::Cast(cast.oid)));
+    for object in objects.into_iter().chain(schemas) {
+        remove::descriptor(editor, object.descriptor());
     }
-    drop::remove_comment(editor, database, None);
-    editor.delete((DescriptorKind::Database, database));
+    remove::descriptor(editor, (DescriptorKind::Database, database));
+}
+
+/// The objects in the user schemas of a database.
+pub fn contents(catalog: &Catalog, database: Oid) -> Vec<ObjectId> {
+    let schemas = catalog.schemas(database).into_iter().filter(|schema| !builtin::is_builtin_schema(schema.oid));
+    schemas.flat_map(|schema| catalog.dependents(ObjectId::Schema(schema.oid))).map(|edge| edge.dependent).collect()
+}
+
+fn check_free(editor: &Editor<'_>, name: &str) -> SqlResult<()> {
+    if editor.catalog.database(name).is_some() || matches!(name, "template0" | "template1") {
+        return Err(SqlError::new(sqlstate::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
+    }
+    Ok(())
+}
+
+pub fn named(editor: &Editor<'_>, name: &str) -> SqlResult<Arc<DatabaseDescriptor>> {
+    let database = editor.catalog.database(name).cloned();
+    database.ok_or_else(|| SqlError::new(sqlstate::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist")))
+}
+
+pub fn rename(editor: &mut Editor<'_>, name: &Name, to: &str) -> SqlResult<()> {
+    let database = named(editor, name.as_str())?;
+    if database.oid == editor.database() {
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "current database cannot be renamed"));
+    }
+    check_free(editor, to)?;
+    editor.save(DatabaseDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(database) });
     Ok(())
 }

@@ -10,7 +10,7 @@ use syntax::ast::{
 };
 use txn::LockMode;
 
-use super::foreign_keys_on;
+use crate::ddl::table::foreign_keys;
 
 /// The mode that stands for PostgreSQL's ACCESS EXCLUSIVE.
 const CHANGE: LockMode = LockMode::Exclusive;
@@ -55,7 +55,7 @@ fn reached_by_cascade(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> 
                 _ => None,
             });
             // The foreign keys on such a column are validated again, so their other ends must not change.
-            let keys = retyped.flat_map(|column| foreign_keys_on(catalog, &table, column.id));
+            let keys = retyped.flat_map(|column| foreign_keys::on_column(catalog, table.oid, column.id));
             let ends = keys.flat_map(|(child, key)| [child.oid, key.target]).filter(|oid| *oid != table.oid);
             ends.filter_map(|oid| catalog.table(oid).cloned()).collect()
         }

@@ -16,39 +16,41 @@ mod command;
 mod context;
 mod database;
 mod editor;
+mod extension;
 mod ids;
 mod index;
 mod locks;
 mod names;
 mod object;
 mod options;
+mod partition;
 mod role;
+mod routine;
 mod schema;
 mod sequence;
 mod table;
-mod text;
-mod time_literals;
+mod trigger;
+mod user_type;
 mod view;
-mod walk;
 
 use catalog::{SqlError, SqlResult};
 use expr::Oid;
-use syntax::ast::{self, Ddl};
+use syntax::ast::{CreateSchema, Ddl};
 
 pub use self::command::{command_tag, forbids_pending_events, needs_own_transaction, runs_query};
 pub use self::context::{AfterCommit, DdlContext, DdlHost, DdlOutcome};
 use self::editor::Editor;
 pub use self::ids::IdPool;
 pub use self::locks::locks_needed;
-pub(crate) use self::object::dependencies::{foreign_keys_on, unique_index_on};
-use self::object::{comment, drop, rename};
-pub(crate) use self::schema::EXTENSIONS;
 pub(crate) use self::table::rewrite::as_build_error;
+pub use self::table::temporary::has_commit_actions;
+use self::user_type::{composite, domain, enumeration};
 
 /// Runs a statement. The caller holds the table locks of [`locks_needed`].
 pub async fn execute(context: DdlContext<'_>, statement: &Ddl) -> SqlResult<DdlOutcome> {
     let mut editor = Editor::new(context);
     run(&mut editor, statement).await?;
+    table::alter::restore_primary_indexes(&mut editor).await?;
     let tag = editor.selected.map_or_else(|| command_tag(statement), |rows| format!("SELECT {rows}"));
     editor.finish(tag).await
 }
@@ -60,63 +62,72 @@ pub async fn end_index_build(context: DdlContext<'_>, index: Oid, succeeded: boo
     editor.finish(String::new()).await
 }
 
+/// Runs the ON COMMIT actions of the session's temporary tables.
+pub async fn end_transaction(context: DdlContext<'_>) -> SqlResult<DdlOutcome> {
+    let mut editor = Editor::new(context);
+    table::temporary::run_commit_actions(&mut editor).await?;
+    editor.finish(String::new()).await
+}
+
+/// Drops the session's temporary objects.
+pub async fn discard_temporary(context: DdlContext<'_>) -> SqlResult<DdlOutcome> {
+    let mut editor = Editor::new(context);
+    table::temporary::discard(&mut editor)?;
+    editor.finish(String::new()).await
+}
+
 async fn run(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
     match statement {
         Ddl::CreateTable(create) => table::create::create(editor, create).await,
+        Ddl::CreateTableAs(create) if create.materialized => view::materialized::create(editor, create).await,
         Ddl::CreateTableAs(create) => table::create_as::create(editor, create).await,
         Ddl::CreateIndex(create) => index::create::create(editor, create).await,
         Ddl::CreateView(create) => view::create::create(editor, create).await,
         Ddl::CreateSequence(create) => sequence::create(editor, create).await,
-        Ddl::CreateSchema(create) => schema::create_schema(editor, create).await,
+        Ddl::CreateSchema(create) => create_schema(editor, create).await,
         Ddl::CreateDatabase(create) => database::create(editor, create).await,
         Ddl::CreateRole(create) => role::create(editor, create).await,
-        Ddl::CreateExtension { name, if_not_exists, schema, .. } => {
-            schema::create_extension(editor, name, *if_not_exists, schema.as_ref()).await
+        Ddl::CreateExtension { name, if_not_exists, schema, version, .. } => {
+            extension::create(editor, name, *if_not_exists, schema.as_ref(), version.as_deref()).await
+        }
+        Ddl::CreateEnum { name, labels } => enumeration::create(editor, name, labels).await,
+        Ddl::CreateComposite { name, attributes } => composite::create(editor, name, attributes).await,
+        Ddl::CreateDomain(create) => domain::create(editor, create).await,
+        Ddl::CreateTrigger(create) => trigger::create(editor, create).await,
+        Ddl::AlterEnum(alter) => enumeration::alter(editor, alter).await,
+        Ddl::AlterComposite { name, changes } => composite::alter(editor, name, changes),
+        Ddl::AlterDomain { name, change } => domain::alter(editor, name, change).await,
+        Ddl::UpdateExtension { name, version } => extension::update(editor, name, version.as_deref()),
+        Ddl::RefreshMaterializedView { name, concurrently, with_data } => {
+            view::materialized::refresh(editor, name, *concurrently, *with_data).await
         }
         Ddl::AlterTable(alter) => table::alter::alter(editor, alter).await,
         Ddl::AlterSequence { name, if_exists, options } => sequence::alter(editor, name, *if_exists, options).await,
         Ddl::AlterDatabase { name, change } => database::alter(editor, name, change).await,
         Ddl::AlterRole(alter) => role::alter(editor, alter).await,
-        Ddl::Rename(change) => rename::rename(editor, change),
-        Ddl::SetSchema { object, if_exists, schema } => rename::set_schema(editor, object, *if_exists, schema),
-        Ddl::OwnerTo { object, owner } => rename::set_owner(editor, object, owner),
-        Ddl::Drop(objects) => drop_objects(editor, objects),
+        Ddl::Rename(change) => object::rename::rename(editor, change),
+        Ddl::SetSchema { object, if_exists, schema } => {
+            object::set_schema::set_schema(editor, object, *if_exists, schema)
+        }
+        Ddl::OwnerTo { object, owner } => object::owner::set_owner(editor, object, owner),
+        Ddl::Drop(objects) => object::drop::drop_objects(editor, objects),
+        Ddl::DropRoutines(drop) => object::drop::drop_references(editor, &drop.objects, drop.if_exists, drop.behavior),
         Ddl::Truncate(truncate) => table::truncate::truncate(editor, truncate).await,
         Ddl::Reindex(reindex) => index::reindex::reindex(editor, reindex).await,
-        Ddl::Comment { object, text } => comment::set(editor, object, text.as_deref()),
+        Ddl::Comment { object, text } => object::comment::set(editor, object, text.as_deref()),
         Ddl::Grant(grant) => role::grant(editor, grant),
         _ => Err(SqlError::not_supported(command_tag(statement))),
     }
 }
 
-fn drop_objects(editor: &mut Editor<'_>, objects: &ast::DropObjects) -> SqlResult<()> {
-    use ast::ObjectKind as Kind;
-    match objects.kind {
-        Kind::Table | Kind::View | Kind::Sequence | Kind::Index | Kind::Schema | Kind::MaterializedView => {
-            drop::drop_objects(editor, objects)
-        }
-        Kind::Database => database::drop_databases(editor, objects),
-        Kind::Role => role::drop_roles(editor, objects),
-        Kind::Extension => schema::drop_extensions(editor, objects),
-        kind => drop_what_is_not(editor, kind, objects),
-    }
-}
-
-/// Nothing of these kinds can be there: with IF EXISTS that is no error.
-fn drop_what_is_not(editor: &Editor<'_>, kind: ast::ObjectKind, objects: &ast::DropObjects) -> SqlResult<()> {
-    let word = command::keywords(kind).to_lowercase();
-    for name in &objects.names {
-        if matches!(kind, ast::ObjectKind::Type | ast::ObjectKind::Domain) {
-            drop::check_type_is_absent(editor, kind, name)?;
-        }
-        let message = match &objects.member {
-            Some(member) => format!("{word} \"{member}\" for relation \"{name}\" does not exist"),
-            None => format!("{word} \"{name}\" does not exist"),
-        };
-        if !objects.if_exists {
-            return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message));
-        }
-        editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("{message}, skipping"));
+/// The elements run as the schema's owner, with the new schema first in the search path.
+async fn create_schema(editor: &mut Editor<'_>, create: &CreateSchema) -> SqlResult<()> {
+    let Some(schema) = schema::create(editor, create).await? else { return Ok(()) };
+    let first = editor.path.schemas.len() - editor.path.explicit().len();
+    editor.path.schemas.insert(first, schema.oid);
+    editor.cx.user = schema.owner;
+    for element in schema::elements(create, &schema.name)? {
+        Box::pin(run(editor, element)).await?;
     }
     Ok(())
 }

@@ -1,8 +1,7 @@
 //! Names that PostgreSQL makes up: `t_a_seq`, `t_pkey`, `t_a_b_key`, `t_a_fkey1`.
 
-use expr::Oid;
-
-use catalog::{Catalog, TableDescriptor};
+use catalog::{Catalog, ColumnId, TableDescriptor};
+use expr::{Expr, Oid};
 
 /// Bytes of an identifier.
 const NAME_MAX: usize = 63;
@@ -90,9 +89,32 @@ pub fn choose_relation(
 }
 
 pub fn has_constraint(table: &TableDescriptor, name: &str) -> bool {
-    table.indexes.iter().any(|index| index.constraint.is_some() && index.name == name)
-        || table.checks.iter().any(|check| check.name == name)
-        || table.foreign_keys.iter().any(|key| key.name == name)
+    table.constraints().any(|(_, known)| known == name)
+}
+
+/// The name that an index key expression contributes to the name of its index: that of its function or column.
+pub fn of_expression(key: &Expr, table: &TableDescriptor) -> String {
+    let name = match key {
+        Expr::Column { index, .. } => table.column(ColumnId(*index as u32)).map(|column| column.name.as_str()),
+        Expr::Cast { arg, ty, explicit, .. } => {
+            let inner = of_expression(arg, table);
+            return ty.entry().filter(|_| *explicit && inner == "expr").map_or(inner, |entry| entry.name.to_owned());
+        }
+        Expr::Collate { arg, .. } | Expr::Subscript { array: arg, .. } => return of_expression(arg, table),
+        Expr::Call { function, .. } if expr::operators::by_function(*function).is_none() => {
+            return expr::BuiltIn
+                .function(*function)
+                .map_or_else(|| "expr".to_owned(), |found| found.name().to_owned());
+        }
+        Expr::Routine { routine, .. } => Some(routine.name.as_str()),
+        Expr::Coalesce { .. } => Some("coalesce"),
+        Expr::NullIf { .. } => Some("nullif"),
+        Expr::Case { .. } => Some("case"),
+        Expr::Array { .. } => Some("array"),
+        Expr::Extreme { greatest, .. } => Some(if *greatest { "greatest" } else { "least" }),
+        _ => None,
+    };
+    name.unwrap_or("expr").to_owned()
 }
 
 #[cfg(test)]

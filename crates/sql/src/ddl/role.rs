@@ -5,19 +5,19 @@
 
 use std::sync::Arc;
 
-use expr::{Datum, EvalContext, Oid, SqlType};
-
-use crate::ddl::Editor;
-use crate::ddl::database;
-use crate::ddl::editor::no_relation;
-use crate::ddl::object::drop;
-use crate::ddl::schema;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{DatabaseDescriptor, Descriptor, DescriptorKind, Membership, RoleDescriptor, StoredSettings, builtin};
-use syntax::ast::{
-    AlterRole, CreateRole, DropObjects, Grant, GrantObjects, ObjectKind, RoleChange, RoleName, RoleOption, SetVariable,
+use catalog::{
+    DatabaseDescriptor, Descriptor, DescriptorKind, Membership, ObjectId, RoleDescriptor, SqlError, SqlResult,
+    StoredSettings, builtin,
 };
+use expr::{Datum, EvalContext, Oid, SqlType};
+use syntax::ast::{
+    AlterRole, CreateRole, DropObjects, Grant, GrantObjects, Name, ObjectKind, RoleChange, RoleName, RoleOption,
+    SetVariable,
+};
+
+use crate::ddl::object::remove;
+use crate::ddl::routine::signature;
+use crate::ddl::{Editor, database};
 
 type Role = Arc<RoleDescriptor>;
 
@@ -195,9 +195,7 @@ pub fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> 
         check_owns_nothing(editor, &role)?;
         forget_member_of(editor, role.oid);
         forget_settings_of(editor, role.oid);
-        drop::remove_comment(editor, role.oid, None);
-        editor.lock_with_dependents((DescriptorKind::Role, role.oid));
-        editor.delete((DescriptorKind::Role, role.oid));
+        remove::descriptor(editor, (DescriptorKind::Role, role.oid));
     }
     Ok(())
 }
@@ -218,11 +216,10 @@ fn check_owns_nothing(editor: &Editor<'_>, role: &RoleDescriptor) -> SqlResult<(
         }
         let schemas = editor.catalog.schemas(database.oid).into_iter().filter(|schema| schema.owner == role.oid);
         lines.extend(schemas.map(|schema| format!("owner of schema {}", schema.name)));
-        for table in editor.catalog.relations(database.oid) {
-            if table.owner == role.oid {
-                lines.push(format!("owner of {} {}", crate::ddl::object::dependencies::kind_word(table), table.name));
-            }
-        }
+        let is_owned =
+            |object: &ObjectId| editor.descriptor(object.descriptor()).and_then(|it| it.owner()) == Some(role.oid);
+        let owned = database::contents(&editor.catalog, database.oid).into_iter().filter(is_owned);
+        lines.extend(owned.map(|object| format!("owner of {}", editor.describe(object))));
     }
     if lines.is_empty() { Ok(()) } else { fail(lines.join("\n")) }
 }
@@ -259,13 +256,13 @@ pub fn grant(editor: &mut Editor<'_>, grant: &Grant) -> SqlResult<()> {
             for name in names {
                 match kind {
                     ObjectKind::Table | ObjectKind::Sequence | ObjectKind::View => {
-                        editor.find_relation(name).ok_or_else(|| no_relation(name))?;
+                        editor.relation(name)?;
                     }
                     ObjectKind::Schema => {
                         editor.schema_named(&name.name.text)?;
                     }
                     ObjectKind::Database => {
-                        schema::database_named(editor, &name.name.text)?;
+                        database::named(editor, &name.name.text)?;
                     }
                     _ => {}
                 }
@@ -278,7 +275,10 @@ pub fn grant(editor: &mut Editor<'_>, grant: &Grant) -> SqlResult<()> {
             }
             Ok(())
         }
-        Some(GrantObjects::Default(_) | GrantObjects::Routines(..)) => Ok(()),
+        Some(GrantObjects::Routines(routines)) => {
+            routines.iter().try_for_each(|it| signature::resolve(editor, it).map(drop))
+        }
+        Some(GrantObjects::Default(_)) => Ok(()),
     }
 }
 
@@ -304,5 +304,18 @@ fn change_membership(editor: &mut Editor<'_>, grant: &Grant) -> SqlResult<()> {
             editor.save(Descriptor::Role(Arc::new(member)));
         }
     }
+    Ok(())
+}
+
+pub fn rename(editor: &mut Editor<'_>, name: &Name, to: &str) -> SqlResult<()> {
+    let role = named(editor, name.as_str())?;
+    check_name(to)?;
+    if editor.catalog.role(to).is_some() {
+        return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, format!("role \"{to}\" already exists")));
+    }
+    if role.oid == editor.cx.user {
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "session user cannot be renamed"));
+    }
+    editor.save(RoleDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(role) });
     Ok(())
 }

@@ -1,110 +1,82 @@
-//! Schemas and extensions, and the names of databases.
+//! CREATE SCHEMA, and renaming a schema.
 
 use std::sync::Arc;
 
-use crate::ddl::Editor;
-use crate::ddl::role;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{DatabaseDescriptor, Descriptor, DescriptorKind, ExtensionDescriptor, SchemaDescriptor};
-use syntax::ast::{CreateSchema, DropObjects, Name};
+use catalog::{Descriptor, DescriptorKind, SchemaDescriptor, SqlError, SqlResult};
+use expr::Oid;
+use syntax::ast::{CreateSchema, Ddl, Name, RoleName, Statement};
 
-pub async fn create_schema(editor: &mut Editor<'_>, create: &CreateSchema) -> SqlResult<()> {
-    let owner = match &create.owner {
-        Some(owner) => role::find(editor, owner)?.oid,
-        None => editor.cx.user,
-    };
-    let name = match &create.name {
-        Some(name) => name.text.clone(),
-        None => editor.catalog.role_by_oid(owner).map_or_else(String::new, |role| role.name.clone()),
-    };
-    check_schema_name(&name)?;
-    if editor.catalog.schema(editor.database(), &name).is_some() {
-        let message = format!("schema \"{name}\" already exists");
-        if create.if_not_exists {
-            editor.notice(sqlstate::DUPLICATE_SCHEMA, format!("{message}, skipping"));
-            return Ok(());
-        }
-        return Err(SqlError::new(sqlstate::DUPLICATE_SCHEMA, message));
-    }
-    if !create.elements.is_empty() {
-        return Err(SqlError::not_supported("CREATE SCHEMA with schema elements"));
+use crate::ddl::editor::lookup;
+use crate::ddl::{Editor, role};
+
+/// Creates the schema without its elements. Returns `None` if IF NOT EXISTS applies.
+pub async fn create(editor: &mut Editor<'_>, create: &CreateSchema) -> SqlResult<Option<Arc<SchemaDescriptor>>> {
+    let owner = role::find(editor, create.owner.as_ref().unwrap_or(&RoleName::CurrentUser))?;
+    let name = create.name.as_ref().map_or(owner.name.as_str(), Name::as_str);
+    check_not_reserved(name)?;
+    if let Err(error) = check_free(editor, name) {
+        return editor.skip_or_fail(create.if_not_exists, error).map(|()| None);
     }
     let (oid, database) = (editor.oid().await?, editor.database());
     editor.rely_on((DescriptorKind::Database, database));
-    editor.save(Descriptor::Schema(Arc::new(SchemaDescriptor { oid, database, name, owner })));
+    let schema = Arc::new(SchemaDescriptor { oid, database, name: name.to_owned(), owner: owner.oid });
+    editor.save(Descriptor::Schema(schema.clone()));
+    Ok(Some(schema))
+}
+
+/// The elements of CREATE SCHEMA in the order in which they run, so that most forward references work.
+pub fn elements<'a>(create: &'a CreateSchema, schema: &str) -> SqlResult<Vec<&'a Ddl>> {
+    let mut elements = Vec::new();
+    for element in &create.elements {
+        let Statement::Ddl(element) = element else {
+            return Err(SqlError::not_supported("this element of CREATE SCHEMA"));
+        };
+        let (rank, name) = match &**element {
+            Ddl::CreateSequence(create) => (0, Some(&create.name)),
+            Ddl::CreateTable(create) => (1, Some(&create.name)),
+            Ddl::CreateView(create) => (2, Some(&create.name)),
+            Ddl::CreateIndex(create) => (3, Some(&create.table)),
+            Ddl::CreateTrigger(create) => (4, Some(&create.table)),
+            _ => (5, None),
+        };
+        if let Some(other) = name.and_then(lookup::schema_of).filter(|other| *other != schema) {
+            let message =
+                format!("CREATE specifies a schema ({other}) different from the one being created ({schema})");
+            return Err(SqlError::new(sqlstate::INVALID_SCHEMA_DEFINITION, message));
+        }
+        elements.push((rank, &**element));
+    }
+    elements.sort_by_key(|(rank, _)| *rank);
+    Ok(elements.into_iter().map(|(_, element)| element).collect())
+}
+
+pub fn rename(editor: &mut Editor<'_>, oid: Oid, to: &str) -> SqlResult<()> {
+    check_not_reserved(to)?;
+    let Some(Descriptor::Schema(old)) =
+        editor.descriptor((DescriptorKind::Schema, oid)).filter(|it| !editor.catalog.is_temporary(it))
+    else {
+        let message = format!("must be owner of schema {}", editor.schema_name(oid));
+        return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+    };
+    check_free(editor, to)?;
+    editor.save(SchemaDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(old) });
+    for relation in editor.catalog.relations_in(oid).into_iter().map(|table| table.oid).collect::<Vec<_>>() {
+        editor.resave_views_on(relation);
+    }
     Ok(())
 }
 
-pub fn check_schema_name(name: &str) -> SqlResult<()> {
+fn check_free(editor: &Editor<'_>, name: &str) -> SqlResult<()> {
+    match editor.catalog.schema(editor.database(), name) {
+        Some(_) => Err(SqlError::new(sqlstate::DUPLICATE_SCHEMA, format!("schema \"{name}\" already exists"))),
+        None => Ok(()),
+    }
+}
+
+fn check_not_reserved(name: &str) -> SqlResult<()> {
     if name.starts_with("pg_") {
         return Err(SqlError::new(sqlstate::RESERVED_NAME, format!("unacceptable schema name \"{name}\""))
             .with_detail("The prefix \"pg_\" is reserved for system schemas."));
-    }
-    Ok(())
-}
-
-pub fn check_database_free(editor: &Editor<'_>, name: &str) -> SqlResult<()> {
-    if editor.catalog.database(name).is_some() || matches!(name, "template0" | "template1") {
-        return Err(SqlError::new(sqlstate::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
-    }
-    Ok(())
-}
-
-pub fn database_named(editor: &Editor<'_>, name: &str) -> SqlResult<Arc<DatabaseDescriptor>> {
-    let database = editor.catalog.database(name).cloned();
-    database.ok_or_else(|| SqlError::new(sqlstate::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist")))
-}
-
-/// What these extensions offer is built in, as far as it is there at all.
-pub const EXTENSIONS: [(&str, &str); 3] = [("plpgsql", "1.0"), ("uuid-ossp", "1.1"), ("pgcrypto", "1.3")];
-
-pub async fn create_extension(
-    editor: &mut Editor<'_>,
-    name: &Name,
-    if_not_exists: bool,
-    schema: Option<&Name>,
-) -> SqlResult<()> {
-    let Some((_, version)) = EXTENSIONS.iter().find(|(known, _)| *known == name.text) else {
-        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
-            .with_detail("Extensions of PostgreSQL cannot be loaded; a few are built in.")
-            .with_hint(format!("Available: {}.", EXTENSIONS.map(|(name, _)| name).join(", "))));
-    };
-    let database = editor.database();
-    let exists = name.text == "plpgsql" || editor.catalog.extensions(database).iter().any(|e| e.name == name.text);
-    if exists {
-        let message = format!("extension \"{name}\" already exists");
-        if if_not_exists {
-            editor.notice(sqlstate::DUPLICATE_OBJECT, format!("{message}, skipping"));
-            return Ok(());
-        }
-        return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
-    }
-    let no_schema = || SqlError::new(sqlstate::INVALID_SCHEMA_NAME, "no schema has been selected to create in");
-    let schema = match schema {
-        Some(schema) => editor.schema_named(&schema.text)?,
-        None => editor.cx.path.creation().ok_or_else(no_schema)?,
-    };
-    editor.rely_on((DescriptorKind::Schema, schema));
-    let (oid, version) = (editor.oid().await?, (*version).to_owned());
-    let extension = ExtensionDescriptor { oid, database, name: name.text.clone(), schema, version };
-    editor.save(Descriptor::Extension(Arc::new(extension)));
-    Ok(())
-}
-
-pub fn drop_extensions(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
-    for name in &drop.names {
-        let name = &name.name.text;
-        let found = editor.catalog.extensions(editor.database()).into_iter().find(|e| e.name == *name).map(|e| e.oid);
-        match found {
-            Some(oid) => editor.delete((DescriptorKind::Extension, oid)),
-            None if drop.if_exists => {
-                editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("extension \"{name}\" does not exist, skipping"))
-            }
-            None => {
-                return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist")));
-            }
-        }
     }
     Ok(())
 }

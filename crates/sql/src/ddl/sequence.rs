@@ -1,31 +1,23 @@
 //! CREATE and ALTER SEQUENCE.
 
 use bytes::Bytes;
+use catalog::cluster_version::V3;
+use catalog::sequence::{SequenceState, value_key};
+use catalog::{ColumnId, RelationKind, SequenceDescriptor, SqlError, SqlResult, Table, TableDescriptor, rows};
 use expr::{Oid, SqlType};
 use keyspace::TableId;
+use syntax::ast::{CreateSequence, Name, ObjectKind, ObjectName, ObjectReference, SequenceOption};
 use txn::{Isolation, Transaction, TxnError, TxnOptions};
 
 use crate::ddl::Editor;
-use crate::ddl::editor::{no_relation, shown};
-use crate::ddl::table::columns;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::cluster_version::V3;
-use catalog::sequence::{SequenceState, value_key};
-use catalog::{ColumnId, DescriptorKind, RelationKind, SequenceDescriptor, Table, TableDescriptor, rows};
-use syntax::ast::{CreateSequence, Name, ObjectName, Persistence, SequenceOption};
+use crate::ddl::object::address;
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResult<()> {
-    if create.persistence == Persistence::Temporary {
-        return Err(SqlError::not_supported("a temporary sequence"));
-    }
-    let (schema, name) = (editor.creation_schema(&create.name)?, &create.name.name.text);
-    if create.if_not_exists && editor.catalog.name_in(schema, name).is_some() {
-        editor.notice(sqlstate::DUPLICATE_TABLE, format!("relation \"{name}\" already exists, skipping"));
+    let destination = editor.destination(&create.name, create.persistence).await?;
+    let (schema, name) = (destination.schema, create.name.name.as_str());
+    if editor.skips_existing(schema, name, create.if_not_exists)? {
         return Ok(());
     }
-    editor.check_free(schema, name)?;
-    editor.rely_on((DescriptorKind::Schema, schema));
     let mut sequence = spec(editor, SequenceSpec::new(SqlType::INT8), &create.options)?;
     let owner = sequence.take_owner();
     let restart = sequence.restart.flatten();
@@ -37,9 +29,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResu
     if let Some(owner) = owner {
         descriptor.owned_by = find_owner(editor, &owner, schema)?;
     }
-    let oid = editor.oid().await?;
-    let mut relation = TableDescriptor::empty(oid, editor.database(), schema, name, RelationKind::Sequence(descriptor));
-    relation.owner = editor.cx.user;
+    let relation = editor.new_relation(&destination, name, RelationKind::Sequence(descriptor)).await?;
     save(editor, relation);
     Ok(())
 }
@@ -69,20 +59,11 @@ pub async fn alter(
     if_exists: bool,
     options: &[SequenceOption],
 ) -> SqlResult<()> {
-    let Some(table) = editor.find_relation(name) else {
-        if if_exists {
-            editor.notice(
-                sqlstate::SUCCESSFUL_COMPLETION,
-                format!("relation \"{}\" does not exist, skipping", shown(name)),
-            );
-            return Ok(());
-        }
-        return Err(no_relation(name));
-    };
-    if !matches!(table.kind, RelationKind::Sequence(_)) {
-        return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", table.name)));
+    let object = ObjectReference::new(ObjectKind::Sequence, name.clone());
+    match address::resolve_for_alter(editor, &object, if_exists)? {
+        Some(sequence) => change(editor, &editor.table(sequence.oid()), options).await,
+        None => Ok(()),
     }
-    change(editor, &table, options).await
 }
 
 /// Applies options to an existing sequence. What moves its value gives it a new storage id: like everything in DDL, a
@@ -91,7 +72,9 @@ pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceO
     let RelationKind::Sequence(old) = &table.kind else { unreachable!("the caller looked") };
     let mut sequence = spec(editor, SequenceSpec::of(old), options)?;
     let owner = sequence.take_owner();
-    if owner.is_some() && columns::identity_owner(&editor.catalog, table).is_some() {
+    let is_identity =
+        |(owner, column)| editor.table(owner).column(column).and_then(|it| it.identity_sequence()) == Some(table.oid);
+    if owner.is_some() && old.owned_by.is_some_and(is_identity) {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot change ownership of identity sequence"));
     }
     let restart = sequence.restart;
@@ -165,10 +148,10 @@ async fn begin(editor: &Editor<'_>) -> SqlResult<Transaction> {
 /// `OWNED BY table.column` (`None` within: NONE).
 type Owner = Option<(ObjectName, Name)>;
 
-fn find_owner(editor: &mut Editor<'_>, owner: &Owner, schema: Oid) -> SqlResult<Option<(Oid, ColumnId)>> {
+fn find_owner(editor: &Editor<'_>, owner: &Owner, schema: Oid) -> SqlResult<Option<(Oid, ColumnId)>> {
     let Some((table_name, column_name)) = owner else { return Ok(None) };
     let table = editor.relation(table_name)?;
-    if !matches!(table.kind, RelationKind::Table { .. }) {
+    if !table.is_table() {
         return Err(SqlError::new(
             sqlstate::WRONG_OBJECT_TYPE,
             format!("sequence cannot be owned by relation \"{}\"", table.name),
@@ -184,30 +167,7 @@ fn find_owner(editor: &mut Editor<'_>, owner: &Owner, schema: Oid) -> SqlResult<
         let message = format!("column \"{column_name}\" of relation \"{}\" does not exist", table.name);
         return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
     };
-    editor.rely_on((DescriptorKind::Relation, table.oid));
     Ok(Some((table.oid, column.id)))
-}
-
-/// The sequence that a text names: a name as SQL writes it, perhaps qualified, or an OID.
-pub fn by_text(editor: &Editor<'_>, text: &str) -> SqlResult<Oid> {
-    let table = match text.parse() {
-        Ok(oid) => editor.catalog.table(Oid(oid)).cloned(),
-        Err(_) => {
-            let parts = catalog::quote::split_name(text)?;
-            let (schema, name) = match &parts[..] {
-                [name] => (None, name),
-                [.., schema, name] => (Some(schema.as_str()), name),
-                [] => return Err(SqlError::new(sqlstate::INVALID_NAME, "invalid name syntax")),
-            };
-            editor.catalog.resolve_relation(editor.cx.path, schema, name).cloned()
-        }
-    };
-    let table =
-        table.ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{text}\" does not exist")))?;
-    if !matches!(table.kind, RelationKind::Sequence(_)) {
-        return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", table.name)));
-    }
-    Ok(table.oid)
 }
 
 /// A sequence while its options are being read: what was said, and what was not.
@@ -361,10 +321,4 @@ fn bounds(ty: SqlType) -> (i64, i64) {
         SqlType::INT4 => (i32::MIN.into(), i32::MAX.into()),
         _ => (i64::MIN, i64::MAX),
     }
-}
-
-/// The sequence of an identity column. The column may own others, such as the one that it had as a serial column.
-pub fn of_identity(editor: &Editor<'_>, table: Oid, column: ColumnId) -> Option<Table> {
-    let mut relations = editor.catalog.relations(editor.database()).into_iter();
-    relations.find(|relation| columns::identity_owner(&editor.catalog, relation) == Some((table, column))).cloned()
 }

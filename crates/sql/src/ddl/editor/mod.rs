@@ -1,106 +1,119 @@
-//! One statement's changes: made on a copy of the catalog, then locked, then written.
+//! The changes of one statement. They are made on a copy of the catalog, then locked, then written.
+
+pub mod bind;
+pub mod lookup;
+mod presplit;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use expr::casts::CastContext;
-use expr::{Datum, Expr, Oid, SqlType, types};
-use keyspace::{IndexId, Key, TableId, catalog_version_key, index_span, table_span};
-use txn::{LockMode, LockSpec, LockWait, Visible};
+use catalog::rows::{descriptor_key, name_key, name_value};
+use catalog::{
+    Catalog, Descriptor, DescriptorId, DescriptorKind, Notice, ObjectId, RelationKind, Retry, SCHEMA_CHANGED,
+    SearchPath, SqlError, SqlResult, TRY_AGAIN, Table, TableDescriptor, builtin, rows,
+};
+use expr::{Oid, types};
+use keyspace::{IndexId, Key, TableId, index_span, table_span};
+use txn::{LockMode, LockSpec, LockWait};
 
-use crate::ddl::AfterCommit;
-use crate::ddl::DdlContext;
-use crate::ddl::DdlOutcome;
-use crate::ddl::object::dependencies::Dependents;
-use crate::ddl::walk;
-use catalog::Notice;
-use catalog::Retry;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::rows::{self, NameClass, descriptor_key, name_key, name_value};
-use catalog::{Catalog, ColumnDescriptor, Descriptor, DescriptorKind, RelationKind, Table, TableDescriptor, builtin};
-use catalog::{SCHEMA_CHANGED, TRY_AGAIN};
-use planner::bind::{self, Bound, Environment};
-use syntax::ast::{At, ObjectName, Query, Statement, TypeName};
+use crate::ddl::{AfterCommit, DdlContext, DdlOutcome};
 
 pub struct Editor<'a> {
     pub cx: DdlContext<'a>,
-    /// As the statement has made it so far.
+    /// The catalog with the statement's changes so far.
     pub catalog: Catalog,
-    locks: BTreeMap<Key, LockMode>,
-    writes: BTreeMap<Key, Option<Bytes>>,
-    /// Objects of which the statement must know everything that depends on them.
-    exclusive: BTreeSet<Oid>,
-    after_commit: Vec<AfterCommit>,
-    /// [`DdlOutcome::unfinished`]
+    /// The session's search path. CREATE SCHEMA extends it for its elements.
+    pub path: SearchPath,
+    /// See [`DdlOutcome::unfinished`].
     pub unfinished: Option<Oid>,
     /// The number of rows that the statement stored from a query, for its command tag.
     pub selected: Option<u64>,
-    has_changed: bool,
+    /// The earlier descriptors of the tables whose primary key the statement has dropped.
+    pub lost_primary_key: Vec<Table>,
+    locks: BTreeMap<Key, LockMode>,
+    writes: BTreeMap<Key, Option<Bytes>>,
+    /// See [`Editor::lock_with_dependents`].
+    exclusive: BTreeSet<ObjectId>,
+    /// The highest cluster version that a saved descriptor needs.
+    required_version: Option<u32>,
+    after_commit: Vec<AfterCommit>,
+    /// The descriptors in `writes`.
+    changed: BTreeSet<DescriptorId>,
 }
-
-/// What kind of object is locked or written: its descriptor's kind and OID.
-type Object = (DescriptorKind, Oid);
 
 impl<'a> Editor<'a> {
     pub fn new(cx: DdlContext<'a>) -> Editor<'a> {
-        let catalog = Catalog::clone(cx.catalog);
         Editor {
+            catalog: Catalog::clone(cx.catalog),
+            path: cx.path.clone(),
             cx,
-            catalog,
+            unfinished: None,
+            selected: None,
+            lost_primary_key: Vec::new(),
             locks: BTreeMap::new(),
             writes: BTreeMap::new(),
             exclusive: BTreeSet::new(),
+            required_version: None,
             after_commit: Vec::new(),
-            unfinished: None,
-            selected: None,
-            has_changed: false,
+            changed: BTreeSet::new(),
         }
     }
 
-    // ---- numbers ----
+    /// A shared copy of the catalog as changed so far.
+    pub fn snapshot(&self) -> Arc<Catalog> {
+        Arc::new(self.catalog.clone())
+    }
+
+    // ---- identifiers ----
 
     pub async fn oid(&self) -> SqlResult<Oid> {
-        Ok(self.cx.ids.oid().await?)
+        let oid = self.cx.ids.oid().await?;
+        if oid > types::OBJECT_OID_MAX {
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "the cluster has used all object identifiers"));
+        }
+        Ok(oid)
     }
 
     pub async fn storage(&self) -> SqlResult<TableId> {
         Ok(self.cx.ids.storage().await?)
     }
 
-    /// A place for a table's rows that nobody else can know before the transaction has committed.
+    /// A storage id for a table's rows. It is private until the commit, so rows can be written to it in advance.
     pub async fn table_storage(&self) -> SqlResult<TableId> {
         let storage = self.storage().await?;
         self.cx.txn.own(table_span(storage), Some(rows::ahead_rows(storage, None)));
         Ok(storage)
     }
 
-    /// Nobody else can know the id of this index before the transaction has committed.
+    /// Declares a new index private until the commit, so that its entries can be written in advance.
     pub fn own_index(&self, storage: TableId, index: IndexId) {
         self.cx.txn.own(index_span(storage, index), Some(rows::ahead_rows(storage, Some(index))));
     }
 
-    // ---- deciding ----
+    // ---- locks ----
 
-    /// Nobody else may change it until the transaction ends.
-    pub fn lock(&mut self, object: Object) {
-        self.lock_key(descriptor_key(object.0, object.1), LockMode::Update);
+    /// Keeps other transactions from changing a descriptor or depending on it.
+    pub fn lock(&mut self, id: DescriptorId) {
+        self.lock_descriptor(id, LockMode::Update);
     }
 
-    /// It stays there until the transaction ends; others may rely on it too.
-    pub fn rely_on(&mut self, object: Object) {
-        if !builtin::is_builtin_schema(object.1) {
-            self.lock_key(descriptor_key(object.0, object.1), LockMode::KeyShare);
+    /// Keeps other transactions from changing a descriptor. They may still depend on it.
+    pub fn rely_on(&mut self, id: DescriptorId) {
+        self.lock_descriptor(id, LockMode::KeyShare);
+    }
+
+    /// Like [`Editor::lock`], and restarts the statement if the object's dependents have changed since its snapshot.
+    /// The lock alone cannot detect that, because adding a dependent does not write the object's row.
+    pub fn lock_with_dependents(&mut self, object: ObjectId) {
+        self.lock(object.descriptor());
+        self.exclusive.insert(object);
+    }
+
+    fn lock_descriptor(&mut self, (kind, oid): DescriptorId, mode: LockMode) {
+        if self.catalog.get(kind, oid).is_some_and(|(_, descriptor)| !self.catalog.is_temporary(&descriptor)) {
+            self.lock_key(descriptor_key(kind, oid), mode);
         }
-    }
-
-    /// Like [`Editor::lock`], and what depends on the object when the lock is granted is what depended on it when the
-    /// statement decided: who adds a dependant [relies on](Editor::rely_on) it without changing its row, so that the
-    /// lock alone would not tell.
-    pub fn lock_with_dependents(&mut self, object: Object) {
-        self.lock(object);
-        self.exclusive.insert(object.1);
     }
 
     fn lock_key(&mut self, key: Key, mode: LockMode) {
@@ -108,84 +121,109 @@ impl<'a> Editor<'a> {
         *held = mode.max(*held);
     }
 
-    fn write(&mut self, key: Key, value: Option<Bytes>) {
-        self.writes.insert(key, value);
-        self.has_changed = true;
+    // ---- changes ----
+
+    pub fn descriptor(&self, (kind, oid): DescriptorId) -> Option<Descriptor> {
+        self.catalog.get(kind, oid).map(|(_, descriptor)| descriptor)
     }
 
-    /// Writes a new descriptor or a new version of one, and what has changed of its names.
-    pub fn save(&mut self, descriptor: Descriptor) {
-        let object = (descriptor.kind(), descriptor.oid());
-        let old = self.catalog.get(object.0, object.1).map(|(_, old)| old);
-        if old.is_some() {
-            self.lock(object);
+    /// Adds or replaces a descriptor, and locks the objects on which it has come to depend.
+    pub fn save(&mut self, descriptor: impl Into<Descriptor>) {
+        let descriptor = descriptor.into();
+        let (id, old) = (descriptor.id(), self.descriptor(descriptor.id()));
+        self.required_version = self.required_version.max(descriptor.required_version());
+        self.lock(id);
+        self.catalog.put_own(descriptor.clone());
+        if self.catalog.is_temporary(&descriptor) {
+            return;
         }
-        let (before, after) = (old.as_ref().map(names_of).unwrap_or_default(), names_of(&descriptor));
-        self.save_names(&before, &after);
-        self.write(descriptor_key(object.0, object.1), Some(descriptor.encode().into()));
-        if let Descriptor::Relation(table) = &descriptor {
-            self.cx.used.define(table);
-        }
-        self.catalog.put_own(descriptor);
+        let known = old.as_ref().map(referenced_by).unwrap_or_default();
+        referenced_by(&descriptor).difference(&known).for_each(|referenced| self.rely_on(*referenced));
+        self.write_names(old.as_ref(), Some(&descriptor));
+        self.write_descriptor(&descriptor, Some(self.catalog.encode(&descriptor).into()));
     }
 
     pub fn save_table(&mut self, mut table: TableDescriptor) -> Table {
         table.record_min_version();
         let table = Arc::new(table);
         let before = self.catalog.table(table.oid).cloned();
-        crate::ddl::table::split::spread(self, &table, before.as_ref());
+        self.after_commit.extend(presplit::of_table(&self.cx, &table, before.as_ref()));
         self.save(Descriptor::Relation(table.clone()));
         table
     }
 
-    /// Takes a descriptor and its names away.
-    pub fn delete(&mut self, object: Object) {
-        let Some((_, old)) = self.catalog.get(object.0, object.1) else { return };
-        self.lock(object);
-        self.save_names(&names_of(&old), &Names::new());
-        self.write(descriptor_key(object.0, object.1), None);
-        if let Descriptor::Relation(table) = &old {
+    /// Saves the views on a relation again. Nodes of earlier releases read a view as text with current names in it, and
+    /// a view that they wrote must be stored in bound form before those names change.
+    pub fn resave_views_on(&mut self, relation: Oid) {
+        for view in self.catalog.views_on(relation).into_iter().cloned().collect::<Vec<_>>() {
+            self.save(Descriptor::Relation(view));
+        }
+    }
+
+    /// Removes a descriptor and its names, if it exists.
+    pub fn delete(&mut self, id: DescriptorId) {
+        let Some(old) = self.descriptor(id) else { return };
+        if !self.catalog.is_temporary(&old) {
+            self.lock(id);
+            self.write_names(Some(&old), None);
+            self.write_descriptor(&old, None);
+        }
+        self.catalog.remove_own(id.0, id.1);
+    }
+
+    fn write_descriptor(&mut self, descriptor: &Descriptor, value: Option<Bytes>) {
+        if let Descriptor::Relation(table) = descriptor {
             self.cx.used.define(table);
         }
-        self.catalog.remove_own(object.0, object.1);
+        self.writes.insert(descriptor_key(descriptor.kind(), descriptor.oid()), value);
+        self.changed.insert(descriptor.id());
     }
 
-    fn save_names(&mut self, before: &Names, after: &Names) {
-        for (name, oid) in after {
-            if before.get(name) != Some(oid) {
-                let key = name_key(name.0, name.1, &name.2);
-                self.lock_key(key.clone(), LockMode::Update);
-                self.write(key, Some(name_value(*oid)));
-            }
-        }
-        for name in before.keys().filter(|name| !after.contains_key(name)) {
-            let key = name_key(name.0, name.1, &name.2);
+    /// Name rows make two transactions that take the same name conflict.
+    fn write_names(&mut self, before: Option<&Descriptor>, after: Option<&Descriptor>) {
+        let [before, after] = [before, after].map(|descriptor| {
+            let names = descriptor.map(Descriptor::names).unwrap_or_default().into_iter();
+            names.map(|it| (name_key(it.class, it.parent, &it.name), it.oid)).collect::<BTreeMap<Key, Oid>>()
+        });
+        for (key, oid) in after.iter().filter(|(key, oid)| before.get(*key) != Some(oid)) {
             self.lock_key(key.clone(), LockMode::Update);
-            // A name that was given to another object in the same statement stays.
-            if !matches!(self.writes.get(&key), Some(Some(_))) {
-                self.write(key, None);
-            }
+            self.writes.insert(key.clone(), Some(name_value(*oid)));
+        }
+        for key in before.keys().filter(|key| !after.contains_key(*key)) {
+            self.lock_key(key.clone(), LockMode::Update);
+            self.writes.insert(key.clone(), None);
         }
     }
 
-    /// A row that only this transaction writes: a sequence's value, a note for garbage collection.
+    /// Writes a row that no other transaction writes, and that therefore needs no lock.
     pub fn write_row(&mut self, key: Key, value: Bytes) {
-        self.write(key, Some(value));
+        self.writes.insert(key, Some(value));
     }
 
-    /// The rows under a storage id are no longer reachable (rule 35).
+    /// Schedules the rows under a storage id for garbage collection (protocol rule 35).
     pub fn drop_storage(&mut self, storage: TableId) {
-        self.write(rows::dropped_key(storage, None), Some(rows::dropped_value()));
+        self.write_row(rows::dropped_key(storage, None), rows::dropped_value());
     }
 
-    /// The same for the entries of one index of a table that stays.
+    /// Schedules the entries of one index for garbage collection.
     pub fn drop_index(&mut self, storage: TableId, index: IndexId) {
-        self.write(rows::dropped_key(storage, Some(index)), Some(rows::dropped_value()));
+        self.write_row(rows::dropped_key(storage, Some(index)), rows::dropped_value());
+    }
+
+    /// Gives a table or materialized view new, empty storage.
+    pub async fn replace_storage(&mut self, table: &mut TableDescriptor) -> SqlResult<()> {
+        if let RelationKind::Table { storage } | RelationKind::MaterializedView { storage, .. } = &mut table.kind {
+            self.drop_storage(*storage);
+            *storage = self.table_storage().await?;
+        }
+        Ok(())
     }
 
     pub fn after_commit(&mut self, action: AfterCommit) {
         self.after_commit.push(action);
     }
+
+    // ---- messages ----
 
     pub fn notice(&self, state: &'static str, message: impl Into<String>) {
         self.notice_error(SqlError::new(state, message));
@@ -199,257 +237,93 @@ impl<'a> Editor<'a> {
         self.cx.host.notice(Notice { severity: "WARNING", error: SqlError::new(state, message) });
     }
 
-    /// The catalog as changed so far, to bind expressions against.
-    pub fn snapshot(&self) -> Arc<Catalog> {
-        Arc::new(self.catalog.clone())
-    }
-
-    // ---- what is written in expressions ----
-
-    /// The type that a type name means.
-    pub fn bind_type(&self, ty: &TypeName) -> SqlResult<SqlType> {
-        bind::resolve_type(ty, self.cx.source)
-    }
-
-    /// The value that a column's default gives; NULL if it has none.
-    pub fn bind_default(&self, column: &ColumnDescriptor) -> SqlResult<Expr> {
-        let Some(text) = &column.default else { return Ok(Expr::Const { value: Datum::Null, ty: column.ty }) };
-        let mut names_column = false;
-        walk::column_names(&syntax::parse_expression(text)?, &mut |_| names_column = true);
-        if names_column {
-            return Err(SqlError::new(
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "cannot use column reference in DEFAULT expression",
-            ));
+    /// Fails with an error about a missing or duplicate object, unless IF [NOT] EXISTS turns it into a notice.
+    pub fn skip_or_fail(&self, may_skip: bool, error: SqlError) -> SqlResult<()> {
+        if !may_skip {
+            return Err(error);
         }
-        // Once as it is, for the words about its type.
-        let no_table = Arc::new(TableDescriptor::empty(Oid(0), Oid(0), Oid(0), "", RelationKind::Virtual));
-        let own = bind::type_of(&bind::bind_over_row(&self.catalog, self.cx.path, &no_table, text, None)?);
-        if own != SqlType::UNKNOWN && !expr::resolve::can_coerce(own.oid, column.ty.oid, CastContext::Assignment) {
-            let (name, wanted) = (&column.name, types::format_type(column.ty.oid, None));
-            let own = types::format_type(own.oid, None);
-            let message = format!("column \"{name}\" is of type {wanted} but default expression is of type {own}");
-            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message)
-                .with_hint("You will need to rewrite or cast the expression."));
+        let mut notice = SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, format!("{}, skipping", error.0.message));
+        if !lookup::is_missing(&error) && error.state() != sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE {
+            notice.0.state = error.0.state;
         }
-        let bound = bind::bind_column_default(&self.catalog, self.cx.path, column)?;
-        Ok(bound.unwrap_or(Expr::Const { value: Datum::Null, ty: column.ty }))
+        self.notice_error(notice);
+        Ok(())
     }
 
-    /// A condition over the visible columns of a table.
-    pub fn bind_check(&self, table: &TableDescriptor, text: &str) -> SqlResult<Expr> {
-        let table = Arc::new(table.clone());
-        let bound = bind::bind_over_row(&self.catalog, self.cx.path, &table, text, None)?;
-        match bind::type_of(&bound) {
-            SqlType::BOOL => Ok(bound),
-            SqlType::UNKNOWN => bind::bind_over_row(&self.catalog, self.cx.path, &table, text, Some(SqlType::BOOL)),
-            other => {
-                let ty = types::format_type(other.oid, None);
-                Err(SqlError::new(
-                    sqlstate::DATATYPE_MISMATCH,
-                    format!("argument of CHECK must be type boolean, not type {ty}"),
-                ))
-            }
-        }
-    }
+    // ---- writing ----
 
-    /// An expression over the visible columns of a table, as a value of `ty` if that is given.
-    pub fn bind_over(&self, table: &TableDescriptor, text: &str, ty: Option<SqlType>) -> SqlResult<Expr> {
-        bind::bind_over_row(&self.catalog, self.cx.path, &Arc::new(table.clone()), text, ty)
-    }
-
-    pub fn bind_query(&self, query: &Query) -> SqlResult<Bound> {
-        let statement = Statement::Query(Box::new(query.clone()));
-        let environment = Environment::new(&self.catalog, self.cx.path, self.cx.source);
-        bind::bind(&statement, environment)
-    }
-
-    /// [`bind::stars`] of a query that has a text of its own.
-    pub fn stars(&self, source: &str, query: &Query) -> SqlResult<Vec<(At, String)>> {
-        let statement = Statement::Query(Box::new(query.clone()));
-        let (catalog, path) = (&self.catalog, self.cx.path);
-        bind::stars(&statement, Environment::new(catalog, path, source))
-    }
-
-    // ---- names ----
-
-    pub fn database(&self) -> Oid {
-        self.cx.path.database
-    }
-
-    /// A qualified name may name its database, if it is this one.
-    pub fn check_database(&self, name: &ObjectName) -> SqlResult<()> {
-        let Some(database) = &name.database else { return Ok(()) };
-        let here = self.catalog.database_by_oid(self.database());
-        if here.is_some_and(|here| here.name == database.text) {
-            return Ok(());
-        }
-        Err(SqlError::new(
-            sqlstate::FEATURE_NOT_SUPPORTED,
-            format!("cross-database references are not implemented: \"{name}\""),
-        ))
-    }
-
-    /// The schema that a new object with this name goes to.
-    pub fn creation_schema(&self, name: &ObjectName) -> SqlResult<Oid> {
-        self.check_database(name)?;
-        let Some(schema) = &name.schema else {
-            let schema = self.cx.path.creation();
-            return schema.ok_or_else(|| {
-                SqlError::new(sqlstate::INVALID_SCHEMA_NAME, "no schema has been selected to create in")
-            });
-        };
-        let schema = self.schema_named(&schema.text)?;
-        if builtin::is_builtin_schema(schema) {
-            return Err(SqlError::new(
-                sqlstate::INSUFFICIENT_PRIVILEGE,
-                format!("permission denied to create \"{name}\""),
-            )
-            .with_detail("System catalog modifications are currently disallowed."));
-        }
-        Ok(schema)
-    }
-
-    pub fn schema_named(&self, name: &str) -> SqlResult<Oid> {
-        let schema = self.catalog.schema(self.database(), name);
-        Ok(schema
-            .ok_or_else(|| SqlError::new(sqlstate::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist")))?
-            .oid)
-    }
-
-    pub fn schema_name(&self, schema: Oid) -> &str {
-        self.catalog.schema_by_oid(schema).map_or("", |schema| &schema.name)
-    }
-
-    /// Any table, view or sequence; 42P01 if there is none.
-    pub fn relation(&self, name: &ObjectName) -> SqlResult<Table> {
-        self.check_database(name)?;
-        let table = self.find_relation(name).ok_or_else(|| no_relation(name))?;
-        table.check_supported()?;
-        Ok(table)
-    }
-
-    pub fn find_relation(&self, name: &ObjectName) -> Option<Table> {
-        let schema = name.schema.as_ref().map(|schema| schema.text.as_str());
-        self.catalog.resolve_relation(self.cx.path, schema, &name.name.text).cloned()
-    }
-
-    /// The table of the index with this name, and the index's OID.
-    pub fn find_index(&self, name: &ObjectName) -> SqlResult<Option<(Table, Oid)>> {
-        self.check_database(name)?;
-        let schema = name.schema.as_ref().map(|schema| schema.text.as_str());
-        let found = self.catalog.index_by_name(self.cx.path, schema, &name.name.text);
-        Ok(found.map(|(table, index)| (table.clone(), index.oid)))
-    }
-
-    /// The relation that the text of a `regclass` literal names.
-    pub fn find_literal(&self, text: &str) -> Option<Table> {
-        if let Ok(oid) = text.parse() {
-            return self.catalog.table(Oid(oid)).cloned();
-        }
-        let mut parts = catalog::quote::split_name(text).ok()?;
-        let name = parts.pop()?;
-        self.catalog.resolve_relation(self.cx.path, parts.last().map(String::as_str), &name).cloned()
-    }
-
-    /// The name is free, or it is an error.
-    pub fn check_free(&self, schema: Oid, name: &str) -> SqlResult<()> {
-        match self.catalog.name_in(schema, name) {
-            None => Ok(()),
-            Some(_) => Err(SqlError::new(sqlstate::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"))),
-        }
-    }
-
-    // ---- locking and writing ----
-
-    /// Locks what was decided upon and writes it to the transaction's buffer. The statement may go on deciding after
-    /// that, and ends with another one.
+    /// Takes the locks and writes the changes so far to the transaction's buffer.
     pub async fn flush(&mut self) -> SqlResult<()> {
+        self.check_cluster_version().await?;
         let mut modes: BTreeMap<LockMode, Vec<Key>> = BTreeMap::new();
         for (key, mode) in std::mem::take(&mut self.locks) {
             modes.entry(mode).or_default().push(key);
         }
         for (mode, keys) in modes.into_iter().rev() {
             let lock = LockSpec { mode, wait: LockWait::Block { timeout: None }, absent_too: true };
-            self.cx.txn.get_many(&keys, Some(lock), Visible::Everything, false).await?;
+            self.cx.txn.get(self.cx.txn.snapshot().with_own_writes(), &keys, Some(lock)).await?;
         }
         self.check_dependents().await?;
         for (key, value) in std::mem::take(&mut self.writes) {
-            let is_gone = value.is_none();
-            self.cx.txn.put(key, value, is_gone)?;
+            let is_deleted = value.is_none();
+            self.cx.txn.put(key, value, is_deleted)?;
         }
-        if self.has_changed {
-            self.cx.txn.mark_catalog_change(catalog_version_key());
+        if !self.changed.is_empty() {
+            catalog::record_changes(self.cx.txn, std::mem::take(&mut self.changed)).await?;
         }
         Ok(())
     }
 
-    /// See [`Editor::lock_with_dependents`].
+    async fn check_cluster_version(&mut self) -> SqlResult<()> {
+        match self.required_version.take() {
+            Some(version) => self.require_version(version, "this statement").await,
+            None => Ok(()),
+        }
+    }
+
+    /// Fails with 0A000 unless every node supports the cluster version that `feature` needs.
+    pub async fn require_version(&self, version: u32, feature: &str) -> SqlResult<()> {
+        if self.cx.host.works_at(version).await {
+            return Ok(());
+        }
+        Err(SqlError::not_supported(format!("{feature} in a cluster with nodes of an older version"))
+            .with_detail(format!("It requires cluster version {version}."))
+            .with_hint("Upgrade all nodes, and decommission those that are gone."))
+    }
+
     async fn check_dependents(&mut self) -> SqlResult<()> {
         let exclusive = std::mem::take(&mut self.exclusive);
         if exclusive.is_empty() {
             return Ok(());
         }
         let cache = self.cx.used.cache();
-        let fresh = cache.client().oracle().fresh().await?;
-        let now = cache.at(fresh, None).await?;
+        let now = cache.at(cache.client().oracle().fresh().await?, None).await?;
         let then = cache.at(self.cx.txn.stamp(), None).await?;
         if now.base() == then.base() {
             return Ok(());
         }
-        let (now, then) = (Dependents::of(&now, self.database()), Dependents::of(&then, self.database()));
-        let Some(changed) = exclusive.into_iter().find(|object| now.on(*object) != then.on(*object)) else {
+        let Some(changed) = exclusive.into_iter().find(|it| now.dependents(*it) != then.dependents(*it)) else {
             return Ok(());
         };
-        let name =
-            self.catalog.table(changed).map_or_else(|| changed.to_string(), |table| format!("\"{}\"", table.name));
+        let object = catalog::Deparser::new(&then, &self.path).describe(changed);
         Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED)
-            .with_detail(format!("What depends on {name} was changed by a concurrent transaction."))
+            .with_detail(format!("A concurrent transaction changed the objects that depend on {object}."))
             .with_hint(TRY_AGAIN)
             .retryable(Retry::Statement))
     }
 
     pub async fn finish(mut self, tag: String) -> SqlResult<DdlOutcome> {
-        // Also those that the statement reached without naming them.
+        // This includes the tables that the statement reached through dependencies.
         self.cx.used.uses().iter().try_for_each(|(table, _)| table.check_supported())?;
         self.flush().await?;
-        let Editor { after_commit, unfinished, .. } = self;
-        Ok(DdlOutcome { tag, catalog: Arc::new(self.catalog), after_commit, unfinished })
+        let Editor { catalog, after_commit, unfinished, .. } = self;
+        Ok(DdlOutcome { tag, catalog: Arc::new(catalog), after_commit, unfinished })
     }
 }
 
-pub fn no_relation(name: &ObjectName) -> SqlError {
-    SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", shown(name)))
-}
-
-/// As PostgreSQL's messages show a name: with its schema if that was written.
-pub fn shown(name: &ObjectName) -> String {
-    match &name.schema {
-        Some(schema) => format!("{schema}.{}", name.name),
-        None => name.name.text.clone(),
-    }
-}
-
-/// The names an object takes up: class, parent, name → OID.
-type Names = BTreeMap<(NameClass, Oid, String), Oid>;
-
-fn names_of(descriptor: &Descriptor) -> Names {
-    let none = Oid(0);
-    let one = |class, parent, name: &String, oid| Names::from([((class, parent, name.clone()), oid)]);
-    match descriptor {
-        Descriptor::Database(database) => one(NameClass::Database, none, &database.name, database.oid),
-        Descriptor::Schema(schema) => one(NameClass::Schema, schema.database, &schema.name, schema.oid),
-        Descriptor::Role(role) => one(NameClass::Role, none, &role.name, role.oid),
-        Descriptor::Extension(extension) => {
-            one(NameClass::Extension, extension.database, &extension.name, extension.oid)
-        }
-        Descriptor::Comment(_) => Names::new(),
-        Descriptor::Relation(table) => {
-            let mut names = one(NameClass::Relation, table.schema, &table.name, table.oid);
-            for index in table.named_indexes() {
-                names.insert((NameClass::Relation, table.schema, index.name.clone()), index.oid);
-            }
-            names
-        }
-    }
+/// The other descriptors that must exist as long as this one does.
+fn referenced_by(descriptor: &Descriptor) -> BTreeSet<DescriptorId> {
+    let owner = descriptor.owner().filter(|owner| *owner != builtin::ROOT).map(|owner| (DescriptorKind::Role, owner));
+    let objects = descriptor.dependencies().into_iter().map(|edge| edge.referenced.descriptor());
+    objects.chain(owner).filter(|id| *id != descriptor.id()).collect()
 }

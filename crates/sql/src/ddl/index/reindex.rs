@@ -2,17 +2,18 @@
 //!
 //! The primary index holds the rows themselves, so there is nothing to rebuild it from.
 
+use std::collections::BTreeSet;
+
+use catalog::{IndexDescriptor, IndexState, RelationKind, SqlError, SqlResult, Table, TableDescriptor};
 use expr::Oid;
 use keyspace::IndexId;
+use syntax::ast::{ObjectName, Reindex, ReindexKind};
 
 use crate::ddl::Editor;
-use crate::ddl::editor::no_relation;
-use crate::ddl::table::constraints;
+use crate::ddl::editor::lookup;
+use crate::ddl::index::define;
+use crate::ddl::partition::scheme;
 use crate::ddl::table::rewrite;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{IndexState, RelationKind, Table, TableDescriptor};
-use syntax::ast::{ObjectName, Reindex, ReindexKind};
 
 pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()> {
     let name = &reindex.name;
@@ -21,10 +22,21 @@ pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()
             let Some((table, index)) = editor.find_index(name)? else {
                 return Err(wrong_kind(editor, name, "an index"));
             };
-            return rebuild(editor, &table, Some(index)).await;
+            let mut parts = BTreeSet::from([index]);
+            for member in scheme::tree(editor, &table) {
+                let is_part =
+                    |it: &&IndexDescriptor| it.oid == index || it.parent.is_some_and(|parent| parts.contains(&parent));
+                if let Some(part) = member.indexes.iter().find(is_part).map(|part| part.oid) {
+                    parts.insert(part);
+                    rebuild(editor, &member, Some(part)).await?;
+                }
+            }
+            return Ok(());
         }
         ReindexKind::Table => match editor.find_relation(name) {
-            Some(table) if matches!(table.kind, RelationKind::Table { .. } | RelationKind::Virtual) => vec![table],
+            Some(table) if table.is_table() || table.stores_rows() || table.kind == RelationKind::Virtual => {
+                scheme::tree(editor, &table)
+            }
             _ => return Err(wrong_kind(editor, name, "a table or materialized view")),
         },
         ReindexKind::Schema => {
@@ -50,12 +62,12 @@ pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()
 
 /// Rebuilds the index `only`, or all indexes of the table. An invalid index becomes valid.
 async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>) -> SqlResult<()> {
-    let RelationKind::Table { storage } = old.kind else { return Ok(()) };
+    let Some(storage) = old.storage().filter(|_| old.stores_rows()) else { return Ok(()) };
     let mut table = TableDescriptor::clone(old);
     let mut rebuilt: Vec<IndexId> = Vec::new();
     for (position, index) in old.indexes.iter().enumerate().skip(1) {
         if only.is_none_or(|only| only == index.oid) {
-            let id = constraints::index_id(editor, &mut table, true).await?;
+            let id = define::new_id(editor, &mut table, true).await?;
             editor.drop_index(storage, index.id);
             table.indexes[position].id = id;
             table.indexes[position].state = IndexState::Public;
@@ -75,7 +87,7 @@ async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>) -> Sql
 
 fn wrong_kind(editor: &Editor<'_>, name: &ObjectName, wanted: &str) -> SqlError {
     if editor.find_relation(name).is_none() && !editor.find_index(name).is_ok_and(|index| index.is_some()) {
-        return no_relation(name);
+        return lookup::no_relation(name);
     }
     SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not {wanted}", name.name))
 }

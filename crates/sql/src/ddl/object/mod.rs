@@ -1,6 +1,10 @@
 //! Statements that apply to objects of every kind: DROP, RENAME, SET SCHEMA, OWNER TO and COMMENT.
 
+pub mod address;
+pub mod cascade;
 pub mod comment;
-pub mod dependencies;
 pub mod drop;
+pub mod owner;
+pub mod remove;
 pub mod rename;
+pub mod set_schema;

@@ -1,49 +1,47 @@
 //! `WITH (…)` of an index.
 
-use crate::ddl::Editor;
-use crate::ddl::options::{self, Values, invalid};
-use catalog::IndexDescriptor;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::min_version::SHARDED_SINCE;
-use syntax::ast::{Name, Setting, SettingValue};
+use catalog::{IndexMethod, SqlError, SqlResult};
+use syntax::ast::Setting;
 
-const HASH_SHARDS: &str = "hash_shards";
-const SHARDS_MIN: u32 = 2;
-const SHARDS_MAX: u32 = 256;
+use crate::ddl::options;
+use crate::ddl::options::Values;
 
-/// In how many shards the index is to lie, if in several. Parameters that PostgreSQL has are accepted, without effect.
-pub async fn shards(editor: &Editor<'_>, settings: &[Setting]) -> SqlResult<Option<u32>> {
+pub const HASH_SHARDS: &str = "hash_shards";
+const SHARDS_MIN: i32 = 2;
+const SHARDS_MAX: i32 = 256;
+
+/// The number of shards, and PostgreSQL's own parameters. Those are validated and stored, and have no effect.
+pub fn parse(method: IndexMethod, settings: &[Setting]) -> SqlResult<(Option<u32>, Vec<(String, String)>)> {
     options::check_distinct(settings)?;
-    let mut shards = None;
+    let (mut shards, mut stored) = (None, Vec::new());
     for setting in settings {
         options::check_no_namespace(setting)?;
         let (name, value) = (setting.name.as_str(), options::value_of(setting));
-        match name {
-            HASH_SHARDS => shards = Some(count(&value)?),
-            "fillfactor" => options::check_value(name, &value, Some(Values::Integer(10, 100)))?,
-            _ => options::check_value(name, &value, (name == "deduplicate_items").then_some(Values::Boolean))?,
+        options::check_value(name, &value, parameter(method, name))?;
+        if name == HASH_SHARDS {
+            let malformed = |_| options::invalid(format!("invalid value for integer option \"{name}\": {value}"));
+            shards = Some(value.parse().map_err(malformed)?);
+        } else {
+            stored.push((name.to_owned(), value));
         }
     }
-    if shards.is_some() && !editor.cx.host.works_at(SHARDED_SINCE).await {
-        return Err(SqlError::not_supported(format!("{HASH_SHARDS} in a cluster with nodes of an older version"))
-            .with_hint("Upgrade all nodes, and decommission those that are gone."));
-    }
-    Ok(shards)
+    Ok((shards, stored))
 }
 
-fn count(text: &str) -> SqlResult<u32> {
-    let Ok(count) = text.parse::<i64>() else {
-        return Err(invalid(format!("invalid value for integer option \"{HASH_SHARDS}\": {text}")));
-    };
-    match u32::try_from(count) {
-        Ok(count) if (SHARDS_MIN..=SHARDS_MAX).contains(&count) => Ok(count),
-        _ => Err(invalid(format!("value {text} out of bounds for option \"{HASH_SHARDS}\""))
-            .with_detail(format!("Valid values are between \"{SHARDS_MIN}\" and \"{SHARDS_MAX}\"."))),
-    }
+fn parameter(method: IndexMethod, name: &str) -> Option<Values> {
+    use IndexMethod::{BTree, Brin, Gin, Gist, Hash, SpGist};
+    Some(match (method, name) {
+        (BTree | Hash, HASH_SHARDS) => Values::Integer(SHARDS_MIN, SHARDS_MAX),
+        (BTree | Hash | Gist | SpGist, "fillfactor") => Values::Integer(10, 100),
+        (BTree, "deduplicate_items") | (Gin, "fastupdate") | (Brin, "autosummarize") => Values::Boolean,
+        (Gin, "gin_pending_list_limit") => Values::Integer(64, i32::MAX),
+        (Gist, "buffering") => Values::BooleanOrAuto,
+        (Brin, "pages_per_range") => Values::Integer(1, 131_072),
+        _ => return None,
+    })
 }
 
-/// ALTER INDEX … SET and RESET. The number of shards is part of every key, and stays as it is.
+/// ALTER INDEX cannot change the number of shards, which is part of every key.
 pub fn check_alterable(settings: &[Setting]) -> SqlResult<()> {
     if settings.iter().any(|setting| setting.name.as_str() == HASH_SHARDS) {
         return Err(SqlError::not_supported("changing hash_shards of an index").with_hint("Create a new index."));
@@ -51,19 +49,10 @@ pub fn check_alterable(settings: &[Setting]) -> SqlResult<()> {
     Ok(())
 }
 
-/// With what an index like this one is made.
-pub fn of(index: &IndexDescriptor) -> Vec<Setting> {
-    let setting = |shards: u32| {
-        let value = Some(SettingValue::Number(shards.to_string()));
-        Setting { namespace: None, name: Name::new(HASH_SHARDS, 0), value }
-    };
-    index.shards.map(setting).into_iter().collect()
-}
-
-/// 22023: a table does not have what is said of one of its indexes.
+/// Adds a hint to the error for an index parameter that was given for a table.
 pub fn hint_for_table(error: SqlError, parameter: &str) -> SqlError {
     match parameter {
-        HASH_SHARDS => error.with_hint("Say it of an index: PRIMARY KEY WITH (hash_shards = 8)."),
+        HASH_SHARDS => error.with_hint("Set it on an index: PRIMARY KEY WITH (hash_shards = 8)."),
         _ => error,
     }
 }

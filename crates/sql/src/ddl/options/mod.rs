@@ -6,8 +6,7 @@
 pub mod index;
 mod placement;
 
-use catalog::SqlError;
-use catalog::SqlResult;
+use catalog::{SqlError, SqlResult};
 use syntax::ast::{ColumnHint, Name, Setting, SettingValue};
 
 /// The values that a parameter takes.
@@ -88,7 +87,12 @@ pub fn of_view(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
         check_no_namespace(setting)?;
         let (name, value) = (setting.name.as_str(), value_of(setting));
         if name == "check_option" {
-            return Err(SqlError::not_supported("WITH CHECK OPTION"));
+            if !["local", "cascaded"].iter().any(|known| known.eq_ignore_ascii_case(&value)) {
+                return Err(invalid(format!("invalid value for enum option \"{name}\": {value}"))
+                    .with_detail("Valid values are \"local\" and \"cascaded\"."));
+            }
+            options.push((name.to_owned(), value));
+            continue;
         }
         // Every role may read every table, so a view's owner and its invoker see the same rows.
         let values = matches!(name, "security_barrier" | "security_invoker").then_some(Values::Boolean);
@@ -195,4 +199,19 @@ pub fn boolean(text: &str) -> Option<bool> {
 
 pub fn invalid(message: String) -> SqlError {
     SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+}
+
+/// SET (…): each given parameter replaces a stored one of its name.
+pub fn merge(stored: &mut Vec<(String, String)>, given: Vec<(String, String)>) {
+    stored.retain(|(name, _)| given.iter().all(|(other, _)| other != name));
+    stored.extend(given);
+}
+
+/// RESET (…).
+pub fn reset(stored: &mut Vec<(String, String)>, settings: &[Setting]) -> SqlResult<()> {
+    if settings.iter().any(|setting| setting.value.is_some()) {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "RESET must not include values for parameters"));
+    }
+    stored.retain(|(name, _)| !settings.iter().any(|it| it.namespace.is_none() && it.name.text == *name));
+    Ok(())
 }

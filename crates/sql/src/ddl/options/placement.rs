@@ -2,10 +2,8 @@
 //!
 //! They are kept as they are given, and read by `TableDescriptor::placement_rules`.
 
+use catalog::{SqlError, SqlResult};
 use keyspace::Constraints;
-
-use catalog::SqlError;
-use catalog::SqlResult;
 
 /// False if it is none of them.
 pub fn check(name: &str, value: &str) -> SqlResult<bool> {

@@ -1,71 +1,308 @@
-//! Columns: types, serial, identity, defaults.
+//! Column definitions: types, defaults, generation expressions, serial and identity columns.
 
-use expr::{Oid, SqlType, TypeCategory, types};
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ddl::Editor;
-use crate::ddl::names;
-use crate::ddl::sequence::{self, SequenceSpec};
-use crate::ddl::text;
-use crate::ddl::time_literals;
-use catalog::SqlError;
-use catalog::SqlResult;
 use catalog::{
-    Catalog, ColumnDescriptor, ColumnId, DescriptorKind, Identity, RelationKind, SystemColumn, TableDescriptor,
+    ColumnDescriptor, ColumnId, Descriptor, Identity, ObjectId, OnCommit, Persistence, RelationKind, SqlError,
+    SqlResult, StoredExpr, SystemColumn, TableDescriptor, TypeDefinition, Volatility,
 };
-use syntax::ast::{self, ColumnConstraintKind, ColumnDefinition, ExprKind, SequenceOption, SourceExpr};
+use expr::{Collation, Oid, SqlType, TypeCategory};
+use planner::bind::Definition;
+use planner::plan::Field;
+use syntax::ast::{
+    self, ColumnConstraint, ColumnConstraintKind, ColumnDefinition, ExprKind, Name, SequenceOption, SourceExpr,
+    TypeName,
+};
 
-/// Columns of a table, dropped ones included.
+use crate::ddl::editor::lookup::Destination;
+use crate::ddl::sequence::SequenceSpec;
+use crate::ddl::{Editor, names, sequence};
+
+/// The limit includes dropped columns.
 const COLUMNS_MAX: usize = 1600;
 
-/// Adds the column of a definition, with its default but without its keys, checks and references. A serial or identity
-/// column brings its sequence along.
+/// A column's type as it was declared.
+#[derive(Clone, Copy)]
+pub struct ColumnType {
+    /// Can be a domain.
+    pub declared: SqlType,
+    pub collation: Option<Oid>,
+}
+
+impl ColumnType {
+    pub fn bind(editor: &Editor<'_>, ty: &TypeName, collation: Option<&[Name]>, column: &str) -> SqlResult<ColumnType> {
+        if ty.setof {
+            let message = format!("column \"{column}\" cannot be declared SETOF");
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+        let declared = check_storable(editor, editor.bind_type(ty)?, column)?;
+        let of_domain = || editor.catalog.domain_chain(declared.oid).find_map(|(_, domain)| domain.collation);
+        Ok(ColumnType { declared, collation: editor.bind_collation(declared, collation)?.or_else(of_domain) })
+    }
+
+    pub fn of(column: &ColumnDescriptor) -> ColumnType {
+        ColumnType { declared: column.declared_type(), collation: column.collation }
+    }
+
+    /// The type of a column that stores a column of a query's result.
+    pub fn of_field(editor: &Editor<'_>, field: &Field) -> ColumnType {
+        let table = field.origin.and_then(|(table, attnum)| Some((editor.catalog.table(table)?, attnum)));
+        let origin = table.and_then(|(table, attnum)| table.visible_columns().find(|column| column.attnum == attnum));
+        let declared = match field.ty {
+            SqlType::UNKNOWN => SqlType::TEXT,
+            // The modifier of `record` is valid only in this process.
+            ty if ty.record_columns().is_some() => ty.base(),
+            ty => origin
+                .filter(|origin| origin.ty.oid == ty.oid)
+                .and_then(|origin| origin.domain)
+                .map_or(ty, SqlType::from),
+        };
+        let collation = Some(field.ty.collation).filter(|collation| *collation != Collation::DEFAULT);
+        ColumnType { declared, collation: collation.map(Collation::oid) }
+    }
+
+    pub fn assign_to(self, editor: &Editor<'_>, column: &mut ColumnDescriptor) {
+        let base = editor.definitions().erase_domain(self.declared);
+        column.ty = base.with_collation(self.collation.map_or(Collation::DEFAULT, Collation::from_oid));
+        column.domain = (base.oid != self.declared.oid).then_some(self.declared.oid);
+        column.collation = self.collation;
+    }
+}
+
+/// Fails with 42P16 for a pseudo-type.
+pub fn check_storable(editor: &Editor<'_>, ty: SqlType, column: &str) -> SqlResult<SqlType> {
+    if ty.category() == TypeCategory::Pseudo || ty == SqlType::UNKNOWN {
+        let message = format!("column \"{column}\" has pseudo-type {}", editor.type_name(ty.oid));
+        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    Ok(ty)
+}
+
+/// Adds a column with its default, and with the sequence of a serial or identity column. Its generation expression and
+/// its other constraints are added later, because they can refer to columns that follow.
 pub async fn add(
     editor: &mut Editor<'_>,
     table: &mut TableDescriptor,
     definition: &ColumnDefinition,
 ) -> SqlResult<ColumnId> {
-    let name = &definition.name.text;
+    let (name, collation) = (definition.name.as_str(), definition.collation.as_deref());
     let serial = serial_type(&definition.ty);
     let ty = match serial {
-        Some(ty) => ty,
-        None => bind_type(editor, &definition.ty, name)?,
+        Some(declared) => ColumnType { declared, collation: editor.bind_collation(declared, collation)? },
+        None => ColumnType::bind(editor, &definition.ty, collation, name)?,
     };
-    let id = define(table, name, ty)?;
-    column_mut(table, id).collation = check_collation(ty, definition.collation.as_deref())?;
-    let mut nullability = Nullability::default();
+    let id = define(editor, table, name, ty)?;
+    check_compatible(table, name, serial.is_some(), &definition.constraints)?;
     if serial.is_some() {
         own_sequence(editor, table, id, &[], None).await?;
-        nullability.not_null = true;
     }
-    for constraint in &definition.constraints {
-        apply(editor, table, id, &constraint.kind, &mut nullability).await?;
-    }
-    column_mut(table, id).not_null |= nullability.not_null;
+    apply_constraints(editor, table, id, &definition.constraints).await?;
     Ok(id)
 }
 
 /// Appends a nullable column without a default.
-pub fn define(table: &mut TableDescriptor, name: &str, ty: SqlType) -> SqlResult<ColumnId> {
+pub fn define(editor: &Editor<'_>, table: &mut TableDescriptor, name: &str, ty: ColumnType) -> SqlResult<ColumnId> {
     check_name(table, name)?;
     if table.columns.iter().filter(|column| !column.hidden).count() >= COLUMNS_MAX {
-        return Err(SqlError::new(
-            sqlstate::TOO_MANY_COLUMNS,
-            format!("tables can have at most {COLUMNS_MAX} columns"),
-        ));
+        let message = format!("tables can have at most {COLUMNS_MAX} columns");
+        return Err(SqlError::new(sqlstate::TOO_MANY_COLUMNS, message));
     }
-    Ok(table.add_column(name, ty).id)
+    check_not_recursive(editor, table, ty.declared)?;
+    let column = table.add_column(name, ty.declared);
+    ty.assign_to(editor, column);
+    Ok(column.id)
+}
+
+/// Fails if `ty` contains the row type of `table` at any depth.
+pub fn check_not_recursive(editor: &Editor<'_>, table: &TableDescriptor, ty: SqlType) -> SqlResult<()> {
+    let mut pending: Vec<ObjectId> = ObjectId::of_type(ty.oid).into_iter().collect();
+    let mut seen = BTreeSet::new();
+    while let Some(object) = pending.pop() {
+        let members: Vec<Oid> = match editor.descriptor(object.descriptor()).filter(|_| seen.insert(object)) {
+            Some(Descriptor::Relation(relation)) if relation.oid == table.oid => {
+                let message = format!("composite type {} cannot be made a member of itself", table.name);
+                return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+            }
+            Some(Descriptor::Relation(relation)) => relation.visible_columns().map(|column| column.ty.oid).collect(),
+            Some(Descriptor::Type(ty)) => match &ty.kind {
+                TypeDefinition::Domain(domain) => vec![domain.base.oid],
+                TypeDefinition::Range(range) => vec![range.subtype],
+                TypeDefinition::Enum(_) => Vec::new(),
+            },
+            _ => Vec::new(),
+        };
+        pending.extend(members.into_iter().filter_map(ObjectId::of_type));
+    }
+    Ok(())
+}
+
+/// The column with this name, or 42703.
+pub fn named<'t>(table: &'t TableDescriptor, name: &str) -> SqlResult<&'t ColumnDescriptor> {
+    table.column_named(name).ok_or_else(|| {
+        SqlError::new(
+            sqlstate::UNDEFINED_COLUMN,
+            format!("column \"{name}\" of relation \"{}\" does not exist", table.name),
+        )
+    })
+}
+
+pub fn check_not_taken(table: &TableDescriptor, name: &str) -> SqlResult<()> {
+    match table.column_named(name) {
+        Some(_) => Err(SqlError::new(
+            sqlstate::DUPLICATE_COLUMN,
+            format!("column \"{name}\" of relation \"{}\" already exists", table.name),
+        )),
+        None => Ok(()),
+    }
 }
 
 pub fn check_name(table: &TableDescriptor, name: &str) -> SqlResult<()> {
     if table.column_named(name).is_some() {
-        return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
+        let message = format!("column \"{name}\" specified more than once");
+        return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, message));
     }
-    if SystemColumn::named(name).is_some() {
-        return Err(SqlError::new(
-            sqlstate::DUPLICATE_COLUMN,
-            format!("column name \"{name}\" conflicts with a system column name"),
-        ));
+    if SystemColumn::named(name).is_some() && (table.is_table() || table.stores_rows()) {
+        let message = format!("column name \"{name}\" conflicts with a system column name");
+        return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, message));
     }
+    Ok(())
+}
+
+/// Maps the columns of `source` to those of `target` with the same names, all of which must exist.
+pub fn by_name(source: &TableDescriptor, target: &TableDescriptor) -> impl Fn(ColumnId) -> ColumnId + use<> {
+    let ids: BTreeMap<&str, ColumnId> =
+        target.visible_columns().map(|column| (column.name.as_str(), column.id)).collect();
+    let pairs = source.visible_columns().filter_map(|column| Some((column.id, *ids.get(column.name.as_str())?)));
+    let pairs: BTreeMap<ColumnId, ColumnId> = pairs.collect();
+    move |id| pairs.get(&id).copied().unwrap_or(id)
+}
+
+/// Rejects constraints that contradict each other. A serial column has an implicit default and NOT NULL.
+fn check_compatible(
+    table: &TableDescriptor,
+    column: &str,
+    is_serial: bool,
+    constraints: &[ColumnConstraint],
+) -> SqlResult<()> {
+    use ColumnConstraintKind as Kind;
+    let count = |matches: fn(&Kind) -> bool| constraints.iter().filter(|it| matches(&it.kind)).count();
+    let defaults = count(|kind| matches!(kind, Kind::Default(_))) + usize::from(is_serial);
+    let identities = count(|kind| matches!(kind, Kind::Identity { .. }));
+    let generated = count(|kind| matches!(kind, Kind::GeneratedStored(_)));
+    let not_null = count(|kind| matches!(kind, Kind::NotNull)) + identities + usize::from(is_serial);
+    let conflicts = [
+        (not_null > 0 && count(|kind| matches!(kind, Kind::Null)) > 0, "conflicting NULL/NOT NULL declarations"),
+        (defaults > 1, "multiple default values specified"),
+        (identities > 1, "multiple identity specifications"),
+        (generated > 1, "multiple generation clauses specified"),
+        (defaults > 0 && identities > 0, "both default and identity specified"),
+        (defaults > 0 && generated > 0, "both default and generation expression specified"),
+        (identities > 0 && generated > 0, "both identity and generation expression specified"),
+    ];
+    match conflicts.into_iter().find(|(applies, _)| *applies) {
+        Some((_, what)) => Err(SqlError::new(
+            sqlstate::SYNTAX_ERROR,
+            format!("{what} for column \"{column}\" of table \"{}\"", table.name),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Applies NOT NULL, DEFAULT and identity.
+pub async fn apply_constraints(
+    editor: &mut Editor<'_>,
+    table: &mut TableDescriptor,
+    id: ColumnId,
+    constraints: &[ColumnConstraint],
+) -> SqlResult<()> {
+    for constraint in constraints {
+        match &constraint.kind {
+            ColumnConstraintKind::NotNull => column_mut(table, id).not_null = true,
+            ColumnConstraintKind::Default(default) => set_default(editor, column_mut(table, id), default)?,
+            ColumnConstraintKind::Identity { always, options } => {
+                own_sequence(editor, table, id, options, Some(identity(*always))).await?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+pub fn identity(always: bool) -> Identity {
+    if always { Identity::Always } else { Identity::ByDefault }
+}
+
+pub fn set_default(editor: &Editor<'_>, column: &mut ColumnDescriptor, default: &SourceExpr) -> SqlResult<()> {
+    // DEFAULT NULL is stored only where it overrides the default of a domain.
+    let is_redundant = matches!(default.expr.kind, ExprKind::Null) && column.domain.is_none();
+    let bound = editor.bind_default(default, &column.name, column.declared_type())?;
+    column.default = (!is_redundant).then(|| StoredExpr::new(bound));
+    Ok(())
+}
+
+/// Binds the generation expressions of new columns.
+pub fn add_generated(
+    editor: &Editor<'_>,
+    table: &mut TableDescriptor,
+    definitions: &[&ColumnDefinition],
+) -> SqlResult<()> {
+    for definition in definitions {
+        for constraint in &definition.constraints {
+            let ColumnConstraintKind::GeneratedStored(written) = &constraint.kind else { continue };
+            let column = named(table, definition.name.as_str())?;
+            let bound = editor.bind_expr(&written.expr, Definition::Generated(table))?;
+            if bound.volatility() != Volatility::Immutable {
+                return Err(SqlError::new(
+                    sqlstate::INVALID_OBJECT_DEFINITION,
+                    "generation expression is not immutable",
+                ));
+            }
+            let (id, bound) = (column.id, editor.assign_default(bound, &column.name, column.declared_type())?);
+            column_mut(table, id).generated = Some(StoredExpr::of_row(table, bound));
+        }
+    }
+    let used = table.visible_columns().filter_map(|column| column.generated.as_ref()).flat_map(StoredExpr::columns);
+    match used.filter_map(|id| table.column(id)).find(|column| column.generated.is_some()) {
+        Some(column) => Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            format!("cannot use generated column \"{}\" in column generation expression", column.name),
+        )
+        .with_detail("A generated column cannot reference another generated column.")),
+        None => Ok(()),
+    }
+}
+
+/// Creates a sequence that the column owns, and makes `nextval` of it the column's default.
+pub async fn own_sequence(
+    editor: &mut Editor<'_>,
+    table: &mut TableDescriptor,
+    id: ColumnId,
+    options: &[SequenceOption],
+    identity: Option<Identity>,
+) -> SqlResult<()> {
+    let column = table.column(id).expect("the column is one of the table's");
+    let ty = column.declared_type();
+    check_identity_type(ty)?;
+    if options.iter().any(|option| matches!(option, SequenceOption::As(_))) {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
+    }
+    let written = options.iter().find_map(|option| match option {
+        SequenceOption::SequenceName(name) => Some(name.name.text.clone()),
+        _ => None,
+    });
+    let chosen =
+        || names::choose_relation(&editor.catalog, table.schema, &table.name, Some(&column.name), "seq", |_| false);
+    let name = written.unwrap_or_else(chosen);
+    let mut descriptor = SequenceSpec::new(ty).with(editor, options)?.into_descriptor(editor.storage().await?);
+    descriptor.owned_by = Some((table.oid, id));
+    let persistence =
+        if table.is_temporary() { Persistence::Temporary(OnCommit::PreserveRows) } else { table.persistence };
+    let destination = Destination { schema: table.schema, persistence };
+    let relation = editor.new_relation(&destination, &name, RelationKind::Sequence(descriptor)).await?;
+    let sequence = sequence::save(editor, TableDescriptor { owner: table.owner, ..relation });
+    let column = column_mut(table, id);
+    (column.identity, column.not_null) = (identity, true);
+    column.default = Some(StoredExpr::next_value(sequence.oid, ty));
     Ok(())
 }
 
@@ -73,7 +310,7 @@ pub fn column_mut(table: &mut TableDescriptor, id: ColumnId) -> &mut ColumnDescr
     table.columns.iter_mut().find(|column| column.id == id).expect("the column is one of the table's")
 }
 
-/// `serial` and its sisters, which are no types.
+/// The integer type that `serial`, `smallserial` or `bigserial` stands for.
 fn serial_type(ty: &ast::TypeName) -> Option<SqlType> {
     let [name] = &ty.names[..] else { return None };
     if ty.dimensions > 0 || ty.setof {
@@ -87,108 +324,6 @@ fn serial_type(ty: &ast::TypeName) -> Option<SqlType> {
     })
 }
 
-pub fn bind_type(editor: &Editor<'_>, ty: &ast::TypeName, column: &str) -> SqlResult<SqlType> {
-    check_storable(editor.bind_type(ty)?, column)
-}
-
-/// 42P16 for a pseudo-type.
-pub fn check_storable(bound: SqlType, column: &str) -> SqlResult<SqlType> {
-    let category = bound.entry().map_or(TypeCategory::User, |entry| entry.category);
-    if category == TypeCategory::Pseudo || bound == SqlType::UNKNOWN {
-        let name = types::format_type(bound.oid, None);
-        return Err(SqlError::new(
-            sqlstate::INVALID_TABLE_DEFINITION,
-            format!("column \"{column}\" has pseudo-type {name}"),
-        ));
-    }
-    Ok(bound)
-}
-
-/// Text is compared byte by byte: the collations that do so are the ones there are. Returns the OID in `pg_collation`, or
-/// `None` for the default.
-pub fn check_collation(ty: SqlType, collation: Option<&[ast::Name]>) -> SqlResult<Option<Oid>> {
-    let Some([.., name]) = collation else { return Ok(None) };
-    let is_collatable = ty.entry().is_some_and(|entry| entry.collation != Oid(0));
-    if !is_collatable {
-        let ty = types::format_type(ty.oid, None);
-        return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, format!("collations are not supported by type {ty}")));
-    }
-    match name.as_str() {
-        "default" => Ok(None),
-        "C" => Ok(Some(Oid(950))),
-        "POSIX" => Ok(Some(Oid(951))),
-        "ucs_basic" => Ok(Some(Oid(12_340))),
-        "C.UTF-8" | "C.utf8" => Ok(Some(Oid(12_341))),
-        other if is_locale(other) => {
-            Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("collation \"{other}\" is not supported"))
-                .with_hint("Use \"C\", which is also the default."))
-        }
-        other => Err(SqlError::new(
-            sqlstate::UNDEFINED_OBJECT,
-            format!("collation \"{other}\" for encoding \"UTF8\" does not exist"),
-        )),
-    }
-}
-
-/// True for the names that PostgreSQL takes from the operating system and from ICU: `en_US.utf8`, `de-x-icu`.
-fn is_locale(name: &str) -> bool {
-    name.ends_with("-x-icu")
-        || matches!(name.as_bytes(), [b'a'..=b'z', b'a'..=b'z', b'_', b'A'..=b'Z', b'A'..=b'Z', ..])
-}
-
-/// What a column's constraints say of NULL: they must not contradict each other.
-#[derive(Default)]
-struct Nullability {
-    not_null: bool,
-    null: bool,
-}
-
-async fn apply(
-    editor: &mut Editor<'_>,
-    table: &mut TableDescriptor,
-    id: ColumnId,
-    constraint: &ColumnConstraintKind,
-    nullability: &mut Nullability,
-) -> SqlResult<()> {
-    let (name, table_name) = (column_mut(table, id).name.clone(), table.name.clone());
-    let of = |what: &str| format!("{what} for column \"{name}\" of table \"{table_name}\"");
-    match constraint {
-        ColumnConstraintKind::NotNull => nullability.not_null = true,
-        ColumnConstraintKind::Null => nullability.null = true,
-        ColumnConstraintKind::Default(expr) => {
-            let column = table.column(id).expect("it was just added");
-            if column.identity.is_some() {
-                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, of("both default and identity specified")));
-            }
-            if column.default.is_some() {
-                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, of("multiple default values specified")));
-            }
-            set_default(editor, table, id, expr)?;
-        }
-        ColumnConstraintKind::GeneratedStored(_) => return Err(SqlError::not_supported("a generated column")),
-        ColumnConstraintKind::Identity { always, options } => {
-            let column = table.column(id).expect("it was just added");
-            if column.identity.is_some() {
-                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, of("multiple identity specifications")));
-            }
-            if column.default.is_some() {
-                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, of("both default and identity specified")));
-            }
-            let identity = if *always { Identity::Always } else { Identity::ByDefault };
-            own_sequence(editor, table, id, options, Some(identity)).await?;
-            nullability.not_null = true;
-        }
-        ColumnConstraintKind::Check { .. }
-        | ColumnConstraintKind::PrimaryKey { .. }
-        | ColumnConstraintKind::Unique { .. }
-        | ColumnConstraintKind::References(_) => {}
-    }
-    if nullability.null && nullability.not_null {
-        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, of("conflicting NULL/NOT NULL declarations")));
-    }
-    Ok(())
-}
-
 pub fn check_identity_type(ty: SqlType) -> SqlResult<()> {
     match ty {
         SqlType::INT2 | SqlType::INT4 | SqlType::INT8 => Ok(()),
@@ -196,124 +331,5 @@ pub fn check_identity_type(ty: SqlType) -> SqlResult<()> {
             sqlstate::INVALID_PARAMETER_VALUE,
             "identity column type must be smallint, integer, or bigint",
         )),
-    }
-}
-
-/// Gives the column a sequence that it owns, and the default that draws from it.
-pub async fn own_sequence(
-    editor: &mut Editor<'_>,
-    table: &mut TableDescriptor,
-    id: ColumnId,
-    options: &[SequenceOption],
-    identity: Option<Identity>,
-) -> SqlResult<()> {
-    let column = table.column(id).expect("the column is one of the table's");
-    let (column_name, ty) = (column.name.clone(), column.ty);
-    check_identity_type(ty)?;
-    if options.iter().any(|option| matches!(option, SequenceOption::As(_))) {
-        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
-    }
-    let named = options.iter().find_map(|option| match option {
-        SequenceOption::SequenceName(name) => Some(name.name.text.clone()),
-        _ => None,
-    });
-    let name = match named {
-        Some(name) => {
-            editor.check_free(table.schema, &name)?;
-            name
-        }
-        None => {
-            names::choose_relation(&editor.catalog, table.schema, &table.name, Some(&column_name), "seq", |_| false)
-        }
-    };
-    let mut descriptor = SequenceSpec::new(ty).with(editor, options)?.into_descriptor(editor.storage().await?);
-    descriptor.owned_by = Some((table.oid, id));
-    let oid = editor.oid().await?;
-    let mut relation =
-        TableDescriptor::empty(oid, table.database, table.schema, &name, RelationKind::Sequence(descriptor));
-    relation.owner = table.owner;
-    sequence::save(editor, relation);
-    let column = column_mut(table, id);
-    column.identity = identity;
-    column.default = Some(nextval(oid));
-    // An identity's sequence goes with its column, whatever happens; a default can be changed.
-    column.default_uses = if identity.is_some() { Vec::new() } else { vec![oid] };
-    Ok(())
-}
-
-/// The table and column of which `relation` is the identity sequence.
-pub fn identity_owner(catalog: &Catalog, relation: &TableDescriptor) -> Option<(Oid, ColumnId)> {
-    let RelationKind::Sequence(sequence) = &relation.kind else { return None };
-    sequence.owned_by.filter(|(table, column)| {
-        let column = catalog.table(*table).and_then(|table| table.column(*column));
-        column.is_some_and(|column| column.identity.is_some() && column.default == Some(nextval(relation.oid)))
-    })
-}
-
-/// The text of a default that draws from a sequence: by OID, so that a new name of the sequence changes nothing.
-fn nextval(sequence: Oid) -> String {
-    format!("nextval('{sequence}'::regclass)")
-}
-
-pub fn set_default(
-    editor: &mut Editor<'_>,
-    table: &mut TableDescriptor,
-    id: ColumnId,
-    default: &SourceExpr,
-) -> SqlResult<()> {
-    let column = table.column(id).expect("the column is one of the table's");
-    let sequence = match drawn_sequence(&default.expr) {
-        Some(text) => Some(sequence::by_text(editor, text)?),
-        None => None,
-    };
-    let written = ColumnDescriptor { default: Some(default.text.clone()), ..column.clone() };
-    let source = time_literals::freeze_expression(editor, &default.text, &editor.bind_default(&written)?)?;
-    let is_null = matches!(default.expr.kind, ExprKind::Null);
-    let (stored, uses) = match sequence {
-        Some(sequence) => (Some(nextval(sequence)), vec![sequence]),
-        None if is_null => (None, Vec::new()),
-        None => with_sequence_oids(editor, &source).map(|(text, uses)| (Some(text), uses))?,
-    };
-    uses.iter().for_each(|sequence| editor.rely_on((DescriptorKind::Relation, *sequence)));
-    let column = column_mut(table, id);
-    (column.default, column.default_uses) = (stored, uses);
-    Ok(())
-}
-
-/// The text of an expression with OIDs in place of the names of sequences, and those OIDs.
-fn with_sequence_oids(editor: &Editor<'_>, source: &str) -> SqlResult<(String, Vec<Oid>)> {
-    let (mut uses, mut missing) = (Vec::new(), None);
-    let changed = text::change_relation_literals(source, |name| {
-        let Some(relation) = editor.find_literal(name) else {
-            missing = Some(name.to_owned());
-            return None;
-        };
-        let oid = matches!(relation.kind, RelationKind::Sequence(_)).then_some(relation.oid)?;
-        uses.push(oid);
-        Some(oid.to_string())
-    })?;
-    if let Some(name) = missing {
-        return Err(SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist")));
-    }
-    uses.sort_unstable();
-    uses.dedup();
-    Ok((changed, uses))
-}
-
-/// The name in `nextval('name')` and `nextval('name'::regclass)`.
-fn drawn_sequence(expr: &ast::Expr) -> Option<&str> {
-    let ExprKind::Call(call) = &expr.kind else { return None };
-    let [.., function] = &call.name[..] else { return None };
-    let [arg] = &call.args[..] else { return None };
-    if function.as_str() != "nextval" {
-        return None;
-    }
-    match &arg.kind {
-        ExprKind::Text(text) => Some(text),
-        ExprKind::Cast(inner, _) => match &inner.kind {
-            ExprKind::Text(text) => Some(text),
-            _ => None,
-        },
-        _ => None,
     }
 }

@@ -1,247 +1,175 @@
 //! CREATE TABLE.
 
-use crate::ddl::Editor;
-use crate::ddl::options;
-use crate::ddl::table::columns;
-use crate::ddl::table::constraints::{self, KeySpec};
-use crate::ddl::table::like;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{DescriptorKind, RelationKind, Table, TableDescriptor};
+use catalog::{OnCommit, Persistence, RelationKind, SqlError, SqlResult, Table, TableDescriptor};
+use keyspace::IndexId;
 use syntax::ast::{
-    ColumnConstraintKind, ColumnDefinition, CreateTable, Name, ObjectName, Persistence, TableConstraint,
-    TableConstraintKind, TableElement, TableStorage,
+    self, ColumnConstraint, CreateTable, Name, TableConstraint, TableConstraintKind, TableElement, TableStorage,
 };
 
+use crate::ddl::editor::lookup::Destination;
+use crate::ddl::index::spec::IndexSpec;
+use crate::ddl::index::{define, spec};
+use crate::ddl::partition::{attach, scheme};
+use crate::ddl::table::like::LikeSource;
+use crate::ddl::table::{checks, columns, foreign_keys};
+use crate::ddl::{Editor, options};
+
 pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<()> {
-    if create.partition_by.is_some() || create.partition_of.is_some() {
-        return Err(SqlError::not_supported("partitioning"));
-    }
     if !create.inherits.is_empty() {
-        return Err(SqlError::not_supported("INHERITS"));
+        return Err(SqlError::not_supported("table inheritance"));
     }
-    let Some(mut table) =
-        start(editor, &create.name, create.if_not_exists, create.persistence, &create.storage).await?
-    else {
+    let destination = editor.destination(&create.name, create.persistence).await?;
+    if editor.skips_existing(destination.schema, create.name.name.as_str(), create.if_not_exists)? {
         return Ok(());
-    };
-    for element in &create.elements {
-        match element {
-            TableElement::Column(column) => {
-                columns::add(editor, &mut table, column).await?;
-            }
-            TableElement::Like { table: source, options } => {
-                like::copy(editor, &mut table, source, options).await?;
-            }
-            TableElement::Constraint(_) => {}
-        }
     }
-    add_constraints(editor, &mut table, &create.elements).await?;
-    finish(editor, table);
-    Ok(())
+    let kind = match &create.partition_by {
+        Some(clause) => RelationKind::Partitioned(scheme::without_key(clause, &create.storage)?),
+        None => RelationKind::Table { storage: editor.table_storage().await? },
+    };
+    let mut table = start(editor, destination, &create.name.name, kind, &create.storage).await?;
+    let parent = create.partition_of.as_ref().map(|clause| attach::parent_named(editor, &clause.parent)).transpose()?;
+    if let Some((parent, clause)) = parent.as_ref().zip(create.partition_of.as_ref()) {
+        attach::copy_columns(editor, &mut table, parent, &clause.columns).await?;
+    }
+    let sources = add_columns(editor, &mut table, &create.elements).await?;
+    if let Some(clause) = &create.partition_by {
+        scheme::set_key(editor, &mut table, clause)?;
+    }
+    add_constraints(editor, &mut table, create, &sources).await?;
+    let table = finish(editor, table);
+    sources.iter().for_each(|source| source.copy_comments(editor, &table));
+    match parent.zip(create.partition_of.as_ref()) {
+        Some((parent, clause)) => attach::link(editor, parent.oid, table.oid, &clause.bound).await,
+        None => Ok(()),
+    }
 }
 
-/// Validates the storage clauses of a new table, and returns the parameters that its descriptor keeps.
-fn storage_options(storage: &TableStorage) -> SqlResult<Vec<(String, String)>> {
+/// A table or materialized view without columns, with its storage clauses applied.
+pub async fn start(
+    editor: &Editor<'_>,
+    mut destination: Destination,
+    name: &Name,
+    kind: RelationKind,
+    storage: &TableStorage,
+) -> SqlResult<TableDescriptor> {
+    if let Some(action) = storage.on_commit {
+        let Persistence::Temporary(on_commit) = &mut destination.persistence else {
+            return Err(SqlError::new(
+                sqlstate::INVALID_TABLE_DEFINITION,
+                "ON COMMIT can only be used on temporary tables",
+            ));
+        };
+        *on_commit = match action {
+            ast::OnCommit::PreserveRows => OnCommit::PreserveRows,
+            ast::OnCommit::DeleteRows => OnCommit::DeleteRows,
+            ast::OnCommit::Drop => OnCommit::Drop,
+        };
+    }
     options::check_table_access_method(storage.access_method.as_ref())?;
     options::check_tablespace(storage.tablespace.as_ref())?;
-    options::of_table(&storage.options)
+    let options = options::of_table(&storage.options)?;
+    Ok(TableDescriptor { options, ..editor.new_relation(&destination, name.as_str(), kind).await? })
 }
 
-/// A table without columns, unless one of that name is there and may be.
-pub async fn start(
-    editor: &mut Editor<'_>,
-    name: &ObjectName,
-    if_not_exists: bool,
-    persistence: Persistence,
-    storage: &TableStorage,
-) -> SqlResult<Option<TableDescriptor>> {
-    if persistence == Persistence::Temporary {
-        return Err(SqlError::not_supported("a temporary table"));
-    }
-    if storage.on_commit.is_some() {
-        return Err(SqlError::new(
-            sqlstate::INVALID_TABLE_DEFINITION,
-            "ON COMMIT can only be used on temporary tables",
-        ));
-    }
-    let schema = editor.creation_schema(name)?;
-    let name = &name.name.text;
-    if if_not_exists && editor.catalog.name_in(schema, name).is_some() {
-        editor.notice(sqlstate::DUPLICATE_TABLE, format!("relation \"{name}\" already exists, skipping"));
-        return Ok(None);
-    }
-    editor.check_free(schema, name)?;
-    editor.rely_on((DescriptorKind::Schema, schema));
-    let kind = RelationKind::Table { storage: editor.table_storage().await? };
-    let mut table = TableDescriptor::empty(editor.oid().await?, editor.database(), schema, name, kind);
-    table.owner = editor.cx.user;
-    table.options = storage_options(storage)?;
-    Ok(Some(table))
-}
-
-/// A table without a primary key keeps its rows under a hidden row id.
+/// Saves a new table. Without a primary key, its rows are stored under a hidden row id.
 pub fn finish(editor: &mut Editor<'_>, mut table: TableDescriptor) -> Table {
-    if !table.indexes.iter().any(|index| index.primary) {
+    if table.index(IndexId::PRIMARY).is_none() {
         table.add_row_id();
     }
     editor.save_table(table)
 }
 
-/// Keys first, then checks, then references: a table may refer to its own key.
+/// Returns the LIKE clauses, whose constraints and indexes are still to be copied.
+async fn add_columns<'a>(
+    editor: &mut Editor<'_>,
+    table: &mut TableDescriptor,
+    elements: &'a [TableElement],
+) -> SqlResult<Vec<LikeSource<'a>>> {
+    let (mut sources, mut definitions) = (Vec::new(), Vec::new());
+    for element in elements {
+        match element {
+            TableElement::Column(column) => {
+                columns::add(editor, table, column).await?;
+                definitions.push(column);
+            }
+            TableElement::Like { table: name, options } => {
+                let source = LikeSource::new(editor, name, options)?;
+                source.copy_columns(editor, table).await?;
+                sources.push(source);
+            }
+            TableElement::Constraint(_) => {}
+        }
+    }
+    columns::add_generated(editor, table, &definitions)?;
+    Ok(sources)
+}
+
+/// The constraints of a column or of the table, in the order in which they were written.
+enum Constraints<'a> {
+    Column(&'a Name, &'a [ColumnConstraint]),
+    Table(&'a TableConstraint),
+}
+
+fn constraints_of(create: &CreateTable) -> Vec<Constraints<'_>> {
+    let inherited = create.partition_of.iter().flat_map(|clause| &clause.columns);
+    let own = create.elements.iter().filter_map(|element| match element {
+        TableElement::Column(column) => Some(Constraints::Column(&column.name, &column.constraints)),
+        TableElement::Constraint(constraint) => Some(Constraints::Table(constraint)),
+        TableElement::Like { .. } => None,
+    });
+    inherited.map(|column| Constraints::Column(&column.name, &column.constraints)).chain(own).collect()
+}
+
+/// Foreign keys come last, because they can reference the table's own keys.
 async fn add_constraints(
     editor: &mut Editor<'_>,
     table: &mut TableDescriptor,
-    elements: &[TableElement],
+    create: &CreateTable,
+    sources: &[LikeSource<'_>],
 ) -> SqlResult<()> {
-    for spec in distinct_keys(elements.iter().flat_map(key_specs).collect()) {
-        constraints::add_key(editor, table, spec, false).await?;
-    }
-    for element in elements {
-        match element {
-            TableElement::Column(column) => add_column_checks(editor, table, column).await?,
-            TableElement::Constraint(constraint) => add_table_check(editor, table, constraint).await?,
-            TableElement::Like { .. } => {}
+    let all = constraints_of(create);
+    let mut indexes = Vec::new();
+    for constraints in &all {
+        match *constraints {
+            Constraints::Column(name, constraints) => {
+                checks::add_of_column(editor, table, constraints).await?;
+                indexes.extend(IndexSpec::of_column(name, constraints));
+            }
+            Constraints::Table(constraint) => match &constraint.kind {
+                TableConstraintKind::Check { condition, no_inherit } => {
+                    checks::add(editor, table, constraint.name.as_ref(), condition, *no_inherit).await?;
+                }
+                TableConstraintKind::UsingIndex { .. } => {
+                    return Err(SqlError::new(
+                        sqlstate::FEATURE_NOT_SUPPORTED,
+                        "cannot use an existing index in CREATE TABLE",
+                    ));
+                }
+                _ => indexes.extend(IndexSpec::of_constraint(constraint)),
+            },
         }
     }
-    for element in elements {
-        match element {
-            TableElement::Column(column) => add_column_references(editor, table, column, true).await?,
-            TableElement::Constraint(constraint) => add_table_reference(editor, table, constraint, true).await?,
-            TableElement::Like { .. } => {}
-        }
+    for spec in spec::distinct(indexes) {
+        define::add(editor, table, &spec, false).await?;
     }
-    Ok(())
-}
-
-fn key_specs(element: &TableElement) -> Vec<KeySpec<'_>> {
-    match element {
-        TableElement::Column(column) => column_keys(column),
-        TableElement::Constraint(constraint) => table_key(constraint).into_iter().collect(),
-        TableElement::Like { .. } => Vec::new(),
+    for source in sources {
+        source.copy_constraints(editor, table).await?;
     }
-}
-
-pub fn column_keys(column: &ColumnDefinition) -> Vec<KeySpec<'_>> {
-    let mut keys = Vec::new();
-    for constraint in &column.constraints {
-        let (primary, nulls_not_distinct, options) = match &constraint.kind {
-            ColumnConstraintKind::PrimaryKey { options } => (true, false, options),
-            ColumnConstraintKind::Unique { nulls_not_distinct, options } => (false, *nulls_not_distinct, options),
-            _ => continue,
-        };
-        keys.push(KeySpec {
-            name: constraint.name.as_ref(),
-            primary,
-            columns: vec![column.name.as_str()],
-            include: Vec::new(),
-            nulls_not_distinct,
-            options,
-            tablespace: constraint.tablespace.as_ref(),
-            deferral: constraint.deferral,
-        });
-    }
-    keys
-}
-
-pub fn table_key(constraint: &TableConstraint) -> Option<KeySpec<'_>> {
-    let (primary, columns, include, nulls_not_distinct, options) = match &constraint.kind {
-        TableConstraintKind::PrimaryKey { columns, include, options } => (true, columns, include, false, options),
-        TableConstraintKind::Unique { columns, include, nulls_not_distinct, options } => {
-            (false, columns, include, *nulls_not_distinct, options)
+    for constraints in all {
+        match constraints {
+            Constraints::Column(name, constraints) => {
+                foreign_keys::add_of_column(editor, table, name, constraints).await?
+            }
+            Constraints::Table(TableConstraint {
+                name,
+                kind: TableConstraintKind::ForeignKey { columns, references },
+                deferral,
+                ..
+            }) => {
+                foreign_keys::add(editor, table, name.as_ref(), columns, references, *deferral).await?;
+            }
+            Constraints::Table(_) => {}
         }
-        _ => return None,
-    };
-    Some(KeySpec {
-        name: constraint.name.as_ref(),
-        primary,
-        columns: columns.iter().map(Name::as_str).collect(),
-        include: include.iter().map(Name::as_str).collect(),
-        nulls_not_distinct,
-        options,
-        tablespace: constraint.tablespace.as_ref(),
-        deferral: constraint.deferral,
-    })
-}
-
-/// The keys of one definition, primary key first. As in PostgreSQL, a UNIQUE that repeats an earlier key
-/// (`a int PRIMARY KEY UNIQUE`) is dropped, and gives that key its name if it has none.
-pub fn distinct_keys(mut specs: Vec<KeySpec<'_>>) -> Vec<KeySpec<'_>> {
-    specs.sort_by_key(|spec| !spec.primary);
-    let mut keys: Vec<KeySpec<'_>> = Vec::new();
-    for spec in specs {
-        let repeated = keys.iter_mut().find(|key| {
-            !spec.primary
-                && key.columns == spec.columns
-                && key.include == spec.include
-                && key.nulls_not_distinct == spec.nulls_not_distinct
-                && key.deferral.deferrable == spec.deferral.deferrable
-        });
-        match repeated {
-            Some(key) => key.name = key.name.or(spec.name),
-            None => keys.push(spec),
-        }
-    }
-    keys
-}
-
-pub async fn add_column_checks(
-    editor: &Editor<'_>,
-    table: &mut TableDescriptor,
-    column: &ColumnDefinition,
-) -> SqlResult<()> {
-    for constraint in &column.constraints {
-        if let ColumnConstraintKind::Check { condition, .. } = &constraint.kind {
-            constraints::add_check(editor, table, constraint.name.as_ref(), condition, true).await?;
-        }
-    }
-    Ok(())
-}
-
-async fn add_table_check(
-    editor: &Editor<'_>,
-    table: &mut TableDescriptor,
-    constraint: &TableConstraint,
-) -> SqlResult<()> {
-    match &constraint.kind {
-        TableConstraintKind::Check { condition, .. } => {
-            constraints::add_check(editor, table, constraint.name.as_ref(), condition, true).await?;
-            Ok(())
-        }
-        TableConstraintKind::Exclude(_) => Err(SqlError::not_supported("an exclusion constraint")),
-        TableConstraintKind::UsingIndex { .. } => {
-            Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot use an existing index in CREATE TABLE"))
-        }
-        _ => Ok(()),
-    }
-}
-
-pub async fn add_column_references(
-    editor: &mut Editor<'_>,
-    table: &mut TableDescriptor,
-    column: &ColumnDefinition,
-    validated: bool,
-) -> SqlResult<()> {
-    for constraint in &column.constraints {
-        if let ColumnConstraintKind::References(references) = &constraint.kind {
-            let (name, columns) = (constraint.name.as_ref(), [column.name.as_str()]);
-            let deferral = constraint.deferral;
-            constraints::add_foreign_key(editor, table, name, &columns, references, deferral, validated).await?;
-        }
-    }
-    Ok(())
-}
-
-async fn add_table_reference(
-    editor: &mut Editor<'_>,
-    table: &mut TableDescriptor,
-    constraint: &TableConstraint,
-    validated: bool,
-) -> SqlResult<()> {
-    if let TableConstraintKind::ForeignKey { columns, references } = &constraint.kind {
-        let columns: Vec<&str> = columns.iter().map(Name::as_str).collect();
-        let (name, deferral) = (constraint.name.as_ref(), constraint.deferral);
-        constraints::add_foreign_key(editor, table, name, &columns, references, deferral, validated).await?;
     }
     Ok(())
 }

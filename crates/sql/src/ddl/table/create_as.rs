@@ -1,55 +1,45 @@
-//! CREATE TABLE … AS.
+//! CREATE TABLE … AS, and the parts of it that a materialized view shares.
 
-use expr::SqlType;
-
-use crate::ddl::Editor;
-use crate::ddl::table::columns;
-use crate::ddl::table::create as create_table;
-use catalog::SqlError;
-use catalog::SqlResult;
-use planner::optimise::{Planning, optimise};
-use planner::plan::{Insert, Node, Plan};
+use catalog::{RelationKind, SqlError, SqlResult};
+use planner::bind::Bound;
 use syntax::ast::{CreateTableAs, Name};
 
+use crate::ddl::editor::lookup::Destination;
+use crate::ddl::table::columns::ColumnType;
+use crate::ddl::table::{columns, rewrite};
+use crate::ddl::{Editor, table};
+
 pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResult<()> {
-    if create.materialized {
-        return Err(SqlError::not_supported("a materialized view"));
-    }
-    let started =
-        create_table::start(editor, &create.name, create.if_not_exists, create.persistence, &create.storage).await?;
-    let Some(mut table) = started else { return Ok(()) };
-    let bound = editor.bind_query(&create.query.query)?;
-    for (source, how) in &bound.tables {
-        editor.cx.used.record(source, *how);
-    }
-    let query = bound.plan;
-    if create.columns.len() > query.fields.len() {
-        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "too many column names were specified"));
-    }
-    for (at, field) in query.fields.iter().enumerate() {
-        let name = create.columns.get(at).map_or(field.name.as_str(), Name::as_str);
-        let ty = if field.ty == SqlType::UNKNOWN { SqlType::TEXT } else { field.ty };
-        columns::define(&mut table, name, columns::check_storable(ty, name)?)?;
-    }
-    let columns = table.columns.iter().map(|column| column.id).collect();
-    let table = create_table::finish(editor, table);
-    if !create.with_data {
+    let destination = editor.destination(&create.name, create.persistence).await?;
+    if editor.skips_existing(destination.schema, create.name.name.as_str(), create.if_not_exists)? {
         return Ok(());
     }
-    editor.flush().await?;
-    let insert = Insert {
-        table,
-        input: query,
-        columns,
-        checks: Vec::new(),
-        on_conflict: None,
-        returning: Vec::new(),
-        only_index: None,
-    };
-    let plan = Plan { node: Node::Insert(Box::new(insert)), fields: Vec::new(), rows: 0.0, cost: 0.0 };
-    let plan =
-        optimise(plan, &mut Planning { slots: bound.slots, cancellation: &|| editor.cx.host.check_cancellation() })?;
-    let count = editor.cx.host.run(&editor.snapshot(), &plan, &mut |_| Ok(())).await?;
-    editor.selected = Some(count);
+    let bound = editor.bind_query(&create.query.query)?;
+    let kind = RelationKind::Table { storage: editor.table_storage().await? };
+    create_from(editor, create, destination, kind, bound).await
+}
+
+/// Creates a relation with the columns of a query, and with its rows unless the statement says WITH NO DATA.
+pub async fn create_from(
+    editor: &mut Editor<'_>,
+    create: &CreateTableAs,
+    destination: Destination,
+    kind: RelationKind,
+    query: Bound,
+) -> SqlResult<()> {
+    let mut table = table::create::start(editor, destination, &create.name.name, kind, &create.storage).await?;
+    if create.columns.len() > query.plan.fields.len() {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "too many column names were specified"));
+    }
+    for (position, field) in query.plan.fields.iter().enumerate() {
+        let name = create.columns.get(position).map_or(field.name.as_str(), Name::as_str);
+        let ty = ColumnType::of_field(editor, field);
+        columns::check_storable(editor, ty.declared, name)?;
+        columns::define(editor, &mut table, name, ty)?;
+    }
+    let table = table::create::finish(editor, table);
+    if create.with_data {
+        editor.selected = Some(rewrite::load_query(editor, &table, query).await?);
+    }
     Ok(())
 }

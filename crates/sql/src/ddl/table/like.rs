@@ -1,80 +1,97 @@
 //! `CREATE TABLE … (LIKE source [INCLUDING …])`.
 
-use std::sync::Arc;
-
-use expr::Oid;
-
-use crate::ddl::Editor;
-use crate::ddl::names;
-use crate::ddl::options::index as index_options;
-use crate::ddl::sequence;
-use crate::ddl::table::columns;
-use crate::ddl::table::constraints::{self, KeySpec};
-use crate::ddl::text;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{
-    CheckDescriptor, ColumnId, CommentDescriptor, Descriptor, IndexDescriptor, RelationKind, TableDescriptor,
-};
+use catalog::{RelationKind, SqlResult, Table, TableDescriptor};
 use syntax::ast::{LikeOption, ObjectName, SequenceOption};
 
-/// Adds the columns of `source` to `table`, and whatever else the options include.
-pub async fn copy(
-    editor: &mut Editor<'_>,
-    table: &mut TableDescriptor,
-    source: &ObjectName,
-    options: &[LikeOption],
-) -> SqlResult<()> {
-    let source = editor.relation(source)?;
-    if matches!(source.kind, RelationKind::Sequence(_)) {
-        return Err(SqlError::new(
-            sqlstate::WRONG_OBJECT_TYPE,
-            format!("relation \"{}\" is invalid in LIKE clause", source.name),
-        ));
-    }
-    // The last option that names a property decides.
-    let wants = |property: &str| {
-        let last = options.iter().rfind(|option| option.property == property || option.property == "all");
-        last.is_some_and(|option| option.including)
-    };
-    let mut comments = Vec::new();
-    for column in source.visible_columns() {
-        let id = columns::define(table, &column.name, column.ty)?;
-        let copy = columns::column_mut(table, id);
-        (copy.not_null, copy.collation) = (column.not_null, column.collation);
-        comments.push(((source.oid, column.attnum), copy.attnum));
-        if wants("defaults") && column.identity.is_none() {
-            copy.default.clone_from(&column.default);
-            copy.default_uses.clone_from(&column.default_uses);
-        }
-        if let Some(identity) = column.identity.filter(|_| wants("identity")) {
-            let options = sequence_options(editor, source.oid, column.id);
-            columns::own_sequence(editor, table, id, &options, Some(identity)).await?;
-        }
-    }
-    let mut comments: Vec<_> = comments.into_iter().map(|(from, attnum)| (from, (table.oid, attnum))).collect();
-    for check in source.checks.iter().filter(|_| wants("constraints")) {
-        constraints::check_constraint_name(table, &check.name)?;
-        let (oid, columns) = (editor.oid().await?, same_columns(&source, table, &check.columns));
-        let condition = text::unqualify_columns(&check.condition)?;
-        table.checks.push(CheckDescriptor { oid, columns, condition, validated: true, ..check.clone() });
-        comments.push(((check.oid, 0), (oid, 0)));
-    }
-    for index in source.named_indexes().filter(|_| wants("indexes")) {
-        comments.push(((index.oid, 0), (copy_index(editor, &source, table, index).await?, 0)));
-    }
-    for (from, to) in comments.into_iter().filter(|_| wants("comments")) {
-        copy_comment(editor, from, to);
-    }
-    Ok(())
+use crate::ddl::Editor;
+use crate::ddl::editor::lookup;
+use crate::ddl::index::define;
+use crate::ddl::object::comment;
+use crate::ddl::object::comment::CommentKey;
+use crate::ddl::table::columns::ColumnType;
+use crate::ddl::table::{checks, columns};
+
+pub struct LikeSource<'a> {
+    source: Table,
+    options: &'a [LikeOption],
 }
 
-/// The options that define the sequence of an identity column.
-fn sequence_options(editor: &Editor<'_>, table: Oid, column: ColumnId) -> Vec<SequenceOption> {
-    let relation = sequence::of_identity(editor, table, column);
-    let Some(RelationKind::Sequence(sequence)) = relation.as_ref().map(|relation| &relation.kind) else {
-        return Vec::new();
-    };
+impl<'a> LikeSource<'a> {
+    pub fn new(editor: &Editor<'_>, name: &ObjectName, options: &'a [LikeOption]) -> SqlResult<LikeSource<'a>> {
+        let source = editor.relation(name)?;
+        if matches!(source.kind, RelationKind::Sequence(_)) {
+            return Err(lookup::wrong_relation_kind(
+                format!("relation \"{}\" is invalid in LIKE clause", source.name),
+                &source,
+            ));
+        }
+        Ok(LikeSource { source, options })
+    }
+
+    /// The last option that names a property decides.
+    fn includes(&self, property: &str) -> bool {
+        let last = self.options.iter().rfind(|option| option.property == property || option.property == "all");
+        last.is_some_and(|option| option.including)
+    }
+
+    pub async fn copy_columns(&self, editor: &mut Editor<'_>, table: &mut TableDescriptor) -> SqlResult<()> {
+        for column in self.source.visible_columns() {
+            columns::define(editor, table, &column.name, ColumnType::of(column))?;
+        }
+        let map = columns::by_name(&self.source, table);
+        for column in self.source.visible_columns() {
+            let copy = columns::column_mut(table, map(column.id));
+            copy.not_null = column.not_null;
+            copy.default = column.default.clone().filter(|_| column.identity.is_none() && self.includes("defaults"));
+            copy.generated =
+                column.generated.as_ref().filter(|_| self.includes("generated")).map(|it| it.with_columns(&map));
+            if let Some(sequence) = column.identity_sequence().filter(|_| self.includes("identity")) {
+                let options = sequence_options(&editor.table(sequence));
+                columns::own_sequence(editor, table, map(column.id), &options, column.identity).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies CHECK constraints and indexes, with their comments.
+    pub async fn copy_constraints(&self, editor: &mut Editor<'_>, table: &mut TableDescriptor) -> SqlResult<()> {
+        for check in self.source.checks.iter().filter(|_| self.includes("constraints")) {
+            let copy = checks::copy(editor, check, &self.source, table).await?;
+            self.copy_comment(editor, (check.oid, 0), (copy.oid, 0));
+            table.checks.push(copy);
+        }
+        for index in self.source.named_indexes().filter(|_| self.includes("indexes")) {
+            let copy = define::mapped(index, &self.source, table);
+            let copy = define::install(editor, table, copy, None, false).await?;
+            self.copy_comment(editor, (index.oid, 0), (copy.oid, 0));
+            if let Some((from, to)) = index.constraint.zip(copy.constraint) {
+                self.copy_comment(editor, (from, 0), (to, 0));
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies the comments on columns.
+    pub fn copy_comments(&self, editor: &mut Editor<'_>, table: &TableDescriptor) {
+        for column in self.source.visible_columns() {
+            if let Some(copy) = table.column_named(&column.name) {
+                self.copy_comment(editor, (self.source.oid, column.attnum), (table.oid, copy.attnum));
+            }
+        }
+    }
+
+    fn copy_comment(&self, editor: &mut Editor<'_>, from: CommentKey, to: CommentKey) {
+        if let Some(text) =
+            editor.catalog.comment(from.0, from.1).filter(|_| self.includes("comments")).map(str::to_owned)
+        {
+            comment::put(editor, to, Some(&text));
+        }
+    }
+}
+
+/// The options that create a sequence like this one.
+fn sequence_options(relation: &TableDescriptor) -> Vec<SequenceOption> {
+    let RelationKind::Sequence(sequence) = &relation.kind else { return Vec::new() };
     vec![
         SequenceOption::Increment(sequence.increment),
         SequenceOption::MinValue(Some(sequence.min)),
@@ -83,46 +100,4 @@ fn sequence_options(editor: &Editor<'_>, table: Oid, column: ColumnId) -> Vec<Se
         SequenceOption::Cache(sequence.cache),
         SequenceOption::Cycle(sequence.cycle),
     ]
-}
-
-/// Both ends are an object and an attribute number.
-fn copy_comment(editor: &mut Editor<'_>, from: (Oid, i16), (object, attnum): (Oid, i16)) {
-    let Some(text) = editor.catalog.comment(from.0, from.1).map(str::to_owned) else { return };
-    let mut texts = editor.catalog.comments_on(object).map(|known| known.texts.clone()).unwrap_or_default();
-    texts.push((attnum, text));
-    editor.save(Descriptor::Comment(Arc::new(CommentDescriptor { object, texts })));
-}
-
-fn same_columns(source: &TableDescriptor, table: &TableDescriptor, columns: &[ColumnId]) -> Vec<ColumnId> {
-    let names = columns.iter().filter_map(|id| source.column(*id)).map(|column| column.name.as_str());
-    names.filter_map(|name| table.column_named(name)).map(|column| column.id).collect()
-}
-
-/// Returns the OID of the copy.
-async fn copy_index(
-    editor: &Editor<'_>,
-    source: &TableDescriptor,
-    table: &mut TableDescriptor,
-    index: &IndexDescriptor,
-) -> SqlResult<Oid> {
-    let options = index_options::of(index);
-    let spec = KeySpec::like(source, index, &options);
-    if index.constraint.is_some() {
-        let id = constraints::add_key(editor, table, spec, false).await?;
-        return Ok(table.index(id).expect("it was just added").oid);
-    }
-    let joined = names::join_index_columns(spec.columns.iter().chain(&spec.include).copied());
-    let taken = |name: &str| constraints::has_index(table, name);
-    let mut copy = index.clone();
-    copy.name = names::choose_relation(&editor.catalog, table.schema, &table.name, Some(&joined), "idx", taken);
-    copy.oid = editor.oid().await?;
-    copy.id = constraints::index_id(editor, table, false).await?;
-    copy.state = catalog::IndexState::Public;
-    for key in &mut copy.columns {
-        key.column = same_columns(source, table, &[key.column])[0];
-    }
-    copy.include = same_columns(source, table, &index.include);
-    let oid = copy.oid;
-    table.indexes.push(copy);
-    Ok(oid)
 }

@@ -1,12 +1,14 @@
 //! Tables: their columns, constraints and existing rows.
 
 pub mod alter;
+pub mod checks;
 pub mod columns;
-pub mod constraints;
 pub mod create;
 pub mod create_as;
+pub mod foreign_keys;
 pub mod like;
-pub mod replica_identity;
+mod replica_identity;
 pub mod rewrite;
-pub mod split;
+mod split;
+pub mod temporary;
 pub mod truncate;

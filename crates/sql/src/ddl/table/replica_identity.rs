@@ -1,9 +1,10 @@
 //! ALTER TABLE … REPLICA IDENTITY: which columns identify a row in a stream of changes.
 
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{IndexState, ReplicaIdentity, TableDescriptor};
+use catalog::{IndexState, ReplicaIdentity, SqlError, SqlResult, TableDescriptor};
+use expr::Oid;
 use syntax::ast::{Name, ReplicaIdentityClause};
+
+use crate::ddl::index::define;
 
 pub fn set(table: &mut TableDescriptor, clause: &ReplicaIdentityClause) -> SqlResult<()> {
     (table.replica_identity, table.replica_index) = match clause {
@@ -15,13 +16,22 @@ pub fn set(table: &mut TableDescriptor, clause: &ReplicaIdentityClause) -> SqlRe
     Ok(())
 }
 
-fn usable_index(table: &TableDescriptor, name: &Name) -> SqlResult<expr::Oid> {
-    let index = crate::ddl::index::create::of_table(table, name)?;
+fn usable_index(table: &TableDescriptor, name: &Name) -> SqlResult<Oid> {
+    let index = define::named(table, name)?;
     if !index.unique {
         return Err(SqlError::new(
             sqlstate::WRONG_OBJECT_TYPE,
             format!("cannot use non-unique index \"{name}\" as replica identity"),
         ));
+    }
+    let flaws = [
+        (index.deferrable, "non-immediate"),
+        (!index.expressions.is_empty(), "expression"),
+        (index.predicate.is_some(), "partial"),
+    ];
+    if let Some((_, flaw)) = flaws.into_iter().find(|(applies, _)| *applies) {
+        let message = format!("cannot use {flaw} index \"{name}\" as replica identity");
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     if index.state == IndexState::WriteOnly {
         return Err(SqlError::new(

@@ -1,122 +1,160 @@
-//! What a change asks of rows that exist: to be written again in a new form, or to be looked through.
+//! The work that a schema change does on existing rows: rewriting, indexing and validating them.
 //!
-//! A rewrite is a plan like any other: the rows of the table as it was, inserted into the table as it is to be, under a new
-//! storage id. So every index gets its entries, every key is found unique, and nothing has to be known here of how
-//! rows are stored. Whoever still reads at an earlier number finds the old rows under the old id. A new index alone is
-//! built the same way, from an INSERT that writes its entries only.
+//! A rewrite is an ordinary plan. It scans the table by its old descriptor and loads the rows under a new storage id by
+//! the new one, which builds every index and checks every constraint. Readers at earlier timestamps still find the old
+//! rows under the old id. A new index is built by the same plan, which then writes only that index's entries.
 
 use std::collections::BTreeMap;
 
-use expr::{Expr, SqlType};
+use catalog::{
+    CheckDescriptor, ColumnDescriptor, ColumnId, SqlError, SqlResult, Table, TableDescriptor, TriggerDescriptor,
+    TriggerEvent, TriggerTiming,
+};
+use expr::{CastMethod, Datum, Expr, Oid, SqlType};
 use keyspace::{IndexId, index_span};
-use txn::{ScanSpec, Visible};
+use planner::bind::{self, Bound};
+use planner::optimise::{Planning, optimise};
+use planner::plan::{Field, Node, Plan, Scan};
+use txn::ScanSpec;
 
 use crate::ddl::Editor;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{ColumnDescriptor, ColumnId, RelationKind, Table, TableDescriptor};
-use planner::plan::{Check, Field, Insert, KeyRanges, Node, Plan, Scan};
 
-/// Nobody adds or changes rows until the transaction ends, or it fails: so statements begin that look at rows to change what
-/// holds for all of them.
+/// Makes the transaction fail if another one writes to the table before it commits. A statement calls this before it
+/// draws a conclusion about all rows.
 pub fn keep_rows(editor: &Editor<'_>, table: &TableDescriptor) {
-    if let RelationKind::Table { storage } = table.kind {
+    if let Some(storage) = table.storage().filter(|_| table.stores_rows()) {
         editor.cx.txn.pin(index_span(storage, IndexId::PRIMARY));
     }
 }
 
-/// Is there no row that this transaction sees?
+/// Makes concurrent transactions that have written to the table fail, because they did not check a new constraint that is
+/// stored outside its descriptor.
+pub fn abort_stale_writers(editor: &mut Editor<'_>, table: Oid) {
+    let mut table = editor.edit_table(table);
+    table.constraint_epoch = Some(table.constraint_epoch.map_or(1, |epoch| epoch.wrapping_add(1)));
+    editor.save_table(table);
+}
+
+/// True if the relation stores no row that this transaction can see.
 pub async fn is_empty(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<bool> {
-    let RelationKind::Table { storage } = table.kind else { return Ok(true) };
-    let mut scan = editor.cx.txn.scan(ScanSpec {
-        span: index_span(storage, IndexId::PRIMARY),
-        reverse: false,
-        rows_max: 1,
-        program: None,
-        lock: None,
-        visible: Visible::Everything,
-        untracked: false,
-    });
+    let Some(storage) = table.storage().filter(|_| table.stores_rows()) else { return Ok(true) };
+    let (txn, span) = (editor.cx.txn, index_span(storage, IndexId::PRIMARY));
+    let mut scan = txn.scan(ScanSpec { rows_max: 1, ..ScanSpec::new(txn.snapshot().with_own_writes(), span) });
     Ok(scan.next_page().await?.is_empty())
 }
 
-/// Writes the rows of `old` under the new storage id of `new`. A column that is in `values` gets that (over the visible
-/// columns of `old`), another one what it had. Both descriptors are the same relation; `new` is saved already. The new rows
-/// must satisfy `checks` and NOT NULL.
+/// Copies the rows of `old` to the storage of `new`, which is saved already. `values` computes columns from the visible
+/// columns of `old`; the others keep their values.
 pub async fn copy_rows(
     editor: &mut Editor<'_>,
     old: &Table,
     new: &Table,
     values: &BTreeMap<ColumnId, Expr>,
-    checks: Vec<Check>,
 ) -> SqlResult<()> {
-    let visible: Vec<&ColumnDescriptor> = old.visible_columns().collect();
-    let mut exprs = Vec::new();
-    let mut columns = Vec::new();
-    for column in new.visible_columns() {
-        let expr = match values.get(&column.id) {
-            Some(expr) => expr.clone(),
-            None => match visible.iter().position(|old| old.id == column.id) {
-                Some(index) => Expr::Column { index, ty: visible[index].ty },
-                None => Expr::Const { value: expr::Datum::Null, ty: column.ty },
-            },
-        };
-        exprs.push(expr);
-        columns.push(column.id);
-    }
-    let fields = new.visible_columns().map(field).collect();
-    let input = plan(Node::Project { input: Box::new(scan(old, None)), exprs }, fields);
-    insert(editor, new, input, columns, checks, None).await
+    let value = |column: &ColumnDescriptor| {
+        let kept = old
+            .visible_columns()
+            .position(|old| old.id == column.id)
+            .map(|index| Expr::Column { index, ty: column.ty });
+        values.get(&column.id).cloned().or(kept).unwrap_or(Expr::Const { value: Datum::Null, ty: column.ty })
+    };
+    let exprs = new.visible_columns().map(value).collect();
+    let input = Box::new(scan(old, old.visible_columns()));
+    let rows = Plan::new(Node::Project { input, exprs }, new.visible_columns().map(field).collect());
+    let plan = bind::load_rows(new, rows, None);
+    load(editor, new, &plan).await.map(drop)
 }
 
-/// Gives every row of `table` its entry in the index, which is among its indexes already, and new.
+/// Writes the entries of a new index of `table`, which is saved already.
 pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId) -> SqlResult<()> {
-    let storage = table.storage().expect("an index is built on a table");
-    editor.own_index(storage, index);
-    let columns: Vec<&ColumnDescriptor> = table.visible_columns().chain(table.row_id()).collect();
-    let ids = columns.iter().map(|column| column.id).collect();
-    insert(editor, table, scan_of(table, &columns, None), ids, Vec::new(), Some(index)).await
+    editor.own_index(table.storage().expect("only a relation with rows builds an index"), index);
+    let plan = bind::load_rows(table, scan(table, table.row_columns()), Some(index));
+    load(editor, table, &plan).await.map(drop)
 }
 
-async fn insert(
-    editor: &mut Editor<'_>,
-    table: &Table,
-    input: Plan,
-    columns: Vec<ColumnId>,
-    checks: Vec<Check>,
-    only_index: Option<IndexId>,
-) -> SqlResult<()> {
-    let (on_conflict, returning) = (None, Vec::new());
-    let insert = Insert { table: table.clone(), input, columns, checks, on_conflict, returning, only_index };
-    let insert = plan(Node::Insert(Box::new(insert)), Vec::new());
+/// Stores the result of a query in a table that is saved already. Returns the row count.
+pub async fn load_query(editor: &mut Editor<'_>, table: &Table, query: Bound) -> SqlResult<u64> {
+    for (source, how) in &query.tables {
+        editor.cx.used.record(source, *how);
+    }
+    let plan = bind::load_rows(table, query.plan, None);
+    let plan =
+        optimise(plan, &mut Planning { slots: query.slots, cancellation: &|| editor.cx.host.check_cancellation() })?;
+    load(editor, table, &plan).await
+}
+
+async fn load(editor: &mut Editor<'_>, table: &Table, plan: &Plan) -> SqlResult<u64> {
     editor.flush().await?;
-    let result = editor.cx.host.run(&editor.snapshot(), &insert, &mut |_| Ok(())).await;
-    result.map(|_| ()).map_err(|error| match (error.state(), &error.0.constraint, &error.0.column) {
-        (sqlstate::CHECK_VIOLATION, Some(constraint), _) => check_violation(editor, table, constraint),
+    let result = editor.cx.host.run(&editor.snapshot(), plan, &mut |_| Ok(())).await;
+    result.map_err(|error| match (error.state(), &error.0.constraint, &error.0.column) {
+        _ if error.0.table.as_ref().is_some_and(|name| *name != table.name) => error,
+        (sqlstate::CHECK_VIOLATION, Some(name), _) if error.0.table.is_some() => check_violation(editor, table, name),
         (sqlstate::NOT_NULL_VIOLATION, _, Some(column)) => null_violation(editor, table, column),
         _ => as_build_error(error, table),
     })
 }
 
-/// What INSERT says of a duplicate, as building an index says it.
+/// Rewords a conflict between two rows as the failure to build an index.
 pub fn as_build_error(mut error: SqlError, table: &TableDescriptor) -> SqlError {
-    if error.state() != sqlstate::UNIQUE_VIOLATION {
-        return error;
-    }
-    let index = error.0.constraint.clone().unwrap_or_default();
-    error.0.message = format!("could not create unique index \"{index}\"");
-    error.0.detail = error.0.detail.map(|detail| detail.replace(" already exists.", " is duplicated."));
+    let (what, from, to) = match error.state() {
+        sqlstate::UNIQUE_VIOLATION => ("unique index", " already exists.", " is duplicated."),
+        sqlstate::EXCLUSION_VIOLATION => ("exclusion constraint", " with existing key ", " with key "),
+        _ => return error,
+    };
+    error.0.message = format!("could not create {what} \"{}\"", error.0.constraint.as_deref().unwrap_or_default());
+    error.0.detail = error.0.detail.map(|detail| detail.replace(from, to));
     error.0.table = Some(table.name.clone());
     error
 }
 
-/// 23514 if a row violates the condition, which is over the table's visible columns.
-pub async fn check_condition(editor: &Editor<'_>, table: &Table, constraint: &str, condition: Expr) -> SqlResult<()> {
-    let violated = Expr::Not(Box::new(condition));
-    if !any_row(editor, scan(table, Some(violated))).await? {
+/// Fails with 23514 if a row violates the constraint.
+pub async fn validate_check(editor: &Editor<'_>, table: &Table, check: &CheckDescriptor) -> SqlResult<()> {
+    let violated = Expr::Not(Box::new(check.condition.over_row(table)?));
+    if any_row(editor, table, violated).await? { Err(check_violation(editor, table, &check.name)) } else { Ok(()) }
+}
+
+/// Fails with 23502 if the column holds a NULL.
+pub async fn validate_not_null(editor: &Editor<'_>, table: &Table, column: ColumnId) -> SqlResult<()> {
+    let Some((index, column)) = table.visible_columns().enumerate().find(|(_, it)| it.id == column) else {
         return Ok(());
+    };
+    if any_row(editor, table, is_null(Expr::Column { index, ty: column.ty })).await? {
+        return Err(null_violation(editor, table, &column.name));
     }
-    Err(check_violation(editor, table, constraint))
+    Ok(())
+}
+
+/// True for NULL itself. `IS NULL` would also be true for a row whose fields are all NULL.
+pub fn is_null(value: Expr) -> Expr {
+    let is_row = value.ty().is_row();
+    let arg = if is_row {
+        Expr::Cast { arg: Box::new(value), method: CastMethod::InOut, ty: SqlType::TEXT, explicit: true }
+    } else {
+        value
+    };
+    Expr::IsNull { arg: Box::new(arg), negated: false }
+}
+
+/// True if a row satisfies a condition over [`TableDescriptor::row_columns`].
+pub async fn any_row(editor: &Editor<'_>, table: &Table, mut condition: Expr) -> SqlResult<bool> {
+    condition.refresh(&editor.definitions());
+    let rows = scan(table, table.row_columns()).filter(condition);
+    let (fields, one) = (rows.fields.clone(), Expr::Const { value: Datum::Int8(1), ty: SqlType::INT8 });
+    let first =
+        Plan::new(Node::Limit { input: Box::new(rows), limit: Some(one), offset: None, with_ties: None }, fields);
+    Ok(editor.cx.host.run(&editor.snapshot(), &first, &mut |_| Ok(())).await? > 0)
+}
+
+/// Fires the TRUNCATE triggers of the tables.
+pub async fn fire_truncate_triggers(editor: &mut Editor<'_>, tables: &[Table], timing: TriggerTiming) -> SqlResult<()> {
+    let fires =
+        |trigger: &TriggerDescriptor| trigger.timing == timing && trigger.events.contains(&TriggerEvent::Truncate);
+    for table in tables.iter().filter(|table| table.triggers.iter().any(fires)) {
+        editor.flush().await?;
+        let context = editor.cx.host.executor_context(&editor.snapshot())?;
+        executor::write::fire_truncate_triggers(&context, &editor.table(table.oid), timing).await?;
+    }
+    Ok(())
 }
 
 fn check_violation(editor: &Editor<'_>, table: &Table, constraint: &str) -> SqlError {
@@ -126,17 +164,6 @@ fn check_violation(editor: &Editor<'_>, table: &Table, constraint: &str) -> SqlE
         .on_constraint(constraint)
 }
 
-/// 23502 if the column has a NULL.
-pub async fn check_not_null(editor: &Editor<'_>, table: &Table, column: ColumnId) -> SqlResult<()> {
-    let Some(index) = table.visible_columns().position(|visible| visible.id == column) else { return Ok(()) };
-    let column = table.column(column).expect("it is a visible one");
-    let arg = Box::new(Expr::Column { index, ty: column.ty });
-    if !any_row(editor, scan(table, Some(Expr::IsNull { arg, negated: false }))).await? {
-        return Ok(());
-    }
-    Err(null_violation(editor, table, &column.name))
-}
-
 fn null_violation(editor: &Editor<'_>, table: &Table, column: &str) -> SqlError {
     let message = format!("column \"{column}\" of relation \"{}\" contains null values", table.name);
     SqlError::new(sqlstate::NOT_NULL_VIOLATION, message)
@@ -144,36 +171,11 @@ fn null_violation(editor: &Editor<'_>, table: &Table, column: &str) -> SqlError 
         .on_column(column)
 }
 
-async fn any_row(editor: &Editor<'_>, rows: Plan) -> SqlResult<bool> {
-    let one = Expr::Const { value: expr::Datum::Int8(1), ty: SqlType::INT8 };
-    let fields = rows.fields.clone();
-    let limited = plan(Node::Limit { input: Box::new(rows), limit: Some(one), offset: None, with_ties: None }, fields);
-    Ok(editor.cx.host.run(&editor.snapshot(), &limited, &mut |_| Ok(())).await? > 0)
-}
-
-fn scan(table: &Table, filter: Option<Expr>) -> Plan {
-    scan_of(table, &table.visible_columns().collect::<Vec<_>>(), filter)
-}
-
-fn scan_of(table: &Table, columns: &[&ColumnDescriptor], filter: Option<Expr>) -> Plan {
-    let node = Scan {
-        table: table.clone(),
-        index: IndexId::PRIMARY,
-        columns: columns.iter().map(|column| column.id).collect(),
-        ranges: KeyRanges::All,
-        filter,
-        reverse: false,
-        ordered: false,
-        limit_hint: None,
-        lock: None,
-    };
-    plan(Node::Scan(node), columns.iter().map(|column| field(column)).collect())
-}
-
 fn field(column: &ColumnDescriptor) -> Field {
     Field { name: column.name.clone(), ty: column.ty, origin: None }
 }
 
-fn plan(node: Node, fields: Vec<Field>) -> Plan {
-    Plan { node, fields, rows: 0.0, cost: 0.0 }
+fn scan<'c>(table: &Table, columns: impl Iterator<Item = &'c ColumnDescriptor>) -> Plan {
+    let (ids, fields) = columns.map(|column| (column.id, field(column))).unzip();
+    Plan::new(Node::Scan(Scan::new(table.clone(), ids)), fields)
 }

@@ -1,4 +1,4 @@
-//! Views and materialized views.
+//! Views and materialized views. Both store their query bound, as a [`catalog::StoredQuery`].
 
 pub mod create;
-pub mod mentions;
+pub mod materialized;

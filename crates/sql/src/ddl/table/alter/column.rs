@@ -1,250 +1,202 @@
-//! ALTER TABLE … ALTER COLUMN.
+//! ADD COLUMN, DROP COLUMN and ALTER COLUMN.
 
-use expr::casts::CastContext;
-use expr::resolve::can_coerce;
-use expr::{SqlType, types};
+use catalog::{
+    ColumnDescriptor, ColumnId, ObjectId, SqlError, SqlResult, SystemColumn, Table, TableDescriptor, Volatility,
+};
+use expr::{Expr, Oid};
+use planner::bind;
+use syntax::ast::{ColumnChange, ColumnDefinition, ColumnHint, DropBehavior, Name, SequenceOption};
 
-use crate::ddl::Editor;
-use crate::ddl::options;
-use crate::ddl::sequence;
-use crate::ddl::table::alter::Alteration;
+use super::Alteration;
+use crate::ddl::editor::lookup;
+use crate::ddl::object::cascade;
+use crate::ddl::partition::scheme;
 use crate::ddl::table::columns;
-use crate::ddl::table::constraints;
-use crate::ddl::view::create as view;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::quote::quote_ident;
-use catalog::{ColumnDescriptor, ColumnId, Identity, SystemColumn, TableDescriptor};
-use syntax::ast::{self, ColumnChange, ExprKind, Name, SequenceOption, SourceExpr};
+use crate::ddl::table::columns::ColumnType;
+use crate::ddl::user_type::composite;
+use crate::ddl::{Editor, options, sequence};
 
-pub async fn apply(
-    alteration: &mut Alteration,
-    editor: &mut Editor<'_>,
-    name: &Name,
-    change: &ColumnChange,
-) -> SqlResult<()> {
-    let mut table = alteration.table(editor);
-    let Some(column) = table.column_named(&name.text).cloned() else {
-        if SystemColumn::named(name.as_str()).is_some() {
+impl Alteration {
+    pub(super) async fn add_column(&mut self, editor: &mut Editor<'_>, definition: &ColumnDefinition) -> SqlResult<()> {
+        let mut table = self.table(editor);
+        let id = columns::add(editor, &mut table, definition).await?;
+        columns::add_generated(editor, &mut table, &[definition])?;
+        let column = columns::column_mut(&mut table, id);
+        if column.identity.is_some() && scheme::has_partitions(&self.original) {
             return Err(SqlError::new(
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                format!("cannot alter system column \"{name}\""),
+                sqlstate::INVALID_TABLE_DEFINITION,
+                "cannot recursively add identity column to table that has child tables",
             ));
         }
-        let message = format!("column \"{name}\" of relation \"{}\" does not exist", table.name);
-        return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
-    };
-    let id = column.id;
-    let is_identity = || {
-        SqlError::new(
-            sqlstate::SYNTAX_ERROR,
-            format!("column \"{name}\" of relation \"{}\" is an identity column", table.name),
-        )
-    };
-    match change {
-        ColumnChange::SetDefault(_) | ColumnChange::DropDefault if column.identity.is_some() => {
-            return Err(is_identity());
+        if column.default.is_some() || column.generated.is_some() {
+            composite::check_not_stored(editor, &self.original)?;
         }
-        ColumnChange::SetDefault(default) => columns::set_default(editor, &mut table, id, default)?,
-        ColumnChange::DropDefault => clear_default(&mut table, id),
-        ColumnChange::SetNotNull => {
-            if !column.not_null {
-                columns::column_mut(&mut table, id).not_null = true;
-                alteration.check_not_null(id);
-            }
-        }
-        ColumnChange::DropNotNull if column.identity.is_some() => return Err(is_identity()),
-        ColumnChange::DropNotNull => drop_not_null(&mut table, id)?,
-        ColumnChange::SetType { ty, collation, using } => {
-            let to = columns::bind_type(editor, ty, &name.text)?;
-            columns::column_mut(&mut table, id).collation = columns::check_collation(to, collation.as_deref())?;
-            if column.identity.is_some() {
-                retype_identity(editor, &table, id, ty, to).await?;
-            }
-            set_type(alteration, editor, &mut table, id, to, using.as_ref())?;
-        }
-        ColumnChange::AddIdentity { always, options } => {
-            columns::check_identity_type(column.ty)?;
-            if column.identity.is_some() {
-                let message = format!("column \"{name}\" of relation \"{}\" is already an identity column", table.name);
-                return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-            }
-            if column.default.is_some() {
-                let message = format!("column \"{name}\" of relation \"{}\" already has a default value", table.name);
-                return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-            }
-            if !column.not_null {
-                let message = format!(
-                    "column \"{name}\" of relation \"{}\" must be declared NOT NULL before identity can be added",
-                    table.name
-                );
-                return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-            }
-            let identity = if *always { Identity::Always } else { Identity::ByDefault };
-            columns::own_sequence(editor, &mut table, id, options, Some(identity)).await?;
-        }
-        ColumnChange::SetIdentity { always, options } => {
-            if column.identity.is_none() {
-                return Err(not_identity(&table, &name.text));
-            }
-            if let Some(always) = always {
-                let identity = if *always { Identity::Always } else { Identity::ByDefault };
-                columns::column_mut(&mut table, id).identity = Some(identity);
-            }
-            if options.iter().any(|option| matches!(option, SequenceOption::As(_) | SequenceOption::OwnedBy(_))) {
-                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "this sequence option is not supported here"));
-            }
-            if !options.is_empty()
-                && let Some(sequence) = sequence::of_identity(editor, table.oid, id)
-            {
-                sequence::change(editor, &sequence, options).await?;
-            }
-        }
-        ColumnChange::DropIdentity { if_exists } => {
-            if column.identity.is_none() {
-                let error = not_identity(&table, &name.text);
-                if !*if_exists {
-                    return Err(error);
-                }
-                editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("{}, skipping", error.0.message));
-                return Ok(());
-            }
-            clear_default(&mut table, id);
-            columns::column_mut(&mut table, id).identity = None;
-            if let Some(sequence) = sequence::of_identity(editor, table.oid, id) {
-                let object = crate::ddl::object::dependencies::Object::Relation(sequence.oid);
-                editor.save_table(table.clone());
-                crate::ddl::object::drop::drop_all(editor, &[object], ast::DropBehavior::Restrict)?;
-            }
-        }
-        ColumnChange::DropExpression { if_exists } => {
-            let message = format!("column \"{name}\" of relation \"{}\" is not a stored generated column", table.name);
-            if !*if_exists {
-                return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-            }
-            editor.notice(sqlstate::SUCCESSFUL_COMPLETION, format!("{message}, skipping"));
-        }
-        ColumnChange::Hint(hint) => options::check_column_hint(hint)?,
+        composite::check_not_in_key(editor, &self.original)?;
+        self.fill_new_column(editor, column)?;
+        editor.save_table(table);
+        editor.resave_views_on(self.original.oid);
+        Ok(())
     }
-    editor.save_table(table);
-    Ok(())
+
+    /// Gives existing rows the default. A constant is recorded in the descriptor; anything else needs a rewrite.
+    pub(super) fn fill_new_column(&mut self, editor: &Editor<'_>, column: &mut ColumnDescriptor) -> SqlResult<()> {
+        if column.generated.is_some() {
+            self.must_rewrite = true;
+            return Ok(());
+        }
+        let default = bind::column_default(&editor.catalog, &editor.path, column)?;
+        if default.volatility() == Volatility::Volatile || default.calls_routine() || column.domain.is_some() {
+            self.rewrite_column(column.id, default);
+            return Ok(());
+        }
+        let value = editor.cx.host.evaluate(&default)?;
+        if !self.is_empty && !value.is_null() {
+            if column.ty.capabilities().needs_catalog {
+                self.must_rewrite = true;
+            } else {
+                column.missing = Some(editor.cx.host.to_text(&value, column.ty)?);
+            }
+            self.values.insert(column.id, Expr::Const { value, ty: column.ty });
+        }
+        Ok(())
+    }
+
+    pub(super) fn rewrite_column(&mut self, column: ColumnId, value: Expr) {
+        self.values.insert(column, value);
+        self.must_rewrite = true;
+    }
+
+    pub(super) async fn alter_column(
+        &mut self,
+        editor: &mut Editor<'_>,
+        name: &Name,
+        change: &ColumnChange,
+    ) -> SqlResult<()> {
+        let mut table = self.table(editor);
+        let column = user_column(&table, name, "alter")?.clone();
+        let id = column.id;
+        let is = |what: &str| format!("column \"{name}\" of relation \"{}\" {what}", self.original.name);
+        let wrong_state = |what: &str| SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, is(what));
+        match change {
+            ColumnChange::SetDefault(_) | ColumnChange::DropDefault | ColumnChange::DropNotNull
+                if column.identity.is_some() =>
+            {
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, is("is an identity column")));
+            }
+            ColumnChange::SetDefault(_) | ColumnChange::DropDefault if column.generated.is_some() => {
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, is("is a generated column")));
+            }
+            ColumnChange::SetDefault(default) => {
+                columns::set_default(editor, columns::column_mut(&mut table, id), default)?
+            }
+            ColumnChange::DropDefault => columns::column_mut(&mut table, id).default = None,
+            ColumnChange::SetNotNull => columns::column_mut(&mut table, id).not_null = true,
+            ColumnChange::DropNotNull => drop_not_null(editor, &mut table, &column)?,
+            ColumnChange::SetType { ty, collation, using } => {
+                let to = ColumnType::bind(editor, ty, collation.as_deref(), name.as_str())?;
+                if let Some(sequence) = column.identity_sequence() {
+                    columns::check_identity_type(to.declared)?;
+                    sequence::change(editor, &editor.table(sequence), &[SequenceOption::As(ty.clone())]).await?;
+                }
+                self.set_type(editor, &mut table, &column, to, using.as_ref()).await?;
+            }
+            ColumnChange::AddIdentity { always, options } => {
+                columns::check_identity_type(column.declared_type())?;
+                if column.identity.is_some() {
+                    return Err(wrong_state("is already an identity column"));
+                } else if column.default.is_some() || column.generated.is_some() {
+                    return Err(wrong_state("already has a default value"));
+                } else if !column.not_null {
+                    return Err(wrong_state("must be declared NOT NULL before identity can be added"));
+                }
+                columns::own_sequence(editor, &mut table, id, options, Some(columns::identity(*always))).await?;
+            }
+            ColumnChange::SetIdentity { always, options } => {
+                let sequence = column.identity_sequence().ok_or_else(|| wrong_state("is not an identity column"))?;
+                columns::column_mut(&mut table, id).identity = always.map(columns::identity).or(column.identity);
+                alter_identity_sequence(editor, sequence, options).await?;
+            }
+            ColumnChange::DropIdentity { if_exists } => {
+                return match column.identity_sequence() {
+                    Some(sequence) => drop_identity(editor, table, id, sequence),
+                    None => editor.skip_or_fail(*if_exists, wrong_state("is not an identity column")),
+                };
+            }
+            ColumnChange::DropExpression { if_exists } => {
+                if columns::column_mut(&mut table, id).generated.take().is_none() {
+                    return editor.skip_or_fail(*if_exists, wrong_state("is not a stored generated column"));
+                }
+            }
+            ColumnChange::Hint(hint) => {
+                options::check_column_hint(hint)?;
+                if let ColumnHint::Statistics(target) = hint {
+                    columns::column_mut(&mut table, id).statistics_target =
+                        (*target >= 0).then(|| (*target).min(STATISTICS_MAX) as i32);
+                }
+            }
+        }
+        editor.save_table(table);
+        Ok(())
+    }
 }
 
-fn not_identity(table: &TableDescriptor, name: &str) -> SqlError {
-    SqlError::new(
-        sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
-        format!("column \"{name}\" of relation \"{}\" is not an identity column", table.name),
-    )
+/// PostgreSQL lowers a higher statistics target to this.
+const STATISTICS_MAX: i64 = 10_000;
+
+pub(super) fn drop(
+    editor: &mut Editor<'_>,
+    table: &Table,
+    name: &Name,
+    if_exists: bool,
+    behavior: DropBehavior,
+) -> SqlResult<()> {
+    let column = match user_column(table, name, "drop") {
+        Ok(column) => column,
+        Err(error) => return editor.skip_or_fail(if_exists && lookup::is_missing(&error), error),
+    };
+    scheme::check_not_in_key(table, column, "drop")?;
+    composite::check_not_in_key(editor, table)?;
+    cascade::drop_all(editor, &[ObjectId::Column { table: table.oid, column: column.id }], behavior)
 }
 
-fn clear_default(table: &mut TableDescriptor, id: ColumnId) {
-    let column = columns::column_mut(table, id);
-    column.default = None;
-    column.default_uses = Vec::new();
+fn user_column<'t>(table: &'t TableDescriptor, name: &Name, verb: &str) -> SqlResult<&'t ColumnDescriptor> {
+    if table.column_named(name.as_str()).is_none() && SystemColumn::named(name.as_str()).is_some() {
+        let message = format!("cannot {verb} system column \"{name}\"");
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    columns::named(table, name.as_str())
 }
 
-fn drop_not_null(table: &mut TableDescriptor, id: ColumnId) -> SqlResult<()> {
-    let in_key = table.indexes.iter().any(|index| index.primary && index.columns.iter().any(|key| key.column == id));
-    let mut replica_index = table.indexes.iter().filter(|index| Some(index.oid) == table.replica_index);
-    let in_replica_index = replica_index.any(|index| index.columns.iter().any(|key| key.column == id));
-    let column = columns::column_mut(table, id);
-    if in_replica_index && !in_key {
-        let message = format!("column \"{}\" is in index used as replica identity", column.name);
+fn drop_not_null(editor: &Editor<'_>, table: &mut TableDescriptor, column: &ColumnDescriptor) -> SqlResult<()> {
+    let name = &column.name;
+    for index in table.indexes.iter().filter(|index| index.columns.iter().any(|part| part.column == column.id)) {
+        if index.primary {
+            let message = format!("column \"{name}\" is in a primary key");
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+        if Some(index.oid) == table.replica_index {
+            let message = format!("column \"{name}\" is in index used as replica identity");
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+    }
+    if table.partition_of.is_some_and(|parent| editor.table(parent).column_named(name).is_some_and(|it| it.not_null)) {
+        let message = format!("column \"{name}\" is marked NOT NULL in parent table");
         return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
-    if in_key {
-        return Err(SqlError::new(
-            sqlstate::INVALID_TABLE_DEFINITION,
-            format!("column \"{}\" is in a primary key", column.name),
-        ));
-    }
-    column.not_null = false;
+    columns::column_mut(table, column.id).not_null = false;
     Ok(())
 }
 
-/// The sequence of an identity column has the column's type.
-async fn retype_identity(
-    editor: &mut Editor<'_>,
-    table: &TableDescriptor,
-    id: ColumnId,
-    written: &ast::TypeName,
-    to: SqlType,
-) -> SqlResult<()> {
-    columns::check_identity_type(to)?;
-    let Some(sequence) = sequence::of_identity(editor, table.oid, id) else { return Ok(()) };
-    sequence::change(editor, &sequence, &[SequenceOption::As(written.clone())]).await
+async fn alter_identity_sequence(editor: &mut Editor<'_>, sequence: Oid, options: &[SequenceOption]) -> SqlResult<()> {
+    if options.iter().any(|option| matches!(option, SequenceOption::As(_) | SequenceOption::OwnedBy(_))) {
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "this sequence option is not supported here"));
+    }
+    if options.is_empty() { Ok(()) } else { sequence::change(editor, &editor.table(sequence), options).await }
 }
 
-fn set_type(
-    alteration: &mut Alteration,
-    editor: &Editor<'_>,
-    table: &mut TableDescriptor,
-    id: ColumnId,
-    to: SqlType,
-    using: Option<&SourceExpr>,
-) -> SqlResult<()> {
-    let column = table.column(id).expect("the column is one of the table's").clone();
-    let (from, name) = (column.ty, &column.name);
-    let original = alteration.original().clone();
-    if original.column(id).is_some_and(|original| original.ty != from) {
-        return Err(SqlError::new(
-            sqlstate::FEATURE_NOT_SUPPORTED,
-            format!("cannot alter type of column \"{name}\" twice"),
-        ));
-    }
-    if from == to && using.is_none() {
-        return Ok(());
-    }
-    let source = using.map_or_else(|| quote_ident(name), |using| using.text.clone());
-    let own = planner::bind::type_of(&editor.bind_over(&original, &source, None)?);
-    if own != SqlType::UNKNOWN && !can_coerce(own.oid, to.oid, CastContext::Assignment) {
-        return Err(not_castable(name, to, using.is_some()));
-    }
-    view::check_type_is_free(editor, &original, &column)?;
-    let default = converted_default(editor, &column, to)?;
-    if table.indexes.iter().flat_map(|index| &index.columns).any(|key| key.column == id) {
-        constraints::check_indexable(to)?;
-    }
-    let rewrites = using.is_some() || !keeps_values(from, to);
-    let changed = columns::column_mut(table, id);
-    (changed.ty, changed.default) = (to, default);
-    alteration.retyped(id);
-    if rewrites {
-        changed.missing = None;
-        alteration.set_value(id, editor.bind_over(&original, &source, Some(to))?);
-    }
-    Ok(())
-}
-
-fn not_castable(column: &str, to: SqlType, has_using: bool) -> SqlError {
-    let ty = types::format_type(to.oid, None);
-    if has_using {
-        let message =
-            format!("result of USING clause for column \"{column}\" cannot be cast automatically to type {ty}");
-        return SqlError::new(sqlstate::DATATYPE_MISMATCH, message)
-            .with_hint("You might need to add an explicit cast.");
-    }
-    SqlError::new(sqlstate::DATATYPE_MISMATCH, format!("column \"{column}\" cannot be cast automatically to type {ty}"))
-        .with_hint(format!("You might need to specify \"USING {}::{to}\".", quote_ident(column)))
-}
-
-/// The column's default for its new type. A quoted literal keeps the old type, and is cast from there.
-fn converted_default(editor: &Editor<'_>, column: &ColumnDescriptor, to: SqlType) -> SqlResult<Option<String>> {
-    let Some(mut default) = column.default.clone() else { return Ok(None) };
-    if column.ty.oid != to.oid && matches!(syntax::parse_expression(&default)?.kind, ExprKind::Text(_)) {
-        default = format!("{default}::{}", types::format_type(column.ty.oid, Some(-1)));
-    }
-    let converted = ColumnDescriptor { ty: to, default: Some(default), ..column.clone() };
-    if editor.bind_default(&converted).is_err() {
-        let ty = types::format_type(to.oid, None);
-        let message = format!("default for column \"{}\" cannot be cast automatically to type {ty}", column.name);
-        return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
-    }
-    Ok(converted.default)
-}
-
-/// Every value of the old type is stored as the same value of the new one is.
-fn keeps_values(from: SqlType, to: SqlType) -> bool {
-    let is_text = |ty: SqlType| matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR);
-    is_text(from) && is_text(to) && (to.typmod < 0 || (from.typmod >= 0 && to.typmod >= from.typmod))
+fn drop_identity(editor: &mut Editor<'_>, mut table: TableDescriptor, id: ColumnId, sequence: Oid) -> SqlResult<()> {
+    let column = columns::column_mut(&mut table, id);
+    (column.identity, column.default) = (None, None);
+    editor.save_table(table);
+    cascade::drop_all(editor, &[ObjectId::Relation(sequence)], DropBehavior::Restrict)
 }

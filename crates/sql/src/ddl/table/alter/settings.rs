@@ -1,0 +1,45 @@
+//! The subcommands of ALTER TABLE that change only properties of the relation as a whole.
+
+use catalog::{Persistence, RelationKind, SqlError, SqlResult, TableDescriptor};
+use syntax::ast::{AlterTableAction, ObjectKind};
+
+use crate::ddl::index::define;
+use crate::ddl::object::address;
+use crate::ddl::table::replica_identity;
+use crate::ddl::{Editor, options, view};
+
+pub fn apply(editor: &mut Editor<'_>, mut table: TableDescriptor, action: &AlterTableAction) -> SqlResult<()> {
+    match action {
+        AlterTableAction::SetOptions(settings) => {
+            let is_view = matches!(table.kind, RelationKind::View { .. });
+            options::merge(
+                &mut table.options,
+                if is_view { options::of_view(settings)? } else { options::of_table(settings)? },
+            );
+            if is_view {
+                view::create::check_check_option(editor, &table)?;
+            }
+        }
+        AlterTableAction::ResetOptions(settings) => options::reset(&mut table.options, settings)?,
+        AlterTableAction::ReplicaIdentity(clause) => replica_identity::set(&mut table, clause)?,
+        AlterTableAction::SetTablespace(name) => options::check_tablespace(Some(name))?,
+        AlterTableAction::SetAccessMethod(name) => options::check_table_access_method(Some(name))?,
+        AlterTableAction::ClusterOn(name) => {
+            let chosen = define::named(&table, name)?.oid;
+            table.indexes.iter_mut().for_each(|index| index.clustered = index.oid == chosen);
+        }
+        AlterTableAction::SetWithout => table.indexes.iter_mut().for_each(|index| index.clustered = false),
+        AlterTableAction::SetLogged(_) if table.is_temporary() => {
+            let message = format!("cannot change logged status of table \"{}\" because it is temporary", table.name);
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+        AlterTableAction::SetLogged(is_logged) => {
+            table.persistence = if *is_logged { Persistence::Permanent } else { Persistence::Unlogged };
+        }
+        _ => return Err(address::is_not(&table.name, ObjectKind::Index)),
+    }
+    if table != *editor.table(table.oid) {
+        editor.save_table(table);
+    }
+    Ok(())
+}
