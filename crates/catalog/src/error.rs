@@ -62,6 +62,12 @@ pub struct Notice {
     pub error: SqlError,
 }
 
+impl Notice {
+    pub fn warning(state: &'static str, message: impl Into<String>) -> Notice {
+        Notice { severity: "WARNING", error: SqlError::new(state, message) }
+    }
+}
+
 impl SqlError {
     pub fn new(state: &'static str, message: impl Into<String>) -> SqlError {
         SqlError(Box::new(SqlFailure {

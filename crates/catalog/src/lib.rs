@@ -15,6 +15,7 @@
 
 mod bootstrap;
 pub mod builtin;
+pub mod cluster_version;
 mod deparse;
 mod descriptor;
 mod error;

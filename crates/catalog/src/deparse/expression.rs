@@ -32,7 +32,7 @@ pub(super) enum Parent<'a> {
 }
 
 impl Parent<'_> {
-    fn is_boolean(self) -> bool {
+    pub fn is_boolean(self) -> bool {
         matches!(self, Parent::And | Parent::Or | Parent::Not)
     }
 

@@ -3,6 +3,8 @@
 mod constant;
 mod expression;
 mod names;
+mod partition;
+mod query;
 mod relation;
 mod routine;
 
@@ -12,7 +14,7 @@ use expr::{Expr, Settings};
 
 use self::expression::{Columns, ExprWriter};
 pub use self::relation::action_keywords;
-use crate::descriptor::{StoredExpr, StoredQuery, TableDescriptor};
+use crate::descriptor::{StoredExpr, TableDescriptor};
 use crate::snapshot::{Catalog, CatalogDefinitions, SearchPath};
 
 /// Prints with the current names of objects, qualified where the search path would not find them.
@@ -73,16 +75,6 @@ impl<'a> Deparser<'a> {
     pub fn key_expression(self, expr: &StoredExpr, table: &TableDescriptor) -> String {
         let text = self.expression(expr, table);
         if expr.tree().is_some_and(expression::looks_like_function) { text } else { format!("({text})") }
-    }
-
-    /// A stored query. The output columns get the names in `columns`, as far as that has any.
-    pub fn query(self, query: &StoredQuery, _columns: &[&str]) -> String {
-        query.text.clone()
-    }
-
-    /// The expression of a query `SELECT expression`.
-    fn returned_expression(self, query: &StoredQuery) -> String {
-        query.text.get("SELECT ".len()..).unwrap_or_default().to_owned()
     }
 
     fn print(self, expr: &StoredExpr, columns: Columns<'_>) -> String {

@@ -166,7 +166,8 @@ impl<'a> Deparser<'a> {
         self.try_describe(object).unwrap_or_else(|| format!("object {}", object.oid()))
     }
 
-    fn try_describe(self, object: ObjectId) -> Option<String> {
+    /// `None` if the object does not exist.
+    pub fn try_describe(self, object: ObjectId) -> Option<String> {
         let catalog = self.catalog;
         let relation =
             |oid: Oid| catalog.table(oid).map(|table| format!("{} {}", table.kind_name(), self.relation_name(table)));

@@ -134,7 +134,12 @@ impl Deparser<'_> {
         }
     }
 
-    fn key_value(self, table: &TableDescriptor, part: &IndexColumn, expression: Option<&StoredExpr>) -> String {
+    pub(super) fn key_value(
+        self,
+        table: &TableDescriptor,
+        part: &IndexColumn,
+        expression: Option<&StoredExpr>,
+    ) -> String {
         expression
             .map_or_else(|| column_list(table, &[part.column]), |expression| self.key_expression(expression, table))
     }
@@ -217,26 +222,6 @@ impl Deparser<'_> {
         };
         let parts = scheme.columns.iter().map(|part| self.key_part(table, part, scheme.expression(part), method));
         Some(format!("{strategy} ({})", join(parts)))
-    }
-
-    /// `FOR VALUES …` or `DEFAULT`.
-    pub fn partition_bound(self, bound: &PartitionBound) -> String {
-        let value = |value: &StoredExpr| value.value().map(|datum| self.literal(datum, value.ty())).unwrap_or_default();
-        let limit = |datums: &[RangeDatum]| {
-            join(datums.iter().map(|datum| match datum {
-                RangeDatum::MinValue => "MINVALUE".to_owned(),
-                RangeDatum::Value(constant) => value(constant),
-                RangeDatum::MaxValue => "MAXVALUE".to_owned(),
-            }))
-        };
-        match bound {
-            PartitionBound::Default => "DEFAULT".to_owned(),
-            PartitionBound::List(values) => format!("FOR VALUES IN ({})", join(values.iter().map(value))),
-            PartitionBound::Range { from, to } => format!("FOR VALUES FROM ({}) TO ({})", limit(from), limit(to)),
-            PartitionBound::Hash { modulus, remainder } => {
-                format!("FOR VALUES WITH (modulus {modulus}, remainder {remainder})")
-            }
-        }
     }
 }
 

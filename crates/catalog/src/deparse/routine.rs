@@ -1,9 +1,12 @@
-//! The definitions of user routines.
+//! The definitions of routines.
+
+use expr::Oid;
+use expr::functions::FunctionEntry;
 
 use super::Deparser;
 use super::constant::quoted;
 use super::relation::{clause, join};
-use crate::descriptor::{ArgMode, Parallel, Parameter, RoutineDescriptor, RoutineKind, Volatility};
+use crate::descriptor::{ArgMode, Language, Parallel, Parameter, RoutineDescriptor, RoutineKind, Volatility};
 use crate::quote::quote_ident;
 
 impl Deparser<'_> {
@@ -44,7 +47,7 @@ impl Deparser<'_> {
     pub fn routine_body(self, routine: &RoutineDescriptor) -> Option<String> {
         let body = routine.standard_body.as_ref()?;
         if body.is_return {
-            return Some(format!("RETURN {}", self.returned_expression(body.statements.first()?)));
+            return Some(format!("RETURN {}", self.returned_expression(body.statements.first()?)?));
         }
         let statements = body.statements.iter().map(|statement| self.query(statement, &[]) + ";\n");
         Some(format!("BEGIN ATOMIC\n{}END", statements.collect::<String>()))
@@ -64,6 +67,32 @@ impl Deparser<'_> {
         }
         out + &self.routine_body(routine).unwrap_or_else(|| format!("AS {}", dollar_quoted(kind, &routine.source)))
             + "\n"
+    }
+
+    /// `pg_get_functiondef` of a built-in function; `None` if its extension is not created.
+    pub fn built_in_definition(self, entry: &FunctionEntry) -> Option<String> {
+        let schema = self.catalog.builtin_schema(self.path.database, entry.extension)?;
+        let (types, modes) =
+            if entry.all_args.is_empty() { (&entry.args, &[][..]) } else { (&entry.all_args, &entry.arg_modes[..]) };
+        let parameter = |(at, ty): (usize, &Oid)| {
+            let name = entry.arg_names.get(at).copied().filter(|name| !name.is_empty());
+            Parameter::new(name, modes.get(at).copied().unwrap_or(ArgMode::In), *ty)
+        };
+        Some(self.routine_definition(&RoutineDescriptor {
+            language: Language::Internal,
+            parameters: types.iter().enumerate().map(parameter).collect(),
+            returns_set: entry.returns_set,
+            volatility: entry.volatility,
+            strict: entry.strict,
+            leakproof: entry.leakproof,
+            parallel: match entry.parallel {
+                's' => Parallel::Safe,
+                'r' => Parallel::Restricted,
+                _ => Parallel::Unsafe,
+            },
+            source: entry.source.to_owned(),
+            ..RoutineDescriptor::new(Oid(entry.id.0), self.path.database, schema, entry.name, entry.result)
+        }))
     }
 }
 

@@ -1,97 +1,66 @@
-//! Functions that look things up in the catalog: definitions, comments, visibility, sizes.
+//! Functions that look objects up in the catalog: definitions, comments, visibility, privileges and sizes.
 //!
-//! What does not exist (an OID of nothing) is NULL, as in PostgreSQL: a catalog query must not fail because something
-//! was dropped beside it.
+//! An OID of no object gives NULL, as in PostgreSQL, so that a catalog query does not fail because of a concurrent DROP.
 
+mod definitions;
+mod names;
+mod partitions;
 mod privileges;
 pub(crate) mod size;
 
-use std::sync::Arc;
-
-use env::BoxFuture;
-use expr::{ArrayValue, Datum, EvalError, EvalResult, Oid, SqlType};
-
-use self::size::Parts;
-use crate::functions::{Functions, flag, integer, oid, text};
-use crate::services::providers::SequenceView;
-use crate::session::Server;
-use crate::session::settings::split_qualified;
-use crate::system_views;
-use catalog::SqlResult;
-use catalog::builtin::PG_CATALOG;
-use catalog::quote::quote_ident;
+use catalog::quote::split_name;
 use catalog::sequence::SequenceState;
-use catalog::{RelationKind, SequenceDescriptor};
+use catalog::{Deparser, OperatorClass, RelationKind, SequenceDescriptor, SqlResult};
+use env::BoxFuture;
+use expr::{Datum, Definitions, EvalError, EvalResult, FunctionId, Oid, SqlType};
+
+use super::{Functions, eval_error, integer, oid, text};
+use crate::services::Server;
+use crate::services::providers::SequenceView;
+use crate::system_views::{self, Address};
 
 impl Functions {
-    /// `None`: it is none of these. Arguments of strict functions are not NULL.
+    /// Calls the function whose `prosrc` is `source`; `None` if it is not one of these. The arguments of a strict function
+    /// are not NULL.
     pub(crate) fn call_catalog(&self, source: &str, args: &[&Datum]) -> EvalResult<Option<Datum>> {
-        let first = || Oid(args.first().map_or(0, |arg| oid(arg)));
-        let function = || expr::functions::by_id(expr::FunctionId(first().0));
+        let first = Oid(args.first().map_or(0, |arg| oid(arg)));
+        if let Some(kind) = source.strip_prefix("pg_").and_then(|rest| rest.strip_suffix("_is_visible")) {
+            return Ok(Some(present(self.is_visible(kind, first), Datum::Bool)));
+        }
+        if let Some(definition) = self.definition(source, args)? {
+            return Ok(Some(present(definition, Datum::text)));
+        }
         Ok(Some(match source {
-            "pg_get_userbyid" => self.role_name(first()),
-            "pg_table_is_visible" => self.is_table_visible(first()),
-            "pg_type_is_visible" => present(expr::types::by_oid(first()), |_| Datum::Bool(self.sees_built_in())),
-            "pg_function_is_visible" => present(function(), |_| Datum::Bool(self.sees_built_in())),
-            // All there is of these is built in.
-            "pg_operator_is_visible"
-            | "pg_opclass_is_visible"
-            | "pg_opfamily_is_visible"
-            | "pg_collation_is_visible"
-            | "pg_conversion_is_visible" => Datum::Bool(self.sees_built_in()),
-            "pg_get_expr" | "pg_get_expr_ext" => match system_views::NodeTree::parse(text(args[0])) {
-                Some(tree) => present(tree.print(self.deparser().pretty(flag(args.get(2), false))), Datum::text),
-                None => args[0].clone(),
-            },
-            "pg_get_indexdef" => self.index_definition(first(), 0, false),
-            "pg_get_indexdef_ext" => self.index_definition(first(), integer(args[1]), flag(args.get(2), false)),
-            "pg_get_constraintdef" | "pg_get_constraintdef_ext" => {
-                present(self.deparser().pretty(flag(args.get(1), false)).constraint_definition(first()), Datum::text)
-            }
-            "pg_get_viewdef" | "pg_get_viewdef_ext" | "pg_get_viewdef_wrap" => self.view_definition(first()),
-            "pg_get_viewdef_name" | "pg_get_viewdef_name_ext" => self.view_definition(self.relation(text(args[0]))?),
+            "pg_get_userbyid" => self.role_name(first),
             // obj_description with and without the system catalog's name, shobj_description, col_description.
-            "sql1215" => self.comment(self.description(first(), 0), Some(text(args[1]))),
-            "sql1348" => self.comment(self.description(first(), 0), None),
-            "sql1993" => self.comment(system_views::shared_description(&self.catalog, first()), Some(text(args[1]))),
+            "sql1215" => self.comment(self.description(first, 0), Some(text(args[1]))),
+            "sql1348" => self.comment(self.description(first, 0), None),
+            "sql1993" => self.comment(system_views::shared_description(&self.catalog, first), Some(text(args[1]))),
             "sql1216" => {
-                let found = i16::try_from(integer(args[1])).ok().and_then(|sub| self.description(first(), sub));
+                let found = i16::try_from(integer(args[1])).ok().and_then(|sub| self.description(first, sub));
                 self.comment(found, Some("pg_class"))
             }
-            "pg_get_serial_sequence" => self.serial_sequence(text(args[0]), text(args[1]))?,
-            // Nothing is partitioned, and there are no extended statistics, rules, triggers or text search.
-            "pg_partition_root"
-            | "pg_statistics_obj_is_visible"
-            | "pg_ts_config_is_visible"
-            | "pg_ts_dict_is_visible"
-            | "pg_ts_parser_is_visible"
-            | "pg_ts_template_is_visible"
-            | "pg_get_partkeydef"
-            | "pg_get_partition_constraintdef"
-            | "pg_get_statisticsobjdef_columns"
-            | "pg_get_ruledef"
-            | "pg_get_ruledef_ext"
-            | "pg_get_triggerdef"
-            | "pg_get_triggerdef_ext" => Datum::Null,
-            "pg_get_function_result" => present(function().and_then(|f| f.result_text()), Datum::text),
-            "pg_get_function_arguments" => present(function(), |f| Datum::text(f.arguments_text(true))),
-            "pg_get_function_identity_arguments" => present(function(), |f| Datum::text(f.arguments_text(false))),
-            // What is built in has no body in SQL.
-            "pg_get_function_sqlbody" => Datum::Null,
-            "pg_relation_is_publishable" => {
-                let table = self.catalog.table(first());
-                present(table, |table| Datum::Bool(matches!(table.kind, RelationKind::Table { .. })))
+            "pg_describe_object" => {
+                let address = Address { class: first, object: Oid(oid(args[1])), column: integer(args[2]) as i32 };
+                present(address.describe(self.deparser()), Datum::text)
             }
-            // All are in the place that the server was started with.
+            "pg_get_serial_sequence" => self.serial_sequence(text(args[0]), text(args[1]))?,
+            "pg_partition_root" => present(self.partition_ancestors(first).last(), |root| Datum::Oid(root.0)),
+            "pg_relation_is_publishable" => present(self.catalog.table(first), |table| {
+                Datum::Bool(table.is_table() && table.persistence == catalog::Persistence::Permanent)
+            }),
+            "pg_relation_is_updatable" => {
+                Datum::Int4(self.updatable_events(first, None, super::flag(args.get(1), false)))
+            }
+            "pg_column_is_updatable" => {
+                let events = self.updatable_events(first, Some(integer(args[1])), super::flag(args.get(2), false));
+                Datum::Bool(events & system_views::UPDATE_AND_DELETE == system_views::UPDATE_AND_DELETE)
+            }
+            "pg_get_replica_identity_index" => present(self.replica_index(first), |index| Datum::Oid(index.0)),
+            // There are only the built-in tablespaces.
             "pg_tablespace_location" => Datum::text(""),
-            "sql2325" | "pg_table_size" => self.relation_size(first(), Parts::Own)?,
-            "pg_relation_size" => self.fork_size(first(), text(args[1]))?,
-            "pg_indexes_size" => self.relation_size(first(), Parts::Indexes)?,
-            "pg_total_relation_size" => self.relation_size(first(), Parts::All)?,
-            "pg_database_size_oid" => self.database_size(first())?,
-            "pg_database_size_name" => self.database_size(self.database(text(args[0]))?)?,
-            // There are no temporary tables.
-            "pg_my_temp_schema" => Datum::Oid(0),
+            "pg_my_temp_schema" => Datum::Oid(self.catalog.temporary_schema().unwrap_or_default().0),
+            // A session does not see the temporary schemas of others.
             "pg_is_other_temp_schema" => Datum::Bool(false),
             "acldefault_sql" => self.default_privileges(text(args[0]), Oid(oid(args[1])))?,
             // There are no row security policies.
@@ -102,9 +71,40 @@ impl Functions {
         }))
     }
 
-    /// `pg_catalog` is always in the path, named or not; only a user's object of the same name could hide another.
-    fn sees_built_in(&self) -> bool {
-        self.path().schemas.contains(&PG_CATALOG)
+    fn deparser(&self) -> Deparser<'_> {
+        Deparser::new(&self.catalog, self.path()).with_settings(&self.active.eval)
+    }
+
+    /// `pg_KIND_is_visible`: true if the object's unqualified name finds it.
+    fn is_visible(&self, kind: &str, oid: Oid) -> Option<bool> {
+        let (catalog, path) = (&self.catalog, self.path());
+        match kind {
+            "table" => {
+                let of_index = || catalog.index(oid).map(|(table, index)| (table.schema, &index.name));
+                let (schema, name) = catalog.table(oid).map(|table| (table.schema, &table.name)).or_else(of_index)?;
+                Some(catalog.is_visible(path, schema, name))
+            }
+            "type" => catalog
+                .type_identity(path.database, oid)
+                .map(|(_, name)| catalog.resolve_type(path, None, &name) == Some(oid)),
+            "function" => {
+                Some(self.deparser().is_function_visible(&catalog.definitions(path).function(FunctionId(oid.0))?))
+            }
+            "operator" => self.deparser().is_operator_visible(oid),
+            "opclass" | "opfamily" => {
+                let schema = catalog
+                    .builtin_schema(path.database, OperatorClass::by_oid(oid).and_then(|class| class.extension))?;
+                Some(path.schemas.contains(&schema))
+            }
+            "collation" => {
+                let is_found = |name| catalog.resolve_collation(path, None, name).is_some_and(|found| found.oid == oid);
+                Some(catalog.collation(oid).is_none_or(|collation| is_found(&collation.name)))
+            }
+            // There are no extended statistics.
+            "statistics_obj" => None,
+            // All objects of the remaining kinds are in `pg_catalog`.
+            _ => Some(true),
+        }
     }
 
     fn role_name(&self, role: Oid) -> Datum {
@@ -114,62 +114,22 @@ impl Functions {
         }
     }
 
-    /// What an object of a kind grants when nothing else was said: to everybody, and to its owner.
-    fn default_privileges(&self, kind: &str, owner: Oid) -> EvalResult<Datum> {
-        let (everybody, owners) = match kind {
-            "c" => ("", ""),
-            "r" => ("", "arwdDxt"),
-            "s" => ("", "rwU"),
-            "d" => ("Tc", "CTc"),
-            "f" => ("X", "X"),
-            "l" | "T" => ("U", "U"),
-            "L" => ("", "rw"),
-            "n" => ("", "UC"),
-            "t" => ("", "C"),
-            "F" | "S" => ("", "U"),
-            "p" => ("", "sA"),
-            _ => {
-                return Err(EvalError::new(
-                    sqlstate::INTERNAL_ERROR,
-                    format!("unrecognized objtype abbreviation: {kind}"),
-                ));
-            }
+    fn updatable_events(&self, relation: Oid, attnum: Option<i64>, with_triggers: bool) -> i32 {
+        let Some(table) = self.catalog.table(relation) else { return 0 };
+        let column = attnum.map(|attnum| table.visible_columns().position(|column| i64::from(column.attnum) == attnum));
+        if column == Some(None) {
+            return 0;
+        }
+        system_views::updatable_events(&self.catalog, self.path(), table, column.flatten(), with_triggers)
+    }
+
+    fn replica_index(&self, table: Oid) -> Option<Oid> {
+        let table = self.catalog.table(table)?;
+        let is_identity = |index: &&catalog::IndexDescriptor| match table.replica_identity {
+            None => index.primary,
+            Some(_) => table.replica_index == Some(index.oid),
         };
-        let role = self
-            .catalog
-            .role_by_oid(owner)
-            .map_or_else(|| owner.to_string(), |role| system_views::acl_name(&role.name));
-        let granted = [("", everybody), (role.as_str(), owners)].into_iter().filter(|(_, rights)| !rights.is_empty());
-        let elements: Vec<Datum> = granted.map(|(to, rights)| Datum::text(format!("{to}={rights}/{role}"))).collect();
-        let dimensions = if elements.is_empty() { Vec::new() } else { vec![(elements.len() as i32, 1)] };
-        Ok(Datum::Array(Arc::new(ArrayValue { element: SqlType::ACLITEM, dimensions, elements })))
-    }
-
-    fn is_table_visible(&self, relation: Oid) -> Datum {
-        let named = match self.catalog.table(relation) {
-            Some(table) => Some((table.schema, table.name.as_str())),
-            None => self.catalog.index(relation).map(|(table, index)| (table.schema, index.name.as_str())),
-        };
-        present(named, |(schema, name)| Datum::Bool(self.catalog.is_visible(self.path(), schema, name)))
-    }
-
-    fn deparser(&self) -> catalog::Deparser<'_> {
-        catalog::Deparser::new(&self.catalog, self.path())
-    }
-
-    fn index_definition(&self, index: Oid, column: i64, pretty: bool) -> Datum {
-        let deparser = self.deparser().pretty(pretty);
-        present(self.catalog.index(index), |(table, index)| match usize::try_from(column - 1) {
-            Ok(position) => Datum::text(deparser.index_column(table, index, position).unwrap_or_default()),
-            Err(_) => Datum::text(deparser.index_definition(table, index)),
-        })
-    }
-
-    fn view_definition(&self, view: Oid) -> Datum {
-        present(
-            self.catalog.table(view).and_then(|view| system_views::view_definition(self.deparser(), view)),
-            Datum::text,
-        )
+        table.named_indexes().find(is_identity).map(|index| index.oid)
     }
 
     fn description(&self, object: Oid, sub: i16) -> Option<(Oid, &str)> {
@@ -184,10 +144,10 @@ impl Functions {
     }
 
     fn relation(&self, name: &str) -> EvalResult<Oid> {
-        if let Some(found) = expr::Environment::oid_of_name(self, SqlType::REGCLASS, name)? {
+        if let Some(found) = self.resolve_name_of(SqlType::REGCLASS, name)? {
             return Ok(Oid(found));
         }
-        if let Some([schema, _]) = split_qualified(name).as_deref() {
+        if let [schema, _] = &split_name(name).map_err(eval_error)?[..] {
             self.schema(schema)?;
         }
         Err(EvalError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist")))
@@ -205,23 +165,16 @@ impl Functions {
         })
     }
 
-    /// The sequence that a column owns, qualified and quoted.
+    /// The qualified name of the sequence that a column owns.
     fn serial_sequence(&self, table: &str, column: &str) -> EvalResult<Datum> {
         let oid = self.relation(table)?;
-        let owner =
-            self.catalog.table(oid).and_then(|table| table.columns.iter().find(|c| !c.dropped && c.name == column));
-        let Some(owner) = owner else {
+        let Some(owner) = self.catalog.table(oid).and_then(|table| table.column_named(column)) else {
             let message = format!("column \"{column}\" of relation \"{table}\" does not exist");
             return Err(EvalError::new(sqlstate::UNDEFINED_COLUMN, message));
         };
-        let owned = self.catalog.relations(self.path().database).into_iter().find(|relation| match &relation.kind {
-            RelationKind::Sequence(sequence) => sequence.owned_by == Some((oid, owner.id)),
-            _ => false,
-        });
-        Ok(present(owned, |sequence| {
-            let schema = self.catalog.schema_by_oid(sequence.schema).map_or("", |schema| &schema.name);
-            Datum::text(format!("{}.{}", quote_ident(schema), quote_ident(&sequence.name)))
-        }))
+        let mut owned = self.catalog.owned_sequences(oid, owner.id).into_iter();
+        let sequence = owned.find(|relation| matches!(relation.kind, RelationKind::Sequence(_)));
+        Ok(present(sequence, |sequence| Datum::text(self.catalog.qualified_name(sequence.schema, &sequence.name))))
     }
 }
 

@@ -4,7 +4,7 @@
 //! rows are derived here.
 
 use catalog::builtin::CAIRN;
-use catalog::{Catalog, Dependency, DependencyKind, ObjectId, RelationKind, Table, TableDescriptor};
+use catalog::{Catalog, Deparser, Dependency, DependencyKind, ObjectId, RelationKind, Table, TableDescriptor};
 use expr::{Oid, Row, SqlType};
 
 use super::VirtualContext;
@@ -77,19 +77,37 @@ impl Address {
         Address::new(class, object.oid())
     }
 
-    /// The user object or member of an extension at this address. A rule stands for its view.
-    pub fn object(self, catalog: &Catalog) -> Option<ObjectId> {
-        match self.class {
-            class::RULE => Some(ObjectId::Relation(view_of_rule(self.object))),
-            class::TYPE => ObjectId::of_type(self.object),
-            class::ROUTINE => ObjectId::of_function(self.object),
-            class::RELATION if self.column != 0 => {
-                let column =
-                    catalog.table(self.object)?.visible_columns().find(|it| i32::from(it.attnum) == self.column)?;
-                Some(ObjectId::Column { table: self.object, column: column.id })
+    /// `pg_describe_object`; `None` if there is no such object.
+    pub fn describe(self, deparser: Deparser<'_>) -> Option<String> {
+        let Address { class, object: oid, column } = self;
+        let catalog = deparser.catalog;
+        let object = match class {
+            class::RULE => {
+                return Some(format!(
+                    "rule _RETURN on {}",
+                    Address::new(class::RELATION, view_of_rule(oid)).describe(deparser)?
+                ));
             }
-            _ => catalog.object(self.object),
-        }
+            class::ROLE => return Some(format!("role {}", catalog.role_by_oid(oid)?.name)),
+            class::DATABASE => return Some(format!("database {}", catalog.database_by_oid(oid)?.name)),
+            class::TYPE => return Some(format!("type {}", deparser.registered_name(SqlType::REGTYPE, oid)?)),
+            class::DEFAULT => catalog.relations(deparser.path.database).into_iter().find_map(|table| {
+                let found = table.visible_columns().find(|column| default_oid(table.oid, column.attnum) == oid)?;
+                Some(ObjectId::Default { table: table.oid, column: found.id })
+            })?,
+            class::RELATION if column != 0 => {
+                let found = catalog.table(oid)?.visible_columns().find(|found| i32::from(found.attnum) == column)?;
+                ObjectId::Column { table: oid, column: found.id }
+            }
+            class::RELATION if catalog.table(oid).is_some() => ObjectId::Relation(oid),
+            class::SCHEMA => ObjectId::Schema(oid),
+            class::ROUTINE => ObjectId::Routine(oid),
+            class::OPERATOR => ObjectId::Operator(oid),
+            class::OPERATOR_CLASS => ObjectId::OperatorClass(oid),
+            class::COLLATION => ObjectId::Collation(oid),
+            _ => catalog.object(oid).filter(|object| Address::of(catalog, *object).class == class)?,
+        };
+        deparser.try_describe(object)
     }
 }
 

@@ -9,9 +9,9 @@ use txn::LockMode;
 
 use super::VirtualContext;
 use super::row::{Equal, row};
+use crate::services::advisory::LockName;
+use crate::services::peers;
 use crate::services::providers::{TransactionRow, WaitRow};
-use crate::session::advisory::LockName;
-use crate::session::neighbours;
 use catalog::SqlResult;
 use catalog::rows::parse_table_lock_key;
 use executor::write::NamedKey;
@@ -45,11 +45,11 @@ pub(super) async fn transactions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> 
             buffered_bytes: transaction.buffered_bytes as i64,
         }
     };
-    Ok(neighbours::all_transactions(cx.views).await.into_iter().map(make).collect())
+    Ok(peers::all_transactions(cx.views).await.into_iter().map(make).collect())
 }
 
 pub(super) async fn locks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
-    let (waits, transactions) = futures::join!(waits(cx), neighbours::all_transactions(cx.views));
+    let (waits, transactions) = futures::join!(waits(cx), peers::all_transactions(cx.views));
     let waits = waits?;
     let mut rows = Vec::new();
     for transaction in transactions {
@@ -85,7 +85,7 @@ pub(super) async fn locks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResu
 /// PostgreSQL lists locks on tables and advisory locks; of those on rows only that somebody waits for another one's transaction.
 pub(super) async fn pg_locks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let (waits, transactions, advisory) =
-        futures::join!(waits(cx), neighbours::all_transactions(cx.views), neighbours::all_advisory_locks(cx.views));
+        futures::join!(waits(cx), peers::all_transactions(cx.views), peers::all_advisory_locks(cx.views));
     let waits = waits?;
     let mut rows = Vec::new();
     for transaction in &transactions {

@@ -43,6 +43,7 @@ pub(crate) use description::{description, shared_description};
 pub(crate) use fixed::{language_oids, tablespace_oids};
 pub(crate) use node_tree::NodeTree;
 pub(crate) use role::acl_name;
+pub(crate) use updatable::{UPDATE_AND_DELETE, updatable_events};
 pub(crate) use view::view_definition;
 
 /// The inputs from which the rows of virtual relations are computed.

@@ -9,8 +9,8 @@ use keyspace::Key;
 
 use super::VirtualContext;
 use super::row::{Equal, ToDatum, array, row};
+use crate::services::advisory::LockName;
 use crate::services::providers::{ActivityRow, SettingRow, WaitRow};
-use crate::session::advisory::LockName;
 use catalog::SqlResult;
 use catalog::rows::parse_table_lock_key;
 use catalog::{DatabaseDescriptor, RelationKind, Table};

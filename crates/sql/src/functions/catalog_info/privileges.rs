@@ -3,7 +3,7 @@
 //! Privileges on objects are not enforced, so every role has every privilege on every object that exists. As in
 //! PostgreSQL, an unknown name is an error and an unknown OID gives NULL.
 
-use expr::{Datum, EvalContext, EvalError, EvalResult, FunctionId, Oid, SqlType, functions, types};
+use expr::{Datum, EvalContext, EvalError, EvalResult, Oid, SqlType};
 
 use super::present;
 use crate::functions::{Functions, integer, oid, text};
@@ -48,7 +48,7 @@ fn undefined(kind: &str, name: &str) -> EvalError {
     EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("{kind} \"{name}\" does not exist"))
 }
 
-/// Is `object`, a name or an OID, among the built-in objects of its kind?
+/// True if `object`, a name or an OID, is one of the built-in objects of its kind.
 fn is_built_in(kind: &str, mut all: impl Iterator<Item = (Oid, &'static str)>, object: &Datum) -> EvalResult<bool> {
     match object {
         Datum::Text(name) => {
@@ -85,6 +85,38 @@ impl Functions {
         // RULE is an obsolete privilege that no role has.
         let is_held = role_exists && privileges.iter().any(|(name, _)| *name != "RULE");
         Ok(Some(present(exists.then_some(is_held), Datum::Bool)))
+    }
+
+    /// `acldefault`: the privileges that PUBLIC and the owner have on a new object of a kind.
+    pub(super) fn default_privileges(&self, kind: &str, owner: Oid) -> EvalResult<Datum> {
+        let (public, owners) = match kind {
+            "c" => ("", ""),
+            "r" => ("", "arwdDxt"),
+            "s" => ("", "rwU"),
+            "d" => ("Tc", "CTc"),
+            "f" => ("X", "X"),
+            "l" | "T" => ("U", "U"),
+            "L" => ("", "rw"),
+            "n" => ("", "UC"),
+            "t" => ("", "C"),
+            "F" | "S" => ("", "U"),
+            "p" => ("", "sA"),
+            _ => {
+                return Err(EvalError::new(
+                    sqlstate::INTERNAL_ERROR,
+                    format!("unrecognized objtype abbreviation: {kind}"),
+                ));
+            }
+        };
+        let role = self
+            .catalog
+            .role_by_oid(owner)
+            .map_or_else(|| owner.to_string(), |role| system_views::acl_name(&role.name));
+        let granted = [("", public), (role.as_str(), owners)].into_iter().filter(|(_, rights)| !rights.is_empty());
+        Ok(Datum::array(
+            SqlType::ACLITEM,
+            granted.map(|(to, rights)| Datum::text(format!("{to}={rights}/{role}"))).collect(),
+        ))
     }
 
     /// `pg_has_role([member,] group, privileges)`.
@@ -130,8 +162,9 @@ impl Functions {
 
     fn object_exists(&self, kind: &str, object: &Datum) -> EvalResult<bool> {
         let catalog = &self.catalog;
-        let parse =
-            |ty: SqlType| resolve(object, |name| Ok(Oid(oid(&Datum::parse(name, ty, &EvalContext::detached())?))));
+        let parse = |ty: SqlType| {
+            resolve(object, |name| Ok(Oid(oid(&Datum::parse(name, ty, &EvalContext::new(&self.active.eval, self))?))))
+        };
         Ok(match kind {
             "table" | "any_column" | "sequence" => {
                 let relation = resolve(object, |name| self.relation(name))?;
@@ -146,8 +179,8 @@ impl Functions {
             }
             "database" => catalog.database_by_oid(resolve(object, |name| self.database(name))?).is_some(),
             "schema" => catalog.schema_by_oid(resolve(object, |name| self.schema(name))?).is_some(),
-            "function" => functions::by_id(FunctionId(parse(SqlType::REGPROCEDURE)?.0)).is_some(),
-            "type" => types::by_oid(parse(SqlType::REGTYPE)?).is_some(),
+            "function" => self.deparser().function_name(parse(SqlType::REGPROCEDURE)?).is_some(),
+            "type" => catalog.type_identity(self.path().database, parse(SqlType::REGTYPE)?).is_some(),
             "language" => is_built_in(kind, system_views::language_oids(), object)?,
             "tablespace" => is_built_in(kind, system_views::tablespace_oids(), object)?,
             "foreign_data_wrapper" => is_built_in("foreign-data wrapper", std::iter::empty(), object)?,

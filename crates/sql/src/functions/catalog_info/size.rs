@@ -3,16 +3,16 @@
 //! The rows of a table are stored in its primary index. Its keys count as the size of the primary key, and its values
 //! as the size of the table.
 
-use expr::{Datum, EvalError, EvalResult, Oid};
-use keyspace::{IndexId, Key, Span, TableId, index_span};
-use txn::{ScanSpec, Visible};
-
-use crate::functions::Functions;
-use crate::services::providers::RangeRow;
-use crate::session::Server;
-use catalog::SqlResult;
-use catalog::{Descriptor, RelationKind, TableDescriptor};
+use catalog::{Catalog, Descriptor, RelationKind, SqlError, SqlResult, TableDescriptor};
+use env::BoxFuture;
 use executor::Context;
+use expr::{Datum, Oid};
+use keyspace::{IndexId, Key, Span, TableId, index_span};
+use txn::ScanSpec;
+
+use crate::functions::{Functions, oid, text};
+use crate::services::Server;
+use crate::services::providers::RangeRow;
 
 /// An index is scanned up to this size. Beyond it, ranges that hold nothing else are taken at the size they last
 /// reported, which lags a little and includes old versions.
@@ -20,7 +20,7 @@ const EXACT_BYTES: u64 = 4 << 20;
 
 /// Which parts of a relation are measured.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Parts {
+enum Parts {
     Own,
     Indexes,
     All,
@@ -28,7 +28,7 @@ pub(crate) enum Parts {
 
 /// The data of one index, or of one sequence.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Extent {
+struct Extent {
     storage: TableId,
     index: IndexId,
     counted: Counted,
@@ -41,37 +41,69 @@ enum Counted {
     Both,
 }
 
-impl Functions {
-    pub(crate) fn relation_size(&self, relation: Oid, parts: Parts) -> EvalResult<Datum> {
-        if let Some(table) = self.catalog.table(relation) {
-            return self.stored_bytes(extents(table, parts));
-        }
-        let Some((table, index)) = self.catalog.index(relation) else { return Ok(Datum::Null) };
-        let of_table = if parts == Parts::Indexes { Vec::new() } else { extents(table, Parts::Indexes) };
-        self.stored_bytes(of_table.into_iter().filter(|extent| extent.index == index.id).collect())
-    }
+/// What a call measures.
+#[derive(Default)]
+struct Request {
+    extents: Vec<Extent>,
+    /// The size of descriptors.
+    catalog_bytes: usize,
+}
 
-    /// Only the main fork holds anything.
-    pub(crate) fn fork_size(&self, relation: Oid, fork: &str) -> EvalResult<Datum> {
-        match fork {
-            _ if self.catalog.table(relation).is_none() && self.catalog.index(relation).is_none() => Ok(Datum::Null),
-            "main" => self.relation_size(relation, Parts::Own),
-            "fsm" | "vm" | "init" => Ok(Datum::Int8(0)),
-            _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid fork name")
-                .with_hint("Valid fork names are \"main\", \"fsm\", \"vm\", and \"init\".")),
+/// Calls the size function whose `prosrc` is `source`; `None` if it is another function. No argument is NULL.
+pub(crate) fn call<'a>(
+    functions: &'a Functions,
+    ctx: &'a Context,
+    source: &str,
+    args: &'a [Datum],
+) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
+    let (catalog, object) = (&*functions.catalog, Oid(oid(args.first()?)));
+    let request = match source {
+        "sql2325" | "pg_table_size" => Ok(of_relation(catalog, object, Parts::Own)),
+        "pg_relation_size" => of_fork(catalog, object, text(&args[1])),
+        "pg_indexes_size" => Ok(of_relation(catalog, object, Parts::Indexes)),
+        "pg_total_relation_size" => Ok(of_relation(catalog, object, Parts::All)),
+        "pg_database_size_oid" => Ok(of_database(catalog, object)),
+        "pg_database_size_name" => {
+            functions.database(text(&args[0])).map(|oid| of_database(catalog, oid)).map_err(SqlError::from)
         }
-    }
+        _ => return None,
+    };
+    Some(Box::pin(async move {
+        let Some(Request { extents, catalog_bytes }) = request? else { return Ok(Datum::Null) };
+        Ok(Datum::Int8(measure(&functions.server, ctx, &extents).await?.saturating_add(catalog_bytes as i64)))
+    }))
+}
 
-    /// All relations of the database, and their descriptors in the catalog.
-    pub(crate) fn database_size(&self, database: Oid) -> EvalResult<Datum> {
-        let Some(descriptor) = self.catalog.database_by_oid(database) else { return Ok(Datum::Null) };
-        let tables = self.catalog.relations(database);
-        let data = self.stored_bytes(tables.iter().flat_map(|table| extents(table, Parts::All)).collect())?;
-        let descriptors = tables.into_iter().cloned().map(Descriptor::Relation);
-        let descriptors = descriptors.chain([Descriptor::Database(descriptor.clone())]);
-        let catalog_bytes: usize = descriptors.map(|descriptor| descriptor.encode().len()).sum();
-        Ok(Datum::Int8(super::integer(&data).saturating_add(catalog_bytes as i64)))
+fn of_relation(catalog: &Catalog, relation: Oid, parts: Parts) -> Option<Request> {
+    let extents = match catalog.table(relation) {
+        Some(table) => extents(table, parts),
+        None => {
+            let (table, index) = catalog.index(relation)?;
+            extents(table, Parts::Indexes)
+                .into_iter()
+                .filter(|extent| parts != Parts::Indexes && extent.index == index.id)
+                .collect()
+        }
+    };
+    Some(Request { extents, catalog_bytes: 0 })
+}
+
+/// Only the main fork has any data.
+fn of_fork(catalog: &Catalog, relation: Oid, fork: &str) -> SqlResult<Option<Request>> {
+    match (of_relation(catalog, relation, Parts::Own), fork) {
+        (request @ None, _) | (request, "main") => Ok(request),
+        (Some(_), "fsm" | "vm" | "init") => Ok(Some(Request::default())),
+        (Some(_), _) => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid fork name")
+            .with_hint("Valid fork names are \"main\", \"fsm\", \"vm\", and \"init\".")),
     }
+}
+
+fn of_database(catalog: &Catalog, database: Oid) -> Option<Request> {
+    let descriptor = Descriptor::Database(catalog.database_by_oid(database)?.clone());
+    let tables = catalog.relations(database);
+    let extents = tables.iter().flat_map(|table| extents(table, Parts::All)).collect();
+    let descriptors = tables.into_iter().cloned().map(Descriptor::Relation).chain([descriptor]);
+    Some(Request { extents, catalog_bytes: descriptors.map(|descriptor| descriptor.encode().len()).sum() })
 }
 
 fn extents(table: &TableDescriptor, parts: Parts) -> Vec<Extent> {
@@ -94,7 +126,7 @@ fn extents(table: &TableDescriptor, parts: Parts) -> Vec<Extent> {
 }
 
 /// The sum of the extents' sizes, as the running transaction sees them.
-pub(crate) async fn measure(server: &Server, ctx: &Context, extents: &[Extent]) -> SqlResult<i64> {
+async fn measure(server: &Server, ctx: &Context, extents: &[Extent]) -> SqlResult<i64> {
     let mut ranges: Option<Vec<RangeRow>> = None;
     let mut total = 0;
     for extent in extents {
@@ -125,7 +157,7 @@ pub(crate) async fn measure(server: &Server, ctx: &Context, extents: &[Extent]) 
 struct Size {
     keys: u64,
     values: u64,
-    /// Of ranges that were not scanned.
+    /// The reported size of the ranges that were not scanned.
     reported: u64,
 }
 
@@ -135,12 +167,10 @@ impl Size {
         if span.is_empty() {
             return Ok(None);
         }
-        // Untracked: a size is no reason to abort a serializable transaction.
-        let visible = Visible::EarlierStatements;
-        let spec = ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, visible, untracked: true };
-        let mut scan = ctx.txn().scan(spec);
+        // The scan is untracked, so that a size cannot abort a serializable transaction.
+        let mut scan = ctx.txn().scan(ScanSpec { untracked: true, ..ScanSpec::new(ctx.snapshot(), span) });
         loop {
-            ctx.breathe().await?;
+            ctx.yield_if_due().await?;
             let page = scan.next_page().await?;
             let Some(last) = page.last() else { return Ok(None) };
             for entry in &page {

@@ -1,0 +1,428 @@
+//! The expressions of a stored query, from their syntax trees.
+
+use expr::{SqlType, types};
+use syntax::ast::{
+    At, Between, Bound, Call, Case, Expr, ExprKind, Frame, FrameExclude, FrameUnit, Like, LikeKind, Name, OperatorName,
+    Subscript, TypeName, WindowSpec,
+};
+
+use super::{QueryWriter, dotted};
+use crate::deparse::constant::quoted;
+use crate::deparse::expression::{Parent, truth_value};
+use crate::descriptor::{ColumnUse, Referent};
+use crate::quote::quote_ident;
+
+impl QueryWriter<'_> {
+    pub(super) fn expr(&mut self, expr: &Expr) {
+        let is_operation = is_operation(&expr.kind);
+        stacker::maybe_grow(64 << 10, 1 << 20, || {
+            self.enclosed_if(is_operation && !self.deparser.pretty, |writer| {
+                if is_operation { writer.operation(expr) } else { writer.primary(expr) }
+            });
+        });
+    }
+
+    fn operand(&mut self, expr: &Expr, parent: Parent<'_>) {
+        let is_simple = match &expr.kind {
+            ExprKind::Binary(binary) => parent.admits_operator(&self.operator(&binary.operator, expr.at)),
+            ExprKind::And(_) | ExprKind::Not(_) | ExprKind::Between(_) => matches!(parent, Parent::And | Parent::Or),
+            ExprKind::Or(_) => parent == Parent::Or,
+            ExprKind::InList { .. }
+            | ExprKind::AnyArray { .. }
+            | ExprKind::InQuery { .. }
+            | ExprKind::AnyQuery { .. } => false,
+            other => !is_operation(other) || parent.is_boolean(),
+        };
+        self.enclosed_if(self.deparser.pretty && !is_simple, |writer| writer.expr(expr));
+    }
+
+    pub(super) fn list<'e>(&mut self, open: &str, list: impl IntoIterator<Item = &'e Expr>, close: &str) {
+        self.push(open);
+        self.separated(list, ", ", Self::expr);
+        self.push(close);
+    }
+
+    // ---- operations ----
+
+    fn operation(&mut self, expr: &Expr) {
+        let not = |negated: bool| if negated { "NOT " } else { "" };
+        let quantifier = |all: bool| if all { "ALL" } else { "ANY" };
+        match &expr.kind {
+            ExprKind::Prefix(operator, arg) => {
+                self.push(self.operator(operator, expr.at) + " ");
+                self.operand(arg, Parent::Other);
+            }
+            ExprKind::Binary(binary) => {
+                self.binary(&binary.left, &self.operator(&binary.operator, expr.at), &binary.right)
+            }
+            ExprKind::And(list) => self.separated(list, " AND ", |writer, arg| writer.operand(arg, Parent::And)),
+            ExprKind::Or(list) => self.separated(list, " OR ", |writer, arg| writer.operand(arg, Parent::Or)),
+            ExprKind::Not(arg) => {
+                self.push("NOT ");
+                self.operand(arg, Parent::Not);
+            }
+            ExprKind::IsNull { arg, negated } => self.postfix(arg, &format!(" IS {}NULL", not(*negated))),
+            ExprKind::IsBool { arg, value, negated } => {
+                self.postfix(arg, &format!(" IS {}{}", not(*negated), truth_value(*value)))
+            }
+            ExprKind::IsDistinct { left, right, negated } => {
+                self.binary(left, &format!("IS {}DISTINCT FROM", not(*negated)), right)
+            }
+            ExprKind::Between(between) => self.between(between),
+            ExprKind::Like(like) => self.like(like, expr.at),
+            ExprKind::InList { arg, list, negated } => self.in_list(arg, list, *negated),
+            ExprKind::InQuery { arg, query, negated } => {
+                self.postfix(arg, &format!(" {}IN ", not(*negated)));
+                self.subquery(query);
+            }
+            ExprKind::AnyArray { left, operator, array, all } => {
+                self.postfix(left, &format!(" {} {} ", self.operator(operator, expr.at), quantifier(*all)));
+                self.list("(", [&**array], ")");
+            }
+            ExprKind::AnyQuery { left, operator, query, all } => {
+                self.postfix(left, &format!(" {} {} ", self.operator(operator, expr.at), quantifier(*all)));
+                self.subquery(query);
+            }
+            ExprKind::Collate(arg, names) => self.postfix(arg, &format!(" COLLATE {}", self.collation(names))),
+            _ => self.primary(expr),
+        }
+    }
+
+    fn postfix(&mut self, arg: &Expr, text: &str) {
+        self.operand(arg, Parent::Other);
+        self.push(text);
+    }
+
+    fn binary(&mut self, left: &Expr, symbol: &str, right: &Expr) {
+        self.operand(left, Parent::Operator { symbol, is_left: true });
+        self.push(format!(" {symbol} "));
+        self.operand(right, Parent::Operator { symbol, is_left: false });
+    }
+
+    fn operator(&self, written: &OperatorName, at: At) -> String {
+        let bound = match self.referent(at) {
+            Some(Referent::Operator(oid)) => self.deparser.operator_symbol(*oid),
+            _ => None,
+        };
+        bound.unwrap_or_else(|| written.symbol.clone())
+    }
+
+    fn between(&mut self, between: &Between) {
+        let Between { arg, low, high, negated, symmetric } = between;
+        if *negated || *symmetric || !matches!(arg.kind, ExprKind::Column(_)) {
+            self.postfix(arg, if *negated { " NOT BETWEEN " } else { " BETWEEN " });
+            self.push_if(*symmetric, "SYMMETRIC ");
+            return self.binary(low, "AND", high);
+        }
+        self.separated([(">=", low), ("<=", high)], " AND ", |writer, (symbol, limit)| {
+            writer.enclosed_if(!writer.deparser.pretty, |writer| writer.binary(arg, symbol, limit));
+        });
+    }
+
+    fn like(&mut self, like: &Like, at: At) {
+        let (keywords, symbol) = match like.kind {
+            LikeKind::Like => ("LIKE", Some("~~")),
+            LikeKind::ILike => ("ILIKE", Some("~~*")),
+            LikeKind::SimilarTo => ("SIMILAR TO", None),
+        };
+        let infix = match symbol.filter(|_| like.escape.is_none()) {
+            Some(symbol) => {
+                self.operator(&OperatorName::plain(&format!("{}{symbol}", if like.negated { "!" } else { "" })), at)
+            }
+            None => format!("{}{keywords}", if like.negated { "NOT " } else { "" }),
+        };
+        self.binary(&like.arg, &infix, &like.pattern);
+        if let Some(escape) = &like.escape {
+            self.push(" ESCAPE ");
+            self.operand(escape, Parent::Other);
+        }
+    }
+
+    /// PostgreSQL turns a list of constants into an array.
+    fn in_list(&mut self, arg: &Expr, list: &[Expr], negated: bool) {
+        let is_typed = |item: &Expr| match item.kind {
+            ExprKind::Text(_) => self.referent(item.at).is_some(),
+            _ => matches!(item.kind, ExprKind::Number(_)),
+        };
+        let (open, close) = match (list.len() > 1 && list.iter().all(is_typed), negated) {
+            (true, false) => (" = ANY (ARRAY[", "])"),
+            (true, true) => (" <> ALL (ARRAY[", "])"),
+            (false, false) => (" IN (", ")"),
+            (false, true) => (" NOT IN (", ")"),
+        };
+        self.operand(arg, Parent::Other);
+        self.list(open, list, close);
+    }
+
+    // ---- primary expressions ----
+
+    fn primary(&mut self, expr: &Expr) {
+        match &expr.kind {
+            ExprKind::Null | ExprKind::Text(_) => self.push(self.literal(expr, true)),
+            ExprKind::Bool(value) => self.push(value.to_string()),
+            ExprKind::Number(digits) => self.push(number(digits)),
+            ExprKind::Bits(bits) => self.push(format!("{}'{}'", bits[..1].to_uppercase(), &bits[1..])),
+            ExprKind::Param(number) => self.push(format!("${number}")),
+            ExprKind::Column(names) => self.column(expr, names),
+            ExprKind::Star(names) => {
+                names.last().into_iter().for_each(|range| self.push(quote_ident(self.naming.range(&range.text)) + "."));
+                self.push("*");
+            }
+            ExprKind::Field(arg, name) => self.list("(", [&**arg], &format!(").{}", quote_ident(&name.text))),
+            ExprKind::FieldStar(arg) => self.list("(", [&**arg], ").*"),
+            ExprKind::Subscript(arg, subscripts) => {
+                self.enclosed_if(!matches!(arg.kind, ExprKind::Column(_)), |writer| writer.expr(arg));
+                subscripts.iter().for_each(|subscript| self.subscript(subscript));
+            }
+            ExprKind::Exists(query) => self.enclosed_if(true, |writer| {
+                writer.push("EXISTS ");
+                writer.subquery(query);
+            }),
+            ExprKind::Subquery(query) => self.subquery(query),
+            ExprKind::ArrayQuery(query) => {
+                self.push("ARRAY");
+                self.subquery(query);
+            }
+            ExprKind::Case(case) => self.case(case),
+            ExprKind::Cast(arg, ty) => self.cast(arg, ty),
+            ExprKind::Call(call) => self.call(call, expr.at),
+            ExprKind::Special(value, precision) => {
+                self.push(
+                    value.name().to_uppercase() + &precision.map(|digits| format!("({digits})")).unwrap_or_default(),
+                );
+            }
+            ExprKind::Coalesce(args) => self.list("COALESCE(", args, ")"),
+            ExprKind::NullIf(args) => self.list("NULLIF(", [&args.0, &args.1], ")"),
+            ExprKind::Greatest(args) => self.list("GREATEST(", args, ")"),
+            ExprKind::Least(args) => self.list("LEAST(", args, ")"),
+            ExprKind::Row(fields) => self.list("ROW(", fields, ")"),
+            ExprKind::Array(elements) => self.list("ARRAY[", elements, "]"),
+            ExprKind::Grouping(args) => self.list("GROUPING(", args, ")"),
+            ExprKind::Default => self.push("DEFAULT"),
+            ExprKind::CurrentOf(cursor) => self.push(format!("CURRENT OF {}", quote_ident(&cursor.text))),
+            _ => self.operation(expr),
+        }
+    }
+
+    /// A string or NULL. `labelled` appends the type that it was bound to.
+    fn literal(&self, expr: &Expr, labelled: bool) -> String {
+        let bound = match self.referent(expr.at) {
+            Some(Referent::Literal(constant)) => constant.value().map(|value| (value, constant.ty())),
+            _ => None,
+        };
+        match (bound, &expr.kind) {
+            (Some((value, ty)), _) if labelled => self.deparser.constant(value, ty),
+            (Some((value, ty)), _) => self.deparser.literal(value, ty),
+            (None, ExprKind::Text(text)) => quoted(text),
+            (None, _) => "NULL".to_owned(),
+        }
+    }
+
+    /// A constant where the grammar allows no `::`.
+    pub(super) fn prefix_constant(&mut self, expr: &Expr) {
+        match &expr.kind {
+            ExprKind::Text(text) => self.push(quoted(text)),
+            ExprKind::Cast(arg, ty) if let ExprKind::Text(text) = &arg.kind => {
+                self.push(format!("{} {}", self.type_name(ty), quoted(text)))
+            }
+            _ => self.expr(expr),
+        }
+    }
+
+    /// False if the reference goes on with the fields of a composite column.
+    pub(super) fn is_plain_column(&self, expr: &Expr) -> bool {
+        match (&expr.kind, self.referent(expr.at)) {
+            (ExprKind::Column(names), Some(Referent::Column(column))) => {
+                names.last().is_some_and(|last| last.text == column.name)
+            }
+            _ => false,
+        }
+    }
+
+    fn column(&mut self, expr: &Expr, names: &[Name]) {
+        match (self.referent(expr.at), names) {
+            (Some(Referent::Column(column)), _) if self.is_plain_column(expr) => self.push(self.column_text(column)),
+            // A whole row.
+            (_, [name]) => self.push(quote_ident(self.naming.range(&name.text))),
+            _ => self.push(dotted(names)),
+        }
+    }
+
+    pub(super) fn column_text(&self, column: &ColumnUse) -> String {
+        let qualifier = column.qualifier.as_ref().map(|range| quote_ident(self.naming.range(range)) + ".");
+        qualifier.unwrap_or_default() + &quote_ident(&self.naming.column(column.relation, &column.name))
+    }
+
+    pub(super) fn subscript(&mut self, subscript: &Subscript) {
+        match subscript {
+            Subscript::Index(index) => self.list("[", [index], "]"),
+            Subscript::Slice(lower, upper) => {
+                self.list("[", lower, ":");
+                self.list("", upper, "]");
+            }
+        }
+    }
+
+    fn case(&mut self, case: &Case) {
+        self.line(0, "CASE");
+        self.list(if case.operand.is_some() { " " } else { "" }, &case.operand, "");
+        self.indented(4, |writer| {
+            for (when, then) in &case.whens {
+                writer.line(0, "WHEN ");
+                writer.expr(when);
+                writer.list(" THEN ", [then], "");
+            }
+            if let Some(otherwise) = &case.otherwise {
+                writer.line(0, "ELSE ");
+                writer.expr(otherwise);
+            }
+        });
+        self.line(0, "END");
+    }
+
+    fn cast(&mut self, arg: &Expr, ty: &TypeName) {
+        match &arg.kind {
+            ExprKind::Null | ExprKind::Text(_) => self.push(self.literal(arg, false)),
+            ExprKind::Array(_) | ExprKind::Row(_) => self.expr(arg),
+            _ => self.enclosed_if(!self.deparser.pretty, |writer| writer.operand(arg, Parent::Other)),
+        }
+        self.push(format!("::{}", self.type_name(ty)));
+    }
+
+    pub(super) fn type_name(&self, written: &TypeName) -> String {
+        let brackets = if written.dimensions > 0 { "[]" } else { "" };
+        let Some(Referent::Type(oid)) = self.referent(written.at) else { return dotted(&written.names) + brackets };
+        let modifiers = written.modifiers.iter().filter_map(|modifier| match &modifier.kind {
+            ExprKind::Number(digits) | ExprKind::Text(digits) => digits.parse().ok(),
+            _ => None,
+        });
+        let modifiers: Vec<i32> = modifiers.collect();
+        let typmod = if modifiers.is_empty() { -1 } else { types::typmod_in(*oid, &modifiers).unwrap_or(-1) };
+        self.deparser.type_name(SqlType::from(*oid).with_typmod(typmod)) + brackets
+    }
+
+    fn collation(&self, names: &[Name]) -> String {
+        let bound = match names.first().and_then(|first| self.referent(first.at)) {
+            Some(Referent::Collation(oid)) => self.deparser.collation_name(*oid),
+            _ => None,
+        };
+        bound.unwrap_or_else(|| dotted(names))
+    }
+
+    // ---- calls ----
+
+    pub(super) fn call(&mut self, call: &Call, at: At) {
+        let written = call.name.last().map_or("", Name::as_str);
+        match (written, &call.args[..], self.referent(at)) {
+            ("extract", [Expr { kind: ExprKind::Text(field), .. }, source], _)
+                if call.sql_syntax && field.chars().all(char::is_alphabetic) =>
+            {
+                self.list(&format!("EXTRACT({field} FROM "), [source], ")");
+            }
+            ("timezone", [zone, value], _) if call.sql_syntax => {
+                self.enclosed_if(true, |writer| writer.binary(value, "AT TIME ZONE", zone))
+            }
+            (_, [arg], Some(Referent::Type(ty))) => {
+                self.list("(", [arg], &format!(")::{}", self.deparser.type_name((*ty).into())))
+            }
+            (_, _, referent) => {
+                let bound = match referent {
+                    Some(Referent::Routine(oid)) => self.deparser.function_name(*oid),
+                    _ => None,
+                };
+                self.push(bound.unwrap_or_else(|| quote_ident(written)));
+                self.arguments(call);
+                call.filter.iter().for_each(|filter| self.list(" FILTER (WHERE ", [filter], ")"));
+                if let Some(window) = &call.over {
+                    self.push(" OVER ");
+                    self.window(window);
+                }
+            }
+        }
+    }
+
+    fn arguments(&mut self, call: &Call) {
+        self.push(if call.distinct { "(DISTINCT " } else { "(" });
+        self.push_if(call.star, "*");
+        let positional = call.args.len() - call.arg_names.len();
+        self.separated(call.args.iter().enumerate(), ", ", |writer, (position, arg)| {
+            writer.push_if(call.variadic && position + 1 == call.args.len(), "VARIADIC ");
+            let name = position.checked_sub(positional).map(|named| &call.arg_names[named]);
+            name.into_iter().for_each(|name| writer.push(format!("{} => ", quote_ident(&name.text))));
+            writer.expr(arg);
+        });
+        if !call.order_by.is_empty() {
+            self.push(if call.within_group { ") WITHIN GROUP (ORDER BY " } else { " ORDER BY " });
+            self.order_by(&call.order_by, &[]);
+        }
+        self.push(")");
+    }
+
+    pub(super) fn window(&mut self, window: &WindowSpec) {
+        let mut parts: Vec<String> = window.base.iter().map(|base| quote_ident(&base.text)).collect();
+        if !window.partition_by.is_empty() {
+            parts.push(self.captured(|writer| writer.list("PARTITION BY ", &window.partition_by, "")));
+        }
+        if !window.order_by.is_empty() {
+            parts.push("ORDER BY ".to_owned() + &self.captured(|writer| writer.order_by(&window.order_by, &[])));
+        }
+        parts.extend(window.frame.as_ref().map(|frame| self.captured(|writer| writer.frame(frame))));
+        self.enclosed_if(!window.is_reference, |writer| writer.push(parts.join(" ")));
+    }
+
+    fn frame(&mut self, frame: &Frame) {
+        self.push(match frame.unit {
+            FrameUnit::Rows => "ROWS ",
+            FrameUnit::Range => "RANGE ",
+            FrameUnit::Groups => "GROUPS ",
+        });
+        self.push_if(frame.end.is_some(), "BETWEEN ");
+        self.separated([&frame.start].into_iter().chain(&frame.end), " AND ", |writer, bound| match bound {
+            Bound::UnboundedPreceding => writer.push("UNBOUNDED PRECEDING"),
+            Bound::Preceding(offset) => writer.postfix(offset, " PRECEDING"),
+            Bound::CurrentRow => writer.push("CURRENT ROW"),
+            Bound::Following(offset) => writer.postfix(offset, " FOLLOWING"),
+            Bound::UnboundedFollowing => writer.push("UNBOUNDED FOLLOWING"),
+        });
+        self.push(match frame.exclude {
+            FrameExclude::NoOthers => "",
+            FrameExclude::CurrentRow => " EXCLUDE CURRENT ROW",
+            FrameExclude::Group => " EXCLUDE GROUP",
+            FrameExclude::Ties => " EXCLUDE TIES",
+        });
+    }
+}
+
+/// True for an expression with an operator or keyword at its top, which needs parentheses as an operand.
+fn is_operation(kind: &ExprKind) -> bool {
+    use ExprKind::*;
+    matches!(
+        kind,
+        Prefix(..)
+            | Binary(_)
+            | And(_)
+            | Or(_)
+            | Not(_)
+            | IsNull { .. }
+            | IsBool { .. }
+            | IsDistinct { .. }
+            | Between(_)
+            | Like(_)
+            | InList { .. }
+            | InQuery { .. }
+            | AnyArray { .. }
+            | AnyQuery { .. }
+            | Collate(..)
+    )
+}
+
+/// A negative number is quoted, so that its sign is not taken for an operator.
+fn number(digits: &str) -> String {
+    let ty = match digits.parse::<i64>() {
+        _ if !digits.starts_with('-') => return digits.to_owned(),
+        Ok(value) if i32::try_from(value).is_ok() => "integer",
+        Ok(_) => "bigint",
+        Err(_) => "numeric",
+    };
+    format!("'{digits}'::{ty}")
+}

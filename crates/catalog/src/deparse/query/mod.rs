@@ -1,0 +1,139 @@
+//! Stored queries, laid out as `pg_get_viewdef` does.
+//!
+//! The text is parsed, and the syntax tree is printed with the current name of every object that it was bound to.
+
+mod expression;
+mod from;
+mod naming;
+mod select;
+mod write;
+
+use syntax::ast::{self, At, Name, QueryBody, Statement};
+
+use self::naming::Naming;
+use super::Deparser;
+use super::relation::join;
+use crate::descriptor::{Referent, StoredQuery};
+use crate::quote::quote_ident;
+
+/// The indentation of a subquery.
+const LEVEL: isize = 8;
+
+struct QueryWriter<'a> {
+    deparser: Deparser<'a>,
+    stored: &'a StoredQuery,
+    naming: Naming,
+    indent: isize,
+    out: String,
+}
+
+impl Deparser<'_> {
+    /// A stored statement. `columns` are the names for its output columns; if it is empty they keep their own.
+    pub fn query(self, stored: &StoredQuery, columns: &[&str]) -> String {
+        match parse(stored) {
+            Some(Statement::Query(query)) => self.print_query(stored, |writer| writer.named_query(&query, columns)),
+            Some(Statement::Merge(_)) | None => format!(" {}", stored.text),
+            Some(other) => self.print_query(stored, |writer| writer.statement(&other)),
+        }
+    }
+
+    /// The expression of a stored `SELECT expression`.
+    pub(super) fn returned_expression(self, stored: &StoredQuery) -> Option<String> {
+        let Statement::Query(query) = parse(stored)? else { return None };
+        let QueryBody::Select(select) = &query.body else { return None };
+        let target = select.targets.first()?;
+        Some(self.print_query(stored, |writer| writer.expr(&target.expr)))
+    }
+
+    /// The first pass finds out which names can be used. A second one is needed only after relations have changed.
+    fn print_query(self, stored: &StoredQuery, print: impl Fn(&mut QueryWriter<'_>)) -> String {
+        let mut writer =
+            QueryWriter { deparser: self, stored, naming: Naming::default(), indent: 0, out: String::new() };
+        print(&mut writer);
+        if writer.naming.decide() {
+            writer.out.clear();
+            print(&mut writer);
+        }
+        writer.out
+    }
+}
+
+fn parse(stored: &StoredQuery) -> Option<Statement> {
+    syntax::parse(&stored.text).ok().filter(|_| stored.is_bound)?.pop().map(|parsed| parsed.statement)
+}
+
+impl<'a> QueryWriter<'a> {
+    fn push(&mut self, text: impl AsRef<str>) {
+        self.out.push_str(text.as_ref());
+    }
+
+    fn push_if(&mut self, condition: bool, text: &str) {
+        self.push(if condition { text } else { "" });
+    }
+
+    /// Starts a line with `offset` more spaces than the current indentation.
+    fn line(&mut self, offset: isize, text: &str) {
+        self.out.truncate(self.out.trim_end_matches(' ').len());
+        self.push(format!("\n{}{text}", " ".repeat((self.indent + offset).max(0) as usize)));
+    }
+
+    /// Starts a clause of the current SELECT, `offset` spaces from its left margin.
+    fn clause(&mut self, offset: isize, keyword: &str) {
+        self.line(offset + (-LEVEL).max(-self.indent), keyword);
+    }
+
+    fn indented(&mut self, by: isize, body: impl FnOnce(&mut Self)) {
+        self.indent += by;
+        body(self);
+        self.indent -= by;
+    }
+
+    /// Returns what `body` prints, instead of appending it.
+    fn captured(&mut self, body: impl FnOnce(&mut Self)) -> String {
+        let outer = std::mem::take(&mut self.out);
+        body(self);
+        std::mem::replace(&mut self.out, outer)
+    }
+
+    fn enclosed_if(&mut self, encloses: bool, body: impl FnOnce(&mut Self)) {
+        self.push_if(encloses, "(");
+        body(self);
+        self.push_if(encloses, ")");
+    }
+
+    fn separated<T>(
+        &mut self,
+        items: impl IntoIterator<Item = T>,
+        separator: &str,
+        mut print: impl FnMut(&mut Self, T),
+    ) {
+        for (position, item) in items.into_iter().enumerate() {
+            self.push_if(position > 0, separator);
+            print(self, item);
+        }
+    }
+
+    fn referent(&self, at: At) -> Option<&'a Referent> {
+        self.stored.referent(at)
+    }
+
+    /// A query whose output columns get the names in `columns`. If it has no select list for them, it becomes a subquery.
+    fn named_query(&mut self, query: &ast::Query, columns: &[&str]) {
+        let mut outputs = Vec::new();
+        let text = self.captured(|writer| outputs = writer.query(query, columns));
+        let is_default = |(position, name): (usize, &&str)| **name == format!("column{}", position + 1);
+        if outputs.len() == columns.len() || columns.iter().enumerate().all(is_default) {
+            return self.push(text);
+        }
+        let columns = join(columns.iter().map(|name| quote_ident(name)));
+        self.push(format!(" SELECT {columns}\n   FROM ({text}) query({columns})"));
+    }
+}
+
+fn name_list(names: &[Name]) -> String {
+    join(names.iter().map(|name| quote_ident(&name.text)))
+}
+
+fn dotted(names: &[Name]) -> String {
+    names.iter().map(|name| quote_ident(&name.text)).collect::<Vec<_>>().join(".")
+}

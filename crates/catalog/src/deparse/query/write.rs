@@ -1,0 +1,150 @@
+//! INSERT, UPDATE and DELETE, which the SQL-standard body of a routine can contain.
+
+use syntax::ast::{
+    Alias, AssignTarget, Assignment, ConflictTarget, Indirection, Insert, Name, ObjectName, OnConflict, Overriding,
+    Statement, Target,
+};
+
+use super::{LEVEL, QueryWriter};
+use crate::quote::quote_ident;
+
+impl QueryWriter<'_> {
+    pub(super) fn statement(&mut self, statement: &Statement) {
+        match statement {
+            Statement::Query(query) => drop(self.query(query, &[])),
+            Statement::Insert(insert) => {
+                self.with(insert.with.as_ref());
+                self.indented(LEVEL, |writer| writer.insert(insert));
+            }
+            Statement::Update(update) => {
+                self.with(update.with.as_ref());
+                self.indented(LEVEL, |writer| {
+                    writer.target(
+                        if update.only { " UPDATE ONLY " } else { " UPDATE " },
+                        &update.table,
+                        update.alias.as_ref(),
+                    );
+                    writer.assignments(&update.table, &update.assignments);
+                    writer.from_list(" FROM ", &update.from);
+                    writer.condition(1, " WHERE ", update.filter.as_ref());
+                    writer.returning(&update.returning);
+                });
+            }
+            Statement::Delete(delete) => {
+                self.with(delete.with.as_ref());
+                self.indented(LEVEL, |writer| {
+                    writer.target(
+                        if delete.only { " DELETE FROM ONLY " } else { " DELETE FROM " },
+                        &delete.table,
+                        delete.alias.as_ref(),
+                    );
+                    writer.from_list(" USING ", &delete.using);
+                    writer.condition(1, " WHERE ", delete.filter.as_ref());
+                    writer.returning(&delete.returning);
+                });
+            }
+            // The grammar allows no other statement in a CTE.
+            _ => {}
+        }
+    }
+
+    fn target(&mut self, keywords: &str, table: &ObjectName, alias: Option<&Name>) {
+        self.push(keywords);
+        let Some((found, bound)) = self.bound_relation(table) else { return self.push(quote_ident(&table.name.text)) };
+        self.naming.add_relation(found, bound, alias.is_none().then_some(&table.name.text));
+        self.push(self.deparser.relation_name(found));
+        let kept = Some(&table.name).filter(|name| self.naming.uses_aliases && name.text != found.name);
+        if let Some(name) = alias.or(kept) {
+            self.push(" AS");
+            self.alias(Some(&Alias { name: name.clone(), columns: Vec::new() }));
+        }
+    }
+
+    fn insert(&mut self, insert: &Insert) {
+        self.target(" INSERT INTO ", &insert.table, insert.alias.as_ref());
+        if !insert.columns.is_empty() {
+            self.push(" ");
+            self.assign_targets(&insert.table, &insert.columns);
+        }
+        self.push_if(insert.overriding == Some(Overriding::UserValue), " OVERRIDING USER VALUE");
+        self.push_if(insert.overriding == Some(Overriding::SystemValue), " OVERRIDING SYSTEM VALUE");
+        match &insert.source {
+            Some(source) => {
+                self.clause(1, "");
+                self.query(source, &[]);
+            }
+            None => self.push(" DEFAULT VALUES"),
+        }
+        insert.on_conflict.iter().for_each(|conflict| self.on_conflict(&insert.table, conflict));
+        self.returning(&insert.returning);
+    }
+
+    fn on_conflict(&mut self, table: &ObjectName, conflict: &OnConflict) {
+        self.push(" ON CONFLICT");
+        match &conflict.target {
+            Some(ConflictTarget::Constraint(name)) => self.push(format!(" ON CONSTRAINT {}", quote_ident(&name.text))),
+            Some(ConflictTarget::Columns { items, filter, .. }) => {
+                self.push("(");
+                self.separated(items, ", ", |writer, item| match &item.expr.kind {
+                    syntax::ast::ExprKind::Column(names) if names.len() == 1 => {
+                        writer.push(writer.target_column(table, &names[0]))
+                    }
+                    _ => writer.list("(", [&item.expr], ")"),
+                });
+                self.push(")");
+                self.condition(1, " WHERE ", filter.as_ref());
+            }
+            None => {}
+        }
+        let Some(update) = &conflict.update else { return self.push(" DO NOTHING") };
+        self.push(" DO UPDATE");
+        self.assignments(table, &update.assignments);
+        self.condition(1, " WHERE ", update.filter.as_ref());
+    }
+
+    fn assignments(&mut self, table: &ObjectName, assignments: &[Assignment]) {
+        self.push(" SET ");
+        self.separated(assignments, ", ", |writer, assignment| {
+            let (Assignment::One(_, value) | Assignment::Many(_, value)) = assignment;
+            match assignment {
+                Assignment::One(target, _) => writer.assign_target(table, target),
+                Assignment::Many(targets, _) => writer.assign_targets(table, targets),
+            }
+            writer.push(" = ");
+            writer.expr(value);
+        });
+    }
+
+    fn assign_targets(&mut self, table: &ObjectName, targets: &[AssignTarget]) {
+        self.enclosed_if(true, |writer| {
+            writer.separated(targets, ", ", |writer, target| writer.assign_target(table, target))
+        });
+    }
+
+    fn assign_target(&mut self, table: &ObjectName, target: &AssignTarget) {
+        self.push(self.target_column(table, &target.column));
+        for step in &target.indirection {
+            match step {
+                Indirection::Field(name) => self.push(format!(".{}", quote_ident(&name.text))),
+                Indirection::Subscript(subscript) => self.subscript(subscript),
+            }
+        }
+    }
+
+    /// The current name of a column of the target table.
+    fn target_column(&self, table: &ObjectName, written: &Name) -> String {
+        let current = self.bound_relation(table).and_then(|(table, bound)| {
+            let (id, _) = bound.columns.iter().find(|(_, name)| *name == written.text)?;
+            table.column(*id)
+        });
+        quote_ident(current.map_or(&written.text, |column| &column.name))
+    }
+
+    fn returning(&mut self, targets: &[Target]) {
+        if !targets.is_empty() {
+            self.clause(1, " RETURNING");
+            let outputs = self.outputs(targets);
+            self.select_list(&outputs, &[]);
+        }
+    }
+}
