@@ -39,7 +39,7 @@ impl<'a, R: Runtime> Evaluator<'a, R> {
     }
 
     pub fn definitions(&mut self) -> SqlResult<&dyn Definitions> {
-        Ok(self.context()?.shared.host.definitions())
+        Ok(self.context()?.shared.host.environment().definitions())
     }
 
     pub fn invalidate(&mut self) {

@@ -29,11 +29,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let subtransaction = self.runtime.begin_subtransaction().await?;
         let enclosing_loops = self.loop_queries.len();
         let error = match self.statements(body).await {
-            Ok(flow) => {
-                self.position = Position::during(line, "during statement block exit");
-                self.runtime.end_subtransaction(subtransaction, true).await?;
-                return Ok(flow);
-            }
+            Ok(flow) => return Ok(flow),
             Err(error) => error,
         };
         let catches = |conditions: &[Condition]| conditions.iter().any(|condition| catches(condition, &error));
@@ -42,7 +38,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         };
         self.loop_queries.truncate(enclosing_loops);
         self.invalidate();
-        self.runtime.end_subtransaction(subtransaction, false).await?;
+        self.runtime.roll_back_subtransaction(subtransaction).await?;
 
         self.frame.set(exceptions.sqlstate, Value::text(error.state()));
         self.frame.set(exceptions.sqlerrm, Value::text(error.0.message.as_str()));

@@ -25,7 +25,7 @@ impl Frame {
         ctx: &Context,
     ) -> SqlResult<Frame> {
         let variables = &program.function().variables;
-        let definitions = ctx.shared.host.definitions();
+        let definitions = ctx.shared.host.environment().definitions();
         let mut declared = program.declared_types(runtime, &ctx.shared.catalog)?.to_vec();
         let mut values = vec![Datum::Null; variables.len()];
         let found = Value { datum: Datum::Bool(false), ty: SqlType::BOOL };

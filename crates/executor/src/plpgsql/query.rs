@@ -47,7 +47,6 @@ pub(super) struct ReadyStatement<R: Runtime> {
     /// Whether it is a query or changes rows, as opposed to a utility statement.
     sets_found: bool,
     is_write: bool,
-    may_commit: bool,
 }
 
 pub(super) struct RunningQuery<R: Runtime> {
@@ -66,7 +65,6 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
             origin,
             sets_found: matches!(prepared.class, StatementClass::Query | StatementClass::Write),
             is_write: matches!(prepared.class, StatementClass::Write),
-            may_commit: false,
         })
     }
 
@@ -85,11 +83,14 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
             types.push(value.ty);
         }
         let parsed = syntax::parse(&text).map_err(|error| SqlText::statement(&text).attribute(error.into()))?;
+        if parsed.iter().any(|parsed| can_commit(&parsed.statement)) {
+            self.materialize_loop_queries().await?;
+        }
         let ready = |parsed: syntax::ParsedStatement| {
             check_dynamic(&parsed.statement)?;
             let statement = self.runtime.prepare(text.clone(), parsed.statement, Parameters::Numbered(types.clone()));
             let (params, origin) = (params.clone(), Origin::Dynamic(text.clone()));
-            Ok(ReadyStatement { statement, params, origin, sets_found: false, is_write: false, may_commit: false })
+            Ok(ReadyStatement { statement, params, origin, sets_found: false, is_write: false })
         };
         parsed.into_iter().map(ready).collect()
     }
@@ -103,9 +104,9 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
 
     pub(super) async fn start(&mut self, ready: ReadyStatement<R>) -> SqlResult<RunningQuery<R>> {
         self.invalidate();
-        let ReadyStatement { statement, params, origin, may_commit, .. } = ready;
+        let ReadyStatement { statement, params, origin, .. } = ready;
         let _caller = self.runtime.call_stack().push(self.source(), self.position, origin.fragment());
-        let rows = self.runtime.start(&statement, &params, may_commit).await;
+        let rows = self.runtime.start(&statement, &params).await;
         Ok(RunningQuery { rows: rows.map_err(|error| origin.attribute(self.source(), error))?, origin })
     }
 
@@ -213,7 +214,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
 
     /// CALL or DO. The outputs of a procedure are stored in the variables that are its arguments.
     pub(super) async fn call(&mut self, id: FragmentId) -> SqlResult<()> {
-        let statement = ReadyStatement { may_commit: true, ..self.static_statement(id)? };
+        let statement = self.static_statement(id)?;
         let targets = self.output_targets(id)?;
         self.materialize_loop_queries().await?;
         let mut query = self.start(statement).await?;
@@ -280,6 +281,10 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         }
         Ok(self.end_loop(outcome, has_iterated))
     }
+}
+
+fn can_commit(statement: &ast::Statement) -> bool {
+    matches!(statement, ast::Statement::Utility(utility) if matches!(**utility, ast::Utility::Call(_) | ast::Utility::Do { .. }))
 }
 
 fn check_dynamic(statement: &ast::Statement) -> SqlResult<()> {

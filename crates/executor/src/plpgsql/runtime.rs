@@ -23,6 +23,7 @@ pub trait Runtime: Send + Sync {
     /// A prepared statement. It plans itself again when the catalog changes.
     type Statement: Clone + Send + Sync;
     type Rows: Rows;
+    /// Dropping it keeps its changes.
     type Subtransaction: Send;
 
     /// A context for evaluating expressions under the current catalog and settings. It must be dropped before a
@@ -46,13 +47,9 @@ pub trait Runtime: Send + Sync {
     /// For each output parameter of a CALL, the parameter slot of the variable that is its argument.
     fn output_slots(&self, source: &str, call: &ast::Call, variables: &dyn Variables) -> SqlResult<Vec<usize>>;
 
-    /// Starts a statement. Only CALL and DO with `may_commit` can end the transaction.
-    fn start<'a>(
-        &'a self,
-        statement: &'a Self::Statement,
-        params: &'a [Datum],
-        may_commit: bool,
-    ) -> BoxFuture<'a, SqlResult<Self::Rows>>;
+    /// Starts a statement.
+    fn start<'a>(&'a self, statement: &'a Self::Statement, params: &'a [Datum])
+    -> BoxFuture<'a, SqlResult<Self::Rows>>;
 
     /// Opens a cursor of the session. Without a name it makes one up. Returns the name.
     fn open_cursor<'a>(
@@ -74,7 +71,7 @@ pub trait Runtime: Send + Sync {
 
     fn begin_subtransaction(&self) -> BoxFuture<'_, SqlResult<Self::Subtransaction>>;
 
-    fn end_subtransaction(&self, subtransaction: Self::Subtransaction, commit: bool) -> BoxFuture<'_, SqlResult<()>>;
+    fn roll_back_subtransaction(&self, subtransaction: Self::Subtransaction) -> BoxFuture<'_, SqlResult<()>>;
 
     /// Commits or rolls back, and begins the next transaction.
     fn end_transaction(&self, commit: bool, chain: bool) -> BoxFuture<'_, SqlResult<()>>;

@@ -6,8 +6,8 @@ use std::task::{Context, Poll};
 use env::BoxFuture;
 
 /// The stack that must be free before a nested future runs. Starting a statement needs a good part of it.
-const RED_ZONE: usize = 512 << 10;
-const SEGMENT: usize = 4 << 20;
+const RED_ZONE: usize = if cfg!(debug_assertions) { 1 << 20 } else { 256 << 10 };
+const SEGMENT: usize = 8 * RED_ZONE;
 
 /// A boxed future that is polled and dropped on a new stack segment if the current one is nearly full.
 pub struct GrowStack<'a, T>(Option<BoxFuture<'a, T>>);

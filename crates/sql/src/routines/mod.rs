@@ -20,7 +20,7 @@ use expr::{Datum, Oid, Row, SqlType};
 
 pub use self::plpgsql::run_do;
 use self::signature::Signature;
-pub use self::trigger::{call_trigger, trigger_depth};
+pub use self::trigger::call_trigger;
 pub use self::validate::{standard_body, validate};
 use crate::statement::{SettingsGuard, StatementContext};
 

@@ -84,7 +84,7 @@ fn describe(cx: &StatementContext, routine: &RoutineDescriptor) -> String {
 }
 
 fn variable_conflict(cx: &StatementContext) -> SqlResult<VariableConflict> {
-    Ok(match cx.evaluator()?.shared.host.setting("plpgsql.variable_conflict").as_deref() {
+    Ok(match cx.evaluator()?.shared.host.environment().setting("plpgsql.variable_conflict").as_deref() {
         Some("use_variable") => VariableConflict::UseVariable,
         Some("use_column") => VariableConflict::UseColumn,
         _ => VariableConflict::Error,

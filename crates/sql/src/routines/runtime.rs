@@ -107,7 +107,6 @@ impl Runtime for StatementRuntime {
         &'a self,
         statement: &'a Arc<Prepared>,
         params: &'a [Datum],
-        may_commit: bool,
     ) -> BoxFuture<'a, SqlResult<StatementRows>> {
         Box::pin(async move { self.cx.start(statement, params).await.map(StatementRows) })
     }
@@ -148,8 +147,8 @@ impl Runtime for StatementRuntime {
         Box::pin(self.cx.begin_subtransaction())
     }
 
-    fn end_subtransaction(&self, subtransaction: Subtransaction, commit: bool) -> BoxFuture<'_, SqlResult<()>> {
-        Box::pin(async move { if commit { subtransaction.release() } else { subtransaction.rollback().await } })
+    fn roll_back_subtransaction(&self, subtransaction: Subtransaction) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(subtransaction.rollback())
     }
 
     fn end_transaction(&self, commit: bool, chain: bool) -> BoxFuture<'_, SqlResult<()>> {

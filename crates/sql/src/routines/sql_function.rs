@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{RoutineDescriptor, SqlError, SqlResult, StoredQuery};
+use catalog::{RoutineDescriptor, SqlError, SqlResult};
 use executor::{BATCH_ROWS, datum_bytes};
 use expr::{Datum, Definitions, SqlType};
 use parking_lot::Mutex;
@@ -58,22 +58,16 @@ fn prepare(cx: &StatementContext, routine: &RoutineDescriptor, signature: &Signa
     let catalog = cx.catalog();
     let path = cx.search_path(&catalog);
     let arguments = Arc::new(Arguments::new(routine, signature, &catalog.definitions(&path)));
-    let mut statements = Vec::new();
-    let mut add = |source: Arc<str>, bindings: Option<&Arc<StoredQuery>>| -> SqlResult<()> {
-        for parsed in syntax::parse(&source)? {
-            let prepared =
-                Prepared::new(source.clone(), parsed.statement, Vec::new()).with_variables(arguments.clone());
-            statements.push(Arc::new(match bindings {
-                Some(query) => prepared.with_bindings(query.clone()),
-                None => prepared,
-            }));
+    let statements: Vec<Prepared> = match &routine.standard_body {
+        Some(body) => body.statements.iter().cloned().map(Prepared::of_stored).collect::<SqlResult<_>>()?,
+        None => {
+            let source: Arc<str> = routine.source.as_str().into();
+            let parsed = syntax::parse(&source)?.into_iter();
+            parsed.map(|parsed| Prepared::new(source.clone(), parsed.statement, Vec::new())).collect()
         }
-        Ok(())
     };
-    match &routine.standard_body {
-        Some(body) => body.statements.iter().try_for_each(|query| add(query.text.as_str().into(), Some(query)))?,
-        None => add(routine.source.as_str().into(), None)?,
-    }
+    let statements =
+        statements.into_iter().map(|statement| Arc::new(statement.with_variables(arguments.clone()))).collect();
     Ok(Body { statements, conversion: Mutex::default() })
 }
 

@@ -1,42 +1,16 @@
 //! Calls trigger functions.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
 
 use catalog::{Language, SqlError, SqlResult};
 use executor::plpgsql::{self, GrowStack, ResultKind, ResultSpec, Value};
 use executor::write::TriggerCall;
-use expr::{ArrayValue, Datum, Row, SqlType, Volatility};
+use expr::{ArrayValue, Datum, Row, SqlType};
 use planner::bind::NamedRelation;
 
 use super::runtime::StatementRuntime;
 use super::{apply_settings, find};
 use crate::statement::StatementContext;
-
-/// The number of trigger functions that are running in a session.
-#[derive(Default)]
-struct TriggerDepth(AtomicI32);
-
-struct DepthGuard(Arc<TriggerDepth>);
-
-impl DepthGuard {
-    fn enter(cx: &StatementContext) -> DepthGuard {
-        let depth = cx.session_cache::<TriggerDepth>();
-        depth.0.fetch_add(1, Relaxed);
-        DepthGuard(depth)
-    }
-}
-
-impl Drop for DepthGuard {
-    fn drop(&mut self) {
-        self.0.0.fetch_sub(1, Relaxed);
-    }
-}
-
-/// `pg_trigger_depth()`
-pub fn trigger_depth(cx: &StatementContext) -> i32 {
-    cx.session_cache::<TriggerDepth>().0.load(Relaxed)
-}
 
 /// Returns the row that the function returned, or `None` for NULL.
 pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlResult<Option<Row>> {
@@ -44,7 +18,6 @@ pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlR
     if routine.language != Language::PlPgSql {
         return Err(SqlError::not_supported(format!("a trigger function in language {}", routine.language.name())));
     }
-    let _depth = DepthGuard::enter(cx);
     let cx = cx.nested(routine.volatility)?.with_transition_tables(call.transition_tables);
     let _settings = apply_settings(&cx, &routine)?;
     let program = super::plpgsql::program(&cx, &routine, Some(call.trigger))?;
