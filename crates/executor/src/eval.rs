@@ -8,6 +8,7 @@ mod effectful;
 use catalog::SqlResult;
 use expr::{Datum, EvalContext, Expr, FunctionId, Row};
 
+pub use self::effectful::may_wait;
 use super::Context;
 
 impl Context {

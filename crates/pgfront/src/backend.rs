@@ -1,165 +1,115 @@
-//! What the server sends, appended to a buffer.
+//! Builds the server's messages, which `pgwire` encodes.
 
-use bytes::BufMut;
+use bytes::{BufMut, BytesMut};
 use expr::SqlType;
+use pgwire::messages::Message;
+use pgwire::messages::copy::{CopyInResponse, CopyOutResponse};
+use pgwire::messages::data::{FieldDescription, RowDescription};
+use pgwire::messages::response::{self, ErrorResponse, NoticeResponse, NotificationResponse, ReadyForQuery};
+use pgwire::messages::startup::{BackendKeyData, NegotiateProtocolVersion, ParameterStatus, SecretKey};
 use planner::plan::Field;
 use sql::session::{CopyFormat, Notification, TransactionStatus};
-use sql::{SqlError, SqlFailure};
+use sql::{Severity, SqlError, SqlFailure};
 
-const PROTOCOL_3_0: u32 = 3 << 16;
+const PROTOCOL_3_0: i32 = 3 << 16;
 
-/// Appends one message: type byte, length (filled in afterwards), body.
-fn message(out: &mut Vec<u8>, kind: u8, body: impl FnOnce(&mut Vec<u8>)) {
-    out.put_u8(kind);
-    let start = out.len();
-    out.put_i32(0);
-    body(out);
-    let length = i32::try_from(out.len() - start).expect("messages stay below PostgreSQL's limit of 1 GiB");
-    out[start..start + 4].copy_from_slice(&length.to_be_bytes());
+/// Appends a message. `Message::encode` is not used, because it enforces size limits that PostgreSQL does not have.
+pub(crate) fn put<M: Message>(out: &mut BytesMut, message: &M) {
+    out.extend(M::message_type());
+    out.put_i32(i32::try_from(message.message_length()).expect("messages stay below PostgreSQL's limit of 1 GiB"));
+    message.encode_body(out).expect("encoding a body only appends to the buffer");
 }
 
-fn put_text(out: &mut Vec<u8>, text: &str) {
-    out.put_slice(text.as_bytes());
-    out.put_u8(0);
+pub(crate) fn parameter_status(out: &mut BytesMut, name: &str, value: &str) {
+    put(out, &ParameterStatus::new(name.to_owned(), value.to_owned()));
 }
 
-pub(crate) fn authentication_ok(out: &mut Vec<u8>) {
-    message(out, b'R', |out| out.put_i32(0));
+pub(crate) fn backend_key_data(out: &mut BytesMut, process: u32, secret: u32) {
+    put(out, &BackendKeyData::new(process.cast_signed(), SecretKey::I32(secret.cast_signed())));
 }
 
-pub(crate) fn parameter_status(out: &mut Vec<u8>, name: &str, value: &str) {
-    message(out, b'S', |out| {
-        put_text(out, name);
-        put_text(out, value);
-    });
+/// PostgreSQL sends the major version too, although its manual names only the minor one.
+pub(crate) fn negotiate_version(out: &mut BytesMut, unknown_options: &[String]) {
+    put(out, &NegotiateProtocolVersion::new(PROTOCOL_3_0, unknown_options.to_vec()));
 }
 
-pub(crate) fn backend_key_data(out: &mut Vec<u8>, process: u32, secret: u32) {
-    message(out, b'K', |out| {
-        out.put_u32(process);
-        out.put_u32(secret);
-    });
-}
-
-/// NegotiateProtocolVersion. PostgreSQL sends the major version too, although its manual names only the minor one.
-pub(crate) fn negotiate_version(out: &mut Vec<u8>, unknown_options: &[String]) {
-    message(out, b'v', |out| {
-        out.put_u32(PROTOCOL_3_0);
-        out.put_i32(unknown_options.len() as i32);
-        for option in unknown_options {
-            put_text(out, option);
-        }
-    });
-}
-
-pub(crate) fn ready_for_query(out: &mut Vec<u8>, status: TransactionStatus) {
-    let letter = match status {
-        TransactionStatus::Idle => b'I',
-        TransactionStatus::InTransaction => b'T',
-        TransactionStatus::Failed => b'E',
+pub(crate) fn ready_for_query(out: &mut BytesMut, status: TransactionStatus) {
+    let status = match status {
+        TransactionStatus::Idle => response::TransactionStatus::Idle,
+        TransactionStatus::InTransaction => response::TransactionStatus::Transaction,
+        TransactionStatus::Failed => response::TransactionStatus::Error,
     };
-    message(out, b'Z', |out| out.put_u8(letter));
+    put(out, &ReadyForQuery::new(status));
 }
 
-/// Messages without a body: ParseComplete, BindComplete, CloseComplete, NoData, PortalSuspended, EmptyQueryResponse, CopyDone.
-pub(crate) fn bare(out: &mut Vec<u8>, kind: u8) {
-    message(out, kind, |_| ());
+pub(crate) fn row_description(out: &mut BytesMut, fields: Vec<Field>, formats: &Formats) {
+    let describe = |(position, field): (usize, Field)| {
+        let (table, column) = field.origin.unwrap_or_default();
+        let size = field.ty.entry().map_or(if field.ty.is_enum() { 4 } else { -1 }, |entry| entry.len);
+        // A record's modifier has a meaning only within this process.
+        let modifier = if field.ty.base() == SqlType::RECORD { -1 } else { field.ty.typmod };
+        FieldDescription::new(
+            field.name,
+            table.0.cast_signed(),
+            column,
+            field.ty.oid.0,
+            size,
+            modifier,
+            formats.of(position),
+        )
+    };
+    put(out, &RowDescription::new(fields.into_iter().enumerate().map(describe).collect()));
 }
 
-pub(crate) fn command_complete(out: &mut Vec<u8>, tag: &str) {
-    message(out, b'C', |out| put_text(out, tag));
-}
-
-pub(crate) fn parameter_description(out: &mut Vec<u8>, types: &[u32]) {
-    message(out, b't', |out| {
-        out.put_u16(types.len() as u16);
-        for oid in types {
-            out.put_u32(*oid);
-        }
-    });
-}
-
-pub(crate) fn row_description(out: &mut Vec<u8>, fields: &[Field], formats: &Formats) {
-    message(out, b'T', |out| {
-        out.put_u16(fields.len() as u16);
-        for (position, field) in fields.iter().enumerate() {
-            put_text(out, &field.name);
-            let (table, column) = field.origin.unwrap_or_default();
-            out.put_u32(table.0);
-            out.put_i16(column);
-            out.put_u32(field.ty.oid.0);
-            out.put_i16(field.ty.entry().map_or(-1, |entry| entry.len));
-            // A record's modifier means nothing to others.
-            out.put_i32(if field.ty.base() == SqlType::RECORD { -1 } else { field.ty.typmod });
-            out.put_i16(formats.of(position));
-        }
-    });
-}
-
-pub(crate) fn copy_response(out: &mut Vec<u8>, kind: u8, format: CopyFormat, columns: usize) {
+pub(crate) fn copy_in_response(out: &mut BytesMut, format: CopyFormat, columns: usize) {
     let binary = format == CopyFormat::Binary;
-    message(out, kind, |out| {
-        out.put_u8(u8::from(binary));
-        out.put_u16(columns as u16);
-        for _ in 0..columns {
-            out.put_i16(i16::from(binary));
-        }
-    });
+    put(out, &CopyInResponse::new(binary.into(), columns as i16, vec![binary.into(); columns]));
 }
 
-pub(crate) fn copy_data(out: &mut Vec<u8>, data: &[u8]) {
-    message(out, b'd', |out| out.put_slice(data));
+pub(crate) fn copy_out_response(out: &mut BytesMut, format: CopyFormat, columns: usize) {
+    let binary = format == CopyFormat::Binary;
+    put(out, &CopyOutResponse::new(binary.into(), columns as i16, vec![binary.into(); columns]));
 }
 
-pub(crate) fn error(out: &mut Vec<u8>, error: &SqlError) {
+pub(crate) fn error(out: &mut BytesMut, error: &SqlError) {
     let severity = match error.0.severity {
-        sql::Severity::Error => "ERROR",
-        sql::Severity::Fatal => "FATAL",
+        Severity::Error => "ERROR",
+        Severity::Fatal => "FATAL",
     };
-    message(out, b'E', |out| failure(out, severity, &error.0));
+    put(out, &ErrorResponse::new(failure_fields(severity, &error.0)));
 }
 
-pub(crate) fn notice(out: &mut Vec<u8>, severity: &str, error: &SqlError) {
-    message(out, b'N', |out| failure(out, severity, &error.0));
+pub(crate) fn notice(out: &mut BytesMut, severity: &str, error: &SqlError) {
+    put(out, &NoticeResponse::new(failure_fields(severity, &error.0)));
 }
 
-pub(crate) fn notification(out: &mut Vec<u8>, notification: &Notification) {
-    message(out, b'A', |out| {
-        out.put_u32(notification.sender);
-        put_text(out, &notification.channel);
-        put_text(out, &notification.payload);
-    });
+pub(crate) fn notification(out: &mut BytesMut, notification: &Notification) {
+    let Notification { sender, channel, payload } = notification;
+    put(out, &NotificationResponse::new(sender.cast_signed(), channel.to_string(), payload.to_string()));
 }
 
-fn failure(out: &mut Vec<u8>, severity: &str, failure: &SqlFailure) {
-    let mut field = |code: u8, text: &str| {
-        out.put_u8(code);
-        // A NUL would end the field early.
-        out.extend(text.bytes().filter(|byte| *byte != 0));
-        out.put_u8(0);
-    };
-    field(b'S', severity);
-    field(b'V', severity);
-    field(b'C', failure.state.as_str());
-    field(b'M', &failure.message);
+fn failure_fields(severity: &str, failure: &SqlFailure) -> Vec<(u8, String)> {
     let position = failure.position.map(|position| position.to_string());
-    let optional = [
-        (b'D', &failure.detail),
-        (b'H', &failure.hint),
-        (b'P', &position),
-        (b'W', &failure.context),
-        (b's', &failure.schema),
-        (b't', &failure.table),
-        (b'c', &failure.column),
-        (b'd', &failure.data_type),
-        (b'n', &failure.constraint),
+    let internal_position = failure.internal_position.map(|position| position.to_string());
+    let fields = [
+        (b'S', Some(severity)),
+        (b'V', Some(severity)),
+        (b'C', Some(failure.state.as_str())),
+        (b'M', Some(failure.message.as_str())),
+        (b'D', failure.detail.as_deref()),
+        (b'H', failure.hint.as_deref()),
+        (b'P', position.as_deref()),
+        (b'p', internal_position.as_deref()),
+        (b'q', failure.internal_query.as_deref()),
+        (b'W', failure.context.as_deref()),
+        (b's', failure.schema.as_deref()),
+        (b't', failure.table.as_deref()),
+        (b'c', failure.column.as_deref()),
+        (b'd', failure.data_type.as_deref()),
+        (b'n', failure.constraint.as_deref()),
     ];
-    for (code, text) in optional {
-        if let Some(text) = text {
-            field(code, text);
-        }
-    }
-    out.put_u8(0);
+    // A NUL would end its field early.
+    fields.into_iter().filter_map(|(code, text)| Some((code, text?.replace('\0', "")))).collect()
 }
 
 /// Result formats as Bind gives them: none is all text, one is for all, else one per column.

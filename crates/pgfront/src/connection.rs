@@ -13,6 +13,8 @@ use std::time::Duration;
 use env::Env;
 use expr::Oid;
 use futures::FutureExt;
+use pgwire::messages::data::{NoData, ParameterDescription};
+use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete};
 use sql::session::{Session, TransactionStatus};
 use sql::{Severity, SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -48,7 +50,7 @@ enum Next {
     End,
 }
 
-pub(crate) async fn run<S>(front: &Arc<Front>, wire: &Wire<S>, session: Session, greeting: Vec<u8>)
+pub(crate) async fn run<S>(front: &Arc<Front>, wire: &Wire<S>, session: Session, greeting: bytes::BytesMut)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -165,11 +167,11 @@ where
                     self.session.execute_follows();
                 }
                 let result = watch(&self.front.env, self.wire, self.session.parse(&name, &text, &types)).await;
-                self.answer(result, b'1').await
+                self.acknowledge(result, ParseComplete::new()).await
             }
             Message::Bind(bind) => {
                 let result = self.bind(bind).await;
-                self.answer(result, b'2').await
+                self.acknowledge(result, BindComplete::new()).await
             }
             Message::Describe { portal: false, name } => self.describe_statement(&name).await,
             Message::Describe { portal: true, name } => self.describe_portal(&name).await,
@@ -181,7 +183,7 @@ where
                 } else {
                     self.session.close_statement(&name);
                 }
-                self.answer(Ok(()), b'3').await
+                self.acknowledge(Ok(()), CloseComplete::new()).await
             }
         }
     }
@@ -219,10 +221,10 @@ where
         match self.session.describe_statement(name).await {
             Ok((types, fields)) => {
                 let types: Vec<u32> = types.iter().map(|oid| oid.0).collect();
-                backend::parameter_description(self.out.buffer(), &types);
+                backend::put(self.out.buffer(), &ParameterDescription::new(types));
                 match fields {
-                    Some(fields) => backend::row_description(self.out.buffer(), &fields, &Formats::default()),
-                    None => backend::bare(self.out.buffer(), b'n'),
+                    Some(fields) => backend::row_description(self.out.buffer(), fields, &Formats::default()),
+                    None => backend::put(self.out.buffer(), &NoData::new()),
                 }
                 Next::Go
             }
@@ -234,11 +236,11 @@ where
         match self.session.describe_portal(name).await {
             Ok(Some(fields)) => {
                 let formats = self.formats.get(name).cloned().unwrap_or_default();
-                backend::row_description(self.out.buffer(), &fields, &formats);
+                backend::row_description(self.out.buffer(), fields, &formats);
                 Next::Go
             }
             Ok(None) => {
-                backend::bare(self.out.buffer(), b'n');
+                backend::put(self.out.buffer(), &NoData::new());
                 Next::Go
             }
             Err(error) => self.fail(error).await,
@@ -264,10 +266,10 @@ where
         self.ready().await
     }
 
-    async fn answer(&mut self, result: SqlResult<()>, kind: u8) -> Next {
+    async fn acknowledge(&mut self, result: SqlResult<()>, message: impl pgwire::messages::Message) -> Next {
         match result {
             Ok(()) => {
-                backend::bare(self.out.buffer(), kind);
+                backend::put(self.out.buffer(), &message);
                 Next::Go
             }
             Err(error) => self.fail(error).await,

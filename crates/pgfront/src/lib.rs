@@ -15,7 +15,7 @@
 //! * A message is decoded only inside its own length, every count and string is checked, and memory is taken
 //!   for bytes that have arrived, never for bytes that a length field promises.
 //!
-//! The decoder of client messages is our own, because pgwire's reads past the end of a message and accepts invalid
+//! `pgwire` encodes the server's messages. The decoder of client messages is our own, because pgwire's reads past the end of a message and accepts invalid
 //! UTF-8 (docs/internals/decisions/0002-wire-decoder.md).
 
 // The future of a client's session holds those of everything that it may do.

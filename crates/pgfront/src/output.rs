@@ -1,8 +1,12 @@
 //! Rows on their way out: encoded into the connection's buffer as they are made.
 
-use bytes::{BufMut, Bytes};
+use bytes::{BufMut, Bytes, BytesMut};
 use env::BoxFuture;
 use expr::{EvalContext, Row};
+use pgwire::messages::copy::{CopyData, CopyDone};
+use pgwire::messages::data::DataRow;
+use pgwire::messages::extendedquery::PortalSuspended;
+use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
 use planner::plan::Field;
 use sql::session::{CopyFormat, Mark, Notice, Output};
 use sql::{SqlError, SqlResult};
@@ -15,9 +19,15 @@ use crate::wire::{Wire, WireError};
 /// Bytes gathered before they are written while a statement is still producing.
 const WRITE_BYTES: usize = 32 << 10;
 
+/// Leaves room for the lengths of all columns within a 32-bit message length.
+const ROW_BYTES_MAX: usize = i32::MAX as usize - (1 << 20);
+
 pub(crate) struct SocketOutput<S> {
     wire: Wire<S>,
-    buffer: Vec<u8>,
+    buffer: BytesMut,
+    /// Reused for every row and for every value, so that sending one allocates nothing.
+    row: DataRow,
+    value: Vec<u8>,
     /// Times that something was written.
     writes: u64,
     /// Of the portal that runs; all text for simple queries.
@@ -28,10 +38,18 @@ pub(crate) struct SocketOutput<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
     pub fn new(wire: Wire<S>) -> SocketOutput<S> {
-        SocketOutput { wire, buffer: Vec::with_capacity(1024), writes: 0, formats: Formats::default(), copy_in: false }
+        SocketOutput {
+            wire,
+            buffer: BytesMut::with_capacity(1024),
+            row: DataRow::default(),
+            value: Vec::new(),
+            writes: 0,
+            formats: Formats::default(),
+            copy_in: false,
+        }
     }
 
-    pub fn buffer(&mut self) -> &mut Vec<u8> {
+    pub fn buffer(&mut self) -> &mut BytesMut {
         &mut self.buffer
     }
 
@@ -49,21 +67,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
     }
 
     fn put_row(&mut self, fields: &[Field], row: &Row, ctx: &EvalContext<'_>) -> SqlResult<()> {
-        let out = &mut self.buffer;
-        out.put_u8(b'D');
-        let start = out.len();
-        out.put_i32(0);
-        out.put_u16(row.len() as u16);
+        let (data, encoded) = (&mut self.row.data, &mut self.value);
+        data.clear();
         for (position, (value, field)) in row.iter().zip(fields).enumerate() {
             if value.is_null() {
-                out.put_i32(-1);
+                data.put_i32(-1);
                 continue;
             }
-            let at = out.len();
-            out.put_i32(0);
+            encoded.clear();
             match self.formats.of(position) {
-                0 => value.to_text_bytes(field.ty, ctx, out),
-                1 => value.to_binary(field.ty, ctx, out)?,
+                0 => value.to_text_bytes(field.ty, ctx, encoded),
+                1 => value.to_binary(field.ty, ctx, encoded)?,
                 other => {
                     return Err(SqlError::new(
                         sqlstate::INVALID_PARAMETER_VALUE,
@@ -71,12 +85,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
                     ));
                 }
             }
-            let length = (out.len() - at - 4) as i32;
-            out[at..at + 4].copy_from_slice(&length.to_be_bytes());
+            if data.len() + encoded.len() > ROW_BYTES_MAX {
+                return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "a row is larger than a message can be"));
+            }
+            data.put_i32(encoded.len() as i32);
+            data.put_slice(encoded);
         }
-        let length = i32::try_from(out.len() - start)
-            .map_err(|_| SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "a row is larger than a message can be"))?;
-        out[start..start + 4].copy_from_slice(&length.to_be_bytes());
+        self.row.field_count = row.len() as i16;
+        backend::put(&mut self.buffer, &self.row);
+        if self.row.data.len() > WRITE_BYTES {
+            (self.row, self.value) = Default::default();
+        }
         Ok(())
     }
 }
@@ -87,7 +106,7 @@ fn client_gone(_: WireError) -> SqlError {
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     fn fields(&mut self, fields: &[Field]) -> SqlResult<()> {
-        backend::row_description(&mut self.buffer, fields, &self.formats);
+        backend::row_description(&mut self.buffer, fields.to_vec(), &self.formats);
         Ok(())
     }
 
@@ -99,11 +118,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     ) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             for row in rows {
-                let before = self.buffer.len();
-                if let Err(error) = self.put_row(fields, row, ctx) {
-                    self.buffer.truncate(before);
-                    return Err(error);
-                }
+                self.put_row(fields, row, ctx)?;
                 self.write_if_large().await?;
             }
             Ok(())
@@ -111,17 +126,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     }
 
     fn complete(&mut self, tag: &str) -> SqlResult<()> {
-        backend::command_complete(&mut self.buffer, tag);
+        backend::put(&mut self.buffer, &CommandComplete::new(tag.to_owned()));
         Ok(())
     }
 
     fn empty_query(&mut self) -> SqlResult<()> {
-        backend::bare(&mut self.buffer, b'I');
+        backend::put(&mut self.buffer, &EmptyQueryResponse::new());
         Ok(())
     }
 
     fn suspended(&mut self) -> SqlResult<()> {
-        backend::bare(&mut self.buffer, b's');
+        backend::put(&mut self.buffer, &PortalSuspended::new());
         Ok(())
     }
 
@@ -137,7 +152,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
 
     fn copy_in(&mut self, format: CopyFormat, columns: usize) -> BoxFuture<'_, SqlResult<()>> {
         Box::pin(async move {
-            backend::copy_response(&mut self.buffer, b'G', format, columns);
+            backend::copy_in_response(&mut self.buffer, format, columns);
             self.copy_in = true;
             self.write().await.map_err(client_gone)
         })
@@ -178,23 +193,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     }
 
     fn copy_out(&mut self, format: CopyFormat, columns: usize) -> SqlResult<()> {
-        backend::copy_response(&mut self.buffer, b'H', format, columns);
+        backend::copy_out_response(&mut self.buffer, format, columns);
         Ok(())
     }
 
     fn copy_out_data<'a>(&'a mut self, data: &'a [u8]) -> BoxFuture<'a, SqlResult<()>> {
-        Box::pin(async move {
-            backend::copy_data(&mut self.buffer, data);
-            self.write_if_large().await
-        })
+        Box::pin(async move { self.copy_out_all(data, &[data.len()]).await })
     }
 
-    /// They leave together: a write for each row would cost more than the row.
     fn copy_out_all<'a>(&'a mut self, data: &'a [u8], ends: &'a [usize]) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            let mut start = 0;
+            let (data, mut start) = (Bytes::copy_from_slice(data), 0);
             for end in ends {
-                backend::copy_data(&mut self.buffer, &data[start..*end]);
+                backend::put(&mut self.buffer, &CopyData::new(data.slice(start..*end)));
                 start = *end;
             }
             self.write_if_large().await
@@ -202,7 +213,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     }
 
     fn copy_out_done(&mut self) -> SqlResult<()> {
-        backend::bare(&mut self.buffer, b'c');
+        backend::put(&mut self.buffer, &CopyDone::new());
         Ok(())
     }
 

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
+use pgwire::messages::startup::Authentication;
 use sql::session::{Session, Startup};
 use sql::{Severity, SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -46,11 +47,11 @@ async fn start<'f, S>(
     front: &'f Arc<Front>,
     wire: &Wire<S>,
     client_address: Option<std::net::SocketAddr>,
-) -> Result<Option<(Session, Vec<u8>, Counted<'f>)>, WireError>
+) -> Result<Option<(Session, BytesMut, Counted<'f>)>, WireError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
 {
-    let mut out = Vec::new();
+    let mut out = BytesMut::new();
     let packet = match first_packet(front, wire, &mut out).await {
         Ok(Some(packet)) => packet,
         Ok(None) => return Ok(None),
@@ -78,7 +79,7 @@ pub(crate) fn fatal(mut error: SqlError) -> SqlError {
 }
 
 /// The startup packet, after requests for encryption were answered. A CancelRequest is carried out here.
-async fn first_packet<S>(front: &Arc<Front>, wire: &Wire<S>, out: &mut Vec<u8>) -> Result<Option<BytesMut>, WireError>
+async fn first_packet<S>(front: &Arc<Front>, wire: &Wire<S>, out: &mut BytesMut) -> Result<Option<BytesMut>, WireError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
 {
@@ -121,7 +122,7 @@ async fn open<'f>(
     front: &'f Arc<Front>,
     packet: BytesMut,
     client_address: Option<std::net::SocketAddr>,
-    out: &mut Vec<u8>,
+    out: &mut BytesMut,
 ) -> SqlResult<(Session, Counted<'f>)> {
     let request = StartupPacket::decode(packet)?;
     if request.major != 3 {
@@ -149,7 +150,7 @@ async fn open<'f>(
     let max_connections = Some(front.limits.sessions);
     let startup = Startup { user, database, settings: request.settings, client_address, max_connections };
     let session = server.connect(startup).await?;
-    backend::authentication_ok(out);
+    backend::put(out, &Authentication::Ok);
     for (name, value) in session.parameters() {
         backend::parameter_status(out, &name, &value);
     }

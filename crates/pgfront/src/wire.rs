@@ -118,7 +118,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
 
     /// Writes all of `output` and empties it. Dropped half-way, when the statement's time is over or it is cancelled, it leaves in
     /// `output` what was not sent: the error goes behind that, and the client finds its place in the stream.
-    pub async fn write(&self, output: &mut Vec<u8>) -> io::Result<()> {
+    pub async fn write(&self, output: &mut BytesMut) -> io::Result<()> {
+        let is_large = output.capacity() > KEEP_BYTES;
         let mut sending = Sending { output: &mut *output, sent: 0 };
         while sending.sent < sending.output.len() {
             let rest = &sending.output[sending.sent..];
@@ -130,7 +131,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         }
         drop(sending);
         // A large answer does not leave its buffer behind for a connection's whole life.
-        output.shrink_to(KEEP_BYTES);
+        if is_large {
+            *output = BytesMut::new();
+        }
         poll_fn(|cx| Pin::new(&mut self.0.lock().stream).poll_flush(cx)).await
     }
 
@@ -141,13 +144,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
 
 /// Bytes on their way; those that are sent are taken out when this goes.
 struct Sending<'o> {
-    output: &'o mut Vec<u8>,
+    output: &'o mut BytesMut,
     sent: usize,
 }
 
 impl Drop for Sending<'_> {
     fn drop(&mut self) {
-        self.output.drain(..self.sent);
+        bytes::Buf::advance(self.output, self.sent);
     }
 }
 
@@ -202,10 +205,10 @@ mod tests {
     async fn a_write_that_is_given_up_leaves_what_was_not_sent() {
         let (client, server) = tokio::io::duplex(10);
         let wire = Wire::new(server, 1000);
-        let mut output: Vec<u8> = (0..25).collect();
+        let mut output: BytesMut = (0..25_u8).collect();
         assert!(wire.write(&mut output).now_or_never().is_none(), "the pipe takes ten bytes");
         assert_eq!(output, (10..25).collect::<Vec<u8>>());
-        output.push(25);
+        output.extend_from_slice(&[25]);
         let reading = async {
             let (mut client, mut read) = (client, Vec::new());
             while read.len() < 26 {

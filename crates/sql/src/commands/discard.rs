@@ -3,9 +3,10 @@
 use catalog::SqlResult;
 use syntax::ast::Discard;
 
-use crate::statement::{Command, Execution, StatementContext, transaction};
+use super::schema_change::{self, Change};
+use crate::statement::{Execution, StatementContext, transaction};
 
-pub async fn run(cx: &StatementContext, what: Discard, _command: Command<'_>) -> SqlResult<Execution> {
+pub async fn run(cx: &StatementContext, what: Discard) -> SqlResult<Execution> {
     let (session, state) = (cx.session(), cx.state());
     Ok(Execution::done(match what {
         Discard::All => {
@@ -17,6 +18,7 @@ pub async fn run(cx: &StatementContext, what: Discard, _command: Command<'_>) ->
             session.listener.stop();
             state.settings(|settings| settings.discard());
             state.forget_sequences();
+            drop_temporary(cx).await?;
             "DISCARD ALL"
         }
         Discard::Plans => {
@@ -27,6 +29,16 @@ pub async fn run(cx: &StatementContext, what: Discard, _command: Command<'_>) ->
             state.forget_sequences();
             "DISCARD SEQUENCES"
         }
-        Discard::Temporary => "DISCARD TEMP",
+        Discard::Temporary => {
+            drop_temporary(cx).await?;
+            "DISCARD TEMP"
+        }
     }))
+}
+
+async fn drop_temporary(cx: &StatementContext) -> SqlResult<()> {
+    if cx.catalog().temporary_schema().is_some() {
+        schema_change::run(cx, Change::DiscardTemporary, None, None).await?;
+    }
+    Ok(())
 }

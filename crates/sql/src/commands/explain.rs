@@ -38,7 +38,7 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
         let began = cx.env().now();
         if let Statement::Ddl(create) = &statement.statement {
             let analysis = Analysis::default();
-            schema_change::run(cx, Change::Statement(create), command, Some(&analysis)).await?;
+            schema_change::run(cx, Change::Statement(create), Some(command), Some(&analysis)).await?;
             if let Some((ran, figures)) = analysis.into_inner() {
                 // Of CREATE TABLE AS, PostgreSQL shows the query and not how its rows are written.
                 (plan, profile) = (if ran.node.is_write() { ran.input(0) } else { ran }, figures);

@@ -53,6 +53,12 @@ impl Dispatch for Dispatcher {
         })
     }
 
+    fn end_temporary_tables<'a>(&self, cx: &'a StatementContext) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(
+            async move { schema_change::run(cx, schema_change::Change::EndTransaction, None, None).await.map(drop) },
+        )
+    }
+
     fn call<'a>(&self, cx: &'a StatementContext, call: RoutineCall<'a>) -> BoxFuture<'a, SqlResult<Datum>> {
         Box::pin(routines::call(cx, call.routine, call.args, call.arg_types, call.ty))
     }
@@ -76,7 +82,7 @@ async fn run_ddl(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -
     }
     let tag = match statement {
         Ddl::CreateIndex(create) if create.concurrently => online_index::create(cx, statement, command).await?,
-        _ => schema_change::run(cx, schema_change::Change::Statement(statement), command, None).await?.tag,
+        _ => schema_change::run(cx, schema_change::Change::Statement(statement), Some(command), None).await?.tag,
     };
     Ok(Execution::done(tag))
 }
@@ -106,7 +112,7 @@ async fn run_utility(
             Utility::DeclareCursor(declare) => cursor::declare(cx, declare, command).await,
             Utility::Fetch(fetch) => cursor::fetch(cx, fetch).await,
             Utility::CloseCursor(name) => cursor::close(cx, name.as_ref()),
-            Utility::Discard(what) => discard::run(cx, *what, command).await,
+            Utility::Discard(what) => discard::run(cx, *what).await,
             Utility::Copy(statement) => copy::run(cx, statement, command.prepared, client).await,
             Utility::Call(statement) => call::call(cx, statement, command).await,
             Utility::Do { language, body } => call::run_do(cx, language.as_ref(), body).await,

@@ -109,7 +109,7 @@ impl Attempt for CatalogStep<'_> {
                 transaction::abort(cx.session()).await;
                 return Ok(None);
             }
-            Box::pin(schema_change::run(cx, self.change, self.command, None)).await.map(Some)
+            Box::pin(schema_change::run(cx, self.change, Some(self.command), None)).await.map(Some)
         };
         in_transaction(cx, work).await
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ForeignKeyDescriptor, Notice, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN, Table};
+use catalog::{Catalog, Notice, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN, Table};
 use env::BoxFuture;
 use executor::{Context, PlanRef, Profile, Scope};
 use expr::{Datum, EvalContext, Expr, Oid, Row, SqlType};
@@ -42,13 +42,13 @@ pub type Analysis = Mutex<Option<(PlanRef, Profile)>>;
 pub async fn run(
     cx: &StatementContext,
     change: Change<'_>,
-    command: Command<'_>,
+    command: Option<Command<'_>>,
     analysis: Option<&Analysis>,
 ) -> SqlResult<Changed> {
     let mut snapshot = snapshot::begin_statement(cx).await?;
     let statement = match change {
         Change::Statement(statement) => Some(statement),
-        Change::EndIndexBuild { .. } => None,
+        _ => None,
     };
     if let Some(statement) = statement {
         transaction::require_read_write(cx, &ddl::command_tag(statement))?;
@@ -114,7 +114,7 @@ async fn shown_at_snapshot(
 
 struct Execute<'a> {
     change: Change<'a>,
-    command: Command<'a>,
+    command: Option<Command<'a>>,
     analysis: Option<&'a Analysis>,
     first: Option<StatementSnapshot>,
 }
@@ -130,10 +130,10 @@ impl Attempt for Execute<'_> {
         };
         let StatementSnapshot { open, catalog, .. } = &snapshot;
         let mut ctx = snapshot.executor(cx);
-        ctx.params = self.command.params.to_vec();
+        ctx.params = self.command.map(|command| command.params.to_vec()).unwrap_or_default();
         let context = DdlContext {
             txn: &open.txn,
-            source: &self.command.prepared.source,
+            source: self.command.map_or("", |command| &command.prepared.source),
             catalog,
             path: &cx.search_path(catalog),
             user: cx.state().role().oid,
@@ -146,6 +146,8 @@ impl Attempt for Execute<'_> {
             Change::EndIndexBuild { index, succeeded } => {
                 cx.guard(ddl::end_index_build(context, index, succeeded)).await?
             }
+            Change::EndTransaction => cx.guard(ddl::end_transaction(context)).await?,
+            Change::DiscardTemporary => cx.guard(ddl::discard_temporary(context)).await?,
         };
         Ok((catalog.clone(), outcome))
     }
@@ -183,14 +185,8 @@ impl DdlHost for Host<'_> {
         })
     }
 
-    fn validate_foreign_key<'a>(
-        &'a self,
-        catalog: &'a Arc<Catalog>,
-        table: &'a Table,
-        key: &'a ForeignKeyDescriptor,
-    ) -> BoxFuture<'a, SqlResult<()>> {
-        let ctx = self.ctx.with_catalog(catalog.clone());
-        Box::pin(async move { executor::verify::validate_foreign_key(&ctx, table, key).await })
+    fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<Context> {
+        Ok(self.ctx.with_catalog(catalog.clone()))
     }
 
     fn check_cancellation(&self) -> SqlResult<()> {

@@ -5,7 +5,6 @@
 pub mod blocking;
 mod catalog_info;
 mod definitions;
-mod names;
 mod sequence;
 mod signal;
 
@@ -89,11 +88,12 @@ impl Functions {
 
     /// The rows of a set-returning function that only a session can answer.
     pub fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<expr::Row>> {
-        let name = functions::by_id(function).map_or("", |entry| entry.name);
-        if functions::by_id(function).is_some_and(|entry| entry.strict) && args.iter().any(|arg| arg.is_null()) {
+        let entry = builtin(function)?;
+        if entry.strict && args.iter().any(|arg| arg.is_null()) {
             return Ok(Vec::new());
         }
-        Err(SqlError::not_supported(format!("function {name}")))
+        let rows = self.call_catalog_set(entry.source, args);
+        rows.ok_or_else(|| SqlError::not_supported(format!("function {}", entry.name)))
     }
 
     fn current_setting(&self, name: &str, missing_ok: bool) -> EvalResult<Datum> {
@@ -128,6 +128,12 @@ impl Functions {
 
 pub(crate) fn read_only_error(what: &str) -> SqlError {
     SqlError::new(sqlstate::READ_ONLY_SQL_TRANSACTION, format!("cannot execute {what} in a read-only transaction"))
+}
+
+fn builtin(function: FunctionId) -> EvalResult<&'static functions::FunctionEntry> {
+    let missing =
+        || EvalError::new(sqlstate::UNDEFINED_FUNCTION, format!("function with OID {} does not exist", function.0));
+    functions::by_id(function).ok_or_else(missing)
 }
 
 fn eval_error(error: SqlError) -> EvalError {
@@ -170,12 +176,7 @@ fn name_array(list: Vec<String>) -> Datum {
 
 impl Environment for Functions {
     fn call(&self, function: FunctionId, args: &[&Datum], _ctx: &EvalContext<'_>) -> EvalResult<Datum> {
-        let Some(entry) = functions::by_id(function) else {
-            return Err(EvalError::new(
-                sqlstate::UNDEFINED_FUNCTION,
-                format!("function with OID {} does not exist", function.0),
-            ));
-        };
+        let entry = builtin(function)?;
         if entry.strict && args.iter().any(|arg| arg.is_null()) {
             return Ok(Datum::Null);
         }
@@ -238,11 +239,11 @@ impl Environment for Functions {
     }
 
     fn oid_of_name(&self, kind: SqlType, name: &str) -> EvalResult<Option<u32>> {
-        names::oid_of(self, kind, name)
+        self.resolve_name_of(kind, name)
     }
 
     fn name_of_oid(&self, kind: SqlType, oid: u32) -> Option<String> {
-        names::name_of(self, kind, oid)
+        self.name_of(kind, oid)
     }
 
     fn definitions(&self) -> &dyn Definitions {

@@ -39,6 +39,8 @@ pub struct Block {
     open: Option<Open>,
     /// The settings before the block began.
     settings: Layers,
+    /// The catalog before the block began, with the session's temporary objects as they were.
+    catalog: Option<Arc<Catalog>>,
     savepoints: Vec<SavepointState>,
 }
 
@@ -101,7 +103,7 @@ impl Open {
 }
 
 impl Block {
-    pub fn new(explicit: bool, modes: Modes, settings: Layers, began_at: i64) -> Block {
+    pub fn new(explicit: bool, modes: Modes, settings: Layers, catalog: Option<Arc<Catalog>>, began_at: i64) -> Block {
         Block {
             explicit,
             failed: false,
@@ -115,6 +117,7 @@ impl Block {
             deferred: Arc::default(),
             open: None,
             settings,
+            catalog,
             savepoints: Vec::new(),
         }
     }
@@ -160,6 +163,10 @@ impl Block {
     pub(super) fn begin_statement(&mut self) -> Modes {
         self.deferred.begin_statement();
         self.modes
+    }
+
+    pub(super) fn catalog(&self) -> Option<Arc<Catalog>> {
+        self.catalog.clone()
     }
 
     pub(super) fn settings(&self) -> &Layers {

@@ -18,6 +18,9 @@ pub trait Dispatch: Sync {
         client: Option<&'a mut ResultWriter<'_>>,
     ) -> BoxFuture<'a, SqlResult<Execution>>;
 
+    /// Carries out the ON COMMIT actions of temporary tables.
+    fn end_temporary_tables<'a>(&self, cx: &'a StatementContext) -> BoxFuture<'a, SqlResult<()>>;
+
     fn call<'a>(&self, cx: &'a StatementContext, call: RoutineCall<'a>) -> BoxFuture<'a, SqlResult<Datum>>;
 
     fn call_set<'a>(&self, cx: &'a StatementContext, call: RoutineCall<'a>) -> BoxFuture<'a, SqlResult<Vec<Datum>>>;

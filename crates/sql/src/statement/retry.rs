@@ -122,7 +122,8 @@ async fn restart_transaction(cx: &StatementContext, origin: Origin, aborts: u32)
     }
     if !origin.in_block {
         transaction::abort(session).await;
-    } else if let Some(open) = session.block(|block| block.reopen()).flatten() {
+    } else if let Some((Some(open), catalog)) = session.block(|block| (block.reopen(), block.catalog())) {
+        session.set_catalog(catalog);
         open.rollback().await;
     }
     let backoff = Duration::from_micros(cx.env().random_below(100 << aborts.min(8)));

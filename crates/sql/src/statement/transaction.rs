@@ -21,8 +21,9 @@ pub fn ensure_block(session: &SessionContext) {
 /// Opens a block, with the session's default modes unless others are given.
 pub fn begin(session: &SessionContext, explicit: bool, modes: Option<Modes>) {
     let (settings, defaults) = session.state.settings(|settings| (settings.mark(), Modes::of(settings.active())));
-    let block = Block::new(explicit, modes.unwrap_or(defaults), settings, session.server.now_micros());
-    session.transaction().block = Some(block);
+    let state = &mut *session.transaction();
+    let (modes, catalog) = (modes.unwrap_or(defaults), state.catalog.clone());
+    state.block = Some(Block::new(explicit, modes, settings, catalog, session.server.now_micros()));
 }
 
 /// Commits the block, if there is one. The block is over after an error too.
@@ -44,14 +45,17 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
         Err(error) => Err(error),
     };
     release_advisory_locks(session).await;
-    session.transaction().catalog.take_if(|catalog| catalog.version().is_none());
     if committed.is_ok() {
+        if let Some(private) = session.catalog().filter(|catalog| catalog.version().is_none()) {
+            session.set_catalog(private.after_commit());
+        }
         session.portals.keep_after_commit();
         session.state.settings(|settings| settings.end_transaction());
         if !block.after_commit.is_empty() {
             Box::pin(after_commit::run(&session.server, block.after_commit)).await;
         }
     } else {
+        session.set_catalog(block.catalog());
         session.portals.close_in_block();
         session.state.settings(|settings| settings.restore(block.settings().clone()));
     }
@@ -62,6 +66,12 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
 async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
     check_deferred(cx, true).await?;
     cx.session.portals.materialize(cx, true).await?;
+    let has_actions =
+        |catalog: &catalog::Catalog| catalog.version().is_none() && crate::ddl::has_commit_actions(catalog);
+    let may_have_written = cx.session.block_is(|block| block.open().is_some() && !block.never_writes());
+    if may_have_written && cx.session.transaction().catalog.as_deref().is_some_and(has_actions) {
+        cx.session.dispatch.end_temporary_tables(cx).await?;
+    }
     queue_notifications(&cx.session)
 }
 
@@ -76,8 +86,7 @@ pub async fn abort(session: &SessionContext) {
     session.portals.close_in_block();
     session.state.take_notifies();
     session.state.settings(|settings| settings.restore(block.settings().clone()));
-    // The catalog may hold changes of the aborted transaction.
-    session.set_catalog(None);
+    session.set_catalog(block.catalog());
     if let Some(open) = block.take_open() {
         open.rollback().await;
     }
