@@ -27,6 +27,9 @@ pub enum Change<'a> {
         index: Oid,
         succeeded: bool,
     },
+    /// The ON COMMIT actions of temporary tables.
+    EndTransaction,
+    DiscardTemporary,
 }
 
 pub struct Changed {

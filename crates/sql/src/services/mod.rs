@@ -14,6 +14,7 @@ mod server;
 mod session_state;
 pub(crate) mod shared_snapshot;
 pub(crate) mod table_locks;
+mod temporary;
 
 pub(crate) use self::modes::Modes;
 pub(crate) use self::registry::{SessionCounts, Signal};

@@ -153,6 +153,9 @@ impl Drop for Session {
         portals.close_all();
         self.context.clear_caches();
         listener.stop();
+        // Temporary tables of an unfinished transaction were never committed.
+        let held = self.context.block(|block| block.catalog()).unwrap_or_else(|| self.context.catalog());
+        server.release_temporary_tables(held);
         state.advisory.clone().close(server.clone());
         server.sessions.remove(state.id);
     }

@@ -165,7 +165,7 @@ impl Block {
         self.modes
     }
 
-    pub(super) fn catalog(&self) -> Option<Arc<Catalog>> {
+    pub fn catalog(&self) -> Option<Arc<Catalog>> {
         self.catalog.clone()
     }
 

@@ -1,0 +1,26 @@
+//! Frees the storage of temporary tables whose session has ended.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, SqlResult, temporary};
+
+use super::Server;
+
+impl Server {
+    /// Call before the node's first session. The sessions of its previous run may have ended in a crash.
+    pub async fn prepare_for_sessions(self: &Arc<Self>) -> SqlResult<()> {
+        self.learn_table_locks().await?;
+        Ok(temporary::release_node(&self.config.txn, self.config.node).await?)
+    }
+
+    /// `catalog` is the one that the session held last. What fails here is freed at the node's next start.
+    pub(crate) fn release_temporary_tables(self: &Arc<Self>, catalog: Option<Arc<Catalog>>) {
+        let Some(catalog) = catalog.filter(|catalog| catalog.temporary_schema().is_some()) else { return };
+        let server = self.clone();
+        self.config.env.spawn("release temporary tables", async move {
+            if let Err(error) = temporary::release_session(&server.config.txn, server.config.node, &catalog).await {
+                tracing::warn!(%error, "could not free the temporary tables of a session");
+            }
+        });
+    }
+}
