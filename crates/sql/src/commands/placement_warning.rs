@@ -13,7 +13,7 @@ pub async fn warn(cx: &StatementContext, before: &Catalog, after: &Catalog) {
     if set.is_empty() {
         return;
     }
-    let Some(cluster) = cx.server().views().cluster else { return };
+    let Some(cluster) = &cx.server().views().cluster else { return };
     let Ok(nodes) = cluster.nodes().await else { return };
     let staying = nodes.iter().filter(|node| !matches!(node.state, "leaving" | "decommissioned"));
     let localities: Vec<Locality> =

@@ -72,7 +72,6 @@ pub async fn evaluate(
     for (arg, ty) in args.iter().zip(types) {
         let subquery = || SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot use subquery in EXECUTE parameter");
         let bound = bind::bind_expression(arg, Some(*ty), environment)?.ok_or_else(subquery)?;
-        ctx.params.resize(bound.slots.max(command.params.len()), expr::Datum::Null);
         values.push(cx.guard(ctx.value(&bound.expr, &[])).await?);
     }
     Ok(values)

@@ -43,6 +43,6 @@ pub use self::nested::{SettingsGuard, Subtransaction};
 pub use self::output::{Mark, Output, TransactionStatus};
 pub use self::planning::Request;
 pub use self::results::{ResultWriter, StoredResult};
-pub use self::row_buffer::RowBuffer;
+use self::row_buffer::RowBuffer;
 pub use self::session_context::{Prefetched, SessionContext};
 pub use crate::prepared::{Planned, Prepared};

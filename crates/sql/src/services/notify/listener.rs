@@ -76,10 +76,7 @@ impl Listener {
     /// Commits a block's transaction, if it has begun one, together with its LISTEN, UNLISTEN and NOTIFY commands.
     pub async fn commit(&self, txn: Option<Transaction>, pending: &Pending) -> TxnResult<()> {
         if pending.is_empty() {
-            return match txn {
-                Some(txn) => txn.commit().await.map(drop),
-                None => Ok(()),
-            };
+            return super::commit(txn).await;
         }
         // Boxed, so that the future of every other commit stays small.
         Box::pin(async move {

@@ -32,3 +32,10 @@ pub struct Notification {
     pub channel: Arc<str>,
     pub payload: Arc<str>,
 }
+
+async fn commit(txn: Option<txn::Transaction>) -> txn::TxnResult<()> {
+    match txn {
+        Some(txn) => txn.commit().await.map(drop),
+        None => Ok(()),
+    }
+}
