@@ -7,7 +7,7 @@ use catalog::{Notice, SqlError, SqlResult};
 use env::BoxFuture;
 use executor::plpgsql::{CallStack, Parameters, Rows, Runtime};
 use executor::{Context, PlanRef};
-use expr::{Datum, Expr, Row, SqlType};
+use expr::{Datum, Expr, FunctionId, Row, SqlType};
 use planner::bind::{self, Environment, NamedRelation, Variables};
 use planner::plan::Field;
 use syntax::ast::{self, FetchDirection, Name};
@@ -168,10 +168,10 @@ impl Runtime for StatementRuntime {
 pub(super) fn simple_expression(cx: &StatementContext, statement: &Prepared) -> SqlResult<Option<PlanRef<Expr>>> {
     let planned = PlanRef::within(cx.plan(statement)?, |planned| planned);
     // `set_config` would leave the evaluator with stale settings.
-    let changes_settings = |expr: &Expr| expr.builtin_function().is_some_and(|function| function.name == "set_config");
-    Ok(planned
-        .try_map(|planned| planned.simple_expression())
-        .filter(|expr| !executor::may_wait(expr) && !expr.any(&changes_settings)))
+    const SET_CONFIG: FunctionId = FunctionId(2078);
+    let is_simple =
+        |expr: &Expr| !executor::may_wait(expr) && !expr.any(&mut |part| part.builtin_function() == Some(SET_CONFIG));
+    Ok(planned.try_map(|planned| planned.simple_expression()).filter(|expr| is_simple(expr)))
 }
 
 /// The slot of the variable that an argument is, apart from implicit casts.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use catalog::{Language, SqlError, SqlResult};
 use executor::plpgsql::{self, GrowStack, ResultKind, ResultSpec, Value};
 use executor::write::TriggerCall;
+use expr::types::{UserTypeKind, user_type};
 use expr::{ArrayValue, Datum, Row, SqlType};
 use planner::bind::NamedRelation;
 
@@ -24,7 +25,7 @@ pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlR
     let relation = |name: &String| NamedRelation { name: name.clone(), table: call.table.clone() };
     let relations = call.transition_tables.iter().map(|table| relation(&table.name)).collect();
     let variables = variables(&cx, call);
-    let result = ResultSpec { kind: ResultKind::Trigger, ty: call.table.row_type(), outputs: Vec::new() };
+    let result = ResultSpec { kind: ResultKind::Trigger, ty: row_type(call), outputs: Vec::new() };
     let runtime = StatementRuntime::new(cx, relations);
     match GrowStack::new(plpgsql::run(&runtime, &program, variables, &result)).await?.pop() {
         Some(Datum::Record(row)) => Ok(Some(row.to_vec())),
@@ -32,11 +33,15 @@ pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlR
     }
 }
 
+fn row_type(call: &TriggerCall<'_>) -> SqlType {
+    user_type(UserTypeKind::Composite, call.table.oid)
+}
+
 /// The values of NEW, OLD and the TG_ variables, in the order of the function's header.
 fn variables(cx: &StatementContext, call: &TriggerCall<'_>) -> Vec<Value> {
     let row = |row: Option<&[Datum]>| Value {
         datum: row.map_or(Datum::Null, |row| Datum::Record(row.into())),
-        ty: call.table.row_type(),
+        ty: row_type(call),
     };
     let name = |name: &str| Value { datum: Datum::text(name), ty: SqlType::NAME };
     let count = call.arguments.len() as i32;

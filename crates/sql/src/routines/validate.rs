@@ -138,7 +138,7 @@ pub(super) fn row_type(table: &[Name], environment: Environment<'_>) -> SqlResul
     };
     let missing =
         || SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", names.join(".")));
-    found.map(|table| table.row_type()).ok_or_else(missing)
+    found.and_then(|table| table.row_type()).map(SqlType::from).ok_or_else(missing)
 }
 
 /// Turns a position in a routine's body into an internal position, because the client did not send that text.
