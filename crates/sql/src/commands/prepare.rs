@@ -64,17 +64,16 @@ pub async fn evaluate(
     types: &[SqlType],
     command: Command<'_>,
 ) -> SqlResult<Row> {
-    let mut values = Row::with_capacity(args.len());
     let path = cx.search_path(&snapshot.catalog);
-    let environment = command.prepared.environment(&snapshot.catalog, &path);
+    let bind_argument = |(arg, ty): (&Expr, &SqlType)| {
+        let bound = bind::bind_expression(arg, Some(*ty), command.prepared.environment(&snapshot.catalog, &path))?;
+        let subquery = || SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot use subquery in EXECUTE parameter");
+        Ok(bound.ok_or_else(subquery)?.expr)
+    };
+    let exprs = args.iter().zip(types).map(bind_argument).collect::<SqlResult<Vec<_>>>()?;
     let mut ctx = snapshot.executor(cx);
     ctx.params = command.params.to_vec();
-    for (arg, ty) in args.iter().zip(types) {
-        let subquery = || SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot use subquery in EXECUTE parameter");
-        let bound = bind::bind_expression(arg, Some(*ty), environment)?.ok_or_else(subquery)?;
-        values.push(cx.guard(ctx.value(&bound.expr, &[])).await?);
-    }
-    Ok(values)
+    cx.guard(ctx.compute(&exprs, &[])).await
 }
 
 pub fn deallocate(cx: &StatementContext, name: Option<&Name>) -> SqlResult<Execution> {
