@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::bootstrap::public_schema;
 use catalog::cluster_version::V3;
 use catalog::locale::Locale;
-use catalog::{Catalog, DatabaseDescriptor, Descriptor, DescriptorKind, ObjectId, SqlError, SqlResult, builtin};
+use catalog::{
+    Catalog, DatabaseDescriptor, Descriptor, DescriptorKind, ObjectId, SqlError, SqlResult, builtin, public_schema,
+};
 use expr::Oid;
 use syntax::ast::{CreateDatabase, DatabaseChange, DropObjects, Name, SetVariable, SettingValueOrDefault};
 

@@ -1,4 +1,4 @@
-//! OIDs and storage ids: numbers that are never given out twice, allocated outside transactions, in blocks per node.
+//! OIDs and storage ids: they are unique in the cluster, and each node allocates them in blocks outside transactions.
 
 use std::ops::Range;
 
@@ -7,10 +7,10 @@ use keyspace::TableId;
 use parking_lot::Mutex;
 use txn::{IdKind, TxnClient, TxnResult};
 
-/// Numbers fetched at once. What is left when the node stops is lost, which nobody misses.
+/// The number of ids fetched at once. Unused ones are lost when the node stops.
 const BLOCK: u32 = 64;
 
-/// One per node.
+/// A node's current blocks of ids.
 pub struct IdPool {
     client: TxnClient,
     oids: Mutex<Range<u64>>,
@@ -36,7 +36,7 @@ impl IdPool {
             return Ok(number);
         }
         let first = self.client.oracle().allocate_ids(kind, BLOCK).await?;
-        // Another session may have brought a block meanwhile: the smaller rest is dropped.
+        // Another session may have fetched a block meanwhile. The larger remainder is kept.
         let mut fresh = first..first + u64::from(BLOCK);
         let number = fresh.next().expect("a block is not empty");
         let mut block = block.lock();

@@ -92,8 +92,14 @@ async fn run(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         }
         Ddl::CreateEnum { name, labels } => enumeration::create(editor, name, labels).await,
         Ddl::CreateComposite { name, attributes } => composite::create(editor, name, attributes).await,
+        Ddl::CreateRange { name, definitions } => user_type::range::create(editor, name, definitions).await,
+        Ddl::CreateRoutine(create) => routine::create::create(editor, create).await,
+        Ddl::CreateAggregate(create) => routine::aggregate::create(editor, create).await,
+        Ddl::CreateOperator { name, definitions } => routine::operator::create(editor, name, definitions).await,
+        Ddl::CreateCast(create) => routine::cast::create(editor, create).await,
         Ddl::CreateDomain(create) => domain::create(editor, create).await,
         Ddl::CreateTrigger(create) => trigger::create(editor, create).await,
+        Ddl::AlterRoutine { object, options } => routine::attributes::alter(editor, object, options),
         Ddl::AlterEnum(alter) => enumeration::alter(editor, alter).await,
         Ddl::AlterComposite { name, changes } => composite::alter(editor, name, changes),
         Ddl::AlterDomain { name, change } => domain::alter(editor, name, change).await,
@@ -116,7 +122,9 @@ async fn run(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::Reindex(reindex) => index::reindex::reindex(editor, reindex).await,
         Ddl::Comment { object, text } => object::comment::set(editor, object, text.as_deref()),
         Ddl::Grant(grant) => role::grant(editor, grant),
-        _ => Err(SqlError::not_supported(command_tag(statement))),
+        Ddl::CreateCollation(_) | Ddl::RefreshCollationVersion(_) => {
+            Err(SqlError::not_supported(command_tag(statement)))
+        }
     }
 }
 

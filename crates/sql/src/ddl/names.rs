@@ -1,13 +1,12 @@
-//! Names that PostgreSQL makes up: `t_a_seq`, `t_pkey`, `t_a_b_key`, `t_a_fkey1`.
+//! Generated names, as PostgreSQL chooses them: `t_a_seq`, `t_pkey`, `t_a_b_key`, `t_a_fkey1`.
 
 use catalog::{Catalog, ColumnId, TableDescriptor};
-use expr::{Expr, Oid};
+use expr::{Definitions, Expr, Oid};
 
-/// Bytes of an identifier.
+/// The maximum length of an identifier in bytes.
 const NAME_MAX: usize = 63;
 
-/// `first_second_label`, shortened where it is too long: the longer of the first two loses characters until both
-/// fit, so that the label is always there.
+/// `first_second_label`. If that is too long, the longer of the first two parts is shortened; the label never is.
 pub fn make(first: &str, second: Option<&str>, label: &str) -> String {
     let label_len = if label.is_empty() { 0 } else { label.len() + 1 };
     let available = NAME_MAX - label_len - usize::from(second.is_some());
@@ -36,8 +35,7 @@ pub fn clip(text: &str, bytes: usize) -> &str {
     &text[..end]
 }
 
-/// Like [`make`], with the first number behind the label that makes a name nobody has (PostgreSQL's
-/// ChooseRelationName and ChooseConstraintName).
+/// Like [`make`], with the lowest suffix that makes the name unique (PostgreSQL's `ChooseRelationName`).
 pub fn choose(first: &str, second: Option<&str>, label: &str, taken: impl Fn(&str) -> bool) -> String {
     let mut name = make(first, second, label);
     let mut pass = 0;
@@ -48,7 +46,7 @@ pub fn choose(first: &str, second: Option<&str>, label: &str, taken: impl Fn(&st
     name
 }
 
-/// The columns' names strung together, as they stand in names of indexes and foreign keys.
+/// Column names joined with underscores, for the name of an index or foreign key.
 pub fn join_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> String {
     let mut joined = String::new();
     for column in columns {
@@ -75,8 +73,7 @@ pub fn join_index_columns<'a>(columns: impl IntoIterator<Item = &'a str>) -> Str
     join_columns(names.iter().map(String::as_str))
 }
 
-/// A name for a relation or index that the schema does not have; constraint names of its tables are avoided too, as an
-/// index and its constraint have one name.
+/// [`choose`] for a relation or index in a schema.
 pub fn choose_relation(
     catalog: &Catalog,
     schema: Oid,

@@ -1,7 +1,6 @@
 //! CREATE, ALTER and DROP ROLE; membership; GRANT and REVOKE.
 //!
-//! Roles and memberships are kept; privileges on objects are not checked yet: GRANT and REVOKE see that what they name
-//! exists.
+//! Roles and memberships are stored. Privileges on objects are not: GRANT and REVOKE only check that the objects exist.
 
 use std::sync::Arc;
 
@@ -243,7 +242,7 @@ fn forget_settings_of(editor: &mut Editor<'_>, role: Oid) {
     }
 }
 
-/// Everybody's and everything's existence is checked; memberships are kept.
+/// Checks that the grantees and objects exist, and stores changes of membership.
 pub fn grant(editor: &mut Editor<'_>, grant: &Grant) -> SqlResult<()> {
     for grantee in &grant.grantees {
         if !matches!(grantee, RoleName::Public) {

@@ -43,7 +43,7 @@ fn spec(editor: &Editor<'_>, base: SequenceSpec, options: &[SequenceOption]) -> 
     base.with(editor, options)
 }
 
-/// A new sequence with PostgreSQL's three columns, or a changed one.
+/// Saves a sequence. A new one gets the three columns that it has in PostgreSQL.
 pub fn save(editor: &mut Editor<'_>, mut relation: TableDescriptor) -> Table {
     if relation.columns.is_empty() {
         for (name, ty) in [("last_value", SqlType::INT8), ("log_cnt", SqlType::INT8), ("is_called", SqlType::BOOL)] {
@@ -66,10 +66,9 @@ pub async fn alter(
     }
 }
 
-/// Applies options to an existing sequence. What moves its value gives it a new storage id: like everything in DDL, a
-/// RESTART is undone by a rollback.
+/// Applies options to an existing sequence. RESTART gives it a new storage id, so that a rollback undoes it.
 pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceOption]) -> SqlResult<()> {
-    let RelationKind::Sequence(old) = &table.kind else { unreachable!("the caller looked") };
+    let RelationKind::Sequence(old) = &table.kind else { unreachable!("the caller has checked the kind") };
     let mut sequence = spec(editor, SequenceSpec::of(old), options)?;
     let owner = sequence.take_owner();
     let is_identity =
@@ -88,7 +87,7 @@ pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceO
         check_in_range(&descriptor, at, "RESTART")?;
         restart_at(editor, &mut descriptor, at).await?;
     } else if (descriptor.start, descriptor.min, descriptor.max) != (old.start, old.min, old.max) {
-        go_on(editor, old, &descriptor).await?;
+        keep_position(editor, old, &descriptor).await?;
     }
     let mut changed = TableDescriptor::clone(table);
     changed.kind = RelationKind::Sequence(descriptor);
@@ -96,20 +95,21 @@ pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceO
     Ok(())
 }
 
-/// The next value is `at`: under a new storage id, which others learn with the commit.
-pub async fn restart_at(editor: &mut Editor<'_>, descriptor: &mut SequenceDescriptor, at: i64) -> SqlResult<()> {
+/// Makes `at` the next value, under a new storage id.
+async fn restart_at(editor: &mut Editor<'_>, descriptor: &mut SequenceDescriptor, at: i64) -> SqlResult<()> {
     editor.drop_storage(descriptor.storage);
     descriptor.storage = editor.storage().await?;
-    // Where nothing is written a sequence begins at its start.
+    // A sequence without a stored state is at its start value.
     if at != descriptor.start {
         write_ahead(editor, descriptor.storage, at).await?;
     }
     Ok(())
 }
 
-/// Draws are transactions of their own, also those for the transaction that restarts: they do not see what it has
-/// buffered, and its commit must not write over what they have drawn. So the value is committed before it, with a note
-/// by which it is cleared away should the transaction, which claims it, never commit ([`txn::AheadRows`]).
+/// Stores the state of a restarted sequence before the statement's transaction commits.
+///
+/// `nextval` runs outside that transaction, so it would not see a buffered state, and the commit would overwrite its
+/// allocations. A marker lets garbage collection clear the state if the transaction aborts ([`txn::AheadRows`]).
 async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, next: i64) -> SqlResult<()> {
     let ahead = rows::ahead_rows(storage, None);
     let state = SequenceState { last_value: next, is_called: false };
@@ -121,9 +121,9 @@ async fn write_ahead(editor: &mut Editor<'_>, storage: TableId, next: i64) -> Sq
     Ok(())
 }
 
-/// Without RESTART a sequence goes on where it is, which its new bounds must allow. If nothing was drawn yet that is
-/// its old start, which is written down before the descriptor says another one.
-async fn go_on(editor: &Editor<'_>, old: &SequenceDescriptor, new: &SequenceDescriptor) -> SqlResult<()> {
+/// Without RESTART a sequence continues from its current value, which must be within the new bounds. An unused
+/// sequence is at its old start value, which is stored before the descriptor gets a new one.
+async fn keep_position(editor: &Editor<'_>, old: &SequenceDescriptor, new: &SequenceDescriptor) -> SqlResult<()> {
     let leaders_count = editor.cx.host.works_at(V3).await;
     let state = old.current_state(editor.cx.used.cache().client(), leaders_count).await?;
     check_in_range(new, state.last_value, "RESTART")?;
@@ -139,13 +139,13 @@ async fn go_on(editor: &Editor<'_>, old: &SequenceDescriptor, new: &SequenceDesc
     }
 }
 
-/// A transaction beside that of the statement.
+/// A transaction that is independent of the statement's.
 async fn begin(editor: &Editor<'_>) -> SqlResult<Transaction> {
     let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
     Ok(editor.cx.used.cache().client().begin(options).await?)
 }
 
-/// `OWNED BY table.column` (`None` within: NONE).
+/// `OWNED BY table.column`; `None` is `OWNED BY NONE`.
 type Owner = Option<(ObjectName, Name)>;
 
 fn find_owner(editor: &Editor<'_>, owner: &Owner, schema: Oid) -> SqlResult<Option<(Oid, ColumnId)>> {
@@ -170,7 +170,7 @@ fn find_owner(editor: &Editor<'_>, owner: &Owner, schema: Oid) -> SqlResult<Opti
     Ok(Some((table.oid, column.id)))
 }
 
-/// A sequence while its options are being read: what was said, and what was not.
+/// The options of a sequence before the defaults are filled in.
 pub struct SequenceSpec {
     ty: SqlType,
     increment: i64,
@@ -179,7 +179,7 @@ pub struct SequenceSpec {
     start: Option<i64>,
     cache: i64,
     cycle: bool,
-    /// The outer option: was RESTART said.
+    /// `Some(None)` is RESTART without a value.
     restart: Option<Option<i64>>,
     owner: Option<Owner>,
 }

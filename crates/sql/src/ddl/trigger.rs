@@ -6,7 +6,7 @@ use catalog::{
     ColumnDescriptor, ColumnId, ObjectId, SqlError, SqlResult, StoredExpr, Table, TableDescriptor, TriggerDescriptor,
     TriggerEvent, TriggerFiring, TriggerTiming,
 };
-use expr::{Expr, Oid, SqlType};
+use expr::{Expr, Oid};
 use planner::bind::Definition;
 use planner::plan::Insert;
 use syntax::ast::{
@@ -20,6 +20,9 @@ use crate::ddl::partition::scheme;
 use crate::ddl::routine::signature;
 use crate::ddl::table::{checks, columns};
 use crate::ddl::{Editor, table};
+
+/// The pseudo-type `trigger`.
+pub const TRIGGER_TYPE: Oid = Oid(2279);
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateTrigger) -> SqlResult<()> {
     let old = editor.user_relation(&create.table)?;
@@ -225,7 +228,7 @@ fn bind_condition(
 
 fn function(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Oid> {
     let function = signature::exact(editor, name, &[])?;
-    if function.result() != SqlType::TRIGGER.oid {
+    if function.result() != TRIGGER_TYPE {
         let message = format!("function {} must return type trigger", lookup::shown(name));
         return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     }

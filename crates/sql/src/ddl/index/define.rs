@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use catalog::min_version::SHARDED_SINCE;
 use catalog::{
-    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, IndexMethod, IndexState, SqlError, SqlResult, StoredExpr,
-    SystemColumn, TableDescriptor, Volatility,
+    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, IndexMethod, IndexState, SHARDED_SINCE, SqlError,
+    SqlResult, StoredExpr, SystemColumn, TableDescriptor, Volatility,
 };
 use expr::{Collation, Expr, Oid, SqlType};
 use keyspace::IndexId;

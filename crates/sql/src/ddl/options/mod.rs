@@ -3,6 +3,7 @@
 //! PostgreSQL's own parameters tune a heap that Cairn does not have. They are validated as PostgreSQL validates them, so
 //! that a dump restores there, and have no effect.
 
+pub mod definition;
 pub mod index;
 mod placement;
 
@@ -50,7 +51,7 @@ fn table_parameter(name: &str) -> Option<Values> {
     })
 }
 
-/// The parameters of a table as its descriptor stores them. Cairn's own say where replicas are.
+/// The parameters of a table as its descriptor stores them. They include Cairn's placement parameters.
 pub fn of_table(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
     check_distinct(settings)?;
     let mut options = Vec::new();

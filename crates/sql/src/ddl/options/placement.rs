@@ -1,11 +1,11 @@
-//! Storage parameters that say where the ranges of a table are: `replicas`, `constraints`, `leader_preference`.
+//! Storage parameters that control where the replicas of a table are placed: `replicas`, `constraints`, `leader_preference`.
 //!
-//! They are kept as they are given, and read by `TableDescriptor::placement_rules`.
+//! They are stored as written, and read by `TableDescriptor::placement_rules`.
 
 use catalog::{SqlError, SqlResult};
 use keyspace::Constraints;
 
-/// False if it is none of them.
+/// Validates a placement parameter. Returns false for any other name.
 pub fn check(name: &str, value: &str) -> SqlResult<bool> {
     match name {
         "replicas" => check_replicas(value)?,

@@ -1,5 +1,9 @@
 //! Functions, procedures, aggregates, operators and casts.
 
+pub mod aggregate;
+pub mod attributes;
 pub mod cast;
+pub mod create;
 pub mod operator;
+mod parameters;
 pub mod signature;

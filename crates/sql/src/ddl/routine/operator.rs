@@ -1,10 +1,13 @@
 //! CREATE OPERATOR.
 
 use catalog::{OperatorDescriptor, SqlError, SqlResult};
-use expr::Oid;
-use syntax::ast::{ObjectReference, Signature};
+use expr::{Definitions, Oid};
+use syntax::ast::{self, ObjectName, ObjectReference, Signature};
 
 use crate::ddl::Editor;
+use crate::ddl::editor::lookup;
+use crate::ddl::options::definition::DefinitionList;
+use crate::ddl::routine::signature;
 
 /// The user-defined operator that a DROP, ALTER or COMMENT names.
 pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Oid> {
@@ -37,4 +40,70 @@ pub fn check_free(editor: &Editor<'_>, operator: &OperatorDescriptor) -> SqlResu
         }
         None => Ok(()),
     }
+}
+
+pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[ast::Definition]) -> SqlResult<()> {
+    const ATTRIBUTES: &[&str] = &[
+        "leftarg",
+        "rightarg",
+        "function",
+        "procedure",
+        "commutator",
+        "negator",
+        "restrict",
+        "join",
+        "hashes",
+        "merges",
+    ];
+    let list = DefinitionList(definitions);
+    for name in list.unknown(ATTRIBUTES) {
+        editor.warning(sqlstate::SYNTAX_ERROR, format!("operator attribute \"{name}\" not recognized"));
+    }
+    let Some(function) = list.name("function")?.or(list.name("procedure")?) else {
+        return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, "operator function must be specified"));
+    };
+    let left = list.ty(editor, "leftarg")?;
+    let Some(right) = list.ty(editor, "rightarg")? else {
+        return Err(SqlError::new(
+            sqlstate::INVALID_FUNCTION_DEFINITION,
+            "operator right argument type must be specified",
+        ));
+    };
+    let function = signature::exact(editor, &function, &left.into_iter().chain([right]).collect::<Vec<_>>())?;
+    let (schema, oid) = (editor.creation_schema(name).await?, editor.oid().await?);
+    // PostgreSQL creates a placeholder for a related operator that does not exist yet. These are only planner hints.
+    let related = |attribute, left: Option<Oid>, right| -> SqlResult<Option<Oid>> {
+        Ok(list.name(attribute)?.and_then(|it| find(editor, lookup::schema_of(&it), it.name.as_str(), left, right)))
+    };
+    let estimator = |attribute| -> SqlResult<Option<Oid>> {
+        Ok(list
+            .text(attribute)?
+            .and_then(|name| editor.definitions().functions(None, &name).first().map(|it| Oid(it.id().0))))
+    };
+    let is_own_commutator =
+        left == Some(right) && list.text("commutator")?.is_some_and(|symbol| symbol == name.name.text);
+    let operator = OperatorDescriptor {
+        oid,
+        database: editor.database(),
+        schema,
+        name: name.name.text.clone(),
+        owner: editor.cx.user,
+        left,
+        right,
+        result: function.result(),
+        function: Oid(function.id().0),
+        commutator: if is_own_commutator {
+            Some(oid)
+        } else {
+            related("commutator", Some(right), left.unwrap_or(right))?
+        },
+        negator: related("negator", left, right)?,
+        restrict: estimator("restrict")?,
+        join: estimator("join")?,
+        hashes: list.flag("hashes")?,
+        merges: list.flag("merges")?,
+    };
+    check_free(editor, &operator)?;
+    editor.save(operator);
+    Ok(())
 }

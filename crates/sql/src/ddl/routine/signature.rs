@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use catalog::{RoutineDescriptor, SqlError, SqlResult};
 use expr::functions::FunctionKind;
-use expr::{Function, Oid};
+use expr::{Definitions, Function, Oid};
 use syntax::ast::{ObjectKind, ObjectName, ObjectReference, Signature};
 
 use crate::ddl::editor::lookup;

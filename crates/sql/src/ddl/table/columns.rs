@@ -6,7 +6,7 @@ use catalog::{
     ColumnDescriptor, ColumnId, Descriptor, Identity, ObjectId, OnCommit, Persistence, RelationKind, SqlError,
     SqlResult, StoredExpr, SystemColumn, TableDescriptor, TypeDefinition, Volatility,
 };
-use expr::{Collation, Oid, SqlType, TypeCategory};
+use expr::{Collation, Definitions, Oid, SqlType, TypeCategory};
 use planner::bind::Definition;
 use planner::plan::Field;
 use syntax::ast::{

@@ -3,6 +3,7 @@
 pub mod composite;
 pub mod domain;
 pub mod enumeration;
+pub mod range;
 
 use std::collections::BTreeSet;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::quote::quote_ident;
 use catalog::{ColumnDescriptor, RelationKind, SqlError, SqlResult, StoredQuery, TableDescriptor, TableUse};
-use expr::SqlType;
+use expr::{Definitions, SqlType};
 use planner::bind::{self, Bound};
 use planner::plan::Field;
 use syntax::ast::{self, CreateView, Name, ObjectKind};

@@ -3,7 +3,7 @@
 use catalog::quote::quote_ident;
 use catalog::{ColumnDescriptor, ColumnId, DependencyKind, ObjectId, SqlError, SqlResult, StoredExpr, TableDescriptor};
 use expr::casts::CastContext;
-use expr::{Expr, SqlType};
+use expr::{Definitions, Expr, SqlType};
 use planner::bind::Definition;
 use syntax::ast::SourceExpr;
 
