@@ -2,12 +2,12 @@
 //! `house` sees to it that no file is forgotten here.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "a test is its own host")]
 
+mod architecture;
 mod command_line;
 mod contention;
 mod demo;
 mod fuzz;
 mod hostile;
-mod house;
 mod isolation;
 mod isolation_runner;
 mod logins;

@@ -1,7 +1,7 @@
-//! Ending a running statement from outside: a CancelRequest, another session, a time-out, a node that drains.
+//! Cancels a running statement from outside: by a CancelRequest, another session, a timeout, or a draining node.
 //!
-//! A statement is watched from its start to its end, and only then: a request that comes between two statements is
-//! forgotten, as PostgreSQL forgets it. COMMIT is not watched (protocol.md, rule 3).
+//! As in PostgreSQL, a request that arrives between two statements is dropped. COMMIT cannot be cancelled (protocol.md,
+//! rule 3).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -64,7 +64,7 @@ impl CancelToken {
             && self.deadline.lock().as_ref().is_some_and(|(deadline, env)| env.now() >= *deadline)
     }
 
-    /// A statement starts: what was asked before does not concern it.
+    /// Drops a cancel request that arrived before this statement.
     pub fn start_statement(&self) {
         self.clear_deadline();
         // A terminated session stays terminated.
@@ -104,7 +104,7 @@ impl CancelToken {
 
     async fn until(&self, error: impl Fn() -> Option<SqlError>) -> SqlError {
         loop {
-            // Listening before looking: a request in between is not lost.
+            // Register before checking, so that a request in between is not lost.
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
             if let Some(error) = error() {

@@ -1,4 +1,4 @@
-//! What a running statement has at hand, and what it may hold.
+//! The context in which operators run, and the accounting of the rows that they hold.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -23,7 +23,7 @@ pub struct Context {
     pub params: Vec<Datum>,
 }
 
-/// What does not change while a statement runs.
+/// The part of the context that is constant while a statement runs.
 pub struct Shared {
     pub env: Env,
     pub txn: Arc<Transaction>,
@@ -39,7 +39,7 @@ pub struct Shared {
     pub autocommit: bool,
     /// The transaction's counter of hidden row ids.
     pub row_ids: Arc<AtomicU64>,
-    /// Where checks of the transaction wait; `None`: every check is made at the end of the statement.
+    /// The transaction's queue of deferred events. With `None`, every check runs at the end of the statement.
     pub deferred: Option<Arc<DeferredChecks>>,
     pub formats: Arc<Formats>,
     pub write_plans: Arc<crate::write::WritePlans>,
@@ -61,7 +61,7 @@ impl Context {
         self.shared.host.is_replica()
     }
 
-    /// The same statement over another catalog: its own changes.
+    /// The same statement over a catalog that includes its own changes.
     pub fn with_catalog(&self, catalog: Arc<Catalog>) -> Context {
         let shared = &*self.shared;
         let shared = Shared {
@@ -144,7 +144,7 @@ impl HeldRows {
     }
 }
 
-/// What a row takes, roughly.
+/// An estimate of a row's size in memory.
 pub fn row_bytes(row: &Row) -> usize {
     size_of::<Row>() + row.iter().map(datum_bytes).sum::<usize>()
 }

@@ -12,7 +12,7 @@ pub use self::effectful::may_wait;
 use super::Context;
 
 impl Context {
-    /// What expressions are evaluated under.
+    /// The context for synchronous evaluation.
     pub fn eval(&self) -> EvalContext<'_> {
         let shared = &*self.shared;
         EvalContext {
@@ -55,7 +55,7 @@ impl Context {
     }
 }
 
-/// Arrays become one of a dimension more.
+/// Builds an array. Elements that are arrays give it one more dimension.
 pub fn array_of(element: expr::SqlType, elements: Vec<Datum>) -> SqlResult<Datum> {
     if let Some(inner) = element.element() {
         return Ok(expr::functions::nest_arrays(inner.base(), elements)?);
@@ -66,7 +66,7 @@ pub fn array_of(element: expr::SqlType, elements: Vec<Datum>) -> SqlResult<Datum
     Ok(Datum::Array(std::sync::Arc::new(expr::ArrayValue { element, dimensions, elements })))
 }
 
-/// `<>` of some type: in rows, one column decides.
+/// True for the `<>` operator of any type. In a row comparison, one differing column decides it.
 pub fn is_inequality(function: FunctionId) -> bool {
     expr::operators::by_function(function).is_some_and(|operator| operator.name == "<>")
 }

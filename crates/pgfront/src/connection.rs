@@ -1,9 +1,8 @@
-//! The loop of one connection: a message in, its answer into the buffer, everything written when nothing more
-//! is waiting to be read.
+//! The message loop of one connection.
 //!
-//! A failed message of the extended protocol is answered at once, and everything up to the next Sync is skipped. What the
-//! client sends ahead (a pipeline) is answered in order; answers are written when its input is used up, so that
-//! a batch of a thousand messages costs a few system calls.
+//! Responses are buffered, and written when no further input is waiting, so a pipeline of a thousand messages costs few
+//! writes. When a message of the extended protocol fails, its error is sent at once and messages up to the next Sync
+//! are skipped.
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
@@ -104,7 +103,8 @@ where
         }
     }
 
-    /// The next message; writes the gathered answers first when it has to be waited for. `None`: look again.
+    /// The next message. Buffered responses are written before it waits for one. `None` means that the caller must poll
+    /// again.
     async fn next_frame(&mut self) -> Result<Option<frontend::Frame>, WireError> {
         if let Some(frame) = self.wire.buffered_frame()? {
             return Ok(Some(frame));

@@ -81,7 +81,7 @@ pub(crate) struct Bind {
     pub result_formats: Vec<i16>,
 }
 
-/// Cuts the next whole message off `input`.
+/// Removes the next complete message from `input`.
 pub(crate) fn take_frame(input: &mut BytesMut, bytes_max: usize) -> Result<Option<Frame>, ProtocolViolation> {
     let Some((&kind, rest)) = input.split_first() else { return Ok(None) };
     let limit = limit_of(kind, bytes_max)?;

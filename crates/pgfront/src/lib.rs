@@ -98,8 +98,7 @@ impl Front {
         })
     }
 
-    /// Serves one connection to its end. Errors of the connection are the client's business: they are told to it where
-    /// possible and end here.
+    /// Serves one connection to its end. Errors are sent to the client where possible, and are not returned.
     pub async fn serve<S>(self: &Arc<Self>, stream: S, client_address: Option<std::net::SocketAddr>)
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -114,7 +113,7 @@ impl Front {
     }
 }
 
-/// One of a count, until it is dropped.
+/// Holds one unit of a counter until it is dropped.
 pub(crate) struct Counted<'a>(&'a AtomicUsize);
 
 impl Counted<'_> {
@@ -123,10 +122,10 @@ impl Counted<'_> {
         Counted(count)
     }
 
-    /// Nobody, if there are as many already.
+    /// `None` if the counter has reached `max`.
     fn among_at_most(count: &AtomicUsize, max: usize) -> Option<Counted<'_>> {
         let counted = Counted(count);
-        // Dropped where there is no room: what was added is taken away again.
+        // At the limit, dropping `counted` undoes the increment.
         (count.fetch_add(1, Ordering::Relaxed) < max).then_some(counted)
     }
 }

@@ -1,4 +1,4 @@
-//! Rows on their way out: encoded into the connection's buffer as they are made.
+//! Encodes results into the connection's buffer as they are produced.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use env::BoxFuture;
@@ -28,7 +28,7 @@ pub(crate) struct SocketOutput<S> {
     /// Reused for every row and for every value, so that sending one allocates nothing.
     row: DataRow,
     value: Vec<u8>,
-    /// Times that something was written.
+    /// The number of writes so far.
     writes: u64,
     /// Of the portal that runs; all text for simple queries.
     pub formats: Formats,

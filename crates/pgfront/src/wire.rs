@@ -20,7 +20,7 @@ use crate::frontend::{self, Frame, ProtocolViolation};
 const READ_BYTES: usize = 8 << 10;
 /// Input that is buffered while a statement runs. Beyond it TCP holds the client back.
 const READ_AHEAD_BYTES: usize = 256 << 10;
-/// Bytes of an output buffer that are kept between answers.
+/// The capacity that an output buffer keeps between responses.
 const KEEP_BYTES: usize = 64 << 10;
 
 pub(crate) struct Wire<S>(Arc<Mutex<Shared<S>>>);
@@ -82,12 +82,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         .await
     }
 
-    /// Has anything arrived that was not read yet?
+    /// True if unread input is buffered.
     pub fn has_input(&self) -> bool {
         !self.0.lock().input.is_empty()
     }
 
-    /// Is the next message a Sync, and here already?
+    /// True if the next message is a Sync that has already arrived.
     pub fn sync_is_next(&self) -> bool {
         self.0.lock().input.starts_with(&[b'S', 0, 0, 0, 4])
     }
@@ -116,8 +116,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         .await;
     }
 
-    /// Writes all of `output` and empties it. Dropped half-way, when the statement's time is over or it is cancelled, it leaves in
-    /// `output` what was not sent: the error goes behind that, and the client finds its place in the stream.
+    /// Writes all of `output` and empties it. If the future is dropped, as on cancellation, `output` keeps the unsent
+    /// bytes, so the error message follows them and the stream stays well-formed.
     pub async fn write(&self, output: &mut BytesMut) -> io::Result<()> {
         let is_large = output.capacity() > KEEP_BYTES;
         let mut sending = Sending { output: &mut *output, sent: 0 };
@@ -130,7 +130,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
             sending.sent += written;
         }
         drop(sending);
-        // A large answer does not leave its buffer behind for a connection's whole life.
+        // A large response must not pin its buffer for the life of the connection.
         if is_large {
             *output = BytesMut::new();
         }
@@ -142,7 +142,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
     }
 }
 
-/// Bytes on their way; those that are sent are taken out when this goes.
+/// Removes the bytes that have been sent from the buffer when it is dropped.
 struct Sending<'o> {
     output: &'o mut BytesMut,
     sent: usize,

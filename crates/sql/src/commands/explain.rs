@@ -75,10 +75,10 @@ async fn explained(
     Ok(Some((prepared, command.params.to_vec(), snapshot)))
 }
 
-/// What is said below the plan. Times are in milliseconds.
+/// The lines below the plan. Times are in milliseconds.
 #[derive(Default)]
 struct Summary {
-    /// For locks, and for writers that were announced.
+    /// For locks, and for in-flight writes.
     waits: Option<(f64, f64)>,
     restarts: u64,
     planning: Option<f64>,
@@ -89,7 +89,7 @@ fn ms(time: Duration) -> f64 {
     time.as_secs_f64() * 1000.0
 }
 
-/// The answer's rows: the plan, with what its operators have done if they have run, and the summary.
+/// The result rows: the plan, with run-time figures if it has run, and the summary.
 fn describe(plan: &Plan, statement: &Explain, profile: &Profile, summary: &Summary) -> Vec<String> {
     let actual = |plan: &Plan| {
         let figures = profile.of(plan)?;
@@ -154,7 +154,7 @@ impl Summary {
     }
 }
 
-/// The answer's only column.
+/// The only result column.
 pub(crate) fn plan_field(statement: &Explain) -> Field {
     let ty = if statement.format == ExplainFormat::Json { SqlType::JSON } else { SqlType::TEXT };
     Field { ty, ..text_field("QUERY PLAN") }

@@ -1,4 +1,4 @@
-//! `pg_cancel_backend` and `pg_terminate_backend`: ending what another session runs, or the session, on whichever node it is.
+//! `pg_cancel_backend` and `pg_terminate_backend`, for a session on any node.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use catalog::Notice;
 use catalog::SqlError;
 use catalog::SqlResult;
 
-/// Between two looks whether a session has ended.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+/// The interval at which to check whether a session has ended.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A session somewhere in the cluster.
 struct Found {
@@ -22,7 +22,7 @@ struct Found {
     user: Oid,
 }
 
-/// Sends the signal. False, with a warning, if there is no such session, or if it is still there after `timeout`.
+/// Sends the signal. Returns false, with a warning, if the session does not exist or still exists after `timeout`.
 pub(crate) async fn send(
     functions: &Functions,
     process: i32,
@@ -51,7 +51,7 @@ pub(crate) async fn send(
             state.notice(Notice::warning(sqlstate::WARNING, message));
             return Ok(false);
         }
-        env.sleep(LOOK_AGAIN.min(until.since(env.now()))).await;
+        env.sleep(POLL_INTERVAL.min(until.since(env.now()))).await;
     }
     Ok(true)
 }
@@ -72,7 +72,7 @@ async fn find(server: &Server, session: u32) -> SqlResult<Option<Found>> {
     Ok(None)
 }
 
-/// Superusers may signal everybody, others the sessions of roles that they are members of.
+/// Superusers may signal any session, others only those of roles that they are members of.
 fn check_privilege(catalog: &Catalog, asker: Oid, user: Oid, signal: Signal) -> SqlResult<()> {
     let is_superuser = |role| catalog.role_by_oid(role).is_some_and(|role| role.superuser);
     let (to_end, what, is_ended) = match signal {

@@ -1,7 +1,7 @@
-//! What the sessions of one node ask those of another.
+//! Requests between the SQL layers of two nodes.
 //!
-//! The messages below carry questions and answers as bytes that only this file reads. Both begin with a version; a node that does
-//! not know a question says so.
+//! Requests and responses travel as bytes that only this file decodes. Both begin with a version, and a node rejects a
+//! request that it does not know.
 
 use std::sync::Arc;
 
@@ -24,17 +24,17 @@ const VERSION: u8 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PeerRequest {
-    /// Enter your transactions that use the table into the queue for its lock.
+    /// The receiver enqueues its transactions that use the table for its lock.
     Announce(Announcement),
     Withdraw {
         owner: TxnId,
         tables: Vec<Oid>,
     },
-    /// What do your own sessions lock, or are about to?
+    /// The table locks that the receiver's sessions hold or are about to take.
     Announced,
-    /// Which transactions are open?
+    /// The receiver's open transactions.
     Transactions,
-    /// Under which ids do sessions hold locks?
+    /// The ids under which its sessions hold locks.
     Owners,
     /// The advisory locks that sessions hold.
     AdvisoryLocks,
@@ -43,13 +43,13 @@ pub(crate) enum PeerRequest {
         role: Oid,
         database: Oid,
     },
-    /// Whose session is it?
+    /// The user of a session.
     UserOf(u32),
     Signal {
         session: u32,
         signal: Signal,
     },
-    /// Is the transaction that exported it still open?
+    /// An exported snapshot, if its transaction is still open.
     Snapshot(SnapshotId),
 }
 
@@ -64,12 +64,12 @@ pub(crate) enum PeerResponse {
     SessionCounts(SessionCounts),
     /// `None`: there is no such session.
     User(Option<Oid>),
-    /// `None`: it is not, or there never was such a snapshot.
+    /// `None` if the transaction has ended or the snapshot never existed.
     Snapshot(Option<SharedSnapshot>),
 }
 
 impl Server {
-    /// Answers a node that asked with [`ClusterView::ask_sessions`](crate::services::providers::ClusterView::ask_sessions).
+    /// Handles a request that was sent with [`ClusterView::ask_sessions`](super::providers::ClusterView::ask_sessions).
     pub async fn answer(self: &Arc<Self>, question: Bytes) -> Bytes {
         if let [broadcast::FORMAT, message @ ..] = &question[..] {
             self.receive_broadcast(message);
@@ -105,7 +105,7 @@ impl Server {
         answer.encode()
     }
 
-    /// Asks the sessions of another node.
+    /// Sends a request to another node.
     pub(crate) async fn ask(&self, node: NodeId, question: &PeerRequest) -> SqlResult<PeerResponse> {
         let Some(cluster) = self.views().cluster.clone() else {
             return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "there is no other node"));
@@ -113,7 +113,7 @@ impl Server {
         let answer = cluster.ask_sessions(node, question.encode()).await?;
         match PeerResponse::decode(&answer) {
             None | Some(PeerResponse::Failed) => {
-                Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, format!("{node} has no answer")))
+                Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, format!("{node} did not respond")))
             }
             Some(answer) => Ok(answer),
         }
@@ -281,7 +281,7 @@ impl PeerResponse {
     }
 }
 
-/// The open transactions of all nodes, as far as they answer.
+/// The open transactions of all nodes that respond.
 pub(crate) async fn all_transactions(views: &Views) -> Vec<TransactionRow> {
     let own = views.sessions.iter().flat_map(|sessions| sessions.transactions());
     let mut all: Vec<_> = own.collect();
@@ -327,13 +327,13 @@ async fn all_owners(views: &Views) -> Vec<OwnerRow> {
     all
 }
 
-/// `pg_blocking_pids`: the sessions, on whichever node, whose transactions are in the way of that of `session`.
+/// `pg_blocking_pids`: the sessions on any node whose transactions block that of `session`.
 pub(crate) async fn blockers(views: &Views, session: u32) -> SqlResult<Vec<u32>> {
     let Some(cluster) = &views.cluster else { return Ok(Vec::new()) };
     let (waits, owners) = futures::join!(cluster.waits(), all_owners(views));
     let waits = waits?;
     let Some(waiter) = owners.iter().find(|owner| owner.session == session) else { return Ok(Vec::new()) };
-    // Who waits behind somebody names that one alone. All who stand before it in the key's queue are in the way, too.
+    // A waiter names only its predecessor, but all transactions ahead of it in the key's queue block it.
     let mut holders: Vec<TxnId> = Vec::new();
     for first in waits.iter().filter(|wait| waiter.owns(wait.waiter)) {
         let mut at = holders.len();
@@ -366,7 +366,7 @@ fn put_transaction(out: &mut Vec<u8>, transaction: &TransactionRow) {
     let TransactionRow { node, session, database, id, advisory, started, buffered_bytes, .. } = transaction;
     let numbers = [node.0, u64::from(*session), u64::from(database.0), id.0, advisory.0, *buffered_bytes];
     numbers.iter().for_each(|number| put_uint(out, *number));
-    // Microseconds before 2000 are no start of a transaction.
+    // No transaction starts before the year 2000.
     put_uint(out, started.map_or(0, |started| started as u64 + 1));
     for text in [&transaction.isolation, &transaction.state, &transaction.query] {
         put_bytes(out, text.as_bytes());

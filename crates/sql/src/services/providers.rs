@@ -1,4 +1,4 @@
-//! What virtual relations show that the catalog does not know: registered by those who know it.
+//! The interfaces through which system views get the rows that are not in the catalog.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use catalog::SqlError;
 use catalog::SqlResult;
 use catalog::sequence::SequenceState;
 
-/// Where the rows come from; parts that nobody registered have none. One per node.
+/// The node's providers. A view whose provider is not registered has no rows.
 #[derive(Clone, Default)]
 pub struct Views {
     /// `cairn.nodes` and `cairn.ranges`: from `node`.
@@ -27,30 +27,31 @@ pub trait ClusterView: Send + Sync {
     fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>>;
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>>;
 
-    /// What the cluster works at (`placement::version`), as far as this node knows.
+    /// The active cluster version (`placement::version`), as far as this node knows.
     fn version(&self) -> Option<u32> {
         None
     }
 
-    /// Who waits for whom, on all nodes that can be reached.
+    /// The lock waits on all reachable nodes.
     fn waits(&self) -> BoxFuture<'_, SqlResult<Vec<WaitRow>>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
 
-    /// What the sessions of all other nodes answer, of those that answer at once.
+    /// Sends a request to the SQL layer of all other nodes, and returns the responses that arrive promptly.
     fn ask_all_sessions(&self, question: Bytes) -> BoxFuture<'_, Vec<Bytes>> {
         let _ = question;
         Box::pin(std::future::ready(Vec::new()))
     }
 
-    /// `waiter` cannot go on before `holder` does, because one session is behind both: for the detection of deadlocks, as long as
-    /// what is returned is kept. It says the circle if this wait is to be given up.
+    /// Tells the deadlock detector that `waiter` waits for `holder`, because one session runs both. The edge lasts
+    /// until the future is dropped. The future completes with the cycle if this wait is chosen as the victim.
     fn link(&self, waiter: TxnId, holder: TxnId) -> BoxFuture<'static, Vec<TxnId>> {
         let _ = (waiter, holder);
         Box::pin(std::future::pending())
     }
 
-    /// Asks the sessions of another node (`session::Server::answer`); 57P03 if it does not answer.
+    /// Sends a request to the SQL layer of another node ([`Server::answer`](super::Server::answer)). Fails with 57P03
+    /// if it does not respond.
     fn ask_sessions(&self, node: NodeId, question: Bytes) -> BoxFuture<'_, SqlResult<Bytes>> {
         let _ = question;
         Box::pin(std::future::ready(Err(SqlError::new(
@@ -59,18 +60,18 @@ pub trait ClusterView: Send + Sync {
         ))))
     }
 
-    /// Has the session ended with its node, which is dead or lives another life? `began`: a number of the session.
+    /// True if the session's node has died or restarted since `began`, a timestamp that the session fetched.
     fn is_session_over(&self, node: NodeId, began: Timestamp) -> bool {
         let _ = (node, began);
         false
     }
 
-    /// What nodes decided about where ranges end, lie and are led; oldest first.
+    /// The split, merge, rebalancing and leadership decisions of all nodes, oldest first.
     fn placement_log(&self) -> BoxFuture<'_, SqlResult<Vec<PlacementRow>>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
 
-    /// Does what an operator asks for, or begins it; a sentence that says so.
+    /// Carries out or starts an operator's request, and returns a sentence that describes the outcome.
     fn operate(&self, operation: Operation) -> BoxFuture<'_, SqlResult<String>> {
         let _ = operation;
         Box::pin(std::future::ready(Err(SqlError::not_supported("the operation of a cluster"))))
@@ -89,15 +90,15 @@ pub struct NodeRow {
     pub leaders: u64,
     /// `live`, `dead`, `draining`, `drained`, `leaving`, `decommissioned`.
     pub state: &'static str,
-    /// What a node that is drained or leaves still has to do, or why it cannot.
+    /// The work left on a node that is draining or leaving, or the reason why it is stuck.
     pub remaining: Option<String>,
-    /// `region=eu,zone=a`, if it says so.
+    /// For example `region=eu,zone=a`.
     pub locality: Option<String>,
-    /// What is wrong with its disk, if anything is.
+    /// The problem with its disk, if there is one.
     pub disk: Option<String>,
 }
 
-/// What an operator asks for (`CALL cairn.…`).
+/// An operator's request (`CALL cairn.…`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     SplitRange {
@@ -148,7 +149,7 @@ pub struct PlacementRow {
 pub struct WaitRow {
     pub waiter: TxnId,
     pub holder: TxnId,
-    /// What is to be locked.
+    /// The key that the waiter wants to lock.
     pub key: Key,
     pub mode: LockMode,
 }
@@ -159,16 +160,16 @@ pub struct RangeRow {
     pub start: Key,
     pub end: Key,
     pub leader: Option<u64>,
-    /// Nodes, learners among them.
+    /// The nodes of all replicas, including learners.
     pub replicas: Vec<u64>,
     pub voters: Vec<u64>,
-    /// Nodes of voters that do not answer, if they are so many that the range cannot, either.
+    /// The nodes of unresponsive voters, if the range has lost its quorum.
     pub missing: Vec<u64>,
-    /// How many more voters it should have; `None` if that could not be found out.
+    /// The number of voters that the range lacks; `None` if unknown.
     pub lacking_voters: Option<u64>,
     pub size_bytes: u64,
     pub keys: u64,
-    /// What its table's storage parameters ask for and is not so, and why.
+    /// The placement rule of its table that is not met, with the reason.
     pub violation: Option<String>,
 }
 
@@ -180,7 +181,7 @@ pub trait SequenceView: Send + Sync {
 pub trait SessionView: Send + Sync {
     /// All sessions of this node.
     fn activity(&self) -> Vec<ActivityRow>;
-    /// `session` is the one that asks.
+    /// `session` is the session that runs the query.
     fn settings(&self, session: u32) -> Vec<SettingRow>;
 
     /// The open transactions of this node's sessions.
@@ -232,19 +233,19 @@ pub struct ActivityRow {
 pub struct TransactionRow {
     pub node: NodeId,
     pub session: u32,
-    /// Where the session is: its locks are on tables of this database.
+    /// The session's database, to which its table locks refer.
     pub database: Oid,
     pub id: TxnId,
-    /// Under which the session's advisory locks wait; zero if it never had one.
+    /// The id under which the session holds advisory locks; zero if it never had one.
     pub advisory: TxnId,
     pub isolation: String,
     pub state: String,
     pub started: Option<i64>,
     pub query: String,
     pub buffered_bytes: u64,
-    /// Keys: of rows, and those that stand for tables.
+    /// The locked keys of rows and tables.
     pub locks: Vec<(Key, LockMode)>,
-    /// Weak table locks, by use.
+    /// The weak table locks that it holds by having used the tables.
     pub uses: Vec<(Oid, LockMode)>,
 }
 
@@ -257,7 +258,7 @@ pub struct AdvisoryLockRow {
     pub is_shared: bool,
 }
 
-/// Under which ids a session holds locks; zero: none.
+/// The ids under which a session holds locks; zero for none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OwnerRow {
     pub session: u32,

@@ -19,7 +19,7 @@ use crate::services::providers::{
 };
 use crate::settings::{self, Kind, SettingId, Value};
 
-/// How many sessions a role has, and how many a database has.
+/// The session counts of a role and of a database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SessionCounts {
     pub of_role: u64,
@@ -39,18 +39,18 @@ pub(crate) struct Registry {
     next: AtomicU32,
     sessions: Mutex<BTreeMap<u32, Weak<SessionState>>>,
     cancel_keys: Mutex<BTreeMap<u32, u32>>,
-    /// Numbers that somebody is about to read at, and until when this node answers for them.
+    /// Timestamps of exported snapshots, each with the time until which this node protects it from garbage collection.
     kept: Mutex<Vec<(Timestamp, Mono)>>,
 }
 
-/// Bits of a session's number that count the sessions of its node.
+/// The bits of a session id that count the sessions of one node.
 const COUNTER_BITS: u32 = 22;
 
 fn node_part(node: NodeId) -> u32 {
     (node.0 as u32 & 0x1ff) << COUNTER_BITS
 }
 
-/// Does the node give such numbers?
+/// True if `node` can have issued this session id.
 pub(crate) fn may_be_of(node: NodeId, session: u32) -> bool {
     session >> COUNTER_BITS == node_part(node) >> COUNTER_BITS
 }
@@ -66,8 +66,8 @@ impl Registry {
         }
     }
 
-    /// A number that no other open session has, also on other nodes: the node's number, then a counter. It is an int4 that is
-    /// not negative, as clients expect of a process number, so nodes from 512 on share numbers with others.
+    /// A session id that is unique in the cluster: the node id followed by a counter. Clients expect a non-negative
+    /// int4, so nodes from 512 on share ids with others.
     pub fn number(&self) -> u32 {
         let node = node_part(self.node);
         loop {
@@ -92,7 +92,7 @@ impl Registry {
         self.sessions.lock().len()
     }
 
-    /// The open transactions of this node that use the table against the lock that is announced, with how they do.
+    /// This node's open transactions whose use of the table conflicts with the announced lock, with their modes.
     pub fn users_of(&self, announcement: Announcement) -> Vec<(LockHandle, LockMode)> {
         let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
         let open = sessions.iter().filter_map(|session| session.open());
@@ -108,7 +108,8 @@ impl Registry {
         open.filter_map(conflicting).collect()
     }
 
-    /// The lowest number at which an open transaction of this node may still read, or one that this node answers for.
+    /// The lowest timestamp at which a transaction of this node, or an importer of one of its snapshots, may still
+    /// read.
     pub fn oldest_read(&self, now: Mono) -> Option<Timestamp> {
         let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
         let open = sessions.iter().filter_map(|session| session.open()?.handle.oldest_read()).min();
@@ -116,14 +117,14 @@ impl Registry {
         open.into_iter().chain(kept).min()
     }
 
-    /// Counts `at` among what is read, for so long.
+    /// Protects `at` from garbage collection for `time`.
     pub fn keep(&self, at: Timestamp, now: Mono, time: Duration) {
         let mut kept = self.kept.lock();
         kept.retain(|(_, until)| now < *until);
         kept.push((at, now + time));
     }
 
-    /// An exported snapshot, as long as the transaction is open that it is of.
+    /// An exported snapshot, while its transaction is open.
     pub fn snapshot(&self, id: SnapshotId) -> Option<SharedSnapshot> {
         let open = self.find(id.session)?.open()?;
         let is_open = open.handle.id() == Some(id.txn) && open.handle.oldest_read().is_some();
@@ -142,7 +143,7 @@ impl Registry {
         counts
     }
 
-    /// Whose session it is, if it is open here.
+    /// The session's user, if it is open on this node.
     pub fn user_of(&self, session: u32) -> Option<Oid> {
         self.find(session).map(|session| session.user.oid)
     }
@@ -235,7 +236,7 @@ impl SessionView for Registry {
 
     fn owners(&self) -> Vec<OwnerRow> {
         let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
-        // A transaction that is over is in nobody's way, though others may still find what it has written unresolved.
+        // A finished transaction blocks no other, although its intents may still be unresolved.
         let open = |session: &SessionState| {
             let handle = session.open()?.handle;
             handle.oldest_read().and_then(|_| handle.id())

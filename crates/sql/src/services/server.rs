@@ -1,4 +1,4 @@
-//! What all sessions of one node share.
+//! The state that all sessions of one node share.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -17,14 +17,14 @@ use crate::ddl::IdPool;
 use crate::prepared::StatementCache;
 use catalog::CatalogCache;
 
-/// What `node` gives.
+/// The parts that `node` provides.
 pub struct ServerConfig {
     pub env: Env,
     pub node: NodeId,
     pub txn: TxnClient,
     /// Cairn's own version, behind the 15.0 in `server_version`.
     pub version: String,
-    /// What all statements of the node may hold together; each has `statement_memory` of it at most.
+    /// The memory budget of all statements together. Each may use `statement_memory` of it.
     pub memory: Budget,
 }
 
@@ -38,9 +38,9 @@ pub struct Server {
     pub(crate) ids: IdPool,
     pub(crate) sessions: Arc<Registry>,
     pub(crate) table_locks: TableLocks,
-    /// What virtual tables show of the cluster; registered by `node` once it is there.
+    /// The providers of cluster views, which `node` registers.
     views: OnceLock<Views>,
-    /// Until then no session begins: the node is drained.
+    /// The node is draining, and refuses new sessions until then.
     refusing_until: Mutex<Option<Mono>>,
 }
 
@@ -66,7 +66,7 @@ impl Server {
         })
     }
 
-    /// Takes no new sessions for that long; those that are open go on. Says how many they are.
+    /// Refuses new sessions for `time`, and returns the number of open ones.
     pub fn refuse_sessions(&self, time: Duration) -> usize {
         *self.refusing_until.lock() = Some(self.config.env.now() + time);
         self.session_count()
@@ -81,7 +81,7 @@ impl Server {
         self.refusing_until.lock().is_some_and(|until| self.config.env.now() < until)
     }
 
-    /// Says where `cairn.nodes` and `cairn.ranges` come from. Once, before the first session.
+    /// Registers the provider of `cairn.nodes` and `cairn.ranges`. Call it once, before the first session.
     pub fn register_cluster(&self, cluster: Arc<dyn ClusterView>) {
         let sessions: Arc<dyn SessionView> = self.sessions.clone();
         let views = Views { cluster: Some(cluster), sessions: Some(sessions) };
@@ -101,12 +101,12 @@ impl Server {
         &self.catalogs
     }
 
-    /// The lowest number at which an open transaction of this node may still read: garbage collection stays below it.
+    /// The lowest timestamp at which this node may still read. The GC threshold stays below it.
     pub fn oldest_read(&self) -> Option<Timestamp> {
         self.sessions.oldest_read(self.config.env.now()).into_iter().chain(self.channels.oldest_read()).min()
     }
 
-    /// The tables of all databases by their storage ids, as this node last knew them: also without a quorum.
+    /// The names of all tables by storage id, from the newest cached catalog. It works without a quorum.
     pub fn table_names(&self) -> BTreeMap<TableId, String> {
         let Some(catalog) = self.catalogs.newest() else { return BTreeMap::new() };
         let databases = catalog.databases();

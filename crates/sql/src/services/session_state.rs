@@ -33,27 +33,27 @@ pub(crate) struct SessionState {
     open: Mutex<Option<OpenTransaction>>,
 }
 
-/// What others may ask of a session's open transaction.
+/// The view that other sessions have of an open transaction.
 #[derive(Clone)]
 pub(crate) struct OpenTransaction {
     pub handle: LockHandle,
     pub used: Weak<UsedTables>,
-    /// Those that it has exported, in their order.
+    /// The snapshots that it has exported, in order.
     pub snapshots: Vec<SharedSnapshot>,
 }
 
 struct Inner {
     settings: Settings,
-    /// Of the transaction of the statement that began last.
+    /// The modes of the transaction in which the last statement began.
     modes: Option<Modes>,
     notices: Vec<Notice>,
-    /// What `pg_notify` was called with in the running statement.
+    /// The channels and payloads of the running statement's `pg_notify` calls.
     notifies: Vec<(String, String)>,
     activity: Activity,
     lists: Lists,
     sequences: SessionSequences,
     has_effects: bool,
-    /// Of the running statement.
+    /// The running statement has had an irreversible effect.
     is_irreversible: bool,
 }
 
@@ -142,7 +142,7 @@ impl SessionState {
         self.inner.lock().settings.session_user().unwrap_or(&self.user).clone()
     }
 
-    /// To the client, before the statement's CommandComplete.
+    /// Queues a notice, which is sent before the statement's CommandComplete.
     pub fn notice(&self, notice: Notice) {
         self.inner.lock().notices.push(notice);
     }
@@ -184,7 +184,7 @@ impl SessionState {
         std::mem::take(&mut self.inner.lock().notifies)
     }
 
-    // ---- what others see ----
+    // ---- visible to other sessions ----
 
     pub fn set_txn(&self, txn: &Transaction, used: &Arc<UsedTables>) {
         self.txn.store(txn.id().0, Ordering::Relaxed);
@@ -192,7 +192,7 @@ impl SessionState {
         *self.open.lock() = Some(OpenTransaction { handle, used, snapshots: Vec::new() });
     }
 
-    /// The running transaction gives a snapshot away; which one of its own it is. `None`: there is no transaction.
+    /// Registers an exported snapshot, and returns its ordinal within the transaction. `None` without a transaction.
     pub fn share(&self, snapshot: SharedSnapshot) -> Option<u32> {
         let mut open = self.open.lock();
         let snapshots = &mut open.as_mut()?.snapshots;

@@ -17,7 +17,7 @@ use txn::Stamp;
 use super::peers::{PeerRequest, PeerResponse};
 use super::{Server, registry};
 
-/// The name of a snapshot, as clients hand it around.
+/// The identifier of an exported snapshot, as clients pass it around.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SnapshotId {
     pub session: u32,
@@ -26,7 +26,7 @@ pub(crate) struct SnapshotId {
     pub number: u32,
 }
 
-/// What whoever reads there has to know.
+/// The properties of a snapshot that an importer checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SharedSnapshot {
     pub stamp: Stamp,
@@ -43,7 +43,7 @@ impl fmt::Display for SnapshotId {
 
 impl SnapshotId {
     pub fn parse(text: &str) -> Option<SnapshotId> {
-        // PostgreSQL's characters; and no sign that a number might have.
+        // Only PostgreSQL's characters, which also excludes a plus sign.
         if !text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'A'..=b'F' | b'-')) {
             return None;
         }
@@ -72,8 +72,8 @@ impl Server {
         Ok(None)
     }
 
-    /// Of a session of this node, for somebody who is going to read there. Until his own node has told the cluster of
-    /// that, this one keeps garbage collection away, also when the transaction ends at once.
+    /// Looks up a snapshot of a local session for an importer. This node protects it from garbage collection until the
+    /// importer's node has reported its own reads, even if the exporting transaction ends at once.
     pub(crate) fn lend_snapshot(&self, id: SnapshotId) -> Option<SharedSnapshot> {
         let snapshot = self.sessions.snapshot(id)?;
         let env = &self.config.env;

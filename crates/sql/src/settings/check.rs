@@ -7,7 +7,7 @@ use super::value::Value;
 use catalog::SqlError;
 use catalog::SqlResult;
 
-/// May SET change it in a running session?
+/// Fails if the setting cannot be changed at this point of a session.
 pub(crate) fn may_set(definition: &Definition, at_start: bool) -> SqlResult<()> {
     let name = definition.name;
     let refused = match definition.context {

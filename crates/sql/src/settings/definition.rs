@@ -1,8 +1,8 @@
-//! Which settings there are: PostgreSQL 15's `pg_settings` (data/settings.tsv; facts, not texts), with our defaults.
+//! The table of settings: the names, types and ranges of PostgreSQL 15 (data/settings.tsv), with Cairn's defaults.
 
 use std::sync::LazyLock;
 
-/// What a setting is.
+/// The definition of a setting.
 #[derive(Debug)]
 pub(crate) struct Definition {
     pub name: &'static str,
@@ -70,7 +70,7 @@ impl Kind {
     }
 }
 
-/// What a number counts.
+/// The unit of a numeric setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unit {
     None,
@@ -129,7 +129,7 @@ impl SettingId {
         &DEFINITIONS[usize::from(self.0)]
     }
 
-    /// Of a setting that the table is known to have.
+    /// The id of a setting that must exist.
     pub fn of(name: &str) -> SettingId {
         find(name).unwrap_or_else(|| unreachable!("the table has the setting {name}"))
     }

@@ -1,8 +1,8 @@
-//! A session's settings: PostgreSQL's run-time parameters with their transaction semantics.
+//! A session's settings: PostgreSQL's configuration parameters with their transaction semantics.
 //!
-//! Two layers lie over the defaults: what the session set, and what `SET LOCAL` set in this transaction. Both are small
-//! maps behind an `Arc`, so that a savepoint is a clone of two pointers, a roll-back puts them back, and a commit drops the
-//! upper one. What statements look at all the time is kept decoded in [`Active`].
+//! Two layers override the defaults: the session's values, and those of `SET LOCAL`. Both are small maps behind an
+//! `Arc`, so a savepoint clones two pointers, a rollback restores them, and a commit drops the local layer. The
+//! settings that every statement reads are kept decoded in [`Active`].
 
 mod check;
 mod definition;
@@ -45,7 +45,7 @@ pub(crate) struct Settings {
     custom_start: BTreeMap<String, Arc<str>>,
     layers: Layers,
     active: Arc<Active>,
-    /// Raised by each change; clients are told of reported settings when it moved.
+    /// Incremented by every change.
     generation: u64,
 }
 
@@ -59,7 +59,7 @@ enum Source {
     Client,
 }
 
-/// What a savepoint keeps.
+/// The state that a savepoint restores.
 #[derive(Clone, Default)]
 pub(crate) struct Layers {
     session: Arc<Layer>,
@@ -93,7 +93,7 @@ pub(crate) struct Active {
     pub default_deferrable: bool,
     /// As `SET search_path` gave it, `$user` not yet replaced.
     pub search_path: Vec<String>,
-    /// What values look like.
+    /// The settings that affect the text form of values.
     pub eval: expr::Settings,
     pub array_nulls: bool,
     pub quote_all_identifiers: bool,
@@ -260,7 +260,7 @@ impl Settings {
         self.start.get(&id).map_or_else(|| &built_in()[usize::from(id.0)], |(value, _)| value)
     }
 
-    /// SHOW. 42704 for a name that is none.
+    /// SHOW. Fails with 42704 for an unknown name.
     pub fn show(&self, name: &str) -> SqlResult<String> {
         match definition::find(name) {
             Some(id) => Ok(self.get(id).show(id.definition())),
@@ -306,7 +306,7 @@ impl Settings {
         }
     }
 
-    /// The transaction has ended well: what was local to it goes.
+    /// Drops the transaction-local values after a commit.
     pub fn end_transaction(&mut self) {
         if !self.layers.local.is_empty() {
             self.layers.local = Arc::default();

@@ -34,7 +34,7 @@ impl Value {
         }
     }
 
-    /// What `text` means for this setting. 22023 where it means nothing.
+    /// Parses `text` as a value of this setting. Fails with 22023.
     pub fn parse(definition: &Definition, text: &str) -> SqlResult<Value> {
         match &definition.kind {
             Kind::Bool => match parse_bool(text) {

@@ -15,7 +15,7 @@ use crate::services::{Server, SessionState};
 pub struct StatementContext {
     pub(super) session: Arc<SessionContext>,
     pub(super) placement: Placement,
-    deadline: Option<Mono>,
+    pub(super) deadline: Option<Mono>,
     /// `statement_timestamp()`, in microseconds since 2000.
     pub(super) started_at: i64,
     /// The number of routine calls that enclose the statement.

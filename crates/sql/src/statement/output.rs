@@ -1,4 +1,4 @@
-//! Where a statement's answer goes while it is being made.
+//! The connection to which results are streamed.
 
 use env::BoxFuture;
 use expr::{EvalContext, Row};
@@ -15,21 +15,21 @@ pub enum TransactionStatus {
     Failed,
 }
 
-/// A place in what was answered.
+/// A position in the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// What has left for the client, in any unit: it only has to differ when more has left.
+    /// A measure of what has been sent. It only has to change whenever more is sent.
     pub sent: u64,
-    /// What waits behind it.
+    /// The bytes that are buffered.
     pub waiting: usize,
 }
 
-/// Implemented by `pgfront` over the socket. Everything is buffered until it is large or `flush` is called; a client that
-/// reads slowly holds the statement up there (back-pressure), a client that went away ends it with an error.
+/// Implemented by `pgfront` over the socket. Output is buffered until it is large or flushed. A slow client blocks the
+/// statement, and a lost client fails it.
 pub trait Output: Send {
     /// RowDescription: sent for simple queries, and where Describe asked for it.
     fn fields(&mut self, fields: &[Field]) -> SqlResult<()>;
-    /// DataRows, in the formats the portal was bound with; `ctx` says how values look (time zone, styles, names of OIDs).
+    /// DataRow messages, in the formats with which the portal was bound. `ctx` has the time zone, styles and names.
     fn rows<'a>(
         &'a mut self,
         fields: &'a [Field],
@@ -51,7 +51,7 @@ pub trait Output: Send {
     fn copy_out(&mut self, format: CopyFormat, columns: usize) -> SqlResult<()>;
     /// One CopyData, which clients take for one row.
     fn copy_out_data<'a>(&'a mut self, data: &'a [u8]) -> BoxFuture<'a, SqlResult<()>>;
-    /// Many of them: `ends` says where in `data` each ends.
+    /// Several CopyData messages. `ends` holds the end offset of each in `data`.
     fn copy_out_all<'a>(&'a mut self, data: &'a [u8], ends: &'a [usize]) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             let mut start = 0;
@@ -65,6 +65,6 @@ pub trait Output: Send {
     fn copy_out_done(&mut self) -> SqlResult<()>;
     fn flush(&mut self) -> BoxFuture<'_, SqlResult<()>>;
     fn mark(&self) -> Mark;
-    /// Takes back what came after the mark. `false`: some of it has been sent, and nothing is taken back.
+    /// Discards the output after the mark. Returns false, and discards nothing, if some of it has been sent.
     fn rewind(&mut self, mark: Mark) -> bool;
 }

@@ -1,4 +1,4 @@
-//! Rows that wait for the end of their statement: in memory, and what is too much for that in a temporary file.
+//! Buffers the rows of a running statement, in memory and then in a temporary file.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,14 +12,14 @@ use catalog::SqlError;
 use catalog::SqlResult;
 use executor::row_bytes;
 
-/// Bytes of rows that are in memory at a time.
+/// The bytes of rows that are kept in memory.
 const BYTES_MAX: usize = 4 << 20;
 
 /// A queue of rows of one width.
 #[derive(Default)]
 pub(crate) struct RowBuffer {
     file: Option<Box<dyn ScratchFile>>,
-    /// They come before `rows`.
+    /// The spilled rows, which precede `rows`.
     blocks: VecDeque<Block>,
     rows: Vec<Row>,
     bytes: usize,
@@ -65,7 +65,7 @@ impl RowBuffer {
         Ok(())
     }
 
-    /// The first rows; none at the end.
+    /// The next rows; empty at the end.
     pub fn pop(&mut self) -> SqlResult<Vec<Row>> {
         let (Some(block), Some(file)) = (self.blocks.pop_front(), &self.file) else {
             self.bytes = 0;
@@ -91,7 +91,7 @@ mod tests {
 
     use super::*;
 
-    /// Takes so many bytes, and gives back something else.
+    /// A file that accepts this many bytes, and returns none of them.
     #[derive(Clone, Copy)]
     struct Broken(usize);
 

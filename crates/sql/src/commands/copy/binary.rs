@@ -16,7 +16,7 @@ pub(crate) fn put_trailer(out: &mut Vec<u8>) {
     out.extend_from_slice(&(-1_i16).to_be_bytes());
 }
 
-/// Rows out of what comes from the client, however it is cut.
+/// Decodes rows from the client's data, wherever its messages happen to end.
 #[derive(Default)]
 pub(crate) struct Reader {
     buffer: Vec<u8>,
@@ -42,7 +42,7 @@ impl Reader {
         Ok(!self.is_done)
     }
 
-    /// No more comes.
+    /// Fails if the data ends within a row.
     pub fn end(&self) -> SqlResult<()> {
         if !self.has_header {
             return Err(bad_format("COPY file signature not recognized"));

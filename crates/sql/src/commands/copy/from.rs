@@ -1,8 +1,8 @@
 //! COPY FROM STDIN.
 //!
-//! The rows go the way of INSERT: a statement `INSERT INTO t (columns) VALUES ($1, …)` is planned once, and its parameters
-//! are each line's fields. They are written in batches to the transaction's buffer, which spills: memory does not grow
-//! with the number of lines.
+//! An `INSERT INTO t (columns) VALUES ($1, …)` is planned once, and the fields of each line are its parameters. Rows
+//! are written in batches to the transaction's write buffer, which spills, so memory does not grow with the number of
+//! lines.
 
 use std::sync::Arc;
 
@@ -97,7 +97,7 @@ fn insert(name: &ObjectName, columns: &[Column], filter: Option<&Expr>) -> State
         table: name.clone(),
         alias: None,
         columns: columns.iter().map(target).collect(),
-        // As PostgreSQL has it, COPY gives identity columns their values whatever they are GENERATED as.
+        // As in PostgreSQL, COPY overrides the values of identity columns.
         overriding: Some(syntax::ast::Overriding::SystemValue),
         source: Some(source),
         on_conflict: None,

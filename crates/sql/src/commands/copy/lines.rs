@@ -98,7 +98,7 @@ impl<'a> Lines<'a> {
         self.number + 1
     }
 
-    /// The next line without its ending, and its number; `None` until more is fed, and after the last.
+    /// The next line without its ending, with its line number. `None` until more data is fed, and after the last line.
     pub fn next(&mut self) -> SqlResult<Option<(&[u8], u64)>> {
         while !self.is_over {
             let (start, end) = (self.start, self.seen);

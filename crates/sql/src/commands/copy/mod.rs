@@ -1,10 +1,9 @@
 //! COPY between the client and a table or a query.
 //!
-//! * [`options`]: what was asked for, checked.
-//! * [`text`], [`csv`], [`binary`]: the three formats, cut into fields and put together from them.
-//! * [`lines`], [`rows`]: from the client's bytes to lines, and to rows of values.
-//! * [`from`]: rows come from the client, and go the way of INSERT.
-//! * [`to`]: rows go to the client.
+//! * [`options`] validates the options.
+//! * [`text`], [`csv`] and [`binary`] split and join the fields of the three formats.
+//! * [`lines`] and [`rows`] turn the client's bytes into lines, and those into rows of values.
+//! * [`from`] and [`to`] run the statement.
 
 mod binary;
 mod columns;
@@ -50,7 +49,7 @@ fn query(body: QueryBody) -> Query {
 #[derive(Default)]
 pub(crate) struct Fields {
     bytes: Vec<u8>,
-    /// Where each field lies in `bytes`; `None` is NULL.
+    /// The offsets of each field in `bytes`; `None` for NULL.
     bounds: Vec<Option<(usize, usize)>>,
     start: usize,
 }
@@ -70,13 +69,13 @@ impl Fields {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// The field that is being put together has come to its end.
+    /// Ends the current field.
     pub fn end(&mut self, is_null: bool) {
         self.bounds.push((!is_null).then_some((self.start, self.bytes.len())));
         self.start = self.bytes.len();
     }
 
-    /// The field that is being put together.
+    /// The bytes of the current field.
     pub fn current(&self) -> &[u8] {
         &self.bytes[self.start..]
     }

@@ -1,4 +1,4 @@
-//! The options of COPY with PostgreSQL's defaults and objections.
+//! The options of COPY, with PostgreSQL's defaults and checks.
 
 use expr::encoding::{Converter, Encoding};
 

@@ -11,7 +11,7 @@ pub(crate) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) -
     let mut at = 0;
     loop {
         let start = at;
-        // NULL is told by what stands in the line, before backslashes are looked at.
+        // NULL is recognised in the raw text, before escapes are decoded.
         while at < line.len() && line[at] != delimiter {
             at += if line[at] == b'\\' { 2 } else { 1 };
         }
@@ -82,7 +82,7 @@ fn hex_value(digit: u8) -> u8 {
     }
 }
 
-/// Appends a value, with what would be taken for something else escaped.
+/// Appends a value, escaping delimiters, backslashes and control characters.
 pub(crate) fn put(out: &mut Vec<u8>, value: &[u8], delimiter: u8) {
     for byte in value {
         let letter = match byte {

@@ -21,7 +21,7 @@ use syntax::ast::{
     Statement, TableRef, Target,
 };
 
-/// What is gathered before it goes to the client.
+/// The bytes that are buffered before they are sent.
 const PIECE_BYTES: usize = 64 << 10;
 
 /// Returns the number of rows.
@@ -138,7 +138,7 @@ impl Writer<'_> {
     fn begin(&self, piece: &mut Piece) -> SqlResult<()> {
         let out = &mut piece.data;
         if self.options.format == CopyFormat::Binary {
-            // It has no message of its own: as PostgreSQL has it, clients look for it in front of the first row.
+            // As in PostgreSQL, the header shares the first row's message.
             binary::put_header(out);
         } else if self.options.header != CopyHeader::No {
             for (at, field) in self.fields.iter().enumerate() {

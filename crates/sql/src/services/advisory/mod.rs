@@ -1,22 +1,21 @@
-//! Advisory locks: named by numbers, of the session or of the transaction, for the whole cluster.
+//! Cluster-wide advisory locks, scoped to a session or a transaction.
 //!
 //! Each lock has two keys in the system range ([`record`]):
 //!
-//! * the *queue*, a lock in memory of the range's leader: who waits, waits there, first come first served, and is part of the
-//!   detection of deadlocks. It is taken under the id of a transaction that lasts as long as the session holds anything,
-//!   and that never writes;
-//! * the *record*, a row that names the holders. Locks in memory end with their leader; the record does not. Whoever has come to
-//!   the head of the queue looks there before he calls the lock his own.
+//! * The *queue* is an in-memory lock at the range's leader. Waiters queue there in order of arrival and take part in
+//!   deadlock detection. It is held by an *owner* transaction that never writes and lasts while the session holds any
+//!   advisory lock.
+//! * The *record* is a row that names the holders. In-memory locks are lost with their leader, but the record is not,
+//!   so a session at the head of the queue checks the record before it takes the lock.
 //!
-//! A lock ends with its unlock, its transaction, its session, or its node: a holder whose node is dead, or lives another
-//! life, does not count.
+//! A lock ends with its unlock, its transaction, its session, or the death or restart of its node.
 //!
-//! The session's transaction and the owner of its advisory locks have two ids, and deadlocks are circles of ids. So there is a
-//! [`Link`] while the session does something: mostly the owner cannot go on before the transaction does (a statement runs, which
-//! may wait for a row); while an advisory lock is waited for it is the other way round.
+//! The session's transaction and the owner have different ids, so a [`Link`] connects them for the deadlock detector.
+//! While a statement runs, the owner waits for the transaction. While an advisory lock is awaited, the transaction
+//! waits for the owner.
 //!
-//! A session never waits for itself: its locks of both kinds have one owner and are counted. One that is held exclusive and
-//! shared is held exclusive until both are given up, or until ROLLBACK TO undoes what had made it exclusive.
+//! A session never waits for itself: its locks of both scopes have one owner and are counted. A lock that is held in
+//! both modes stays exclusive until both are released, or until ROLLBACK TO undoes the upgrade.
 
 mod record;
 
@@ -37,8 +36,8 @@ use super::Server;
 use catalog::SqlError;
 use catalog::SqlResult;
 
-/// Who has been at the head of the queue and found a holder of whom the queue knows nothing looks again this often.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// The polling interval of a session at the head of the queue whose record still names another holder.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
@@ -46,7 +45,7 @@ pub(crate) enum Scope {
     Transaction,
 }
 
-/// What one call asks for.
+/// The request of one function call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
     pub name: LockName,
@@ -57,7 +56,7 @@ pub(crate) struct Wanted {
 
 /// The advisory locks of one session.
 pub(crate) struct AdvisoryLocks {
-    /// Something is held, or was when last looked at: what spares all other sessions the rest.
+    /// False while the session holds no advisory lock, which spares most sessions all further work.
     is_used: AtomicBool,
     owner: AtomicU64,
     held: Mutex<Held>,
@@ -83,11 +82,11 @@ type Link = BoxFuture<'static, Vec<TxnId>>;
 #[derive(Default)]
 struct Held {
     owner: Option<Transaction>,
-    /// Also those with nothing to count: being taken, or left behind by a statement that was cancelled.
+    /// Includes locks with a count of zero: those being acquired, and those left by a cancelled statement.
     locks: LockTable,
-    /// What the running statement has taken, to be undone when it runs again.
+    /// The locks that the running statement has taken. A retry releases them.
     taken: Vec<Wanted>,
-    /// How often locks of the session were taken, which no savepoint knows of.
+    /// The number of session-scoped acquisitions, which savepoints do not undo.
     taken_by_session: u64,
 }
 
@@ -111,7 +110,7 @@ pub(crate) struct AtSavepoint {
     queues: Option<Queues>,
 }
 
-/// The places in the queues, as the owner has them at a savepoint.
+/// The owner's position in the queues at a savepoint.
 #[derive(Clone, Copy, Debug)]
 struct Queues {
     owner: TxnId,
@@ -124,7 +123,7 @@ impl Counts {
         *self == Counts::default()
     }
 
-    /// Does what is held include this mode?
+    /// True if the held modes include this one.
     fn covers(&self, is_shared: bool) -> bool {
         self.session.exclusive + self.transaction.exclusive > 0
             || is_shared && self.session.shared + self.transaction.shared > 0
@@ -140,7 +139,7 @@ impl Counts {
 }
 
 impl AdvisoryLocks {
-    /// The id that the queues know the session under; zero if it never had a lock.
+    /// The id under which the session is queued; zero if it never had a lock.
     pub fn owner(&self) -> TxnId {
         TxnId(self.owner.load(Ordering::Relaxed))
     }
@@ -158,7 +157,8 @@ impl AdvisoryLocks {
 
     // ---- deadlocks ----
 
-    /// A statement of `txn` begins: what the session holds here it holds at least until that has gone on.
+    /// Records that the session holds its advisory locks at least until the statement of `txn` that now begins has
+    /// ended.
     pub fn begin_statement(&self, server: &Server, txn: TxnId) {
         if self.is_used.load(Ordering::Relaxed) {
             self.link(server, self.owner(), txn);
@@ -168,12 +168,12 @@ impl AdvisoryLocks {
     fn link(&self, server: &Server, waiter: TxnId, holder: TxnId) {
         let is_one = waiter == TxnId(0) || holder == TxnId(0);
         let cluster = server.views().cluster.as_ref().filter(|_| !is_one);
-        // The old one first: both together are a circle.
+        // Drop the old link first, because the two together form a cycle.
         *self.link.lock() = None;
         *self.link.lock() = cluster.map(|cluster| cluster.link(waiter, holder));
     }
 
-    /// Returns when the running statement is to be given up for a deadlock; never otherwise.
+    /// Completes only if the running statement is chosen as the victim of a deadlock.
     pub async fn deadlock(&self) -> SqlError {
         let cycle = poll_fn(|cx| match &mut *self.link.lock() {
             Some(link) if self.is_used.load(Ordering::Relaxed) => link.as_mut().poll(cx),
@@ -186,7 +186,7 @@ impl AdvisoryLocks {
 
     // ---- locks ----
 
-    /// Takes a lock; `false`: somebody has it and it was not to be waited for. `txn`: whose statement asks.
+    /// Takes a lock for a statement of `txn`. Returns false if it is unavailable and the call does not wait.
     pub async fn lock(
         &self,
         server: &Arc<Server>,
@@ -198,7 +198,7 @@ impl AdvisoryLocks {
         self.is_used.store(true, Ordering::Relaxed);
         let counts = *held.locks.lock().entry(wanted.name).or_default();
         if !counts.covers(wanted.is_shared) {
-            // The statement may be given up at any await from here on: what has no count then goes at its end.
+            // The statement may be cancelled at any await from here on. Entries without a count are removed at its end.
             held.begin(server, &self.owner).await?;
             self.link(server, txn, self.owner());
             let got = held.acquire(server, wanted, timeout).await;
@@ -227,7 +227,7 @@ impl AdvisoryLocks {
         Ok(true)
     }
 
-    /// `pg_advisory_unlock_all`: what the session holds beyond its transaction.
+    /// `pg_advisory_unlock_all`: releases the session-scoped locks.
     pub async fn unlock_all(&self, server: &Arc<Server>) -> SqlResult<()> {
         if !self.is_used.load(Ordering::Relaxed) {
             return Ok(());
@@ -237,7 +237,7 @@ impl AdvisoryLocks {
         held.sweep(server).await
     }
 
-    /// The transaction is over, whichever way.
+    /// Releases the transaction-scoped locks, after a commit or a rollback.
     pub async fn end_transaction(&self, server: &Arc<Server>) -> SqlResult<()> {
         if !self.is_used.load(Ordering::Relaxed) {
             return Ok(());
@@ -250,7 +250,7 @@ impl AdvisoryLocks {
         Ok(())
     }
 
-    /// A statement is over, or about to run again: then its calls have not been.
+    /// Ends a statement. If it is about to be retried, its acquisitions are undone.
     pub async fn end_statement(&self, server: &Arc<Server>, runs_again: bool) -> SqlResult<()> {
         if !self.is_used.load(Ordering::Relaxed) {
             return Ok(());
@@ -261,7 +261,7 @@ impl AdvisoryLocks {
         if !runs_again {
             return held.sweep(server).await;
         }
-        // The locks stay: it is about to ask for them again.
+        // The locks stay, because the retry is about to request them again.
         for wanted in taken {
             if let Some(counts) = held.locks.lock().get_mut(&wanted.name) {
                 let count = counts.of(wanted.scope, wanted.is_shared);
@@ -279,14 +279,14 @@ impl AdvisoryLocks {
         let counts = held.locks.lock().iter().map(|(name, counts)| (*name, counts.transaction)).collect();
         let queues = held.owner.as_ref().map(|owner| Queues {
             owner: owner.id(),
-            // It writes nothing that would have to be kept for a savepoint: a number between its locks will do.
+            // The owner writes nothing, so a command id between its locks is enough.
             savepoint: Savepoint(owner.next_command()),
             taken_by_session: held.taken_by_session,
         });
         AtSavepoint { counts, queues }
     }
 
-    /// ROLLBACK TO: the transaction's locks since then are given up, the session's stay.
+    /// ROLLBACK TO: releases the transaction-scoped locks taken since the savepoint.
     pub async fn rollback_to(&self, server: &Arc<Server>, mark: &AtSavepoint) -> SqlResult<()> {
         if !self.is_used.load(Ordering::Relaxed) {
             return Ok(());
@@ -308,7 +308,7 @@ impl AdvisoryLocks {
         }
     }
 
-    /// The session ends. What cannot be given up now is tried again in the background until it can.
+    /// Releases everything at the end of the session, retrying in the background if necessary.
     pub fn close(self: Arc<AdvisoryLocks>, server: Arc<Server>) {
         if !self.is_used.load(Ordering::Relaxed) {
             return;
@@ -326,7 +326,7 @@ impl AdvisoryLocks {
 }
 
 impl Held {
-    /// Sees to it that there is an owner.
+    /// Begins the owner transaction unless there is one.
     async fn begin(&mut self, server: &Server, id: &AtomicU64) -> SqlResult<()> {
         if self.owner.is_none() {
             let options = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
@@ -360,12 +360,12 @@ impl Held {
             if deadline.is_some_and(|deadline| env.now() >= deadline) {
                 return Err(SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout"));
             }
-            env.sleep(LOOK_AGAIN).await;
+            env.sleep(POLL_INTERVAL).await;
         }
         Ok(true)
     }
 
-    /// Gives up what nothing counts on any more. Boxed: it is rare, and part of the ends of all statements.
+    /// Releases the locks whose count is zero. Boxed, because it is rare but part of every statement's future.
     fn sweep<'a>(&'a mut self, server: &'a Arc<Server>) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             let idle: Vec<LockName> =
@@ -377,14 +377,14 @@ impl Held {
         })
     }
 
-    /// Shares again what was shared at a savepoint and has been exclusive since.
+    /// Downgrades the locks that were shared at a savepoint and have been upgraded since.
     async fn weaken(&self, server: &Arc<Server>, names: &[LockName], queues: Queues) -> SqlResult<()> {
         let Some(owner) = self.owner.as_ref().filter(|owner| owner.id() == queues.owner) else { return Ok(()) };
-        // The owner goes back with all its locks. What the session has taken since stays, and so they all do.
+        // Rolling the owner back would also release session-scoped locks taken since, so in that case all are kept.
         if self.taken_by_session != queues.taken_by_session {
             return Ok(());
         }
-        // First the records: that is where those look who come to the head of a queue then.
+        // The records come first, because the next session in each queue checks them.
         let me = record::Holder { node: server.config.node, began: owner.id().start(), is_shared: true };
         for name in names {
             record::join(server, *name, me).await?;

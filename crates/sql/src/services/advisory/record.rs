@@ -1,8 +1,7 @@
-//! Who holds an advisory lock, on disk.
+//! The durable record of an advisory lock's holders.
 //!
-//! A row of the system range for each lock that is held: format version, then node, start of the owner and mode of each
-//! holder. It is changed in small transactions of its own. Holders whose node is dead, or lives another life, are left out
-//! whenever somebody looks.
+//! Each held lock has a row in the system range: a format version, then the node, start timestamp and mode of each
+//! holder. Small transactions of their own change it. Readers ignore holders whose node has died or restarted.
 
 use std::sync::Arc;
 
@@ -21,10 +20,10 @@ use catalog::SqlResult;
 const ADVISORY: TableId = TableId(6);
 const FORMAT: u8 = 1;
 
-/// Times to try while others change the same record.
+/// Attempts at a change that conflicts with others.
 const TRIES_MAX: u32 = 100;
 
-/// One number of 64 bits, or two of 32: two spaces that do not meet, in each database.
+/// A lock's key: one 64-bit integer or two 32-bit ones. The two forms are separate key spaces in each database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LockName {
     pub database: Oid,
@@ -33,12 +32,12 @@ pub(crate) struct LockName {
 }
 
 impl LockName {
-    /// What is locked in memory.
+    /// The key of the lock's in-memory queue.
     pub fn queue_key(self) -> Key {
         self.key(0)
     }
 
-    /// What [`LockName::queue_key`] put in.
+    /// The inverse of [`LockName::queue_key`].
     pub fn of_queue_key(key: &[u8]) -> Option<LockName> {
         let mut rest = key;
         let mut next = || take_uint(&mut rest);
@@ -65,7 +64,7 @@ impl LockName {
     }
 }
 
-/// As its functions take it.
+/// Prints the key as the arguments of the lock functions.
 impl std::fmt::Display for LockName {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.is_pair {
@@ -78,12 +77,12 @@ impl std::fmt::Display for LockName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Holder {
     pub node: NodeId,
-    /// The start number of the transaction that owns the session's locks.
+    /// The start timestamp of the transaction that owns the session's locks.
     pub began: Timestamp,
     pub is_shared: bool,
 }
 
-/// Puts `me` among the holders, or makes it stronger; `false` if somebody else is in the way.
+/// Adds `me` to the holders, or upgrades its mode. Returns false if another holder conflicts.
 pub(crate) async fn join(server: &Arc<Server>, name: LockName, me: Holder) -> SqlResult<bool> {
     change(server, name, |holders| {
         let others = holders.iter().filter(|holder| holder.began != me.began);

@@ -1,7 +1,7 @@
-//! The strong table locks that a node knows of, held or about to be.
+//! The strong table locks that a node knows to be held or requested.
 //!
-//! Being listed here keeps nobody away: it makes statements ask for their weak locks, which are granted at once if nobody is
-//! in the way. So an announcement that outlives its transaction costs time and nothing else.
+//! An entry blocks nothing by itself. It only makes statements request their weak locks, so an announcement that
+//! outlives its transaction costs time and nothing else.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::services::Server;
 use crate::services::peers::{PeerRequest, PeerResponse};
 use catalog::SqlResult;
 
-/// Between two tries to reach a node.
-pub(crate) const ASK_AGAIN: Duration = Duration::from_millis(50);
+/// The pause between two attempts to reach a node.
+pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A withdrawal that does not arrive is repeated so many times; the node forgets by itself when the owner's session is over.
+/// Attempts at a withdrawal. A node also forgets an announcement by itself once the owner's session has ended.
 const WITHDRAWALS_MAX: u32 = 100;
 
 /// `owner`, of a session on `node`, locks `table` or is about to.
@@ -34,17 +34,17 @@ pub(crate) struct Announcement {
 
 #[derive(Default)]
 pub(crate) struct TableLocks {
-    /// How many are listed: what statements look at.
+    /// The number of entries. Statements read only this.
     count: AtomicUsize,
-    /// How often locks were taken off the list.
+    /// Counts removals from the list.
     ends: AtomicU64,
     listed: Mutex<BTreeMap<(Oid, TxnId), Announcement>>,
 }
 
 impl TableLocks {
-    /// A statement has written down which tables it uses. Does it have to look who locks them?
+    /// True if a statement that has recorded its tables must check for conflicting locks.
     pub fn are_announced(&self) -> bool {
-        // Either this load sees the announcement, or who announces sees what was written down before.
+        // Either this load sees the announcement, or the announcer sees the recorded use.
         fence(Ordering::SeqCst);
         self.count.load(Ordering::Acquire) > 0
     }
@@ -60,18 +60,18 @@ impl TableLocks {
     pub fn withdraw(&self, owner: TxnId, tables: &BTreeSet<Oid>) {
         let mut listed = self.listed.lock();
         listed.retain(|(table, other), _| *other != owner || !tables.contains(table));
-        // First, so that nobody finds neither the lock nor its end.
+        // This comes first, so that a statement always finds either the lock or its end.
         self.ends.fetch_add(1, Ordering::SeqCst);
         self.count.store(listed.len(), Ordering::Release);
     }
 
-    /// Changes when a lock has ended. Read before a statement takes its number, and again when it finds no lock in its way, it tells
-    /// whether the statement may read before what the lock was for.
+    /// A counter that changes whenever a lock ends. A statement reads it before it fetches its timestamp and again
+    /// after it has found no lock. If it has changed, the timestamp may precede the lock holder's commit.
     pub fn ends(&self) -> u64 {
         self.ends.load(Ordering::SeqCst)
     }
 
-    /// Forgets those whose sessions are over.
+    /// Removes the announcements of sessions that have ended.
     pub fn forget(&self, is_over: impl Fn(&Announcement) -> bool) {
         let mut listed = self.listed.lock();
         let before = listed.len();
@@ -82,7 +82,7 @@ impl TableLocks {
         self.count.store(listed.len(), Ordering::Release);
     }
 
-    /// Does anybody but `owner` lock the table against `mode`?
+    /// True if another transaction than `owner` has announced a lock that conflicts with `mode`.
     pub fn is_against(&self, table: Oid, mode: LockMode, owner: TxnId) -> bool {
         let listed = self.listed.lock();
         let of_table = listed.range((table, TxnId(0))..=(table, TxnId(u64::MAX)));
@@ -94,7 +94,7 @@ impl TableLocks {
     }
 }
 
-/// Here at once, on other nodes as they can be reached.
+/// Withdraws locally at once, and on other nodes in the background.
 pub(crate) fn withdraw(server: &Arc<Server>, owner: TxnId, tables: BTreeSet<Oid>) {
     server.table_locks.withdraw(owner, &tables);
     if server.views().cluster.is_none() {
@@ -108,7 +108,7 @@ pub(crate) fn withdraw(server: &Arc<Server>, owner: TxnId, tables: BTreeSet<Oid>
             if tell_all(&server, &question).await.is_ok() {
                 return;
             }
-            env.sleep(ASK_AGAIN * 10).await;
+            env.sleep(RETRY_INTERVAL * 10).await;
         }
     });
 }
@@ -122,8 +122,8 @@ async fn tell_all(server: &Arc<Server>, question: &PeerRequest) -> SqlResult<()>
 }
 
 impl Server {
-    /// Before the first session of the node: what locks are others about to take, or hold? Who announces from now on knows this
-    /// node already.
+    /// Fetches the announcements of all other nodes, before this node's first session. Later announcers already know
+    /// this node.
     pub async fn learn_table_locks(self: &Arc<Self>) -> SqlResult<()> {
         let Some(cluster) = self.views().cluster.clone() else { return Ok(()) };
         for node in cluster.nodes().await?.iter().filter(|row| row.live && row.node != self.config.node.0) {

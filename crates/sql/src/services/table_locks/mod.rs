@@ -28,7 +28,7 @@ pub(crate) use self::announced::{Announcement, TableLocks};
 use super::Server;
 use super::peers::PeerRequest;
 
-/// The tables that a use of `table` touches, and how: checks of foreign keys look for rows of the other table.
+/// The tables and weak lock modes that a use of `table` implies. Foreign key checks read the referenced table.
 pub(crate) fn modes_of(table: &Table, how: TableUse) -> impl Iterator<Item = (Oid, LockMode)> {
     let own = match how {
         TableUse::Read => LockMode::AccessShare,
@@ -39,7 +39,7 @@ pub(crate) fn modes_of(table: &Table, how: TableUse) -> impl Iterator<Item = (Oi
     std::iter::once((table.oid, own)).chain(targets.map(|target| (target, LockMode::RowShare)))
 }
 
-/// What one transaction has announced. Withdrawn when the transaction is over, which is when this is dropped.
+/// The table locks that one transaction has announced. Dropping it withdraws them.
 pub(crate) struct Announcer {
     server: Arc<Server>,
     owner: TxnId,
@@ -51,7 +51,7 @@ impl Announcer {
         Arc::new(Announcer { server, owner, modes: Mutex::default() })
     }
 
-    /// Tells every node that `table` is about to be locked; when this returns, all who use it against the lock are in its queue.
+    /// Tells every node that `table` is about to be locked. On return, all conflicting users are in the lock's queue.
     pub async fn announce(&self, table: Oid, mode: LockMode) -> SqlResult<()> {
         let mode = {
             let mut modes = self.modes.lock();
@@ -60,7 +60,8 @@ impl Announcer {
             *announced
         };
         let announcement = Announcement { table, owner: self.owner, node: self.server.config.node, mode };
-        // Here first: a node that starts now asks everybody, and is either told or among those who are asked.
+        // Announce locally first. A node that starts now queries all others, so it is either told or finds the
+        // announcement.
         let own = self.server.enter_users(announcement);
         own.await?;
         let Some(cluster) = self.server.views().cluster.clone() else { return Ok(()) };
@@ -70,16 +71,16 @@ impl Announcer {
         join_all(tell).await.into_iter().collect()
     }
 
-    /// Until the node has answered, or its sessions are known to be over.
+    /// Retries until the node has responded or its sessions are known to have ended.
     async fn tell(&self, node: NodeId, is_live: bool, announcement: Announcement) -> SqlResult<()> {
         let Some(cluster) = &self.server.views().cluster else { return Ok(()) };
         loop {
             let answer = self.server.ask(node, &PeerRequest::Announce(announcement)).await;
-            // One that does not live has no sessions, or starts just now and will ask by itself.
+            // A node that is not live has no sessions, or is just starting and will query the others.
             if answer.is_ok() || !is_live || cluster.is_session_over(node, self.owner.start()) {
                 return Ok(());
             }
-            self.server.config.env.sleep(announced::ASK_AGAIN).await;
+            self.server.config.env.sleep(announced::RETRY_INTERVAL).await;
         }
     }
 }
@@ -94,8 +95,8 @@ impl Drop for Announcer {
 }
 
 impl Server {
-    /// The part of an announcement that concerns this node: from here on its statements find it, and those transactions
-    /// that use the table already hold their weak lock when this returns.
+    /// Applies an announcement on this node. Later statements find it, and transactions that already use the table hold
+    /// their weak lock when this returns.
     pub(crate) fn enter_users(
         self: &Arc<Self>,
         announcement: Announcement,

@@ -1,6 +1,6 @@
-//! House rules as tests; each failure says what to do. The rules themselves are told in docs/internals/architecture.md.
+//! Checks the rules of docs/internals/architecture.md.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,7 @@ fn top() -> PathBuf {
     Path::new("../..").canonicalize().expect("the workspace is above this crate")
 }
 
-/// The crates in the order of the house, as the workspace lists them.
+/// The crates in dependency order, as the workspace lists them.
 fn members() -> Vec<String> {
     let manifest = std::fs::read_to_string(top().join("Cargo.toml")).expect("the workspace has a manifest");
     manifest
@@ -17,7 +17,7 @@ fn members() -> Vec<String> {
         .collect()
 }
 
-/// What each crate's `[dependencies]` names.
+/// The names in a crate's `[dependencies]`.
 fn dependencies(name: &str) -> Vec<String> {
     let manifest = std::fs::read_to_string(top().join("crates").join(name).join("Cargo.toml"))
         .expect("each member has a manifest");
@@ -40,20 +40,20 @@ fn the_crate_graph_is_the_golden_one() {
     let members = members();
     let mut graph = String::new();
     for name in &members {
-        let mut arrows: Vec<String> =
+        let mut edges: Vec<String> =
             dependencies(name).into_iter().filter(|dependency| members.contains(dependency)).collect();
-        arrows.sort_by_key(|arrow| members.iter().position(|member| member == arrow));
-        writeln!(graph, "{name} -> {}", if arrows.is_empty() { "nothing".to_owned() } else { arrows.join(", ") })
+        edges.sort_by_key(|edge| members.iter().position(|member| member == edge));
+        writeln!(graph, "{name} -> {}", if edges.is_empty() { "nothing".to_owned() } else { edges.join(", ") })
             .expect("writing to a string works");
     }
     let golden = std::fs::read_to_string(top().join("docs/internals/crate-graph.txt")).unwrap_or_default();
     assert!(
         graph == golden,
-        "The arrows between crates changed. If that is meant, write why into docs/internals/decisions/ and put this into docs/internals/crate-graph.txt:\n\n{graph}"
+        "The edges between crates changed. If that is meant, write why into docs/internals/decisions/ and put this into docs/internals/crate-graph.txt:\n\n{graph}"
     );
 }
 
-/// Where one binary has all tests of a crate, a file that it does not name would never run.
+/// A test file that `all.rs` does not declare would never run.
 #[test]
 fn no_test_is_forgotten() {
     for name in members() {
@@ -70,15 +70,12 @@ fn no_test_is_forgotten() {
 }
 
 #[test]
-fn arrows_point_upwards() {
+fn crates_depend_only_on_earlier_members() {
     let members = members();
     for (position, name) in members.iter().enumerate() {
         for dependency in dependencies(name) {
             if let Some(other) = members.iter().position(|member| *member == dependency) {
-                assert!(
-                    other < position,
-                    "{name} uses {dependency}, which is below it in the list of members: turn the arrow round"
-                );
+                assert!(other < position, "{name} uses {dependency}, which is below it in the list of members");
             }
         }
     }
@@ -87,7 +84,7 @@ fn arrows_point_upwards() {
 #[test]
 fn engines_stay_in_their_crates() {
     let only: BTreeMap<&str, &str> =
-        [("rocksdb", "storage"), ("raft", "ranges"), ("tonic", "rpc"), ("sqlparser", "sql"), ("pgwire", "pgfront")]
+        [("rocksdb", "storage"), ("raft", "ranges"), ("tonic", "rpc"), ("sqlparser", "syntax"), ("pgwire", "pgfront")]
             .into();
     for name in members() {
         for dependency in dependencies(&name) {
@@ -111,8 +108,6 @@ fn every_file_says_what_it_is() {
     assert!(silent.is_empty(), "begin each of these with a //! paragraph that says what it is:\n{}", silent.join("\n"));
 }
 
-/// A ratchet: long files are listed here with a limit, and the limits only go down.
-const LONG_FILES: &[(&str, usize)] = &[];
 const LINES_MAX: usize = 1000;
 
 #[test]
@@ -123,14 +118,68 @@ fn files_stay_short() {
         walk(&top.join("crates").join(name).join("src"), &mut |path, text| {
             let lines = text.lines().count();
             let relative = path.strip_prefix(&top).unwrap_or(path).display().to_string();
-            let limit =
-                LONG_FILES.iter().find(|(listed, _)| *listed == relative).map_or(LINES_MAX, |(_, limit)| *limit);
-            if lines > limit {
-                long.push(format!("{relative}: {lines} lines, limit {limit}"));
+            if lines > LINES_MAX {
+                long.push(format!("{relative}: {lines} lines, limit {LINES_MAX}"));
             }
         });
     }
     assert!(long.is_empty(), "split these by topic, one idea per file:\n{}", long.join("\n"));
+}
+
+#[test]
+fn every_dependency_is_used() {
+    let mut unused = Vec::new();
+    for name in members() {
+        let mut code = String::new();
+        walk(&top().join("crates").join(&name).join("src"), &mut |_, text| code.push_str(text));
+        // The code that is generated from .proto files names these.
+        let is_used = |crate_name: &str| {
+            code.contains(&format!("{}::", crate_name.replace('-', "_")))
+                || matches!(crate_name, "prost" | "tonic-prost")
+        };
+        let names = dependencies(&name).into_iter().filter(|dependency| !dependency.starts_with('#'));
+        unused
+            .extend(names.filter(|dependency| !is_used(dependency)).map(|dependency| format!("{name}: {dependency}")));
+    }
+    assert!(unused.is_empty(), "remove these dependencies:\n{}", unused.join("\n"));
+}
+
+/// For each folder directly below `src`, the sibling folders that its code names as `crate::folder`. Tests do not count.
+fn folder_imports(src: &Path) -> BTreeMap<String, BTreeSet<String>> {
+    let entries = std::fs::read_dir(src).expect("each crate has sources").flatten();
+    let folders: Vec<String> =
+        entries.filter(|entry| entry.path().is_dir()).map(|entry| entry.file_name().to_string_lossy().into()).collect();
+    let imports_of = |folder: &String| {
+        let mut imports = BTreeSet::new();
+        walk(&src.join(folder), &mut |path, text| {
+            let code = if path.ends_with("tests.rs") {
+                ""
+            } else {
+                text.split("#[cfg(test)]\nmod tests {").next().unwrap_or("")
+            };
+            for line in code.lines().filter(|line| !line.trim_start().starts_with("//")) {
+                let names = line.split("crate::").skip(1);
+                let names = names.filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && c != '_').next());
+                imports.extend(
+                    names.filter(|name| name != folder && folders.iter().any(|it| it == name)).map(str::to_owned),
+                );
+            }
+        });
+        (folder.clone(), imports)
+    };
+    folders.iter().map(imports_of).collect()
+}
+
+#[test]
+fn folders_do_not_import_each_other() {
+    for name in members() {
+        let mut graph = folder_imports(&top().join("crates").join(&name).join("src"));
+        while let Some(leaf) = graph.iter().find(|(_, imports)| imports.is_empty()).map(|(folder, _)| folder.clone()) {
+            graph.remove(&leaf);
+            graph.values_mut().for_each(|imports| imports.retain(|import| *import != leaf));
+        }
+        assert!(graph.is_empty(), "the folders of {name} have an import cycle among: {graph:?}");
+    }
 }
 
 fn walk(folder: &Path, see: &mut dyn FnMut(&Path, &str)) {
