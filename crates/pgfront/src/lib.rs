@@ -104,7 +104,9 @@ impl Front {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let _counted = Counted::among(&self.connections);
-        startup::serve(self, stream, client_address).await;
+        // Boxed, so that callers need no higher recursion limit to lay out their own futures.
+        let serving: env::BoxFuture<'_, ()> = Box::pin(startup::serve(self, stream, client_address));
+        serving.await;
     }
 
     /// Connections open now.

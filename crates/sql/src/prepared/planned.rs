@@ -16,8 +16,6 @@ pub struct Planned {
     pub plan: Plan,
     pub params: Vec<SqlType>,
     pub slots: usize,
-    /// The slots of a routine's variables that the plan reads.
-    pub variables: Vec<usize>,
     pub tables: Vec<(Table, TableUse)>,
     /// The command tag without its row count.
     pub tag: &'static str,
@@ -54,7 +52,7 @@ pub struct PlanSettings {
 
 impl Planned {
     pub fn new(prepared: &Prepared, bound: Bound, reads: CatalogReads, settings: Arc<PlanSettings>) -> Planned {
-        let Bound { plan, params, slots, tables, lifted, variables, calls_volatile_routine, .. } = bound;
+        let Bound { plan, params, slots, tables, lifted, calls_volatile_routine, .. } = bound;
         let writes = any_node(&plan, &Node::is_write);
         let is_historic = prepared.statement.as_ref().is_some_and(|statement| statement.system_time().is_some());
         Planned {
@@ -73,7 +71,6 @@ impl Planned {
             plan,
             params,
             slots,
-            variables,
             tables,
         }
     }

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
-use expr::Oid;
 use keyspace::TxnId;
 use parking_lot::Mutex;
 use txn::{LockHandle, Transaction};

@@ -176,31 +176,6 @@ pub(crate) fn split_identifiers(text: &str) -> Option<Vec<String>> {
     }
 }
 
-/// A name with its qualifiers, as `regclass` reads it.
-pub(crate) fn split_qualified(text: &str) -> Option<Vec<String>> {
-    let mut names = Vec::new();
-    let mut rest = text.trim();
-    loop {
-        let name;
-        if let Some(quoted) = rest.strip_prefix('"') {
-            (name, rest) = take_quoted(quoted)?;
-        } else {
-            let end = rest.find('.').unwrap_or(rest.len());
-            name = rest[..end].trim_end().to_lowercase();
-            if name.is_empty() || name.contains(char::is_whitespace) {
-                return None;
-            }
-            rest = &rest[end..];
-        }
-        names.push(name);
-        rest = rest.trim_start();
-        if rest.is_empty() {
-            return Some(names);
-        }
-        rest = rest.strip_prefix('.')?.trim_start();
-    }
-}
-
 /// After the opening quote; a doubled quote stands for itself.
 fn take_quoted(text: &str) -> Option<(String, &str)> {
     let mut name = String::new();

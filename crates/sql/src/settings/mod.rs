@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use check::{split_identifiers, split_qualified};
+pub(crate) use check::split_identifiers;
 pub(crate) use definition::{Definition, Kind, SettingId, definitions, find};
 use expr::{ByteaOutput, DateStyle, IntervalStyle, TimeZone};
 pub(crate) use login::stored_text;
 pub(crate) use overrides::Overridden;
-pub(crate) use value::{Value, parse_bool};
+pub(crate) use value::Value;
 
 use catalog::Catalog;
 use catalog::SqlError;

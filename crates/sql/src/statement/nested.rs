@@ -59,11 +59,6 @@ impl StatementContext {
         planning::plan(self, prepared, &self.catalog())
     }
 
-    /// True if a plan that was made earlier is still valid.
-    pub fn is_current(&self, planned: &Planned) -> bool {
-        planned.is_valid(&self.catalog(), &planning::plan_settings(self))
-    }
-
     /// A context for expressions that read no table. It must be dropped before the transaction ends.
     pub fn evaluator(&self) -> SqlResult<Context> {
         let open = self.session.open();
@@ -169,8 +164,6 @@ pub struct Subtransaction {
 }
 
 impl Subtransaction {
-    pub fn release(self) {}
-
     pub async fn rollback(self) -> SqlResult<()> {
         transaction::rollback_to(&self.session, self.depth).await
     }

@@ -21,8 +21,8 @@ use executor::write::Modification;
 use executor::{BATCH_ROWS, Context, PlanRef, Scope};
 use planner::plan::Node;
 use syntax::ast::{
-    Alias, AssignTarget, CopySource, CopyStatement, Expr, ExprKind, Insert, ObjectName, Query, QueryBody, Select,
-    Statement, TableRef, Target,
+    Alias, AssignTarget, CopySource, CopyStatement, Expr, ExprKind, Insert, ObjectName, QueryBody, Select, Statement,
+    TableRef, Target,
 };
 
 /// Returns the number of rows.

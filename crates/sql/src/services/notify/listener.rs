@@ -116,7 +116,9 @@ impl Listener {
         }
         self.server.channels.unsubscribe(self.session, channels);
         let mut subscribed = self.subscribed.lock();
-        channels.iter().for_each(|channel| drop(subscribed.channels.remove(channel)));
+        for channel in channels {
+            subscribed.channels.remove(channel);
+        }
         if subscribed.channels.is_empty() {
             subscribed.mailbox = Arc::default();
         }
