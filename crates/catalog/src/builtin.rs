@@ -1,5 +1,5 @@
-//! What every database has without a row in the catalog: the schemas `pg_catalog`, `information_schema` and `cairn`
-//! with their relations, whose rows are made from memory.
+//! The objects that every database has without stored descriptors: the schemas `pg_catalog`, `information_schema` and
+//! `cairn`, and their relations.
 
 use std::sync::{Arc, LazyLock};
 
@@ -10,10 +10,10 @@ use super::{SchemaDescriptor, Table};
 
 pub const PG_CATALOG: Oid = Oid(11);
 pub const INFORMATION_SCHEMA: Oid = Oid(13_207);
-/// Below PostgreSQL's own numbers for what is made while a cluster is initialised.
+/// It is below the OIDs that PostgreSQL assigns during `initdb`.
 pub const CAIRN: Oid = Oid(9_000);
 
-/// The superuser that exists from the start (PostgreSQL's number for it).
+/// The bootstrap superuser, with PostgreSQL's OID.
 pub const ROOT: Oid = Oid(10);
 
 pub fn schemas() -> &'static [Arc<SchemaDescriptor>] {
@@ -39,7 +39,7 @@ pub fn relation_named(schema: Oid, name: &str) -> Option<&'static Table> {
     virtual_relations::by_name(schema, name).map(|relation| &relation.table)
 }
 
-/// By name.
+/// Sorted by name.
 pub fn relations_in(schema: Oid) -> Vec<&'static Table> {
     let all = virtual_relations::all().iter().map(|relation| &relation.table);
     let mut tables: Vec<_> = all.filter(|table| table.schema == schema).collect();

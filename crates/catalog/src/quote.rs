@@ -1,18 +1,17 @@
-//! Names as they stand in SQL text.
+//! Quoting and parsing of names and literals.
 
 pub use expr::quote_identifier as quote_ident;
 
 use crate::SqlError;
 use crate::SqlResult;
 
-/// In single quotes; with `E` and doubled backslashes where it has any.
+/// A string literal. It uses the `E` syntax if the text contains a backslash.
 pub fn quote_literal(text: &str) -> String {
     let doubled = text.replace('\'', "''");
     if text.contains('\\') { format!(" E'{}'", doubled.replace('\\', "\\\\")) } else { format!("'{doubled}'") }
 }
 
-/// The parts of a name as SQL writes it, perhaps qualified (`a."B".c`): what regclass and its sisters read. 42602 if it
-/// is none.
+/// The parts of a possibly qualified name (`a."B".c`), as the `reg*` types read it. Fails with 42602 if it is malformed.
 pub fn split_name(text: &str) -> SqlResult<Vec<String>> {
     let invalid = || SqlError::new(sqlstate::INVALID_NAME, "invalid name syntax");
     let mut parts = Vec::new();

@@ -10,7 +10,7 @@ use txn::{SequenceOptions, SequenceRequest, TxnClient, TxnResult};
 
 use super::SequenceDescriptor;
 
-/// Where the sequence's value is.
+/// The key of the sequence's value.
 pub fn value_key(storage: TableId) -> Key {
     let mut key = Vec::with_capacity(12);
     put_uint(&mut key, storage.0);

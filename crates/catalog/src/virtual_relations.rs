@@ -33,7 +33,7 @@ static RELATIONS: LazyLock<Relations> = LazyLock::new(|| {
     Relations { all, by_oid, by_name }
 });
 
-/// By OID.
+/// Sorted by OID.
 pub fn all() -> &'static [VirtualRelation] {
     &RELATIONS.all
 }

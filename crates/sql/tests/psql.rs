@@ -1,8 +1,8 @@
-//! What psql asks for its backslash commands, and what PostgreSQL 15 answers.
+//! The queries behind psql's backslash commands, with the results of PostgreSQL 15.
 //!
 //! A script (tests/psql) is what `psql -E` prints for the commands that stand above the queries, over the tables of
 //! [`TABLES`] in PostgreSQL 15. Under each query are its rows, `-- => value|value`; `{part}` is the OID of `part`, `*`
-//! alone is a value that is not compared. Sizes, owners, the template databases and the text of views are as they are here.
+//! alone is a value that is not compared. Sizes, owners and the template databases are Cairn's.
 
 use crate::support::{block_on, connect, run, server};
 use sql::session::Session;
@@ -31,7 +31,7 @@ struct Query {
     expected: Vec<String>,
 }
 
-/// Queries are parted by empty lines.
+/// Queries are separated by empty lines.
 fn queries(script: &str) -> Vec<Query> {
     let paragraphs = script.split("\n\n").filter(|paragraph| !paragraph.trim().is_empty());
     let query = |paragraph: &str| {

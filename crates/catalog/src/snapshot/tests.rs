@@ -132,3 +132,75 @@ fn renaming_a_schema_keeps_what_is_in_it() {
     assert_eq!(found(&catalog, &["public"], Some("shop"), "item"), None);
     assert_eq!(catalog.table(Oid(16_403)).and_then(|t| t.storage()), Some(TableId(16_403)));
 }
+
+/// The reads of resolving `name` under the search path `public, shop`.
+fn reads_of(catalog: &Catalog, name: &str) -> CatalogReads {
+    let recording = catalog.recording();
+    found(&recording, &["extra", "public", "shop"], None, name);
+    recording.reads()
+}
+
+fn changed(change: impl FnOnce(&mut Catalog), catalog: &Catalog) -> Catalog {
+    let mut catalog = catalog.clone();
+    change(&mut catalog);
+    catalog
+}
+
+#[test]
+fn reads_stay_valid_until_an_object_or_a_lookup_changes() {
+    let catalog = catalog();
+    let reads = reads_of(&catalog, "item");
+    let create = |name: &'static str| {
+        move |catalog: &mut Catalog| catalog.put_own(testing::table(Oid(16_600), PUBLIC, name, &[]).into())
+    };
+    let alter = |oid| {
+        move |catalog: &mut Catalog| catalog.put_own(TableDescriptor::clone(catalog.table(Oid(oid)).unwrap()).into())
+    };
+    let schema = SchemaDescriptor { oid: Oid(16_601), database: DB, name: "extra".into(), owner: Oid(10) };
+    assert!(reads.is_valid(&changed(create("other"), &catalog)));
+    assert!(reads.is_valid(&changed(alter(16_401), &catalog)));
+    assert!(!reads.is_valid(&changed(alter(16_403), &catalog)), "the table changed");
+    assert!(!reads.is_valid(&changed(create("item"), &catalog)), "another table hides it");
+    assert!(!reads.is_valid(&changed(|catalog| catalog.put_own(schema.into()), &catalog)), "the search path changed");
+    assert!(reads.is_valid(&catalog));
+}
+
+#[test]
+fn temporary_objects_outlive_their_transaction_and_are_never_own_changes() {
+    let base = catalog();
+    let mut session = base.clone();
+    session.put_own(SchemaDescriptor::temporary(Oid(16_600), DB, 7, Oid(10)).into());
+    session.put_own(testing::table(Oid(16_601), Oid(16_600), "t", &[]).into());
+    assert!(!session.has_own_changes());
+    assert!(!reads_of(&base, "t").is_valid(&session));
+    session.remove_own(DescriptorKind::Relation, Oid(16_403));
+
+    let next = Arc::new(session).after_commit().unwrap().rebase(&base);
+    assert_eq!(found(&next, &["public"], None, "t"), Some(16_601));
+    assert_eq!(found(&next, &["public", "pg_temp"], None, "t"), Some(16_401));
+    assert_eq!(found(&next, &["public"], Some("pg_temp"), "t"), Some(16_601));
+    assert_eq!(next.search_path(DB, "root", &["public"]).creation(), Some(PUBLIC));
+    assert!(next.table(Oid(16_403)).is_some(), "permanent objects come from the base");
+}
+
+#[test]
+fn the_dependency_graph_follows_changes() {
+    let mut catalog = catalog();
+    let mut child = testing::table(Oid(16_600), PUBLIC, "child", &[("item", SqlType::INT8)]);
+    child.foreign_keys.push(ForeignKeyDescriptor::new(
+        Oid(16_601),
+        "key",
+        vec![ColumnId(1)],
+        Oid(16_403),
+        vec![ColumnId(1)],
+    ));
+    catalog.put_own(child.into());
+    let key = ObjectId::Constraint { table: Oid(16_600), constraint: Oid(16_601) };
+    let depends = |catalog: &Catalog, on| catalog.dependents(on).iter().any(|edge| edge.dependent == key);
+    let (table, index) = (ObjectId::Relation(Oid(16_403)), ObjectId::Index { table: Oid(16_403), index: Oid(16_500) });
+    assert!(depends(&catalog, table) && depends(&catalog, index));
+    assert!(!depends(&catalog, ObjectId::Relation(Oid(16_401))));
+
+    catalog.remove_own(DescriptorKind::Relation, Oid(16_600));
+    assert!(!depends(&catalog, table) && !depends(&catalog, index));
+}

@@ -1,4 +1,4 @@
-//! The schema `cairn`: the cluster as SQL sees it.
+//! The schema `cairn`: the state of the cluster.
 
 use expr::{Datum, Oid, Row};
 use keyspace::{Key, TableId, encoding};
@@ -80,7 +80,7 @@ async fn placement_log(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<
     Ok(lines.collect())
 }
 
-/// The table of any database whose rows a range begins with.
+/// The table, in any database, that contains the start key of a range.
 fn table_at<'a>(cx: &VirtualContext<'a>, key: &Key) -> Option<&'a Table> {
     let mut rest: &[u8] = key;
     let storage = TableId(encoding::take_uint(&mut rest)?);

@@ -1,5 +1,5 @@
-//! `cairn.transactions`, `cairn.locks` and `pg_locks`: the open transactions of all nodes' sessions, what they have locked, and
-//! whom they wait for. A node that does not answer at once is left out.
+//! `cairn.transactions`, `cairn.locks` and `pg_locks`: the open transactions on all nodes, with the locks that they hold
+//! and wait for. A node that does not respond promptly is left out.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use catalog::SqlResult;
 use catalog::rows::parse_table_lock_key;
 use executor::write::NamedKey;
 
-/// What a key is that somebody has locked, or wants to.
+/// The object that a locked key stands for.
 enum Locked {
     Table(Oid),
     Advisory(LockName),
@@ -27,7 +27,7 @@ enum Locked {
 struct Lock {
     locked: Locked,
     mode: LockMode,
-    /// Written down by a statement, not taken from anybody.
+    /// A weak table lock, which the transaction only records locally.
     by_use: bool,
 }
 
@@ -82,7 +82,7 @@ pub(super) async fn locks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResu
     Ok(rows)
 }
 
-/// PostgreSQL lists locks on tables and advisory locks; of those on rows only that somebody waits for another one's transaction.
+/// PostgreSQL lists locks on tables and advisory locks; a row lock appears only as a wait for the holder's transaction.
 pub(super) async fn pg_locks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let (waits, transactions, advisory) =
         futures::join!(waits(cx), peers::all_transactions(cx.views), peers::all_advisory_locks(cx.views));
@@ -93,7 +93,7 @@ pub(super) async fn pg_locks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlR
         for lock in locks_of(cx, transaction).iter().filter(|lock| !matches!(lock.locked, Locked::Row { .. })) {
             rows.push(pg_lock(equal, holder, transaction.database, lock, true));
         }
-        // A transaction that waits for several holders waits for one lock all the same.
+        // A transaction that waits for several holders still waits for only one lock.
         let mut seen = Vec::new();
         for wait in waits_of(&waits, transaction) {
             if !seen.contains(&&wait.key) {
@@ -179,7 +179,7 @@ fn locked_at(cx: &VirtualContext<'_>, database: Oid, key: &Key) -> Locked {
     Locked::Row { table: named.map(|named| named.table.oid), text }
 }
 
-/// As PostgreSQL calls it. The queues of advisory locks know modes of rows.
+/// PostgreSQL's name of the mode. Advisory locks are queued in the modes of row locks.
 fn mode_in_words(locked: &Locked, mode: LockMode) -> &'static str {
     match (locked, mode) {
         (Locked::Advisory(_), LockMode::Share) => "ShareLock",

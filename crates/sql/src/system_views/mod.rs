@@ -201,16 +201,15 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_views" => view::views(cx, equal),
         "pg_indexes" => view::indexes(cx, equal),
         "pg_sequences" => return view::sequences(cx, equal).await,
-        "pg_stat_all_tables" => stat::tables(cx, equal),
-        "pg_stat_user_tables" => stat::user_tables(cx, equal),
-        "pg_stat_user_indexes" => stat::user_indexes(cx, equal),
         "pg_stat_database" => stat::databases(cx, equal),
         "pg_stat_activity" => return stat::activity(cx, equal).await,
         "pg_settings" => stat::settings(cx, equal),
         "pg_locks" => return locks::pg_locks(cx, equal).await,
         "pg_prepared_statements" => stat::prepared(cx, equal),
         "pg_cursors" => stat::cursors(cx, equal),
-        name => return fixed::rows(name, equal),
+        name => return stat::relations(cx, equal).map_or_else(|| fixed::rows(name, equal), Ok),
     };
     Ok(rows)
 }
+#[cfg(test)]
+mod tests;

@@ -1,4 +1,4 @@
-//! `pg_authid`, `pg_roles` and their kin.
+//! `pg_authid`, `pg_roles` and the other catalogs of roles.
 
 use expr::{Datum, EvalContext, Oid, Row, SqlType};
 
@@ -6,7 +6,7 @@ use super::VirtualContext;
 use super::row::{Equal, row};
 use catalog::RoleDescriptor;
 
-/// What stands for a password that is not shown.
+/// Shown in place of a password.
 const HIDDEN: &str = "********";
 
 fn found<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>, oid: &str, name: &str) -> Vec<&'a RoleDescriptor> {

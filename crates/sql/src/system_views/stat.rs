@@ -1,6 +1,6 @@
-//! What sessions and statistics show: `pg_stat_activity`, `pg_settings`, `pg_stat_user_tables`, …
+//! Sessions, settings and statistics: `pg_stat_activity`, `pg_settings`, `pg_stat_user_tables` and their relatives.
 //!
-//! Nobody counts what is read and written per table yet: the counters are 0, times NULL.
+//! Reads and writes are not counted per relation, so the counters are 0 and the times are NULL.
 
 use std::collections::BTreeMap;
 
@@ -13,67 +13,43 @@ use crate::services::advisory::LockName;
 use crate::services::providers::{ActivityRow, SettingRow, WaitRow};
 use catalog::SqlResult;
 use catalog::rows::parse_table_lock_key;
-use catalog::{DatabaseDescriptor, RelationKind, Table};
+use catalog::{ColumnDescriptor, DatabaseDescriptor, IndexDescriptor, RelationKind, Table};
 
-fn own_tables<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> Vec<&'a Table> {
-    let is_table = |table: &&Table| matches!(table.kind, RelationKind::Table { .. });
-    match equal.oid("relid") {
-        Some(oid) => cx.catalog.table(oid).filter(is_table).into_iter().collect(),
-        None => cx.own_relations().into_iter().filter(is_table).collect(),
-    }
-}
-
-macro_rules! table_row {
-    ($cx:expr, $relation:expr, $table:expr) => {
-        row! { $relation;
-            relid: $table.oid,
-            schemaname: $cx.schema_name($table.schema),
-            relname: &$table.name,
-            seq_scan: 0_i64,
-            seq_tup_read: 0_i64,
-            idx_scan: 0_i64,
-            idx_tup_fetch: 0_i64,
-            n_tup_ins: 0_i64,
-            n_tup_upd: 0_i64,
-            n_tup_del: 0_i64,
-            n_tup_hot_upd: 0_i64,
-            n_live_tup: 0_i64,
-            n_dead_tup: 0_i64,
-            n_mod_since_analyze: 0_i64,
-            n_ins_since_vacuum: 0_i64,
-            vacuum_count: 0_i64,
-            autovacuum_count: 0_i64,
-            analyze_count: 0_i64,
-            autoanalyze_count: 0_i64,
-        }
+/// `pg_stat[io|_xact]_{all,user,sys}_{tables,indexes,sequences}`; `None` for any other relation.
+pub(super) fn relations(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Vec<Row>> {
+    let view = &equal.relation.table;
+    let [kind, scope, _] = view.name.strip_prefix("pg_stat")?.rsplitn(3, '_').collect::<Vec<_>>()[..] else {
+        return None;
     };
-}
-
-pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    own_tables(cx, equal).into_iter().map(|table| table_row!(cx, equal.relation, table)).collect()
-}
-
-pub(super) fn user_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    own_tables(cx, equal).into_iter().map(|table| table_row!(cx, equal.relation, table)).collect()
-}
-
-pub(super) fn user_indexes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let of = |table: &Table| {
-        let make = |index: &catalog::IndexDescriptor| {
-            row! { equal.relation;
-                relid: table.oid,
-                indexrelid: index.oid,
-                schemaname: cx.schema_name(table.schema),
-                relname: &table.name,
-                indexrelname: &index.name,
-                idx_scan: 0_i64,
-                idx_tup_read: 0_i64,
-                idx_tup_fetch: 0_i64,
-            }
+    let make = |table: &Table, index: Option<&IndexDescriptor>| {
+        let value = |column: &ColumnDescriptor| match column.name.as_str() {
+            "relid" => table.oid.to_datum(),
+            "schemaname" => cx.schema_name(table.schema).to_datum(),
+            "relname" => (&table.name).to_datum(),
+            "indexrelid" => index.map(|index| index.oid).to_datum(),
+            "indexrelname" => index.map(|index| &index.name).to_datum(),
+            _ => (column.ty == SqlType::INT8).then_some(0_i64).to_datum(),
         };
-        table.named_indexes().map(make).collect::<Vec<_>>()
+        view.columns.iter().map(value).collect()
     };
-    own_tables(cx, equal).into_iter().flat_map(of).collect()
+    let tables = match scope {
+        "all" | "user" => cx.relations_with(equal.oid("relid")).into_iter(),
+        "sys" => Vec::new().into_iter(),
+        _ => return None,
+    };
+    Some(match kind {
+        "tables" => {
+            tables.filter(|table| table.stores_rows() || table.is_table()).map(|table| make(table, None)).collect()
+        }
+        "indexes" => {
+            tables.flat_map(|table| table.named_indexes().map(move |index| make(table, Some(index)))).collect()
+        }
+        "sequences" => tables
+            .filter(|table| matches!(table.kind, RelationKind::Sequence(_)))
+            .map(|table| make(table, None))
+            .collect(),
+        _ => return None,
+    })
 }
 
 pub(super) fn databases(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
@@ -106,12 +82,12 @@ fn activity_rows(cx: &VirtualContext<'_>) -> Vec<ActivityRow> {
     cx.views.sessions.as_ref().map(|sessions| sessions.activity()).unwrap_or_default()
 }
 
-/// The sessions of this node that wait for a lock, with PostgreSQL's name for the wait. Other nodes are asked only if
-/// somebody besides the session that asks is at work.
+/// The sessions of this node that wait for a lock, with PostgreSQL's name for the wait. Other nodes are contacted only if
+/// another session is active.
 async fn lock_waits(cx: &VirtualContext<'_>, sessions: &[ActivityRow]) -> SqlResult<BTreeMap<u32, &'static str>> {
-    let is_at_work = |session: &ActivityRow| session.state == "active" && session.session != cx.session;
+    let is_active = |session: &ActivityRow| session.state == "active" && session.session != cx.session;
     let (Some(cluster), Some(own)) = (&cx.views.cluster, &cx.views.sessions) else { return Ok(BTreeMap::new()) };
-    if !sessions.iter().any(is_at_work) {
+    if !sessions.iter().any(is_active) {
         return Ok(BTreeMap::new());
     }
     let waits = cluster.waits().await?;

@@ -100,3 +100,41 @@ pub(super) fn element_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<R
     let tables = relations(cx, equal, "object_schema", "object_name").into_iter();
     tables.flat_map(|table| table.visible_columns().filter_map(move |column| of(table, column))).collect()
 }
+
+pub(super) fn column_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |table: &Table, column: &ColumnDescriptor| {
+        let ty = DataType::of(cx, column.ty);
+        row! { equal.relation;
+            udt_catalog: cx.database_name(),
+            udt_schema: ty.udt_schema,
+            udt_name: ty.udt_name,
+            table_catalog: cx.database_name(),
+            table_schema: cx.schema_name(table.schema),
+            table_name: &table.name,
+            column_name: &column.name,
+        }
+    };
+    let tables = relations(cx, equal, "table_schema", "table_name").into_iter();
+    tables.flat_map(|table| table.visible_columns().map(move |column| make(table, column))).collect()
+}
+
+/// The columns that generated columns are computed from.
+pub(super) fn generated_from(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for table in relations(cx, equal, "table_schema", "table_name") {
+        for column in table.visible_columns() {
+            let sources =
+                column.generated.iter().flat_map(|expression| expression.columns()).filter_map(|id| table.column(id));
+            rows.extend(sources.map(|source| {
+                row! { equal.relation;
+                    table_catalog: cx.database_name(),
+                    table_schema: cx.schema_name(table.schema),
+                    table_name: &table.name,
+                    column_name: &source.name,
+                    dependent_column: &column.name,
+                }
+            }));
+        }
+    }
+    rows
+}

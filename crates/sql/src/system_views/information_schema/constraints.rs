@@ -11,7 +11,7 @@ use catalog::{
     ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor, action_keywords,
 };
 
-/// NOT NULL is a constraint here, with a name made of numbers.
+/// The standard treats NOT NULL as a check constraint. PostgreSQL builds its name from OIDs.
 fn not_null_name(table: &TableDescriptor, column: &ColumnDescriptor) -> String {
     format!("{}_{}_{}_not_null", table.schema, table.oid, column.attnum)
 }

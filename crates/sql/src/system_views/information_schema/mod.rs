@@ -8,6 +8,7 @@ mod data_type;
 mod roles;
 mod routines;
 mod tables;
+mod usage;
 mod user_types;
 
 use expr::Row;
@@ -44,10 +45,12 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<
         "tables" => tables::tables(cx, equal),
         "views" => tables::views(cx, equal),
         "sequences" => tables::sequences(cx, equal),
-        "view_table_usage" => tables::view_tables(cx, equal),
         "character_sets" => tables::character_sets(cx, equal),
         "collations" => tables::collations(cx, equal),
         "columns" => columns::columns(cx, equal),
+        "column_udt_usage" => columns::column_types(cx, equal),
+        "column_column_usage" => columns::generated_from(cx, equal),
+        "domain_udt_usage" => user_types::domain_types(cx, equal),
         "element_types" => columns::element_types(cx, equal),
         "table_constraints" => constraints::table_constraints(cx, equal),
         "key_column_usage" => constraints::key_columns(cx, equal),
@@ -71,7 +74,8 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<
         "role_table_grants" => roles::role_table_grants(cx, equal),
         "column_privileges" => roles::column_privileges(cx, equal),
         name if EMPTY.contains(&name) => Vec::new(),
-        name => return Err(SqlError::not_supported(format!("relation \"information_schema.{name}\""))),
+        name => usage::rows(cx, equal)
+            .ok_or_else(|| SqlError::not_supported(format!("relation \"information_schema.{name}\"")))?,
     };
     Ok(rows)
 }

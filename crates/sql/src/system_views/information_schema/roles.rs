@@ -1,4 +1,4 @@
-//! Roles and privileges. An owner has all privileges on what is his; nothing else is kept yet.
+//! Roles and privileges. An owner has all privileges on its objects. No other privileges are stored.
 
 use expr::Row;
 
@@ -22,7 +22,7 @@ pub(super) fn enabled(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     roles.map(|role| row! { equal.relation; role_name: &role.name }).collect()
 }
 
-/// Memberships, those with the admin option alone or all.
+/// All memberships, or only those with the admin option.
 fn memberships<'a>(cx: &VirtualContext<'a>, admin_only: bool) -> Vec<(&'a str, &'a str, bool)> {
     let mut found = Vec::new();
     for role in cx.catalog.roles() {

@@ -10,7 +10,7 @@ use super::yes_or_no;
 use crate::system_views::VirtualContext;
 use crate::system_views::row::{Equal, row};
 
-fn specific_name(routine: &RoutineDescriptor) -> String {
+pub(super) fn specific_name(routine: &RoutineDescriptor) -> String {
     format!("{}_{}", routine.name, routine.oid)
 }
 

@@ -8,7 +8,7 @@ use crate::system_views::class::relkind;
 use crate::system_views::row::{Equal, row};
 use crate::system_views::updatable::{has_instead_trigger, is_updatable};
 use crate::system_views::{VirtualContext, view_definition};
-use catalog::{CheckOption, ObjectId, RelationKind, Table, TriggerEvent};
+use catalog::{CheckOption, RelationKind, Table, TriggerEvent};
 
 pub(super) fn catalog_name(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     vec![row! { equal.relation; catalog_name: cx.database_name() }]
@@ -98,27 +98,6 @@ pub(super) fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> 
 fn is_identity(cx: &VirtualContext<'_>, sequence: &catalog::SequenceDescriptor) -> bool {
     let column = sequence.owned_by.and_then(|(table, column)| cx.catalog.table(table)?.column(column));
     column.is_some_and(|column| column.identity.is_some())
-}
-
-pub(super) fn view_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let of = |view: &Table| {
-        let used = view.query().into_iter().flat_map(|query| &query.depends_on).filter_map(|object| match object {
-            ObjectId::Relation(oid) => cx.catalog.table(*oid),
-            _ => None,
-        });
-        let make = |table: &Table| {
-            row! { equal.relation;
-                view_catalog: cx.database_name(),
-                view_schema: cx.schema_name(view.schema),
-                view_name: &view.name,
-                table_catalog: cx.database_name(),
-                table_schema: cx.schema_name(table.schema),
-                table_name: &table.name,
-            }
-        };
-        used.map(make).collect::<Vec<_>>()
-    };
-    relations(cx, equal, "view_schema", "view_name").into_iter().flat_map(of).collect()
 }
 
 pub(super) fn character_sets(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {

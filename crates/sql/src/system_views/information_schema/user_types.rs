@@ -38,6 +38,21 @@ pub(super) fn domains(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     all_domains(cx).map(make).collect()
 }
 
+pub(super) fn domain_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |(ty, domain): (&TypeDescriptor, &DomainDefinition)| {
+        let base = DataType::of(cx, domain.base);
+        row! { equal.relation;
+            udt_catalog: cx.database_name(),
+            udt_schema: base.udt_schema,
+            udt_name: base.udt_name,
+            domain_catalog: cx.database_name(),
+            domain_schema: cx.schema_name(ty.schema),
+            domain_name: &ty.name,
+        }
+    };
+    all_domains(cx).map(make).collect()
+}
+
 pub(super) fn domain_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |ty: &TypeDescriptor, name: &str| {
         row! { equal.relation;
