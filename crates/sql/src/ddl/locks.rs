@@ -3,7 +3,7 @@
 //! They wait for open writers and block new ones. Unlike in PostgreSQL they do not block readers, which read the schema
 //! and the rows at their own snapshot.
 
-use catalog::{Catalog, RelationKind, SearchPath, Table};
+use catalog::{Catalog, SearchPath, Table};
 use syntax::ast::{
     AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DropBehavior, ObjectKind, ObjectName,
     ReindexKind, TableConstraint, TableConstraintKind, TableElement,
@@ -17,10 +17,30 @@ const CHANGE: LockMode = LockMode::Exclusive;
 
 /// The tables to lock, in order. A caller that had to wait for one must reload the catalog and call this again.
 pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Vec<(Table, LockMode)> {
+    let mut named = Vec::new();
+    tables_of(statement, &mut |name, mode| named.extend(table_behind(catalog, path, name).map(|table| (table, mode))));
+    let reached = reached_by_cascade(statement, catalog, path).into_iter().map(|table| (table, CHANGE));
     let mut locks = Vec::new();
-    tables_of(statement, &mut |name, mode| locks.extend(table_behind(catalog, path, name).map(|table| (table, mode))));
-    locks.extend(reached_by_cascade(statement, catalog, path).into_iter().map(|table| (table, CHANGE)));
+    for (table, mode) in named.into_iter().chain(reached).filter(|(table, _)| !table.is_temporary()) {
+        // A change of the list of partitions affects the default partition, but not the others.
+        let members = match table.partition_scheme().filter(|_| changes_partitions(statement)) {
+            Some(scheme) => {
+                [&table].into_iter().chain(scheme.default_partition().and_then(|oid| catalog.table(oid))).collect()
+            }
+            None => catalog.partition_tree(&table),
+        };
+        locks.extend(members.into_iter().map(|member| (member.clone(), mode)));
+    }
     locks
+}
+
+fn changes_partitions(statement: &Ddl) -> bool {
+    use AlterTableAction::{AttachPartition, DetachPartition};
+    match statement {
+        Ddl::CreateTable(create) => create.partition_of.is_some(),
+        Ddl::AlterTable(alter) => matches!(alter.actions[..], [AttachPartition { .. } | DetachPartition { .. }]),
+        _ => false,
+    }
 }
 
 /// Tables that the statement affects without naming them.
@@ -44,7 +64,7 @@ fn reached_by_cascade(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> 
         Ddl::Drop(drop) if drop.kind == ObjectKind::Schema && drop.behavior == DropBehavior::Cascade => {
             let schema = |name: &ObjectName| catalog.schema(path.database, name.name.as_str());
             let relations = drop.names.iter().filter_map(schema).flat_map(|schema| catalog.relations_in(schema.oid));
-            relations.filter(|table| matches!(table.kind, RelationKind::Table { .. })).cloned().collect()
+            relations.filter(|table| table.is_table()).cloned().collect()
         }
         Ddl::AlterTable(alter) => {
             let Some(table) = table_behind(catalog, path, &alter.name) else { return Vec::new() };
@@ -77,14 +97,24 @@ fn table_behind(catalog: &Catalog, path: &SearchPath, name: &ObjectName) -> Opti
     let (schema, name) = (name.schema.as_ref().map(|schema| schema.as_str()), name.name.as_str());
     let table = catalog.resolve_relation(path, schema, name);
     let table = table.or_else(|| catalog.index_by_name(path, schema, name).map(|(table, _)| table));
-    table.filter(|table| matches!(table.kind, RelationKind::Table { .. })).cloned()
+    table.filter(|table| table.is_table() || table.stores_rows()).cloned()
 }
 
 fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
-    let is_of_table =
-        |kind| matches!(kind, ObjectKind::Table | ObjectKind::Index | ObjectKind::Column | ObjectKind::Constraint);
+    let is_of_table = |kind| {
+        matches!(
+            kind,
+            ObjectKind::Table
+                | ObjectKind::Index
+                | ObjectKind::Column
+                | ObjectKind::Constraint
+                | ObjectKind::Trigger
+                | ObjectKind::MaterializedView
+        )
+    };
     match statement {
         Ddl::CreateTable(create) => {
+            create.partition_of.iter().for_each(|clause| found(&clause.parent, CHANGE));
             for element in &create.elements {
                 match element {
                     TableElement::Column(column) => of_column(column, found),
@@ -93,6 +123,8 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
                 }
             }
         }
+        Ddl::CreateTrigger(create) => found(&create.table, LockMode::ShareRowExclusive),
+        Ddl::RefreshMaterializedView { name, .. } => found(name, CHANGE),
         Ddl::CreateIndex(create) if create.concurrently => found(&create.table, LockMode::ShareUpdateExclusive),
         Ddl::CreateIndex(create) => found(&create.table, LockMode::TableShare),
         Ddl::AlterTable(alter) if is_of_table(alter.kind) => {
@@ -102,6 +134,8 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
                 match action {
                     AlterTableAction::AddColumn { column, .. } => of_column(column, found),
                     AlterTableAction::AddConstraint(constraint) => of_constraint(constraint, found),
+                    AlterTableAction::AttachPartition { partition, .. }
+                    | AlterTableAction::DetachPartition { partition, .. } => found(partition, CHANGE),
                     _ => {}
                 }
             }
@@ -119,13 +153,14 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
     }
 }
 
-/// What an action of ALTER TABLE takes on the table itself.
+/// The lock that a subcommand of ALTER TABLE needs on the table itself.
 fn mode_of(action: &AlterTableAction) -> LockMode {
     match action {
         AlterTableAction::ValidateConstraint { .. }
         | AlterTableAction::SetOptions(_)
         | AlterTableAction::ResetOptions(_) => LockMode::ShareUpdateExclusive,
-        AlterTableAction::AddConstraint(TableConstraint { kind: TableConstraintKind::ForeignKey { .. }, .. }) => {
+        AlterTableAction::SetTriggerState { .. }
+        | AlterTableAction::AddConstraint(TableConstraint { kind: TableConstraintKind::ForeignKey { .. }, .. }) => {
             LockMode::ShareRowExclusive
         }
         _ => CHANGE,

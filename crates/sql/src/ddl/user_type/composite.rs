@@ -80,13 +80,14 @@ pub fn check_not_in_key(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlR
         let generated = it.table.visible_columns().filter_map(|column| column.generated.as_ref());
         let mut expressions = it.table.checks.iter().map(|check| &check.condition).chain(generated);
         it.table.indexes.iter().any(|index| index.used_columns().contains(&it.column))
+            || it.table.column(it.column).is_some_and(|column| column.default.is_some())
             || expressions.any(|expression| expression.columns().contains(&it.column))
     };
     let uses = super::stored_uses(editor, ObjectId::Relation(relation.oid));
     match uses.iter().find(is_positional) {
         Some(first) => Err(first
             .prevents(&kind_and_name(relation))
-            .with_hint("Drop the indexes and constraints on that column first.")),
+            .with_hint("Drop the default, indexes and constraints of that column first.")),
         None => Ok(()),
     }
 }

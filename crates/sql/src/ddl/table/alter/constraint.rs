@@ -109,8 +109,8 @@ impl Alteration {
         let Deferral { deferrable, initially_deferred } = constraint.deferral;
         let mut index = table.indexes.remove(position);
         (index.name, index.constraint) = (to.to_owned(), Some(editor.oid().await?));
-        // The entries of a deferrable index have another format.
-        self.must_rewrite |= deferrable;
+        // The entries of a primary or deferrable index have another format.
+        self.must_rewrite |= primary || deferrable;
         define::place(table, IndexDescriptor { primary, deferrable, initially_deferred, ..index }).map(|_| ())
     }
 }
