@@ -22,7 +22,7 @@ use txn::{LockMode, LockSpec, LockWait, ScanSpec};
 use self::merge::Merge;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
-use crate::spans::{Targets, targets};
+use crate::spans::{Targets, scan_targets};
 use crate::{BATCH_ROWS, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub use self::reader::{KeyedRow, Reader};
@@ -95,7 +95,7 @@ impl Scan {
         if may_stop_early && self.node.filter.as_ref().is_some_and(can_fail) {
             reader.disable_push_down();
         }
-        let source = match targets(ctx, reader.index(), &self.node.ranges, &[]).await? {
+        let source = match scan_targets(ctx, &self.node, reader.index(), &[]).await? {
             Targets::Points(keys) => Source::Points(in_order(keys, self.node.reverse)),
             Targets::Spans(spans) if self.node.shards_read().is_some() => {
                 let request = Request { node: &self.node, reader: &reader, lock: self.lock };

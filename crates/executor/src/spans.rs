@@ -2,22 +2,26 @@
 
 mod convert;
 mod interval;
+mod inverted;
+mod partitions;
 
+use expr::keys::KeyColumn;
 use expr::{Datum, Expr, Row, SqlType};
 use keyspace::{Key, Span};
 use smallvec::{SmallVec, smallvec};
 
 use self::convert::Position;
 use self::interval::Interval;
+pub use self::partitions::pruned_partitions;
 use super::row_format::IndexFormat;
 use super::{Batch, Context, Operator, PlanRef};
 use catalog::SqlResult;
 use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan, like_prefix};
 
-/// What a scan has to read: disjoint.
+/// The disjoint parts of an index that a scan reads.
 #[derive(Debug, PartialEq)]
 pub enum Targets {
-    /// Keys that name at most one entry each, in the order of the index.
+    /// Keys that identify at most one entry each, in the order of the index.
     Points(Vec<Key>),
     /// In the order of keys: shard after shard.
     Spans(Vec<Span>),
@@ -25,7 +29,7 @@ pub enum Targets {
 
 impl Targets {
     pub fn of_index(index: &IndexFormat) -> Targets {
-        Targets::Spans(vec![Span::prefix(Key::from(index.prefix()))])
+        Targets::Spans(vec![index.span()])
     }
 
     fn of(index: &IndexFormat, mut points: Vec<Key>, mut spans: Vec<Span>) -> Targets {
@@ -39,25 +43,37 @@ impl Targets {
     }
 }
 
-/// The part of an index that `ranges` describe; `outer` is the row that the expressions are over.
+/// The part of `index` that the ranges of `scan` describe. Their expressions are over the row `outer`.
+pub async fn scan_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer: &[Datum]) -> SqlResult<Targets> {
+    match &scan.ranges {
+        KeyRanges::All => Ok(Targets::of_index(index)),
+        KeyRanges::Some(ranges) => range_targets(ctx, index, ranges, outer).await,
+        KeyRanges::Union(scans) => Box::pin(union(ctx, index, scans)).await,
+        KeyRanges::Inverted(search) => {
+            let keys = Box::pin(inverted::candidates(ctx, &*ctx.shared.formats.of(&scan.table)?, search)).await?;
+            Ok(keys.map_or_else(|| Targets::of_index(index), |keys| Targets::of(index, keys, Vec::new())))
+        }
+    }
+}
+
+/// Like [`scan_targets`], for checking a new version of a row. Ranges that only preselect rows for the filter give the
+/// whole index.
 pub async fn targets(ctx: &Context, index: &IndexFormat, ranges: &KeyRanges, outer: &[Datum]) -> SqlResult<Targets> {
-    let list = match ranges {
-        KeyRanges::All => return Ok(Targets::of_index(index)),
-        KeyRanges::Nothing => return Ok(Targets::Points(Vec::new())),
-        KeyRanges::Union(scans) => return Box::pin(union(ctx, index, scans)).await,
-        KeyRanges::Some(list) => list,
-    };
+    match ranges {
+        KeyRanges::Some(ranges) => range_targets(ctx, index, ranges, outer).await,
+        KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Inverted(_) => Ok(Targets::of_index(index)),
+    }
+}
+
+async fn range_targets(ctx: &Context, index: &IndexFormat, list: &[KeyRange], outer: &[Datum]) -> SqlResult<Targets> {
+    let key: SmallVec<[KeyColumn; 4]> = index.key.iter().map(|(column, _)| *column).collect();
     let (mut points, mut spans) = (Vec::new(), Vec::new());
     for range in list {
-        let next_column = index.key.get(range.equal.len()).map(|(column, _)| column);
-        let bounds = match next_column.filter(|_| !range.bounds.is_empty()) {
-            Some(column) => Some((interval(ctx, &range.bounds, column.ty, outer).await?, column)),
-            None => None,
-        };
+        let bounds = bounds_of(ctx, range, key.get(range.equal.len()), outer).await?;
         if bounds.as_ref().is_some_and(|(interval, _)| interval.is_empty) {
             continue;
         }
-        for values in combinations(ctx, index, range, outer).await? {
+        for values in combinations(ctx, &key, range, outer).await? {
             if let Some(key) = index.point(&values)? {
                 points.push(key);
                 continue;
@@ -77,12 +93,12 @@ pub async fn targets(ctx: &Context, index: &IndexFormat, ranges: &KeyRanges, out
 /// The values that the range's leading columns may have, in the key encodings of those columns.
 async fn combinations(
     ctx: &Context,
-    index: &IndexFormat,
+    key: &[KeyColumn],
     range: &KeyRange,
     outer: &[Datum],
 ) -> SqlResult<SmallVec<[Row; 1]>> {
     let mut all: SmallVec<[Row; 1]> = smallvec![Row::with_capacity(range.equal.len())];
-    for (part, (column, _)) in range.equal.iter().zip(&index.key) {
+    for (part, column) in range.equal.iter().zip(key) {
         let (values, ty): (SmallVec<[Datum; 1]>, SqlType) = match part {
             KeyMatch::Null => {
                 all.iter_mut().for_each(|values| values.push(Datum::Null));
@@ -110,14 +126,21 @@ async fn combinations(
     Ok(all)
 }
 
-async fn interval(ctx: &Context, bounds: &[KeyBound], column: SqlType, outer: &[Datum]) -> SqlResult<Interval> {
+/// The values that the range allows in `column`, which follows its equalities; `None` if it has no bounds.
+async fn bounds_of<'k>(
+    ctx: &Context,
+    range: &KeyRange,
+    column: Option<&'k KeyColumn>,
+    outer: &[Datum],
+) -> SqlResult<Option<(Interval, &'k KeyColumn)>> {
+    let Some(column) = column.filter(|_| !range.bounds.is_empty()) else { return Ok(None) };
     let mut interval = Interval::default();
-    for bound in bounds {
+    for bound in &range.bounds {
         let (KeyBound::Lower { value: expr, .. } | KeyBound::Upper { value: expr, .. } | KeyBound::Like(expr)) = bound
         else {
             continue;
         };
-        let position = |value| Position::of(value, expr.ty(), column, &ctx.eval());
+        let position = |value| Position::of(value, expr.ty(), column.ty, &ctx.eval());
         match (bound, ctx.value(expr, outer).await?) {
             (_, Datum::Null) => interval.is_empty = true,
             (KeyBound::Lower { inclusive, .. }, value) => interval.above(position(value), *inclusive),
@@ -126,7 +149,7 @@ async fn interval(ctx: &Context, bounds: &[KeyBound], column: SqlType, outer: &[
             (_, other) => unreachable!("a LIKE pattern is text, not {other:?}"),
         }
     }
-    Ok(interval)
+    Ok(Some((interval, column)))
 }
 
 /// The keys in `primary` of the rows that the scans find.
@@ -153,7 +176,7 @@ async fn union(ctx: &Context, primary: &IndexFormat, scans: &[Scan]) -> SqlResul
     Ok(Targets::of(primary, keys, Vec::new()))
 }
 
-/// Is a range bounded by nothing but a LIKE pattern that begins with a wildcard?
+/// Whether a range is bounded only by a LIKE pattern that begins with a wildcard.
 async fn reads_whole_index(ctx: &Context, ranges: &KeyRanges) -> SqlResult<bool> {
     let KeyRanges::Some(ranges) = ranges else { return Ok(false) };
     for range in ranges {
@@ -166,7 +189,7 @@ async fn reads_whole_index(ctx: &Context, ranges: &KeyRanges) -> SqlResult<bool>
     Ok(false)
 }
 
-/// Sorted, with what overlaps or touches made one.
+/// Sorts the spans, and merges those that overlap or touch.
 fn disjoint(mut spans: Vec<Span>) -> Vec<Span> {
     spans.sort_unstable();
     let mut out: Vec<Span> = Vec::with_capacity(spans.len());

@@ -4,6 +4,7 @@
 //! Grouping sets are computed in one pass: a row joins one group of each set, with NULL for the keys that the set omits.
 
 mod state;
+mod transition;
 
 use catalog::SqlResult;
 use env::Reservation;
@@ -11,6 +12,7 @@ use expr::{Aggregate, Datum, Expr, Row, SqlType};
 use planner::plan::Node;
 
 use self::state::AggregateState;
+pub use self::transition::Transition;
 use crate::batch::Rows;
 use crate::expressions::Evaluator;
 use crate::hash_key::KeyMap;

@@ -2,14 +2,18 @@
 
 use std::collections::VecDeque;
 
-use planner::plan::Node;
+use catalog::SqlResult;
+use planner::plan::{Node, Partitioning};
 
 use super::open_for;
 use crate::plan_ref::node_part;
+use crate::spans::pruned_partitions;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct Append {
     pending: VecDeque<PlanRef>,
+    /// Set until the inputs have been pruned.
+    partitioning: Option<PlanRef<Partitioning>>,
     current: Option<BoxOperator>,
     scope: Scope,
     demand: Demand,
@@ -22,13 +26,27 @@ impl Append {
             Node::Append(_) => node_part!(plan, Node::Append(append) => append.inputs.as_slice()).each().collect(),
             _ => [plan.input(0), plan.input(1)].into(),
         };
-        Append { pending, current: None, scope: scope.clone(), demand: demand.clone() }
+        let partitioning = plan.try_map(|plan| match &plan.node {
+            Node::Append(append) => append.partitioning.as_deref(),
+            _ => None,
+        });
+        Append { pending, partitioning, current: None, scope: scope.clone(), demand: demand.clone() }
+    }
+
+    async fn prune(&mut self, ctx: &Context, partitioning: &Partitioning) -> SqlResult<()> {
+        let pruned = pruned_partitions(ctx, partitioning).await?;
+        let mut partitions = partitioning.partitions.iter();
+        self.pending.retain(|_| partitions.next().is_none_or(|partition| pruned.binary_search(partition).is_err()));
+        Ok(())
     }
 }
 
 impl Operator for Append {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
+            if let Some(partitioning) = self.partitioning.take() {
+                self.prune(ctx, &partitioning).await?;
+            }
             loop {
                 if let Some(input) = &mut self.current
                     && let Some(batch) = input.next(ctx).await?

@@ -15,7 +15,7 @@ use crate::expressions::Predicate;
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
 use crate::scan::{KeyedRow, Reader, lock};
-use crate::spans::{Targets, targets};
+use crate::spans::{Targets, scan_targets};
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
 /// The most input rows that are looked up together. Each may match many rows.
@@ -74,7 +74,7 @@ impl Lookup {
     async fn look_up(&self, ctx: &Context, reader: &Reader, outer: &Batch) -> SqlResult<Vec<Vec<KeyedRow>>> {
         let mut wanted: Vec<Targets> = Vec::with_capacity(outer.len());
         for index in 0..outer.len() {
-            wanted.push(targets(ctx, reader.index(), &self.scan.ranges, outer.row(index)).await?);
+            wanted.push(scan_targets(ctx, &self.scan, reader.index(), outer.row(index)).await?);
         }
         let is_locking = self.scan.lock.is_some();
         let mut found: Vec<Vec<KeyedRow>> = Vec::with_capacity(outer.len());

@@ -86,7 +86,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
             Box::new(init_plan::InitPlan::new(*slot, whole()?, open_for(&plan.input(1), scope, demand)?))
         }
         Node::LockRows { .. } => Box::new(lock_rows::LockRows::open(plan, scope, demand)?),
-        Node::Modify(_) | Node::Insert(_) | Node::Update(_) | Node::Delete(_) => write::open(plan, scope)?,
+        Node::Modify(_) => write::open(plan, scope)?,
     })
 }
 

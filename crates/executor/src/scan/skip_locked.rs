@@ -7,7 +7,7 @@ use keyspace::Span;
 use txn::{LockMode, ScanOp};
 
 use super::{Reader, Request, in_order};
-use crate::spans::{Targets, targets};
+use crate::spans::{Targets, scan_targets};
 use crate::{BATCH_ROWS, Context, Demand, NextBatch, Operator, PlanRef};
 use catalog::SqlResult;
 use planner::plan;
@@ -39,7 +39,7 @@ impl SkipLockedScan {
         if program.is_none() && node.filter.is_some() {
             return Ok(None);
         }
-        let spans = match targets(ctx, reader.index(), &node.ranges, &[]).await? {
+        let spans = match scan_targets(ctx, &node, reader.index(), &[]).await? {
             Targets::Spans(spans) => spans,
             Targets::Points(keys) if keys.len() == 1 => keys.into_iter().map(Span::point).collect(),
             // Each span costs a request.

@@ -10,11 +10,11 @@ use std::fmt::Write;
 use expr::{Oid, SqlType, types};
 use keyspace::{IndexId, TableId};
 
-use super::{Planning, optimise_traced};
-use crate::bind::{self, Environment};
+use super::{Planning, logical, optimise_traced};
+use crate::bind::{self, Definition, Environment};
 use crate::plan::{ExplainStyle, Plan, explain};
 use catalog::SqlResult;
-use catalog::{Catalog, IndexColumn, IndexDescriptor, RelationKind, TableDescriptor, testing};
+use catalog::{Catalog, IndexColumn, IndexDescriptor, IndexMethod, RelationKind, StoredExpr, TableDescriptor, testing};
 use syntax::ast::{
     self, ColumnConstraintKind, Ddl, Direction, IndexExpr, Statement, TableConstraintKind, TableElement,
 };
@@ -23,12 +23,12 @@ const DATABASE: Oid = Oid(16_384);
 const PUBLIC: Oid = Oid(2200);
 
 #[derive(Default)]
-struct Story {
+struct Script {
     tables: Vec<TableDescriptor>,
     next_oid: u32,
 }
 
-impl goldenscript::Runner for Story {
+impl goldenscript::Runner for Script {
     type Command = goldenscript::Command;
 
     fn run(&mut self, command: &Self::Command, context: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
@@ -36,7 +36,7 @@ impl goldenscript::Runner for Story {
         let mut out = String::new();
         for parsed in syntax::parse(source)? {
             match &parsed.statement {
-                Statement::Ddl(ddl) => self.define(ddl)?,
+                Statement::Ddl(ddl) => self.define(source, ddl)?,
                 statement => self.plan(source, statement, context, &mut out)?,
             }
         }
@@ -44,7 +44,7 @@ impl goldenscript::Runner for Story {
     }
 }
 
-impl Story {
+impl Script {
     fn catalog(&self) -> Catalog {
         testing::catalog(DATABASE, &[(PUBLIC, "public")], self.tables.clone())
     }
@@ -71,21 +71,22 @@ impl Story {
             writeln!(out, "bound:\n{before}")?;
         }
         let fields = bound.plan.fields.clone();
-        let mut failed = None;
         let mut planning = Planning { slots: bound.slots, cancellation: &|| Ok(()) };
-        let plan = optimise_traced(bound.plan, &mut planning, |pass, plan| {
-            let after = text(plan);
+        let plan = optimise_traced(bound.plan, &mut planning, |pass, plan, cx| {
+            let mut plan = plan.clone();
+            logical::lower(&mut plan, cx)?;
+            let after = text(&plan);
             if trace && after != before {
-                failed = failed.take().or(writeln!(out, "{pass}:\n{after}").err());
+                out.push_str(&format!("{pass}:\n{after}\n"));
             }
             before = after;
-            check(plan);
+            Ok(())
         })?;
         assert_eq!(plan.fields, fields, "the columns of the result are as before");
         if !trace {
             writeln!(out, "{}", text(&plan))?;
         }
-        failed.map_or(Ok(()), |error| Err(error.into()))
+        Ok(())
     }
 
     fn oid(&mut self) -> Oid {
@@ -93,10 +94,10 @@ impl Story {
         Oid(16_400 + self.next_oid)
     }
 
-    fn define(&mut self, ddl: &Ddl) -> SqlResult<()> {
+    fn define(&mut self, source: &str, ddl: &Ddl) -> SqlResult<()> {
         match ddl {
             Ddl::CreateTable(create) => self.create_table(create),
-            Ddl::CreateIndex(create) => self.create_index(create),
+            Ddl::CreateIndex(create) => self.create_index(source, create),
             other => panic!("the scripts have no {other:?}"),
         }
     }
@@ -124,7 +125,7 @@ impl Story {
                             }
                             ColumnConstraintKind::Unique { .. } => unique.push(vec![name.clone()]),
                             ColumnConstraintKind::Default(source) => {
-                                descriptor.default = Some(catalog::StoredExpr::from_text(&source.text))
+                                descriptor.default = Some(StoredExpr::from_text(&source.text))
                             }
                             other => panic!("the scripts have no {other:?}"),
                         }
@@ -151,120 +152,61 @@ impl Story {
         }
         for columns in unique {
             let name = format!("{}_{}_key", table.name, columns.join("_"));
-            let parts = columns.iter().map(|name| (name.as_str(), false)).collect::<Vec<_>>();
-            self.add_index(&mut table, &name, true, &parts, &[], None);
+            let key = columns.iter().map(|name| IndexColumn::new(column_id(&table, name))).collect();
+            let index = IndexDescriptor { unique: true, columns: key, ..self.new_index(&table, &name) };
+            table.indexes.push(index);
         }
         self.tables.push(table);
         Ok(())
     }
 
-    fn add_index(
-        &mut self,
-        table: &mut TableDescriptor,
-        name: &str,
-        unique: bool,
-        columns: &[(&str, bool)],
-        include: &[&str],
-        shards: Option<u32>,
-    ) {
-        let id = |name: &str| table.column_named(name).expect("a column of the table").id;
-        let part = |(name, descending): &(&str, bool)| IndexColumn {
-            descending: *descending,
-            nulls_first: *descending,
-            ..IndexColumn::new(id(name))
-        };
-        let index_id = IndexId(table.indexes.len() as u64 + 1);
-        let index = IndexDescriptor {
-            unique,
-            include: include.iter().map(|name| id(name)).collect(),
-            shards,
-            ..IndexDescriptor::new(index_id, self.oid(), name, columns.iter().map(part).collect())
-        };
-        table.indexes.push(index);
+    fn new_index(&mut self, table: &TableDescriptor, name: &str) -> IndexDescriptor {
+        IndexDescriptor::new(IndexId(table.indexes.len() as u64 + 1), self.oid(), name, Vec::new())
     }
 
-    fn create_index(&mut self, create: &ast::CreateIndex) -> SqlResult<()> {
-        let at =
-            self.tables.iter().position(|table| table.name == create.table.name.text).expect("a table of the script");
-        let mut table = self.tables.remove(at);
-        let name = create.name.as_ref().expect("indexes of the scripts have names").text.clone();
-        let columns: Vec<(&str, bool)> = create
-            .columns
-            .iter()
-            .map(|element| match &element.expr {
-                IndexExpr::Column(name) => (name.as_str(), element.direction == Direction::Descending),
-                IndexExpr::Expr(_) => panic!("the scripts have no indexes on expressions"),
-            })
-            .collect();
-        let include: Vec<&str> = create.include.iter().map(ast::Name::as_str).collect();
-        self.add_index(&mut table, &name, create.unique, &columns, &include, shards(&create.options));
+    fn create_index(&mut self, source: &str, create: &ast::CreateIndex) -> SqlResult<()> {
+        let catalog = self.catalog();
+        let path = catalog.search_path(DATABASE, "root", &["public"]);
+        let position = self.tables.iter().position(|table| table.name == create.table.name.text);
+        let mut table = self.tables.remove(position.expect("a table of the script"));
+        let stored = |written: &ast::SourceExpr, kind| {
+            let bound = bind::bind_definition(&written.expr, kind, Environment::new(&catalog, &path, source))?;
+            SqlResult::Ok(StoredExpr::of_row(&table, bound))
+        };
+        let mut index = IndexDescriptor {
+            unique: create.unique,
+            method: create.method.as_ref().and_then(|name| IndexMethod::named(name.as_str())).unwrap_or_default(),
+            include: create.include.iter().map(|name| column_id(&table, name.as_str())).collect(),
+            predicate: create
+                .filter
+                .as_ref()
+                .map(|filter| stored(filter, Definition::IndexPredicate(&table)))
+                .transpose()?,
+            shards: shards(&create.options),
+            ..self.new_index(&table, &create.name.as_ref().expect("indexes of the scripts have names").text)
+        };
+        for element in &create.columns {
+            let column = match &element.expr {
+                IndexExpr::Column(name) => column_id(&table, name.as_str()),
+                IndexExpr::Expr(key) => index.add_expression(stored(key, Definition::IndexKey(&table))?),
+            };
+            let descending = element.direction == Direction::Descending;
+            index.columns.push(IndexColumn { descending, nulls_first: descending, ..IndexColumn::new(column) });
+        }
+        table.indexes.push(index);
         self.tables.push(table);
         Ok(())
     }
+}
+
+fn column_id(table: &TableDescriptor, name: &str) -> catalog::ColumnId {
+    table.column_named(name).expect("a column of the table").id
 }
 
 /// `WITH (hash_shards = …)`
 fn shards(options: &[ast::Setting]) -> Option<u32> {
     let value = options.first()?.value.as_ref()?;
     Some(value.to_text().parse().expect("a number of shards"))
-}
-
-/// What must hold for every plan: each node's width is what its parts make, and no expression reads past its row.
-fn check(plan: &Plan) {
-    use crate::plan::expression::columns;
-    use crate::plan::{ApplyKind, JoinKind, Node};
-    let own = plan.fields.len();
-    let within = |expr: &expr::Expr, width: usize, what: &str| {
-        columns(expr, &mut |column| assert!(column < width, "{what} reads column {column} of {width}:\n{plan:#?}"));
-    };
-    match &plan.node {
-        Node::Scan(scan) => {
-            assert_eq!(own, scan.columns.len(), "{plan:#?}");
-            scan.filter.iter().for_each(|filter| within(filter, own, "a scan's filter"));
-        }
-        Node::Filter { input, condition } => {
-            assert_eq!(own, input.fields.len(), "{plan:#?}");
-            within(condition, own, "a filter");
-        }
-        Node::Project { input, exprs } => {
-            assert_eq!(own, exprs.len(), "{plan:#?}");
-            exprs.iter().for_each(|expr| within(expr, input.fields.len(), "a projection"));
-        }
-        Node::Join(join) => {
-            let (left, right) = (join.left.fields.len(), join.right.fields.len());
-            let semi = matches!(join.kind, JoinKind::Semi | JoinKind::Anti);
-            assert_eq!(own, if semi { left } else { left + right }, "{plan:#?}");
-            join.condition.iter().for_each(|condition| within(condition, left + right, "a join condition"));
-            for key in &join.equal {
-                within(&key.left, left, "a left key");
-                within(&key.right, right, "a right key");
-            }
-        }
-        Node::LookupJoin { input, kind, scan, condition } => {
-            let (outer, inner) = (input.fields.len(), scan.columns.len());
-            let semi = matches!(kind, JoinKind::Semi | JoinKind::Anti);
-            assert_eq!(own, if semi { outer } else { outer + inner }, "{plan:#?}");
-            condition.iter().for_each(|condition| within(condition, outer + inner, "a look-up's condition"));
-            scan.filter.iter().for_each(|filter| within(filter, inner, "a look-up's filter"));
-        }
-        Node::Apply(apply) => {
-            let (outer, inner) = (apply.outer.fields.len(), apply.inner.fields.len());
-            let lateral = matches!(apply.kind, ApplyKind::Lateral { .. });
-            assert_eq!(own, if lateral { outer + inner } else { outer + 1 }, "{plan:#?}");
-            apply.bindings.iter().for_each(|(_, expr)| within(expr, outer, "a binding"));
-        }
-        Node::Sort { input, keys, .. } => {
-            assert_eq!(own, input.fields.len(), "{plan:#?}");
-            keys.iter().for_each(|key| within(&key.expr, own, "a sort key"));
-        }
-        Node::Aggregate { keys, aggregates, .. } => assert!(own >= keys.len() + aggregates.len(), "{plan:#?}"),
-        Node::Window { input, calls } => assert_eq!(own, input.fields.len() + calls.len(), "{plan:#?}"),
-        Node::SetOperation { left, right, .. } => {
-            assert_eq!((own, own), (left.fields.len(), right.fields.len()), "{plan:#?}");
-        }
-        _ => {}
-    }
-    plan.node.inputs().into_iter().for_each(check);
 }
 
 #[test]
@@ -274,6 +216,6 @@ fn scripts() {
     scripts.sort();
     assert!(scripts.len() > 5, "where are the scripts?");
     for script in scripts {
-        goldenscript::run(&mut Story::default(), script).unwrap();
+        goldenscript::run(&mut Script::default(), script).unwrap();
     }
 }

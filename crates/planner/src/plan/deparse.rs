@@ -7,7 +7,7 @@ use expr::{Aggregate, Datum, EvalContext, Expr, Quantifier, SortKey, SqlType};
 
 use super::expression::with_slot_filled;
 
-/// An expression over columns of these names.
+/// Prints an expression whose columns have these names.
 pub fn expression(expr: &Expr, names: &[String]) -> String {
     Deparse { names }.expr(expr)
 }
@@ -22,7 +22,7 @@ pub fn sort_keys(keys: &[SortKey], names: &[String]) -> String {
         if key.descending {
             out.push_str(" DESC");
         }
-        // NULLs are last in ascending order unless said otherwise.
+        // NULLs are last in ascending order by default.
         match (key.descending, key.nulls_first) {
             (true, false) => out.push_str(" NULLS LAST"),
             (false, true) => out.push_str(" NULLS FIRST"),
@@ -155,7 +155,7 @@ pub fn symbol(function: expr::FunctionId) -> &'static str {
     operators::by_function(function).map_or("?", |operator| operator.name)
 }
 
-/// A count as PostgreSQL's EXPLAIN would show it if it showed counts: digits alone.
+/// Prints a LIMIT or OFFSET, without the type of a constant.
 pub fn count(expr: &Expr) -> String {
     match expr {
         Expr::Const { value: Datum::Int8(n), .. } => n.to_string(),

@@ -15,7 +15,7 @@ pub fn deeper<T>(step: impl FnOnce() -> T) -> T {
 }
 
 impl Plan {
-    /// Fails with 54001 if the plan is too deep, also once its CTEs stand in the place of their readers.
+    /// Fails with 54001 if the plan is too deep, also once its CTEs are inlined.
     pub fn check_depth(&self) -> SqlResult<()> {
         if self.depth() <= DEPTH_MAX {
             return Ok(());
@@ -25,7 +25,7 @@ impl Plan {
     }
 
     fn depth(&self) -> usize {
-        let depths = self.node.inputs().into_iter().map(|input| deeper(|| input.depth()));
+        let depths = self.node.input_list().into_iter().map(|input| deeper(|| input.depth()));
         1 + if matches!(self.node, Node::With { .. }) { depths.sum() } else { depths.max().unwrap_or(0) }
     }
 }

@@ -7,30 +7,6 @@ pub fn type_of(expr: &Expr) -> SqlType {
     expr.ty()
 }
 
-pub fn parts<'e>(expr: &'e Expr, visit: &mut dyn FnMut(&'e Expr)) {
-    expr.for_each_child(visit);
-}
-
-pub fn parts_mut(expr: &mut Expr, visit: &mut dyn FnMut(&mut Expr)) {
-    expr.for_each_child_mut(&mut |child| visit(child));
-}
-
-pub fn contains(expr: &Expr, found: &mut dyn FnMut(&Expr) -> bool) -> bool {
-    expr.any(found)
-}
-
-pub fn walk<'e>(expr: &'e Expr, visit: &mut dyn FnMut(&'e Expr)) {
-    expr.walk(visit);
-}
-
-pub fn same(a: &Expr, b: &Expr) -> bool {
-    a.same_as(b)
-}
-
-pub fn volatility(expr: &Expr) -> Volatility {
-    expr.volatility()
-}
-
 /// The body of a [`Expr::Let`] with `value` substituted for its slot.
 pub fn with_slot_filled(body: &Expr, slot: usize, value: &Expr) -> Expr {
     fn fill(expr: &mut Expr, slot: usize, value: &Expr) {
@@ -38,7 +14,7 @@ pub fn with_slot_filled(body: &Expr, slot: usize, value: &Expr) -> Expr {
             Expr::Param { index, .. } if *index == slot => *expr = value.clone(),
             // In its own body an inner `Let` hides the slot.
             Expr::Let { slot: inner, value: part, .. } if *inner == slot => fill(part, slot, value),
-            _ => parts_mut(expr, &mut |part| fill(part, slot, value)),
+            _ => expr.for_each_child_mut(&mut |part| fill(part, slot, value)),
         }
     }
     let mut body = body.clone();
@@ -52,7 +28,7 @@ pub fn map_columns(expr: &mut Expr, number: &mut dyn FnMut(usize) -> usize) {
         *index = number(*index);
         return;
     }
-    parts_mut(expr, &mut |part| map_columns(part, number));
+    expr.for_each_child_mut(&mut |part| map_columns(part, number));
 }
 
 /// Substitutes expressions for columns: `a + b` over a projection becomes one over the projection's input.
@@ -61,11 +37,11 @@ pub fn substitute(expr: &mut Expr, exprs: &[Expr]) {
         *expr = exprs[*index].clone();
         return;
     }
-    parts_mut(expr, &mut |part| substitute(part, exprs));
+    expr.for_each_child_mut(&mut |part| substitute(part, exprs));
 }
 
 pub fn columns(expr: &Expr, visit: &mut dyn FnMut(usize)) {
-    walk(expr, &mut |part| {
+    expr.walk(&mut |part| {
         if let Expr::Column { index, .. } = part {
             visit(*index);
         }
@@ -81,6 +57,12 @@ pub fn is_volatile(expr: &Expr) -> bool {
 /// Whether the expression refers to no column.
 pub fn is_row_free(expr: &Expr) -> bool {
     !expr.any(&mut |node| matches!(node, Expr::Column { .. }))
+}
+
+pub fn node_count(expr: &Expr) -> usize {
+    let mut count = 0;
+    expr.walk(&mut |_| count += 1);
+    count
 }
 
 pub fn ascending(expr: Expr) -> SortKey {

@@ -4,9 +4,7 @@
 //! for the rows of `WHERE kind = 'number'`, and fails for the others.
 
 use expr::functions::{self, Volatility};
-use expr::{Aggregate, CastMethod, Expr, FunctionId, SqlType, operators};
-
-use super::expression::parts;
+use expr::{Aggregate, CastMethod, Collation, Expr, FunctionId, SqlType, operators};
 
 /// False only if evaluation is known to succeed for every row, or to fail for all rows alike.
 pub fn can_fail(expr: &Expr) -> bool {
@@ -22,6 +20,7 @@ pub fn can_fail(expr: &Expr) -> bool {
         Expr::And(_)
         | Expr::Or(_)
         | Expr::Not(_)
+        | Expr::Collate { .. }
         | Expr::IsNull { .. }
         | Expr::IsBool { .. }
         | Expr::Case { .. }
@@ -33,7 +32,7 @@ pub fn can_fail(expr: &Expr) -> bool {
         _ => false,
     };
     let mut fails = !is_total;
-    parts(expr, &mut |part| fails = fails || can_fail(part));
+    expr.for_each_child(&mut |part| fails = fails || can_fail(part));
     fails
 }
 
@@ -49,9 +48,12 @@ pub fn aggregate_can_fail(aggregate: &Aggregate) -> bool {
     }
 }
 
-/// Is this a cast that gives every value another type and leaves it, and the order of values, as it is?
+/// Whether this is a cast or COLLATE that changes the type but neither the values nor their order.
 pub fn keeps_value(expr: &Expr) -> bool {
     use SqlType as T;
+    if let Expr::Collate { arg, ty } = expr {
+        return sort_alike(arg.ty().collation, ty.collation);
+    }
     let Expr::Cast { arg, ty, method, .. } = expr else { return false };
     let widens = matches!(
         (arg.ty().base(), ty.base()),
@@ -62,7 +64,16 @@ pub fn keeps_value(expr: &Expr) -> bool {
             | (T::FLOAT4, T::FLOAT8)
     );
     // A modifier shortens or rounds.
-    ty.typmod < 0 && *method != CastMethod::InOut && (widens || arg.ty().base() == *ty)
+    ty.typmod < 0
+        && *method != CastMethod::InOut
+        && (widens || arg.ty().base() == ty.base())
+        && sort_alike(arg.ty().collation, ty.collation)
+}
+
+/// Whether two collations are known to order strings the same way.
+pub fn sort_alike(a: Collation, b: Collation) -> bool {
+    let is_bytewise = |collation: Collation| collation == Collation::DEFAULT || collation.is_ascii();
+    a == b || is_bytewise(a) && is_bytewise(b)
 }
 
 fn is_total(function: FunctionId) -> bool {

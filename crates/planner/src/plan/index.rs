@@ -16,7 +16,7 @@ pub fn key_columns<'t>(table: &'t TableDescriptor, index: &'t IndexDescriptor) -
     out
 }
 
-/// Does an entry of the index have all these columns?
+/// Whether an entry of the index has all these columns.
 pub fn covers(table: &TableDescriptor, index: &IndexDescriptor, columns: &[ColumnId]) -> bool {
     let is_primary = table.primary().is_some_and(|primary| primary.id == index.id);
     let key = key_columns(table, index);
@@ -24,25 +24,25 @@ pub fn covers(table: &TableDescriptor, index: &IndexDescriptor, columns: &[Colum
         || columns.iter().all(|column| key.iter().any(|part| part.column == *column) || index.include.contains(column))
 }
 
-/// In how many shards entries have to be looked for whose first `fixed` columns are given.
+/// The number of shards to search if the first `fixed` key parts are given.
 pub fn shards_with(index: &IndexDescriptor, fixed: usize) -> u32 {
     index.shards.filter(|_| fixed < index.columns.len()).unwrap_or(1)
 }
 
 impl Scan {
-    /// Of a sharded index: in how many shards each range has to be looked for, if in several.
+    /// The number of shards in which each range is searched, if there are several.
     pub fn shards_read(&self) -> Option<u32> {
         let index = self.table.index(self.index)?;
         let shards = match &self.ranges {
             KeyRanges::All if self.ordered => shards_with(index, 0),
             KeyRanges::Some(ranges) => ranges.iter().map(|range| shards_with(index, range.equal.len())).max()?,
             // Where the order does not matter, the whole index is one span.
-            KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Nothing => 1,
+            KeyRanges::All | KeyRanges::Union(_) | KeyRanges::Inverted(_) => 1,
         };
         Some(shards).filter(|shards| *shards > 1)
     }
 
-    /// Are the entries of the index all that has to be read?
+    /// Whether the entries of the index have all columns of the scan.
     pub fn is_covered(&self) -> bool {
         self.table.index(self.index).is_none_or(|index| covers(&self.table, index, &self.columns))
     }

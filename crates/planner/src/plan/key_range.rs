@@ -3,7 +3,9 @@
 //! The expressions refer to no column of the scan itself: only to constants, parameters and, in a `LookupJoin`, the outer
 //! row. They are evaluated when the scan starts, and need not have the type of the index column ([`Conversion`]).
 
-use expr::{Expr, SqlType};
+use expr::inverted::OperatorClass;
+use expr::{Expr, FunctionId, SqlType};
+use keyspace::IndexId;
 
 use super::Scan;
 
@@ -15,8 +17,48 @@ pub enum KeyRanges {
     /// Of the primary index: the rows that any of these scans finds. Each returns the primary key's columns. The filter
     /// must hold all conditions, since the executor may read more rows.
     Union(Vec<Scan>),
-    /// A condition is known to be false.
-    Nothing,
+    /// Of the primary index: the rows that a search of inverted indexes finds. The filter must hold all conditions.
+    Inverted(Box<InvertedSearch>),
+}
+
+/// Describes a superset of the wanted rows.
+#[derive(Clone, Debug)]
+pub enum InvertedSearch {
+    Term(InvertedTerm),
+    Intersection(Vec<InvertedSearch>),
+    Union(Vec<InvertedSearch>),
+}
+
+/// The rows for which `function(key part, operand)` can be true.
+#[derive(Clone, Debug)]
+pub struct InvertedTerm {
+    pub index: IndexId,
+    /// The position of the key part in the index.
+    pub part: usize,
+    pub class: OperatorClass,
+    pub function: FunctionId,
+    pub operand: Expr,
+}
+
+impl InvertedSearch {
+    /// From left to right.
+    pub fn terms(&self) -> Vec<&InvertedTerm> {
+        match self {
+            InvertedSearch::Term(term) => vec![term],
+            InvertedSearch::Intersection(parts) | InvertedSearch::Union(parts) => {
+                parts.iter().flat_map(Self::terms).collect()
+            }
+        }
+    }
+
+    pub fn terms_mut(&mut self) -> Vec<&mut InvertedTerm> {
+        match self {
+            InvertedSearch::Term(term) => vec![term],
+            InvertedSearch::Intersection(parts) | InvertedSearch::Union(parts) => {
+                parts.iter_mut().flat_map(Self::terms_mut).collect()
+            }
+        }
+    }
 }
 
 /// Given values in the leading columns of the index, then optionally bounds on the next column.

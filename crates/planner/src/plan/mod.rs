@@ -22,8 +22,8 @@ use std::sync::Arc;
 
 pub use depth::deeper;
 pub use explain::{ExplainStyle, explain};
-pub use key_range::{Conversion, KeyBound, KeyMatch, KeyRange, KeyRanges, like_prefix};
-pub use write::Modify;
+pub use key_range::{Conversion, InvertedSearch, InvertedTerm, KeyBound, KeyMatch, KeyRange, KeyRanges, like_prefix};
+pub use write::{Modify, Modify as Insert};
 
 use expr::{Aggregate, Expr, FunctionId, Oid, Routine, SortKey, SqlType};
 use keyspace::IndexId;
@@ -163,9 +163,6 @@ pub enum Node {
         limit: Option<Expr>,
     },
     Modify(Box<Modify>),
-    Insert(Box<Insert>),
-    Update(Box<Update>),
-    Delete(Box<Delete>),
 }
 
 /// Rows of one table through one index.
@@ -372,72 +369,4 @@ pub struct LockTarget {
     pub key: Vec<usize>,
     pub mode: LockMode,
     pub wait: LockWait,
-}
-
-#[derive(Clone, Debug)]
-pub struct Insert {
-    pub table: Table,
-    /// Gives a value for each entry of `columns` (defaults and identity already filled in by the binder).
-    pub input: Plan,
-    pub columns: Vec<ColumnId>,
-    pub checks: Vec<Check>,
-    pub on_conflict: Option<OnConflict>,
-    /// Over the new row (all its columns, as below) and, with ON CONFLICT, whether it had been there; empty: no
-    /// RETURNING.
-    pub returning: Vec<Expr>,
-    /// The rows are there: only this index, which is new, gets its entries. `columns` are all live ones then, the hidden
-    /// row id among them.
-    pub only_index: Option<IndexId>,
-}
-
-/// In UPDATE, DELETE, ON CONFLICT and RETURNING a row of the target table is all its live columns in `attnum` order,
-/// the hidden row id, if there is one, last.
-#[derive(Clone, Debug)]
-pub struct Update {
-    pub table: Table,
-    /// The target's row (all columns as above), then the system columns that the statement names, and what FROM gives.
-    pub input: Plan,
-    /// New values, over the input row.
-    pub assignments: Vec<(ColumnId, Expr)>,
-    pub checks: Vec<Check>,
-    /// Over the new row ++ the rest of the input row.
-    pub returning: Vec<Expr>,
-}
-
-#[derive(Clone, Debug)]
-pub struct Delete {
-    pub table: Table,
-    pub input: Plan,
-    pub returning: Vec<Expr>,
-}
-
-#[derive(Clone, Debug)]
-pub struct Check {
-    pub name: Arc<str>,
-    /// Over the new row; violated when false (NULL passes).
-    pub condition: Expr,
-}
-
-#[derive(Clone, Debug)]
-pub struct OnConflict {
-    /// The arbiter indexes; empty: any unique index.
-    pub arbiters: Vec<IndexId>,
-    pub action: ConflictAction,
-}
-
-#[derive(Clone, Debug)]
-pub enum ConflictAction {
-    DoNothing,
-    /// Over existing row ++ proposed row (`excluded`).
-    Update {
-        assignments: Vec<(ColumnId, Expr)>,
-        condition: Option<Expr>,
-    },
-    /// The same with subqueries. `rows` reads as its working table existing row ++ proposed row ++ a number, and gives the
-    /// number and the new values where the row is to be changed.
-    UpdateByQuery {
-        id: usize,
-        columns: Vec<ColumnId>,
-        rows: Box<Plan>,
-    },
 }

@@ -4,7 +4,7 @@ use expr::functions::{self, Volatility};
 use expr::{Aggregate, Expr, SqlType};
 
 use super::expression::is_volatile;
-use super::{Callee, JoinKind, Node, Plan, Scan, SetCall, SetExpr, WindowFunction};
+use super::{ApplyKind, Callee, JoinKind, Node, Plan, Scan, SetCall, SetExpr, WindowFunction};
 
 impl Plan {
     pub fn width(&self) -> usize {
@@ -40,16 +40,25 @@ impl Plan {
     }
 
     /// Whether the choice of indexes may depend on the values of literals, so that they must not become parameters.
-    /// The predicate of a partial index and the keys of an expression index are matched against constants.
+    /// Index predicates and key expressions are matched against constants.
     pub fn depends_on_literals(&self) -> bool {
-        let mut indexes = self.nodes().filter_map(Node::scan).flat_map(|scan| &scan.table.indexes);
-        indexes.any(|index| index.predicate.is_some() || !index.expressions.is_empty())
+        self.nodes().any(|node| match node {
+            Node::Append(append) => {
+                let scheme =
+                    append.partitioning.as_ref().and_then(|partitioning| partitioning.table.partition_scheme());
+                scheme.is_some_and(|scheme| !scheme.expressions.is_empty())
+            }
+            _ => {
+                let mut indexes = node.scan().into_iter().flat_map(|scan| &scan.table.indexes);
+                indexes.any(|index| index.predicate.is_some() || !index.expressions.is_empty())
+            }
+        })
     }
 }
 
 impl Node {
     pub fn is_write(&self) -> bool {
-        matches!(self, Node::Modify(_) | Node::Insert(_) | Node::Update(_) | Node::Delete(_))
+        matches!(self, Node::Modify(_))
     }
 
     /// The table scan of this node itself.
@@ -61,10 +70,14 @@ impl Node {
         }
     }
 
-    /// Whether this node itself calls a volatile function or draws random numbers.
+    /// Whether this node itself calls a volatile function or samples at random.
     pub fn is_volatile(&self) -> bool {
         self.any_expr(is_volatile)
             || self.set_calls().any(|call| call.function.volatility() == Volatility::Volatile)
+            || self
+                .aggregates()
+                .filter_map(|call| call.user.as_ref())
+                .any(|user| user.finish.iter().chain([&user.transition]).any(is_volatile))
             || matches!(self, Node::Sample { sample, .. } if sample.seed.is_none())
     }
 
@@ -108,7 +121,23 @@ impl Callee {
     }
 }
 
+impl ApplyKind {
+    /// The number of rows that decide the subquery's result, if it is bounded.
+    pub fn rows_needed(&self) -> Option<u64> {
+        match self {
+            ApplyKind::Exists => Some(1),
+            // A second row is an error.
+            ApplyKind::Scalar => Some(2),
+            _ => None,
+        }
+    }
+}
+
 impl SetExpr {
+    pub fn width(&self) -> usize {
+        self.call().map_or(1, |call| call.columns.len())
+    }
+
     pub fn call(&self) -> Option<&SetCall> {
         match self {
             SetExpr::Set(call) => Some(call),

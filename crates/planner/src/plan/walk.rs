@@ -5,10 +5,7 @@
 use expr::Expr;
 use smallvec::{SmallVec, smallvec};
 
-use super::{
-    ApplyKind, ConflictAction, FrameBound, KeyBound, KeyMatch, KeyRanges, Node, OnConflict, Plan, SetExpr,
-    WindowFunction,
-};
+use super::{ApplyKind, FrameBound, KeyBound, KeyMatch, KeyRanges, Node, Plan, SetExpr, WindowFunction};
 
 macro_rules! inputs {
     ($node:expr, $inputs:ident $(, $m:tt)?) => {
@@ -38,15 +35,6 @@ macro_rules! inputs {
             Node::Append(super::Append { inputs, .. }) => inputs.into_iter().collect(),
             Node::With { ctes, body } => ctes.into_iter().map(|cte| &$($m)? cte.plan).chain([&$($m)? **body]).collect(),
             Node::Modify(modify) => modify.$inputs().collect(),
-            Node::Insert(insert) => {
-                let conflicts = match &$($m)? insert.on_conflict {
-                    Some(OnConflict { action: ConflictAction::UpdateByQuery { rows, .. }, .. }) => Some(&$($m)? **rows),
-                    _ => None,
-                };
-                std::iter::once(&$($m)? insert.input).chain(conflicts).collect()
-            }
-            Node::Update(update) => smallvec![&$($m)? update.input],
-            Node::Delete(delete) => smallvec![&$($m)? delete.input],
         }
     };
 }
@@ -87,7 +75,7 @@ macro_rules! window_exprs {
 }
 
 macro_rules! range_exprs {
-    ($ranges:expr, $visit:ident, $exprs:ident $(, $m:tt)?) => {
+    ($ranges:expr, $visit:ident, $exprs:ident, $terms:ident $(, $m:tt)?) => {
         match $ranges {
             KeyRanges::Some(ranges) => {
                 for range in ranges {
@@ -107,7 +95,8 @@ macro_rules! range_exprs {
                 }
             }
             KeyRanges::Union(scans) => scans.into_iter().for_each(|scan| scan.ranges.$exprs($visit)),
-            KeyRanges::All | KeyRanges::Nothing => {}
+            KeyRanges::Inverted(search) => each!($visit: search.$terms().into_iter().map(|term| &$($m)? term.operand)),
+            KeyRanges::All => {}
         }
     };
 }
@@ -161,18 +150,6 @@ macro_rules! node_exprs {
                 }
             }
             Node::Modify(modify) => modify.$exprs($visit),
-            Node::Insert(insert) => {
-                each!($visit: (&$($m)? insert.checks).into_iter().map(|check| &$($m)? check.condition));
-                if let Some(OnConflict { action: ConflictAction::Update { assignments, condition }, .. }) = &$($m)? insert.on_conflict {
-                    each!($visit: assignments.into_iter().map(|(_, expr)| expr), condition);
-                }
-                each!($visit: &$($m)? insert.returning);
-            }
-            Node::Update(update) => {
-                each!($visit: (&$($m)? update.assignments).into_iter().map(|(_, expr)| expr));
-                each!($visit: (&$($m)? update.checks).into_iter().map(|check| &$($m)? check.condition), &$($m)? update.returning);
-            }
-            Node::Delete(delete) => each!($visit: &$($m)? delete.returning),
             Node::SetOperation { .. }
             | Node::Recursive { .. }
             | Node::WorkingTable { .. }
@@ -217,11 +194,11 @@ impl Node {
 
 impl KeyRanges {
     pub fn exprs<'p>(&'p self, visit: &mut dyn FnMut(&'p Expr)) {
-        range_exprs!(self, visit, exprs)
+        range_exprs!(self, visit, exprs, terms)
     }
 
     pub fn exprs_mut(&mut self, visit: &mut dyn FnMut(&mut Expr)) {
-        range_exprs!(self, visit, exprs_mut, mut)
+        range_exprs!(self, visit, exprs_mut, terms_mut, mut)
     }
 }
 

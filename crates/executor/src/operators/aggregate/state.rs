@@ -1,16 +1,17 @@
-//! The state of one aggregate call for one group: FILTER, DISTINCT and ORDER BY around an accumulator.
+//! The state of one aggregate call for one group: FILTER, DISTINCT and ORDER BY around the function's state.
 
 use catalog::SqlResult;
 use env::Reservation;
-use expr::{Accumulator, Aggregate, Datum, Expr, Row};
+use expr::{Aggregate, Datum, Expr, Row};
 
+use super::Transition;
 use crate::expressions::Evaluator;
 use crate::hash_key::KeySet;
 use crate::ordering::RowOrder;
 use crate::{Context, row_bytes};
 
 pub struct AggregateState {
-    accumulator: Accumulator,
+    transition: Transition,
     /// For DISTINCT: the arguments seen so far.
     seen: Option<Box<KeySet>>,
     /// For ORDER BY: the sort key and the arguments of each row, which are accumulated at the end.
@@ -20,7 +21,7 @@ pub struct AggregateState {
 impl AggregateState {
     pub fn new(ctx: &Context, call: &Aggregate) -> SqlResult<AggregateState> {
         Ok(AggregateState {
-            accumulator: Accumulator::new(call)?,
+            transition: Transition::new(call)?,
             seen: call.distinct.then(|| Box::new(KeySet::new(ctx, call.args.iter().map(Expr::ty)))),
             unsorted: Vec::new(),
         })
@@ -46,9 +47,9 @@ impl AggregateState {
             return Ok(());
         }
         if call.order_by.is_empty() {
-            let before = self.accumulator.bytes();
-            self.accumulator.update(&args, &ctx.eval())?;
-            held.grow(self.accumulator.bytes().saturating_sub(before))?;
+            let before = self.transition.bytes();
+            self.transition.update(ctx, &args).await?;
+            held.grow(self.transition.bytes().saturating_sub(before))?;
         } else {
             let key = evaluator.row(ctx, &call.order_by, row).await?;
             held.grow(row_bytes(&key) + row_bytes(&args))?;
@@ -61,9 +62,9 @@ impl AggregateState {
         if !self.unsorted.is_empty() {
             for (_, args) in RowOrder::new(&call.order_by).sort(ctx, self.unsorted).await? {
                 ctx.step().await?;
-                self.accumulator.update(&args, &ctx.eval())?;
+                self.transition.update(ctx, &args).await?;
             }
         }
-        Ok(self.accumulator.finish()?)
+        self.transition.finish(ctx).await
     }
 }

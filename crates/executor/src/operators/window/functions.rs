@@ -1,12 +1,13 @@
 //! The values of a window function for the rows of one partition.
 
 use catalog::{SqlError, SqlResult};
-use expr::{Accumulator, Aggregate, Datum, Row, functions};
+use expr::{Aggregate, Datum, Row, functions};
 use planner::plan::{FrameExclude, WindowCall, WindowFunction};
 
 use super::frame::Frames;
 use crate::Context;
 use crate::expressions::Evaluator;
+use crate::operators::aggregate::Transition;
 
 pub struct Partition<'a> {
     pub ctx: &'a Context,
@@ -31,12 +32,12 @@ impl Partition<'_> {
         Ok(values)
     }
 
-    /// The accumulator is reused while a frame only grows at its end. Other frames are accumulated from scratch.
+    /// The state is reused while a frame only grows at its end. Other frames are accumulated from scratch.
     async fn aggregate(&self, aggregate: &Aggregate) -> SqlResult<Vec<Datum>> {
         let ctx = self.ctx;
         let args = self.aggregate_args(aggregate).await?;
         let is_reusable = self.call.frame.exclude == FrameExclude::NoOthers;
-        let (mut accumulator, mut accumulated) = (Accumulator::new(aggregate)?, 0..0);
+        let (mut state, mut accumulated) = (Transition::new(aggregate)?, 0..0);
         let mut values: Vec<Datum> = Vec::with_capacity(self.rows.len());
         for row in 0..self.rows.len() {
             ctx.step().await?;
@@ -46,16 +47,16 @@ impl Partition<'_> {
                 continue;
             }
             if !is_reusable || frame.start != accumulated.start || frame.end < accumulated.end {
-                (accumulator, accumulated) = (Accumulator::new(aggregate)?, frame.start..frame.start);
+                (state, accumulated) = (Transition::new(aggregate)?, frame.start..frame.start);
             }
             for member in self.frames.members(row, accumulated.end..frame.end) {
                 ctx.step().await?;
                 if let Some(args) = &args[member] {
-                    accumulator.update(args, &ctx.eval())?;
+                    state.update(ctx, args).await?;
                 }
             }
             accumulated = frame;
-            values.push(accumulator.clone().finish()?);
+            values.push(state.clone().finish(ctx).await?);
         }
         Ok(values)
     }

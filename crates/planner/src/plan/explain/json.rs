@@ -11,14 +11,14 @@ pub enum Value {
     Text(String),
     Flag(bool),
     Count(u64),
-    /// With so many digits after the point.
+    /// A number and its count of fractional digits.
     Real(f64, usize),
     Texts(Vec<String>),
     Objects(Vec<Object>),
     Object(Object),
 }
 
-/// What a node is to the one above it.
+/// A node's `Parent Relationship`.
 #[derive(Clone, Copy)]
 pub(super) enum Relationship {
     Outer,
@@ -31,14 +31,14 @@ pub(super) enum Relationship {
 /// Details that are a list in JSON, also with one entry.
 const LISTS: [&str; 7] = ["Output", "Group Key", "Grouping Sets", "Aggregates", "Sort Key", "On", "For Each"];
 
-/// Properties that stand right behind `Node Type`.
+/// Properties that directly follow `Node Type`.
 const FIRST: [&str; 3] = ["Strategy", "Partial Mode", "Operation"];
 
 pub(super) fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, relationship: Option<Relationship>) -> Object {
     let text = |text: &str| Value::Text(text.to_owned());
     let plan = shown.plan;
     let properties = shown.title.properties.iter().map(|(name, value)| (*name, text(value)));
-    let (of_node, of_place): (Object, Object) = properties.partition(|(name, _)| FIRST.contains(name));
+    let (of_node, of_relation): (Object, Object) = properties.partition(|(name, _)| FIRST.contains(name));
     let mut object = vec![("Node Type", text(shown.title.node))];
     object.extend(of_node);
     if let Some(relationship) = relationship {
@@ -53,7 +53,7 @@ pub(super) fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, relationship: Op
     }
     object.extend(shown.subplan.iter().map(|subplan| ("Subplan Name", text(subplan))));
     object.extend([("Parallel Aware", Value::Flag(false)), ("Async Capable", Value::Flag(false))]);
-    object.extend(of_place);
+    object.extend(of_relation);
     if style.costs {
         object.push(("Startup Cost", Value::Real(0.0, 2)));
         object.push(("Total Cost", Value::Real(plan.cost, 2)));
@@ -63,7 +63,7 @@ pub(super) fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, relationship: Op
     if let Some(actual) = style.actual {
         let actual = actual(plan).unwrap_or_default();
         if let Some(ms) = actual.ms_per_loop() {
-            // When its first row came is not measured.
+            // The startup time is not measured.
             object.push(("Actual Total Time", Value::Real(ms, 3)));
         }
         object.push(("Actual Rows", Value::Real(actual.rows_per_loop(), 0)));
@@ -93,7 +93,7 @@ fn relationship_of(above: &Shown<'_>, input: &Shown<'_>, at: usize) -> Relations
     }
 }
 
-/// The whole answer: an array of one object.
+/// The whole result: an array of one object.
 pub fn document(object: Object) -> String {
     let mut out = "[\n  ".to_owned();
     put_object(&mut out, &object, 1);

@@ -1,9 +1,10 @@
 //! The key ranges of a scan, written as a condition.
 
+use catalog::{IndexColumn, StoredExpr, Table};
+
 use super::column_name;
-use crate::plan::deparse::{expression, list};
-use crate::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan};
-use catalog::IndexDescriptor;
+use crate::plan::deparse::{expression, list, symbol};
+use crate::plan::{InvertedSearch, KeyBound, KeyMatch, KeyRange, KeyRanges, Partitioning, Scan};
 
 /// Longer lists of ranges or values are cut off.
 const SHOWN_MAX: usize = 10;
@@ -12,8 +13,8 @@ const SHOWN_MAX: usize = 10;
 pub(super) fn condition(scan: &Scan, outer: &[String]) -> String {
     match (&scan.ranges, scan.table.index(scan.index)) {
         (KeyRanges::Some(ranges), Some(index)) => {
-            let mut shown: Vec<String> =
-                ranges.iter().take(SHOWN_MAX).map(|one| range(scan, index, one, outer)).collect();
+            let names = part_names(&scan.table, &index.columns, &index.expressions);
+            let mut shown: Vec<String> = ranges.iter().take(SHOWN_MAX).map(|one| range(&names, one, outer)).collect();
             if ranges.len() > SHOWN_MAX {
                 shown.push(format!("… ({} ranges)", ranges.len()));
             }
@@ -26,12 +27,46 @@ pub(super) fn condition(scan: &Scan, outer: &[String]) -> String {
             };
             scans.iter().map(branch).collect::<Vec<_>>().join(" OR ")
         }
+        (KeyRanges::Inverted(search), _) => inverted(&scan.table, search),
         _ => String::new(),
     }
 }
 
-fn range(scan: &Scan, index: &IndexDescriptor, range: &KeyRange, outer: &[String]) -> String {
-    let name = |position: usize| index.columns.get(position).map_or("?", |part| column_name(&scan.table, part.column));
+pub(super) fn partition_condition(partitioning: &Partitioning) -> Option<String> {
+    let (KeyRanges::Some(ranges), Some(scheme)) = (&partitioning.ranges, partitioning.table.partition_scheme()) else {
+        return None;
+    };
+    let names = part_names(&partitioning.table, &scheme.columns, &scheme.expressions);
+    Some(ranges.iter().map(|one| range(&names, one, &[])).collect::<Vec<_>>().join(" OR "))
+}
+
+fn inverted(table: &Table, search: &InvertedSearch) -> String {
+    let joined = |parts: &[InvertedSearch], word| {
+        format!("({})", parts.iter().map(|part| inverted(table, part)).collect::<Vec<_>>().join(word))
+    };
+    match search {
+        InvertedSearch::Intersection(parts) => joined(parts, " AND "),
+        InvertedSearch::Union(parts) => joined(parts, " OR "),
+        InvertedSearch::Term(term) => table.index(term.index).map_or(String::new(), |index| {
+            let part = &part_names(table, &index.columns, &index.expressions)[term.part];
+            format!("({part} {} {}) using {}", symbol(term.function), expression(&term.operand, &[]), index.name)
+        }),
+    }
+}
+
+fn part_names(table: &Table, key: &[IndexColumn], expressions: &[StoredExpr]) -> Vec<String> {
+    let name = |part: &IndexColumn| {
+        let stored = part.column.expression_position().and_then(|position| expressions.get(position));
+        match stored.and_then(|stored| stored.over_row(table).ok()) {
+            Some(expr) => expression(&expr, &table.row_columns().map(|column| column.name.clone()).collect::<Vec<_>>()),
+            None => column_name(table, part.column).to_owned(),
+        }
+    };
+    key.iter().map(name).collect()
+}
+
+fn range(names: &[String], range: &KeyRange, outer: &[String]) -> String {
+    let name = |position: usize| names.get(position).map_or("?", String::as_str);
     let equal = range.equal.iter().enumerate().map(|(position, values)| {
         let test = match values {
             KeyMatch::Value(value) => format!("= {}", expression(value, outer)),

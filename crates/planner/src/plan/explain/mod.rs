@@ -1,7 +1,7 @@
-//! EXPLAIN: a plan in PostgreSQL's shape and words where it has the same thing, as indented [`text`] or as [`json`].
+//! EXPLAIN: prints a plan in PostgreSQL's layout and terms, as indented [`text`] or as [`json`].
 //!
-//! Projections and filters are not nodes of their own: a filter is said of the node below it, and what a projection
-//! computes is shown (with VERBOSE) as that node's output.
+//! Projections and filters are not nodes of their own: a filter is a detail of the node below it, and a
+//! projection is shown, with VERBOSE, as that node's output.
 
 pub mod json;
 mod key_ranges;
@@ -15,22 +15,22 @@ use super::deparse::{aggregate, count, expression, list, sort_keys, symbol};
 use super::*;
 use catalog::SystemColumn;
 
-/// What EXPLAIN shows.
+/// The options of EXPLAIN.
 pub struct ExplainStyle<'a> {
     pub costs: bool,
     /// The output of each node.
     pub verbose: bool,
-    /// What each node has done, of a plan that has run; `None`: it was not needed.
+    /// For EXPLAIN ANALYZE: the figures of each node, or `None` if it never ran.
     pub actual: Option<&'a dyn Fn(&Plan) -> Option<Actual>>,
 }
 
-/// What a node has done.
+/// The measured figures of a node.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Actual {
     pub rows: u64,
     /// How often it was started.
     pub loops: u64,
-    /// In all its loops; not measured with TIMING OFF.
+    /// The total of all loops; not measured with TIMING OFF.
     pub time: Option<Duration>,
 }
 
@@ -44,22 +44,22 @@ impl Actual {
     }
 }
 
-/// One line of text each.
+/// The lines of EXPLAIN's text format.
 pub fn explain(plan: &Plan, style: &ExplainStyle<'_>) -> Vec<String> {
     text::lines(&show(plan, style), style)
 }
 
-/// What EXPLAIN (FORMAT JSON) has under `Plan`.
+/// The `Plan` object of EXPLAIN (FORMAT JSON).
 pub fn explain_json(plan: &Plan, style: &ExplainStyle<'_>) -> json::Object {
     json::node(&show(plan, style), style, None)
 }
 
-/// A node and what is said of it.
+/// A node with its title and details.
 struct Shown<'p> {
     plan: &'p Plan,
     title: Title,
     details: Vec<Detail>,
-    /// `CTE w`: it stands beside the node's other inputs.
+    /// The label of a subplan, such as `CTE w`.
     subplan: Option<String>,
     inputs: Vec<Shown<'p>>,
 }
@@ -71,11 +71,11 @@ fn show<'p>(plan: &'p Plan, style: &ExplainStyle<'_>) -> Shown<'p> {
     Viewer { verbose: style.verbose, qualified, relations, ctes: Vec::new() }.node(plan, Vec::new())
 }
 
-/// What scans of tables are called: by their tables' names, numbered where one is read several times.
+/// The aliases of table scans: the table's name, with a number if it is read several times.
 #[derive(Default)]
 struct Relations {
     count: usize,
-    /// By the address of the scan's list of columns, which a plan that is only looked at keeps.
+    /// By the address of the scan's column list, which is stable while the plan is borrowed.
     names: Vec<(*const ColumnId, String)>,
 }
 
@@ -122,7 +122,7 @@ struct Viewer {
     ctes: Vec<(usize, String)>,
 }
 
-/// Something that is said of a node: `Filter: (a > 1)`.
+/// A labelled detail of a node: `Filter: (a > 1)`.
 type Detail = (&'static str, Vec<String>);
 
 fn one(text: String) -> Vec<String> {
@@ -265,7 +265,11 @@ impl Viewer {
                 let title = Title::of("SetOp").written(format!("HashSetOp {command}"));
                 title.with("Strategy", "Hashed").with("Command", command)
             }
-            Node::Append(_) => Title::of("Append"),
+            Node::Append(append) => {
+                let condition = append.partitioning.as_deref().and_then(key_ranges::partition_condition);
+                details.extend(condition.map(|condition| ("Partition Cond", one(condition))));
+                Title::of("Append")
+            }
             Node::Sample { sample, .. } => {
                 let method = if sample.method == SampleMethod::System { "system" } else { "bernoulli" };
                 let seed = sample.seed.iter().map(|seed| format!(" REPEATABLE ({})", expression(seed, &[])));
@@ -290,15 +294,6 @@ impl Viewer {
                 let tables: Vec<&str> = targets.iter().map(|target| target.table.name.as_str()).collect();
                 Title::of("LockRows").written(format!("LockRows of {}", tables.join(", ")))
             }
-            Node::Insert(insert) => {
-                if let Some(conflict) = &insert.on_conflict {
-                    let what = if matches!(conflict.action, ConflictAction::DoNothing) { "NOTHING" } else { "UPDATE" };
-                    details.push(("Conflict Resolution", one(what.to_owned())));
-                }
-                Title::of_change("Insert", &insert.table.name)
-            }
-            Node::Update(update) => Title::of_change("Update", &update.table.name),
-            Node::Delete(delete) => Title::of_change("Delete", &delete.table.name),
             Node::Project { .. } | Node::Filter { .. } => unreachable!("they have no lines of their own"),
         };
         (title, details)
@@ -309,10 +304,9 @@ impl Viewer {
         let names = self.table_columns(&scan.table, &scan.columns);
         let index = scan.table.index(scan.index);
         match (&scan.ranges, index) {
-            (KeyRanges::Some(_) | KeyRanges::Union(_), Some(_)) => {
+            (KeyRanges::Some(_) | KeyRanges::Union(_) | KeyRanges::Inverted(_), Some(_)) => {
                 details.push(("Index Cond", one(key_ranges::condition(scan, outer))));
             }
-            (KeyRanges::Nothing, _) => details.push(("One-Time Filter", one("false".to_owned()))),
             _ => {}
         }
         details.extend(scan.filter.iter().map(|filter| ("Filter", one(expression(filter, &names)))));
@@ -321,10 +315,11 @@ impl Viewer {
         }
         details.extend(scan.shards_read().map(|shards| ("Shards", one(shards.to_string()))));
         let is_primary = scan.table.primary().is_some_and(|primary| primary.id == scan.index);
-        let is_whole = matches!(scan.ranges, KeyRanges::All | KeyRanges::Nothing);
+        let is_whole = matches!(scan.ranges, KeyRanges::All);
         let (node, by) = match index {
             None => ("Seq Scan", None),
             Some(_) if matches!(scan.ranges, KeyRanges::Union(_)) => ("Index Union Scan", None),
+            Some(_) if matches!(scan.ranges, KeyRanges::Inverted(_)) => ("Inverted Index Scan", None),
             Some(index) if is_primary && is_whole && (!scan.reverse || index.name.is_empty()) => ("Seq Scan", None),
             Some(index) if index.name.is_empty() => ("Row Id Scan", None),
             Some(index) if is_primary || !scan.is_covered() => ("Index Scan", Some(&*index.name)),
@@ -382,7 +377,7 @@ impl Viewer {
         columns.iter().map(name).collect()
     }
 
-    /// What to call the columns of a plan in expressions over it.
+    /// The names by which expressions over a plan refer to its columns.
     fn names(&self, plan: &Plan) -> Vec<String> {
         match &plan.node {
             Node::Scan(scan) => self.table_columns(&scan.table, &scan.columns),
@@ -459,7 +454,7 @@ fn column_name(table: &Table, column: ColumnId) -> &str {
     }
 }
 
-/// Bytes that a row takes on average, as PostgreSQL guesses without statistics.
+/// The average size of a row, as PostgreSQL estimates it without statistics.
 fn width_of(plan: &Plan) -> usize {
     let width = |field: &Field| match field.ty.entry() {
         Some(entry) if entry.len > 0 => entry.len as usize,

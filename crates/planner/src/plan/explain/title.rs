@@ -1,4 +1,4 @@
-//! What a node is called: in one line of text, and as the properties that tools read from JSON.
+//! The title of a node: one line in the text format, and properties in JSON.
 
 use crate::plan::JoinKind;
 
@@ -14,7 +14,7 @@ impl Title {
         Title { text: node.to_owned(), node, properties: Vec::new() }
     }
 
-    /// The text says it in other words than `Node Type`.
+    /// Sets a text that differs from the `Node Type`.
     pub fn written(self, text: impl Into<String>) -> Title {
         Title { text: text.into(), ..self }
     }
@@ -66,7 +66,7 @@ impl Title {
         title.with("Join Type", word(kind))
     }
 
-    /// A scan that looks rows up for those of an input.
+    /// Turns the title of a scan into that of a lookup join.
     pub fn of_lookup(self, kind: JoinKind) -> Title {
         let text = format!("Lookup {}: {}", joining(kind), self.text);
         let mut properties = vec![("Join Type", word(kind).to_owned())];

@@ -1,30 +1,18 @@
-//! Constants are computed once; conditions take the shapes that later passes look for.
+//! The canonical form of expressions: constants are folded, AND and OR are flat, and NOT is pushed inwards.
 
-use expr::functions::{self, Volatility};
-use expr::operators;
-use expr::{Datum, Expr, SqlType};
+use expr::{Datum, Expr, SqlType, Volatility, operators};
 
-use super::deeper;
 use super::nulls::is_strict;
 use super::sargs::conditions_of;
-use crate::plan::Plan;
-use crate::plan::expression::{
-    boolean, conjuncts, constant, is_row_free, is_volatile, parts, parts_mut, same, type_of,
-};
+use crate::plan::deeper;
+use crate::plan::expression::{boolean, conjuncts, constant, is_row_free, is_volatile};
 use crate::plan::failure::can_fail;
-
-pub fn simplify(plan: &mut Plan) {
-    plan.node.exprs_mut(&mut simplify_expr);
-    for input in plan.node.inputs_mut() {
-        deeper(|| simplify(input));
-    }
-}
 
 pub fn simplify_expr(expr: &mut Expr) {
     if matches!(expr, Expr::Const { .. } | Expr::Column { .. } | Expr::Param { .. }) {
         return;
     }
-    parts_mut(expr, &mut |part| deeper(|| simplify_expr(part)));
+    expr.for_each_child_mut(&mut |part| deeper(|| simplify_expr(part)));
     match expr {
         Expr::And(list) => {
             let list = flat(std::mem::take(list), true);
@@ -55,7 +43,7 @@ fn is_null(expr: &Expr) -> bool {
 
 /// `(a AND b) OR (a AND c)` as `a AND (b OR c)`, where `a` can then be a join key or an index condition.
 fn factored(alternatives: Vec<Expr>) -> Expr {
-    let has = |alternative: &Expr, term: &Expr| conditions_of(alternative).iter().any(|other| same(other, term));
+    let has = |alternative: &Expr, term: &Expr| conditions_of(alternative).iter().any(|other| other.same_as(term));
     let is_common = |term: &&Expr| alternatives[1..].iter().all(|other| has(other, term)) && !can_fail(term);
     let mut common: Vec<Expr> = conditions_of(&alternatives[0]).iter().filter(is_common).cloned().collect();
     if common.is_empty() {
@@ -63,7 +51,7 @@ fn factored(alternatives: Vec<Expr>) -> Expr {
     }
     let rest = alternatives.into_iter().map(|alternative| {
         let mut terms = conjuncts(alternative);
-        terms.retain(|term| !common.iter().any(|known| same(known, term)));
+        terms.retain(|term| !common.iter().any(|known| known.same_as(term)));
         junction(terms, true)
     });
     let rest = junction(in_lists(flat(rest.collect(), false)), false);
@@ -87,7 +75,7 @@ fn flat(list: Vec<Expr>, and: bool) -> Vec<Expr> {
     out
 }
 
-/// AND (OR) without the constants that decide nothing; a constant that decides all is all that remains.
+/// An AND or OR of `list`, with its constant terms evaluated.
 fn junction(mut list: Vec<Expr>, and: bool) -> Expr {
     let value_of = |expr: &Expr| match expr {
         Expr::Const { value: Datum::Bool(value), .. } => Some(*value),
@@ -131,7 +119,7 @@ fn in_lists(list: Vec<Expr>) -> Vec<Expr> {
         };
         let joined = out.iter_mut().find_map(|known| match known {
             Expr::InList { left: known, list, equals: function, negated: false }
-                if *function == equals && same(known, &left) =>
+                if *function == equals && known.same_as(&left) =>
             {
                 Some(list)
             }
@@ -168,7 +156,7 @@ fn is_equality_with_free_side(expr: &Expr) -> bool {
     has_shape && !is_volatile(expr)
 }
 
-/// NOT moved inside, where that says the same also for NULL.
+/// The negation of `arg` without a NOT on top, if there is one that also agrees on NULL.
 fn negation(arg: &mut Expr) -> Option<Expr> {
     let none = || boolean(false);
     Some(match arg {
@@ -176,7 +164,7 @@ fn negation(arg: &mut Expr) -> Option<Expr> {
         Expr::Const { value: Datum::Null, .. } => constant(Datum::Null, SqlType::BOOL),
         Expr::Not(inner) => std::mem::replace(&mut **inner, none()),
         // A row with some NULL fields is neither NULL nor NOT NULL.
-        Expr::IsNull { arg, .. } if arg.ty().base() == SqlType::RECORD => return None,
+        Expr::IsNull { arg, .. } if arg.ty().is_row() => return None,
         Expr::IsNull { negated, .. }
         | Expr::IsBool { negated, .. }
         | Expr::IsDistinct { negated, .. }
@@ -201,39 +189,34 @@ fn negated(mut expr: Expr) -> Expr {
     }
 }
 
-/// Computes what depends on nothing but constants. An error is left for the time when (and if) it is reached.
+/// Evaluates an operation on constants. An error is left to execution, which may never reach it.
 fn fold(expr: &mut Expr) {
     if !all_constant(expr) || !is_foldable(expr) {
         return;
     }
     if let Some(value) = expr.fold() {
-        *expr = constant(value, type_of(expr));
+        *expr = constant(value, expr.ty());
     }
 }
 
 fn all_constant(expr: &Expr) -> bool {
     let mut all = true;
-    parts(expr, &mut |part| all = all && matches!(part, Expr::Const { .. }));
+    expr.for_each_child(&mut |part| all = all && matches!(part, Expr::Const { .. }));
     all
 }
 
-/// Does the result depend on the arguments alone, not on settings, the catalog or the clock?
+/// Whether the result depends on the operands alone, and not on settings, the catalog or the clock.
 fn is_foldable(expr: &Expr) -> bool {
     match expr {
-        Expr::Call { function, .. }
-        | Expr::AnyAll { operator: function, .. }
-        | Expr::InList { equals: function, .. }
-        | Expr::IsDistinct { equals: function, .. }
-        | Expr::NullIf { equals: function, .. } => functions::by_id(*function)
-            .is_some_and(|entry| entry.volatility == Volatility::Immutable && !entry.returns_set),
         // Text forms of times and of floating point depend on settings, those of reg* types on the catalog.
         Expr::Cast { arg, ty, .. } => {
-            let from = type_of(arg);
+            let from = arg.ty();
             let prints_float = is_float(element_of(from)) && element_of(*ty).is_string();
             is_plain(element_of(from)) && is_plain(element_of(*ty)) && !prints_float
         }
-        Expr::Row { .. } | Expr::Field { .. } => false,
-        _ => true,
+        // A user-defined function runs only in the executor, and a domain may call one.
+        Expr::Routine { .. } | Expr::CheckDomain { .. } | Expr::Row { .. } | Expr::Field { .. } => false,
+        _ => expr.own_volatility() == Volatility::Immutable,
     }
 }
 

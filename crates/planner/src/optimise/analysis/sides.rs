@@ -1,48 +1,52 @@
-//! Equalities between the two sides of a join become keys to hash by.
+//! Which input of a join an expression reads, and which conditions can be hash keys.
 //!
 //! Equal values of a key's two sides must hash alike. That holds within a type, and among the integer, the floating-point
-//! and the text types; a date or timestamp is converted to the type of the other side.
+//! and the text types. A date or timestamp is converted to the type of the other side.
 
 use expr::{CastMethod, Expr, FunctionId, SqlType, operators};
 
-use super::deeper;
-use super::push_filters::{Side, side_of};
 use super::sargs::is_later_datetime;
-use crate::plan::expression::{conjunction, conjuncts, is_volatile, map_columns};
-use crate::plan::{JoinKey, Node, Plan};
+use crate::optimise::logical::ColumnSet;
+use crate::plan::JoinKey;
+use crate::plan::expression::{columns, is_volatile};
 
-pub fn find_join_keys(plan: &mut Plan) {
-    for input in plan.node.inputs_mut() {
-        deeper(|| find_join_keys(input));
-    }
-    let Node::Join(join) = &mut plan.node else { return };
-    let left = join.left.fields.len();
-    let mut rest = Vec::new();
-    for condition in join.condition.take().into_iter().flat_map(conjuncts) {
-        match join_key(&condition, left) {
-            Some(key) => join.equal.push(key),
-            None => rest.push(condition),
-        }
-    }
-    join.condition = conjunction(rest);
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Side {
+    Neither,
+    Left,
+    Right,
+    Both,
 }
 
-/// The key that a condition over left row ++ right row is, if it is one.
-pub fn join_key(condition: &Expr, left: usize) -> Option<JoinKey> {
+/// `right` has the columns of the right input.
+pub fn side_of(expr: &Expr, right: &ColumnSet) -> Side {
+    let (mut on_left, mut on_right) = (false, false);
+    columns(expr, &mut |id| if right.contains(id) { on_right = true } else { on_left = true });
+    match (on_left, on_right) {
+        (false, false) => Side::Neither,
+        (true, false) => Side::Left,
+        (false, true) => Side::Right,
+        (true, true) => Side::Both,
+    }
+}
+
+/// The hash key that a join condition is equivalent to, if any.
+pub fn join_key(condition: &Expr, right: &ColumnSet) -> Option<JoinKey> {
     let Expr::Call { function, args, .. } = condition else { return None };
     let operator = operators::by_function(*function).filter(|operator| operator.name == "=")?;
     let [first, second] = &args[..] else { return None };
-    if is_volatile(condition) {
-        return None;
-    }
-    let (on_left, on_right, function) = match (side_of(first, left), side_of(second, left)) {
+    let (on_left, on_right, function) = match (side_of(first, right), side_of(second, right)) {
+        _ if is_volatile(condition) => return None,
         (Side::Left, Side::Right) => (first, second, operator.function),
         (Side::Right, Side::Left) => (second, first, operators::commutator(operator.function)?),
         _ => return None,
     };
-    let mut on_right = on_right.clone();
-    map_columns(&mut on_right, &mut |index| index - left);
-    of_one_type(on_left.clone(), on_right, function)
+    of_one_type(on_left.clone(), on_right.clone(), function)
+}
+
+/// The inverse of [`join_key`].
+pub fn key_condition(key: JoinKey) -> Expr {
+    Expr::Call { function: key.equals, args: vec![key.left, key.right], ty: SqlType::BOOL }
 }
 
 fn of_one_type(left: Expr, right: Expr, equals: FunctionId) -> Option<JoinKey> {

@@ -1,30 +1,33 @@
-//! How many rows a plan gives, and what it costs: guesses from its shape.
+//! Estimates of the rows and the cost of a plan.
 //!
-//! There are no statistics yet. The unit of cost is reading a row in the order of an index.
+//! There are no statistics, so they follow from the shape of the plan. The unit of cost is reading one row in index order.
 
-use expr::{Datum, Expr, operators};
-
-use super::deeper;
-use super::sargs::{is_single_row, usable};
-use crate::plan::index::shards_with;
-use crate::plan::{ApplyKind, Join, JoinKind, KeyBound, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan, SetKind};
 use catalog::IndexDescriptor;
+use expr::{Datum, Expr, SqlType, operators};
 
-/// What a table is taken to have.
-pub const TABLE_ROWS: f64 = 10_000.0;
-/// And a table that is made from memory.
-pub const VIRTUAL_ROWS: f64 = 500.0;
+use super::indexes::{TableScan, is_key, is_unique};
+use crate::plan::index::shards_with;
+use crate::plan::{
+    ApplyKind, Join, JoinKind, KeyBound, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan, SetKind, deeper,
+};
 
-/// Of looking a row up by a whole key, against reading the next one.
+/// The assumed size of a table.
+const TABLE_ROWS: f64 = 10_000.0;
+/// The assumed size of a system view.
+const VIRTUAL_ROWS: f64 = 500.0;
+/// The rows that a search of inverted indexes is assumed to find. If it finds too many, the executor reads the table.
+pub const INVERTED_ROWS: f64 = 20.0;
+
+/// The cost of fetching a row by its key.
 pub const LOOKUP_COST: f64 = 4.0;
 
-/// Parts of the rows that conditions let through.
+/// The selectivities of conditions.
 pub const EQUALITY: f64 = 0.005;
-pub const RANGE: f64 = 1.0 / 3.0;
-pub const BETWEEN: f64 = 0.05;
-pub const OTHER: f64 = 0.25;
+const RANGE: f64 = 1.0 / 3.0;
+const BETWEEN: f64 = 0.05;
+const OTHER: f64 = 0.25;
 
-/// The parts of an index with one bound, and with NULL. They are low enough for the index to be chosen: a wrong choice
+/// The fractions of an index beyond one bound, and with NULL. They are low enough for the index to be chosen: a wrong choice
 /// of the index costs a small factor, a wrong choice against it the whole table.
 const OPEN_RANGE: f64 = 0.15;
 const NULLS: f64 = 0.1;
@@ -36,23 +39,20 @@ const UNKNOWN_COUNT: u64 = 10;
 /// sign of a large table.
 const KEYS_COSTED_MAX: f64 = 20.0;
 
-pub fn estimate(plan: &mut Plan) {
-    for input in plan.node.inputs_mut() {
-        deeper(|| estimate(input));
-    }
-    plan.rows = rows(plan);
-    plan.cost = cost(plan);
-}
-
-/// Rows, from the shape alone.
+/// Estimates the rows of a plan by walking all of it.
 pub fn rows(plan: &Plan) -> f64 {
-    deeper(|| node_rows(plan))
+    deeper(|| node_rows(plan, rows))
 }
 
-fn node_rows(plan: &Plan) -> f64 {
+/// Estimates the rows of a node whose inputs have their estimates in `Plan::rows`.
+pub fn rows_from_inputs(plan: &Plan) -> f64 {
+    node_rows(plan, |input| input.rows)
+}
+
+fn node_rows(plan: &Plan, rows: fn(&Plan) -> f64) -> f64 {
     match &plan.node {
         Node::Values { rows } => rows.len() as f64,
-        Node::Scan(scan) => scan_rows(scan),
+        Node::Scan(scan) => scan_rows(TableScan { scan, ids: &plan.ids }),
         Node::VirtualScan { equal, filter, .. } => {
             let filtered = filter.as_ref().map_or(1.0, selectivity);
             (VIRTUAL_ROWS * EQUALITY.powi(equal.len().min(2) as i32) * filtered).max(1.0)
@@ -61,10 +61,11 @@ fn node_rows(plan: &Plan) -> f64 {
         Node::Filter { input, condition } => (rows(input) * selectivity(condition)).max(1.0),
         Node::Project { input, .. } | Node::Window { input, .. } | Node::LockRows { input, .. } => rows(input),
         Node::ProjectSet { input, .. } => rows(input) * 10.0,
-        Node::Join(join) => join_rows(join),
+        Node::Join(join) => join_rows(join, rows(&join.left), rows(&join.right)),
         Node::LookupJoin { input, kind, scan, condition } => {
             let outer = rows(input);
-            let matched = outer * scan_rows(scan) * condition.as_ref().map_or(1.0, selectivity);
+            let matched =
+                outer * scan_rows(TableScan { scan, ids: &plan.ids }) * condition.as_ref().map_or(1.0, selectivity);
             match kind {
                 JoinKind::Left => matched.max(outer),
                 JoinKind::Semi => matched.min(outer),
@@ -97,9 +98,6 @@ fn node_rows(plan: &Plan) -> f64 {
         Node::Sample { input, .. } => (rows(input) * 0.1).max(1.0),
         Node::Append(append) => append.inputs.iter().map(rows).sum(),
         Node::Modify(modify) => rows(&modify.input),
-        Node::Insert(insert) => rows(&insert.input),
-        Node::Update(update) => rows(&update.input),
-        Node::Delete(delete) => rows(&delete.input),
     }
 }
 
@@ -130,23 +128,23 @@ pub fn table_rows(scan: &Scan) -> f64 {
     if scan.table.storage().is_some() { TABLE_ROWS } else { VIRTUAL_ROWS }
 }
 
-fn scan_rows(scan: &Scan) -> f64 {
+fn scan_rows(table: TableScan<'_>) -> f64 {
+    let scan = table.scan;
     let filtered = match (&scan.ranges, &scan.filter) {
-        // Ranges have been chosen: what is left of the conditions comes on top.
-        (KeyRanges::Nothing, _) => return 0.0,
+        (KeyRanges::Inverted(_), _) => INVERTED_ROWS,
         (KeyRanges::Some(_), filter) => RangeSize::of_scan(scan).rows * filter.as_ref().map_or(1.0, selectivity),
         (KeyRanges::All | KeyRanges::Union(_), None) => table_rows(scan),
-        (KeyRanges::All | KeyRanges::Union(_), Some(_)) if is_single_row(scan) => 1.0,
+        (KeyRanges::All | KeyRanges::Union(_), Some(_)) if table.is_single_row() => 1.0,
         (KeyRanges::All | KeyRanges::Union(_), Some(filter)) => table_rows(scan) * selectivity(filter),
     };
     let limited = scan.limit_hint.map_or(filtered, |limit| filtered.min(limit as f64));
     limited.max(1.0)
 }
 
-/// How much of an index some key ranges are.
+/// The size of some key ranges of an index.
 #[derive(Clone, Copy)]
 pub struct RangeSize {
-    /// The places where reading starts, in all shards together.
+    /// The positions at which reading starts, in all shards together.
     pub seeks: f64,
     pub rows: f64,
     /// The most shards that one key range covers.
@@ -175,7 +173,7 @@ impl RangeSize {
         for range in ranges {
             let keys: f64 = range.equal.iter().map(key_count).product();
             let has_null = range.equal.iter().any(|part| matches!(part, KeyMatch::Null));
-            let is_point = index.unique && range.equal.len() == index.columns.len() && !has_null;
+            let is_point = is_unique(index) && range.equal.len() == index.columns.len() && !has_null;
             let shards = f64::from(shards_with(index, range.equal.len()));
             all_keys += keys;
             size.seeks += keys * shards;
@@ -207,8 +205,7 @@ fn part_per_key(range: &KeyRange) -> f64 {
     equal.product::<f64>() * bounds
 }
 
-fn join_rows(join: &Join) -> f64 {
-    let (left, right) = (rows(&join.left), rows(&join.right));
+fn join_rows(join: &Join, left: f64, right: f64) -> f64 {
     let mut matched = left * right * join.condition.as_ref().map_or(1.0, selectivity);
     for key in &join.equal {
         matched /= distinct_values(&join.left, left, &key.left).max(distinct_values(&join.right, right, &key.right));
@@ -243,26 +240,25 @@ fn base_rows(plan: &Plan) -> f64 {
     }
 }
 
-/// Is the column a key of the table it comes from?
-fn is_unique_column(plan: &Plan, column: usize) -> bool {
-    match &plan.node {
-        Node::Scan(scan) => {
-            let id = scan.columns[column];
-            // Relations made from memory say no keys; their first column is one, if it is an OID.
-            let oid_first = scan.table.storage().is_none()
-                && scan.table.columns.first().is_some_and(|first| first.id == id && first.ty == expr::SqlType::OID);
-            oid_first
-                || usable(scan).any(|index| index.unique && index.columns.len() == 1 && index.columns[0].column == id)
+/// Whether the column is a key of the table that it comes from.
+fn is_unique_column(plan: &Plan, id: usize) -> bool {
+    match (&plan.node, plan.own_position(id)) {
+        (Node::Scan(scan), Some(position)) => {
+            let column = scan.columns[position];
+            // System views declare no keys. Their first column is one if it is an OID.
+            let is_oid = scan.table.storage().is_none()
+                && scan.table.columns.first().is_some_and(|first| first.id == column && first.ty == SqlType::OID);
+            is_oid || is_key(&scan.table, column)
         }
-        Node::Filter { input, .. } | Node::Sort { input, .. } => is_unique_column(input, column),
-        Node::Project { input, exprs } => {
-            matches!(exprs[column], Expr::Column { index, .. } if is_unique_column(input, index))
+        (Node::Filter { input, .. } | Node::Sort { input, .. }, _) => is_unique_column(input, id),
+        (Node::Project { input, exprs }, Some(position)) => {
+            matches!(exprs[position], Expr::Column { index, .. } if is_unique_column(input, index))
         }
         _ => false,
     }
 }
 
-/// The part of the rows for which a condition holds.
+/// The fraction of the rows for which a condition holds.
 pub fn selectivity(condition: &Expr) -> f64 {
     match condition {
         Expr::And(list) => list.iter().map(selectivity).product(),
@@ -285,6 +281,7 @@ pub fn selectivity(condition: &Expr) -> f64 {
             Some("=") => EQUALITY,
             Some("<>") => 1.0 - EQUALITY,
             Some("<" | "<=" | ">" | ">=") => RANGE,
+            Some("@>" | "<@" | "&&" | "@@" | "?" | "?|" | "?&") => EQUALITY,
             _ => OTHER,
         },
         Expr::AnyAll { .. } => EQUALITY * 10.0,
@@ -292,14 +289,14 @@ pub fn selectivity(condition: &Expr) -> f64 {
     }
 }
 
-/// Of going on to the next entry, and fetching its row where the entry is not enough.
+/// The cost of reading the next entry, and of fetching its row unless the index covers the scan.
 fn row_cost(scan: &Scan) -> f64 {
     if scan.is_covered() { 1.0 } else { 1.0 + LOOKUP_COST }
 }
 
-pub fn scan_cost(scan: &Scan) -> f64 {
+fn scan_cost(scan: &Scan) -> f64 {
     match &scan.ranges {
-        KeyRanges::Nothing => 0.0,
+        KeyRanges::Inverted(_) => LOOKUP_COST + INVERTED_ROWS * (1.0 + LOOKUP_COST),
         KeyRanges::All => scan.limit_hint.map_or(table_rows(scan), |limit| limit as f64) * row_cost(scan),
         KeyRanges::Some(_) => {
             let size = RangeSize::of_scan(scan);
@@ -311,9 +308,9 @@ pub fn scan_cost(scan: &Scan) -> f64 {
     }
 }
 
-/// The cost of a plan whose inputs have theirs.
-fn cost(plan: &Plan) -> f64 {
-    let inputs: f64 = plan.node.inputs().iter().map(|input| input.cost).sum();
+/// The cost of a node whose inputs have their estimates.
+pub fn cost_from_inputs(plan: &Plan) -> f64 {
+    let inputs: f64 = plan.node.input_list().iter().map(|input| input.cost).sum();
     match &plan.node {
         Node::Scan(scan) => scan_cost(scan),
         Node::VirtualScan { .. } | Node::Values { .. } | Node::FunctionScan { .. } => plan.rows,
@@ -326,7 +323,7 @@ fn cost(plan: &Plan) -> f64 {
         Node::Aggregate { input, .. } | Node::Distinct { input, .. } | Node::Window { input, .. } => {
             inputs + input.rows * 0.5
         }
-        Node::Insert(_) | Node::Update(_) | Node::Delete(_) => inputs + plan.rows * LOOKUP_COST,
+        Node::Modify(_) => inputs + plan.rows * LOOKUP_COST,
         _ => inputs + plan.rows * 0.1,
     }
 }

@@ -1,16 +1,17 @@
 //! The key ranges that conditions give an index.
 
+use catalog::IndexColumn;
 use expr::Expr;
 
-use crate::optimise::sargs::{Columns, Sarg, SargKind};
+use super::indexes::Candidate;
+use super::sargs::{Sarg, SargKind};
 use crate::plan::{KeyMatch, KeyRange};
-use catalog::IndexDescriptor;
 
 /// The most combinations of values that lists on several columns may make.
 const COMBINATIONS_MAX: usize = 10_000;
 
 /// Ranges that contain every row that meets the conditions.
-pub(super) struct Fit {
+pub struct Fit {
     pub ranges: Vec<KeyRange>,
     /// The conditions that every row in the ranges meets.
     pub consumed: Vec<usize>,
@@ -18,11 +19,11 @@ pub(super) struct Fit {
 
 impl Fit {
     /// Equalities on the leading columns, then bounds on the next one.
-    pub fn of<'s>(index: &IndexDescriptor, sargs: impl Iterator<Item = &'s Sarg> + Clone) -> Fit {
+    pub fn of<'s>(key: &[IndexColumn], sargs: impl Iterator<Item = &'s Sarg> + Clone) -> Fit {
         let mut range = KeyRange::default();
         let mut consumed = Vec::new();
         let mut combinations = 1_usize;
-        for part in &index.columns {
+        for part in key {
             let on_column = sargs.clone().filter(|sarg| sarg.column == part.column);
             let matches = on_column.clone().filter_map(|sarg| match &sarg.kind {
                 SargKind::Match(values) => Some((sarg, values)),
@@ -64,41 +65,26 @@ fn most_values(values: &KeyMatch) -> usize {
 }
 
 /// A condition of a scan that is an OR. Row comparisons are such: `(a, b) > (1, 2)` is `a > 1 OR (a = 1 AND b > 2)`.
-pub(super) struct Disjunction {
+pub struct Disjunction<'e> {
     condition: usize,
-    /// The number of the first term of each alternative: the scan's own conditions come before.
+    /// The number of the first term of each alternative. The scan's own conditions come before.
     first_term: usize,
-    alternatives: Vec<Alternative>,
+    /// The terms of each alternative.
+    alternatives: Vec<Vec<&'e Expr>>,
 }
 
-/// Terms that must all hold.
-struct Alternative {
-    terms: usize,
-    sargs: Vec<Sarg>,
-}
-
-impl Disjunction {
-    /// `None` unless `conditions[number]` is an OR with a search argument in each alternative.
-    pub fn of(columns: Columns<'_>, conditions: &[Expr], number: usize) -> Option<Disjunction> {
-        if !matches!(conditions[number], Expr::Or(_)) {
-            return None;
-        }
-        let first_term = conditions.len();
-        let alternative = |terms: Vec<&Expr>| {
-            let alternative = Alternative { terms: terms.len(), sargs: columns.sargs(terms, first_term) };
-            (!alternative.sargs.is_empty()).then_some(alternative)
-        };
-        let alternatives = alternatives(&conditions[number]).into_iter().map(alternative).collect::<Option<_>>()?;
-        Some(Disjunction { condition: number, first_term, alternatives })
+impl<'e> Disjunction<'e> {
+    pub fn of(conditions: &'e [Expr], number: usize) -> Disjunction<'e> {
+        Disjunction { condition: number, first_term: conditions.len(), alternatives: alternatives(&conditions[number]) }
     }
 
     /// The ranges of all alternatives in one index; `None` if it does not serve one of them.
-    pub fn fit(&self, index: &IndexDescriptor, common: &[Sarg]) -> Option<Fit> {
+    pub fn fit(&self, candidate: &Candidate<'_>, common: &[Sarg]) -> Option<Fit> {
         let mut ranges = Vec::with_capacity(self.alternatives.len());
         let mut consumed: Vec<usize> = (0..self.first_term).collect();
         for number in 0..self.len() {
-            let fit = self.fit_one(number, index, common)?;
-            let mut terms = self.first_term..self.first_term + self.alternatives[number].terms;
+            let fit = self.fit_one(number, candidate, common)?;
+            let mut terms = self.first_term..self.first_term + self.alternatives[number].len();
             let is_exact = terms.all(|term| fit.consumed.contains(&term));
             consumed.retain(|known| if *known == self.condition { is_exact } else { fit.consumed.contains(known) });
             ranges.extend(fit.ranges);
@@ -111,10 +97,12 @@ impl Disjunction {
     }
 
     /// The range of one alternative, together with the scan's other conditions; `None` if that is the whole index.
-    pub fn fit_one(&self, number: usize, index: &IndexDescriptor, common: &[Sarg]) -> Option<Fit> {
+    pub fn fit_one(&self, number: usize, candidate: &Candidate<'_>, common: &[Sarg]) -> Option<Fit> {
+        let own = candidate.keys.sargs(self.alternatives[number].iter().copied(), self.first_term);
         // A list would be copied into each alternative.
         let common = common.iter().filter(|sarg| !matches!(&sarg.kind, SargKind::Match(list) if most_values(list) > 1));
-        Some(Fit::of(index, self.alternatives[number].sargs.iter().chain(common))).filter(|fit| !fit.is_whole())
+        Some(Fit::of(&candidate.index.columns, own.iter().chain(common)))
+            .filter(|fit| !own.is_empty() && !fit.is_whole())
     }
 }
 

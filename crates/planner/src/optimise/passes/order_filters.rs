@@ -3,13 +3,14 @@
 //! They are also the cheap ones, and PostgreSQL evaluates cheap conditions first. Queries rely on that without saying
 //! so: `WHERE val::int > 8 AND is_number`.
 
+use catalog::SqlResult;
 use expr::Expr;
 
-use super::deeper;
+use crate::optimise::logical::PassContext;
 use crate::plan::failure::can_fail;
 use crate::plan::{Node, Plan};
 
-pub fn order_filters(plan: &mut Plan) {
+pub fn order_filters(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     match &mut plan.node {
         Node::Scan(scan) => scan.filter.iter_mut().for_each(order),
         Node::VirtualScan { filter, .. } => filter.iter_mut().for_each(order),
@@ -18,9 +19,7 @@ pub fn order_filters(plan: &mut Plan) {
         Node::LookupJoin { scan, condition, .. } => scan.filter.iter_mut().chain(condition).for_each(order),
         _ => {}
     }
-    for input in plan.node.inputs_mut() {
-        deeper(|| order_filters(input));
-    }
+    cx.each_input(plan, order_filters)
 }
 
 fn order(condition: &mut Expr) {

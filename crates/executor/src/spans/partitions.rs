@@ -1,0 +1,108 @@
+//! Partition pruning. It happens when a scan starts, so that it also works with parameters.
+//!
+//! The wanted values and the bounds of the partitions are encoded as spans of keys, and tested for overlap.
+
+use catalog::{PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, SqlResult, StoredExpr, TableDescriptor};
+use expr::keys::{self, KeyColumn};
+use expr::{Collation, Datum, Oid};
+use keyspace::{Key, Span};
+use planner::plan::{KeyMatch, KeyRange, KeyRanges, Partitioning};
+
+use super::{bounds_of, combinations, disjoint};
+use crate::Context;
+
+/// Every encoded key begins with this, so that the end of the key space can be expressed.
+const PREFIX: u8 = 0;
+
+/// The partitions that cannot have a wanted row, sorted.
+pub async fn pruned_partitions(ctx: &Context, partitioning: &Partitioning) -> SqlResult<Vec<Oid>> {
+    let table = &partitioning.table;
+    let (KeyRanges::Some(ranges), Some(scheme)) = (&partitioning.ranges, table.partition_scheme()) else {
+        return Ok(Vec::new());
+    };
+    let Some(key) = key_columns(table, scheme).filter(|_| scheme.strategy != PartitionStrategy::Hash) else {
+        return Ok(Vec::new());
+    };
+    let wanted = wanted_spans(ctx, &key, ranges).await?;
+    let (mut pruned, mut covered) = (Vec::new(), Vec::new());
+    for partition in scheme.partitions.iter().filter(|partition| partition.bound != PartitionBound::Default) {
+        let spans = bound_spans(&key, &partition.bound)?;
+        if !spans.iter().any(|span| overlaps(&wanted, span)) {
+            pruned.push(partition.table);
+        }
+        covered.extend(spans);
+    }
+    // A key with a NULL belongs to no range partition, wherever its encoding sorts.
+    let is_covered =
+        scheme.strategy == PartitionStrategy::List || ranges.iter().all(|range| excludes_nulls(range, key.len()));
+    let covered = disjoint(covered);
+    if is_covered && wanted.iter().all(|span| covered.iter().any(|all| all.start <= span.start && span.end <= all.end))
+    {
+        pruned.extend(scheme.default_partition());
+    }
+    pruned.sort_unstable();
+    Ok(pruned)
+}
+
+fn key_columns(table: &TableDescriptor, scheme: &PartitionScheme) -> Option<Vec<KeyColumn>> {
+    let column = |part: &catalog::IndexColumn| {
+        let ty = scheme.expression(part).map(StoredExpr::ty).or_else(|| Some(table.column(part.column)?.ty))?;
+        let ty = part.collation.map_or(ty, |oid| ty.with_collation(Collation::from_oid(oid)));
+        Some(KeyColumn { ty, descending: false, nulls_first: false })
+    };
+    scheme.columns.iter().map(column).collect()
+}
+
+/// Sorted and disjoint.
+async fn wanted_spans(ctx: &Context, key: &[KeyColumn], ranges: &[KeyRange]) -> SqlResult<Vec<Span>> {
+    let mut spans = Vec::new();
+    for range in ranges {
+        let bounds = bounds_of(ctx, range, key.get(range.equal.len()), &[]).await?;
+        if bounds.as_ref().is_some_and(|(interval, _)| interval.is_empty) {
+            continue;
+        }
+        for values in combinations(ctx, key, range, &[]).await? {
+            let prefix = encode(key, &values)?;
+            spans.push(match &bounds {
+                Some((interval, column)) => interval.span(prefix, column)?,
+                None => Span::prefix(prefix.into()),
+            });
+        }
+    }
+    spans.retain(|span| !span.is_empty());
+    Ok(disjoint(spans))
+}
+
+fn bound_spans(key: &[KeyColumn], bound: &PartitionBound) -> SqlResult<Vec<Span>> {
+    let edge = |datums: &[RangeDatum]| -> SqlResult<Key> {
+        let values: Vec<&Datum> = datums
+            .iter()
+            .map_while(|datum| if let RangeDatum::Value(value) = datum { value.value() } else { None })
+            .collect();
+        let is_maximum = datums.get(values.len()) == Some(&RangeDatum::MaxValue);
+        let prefix = Key::from(encode(key, values)?);
+        Ok(if is_maximum { prefix.prefix_end() } else { prefix })
+    };
+    match bound {
+        PartitionBound::List(values) => {
+            values.iter().map(|value| Ok(Span::prefix(encode(key, value.value())?.into()))).collect()
+        }
+        PartitionBound::Range { from, to } => Ok(vec![Span::new(edge(from)?, edge(to)?)]),
+        PartitionBound::Default | PartitionBound::Hash { .. } => Ok(vec![Span::prefix(vec![PREFIX].into())]),
+    }
+}
+
+fn encode<'v>(key: &[KeyColumn], values: impl IntoIterator<Item = &'v Datum>) -> SqlResult<Vec<u8>> {
+    let mut encoded = vec![PREFIX];
+    key.iter().zip(values).try_for_each(|(column, value)| keys::put(&mut encoded, value, column))?;
+    Ok(encoded)
+}
+
+fn overlaps(sorted: &[Span], span: &Span) -> bool {
+    sorted.get(sorted.partition_point(|other| other.end <= span.start)).is_some_and(|other| other.start < span.end)
+}
+
+fn excludes_nulls(range: &KeyRange, key_width: usize) -> bool {
+    range.equal.len() + usize::from(!range.bounds.is_empty()) == key_width
+        && !range.equal.iter().any(|part| matches!(part, KeyMatch::Null))
+}

@@ -1,0 +1,118 @@
+//! The indexes that a scan may read.
+
+use catalog::{ColumnId, IndexDescriptor, IndexState, StoredExpr, TableDescriptor};
+use expr::Expr;
+use expr::inverted::OperatorClass;
+
+use super::implication::implies;
+use super::sargs::{Keys, Sarg, conditions_of, plain_column};
+use crate::plan::write::inverted_classes;
+use crate::plan::{JoinKind, Node, Plan, Scan};
+
+/// A scan with the ids of its columns.
+#[derive(Clone, Copy)]
+pub struct TableScan<'p> {
+    pub scan: &'p Scan,
+    pub ids: &'p [usize],
+}
+
+/// An index that has an entry for every row that a scan must return.
+pub struct Candidate<'p> {
+    pub index: &'p IndexDescriptor,
+    /// Recognises its key parts in the conditions of the scan.
+    pub keys: Keys<'p>,
+    /// The predicate of a partial index.
+    pub predicate: Option<Expr>,
+    /// For an inverted index, the operator class of each key part. Empty for an ordered index.
+    pub classes: Vec<OperatorClass>,
+}
+
+impl<'p> TableScan<'p> {
+    pub fn of(plan: &'p Plan) -> Option<TableScan<'p>> {
+        plan.node.scan().map(|scan| TableScan { scan, ids: &plan.ids })
+    }
+
+    pub fn conditions(self) -> &'p [Expr] {
+        self.scan.filter.as_ref().map_or(&[], conditions_of)
+    }
+
+    /// Recognises the plain columns of the scan.
+    pub fn keys(self) -> Keys<'p> {
+        Keys::new(&self.scan.table, &self.scan.columns, self.ids)
+    }
+
+    /// The indexes of any kind that the scan may read. A partial index is one only if the filter implies its predicate.
+    pub fn candidates(self) -> impl Iterator<Item = Candidate<'p>> {
+        let readable = |index: &&IndexDescriptor| index.state == IndexState::Public && index.exclusion.is_empty();
+        self.scan.table.indexes.iter().filter(readable).filter_map(move |index| {
+            let predicate = match &index.predicate {
+                None => None,
+                Some(stored) => {
+                    Some(self.keys().bind(stored).filter(|predicate| implies(self.conditions(), predicate))?)
+                }
+            };
+            let (keys, classes) =
+                (self.keys().with_expressions(&index.expressions), inverted_classes(&self.scan.table, index));
+            keys.has_natural_order(&index.columns).then_some(Candidate { index, keys, predicate, classes })
+        })
+    }
+
+    /// The candidates that have one entry for each row, in key order.
+    pub fn ordered_candidates(self) -> impl Iterator<Item = Candidate<'p>> {
+        self.candidates().filter(|candidate| candidate.classes.is_empty())
+    }
+
+    /// Whether the filter fixes each key part of a unique index, so that at most one row passes.
+    pub fn is_single_row(self) -> bool {
+        self.ordered_candidates().filter(|candidate| is_unique(candidate.index)).any(|candidate| {
+            let sargs = candidate.keys.sargs(self.conditions(), 0);
+            candidate.index.columns.iter().all(|part| value_of(&sargs, part.column).is_some())
+        })
+    }
+
+    /// Whether the first key part of an index must equal a value for which `test` holds.
+    pub fn finds_by(self, test: &dyn Fn(&Expr) -> bool) -> bool {
+        self.ordered_candidates().any(|candidate| {
+            let sargs = candidate.keys.sargs(self.conditions(), 0);
+            candidate.index.columns.first().and_then(|part| value_of(&sargs, part.column)).is_some_and(test)
+        })
+    }
+}
+
+/// Whether no two entries have equal keys. A deferrable constraint may be violated until the transaction commits.
+pub fn is_unique(index: &IndexDescriptor) -> bool {
+    index.unique && !index.deferrable
+}
+
+/// Whether a table column is a key of the whole table.
+pub fn is_key(table: &TableDescriptor, column: ColumnId) -> bool {
+    let on_column = |index: &IndexDescriptor| matches!(&index.columns[..], [part] if part.column == column);
+    table.indexes.iter().any(|index| is_unique(index) && index.predicate.is_none() && on_column(index))
+}
+
+/// Whether a column comes unchanged from a table that has an index on it, and conditions on it reach that table.
+pub fn is_indexed(plan: &Plan, id: usize) -> bool {
+    let own = plan.own_position(id);
+    match &plan.node {
+        Node::Scan(scan) => own.is_some_and(|position| {
+            let column = scan.columns[position];
+            scan.table.indexes.iter().filter(|index| index.state == IndexState::Public).any(|index| {
+                index.columns.iter().any(|part| part.column == column)
+                    || index.expressions.iter().flat_map(StoredExpr::columns).any(|read| read == column)
+            })
+        }),
+        Node::Filter { input, .. } | Node::Sort { input, limit: None, .. } | Node::InitPlan { body: input, .. } => {
+            is_indexed(input, id)
+        }
+        Node::Project { input, exprs } => {
+            own.and_then(|position| plain_column(&exprs[position])).is_some_and(|id| is_indexed(input, id))
+        }
+        Node::Apply(apply) => is_indexed(&apply.outer, id),
+        Node::Join(join) => join.kind != JoinKind::Full && (is_indexed(&join.right, id) || is_indexed(&join.left, id)),
+        _ => false,
+    }
+}
+
+fn value_of(sargs: &[Sarg], column: ColumnId) -> Option<&Expr> {
+    sargs.iter().filter(|sarg| sarg.column == column).find_map(Sarg::value)
+}

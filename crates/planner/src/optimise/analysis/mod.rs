@@ -1,0 +1,11 @@
+//! Facts that passes derive from logical plans and their expressions.
+
+pub mod estimate;
+pub mod fit;
+pub mod implication;
+pub mod indexes;
+pub mod nulls;
+pub mod sargs;
+pub mod sides;
+pub mod simplify;
+pub mod slots;

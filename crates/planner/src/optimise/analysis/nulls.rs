@@ -1,0 +1,93 @@
+//! How NULLs propagate through expressions, and which columns are never NULL.
+
+use expr::functions;
+use expr::{Datum, Expr, FunctionId, Quantifier};
+
+use crate::plan::{JoinKind, Node, Plan};
+use catalog::SystemColumn;
+
+/// Whether the condition is never true for a row in which all these columns are NULL.
+pub fn rejects_nulls(condition: &Expr, column: &dyn Fn(usize) -> bool) -> bool {
+    match condition {
+        Expr::And(list) => list.iter().any(|part| rejects_nulls(part, column)),
+        Expr::Or(list) => list.iter().all(|part| rejects_nulls(part, column)),
+        Expr::IsNull { arg, negated: true } => is_null_with(arg, column),
+        Expr::IsBool { arg, value: Some(_), negated: false } => is_null_with(arg, column),
+        // Over an empty array ANY is false and ALL is true, also for NULL.
+        Expr::AnyAll { left, operator, quantifier: Quantifier::Any, .. } if is_strict(*operator) => {
+            is_null_with(left, column) || is_null_with(condition, column)
+        }
+        Expr::Const { value: Datum::Bool(false) | Datum::Null, .. } => true,
+        other => is_null_with(other, column),
+    }
+}
+
+/// Whether the expression is NULL whenever all these columns are.
+fn is_null_with(expr: &Expr, column: &dyn Fn(usize) -> bool) -> bool {
+    match expr {
+        Expr::Column { index, .. } => column(*index),
+        Expr::Const { value, .. } => value.is_null(),
+        Expr::Call { function, args, .. } => is_strict(*function) && args.iter().any(|arg| is_null_with(arg, column)),
+        Expr::Routine { routine, args, .. } => routine.strict && args.iter().any(|arg| is_null_with(arg, column)),
+        Expr::Cast { arg, .. } | Expr::Collate { arg, .. } | Expr::Not(arg) | Expr::Field { arg, .. } => {
+            is_null_with(arg, column)
+        }
+        Expr::InList { left, .. } => is_null_with(left, column),
+        Expr::AnyAll { array, .. } | Expr::Subscript { array, .. } | Expr::Slice { array, .. } => {
+            is_null_with(array, column)
+        }
+        Expr::And(list) | Expr::Or(list) => !list.is_empty() && list.iter().all(|part| is_null_with(part, column)),
+        _ => false,
+    }
+}
+
+/// Whether the function's result is NULL whenever an argument is.
+pub fn is_strict(function: FunctionId) -> bool {
+    functions::by_id(function).is_some_and(|entry| entry.strict && !entry.returns_set)
+}
+
+/// Whether the plan returns the column `id` and it is never NULL.
+pub fn is_not_null(plan: &Plan, id: usize) -> bool {
+    let is_rejected = |condition: &Expr| rejects_nulls(condition, &|column| column == id);
+    match (&plan.node, plan.own_position(id)) {
+        (Node::Scan(scan), Some(position)) => {
+            scan.table.column(scan.columns[position]).is_some_and(|column| column.not_null)
+                || SystemColumn::of(scan.columns[position]).is_some()
+                || scan.filter.as_ref().is_some_and(is_rejected)
+        }
+        (Node::Project { input, exprs }, Some(position)) => is_never_null(&exprs[position], input),
+        (Node::Values { rows }, Some(position)) => {
+            rows.iter().all(|row| matches!(&row[position], Expr::Const { value, .. } if !value.is_null()))
+        }
+        (Node::Filter { input, condition }, _) => {
+            is_rejected(condition) && input.output_set().contains(id) || is_not_null(input, id)
+        }
+        (
+            Node::Sort { input, .. }
+            | Node::Limit { input, .. }
+            | Node::Distinct { input, .. }
+            | Node::InitPlan { body: input, .. }
+            | Node::LockRows { input, .. },
+            _,
+        ) => is_not_null(input, id),
+        (Node::Join(join), _) => match join.kind {
+            JoinKind::Inner => is_not_null(&join.right, id) || is_not_null(&join.left, id),
+            JoinKind::Left | JoinKind::Semi | JoinKind::Anti => is_not_null(&join.left, id),
+            JoinKind::Right => is_not_null(&join.right, id),
+            JoinKind::Full => false,
+        },
+        _ => false,
+    }
+}
+
+/// Whether the expression is never NULL for the rows of `input`.
+pub fn is_never_null(expr: &Expr, input: &Plan) -> bool {
+    match expr {
+        Expr::Column { index, .. } => is_not_null(input, *index),
+        Expr::Const { value, .. } => !value.is_null(),
+        Expr::Cast { arg, method: expr::CastMethod::Relabel, .. } => is_never_null(arg, input),
+        Expr::IsNull { .. } | Expr::IsBool { .. } | Expr::IsDistinct { .. } => true,
+        Expr::Coalesce { args, .. } => args.iter().any(|arg| is_never_null(arg, input)),
+        _ => false,
+    }
+}

@@ -1,0 +1,239 @@
+//! Search arguments: conditions that compare a key part with a value that is constant during a scan.
+
+use catalog::{ColumnId, IndexColumn, StoredExpr, TableDescriptor};
+use expr::{Collation, Datum, Expr, FunctionId, Quantifier, SqlType, operators};
+
+use super::simplify::simplify_expr;
+use crate::plan::expression::{boolean, is_row_free, is_volatile};
+use crate::plan::failure::{keeps_value, sort_alike};
+use crate::plan::{Conversion, KeyBound, KeyMatch, like_prefix};
+
+/// One condition on a column, or on a key expression of an index.
+#[derive(Clone, Debug)]
+pub struct Sarg {
+    pub column: ColumnId,
+    pub kind: SargKind,
+    /// The position of the condition that it comes from.
+    pub condition: usize,
+    /// It is equivalent to the condition, so the rows of its range need no filter.
+    pub exact: bool,
+}
+
+#[derive(Clone, Debug)]
+pub enum SargKind {
+    Match(KeyMatch),
+    Bound(KeyBound),
+}
+
+impl Sarg {
+    /// The value that the column must equal, if that is what it says.
+    pub fn value(&self) -> Option<&Expr> {
+        match &self.kind {
+            SargKind::Match(KeyMatch::Value(value)) => Some(value),
+            _ => None,
+        }
+    }
+}
+
+/// Recognises the columns of a table, and optionally the expressions of one key, in logical expressions.
+pub struct Keys<'t> {
+    table: &'t TableDescriptor,
+    columns: &'t [ColumnId],
+    ids: &'t [usize],
+    /// `None` for an expression that reads a column which the query does not.
+    expressions: Vec<Option<Expr>>,
+}
+
+impl<'t> Keys<'t> {
+    /// `ids` has the plan's id for each of `columns`.
+    pub fn new(table: &'t TableDescriptor, columns: &'t [ColumnId], ids: &'t [usize]) -> Keys<'t> {
+        Keys { table, columns, ids, expressions: Vec::new() }
+    }
+
+    pub fn with_expressions(self, expressions: &[StoredExpr]) -> Keys<'t> {
+        let expressions = expressions.iter().map(|stored| self.bind(stored)).collect();
+        Keys { expressions, ..self }
+    }
+
+    /// A stored expression in the form that it would have in this query.
+    pub fn bind(&self, stored: &StoredExpr) -> Option<Expr> {
+        let mut expr =
+            stored.over(|column| Some(self.ids[self.columns.iter().position(|own| *own == column)?])).ok()?;
+        simplify_expr(&mut expr);
+        Some(expr)
+    }
+
+    /// The key expression or the column that `expr` is, perhaps as a value of a wider type.
+    pub fn key_part(&self, expr: &Expr) -> Option<ColumnId> {
+        let is_same = |key: &Option<Expr>| key.as_ref().is_some_and(|key| key.same_as(expr));
+        match (self.expressions.iter().position(is_same), expr) {
+            (Some(position), _) => Some(ColumnId::of_expression(position)),
+            (None, Expr::Column { index, .. }) => Some(self.columns[self.ids.iter().position(|id| id == index)?]),
+            (None, Expr::Cast { arg, .. } | Expr::Collate { arg, .. }) if keeps_value(expr) => self.key_part(arg),
+            (None, _) => None,
+        }
+    }
+
+    pub fn type_of(&self, part: ColumnId) -> Option<SqlType> {
+        match part.expression_position() {
+            Some(position) => self.expressions[position].as_ref().map(Expr::ty),
+            None => self.table.column(part).map(|column| column.ty),
+        }
+    }
+
+    /// Whether the key orders each part as the part's own collation does.
+    pub fn has_natural_order(&self, key: &[IndexColumn]) -> bool {
+        key.iter().all(|part| match (part.collation, self.type_of(part.column)) {
+            (Some(collation), Some(ty)) => sort_alike(Collation::from_oid(collation), ty.collation),
+            _ => true,
+        })
+    }
+
+    pub fn is_declared_not_null(&self, part: ColumnId) -> bool {
+        self.table.column(part).is_some_and(|column| column.not_null)
+    }
+
+    /// All search arguments among `conditions`, which are numbered from `first`.
+    pub fn sargs<'e>(&self, conditions: impl IntoIterator<Item = &'e Expr>, first: usize) -> Vec<Sarg> {
+        let mut out = Vec::new();
+        for (number, condition) in conditions.into_iter().enumerate() {
+            self.search(condition, &mut |column, kind, exact| {
+                out.push(Sarg { column, kind, condition: first + number, exact });
+            });
+        }
+        out
+    }
+
+    fn search(&self, condition: &Expr, found: &mut dyn FnMut(ColumnId, SargKind, bool)) -> Option<()> {
+        let is_equality = |function| operators::by_function(function).is_some_and(|operator| operator.name == "=");
+        let (column, kind) = match condition {
+            Expr::Call { function, args, .. } => {
+                let [left, right] = &args[..] else { return None };
+                return match is_scan_constant(right) {
+                    true => self.comparison(*function, left, right, found),
+                    false if is_scan_constant(left) => {
+                        self.comparison(operators::commutator(*function)?, right, left, found)
+                    }
+                    false => None,
+                };
+            }
+            Expr::InList { left, list, equals, negated: false }
+                if is_equality(*equals) && list.iter().all(is_scan_constant) =>
+            {
+                let column = self.matched(left, list.first()?.ty())?;
+                (column, SargKind::Match(KeyMatch::OneOf(list.clone())))
+            }
+            Expr::AnyAll { left, array, operator, quantifier: Quantifier::Any }
+                if is_equality(*operator) && is_scan_constant(array) =>
+            {
+                let column = self.matched(left, array.ty().element()?)?;
+                (column, SargKind::Match(KeyMatch::AnyOf((**array).clone())))
+            }
+            // IS NULL of a row value tests its fields.
+            Expr::IsNull { arg, negated } if !arg.ty().is_row() => {
+                let column = self.key_part(arg).filter(|column| !self.is_declared_not_null(*column))?;
+                (column, if *negated { SargKind::Bound(KeyBound::NotNull) } else { SargKind::Match(KeyMatch::Null) })
+            }
+            Expr::IsBool { arg, value: Some(value), negated: false } => (self.key_part(arg)?, is(*value)),
+            Expr::Not(arg) => (self.key_part(arg)?, is(false)),
+            other => (self.key_part(other)?, is(true)),
+        };
+        found(column, kind, true);
+        Some(())
+    }
+
+    fn comparison(
+        &self,
+        function: FunctionId,
+        operand: &Expr,
+        value: &Expr,
+        found: &mut dyn FnMut(ColumnId, SargKind, bool),
+    ) -> Option<()> {
+        let (column, conversion) = self.compared(operand, value.ty())?;
+        let collation = self.type_of(column)?.collation;
+        let exact = conversion != Conversion::Widened;
+        let lower = |inclusive| SargKind::Bound(KeyBound::Lower { value: value.clone(), inclusive });
+        let upper = |inclusive| SargKind::Bound(KeyBound::Upper { value: value.clone(), inclusive });
+        match operators::by_function(function)?.name {
+            "=" if exact => found(column, SargKind::Match(KeyMatch::Value(value.clone())), true),
+            "=" => {
+                found(column, lower(true), false);
+                found(column, upper(true), false);
+            }
+            _ if !sort_alike(collation, value.ty().collation) && value.ty().collation != Collation::DEFAULT => {}
+            name @ (">" | ">=") => found(column, lower(name == ">="), exact),
+            name @ ("<" | "<=") => found(column, upper(name == "<="), exact),
+            "~~" if value.ty().base() == SqlType::TEXT
+                && sort_alike(collation, Collation::C)
+                && may_have_prefix(value) =>
+            {
+                found(column, SargKind::Bound(KeyBound::Like(value.clone())), false);
+            }
+            _ => {}
+        }
+        Some(())
+    }
+
+    /// The column that `operand` is, if a value of type `value` equals at most one of its keys.
+    pub fn matched(&self, operand: &Expr, value: SqlType) -> Option<ColumnId> {
+        let (column, conversion) = self.compared(operand, value)?;
+        (conversion != Conversion::Widened).then_some(column)
+    }
+
+    /// The column that `operand` is, if the order of its keys serves a comparison with a value of type `value`.
+    fn compared(&self, operand: &Expr, value: SqlType) -> Option<(ColumnId, Conversion)> {
+        let column = match operand {
+            // The cast is the conversion that the comparison of the two types makes itself.
+            Expr::Cast { arg, ty, .. } if *ty == value.base() && is_later_datetime(arg.ty().base(), *ty) => {
+                self.key_part(arg)?
+            }
+            other => self.key_part(other)?,
+        };
+        Some((column, Conversion::between(self.type_of(column)?, value)?))
+    }
+}
+
+/// Strips casts that change neither the value nor its order.
+pub fn without_widening(expr: &Expr) -> &Expr {
+    match expr {
+        Expr::Cast { arg, .. } | Expr::Collate { arg, .. } if keeps_value(expr) => without_widening(arg),
+        other => other,
+    }
+}
+
+/// The column that an expression is, perhaps as a value of a wider type.
+pub fn plain_column(expr: &Expr) -> Option<usize> {
+    if let Expr::Column { index, .. } = without_widening(expr) { Some(*index) } else { None }
+}
+
+/// Whether a value of type `from` is converted to `to` when the two are compared.
+pub fn is_later_datetime(from: SqlType, to: SqlType) -> bool {
+    matches!(
+        (from, to),
+        (SqlType::DATE, SqlType::TIMESTAMP | SqlType::TIMESTAMPTZ) | (SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ)
+    )
+}
+
+fn is(value: bool) -> SargKind {
+    SargKind::Match(KeyMatch::Value(boolean(value)))
+}
+
+/// Whether one evaluation serves for all rows of a scan.
+pub fn is_scan_constant(expr: &Expr) -> bool {
+    is_row_free(expr) && !is_volatile(expr)
+}
+
+fn may_have_prefix(pattern: &Expr) -> bool {
+    match pattern {
+        Expr::Const { value: Datum::Text(pattern), .. } => !like_prefix(pattern).is_empty(),
+        _ => true,
+    }
+}
+
+/// The terms of a simplified condition.
+pub fn conditions_of(filter: &Expr) -> &[Expr] {
+    match filter {
+        Expr::And(list) => list,
+        single => std::slice::from_ref(single),
+    }
+}

@@ -1,0 +1,59 @@
+//! The state that the passes share while they work on one plan.
+
+use catalog::SqlResult;
+
+use super::ColumnSet;
+use crate::plan::{Plan, deeper};
+
+/// A check for cancellation may read the clock, which costs more than most steps.
+const STEPS_PER_CHECK: u32 = 8;
+
+pub struct PassContext<'a> {
+    /// The number of parameter slots in use.
+    pub slots: usize,
+    /// The number of column ids in use.
+    pub columns: usize,
+    /// After pruning: the columns that are read outside the scan that defines them.
+    pub needed: ColumnSet,
+    /// The statement neither writes nor locks rows.
+    pub is_read_only: bool,
+    cancellation: &'a dyn Fn() -> SqlResult<()>,
+    steps: u32,
+}
+
+impl<'a> PassContext<'a> {
+    pub fn new(plan: &Plan, slots: usize, cancellation: &'a dyn Fn() -> SqlResult<()>) -> PassContext<'a> {
+        let is_read_only = !plan.has_effects();
+        PassContext { slots, columns: 0, needed: ColumnSet::default(), is_read_only, cancellation, steps: 0 }
+    }
+
+    pub fn new_slot(&mut self) -> usize {
+        self.slots += 1;
+        self.slots - 1
+    }
+
+    pub fn new_column(&mut self) -> usize {
+        self.columns += 1;
+        self.columns - 1
+    }
+
+    /// Runs one step of a loop or a recursion. Checks for cancellation, and grows the stack if needed.
+    pub fn step<T>(&mut self, step: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
+        self.check_cancelled()?;
+        deeper(|| step(self))
+    }
+
+    pub fn check_cancelled(&mut self) -> SqlResult<()> {
+        self.steps = (self.steps + 1) % STEPS_PER_CHECK;
+        if self.steps == 0 { (self.cancellation)() } else { Ok(()) }
+    }
+
+    /// Runs `pass` on each input of a node.
+    pub fn each_input(
+        &mut self,
+        plan: &mut Plan,
+        mut pass: impl FnMut(&mut Plan, &mut Self) -> SqlResult<()>,
+    ) -> SqlResult<()> {
+        plan.node.inputs_mut().into_iter().try_for_each(|input| self.step(|cx| pass(input, cx)))
+    }
+}

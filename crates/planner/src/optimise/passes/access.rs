@@ -1,0 +1,153 @@
+//! Chooses an index for each scan, and removes the sorts that an index makes unnecessary.
+//!
+//! The order that a `Sort` requires travels down through the nodes that preserve the order of their input. If the scan at
+//! the bottom can provide it, the `Sort` is removed.
+
+mod inverted;
+mod path;
+
+use catalog::{ColumnId, SqlResult};
+use expr::{Expr, SortKey, SqlType};
+
+use self::path::choose_path;
+use super::prune::drop_scan_columns;
+use crate::optimise::analysis::estimate::{self, expected_count};
+use crate::optimise::analysis::sargs::{Keys, conditions_of};
+use crate::optimise::logical::{Definitions, PassContext, refers_to};
+use crate::plan::expression::{is_volatile, node_count};
+use crate::plan::{JoinKind, Node, Plan};
+
+/// A larger sort key is not compared with the expressions of indexes.
+const KEY_NODES_MAX: usize = 100;
+
+pub fn choose_indexes(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    choose(plan, &Required::default(), cx).map(drop)
+}
+
+/// What the consumer of a plan asks of it.
+#[derive(Clone, Default)]
+struct Required {
+    /// Empty for any order.
+    order: Vec<SortKey>,
+    /// About this many rows are read. For costs only.
+    limit: Option<u64>,
+}
+
+impl Required {
+    fn order(order: &[SortKey]) -> Required {
+        Required { order: order.to_vec(), limit: None }
+    }
+}
+
+/// Returns whether the plan's rows come in the required order.
+fn choose(plan: &mut Plan, required: &Required, cx: &mut PassContext<'_>) -> SqlResult<bool> {
+    Ok(cx.step(|cx| choose_in(plan, required, cx))? || required.order.is_empty())
+}
+
+fn choose_in(plan: &mut Plan, required: &Required, cx: &mut PassContext<'_>) -> SqlResult<bool> {
+    match &mut plan.node {
+        Node::VirtualScan { table, columns, equal, filter } => {
+            *equal = lookups(&Keys::new(table, columns, &plan.ids), filter.as_ref());
+            Ok(false)
+        }
+        Node::Scan(_) => Ok(choose_for_scan(plan, required, cx)),
+        // The sample depends on the order of the rows, which must not vary with the columns that a query reads.
+        Node::Sample { .. } => Ok(false),
+        Node::Sort { input, keys, limit: None } => {
+            let is_required_order = begins_with(keys, &required.order);
+            if choose(input, &Required { order: keys.clone(), limit: required.limit }, cx)? {
+                *plan = input.take();
+            }
+            Ok(is_required_order)
+        }
+        Node::Limit { input, limit, offset, with_ties } => {
+            let skipped = offset.as_ref().map_or(0, expected_count);
+            let limit = limit.as_ref().filter(|_| with_ties.is_none());
+            // The consumer's order is not passed down, where it would decide which rows are within the limit.
+            let limit = limit.map(|limit| expected_count(limit).saturating_add(skipped));
+            choose(input, &Required { order: Vec::new(), limit }, cx).map(|_| false)
+        }
+        Node::Project { input, exprs } => {
+            let (mut below, definitions) = (required.clone(), Definitions::new(&plan.ids, exprs.iter()));
+            below.order.iter_mut().for_each(|key| definitions.substitute(&mut key.expr));
+            match below.order.iter().all(|key| node_count(&key.expr) <= KEY_NODES_MAX && !is_volatile(&key.expr)) {
+                true => choose(input, &below, cx),
+                false => choose_indexes(input, cx).map(|()| false),
+            }
+        }
+        Node::Filter { input, .. } => choose(input, &Required::order(&required.order), cx),
+        Node::LockRows { input, .. } => choose(input, required, cx),
+        // Right and full joins return the unmatched rows of the right side last.
+        Node::Join(join) if !matches!(join.kind, JoinKind::Right | JoinKind::Full) => {
+            choose_indexes(&mut join.right, cx)?;
+            choose_outer(&mut join.left, required, cx)
+        }
+        Node::LookupJoin { input, .. } => choose_outer(input, required, cx),
+        Node::Apply(apply) => {
+            choose(&mut apply.inner, &Required { order: Vec::new(), limit: apply.kind.rows_needed() }, cx)?;
+            choose_outer(&mut apply.outer, required, cx)
+        }
+        Node::With { ctes, body } => {
+            ctes.iter_mut().try_for_each(|cte| choose_indexes(&mut cte.plan, cx))?;
+            choose(body, required, cx)
+        }
+        Node::InitPlan { value, body, .. } => {
+            choose_indexes(value, cx)?;
+            choose(body, required, cx)
+        }
+        _ => cx.each_input(plan, choose_indexes).map(|()| false),
+    }
+}
+
+/// Also drops the columns that only the conditions which became key ranges have read.
+fn choose_for_scan(plan: &mut Plan, required: &Required, cx: &PassContext<'_>) -> bool {
+    let is_ordered = choose_path(plan, required, cx);
+    drop_scan_columns(plan, &cx.needed);
+    is_ordered
+}
+
+/// Whether rows that are sorted by `keys` are also sorted by `prefix`.
+fn begins_with(keys: &[SortKey], prefix: &[SortKey]) -> bool {
+    let agree = |(a, b): (&SortKey, &SortKey)| {
+        (a.descending, a.nulls_first) == (b.descending, b.nulls_first)
+            && a.expr.same_as(&b.expr)
+            && !is_volatile(&a.expr)
+    };
+    prefix.len() <= keys.len() && keys.iter().zip(prefix).all(agree)
+}
+
+/// For the input whose order a join preserves.
+fn choose_outer(outer: &mut Plan, required: &Required, cx: &mut PassContext<'_>) -> SqlResult<bool> {
+    let is_of_outer = !required.order.is_empty() && {
+        let columns = outer.output_set();
+        !required.order.iter().any(|key| refers_to(&key.expr, |id| !columns.contains(id)))
+    };
+    Ok(choose(outer, &Required::order(if is_of_outer { &required.order } else { &[] }), cx)? && is_of_outer)
+}
+
+/// The equalities by which a system view may look its rows up. The filter keeps them.
+fn lookups(keys: &Keys<'_>, filter: Option<&Expr>) -> Vec<(ColumnId, Expr)> {
+    let mut equalities: Vec<(ColumnId, Expr)> = Vec::new();
+    for sarg in keys.sargs(filter.into_iter().flat_map(conditions_of), 0) {
+        if let Some(value) = sarg.value()
+            && let Some(ty) = keys.type_of(sarg.column)
+            && (value.ty().base() == ty.base() || ty == SqlType::OID || ty.is_string())
+            && !equalities.iter().any(|(known, _)| *known == sarg.column)
+        {
+            equalities.push((sarg.column, value.clone()));
+        }
+    }
+    equalities
+}
+
+/// The cost of a scan through its best index.
+pub fn best_cost(scan: &Plan, cx: &PassContext<'_>) -> f64 {
+    let mut scan = scan.clone();
+    choose_for_scan(&mut scan, &Required::default(), cx);
+    estimate::cost_from_inputs(&scan)
+}
+
+/// Whether the first row of a scan in this order would be read from an index, without a sort.
+pub fn has_first_row_by(scan: &Plan, key: &SortKey, cx: &PassContext<'_>) -> bool {
+    choose_path(&mut scan.clone(), &Required { order: vec![key.clone()], limit: Some(1) }, cx)
+}

@@ -1,0 +1,256 @@
+//! The cheapest access path for one scan.
+//!
+//! The paths are each index with the ranges that the conditions give it, the same for each OR among the conditions, for
+//! an OR the union of the best index of each alternative, and a search of the inverted indexes. An index that provides
+//! the required order saves a sort. If its entries lack a column, each row is also fetched by its primary key.
+
+use catalog::{ColumnId, IndexDescriptor};
+use expr::Expr;
+use keyspace::IndexId;
+
+use super::{Required, inverted};
+use crate::optimise::analysis::estimate::{INVERTED_ROWS, LOOKUP_COST, RangeSize, selectivity, table_rows};
+use crate::optimise::analysis::fit::{Disjunction, Fit};
+use crate::optimise::analysis::implication::implies;
+use crate::optimise::analysis::indexes::{Candidate, TableScan, is_unique};
+use crate::optimise::analysis::sargs::{Sarg, SargKind, without_widening};
+use crate::optimise::logical::{PassContext, refers_to};
+use crate::plan::expression::{conjunction, conjuncts};
+use crate::plan::index::{covers, key_columns};
+use crate::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
+
+/// A filtered scan that stops at a limit is charged for at least this fraction of its range, because the rows that pass
+/// may all be at the far end.
+const EARLY_STOP_FRACTION_MIN: f64 = 0.01;
+
+/// A partial index is assumed to hold at most this fraction of the rows. Otherwise it would hardly have been created.
+const PARTIAL_FRACTION_MAX: f64 = 0.1;
+
+struct Path {
+    index: IndexId,
+    ranges: KeyRanges,
+    /// The conditions that need no filter.
+    consumed: Vec<usize>,
+    /// `Some` if the rows come in the required order: whether the index is read backwards for it.
+    reverse: Option<bool>,
+    cost: f64,
+}
+
+/// Sets the index and the ranges of a scan. Returns whether its rows come in the required order.
+pub(super) fn choose_path(plan: &mut Plan, required: &Required, cx: &PassContext<'_>) -> bool {
+    let table = TableScan::of(plan).filter(|table| matches!(table.scan.ranges, KeyRanges::All));
+    let best = table.and_then(|table| Search { table, conditions: table.conditions(), required, cx }.best());
+    let (Some(best), Node::Scan(scan)) = (best, &mut plan.node) else { return required.order.is_empty() };
+    let conditions = scan.filter.take().into_iter().flat_map(conjuncts).enumerate();
+    scan.filter = conjunction(conditions.filter(|(number, _)| !best.consumed.contains(number)).map(|(_, term)| term));
+    scan.index = best.index;
+    scan.ranges = best.ranges;
+    scan.reverse = best.reverse == Some(true);
+    scan.ordered = best.reverse.is_some() && !required.order.is_empty();
+    best.reverse.is_some()
+}
+
+struct Search<'s> {
+    table: TableScan<'s>,
+    conditions: &'s [Expr],
+    required: &'s Required,
+    cx: &'s PassContext<'s>,
+}
+
+/// An ordered index with the search arguments on its key.
+struct OrderedIndex<'s> {
+    candidate: Candidate<'s>,
+    sargs: Vec<Sarg>,
+}
+
+impl Search<'_> {
+    fn best(&self) -> Option<Path> {
+        let (inverted, ordered): (Vec<_>, Vec<_>) = self.table.candidates().partition(|it| !it.classes.is_empty());
+        let with_sargs = |candidate| OrderedIndex::new(candidate, self.conditions);
+        let indexes: Vec<OrderedIndex<'_>> = ordered.into_iter().map(with_sargs).collect();
+        let whole =
+            |index: &OrderedIndex<'_>| self.path(index, Fit::of(&index.candidate.index.columns, index.sargs.iter()));
+        let mut paths: Vec<Path> = indexes.iter().filter_map(whole).collect();
+        for number in (0..self.conditions.len()).filter(|number| matches!(self.conditions[*number], Expr::Or(_))) {
+            let or = Disjunction::of(self.conditions, number);
+            paths.extend(indexes.iter().filter_map(|index| self.path(index, or.fit(&index.candidate, &index.sargs)?)));
+            paths.extend(self.union_of(&or, &indexes));
+        }
+        if !inverted.is_empty()
+            && let Some(search) = inverted::search_for(&inverted, self.conditions)
+        {
+            paths.extend(self.by_primary_keys(KeyRanges::Inverted(Box::new(search)), 1.0, INVERTED_ROWS));
+        }
+        paths.into_iter().min_by(|a, b| a.cost.total_cmp(&b.cost))
+    }
+
+    fn path(&self, ordered: &OrderedIndex<'_>, mut fit: Fit) -> Option<Path> {
+        let (scan, index) = (self.table.scan, ordered.candidate.index);
+        let mut size = RangeSize::for_costing(scan, index, &fit.ranges);
+        let mut passing = self.selectivity_without(&fit.consumed);
+        if let Some(predicate) = &ordered.candidate.predicate {
+            let guaranteed = self.guaranteed_by(predicate, &fit.consumed);
+            size.rows = (size.rows * selectivity(predicate).min(PARTIAL_FRACTION_MAX)).max(1.0);
+            passing = self.selectivity_without(&[&fit.consumed[..], &guaranteed].concat());
+            // A row that changes while it is being locked is checked again, by the key ranges and the filter alone.
+            fit.consumed.extend(guaranteed.into_iter().filter(|_| self.cx.is_read_only));
+        }
+        let covering = covers(&scan.table, index, &self.columns_read(&fit.consumed));
+        if !covering && matches!(&fit.ranges[..], [range] if may_be_whole(range)) {
+            // A union falls back to reading the table when the pattern turns out to have no prefix.
+            return self.union(vec![(index, fit.ranges)]);
+        }
+        let reverse = self.direction(ordered, &fit);
+        // In order, a sharded index is read in all its shards at once. Otherwise the whole of it is one span.
+        let is_merged = !fit.is_whole() || reverse.is_some() && !self.required.order.is_empty();
+        let (seeks, shards) = if is_merged { (size.seeks, size.shards) } else { (1.0, 1.0) };
+        let read = match self.required.limit {
+            Some(limit) if reverse.is_some() => {
+                let least = if passing < 1.0 { size.rows * EARLY_STOP_FRACTION_MIN } else { 1.0 };
+                size.rows.min((limit as f64 / passing.max(0.0001)).max(least) * shards)
+            }
+            _ => size.rows,
+        };
+        let mut cost = seeks * LOOKUP_COST + read * if covering { 1.0 } else { 1.0 + LOOKUP_COST };
+        let is_narrower = index.columns.len() + index.include.len() < scan.table.columns.len()
+            && scan.table.primary().is_none_or(|primary| primary.id != index.id);
+        if covering && is_narrower {
+            cost *= 0.9;
+        }
+        if reverse.is_none() {
+            cost += sort_cost(size.rows * passing);
+        }
+        let ranges = if fit.is_whole() { KeyRanges::All } else { KeyRanges::Some(fit.ranges) };
+        Some(Path { index: index.id, ranges, consumed: fit.consumed, reverse, cost })
+    }
+
+    /// The conditions, other than `consumed` ones, that hold for every entry of a partial index.
+    fn guaranteed_by(&self, predicate: &Expr, consumed: &[usize]) -> Vec<usize> {
+        let holds = |number: &usize| implies(std::slice::from_ref(predicate), &self.conditions[*number]);
+        (0..self.conditions.len()).filter(|number| !consumed.contains(number)).filter(holds).collect()
+    }
+
+    /// The table columns that the consumer or the remaining filter reads.
+    fn columns_read(&self, consumed: &[usize]) -> Vec<ColumnId> {
+        let is_read = |id: usize| {
+            self.cx.needed.contains(id)
+                || self.remaining(consumed).any(|condition| refers_to(condition, |read| read == id))
+        };
+        let columns = self.table.scan.columns.iter().zip(self.table.ids);
+        columns.filter(|(_, id)| is_read(**id)).map(|(column, _)| *column).collect()
+    }
+
+    /// Each alternative through its best index.
+    fn union_of(&self, or: &Disjunction<'_>, indexes: &[OrderedIndex<'_>]) -> Option<Path> {
+        let mut branches: Vec<(&IndexDescriptor, Vec<KeyRange>)> = Vec::new();
+        for number in 0..or.len() {
+            let fits = indexes.iter().filter_map(|OrderedIndex { candidate, sargs }| {
+                let fit = or.fit_one(number, candidate, sargs)?;
+                Some((
+                    RangeSize::for_costing(self.table.scan, candidate.index, &fit.ranges).rows,
+                    candidate.index,
+                    fit.ranges,
+                ))
+            });
+            let (_, index, ranges) = fits.min_by(|a, b| a.0.total_cmp(&b.0))?;
+            match branches.iter_mut().find(|(known, _)| known.id == index.id) {
+                Some((_, known)) => known.extend(ranges),
+                None => branches.push((index, ranges)),
+            }
+        }
+        self.union(branches)
+    }
+
+    fn union(&self, branches: Vec<(&IndexDescriptor, Vec<KeyRange>)>) -> Option<Path> {
+        let table = &self.table.scan.table;
+        let primary_key: Vec<ColumnId> = table.primary()?.columns.iter().map(|part| part.column).collect();
+        let (mut seeks, mut rows) = (0.0, 0.0);
+        let mut scans = Vec::with_capacity(branches.len());
+        for (index, ranges) in branches {
+            let size = RangeSize::for_costing(self.table.scan, index, &ranges);
+            seeks += size.seeks;
+            rows += size.rows;
+            scans.push(Scan {
+                index: index.id,
+                ranges: KeyRanges::Some(ranges),
+                ..Scan::new(table.clone(), primary_key.clone())
+            });
+        }
+        self.by_primary_keys(KeyRanges::Union(scans), seeks, rows)
+    }
+
+    /// A path that collects primary keys from other indexes first, and checks all conditions on the rows.
+    fn by_primary_keys(&self, ranges: KeyRanges, seeks: f64, rows: f64) -> Option<Path> {
+        let rows = rows.min(table_rows(self.table.scan));
+        let reverse = self.required.order.is_empty().then_some(false);
+        let sorting = if reverse.is_none() { sort_cost(rows) } else { 0.0 };
+        let cost = seeks * LOOKUP_COST + rows * (1.1 + LOOKUP_COST) + sorting;
+        Some(Path { index: self.table.scan.table.primary()?.id, ranges, consumed: Vec::new(), reverse, cost })
+    }
+
+    fn remaining<'c>(&'c self, consumed: &'c [usize]) -> impl Iterator<Item = &'c Expr> {
+        self.conditions
+            .iter()
+            .enumerate()
+            .filter(|(number, _)| !consumed.contains(number))
+            .map(|(_, condition)| condition)
+    }
+
+    fn selectivity_without(&self, consumed: &[usize]) -> f64 {
+        self.remaining(consumed).map(selectivity).product()
+    }
+
+    /// Whether the index is read backwards to provide the required order; `None` if it cannot provide it.
+    fn direction(&self, ordered: &OrderedIndex<'_>, fit: &Fit) -> Option<bool> {
+        let Candidate { index, keys, .. } = &ordered.candidate;
+        let is_one_row = is_unique(index)
+            && matches!(&fit.ranges[..], [range] if range.equal.len() == index.columns.len()
+                && range.equal.iter().all(|part| matches!(part, KeyMatch::Value(_))));
+        if is_one_row || self.required.order.is_empty() {
+            return Some(false);
+        }
+        let mut parts =
+            key_columns(&self.table.scan.table, index).into_iter().filter(|part| !ordered.is_constant(part.column));
+        let mut reverse = None;
+        for key in &self.required.order {
+            let column = keys.key_part(&key.expr)?;
+            if ordered.is_constant(column) {
+                continue;
+            }
+            // The key parts identify a row, so nothing is left to order after them.
+            let Some(part) = parts.next() else { break };
+            let is_reversed = part.descending != key.descending;
+            let is_never_null = || {
+                let not_null = Expr::IsNull { arg: Box::new(without_widening(&key.expr).clone()), negated: true };
+                keys.is_declared_not_null(column) || implies(self.conditions, &not_null)
+            };
+            let nulls_agree = (part.nulls_first != key.nulls_first) == is_reversed || is_never_null();
+            if part.column != column || !nulls_agree || *reverse.get_or_insert(is_reversed) != is_reversed {
+                return None;
+            }
+        }
+        Some(reverse.unwrap_or(false))
+    }
+}
+
+impl<'s> OrderedIndex<'s> {
+    fn new(candidate: Candidate<'s>, conditions: &[Expr]) -> OrderedIndex<'s> {
+        OrderedIndex { sargs: candidate.keys.sargs(conditions, 0), candidate }
+    }
+
+    /// Whether all rows that pass have the same value in this key part.
+    fn is_constant(&self, column: ColumnId) -> bool {
+        let fixes = |sarg: &Sarg| matches!(sarg.kind, SargKind::Match(KeyMatch::Value(_) | KeyMatch::Null));
+        self.sargs.iter().any(|sarg| sarg.column == column && fixes(sarg))
+    }
+}
+
+/// Whether the range is bounded only by a LIKE pattern that is not known yet.
+fn may_be_whole(range: &KeyRange) -> bool {
+    range.equal.is_empty()
+        && matches!(&range.bounds[..], [KeyBound::Like(pattern)] if !matches!(pattern, Expr::Const { .. }))
+}
+
+fn sort_cost(rows: f64) -> f64 {
+    rows.max(1.0) * rows.max(2.0).log2() * 0.3
+}

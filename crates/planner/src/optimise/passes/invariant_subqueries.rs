@@ -1,0 +1,68 @@
+//! Runs a subquery that depends on no enclosing query once, even inside a subquery that runs for each row.
+//!
+//! It becomes a CTE above the correlated subquery. Like the subquery, a CTE is computed only when a row needs it.
+
+use catalog::SqlResult;
+
+use crate::optimise::analysis::slots::{bound_by, refers_to_slots};
+use crate::optimise::logical::PassContext;
+use crate::plan::{ApplyKind, Cte, Node, Plan};
+
+pub fn share_invariant_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    Sharing { next_id: usize::MAX, varying: Vec::new(), ctes: Vec::new() }.outside(plan, cx)
+}
+
+struct Sharing {
+    /// Counts down from the largest id; the binder counts up.
+    next_id: usize,
+    /// The slots that get a new value for each outer row.
+    varying: Vec<usize>,
+    ctes: Vec<Cte>,
+}
+
+impl Sharing {
+    /// Visits a plan that runs once.
+    fn outside(&mut self, plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+        match &mut plan.node {
+            Node::Apply(apply) if !apply.bindings.is_empty() => {
+                cx.step(|cx| self.outside(&mut apply.outer, cx))?;
+                self.varying = bound_by(apply);
+                self.inside(&mut apply.inner, cx)?;
+            }
+            _ => return cx.each_input(plan, |input, cx| self.outside(input, cx)),
+        }
+        if !self.ctes.is_empty() {
+            *plan = Plan::passing(Node::With { ctes: std::mem::take(&mut self.ctes), body: Box::new(plan.take()) });
+        }
+        Ok(())
+    }
+
+    /// Visits a plan that runs for each outer row.
+    fn inside(&mut self, plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+        let depth = self.varying.len();
+        match &mut plan.node {
+            Node::Apply(apply) if apply.bindings.is_empty() && !matches!(apply.kind, ApplyKind::Lateral { .. }) => {
+                self.share(&mut apply.inner);
+            }
+            Node::Apply(apply) => self.varying.extend(bound_by(apply)),
+            Node::InitPlan { slot, .. } => self.varying.push(*slot),
+            _ => {}
+        }
+        cx.each_input(plan, |input, cx| self.inside(input, cx))?;
+        self.varying.truncate(depth);
+        Ok(())
+    }
+
+    fn share(&mut self, subquery: &mut Plan) {
+        // A CTE that it reads may be defined inside the correlated subquery.
+        let reads_cte = subquery.nodes().any(|node| matches!(node, Node::CteScan { .. } | Node::WorkingTable { .. }));
+        if reads_cte || refers_to_slots(subquery, &self.varying) {
+            return;
+        }
+        let id = self.next_id;
+        self.next_id -= 1;
+        let reader = Plan::defining(Node::CteScan { id }, subquery.outputs());
+        let name = format!("subquery_{}", usize::MAX - self.next_id);
+        self.ctes.push(Cte { id, name, plan: std::mem::replace(subquery, reader), materialized: true });
+    }
+}

@@ -1,0 +1,57 @@
+//! Pushes limits down: a sort becomes a top-n, and a scan fetches no more rows than are needed.
+
+use catalog::SqlResult;
+use expr::{Datum, Expr, SqlType};
+
+use crate::optimise::analysis::estimate::number;
+use crate::optimise::logical::PassContext;
+use crate::plan::expression::is_volatile;
+use crate::plan::{JoinKind, Node, Plan};
+
+pub fn push_limits(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    if let Node::Limit { input, limit: Some(limit), offset, with_ties: None } = &mut plan.node {
+        let rows_max = match offset {
+            None => Some(limit.clone()).filter(|limit| !is_volatile(limit)),
+            Some(offset) => together(limit, offset),
+        };
+        if let Some(rows_max) = rows_max {
+            push(input, &rows_max);
+        }
+    }
+    if let Node::Apply(apply) = &mut plan.node
+        && let Some(rows) = apply.kind.rows_needed()
+    {
+        push(&mut apply.inner, &count(rows.cast_signed()));
+    }
+    cx.each_input(plan, push_limits)
+}
+
+fn count(count: i64) -> Expr {
+    Expr::Const { value: Datum::Int8(count), ty: SqlType::INT8 }
+}
+
+/// LIMIT and OFFSET as one count, where both are known.
+fn together(limit: &Expr, offset: &Expr) -> Option<Expr> {
+    let sum = number(limit)?.checked_add(number(offset)?)?;
+    Some(count(i64::try_from(sum).ok()?))
+}
+
+/// No more than `rows_max` rows of the plan will be read.
+fn push(plan: &mut Plan, rows_max: &Expr) {
+    match &mut plan.node {
+        Node::Project { input, .. } | Node::InitPlan { body: input, .. } => push(input, rows_max),
+        Node::Append(append) => append.inputs.iter_mut().for_each(|input| push(input, rows_max)),
+        // These may discard input rows, so the limit goes no further.
+        Node::Sort { limit, .. } | Node::LockRows { limit, .. } if limit.is_none() => *limit = Some(rows_max.clone()),
+        Node::Scan(scan) => {
+            let hint = number(rows_max);
+            scan.limit_hint = match (scan.limit_hint, hint) {
+                (Some(known), Some(hint)) => Some(known.min(hint)),
+                (known, hint) => known.or(hint),
+            };
+        }
+        // Each outer row yields at least one row.
+        Node::LookupJoin { input, kind: JoinKind::Left, .. } => push(input, rows_max),
+        _ => {}
+    }
+}

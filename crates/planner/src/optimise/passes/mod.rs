@@ -1,0 +1,58 @@
+//! The passes, in the order in which they run. Each rewrites a logical plan to an equivalent one in polynomial time.
+
+mod access;
+mod decorrelate;
+mod init_plans;
+mod inline_ctes;
+mod invariant_subqueries;
+mod join_keys;
+mod join_order;
+mod limits;
+mod lookup_join;
+mod min_max;
+mod order_filters;
+mod prune;
+mod push_filters;
+mod semi_joins;
+
+use catalog::SqlResult;
+
+use super::analysis::{estimate, simplify::simplify_expr};
+use super::logical::PassContext;
+use crate::plan::Plan;
+
+type Pass = fn(&mut Plan, &mut PassContext<'_>) -> SqlResult<()>;
+
+pub const PASSES: &[(&str, Pass)] = &[
+    ("simplify", simplify),
+    ("inline ctes", inline_ctes::inline_ctes),
+    ("push filters", push_filters::push_filters),
+    ("init plans", init_plans::hoist_key_subqueries),
+    ("decorrelate", decorrelate::decorrelate),
+    ("push filters", push_filters::push_filters),
+    ("semi joins", semi_joins::invert_semi_joins),
+    ("order joins", join_order::order_joins),
+    ("join keys", join_keys::find_join_keys),
+    ("prune", prune::prune),
+    ("min max", min_max::min_max),
+    ("lookup joins", lookup_join::choose_join_methods),
+    ("choose indexes", access::choose_indexes),
+    ("order filters", order_filters::order_filters),
+    ("limits", limits::push_limits),
+    ("invariant subqueries", invariant_subqueries::share_invariant_subqueries),
+    ("estimate", record_estimates),
+];
+
+/// Folds constants, and gives conditions the shapes that later passes look for.
+fn simplify(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    plan.node.exprs_mut(&mut simplify_expr);
+    cx.each_input(plan, simplify)
+}
+
+/// Fills in rows and costs for EXPLAIN.
+fn record_estimates(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    cx.each_input(plan, record_estimates)?;
+    plan.rows = estimate::rows_from_inputs(plan);
+    plan.cost = estimate::cost_from_inputs(plan);
+    Ok(())
+}

@@ -1,0 +1,118 @@
+//! Drops the columns that nothing reads.
+//!
+//! Only the ancestors of a node can read its columns. So one walk from the root, which collects the columns that it has
+//! seen read, knows at each node which ones are needed.
+
+use catalog::SqlResult;
+use expr::Expr;
+
+use crate::optimise::logical::{ColumnSet, InputUse, PassContext, forwards, retain_marked};
+use crate::plan::expression::{columns, is_volatile};
+use crate::plan::{ApplyKind, Node, Plan};
+
+pub fn prune(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    cx.needed = plan.output_set();
+    prune_node(plan, Consumer::Positional, cx)
+}
+
+/// What reads the output of a plan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Consumer {
+    /// The order of the columns matters.
+    Positional,
+    Join,
+    Other,
+}
+
+fn prune_node(plan: &mut Plan, consumer: Consumer, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    while let Node::Apply(apply) = &mut plan.node
+        && !matches!(apply.kind, ApplyKind::Lateral { .. })
+        && !cx.needed.contains(plan.ids[0])
+        && apply.inner.is_repeatable()
+    {
+        *plan = apply.outer.take();
+    }
+    drop_own_columns(plan, &cx.needed);
+    if !matches!(plan.node, Node::Scan(_) | Node::VirtualScan { .. }) {
+        plan.node.column_refs(&mut |id| _ = cx.needed.insert(id));
+    }
+    let consumers: Vec<Consumer> =
+        (0..plan.node.input_list().len()).map(|index| consumer_of(plan, index, consumer)).collect();
+    let whole: Vec<bool> = (0..consumers.len()).map(|index| plan.node.reads_whole_input(index)).collect();
+    // Last input first, so that the columns of a CTE do not count as needed by its first reader, which shares their ids.
+    for ((input, consumer), is_read_whole) in plan.node.inputs_mut().into_iter().zip(consumers).zip(whole).rev() {
+        if is_read_whole {
+            cx.needed.insert_all(&input.output_set());
+        }
+        cx.step(|cx| prune_node(input, consumer, cx))?;
+    }
+    plan.merge_projections();
+    if consumer != Consumer::Positional {
+        remove_forwarding_projection(plan, consumer);
+    }
+    Ok(())
+}
+
+fn consumer_of(plan: &Plan, input: usize, of_plan: Consumer) -> Consumer {
+    match &plan.node {
+        node if node.reads_whole_input(input) => Consumer::Positional,
+        Node::Join(_) => Consumer::Join,
+        node if node.input_use(input) == InputUse::PassedThrough && of_plan == Consumer::Positional => {
+            Consumer::Positional
+        }
+        _ => Consumer::Other,
+    }
+}
+
+fn drop_own_columns(plan: &mut Plan, needed: &ColumnSet) {
+    let mut keep: Vec<bool> = plan.ids.iter().map(|id| needed.contains(*id)).collect();
+    if !keep.contains(&false) {
+        return;
+    }
+    match &mut plan.node {
+        Node::Scan(_) | Node::VirtualScan { .. } => return drop_scan_columns(plan, needed),
+        Node::Project { exprs, .. } => {
+            // A volatile expression may be there for its side effect.
+            keep.iter_mut().zip(&*exprs).for_each(|(keep, expr)| *keep = *keep || is_volatile(expr));
+            retain_marked(exprs, &keep);
+        }
+        Node::Aggregate { keys, aggregates, .. } => {
+            keep[..keys.len()].fill(true);
+            retain_marked(aggregates, &keep[keys.len()..]);
+        }
+        Node::Append(append) => {
+            for input in &mut append.inputs {
+                let mut keep = keep.iter();
+                *input = input.take().forwarding(|_| keep.next() == Some(&true));
+            }
+            append.partitioning.iter_mut().for_each(|partitioning| retain_marked(&mut partitioning.columns, &keep));
+        }
+        _ => return,
+    }
+    plan.retain_own(&keep);
+}
+
+/// Drops the columns of a table scan that are neither `needed` nor read by its filter.
+pub fn drop_scan_columns(plan: &mut Plan, needed: &ColumnSet) {
+    let (table_columns, filter): (_, &Option<Expr>) = match &mut plan.node {
+        Node::Scan(scan) => (&mut scan.columns, &scan.filter),
+        Node::VirtualScan { columns, filter, .. } => (columns, filter),
+        _ => return,
+    };
+    let mut filtered = ColumnSet::default();
+    filter.iter().for_each(|filter| columns(filter, &mut |id| _ = filtered.insert(id)));
+    let keep: Vec<bool> = plan.ids.iter().map(|id| needed.contains(*id) || filtered.contains(*id)).collect();
+    retain_marked(table_columns, &keep);
+    plan.retain_own(&keep);
+}
+
+/// A projection that computes nothing stays only to make the rows narrower. Between a join and a scan it goes anyway,
+/// because it would prevent a lookup join.
+fn remove_forwarding_projection(plan: &mut Plan, consumer: Consumer) {
+    if let Node::Project { input, exprs } = &mut plan.node
+        && exprs.iter().zip(&plan.ids).all(|(expr, id)| forwards(expr, *id))
+        && (consumer == Consumer::Join && matches!(input.node, Node::Scan(_)) || input.outputs().len() == exprs.len())
+    {
+        *plan = input.take();
+    }
+}
