@@ -19,7 +19,7 @@ mod tests;
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{ColumnId, SqlError, SqlResult, Table};
+use catalog::{Catalog, ColumnId, SearchPath, SqlError, SqlResult, Table};
 use expr::rows::Layout;
 use expr::{Datum, Row};
 use keyspace::{IndexId, Key};
@@ -37,11 +37,22 @@ pub struct TableFormat {
 
 impl TableFormat {
     pub fn of(table: &Table) -> SqlResult<TableFormat> {
+        TableFormat::new(table, &Catalog::default())
+    }
+
+    pub fn new(table: &Table, catalog: &Catalog) -> SqlResult<TableFormat> {
         table.check_supported()?;
+        let path = SearchPath::empty(table.database);
+        let definitions = catalog.definitions(&path);
         let columns: Vec<ColumnId> = table.row_columns().map(|column| column.id).collect();
-        let indexes = table.indexes.iter().map(|index| IndexFormat::of(table, index, &columns));
+        let indexes = table.indexes.iter().map(|index| IndexFormat::new(table, index, &columns, &definitions));
         let indexes = indexes.collect::<SqlResult<_>>()?;
         Ok(TableFormat { table: table.clone(), indexes, columns, row_layout: OnceLock::new() })
+    }
+
+    /// Whether it has columns of composite types, which ALTER TYPE can change without changing the table.
+    pub fn depends_on_types(&self) -> bool {
+        self.table.visible_columns().any(|column| column.ty.element().unwrap_or(column.ty).is_composite())
     }
 
     pub fn primary(&self) -> &IndexFormat {
@@ -119,11 +130,18 @@ pub struct Formats(parking_lot::Mutex<Vec<Arc<TableFormat>>>);
 
 impl Formats {
     pub fn of(&self, table: &Table) -> SqlResult<Arc<TableFormat>> {
+        self.get(table, &Catalog::default())
+    }
+
+    pub fn get(&self, table: &Table, catalog: &Catalog) -> SqlResult<Arc<TableFormat>> {
         let mut known = self.0.lock();
         if let Some(format) = known.iter().find(|format| Arc::ptr_eq(&format.table, table)) {
             return Ok(format.clone());
         }
-        let format = Arc::new(TableFormat::of(table)?);
+        let format = Arc::new(TableFormat::new(table, catalog)?);
+        if format.depends_on_types() {
+            return Ok(format);
+        }
         // An older descriptor of the table is replaced.
         known.retain(|older| older.table.oid != table.oid);
         known.push(format.clone());

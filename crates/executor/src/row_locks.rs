@@ -106,10 +106,6 @@ impl RowLocks {
     }
 
     /// Whether the statement is going to restart. Its remaining rows must only be locked.
-    pub fn is_in_vain(&self) -> bool {
-        self.restart.is_some()
-    }
-
     pub fn will_restart(&self) -> bool {
         self.restart.is_some()
     }
@@ -184,7 +180,7 @@ async fn row_of(ctx: &Context, plan: &Plan, key: &Key, value: &Bytes) -> SqlResu
 }
 
 async fn scanned(ctx: &Context, scan: &Scan, key: &Key, value: &Bytes) -> SqlResult<Option<Row>> {
-    let format = ctx.shared.formats.of(&scan.table)?;
+    let format = ctx.shared.formats.get(&scan.table, &ctx.shared.catalog)?;
     let mut whole = Row::new();
     format.row_layout()?.decode(key, value, &mut whole).map_err(|_| malformed(key))?;
     let missing = || SqlError::new(sqlstate::INTERNAL_ERROR, "a scan uses an index or a column that does not exist");

@@ -3,7 +3,7 @@
 use catalog::{ColumnId, IndexColumn, IndexDescriptor, SqlError, SqlResult, TableDescriptor};
 use expr::keys::{self, KeyColumn};
 use expr::rows::{self, Layout};
-use expr::{Collation, Datum, EvalContext, SqlType};
+use expr::{Collation, CompositeLayout, Datum, Definitions, EvalContext, SqlType};
 use keyspace::{IndexId, Key, Span, encoding};
 use planner::plan::write::inverted_classes;
 use smallvec::{SmallVec, smallvec};
@@ -31,6 +31,8 @@ pub struct IndexFormat {
     suffix: Vec<(KeyColumn, usize)>,
     /// The columns of the value by ascending id, with their positions.
     value: Vec<(ColumnId, usize)>,
+    /// The columns of the value that hold composite values, whose fields are stored with their attribute ids.
+    composites: Vec<(u32, CompositeLayout)>,
 }
 
 const fn ascending(ty: SqlType) -> KeyColumn {
@@ -38,7 +40,12 @@ const fn ascending(ty: SqlType) -> KeyColumn {
 }
 
 impl IndexFormat {
-    pub(super) fn of(table: &TableDescriptor, index: &IndexDescriptor, columns: &[ColumnId]) -> SqlResult<IndexFormat> {
+    pub(super) fn new(
+        table: &TableDescriptor,
+        index: &IndexDescriptor,
+        columns: &[ColumnId],
+        definitions: &dyn Definitions,
+    ) -> SqlResult<IndexFormat> {
         let (storage, primary) = table.storage().zip(table.primary()).ok_or_else(|| not_stored(table))?;
         let mut prefix = Vec::with_capacity(12);
         encoding::put_uint(&mut prefix, storage.0);
@@ -59,6 +66,7 @@ impl IndexFormat {
             key,
             suffix,
             value: Vec::new(),
+            composites: Vec::new(),
         };
         let is_needed = |(id, position): &(ColumnId, usize)| {
             let is_key_column = format.key.iter().chain(&format.suffix).any(|(_, at)| at == position);
@@ -67,6 +75,9 @@ impl IndexFormat {
         };
         let mut value: Vec<(ColumnId, usize)> = columns.iter().copied().zip(0..).filter(is_needed).collect();
         value.sort_unstable();
+        let composite =
+            |(id, _): &(ColumnId, usize)| Some((id.0, CompositeLayout::of(table.column(*id)?.ty, definitions)?));
+        format.composites = value.iter().filter_map(composite).collect();
         format.value = value;
         Ok(format)
     }
@@ -161,10 +172,14 @@ impl IndexFormat {
     }
 
     /// In each shard, the key at which entries with these leading values, or greater ones, begin.
-    pub fn borders_at(&self, values: &[Datum]) -> SqlResult<Vec<Key>> {
+    pub fn split_keys(&self, values: &[Datum]) -> SqlResult<Vec<Key>> {
         let mut columns = Vec::new();
         self.put_columns(values, &mut columns)?;
         Ok(self.shard_prefixes().map(|shard| Key::from([shard, columns.clone()].concat())).collect())
+    }
+
+    pub fn borders_at(&self, values: &[Datum]) -> SqlResult<Vec<Key>> {
+        self.split_keys(values)
     }
 
     /// Divides spans by shard, and omits the shards that they do not touch.
@@ -190,7 +205,10 @@ impl IndexFormat {
         let mut out = Vec::with_capacity(1 + 12 * self.value.len());
         rows::start(&mut out);
         for (id, position) in &self.value {
-            rows::put_column(&mut out, id.0, &row[*position]);
+            match self.composites.iter().find(|(column, _)| *column == id.0) {
+                Some((_, layout)) => rows::put_column(&mut out, id.0, &layout.to_stored(&row[*position])),
+                None => rows::put_column(&mut out, id.0, &row[*position]),
+            }
         }
         out.into()
     }
@@ -227,7 +245,9 @@ impl IndexFormat {
         if self.shards.is_some() {
             key.insert(0, (ascending(SqlType::INT2), None));
         }
-        Ok(Layout { key, value, width: columns.len(), ..Layout::default() })
+        let composites =
+            self.composites.iter().filter(|(id, _)| value.iter().any(|(read, ..)| read == id)).cloned().collect();
+        Ok(Layout { key, value, composites, width: columns.len() })
     }
 }
 

@@ -22,7 +22,7 @@ fn row(a: i32, b: Option<&str>, c: &str, id: u8) -> Row {
 #[test]
 fn rows_come_back_from_each_index() {
     for (unique, shards) in [(false, None), (true, None), (false, Some(2)), (true, Some(256))] {
-        let format = TableFormat::of(&table(unique, shards)).unwrap();
+        let format = TableFormat::new(&table(unique, shards), &Catalog::default()).unwrap();
         for row in [row(1, Some("1.50"), "x", 7), row(2, None, "y", 8)] {
             for index in &format.indexes {
                 let positions: Vec<usize> = (0..4).filter(|position| index.covers(&[*position])).collect();
@@ -43,7 +43,7 @@ fn rows_come_back_from_each_index() {
 #[test]
 fn a_unique_entry_is_named_by_its_columns_unless_one_is_null() {
     for shards in [None, Some(8)] {
-        let format = TableFormat::of(&table(true, shards)).unwrap();
+        let format = TableFormat::new(&table(true, shards), &Catalog::default()).unwrap();
         let unique = &format.indexes[1];
         let key = |row: &Row| unique.key_of(row).unwrap();
         assert_eq!(key(&row(1, Some("1.5"), "x", 7)), key(&row(2, Some("1.50"), "y", 8)));
@@ -56,7 +56,7 @@ fn a_unique_entry_is_named_by_its_columns_unless_one_is_null() {
 
 #[test]
 fn a_shard_is_in_front_of_what_decides_it() {
-    let format = TableFormat::of(&table(false, Some(4))).unwrap();
+    let format = TableFormat::new(&table(false, Some(4)), &Catalog::default()).unwrap();
     let (plain, sharded) = (&format.indexes[0], &format.indexes[1]);
     assert_eq!(plain.shard_prefixes().collect::<Vec<_>>(), [plain.prefix().to_vec()]);
     let prefixes: Vec<Vec<u8>> = sharded.shard_prefixes().collect();
@@ -72,7 +72,7 @@ fn a_shard_is_in_front_of_what_decides_it() {
         let given = sharded.prefixes_of(&first[1..2]).unwrap();
         assert!(given.len() == 1 && key.starts_with(&given[0]) && other.starts_with(&given[0]));
         assert_eq!(sharded.prefixes_of(&[]).unwrap().to_vec(), prefixes);
-        let split_key = &sharded.borders_at(&first[1..2]).unwrap()[shard];
+        let split_key = &sharded.split_keys(&first[1..2]).unwrap()[shard];
         assert!(*split_key < key && key.starts_with(split_key));
         assert_eq!(sharded.order_of(&key), &key[prefixes[shard].len()..]);
         found[shard] += 1;

@@ -26,10 +26,6 @@ pub struct StatementWrites(pub(super) Option<SharedQueue>);
 pub(super) type SharedQueue = Arc<tokio::sync::Mutex<AfterQueue>>;
 
 impl StatementWrites {
-    pub fn shared_by<T>(_: T) -> StatementWrites {
-        StatementWrites::shared()
-    }
-
     pub fn shared() -> StatementWrites {
         StatementWrites(Some(SharedQueue::default()))
     }

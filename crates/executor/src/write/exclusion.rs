@@ -28,6 +28,8 @@ pub(super) struct Exclusion {
 pub(crate) enum ExclusionRead {
     /// The latest committed state, under a lock that keeps conflicting rows from appearing until the transaction ends.
     Locked,
+    /// Like `Locked`, for a row that is not stored yet.
+    BeforeInsert,
     /// The statement's snapshot, without locks: for validating existing rows.
     Snapshot,
 }
@@ -65,12 +67,13 @@ impl Exclusion {
         let rows_max = u64::from(self.compares_adjacent || self.conditions.is_empty());
         let locator = index.table().locator(index.format())?;
         let mut row_keys = Vec::new();
-        let sides = [(Span::new(all.start, entry.clone()), true), (Span::new(entry.successor(), all.end), false)];
+        let above = if read == ExclusionRead::BeforeInsert { entry.clone() } else { entry.successor() };
+        let sides = [(Span::new(all.start, entry.clone()), true), (Span::new(above, all.end), false)];
         for (span, reverse) in sides {
             let spec = ScanSpec {
                 reverse,
                 rows_max,
-                untracked: read == ExclusionRead::Locked,
+                untracked: read != ExclusionRead::Snapshot,
                 ..latest::scan_spec(ctx, span)
             };
             latest::scan(ctx, spec, |entry, value| locator.row_key(entry, value).map(|key| row_keys.push(key))).await?;
@@ -106,14 +109,16 @@ pub(super) async fn find_conflict(
     let equal = format.key.len() - exclusion.conditions.len();
     let values: Vec<Datum> = format.key[..equal].iter().map(|(_, position)| index_row[*position].clone()).collect();
     let prefix = Key::from(format.prefixes_of(&values)?.swap_remove(0));
-    if read == ExclusionRead::Locked {
+    let entry = format.key_of(&index_row)?;
+    // If the prefix includes the whole primary key it is the entry itself, and the primary index rules out a second row.
+    if read != ExclusionRead::Snapshot && prefix != entry {
         latest::get(ctx, std::slice::from_ref(&prefix), Some(CLAIM)).await?;
         ctx.txn().put(prefix.clone(), None, false)?;
     }
-    let candidates = exclusion.candidates(ctx, index, &prefix, &format.key_of(&index_row)?, read).await?;
+    let candidates = exclusion.candidates(ctx, index, &prefix, &entry, read).await?;
     for row_keys in candidates.chunks(BATCH_ROWS) {
         let values = match read {
-            ExclusionRead::Locked => latest::get(ctx, row_keys, None).await?,
+            ExclusionRead::Locked | ExclusionRead::BeforeInsert => latest::get(ctx, row_keys, None).await?,
             ExclusionRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), row_keys, None).await?,
         };
         for (key, value) in row_keys.iter().zip(values) {

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{SqlError, SqlResult, TriggerEvent};
+use catalog::{SqlError, SqlResult};
 use expr::{Datum, Row};
-use planner::plan::write::{Assignment, ConflictAction, MergeAction, OnConflict, Operation, ViewCheck};
+use planner::plan::write::{Assignment, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
-use smallvec::{SmallVec, smallvec};
 use txn::WrittenBy;
 
 use super::after::{AfterQueue, SharedQueue};
@@ -94,10 +93,10 @@ impl Modification {
         let mut is_row_at_a_time = root.is_row_at_a_time;
         node.exprs(&mut |expr| is_row_at_a_time |= may_run_statements(expr));
         let is_load = matches!(node.operation, Operation::Load | Operation::BuildIndex(_));
-        let writer = Writer { is_load, ..Writer::new(root, ctx.snapshot(), &assigned_columns(&node.operation)) };
+        let writer = Writer { is_load, ..Writer::new(root, ctx.snapshot(), &node.operation.assigned_columns()) };
         let queue = scope.writes.0.clone().unwrap_or_default();
         if !writer.root.triggers.is_empty() {
-            Box::pin(queue.lock().await.begin(ctx, &writer, &events(&node.operation))).await?;
+            Box::pin(queue.lock().await.begin(ctx, &writer, &node.operation.events())).await?;
         }
         let (scope, is_row_at_a_time) = (scope.clone(), is_row_at_a_time && !is_load);
         let (may_repeat_rows, is_last_write) = (false, false);
@@ -272,53 +271,6 @@ impl Modification {
         }
         Ok(None)
     }
-}
-
-/// The kinds of statement trigger that the operation fires, in the order of their BEFORE triggers.
-fn events(operation: &Operation) -> SmallVec<[TriggerEvent; 3]> {
-    use TriggerEvent::{Delete, Insert, Update};
-    match operation {
-        Operation::Insert(None | Some(OnConflict { action: ConflictAction::DoNothing, .. })) => smallvec![Insert],
-        Operation::Insert(Some(_)) => smallvec![Insert, Update],
-        Operation::Update(_) => smallvec![Update],
-        Operation::Delete => smallvec![Delete],
-        Operation::Merge(actions) => {
-            let event = |action: &MergeAction| match action {
-                MergeAction::Insert(_) => Insert,
-                MergeAction::Update(_) => Update,
-                MergeAction::Delete => Delete,
-            };
-            [Insert, Update, Delete]
-                .into_iter()
-                .filter(|it| actions.iter().any(|action| event(action) == *it))
-                .collect()
-        }
-        Operation::Load | Operation::BuildIndex(_) => SmallVec::new(),
-    }
-}
-
-fn assigned_columns(operation: &Operation) -> SmallVec<[usize; 8]> {
-    let mut columns = SmallVec::new();
-    match operation {
-        Operation::Update(assignments)
-        | Operation::Insert(Some(OnConflict { action: ConflictAction::Update { assignments, .. }, .. })) => {
-            columns.extend(assignments.iter().map(|assignment| assignment.column));
-        }
-        Operation::Insert(Some(OnConflict {
-            action: ConflictAction::UpdateByQuery { columns: assigned, .. }, ..
-        })) => {
-            columns.extend_from_slice(assigned);
-        }
-        Operation::Merge(actions) => {
-            for action in actions {
-                if let MergeAction::Update(assignments) = action {
-                    columns.extend(assignments.iter().map(|assignment| assignment.column));
-                }
-            }
-        }
-        Operation::Insert(_) | Operation::Delete | Operation::Load | Operation::BuildIndex(_) => {}
-    }
-    columns
 }
 
 fn merged_twice() -> SqlError {

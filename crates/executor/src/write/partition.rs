@@ -1,5 +1,7 @@
 //! Routing rows to partitions, and converting them between the layouts of a partition and its parent.
 
+mod hash;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -11,6 +13,7 @@ use expr::keys::{self, KeyColumn};
 use expr::{Datum, Expr, Oid, Row};
 use keyspace::IndexId;
 
+pub use self::hash::supports_hash_partitioning;
 use super::constraints::shown;
 use super::named_key::part_name;
 use super::plan::{WritePlan, evaluable, missing, position_of};
@@ -95,7 +98,7 @@ impl Partitioning {
                 below.filter(|(_, (upper, _))| key < *upper).map(|(_, (_, table))| *table)
             }
             PartitionStrategy::Hash => {
-                let hash = Err::<u64, _>(SqlError::not_supported("hash partitioning"))?;
+                let hash = hash::hash_key(values.iter().zip(self.key.iter().map(Expr::ty)))?;
                 let mut partitions = self.hashes.iter();
                 let found =
                     partitions.find(|(modulus, remainder, _)| hash % u64::from(*modulus) == u64::from(*remainder));

@@ -85,7 +85,7 @@ impl WritePlan {
 
     fn build(ctx: &Context, table: &Table) -> SqlResult<WritePlan> {
         table.check_supported()?;
-        let format = table.stores_rows().then(|| ctx.shared.formats.of(table)).transpose()?;
+        let format = table.stores_rows().then(|| ctx.shared.formats.get(table, &ctx.shared.catalog)).transpose()?;
         let indexes = format.as_ref().map(|format| IndexPlan::all(ctx, format)).transpose()?;
         let (checks, generated) = (checks_of(ctx, table)?, generated_columns(ctx, table)?);
         let has_before_triggers = |table: &&Table| {

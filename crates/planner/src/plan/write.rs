@@ -5,10 +5,11 @@
 //! their comments name. Constraints, generated columns, indexes and triggers are not part of the node: the executor takes
 //! them from the table's descriptor.
 
-use catalog::{IndexColumn, IndexDescriptor, IndexMethod, Table, TableDescriptor};
+use catalog::{IndexColumn, IndexDescriptor, IndexMethod, Table, TableDescriptor, TriggerEvent};
 use expr::Expr;
 use expr::inverted::OperatorClass;
 use keyspace::IndexId;
+use smallvec::{SmallVec, smallvec};
 
 use super::Plan;
 
@@ -94,6 +95,57 @@ pub struct ViewCheck {
 pub struct RowQuery {
     pub id: usize,
     pub plan: Box<Plan>,
+}
+
+impl Operation {
+    /// The kinds of statement trigger that the operation fires, in the order of their BEFORE triggers.
+    pub fn events(&self) -> SmallVec<[TriggerEvent; 3]> {
+        use TriggerEvent::{Delete, Insert, Update};
+        match self {
+            Operation::Insert(None | Some(OnConflict { action: ConflictAction::DoNothing, .. })) => smallvec![Insert],
+            Operation::Insert(Some(_)) => smallvec![Insert, Update],
+            Operation::Update(_) => smallvec![Update],
+            Operation::Delete => smallvec![Delete],
+            Operation::Merge(actions) => {
+                let event = |action: &MergeAction| match action {
+                    MergeAction::Insert(_) => Insert,
+                    MergeAction::Update(_) => Update,
+                    MergeAction::Delete => Delete,
+                };
+                [Insert, Update, Delete]
+                    .into_iter()
+                    .filter(|it| actions.iter().any(|action| event(action) == *it))
+                    .collect()
+            }
+            Operation::Load | Operation::BuildIndex(_) => SmallVec::new(),
+        }
+    }
+
+    /// The positions of the columns that its updates assign.
+    pub fn assigned_columns(&self) -> SmallVec<[usize; 8]> {
+        let mut columns = SmallVec::new();
+        match self {
+            Operation::Update(assignments)
+            | Operation::Insert(Some(OnConflict { action: ConflictAction::Update { assignments, .. }, .. })) => {
+                columns.extend(assignments.iter().map(|assignment| assignment.column));
+            }
+            Operation::Insert(Some(OnConflict {
+                action: ConflictAction::UpdateByQuery { columns: assigned, .. },
+                ..
+            })) => {
+                columns.extend_from_slice(assigned);
+            }
+            Operation::Merge(actions) => {
+                for action in actions {
+                    if let MergeAction::Update(assignments) = action {
+                        columns.extend(assignments.iter().map(|assignment| assignment.column));
+                    }
+                }
+            }
+            Operation::Insert(_) | Operation::Delete | Operation::Load | Operation::BuildIndex(_) => {}
+        }
+        columns
+    }
 }
 
 impl Modify {

@@ -4,8 +4,9 @@
 
 use std::sync::Arc;
 
-use expr::casts::{self, CastContext};
-use expr::{Datum, EvalResult, Expr, Oid, Row, SqlType};
+use expr::casts::CastContext;
+use expr::resolve::{Coercion, Resolver};
+use expr::{BuiltIn, CastMethod, Datum, EvalResult, Expr, Oid, Row, SqlType};
 use keyspace::Key;
 use txn::LockMode;
 
@@ -44,7 +45,7 @@ pub(super) enum ParentRead {
 
 impl KeySide {
     fn new(ctx: &Context, table: &Table, ids: &[ColumnId]) -> SqlResult<KeySide> {
-        let format = ctx.shared.formats.of(table)?;
+        let format = ctx.shared.formats.get(table, &ctx.shared.catalog)?;
         let columns = ids.iter().map(|id| position_of(table, *id)).collect::<SqlResult<_>>()?;
         let types = ids.iter().filter_map(|id| table.column(*id)).map(|column| column.ty).collect();
         Ok(KeySide { format, columns, types })
@@ -236,7 +237,7 @@ pub(super) fn equal_value(ctx: &Context, value: &Datum, from: SqlType, to: SqlTy
         return Some(value.clone());
     }
     let converted = cast(ctx, value, from, to.base()).ok()?;
-    if casts::pathway(from.oid, to.oid, CastContext::Implicit).is_some() {
+    if Resolver::new(&BuiltIn).can_coerce(from.oid, to.oid, CastContext::Implicit) {
         return Some(converted);
     }
     let back = cast(ctx, &converted, to.base(), from.base()).ok()?;
@@ -245,7 +246,10 @@ pub(super) fn equal_value(ctx: &Context, value: &Datum, from: SqlType, to: SqlTy
 
 /// Converts a value and applies the type modifier of `to`, with the length checks of an assignment.
 pub fn cast(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> EvalResult<Datum> {
-    let method = casts::pathway(from.oid, to.oid, CastContext::Explicit).unwrap_or(expr::CastMethod::InOut);
+    let method = match Resolver::new(&BuiltIn).coercion(from.oid, to.oid, CastContext::Explicit) {
+        Some(Coercion::Cast(method)) => method,
+        _ => CastMethod::InOut,
+    };
     let arg = Box::new(Expr::Const { value: value.clone(), ty: from.base() });
     Expr::Cast { arg, method, ty: to, explicit: false }.eval(&[], &ctx.eval())
 }

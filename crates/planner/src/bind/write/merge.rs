@@ -12,7 +12,7 @@ use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, any_column, apply_subqueries};
 use crate::bind::{Binder, literal, marks};
 use crate::plan::write::{MergeAction, Operation};
-use crate::plan::{JoinKind, Modify, Plan};
+use crate::plan::{JoinKind, Plan};
 
 /// The joined rows, with the target's columns first.
 struct Joined {
@@ -46,7 +46,7 @@ impl Binder<'_> {
             }
             let choice = Expr::Case { whens, otherwise: None, ty: SqlType::INT4 };
             let input = binder.merge_input(joined.plan, choice, &mut actions)?;
-            let node = Modify::new(target.table, input, Operation::Merge(actions));
+            let node = binder.modify(&target, input, Operation::Merge(actions))?;
             Ok(binder.with_returning(node, Returning::default()))
         })
     }

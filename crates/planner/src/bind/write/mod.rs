@@ -8,6 +8,7 @@ mod merge;
 mod returning;
 mod target;
 mod update;
+mod uses;
 mod view;
 
 pub use load::load_rows;

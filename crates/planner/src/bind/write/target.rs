@@ -139,7 +139,9 @@ impl Binder<'_> {
     /// The node that writes to `target`, without RETURNING.
     pub(super) fn modify(&mut self, target: &Target, input: Plan, operation: Operation) -> SqlResult<Modify> {
         let view_checks = if target.event == TriggerEvent::Delete { Vec::new() } else { self.view_checks(target)? };
-        Ok(Modify { view_checks, ..Modify::new(target.table.clone(), input, operation) })
+        let node = Modify { view_checks, ..Modify::new(target.table.clone(), input, operation) };
+        self.use_affected_tables(&node);
+        Ok(node)
     }
 }
 
