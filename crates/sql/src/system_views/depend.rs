@@ -195,12 +195,12 @@ fn translate(catalog: &Catalog, edge: Dependency) -> Option<Edge> {
 /// The edges between a relation, its rule and its row type.
 fn implied_by(table: &TableDescriptor) -> Vec<Edge> {
     let relation = Address::new(class::RELATION, table.oid);
-    let rule = table.query().map(|_| (Address::new(class::RULE, rule_oid(table.oid)), relation, 'i'));
+    let rule = |kind| table.query().map(|_| (Address::new(class::RULE, rule_oid(table.oid)), relation, kind));
     let row_type = table.row_type().map(|oid| match (Address::new(class::TYPE, oid), &table.kind) {
         (ty, RelationKind::Composite) => (relation, ty, 'i'),
         (ty, _) => (ty, relation, 'i'),
     });
-    [rule, row_type, table.row_type().and_then(array_edge)].into_iter().flatten().collect()
+    [rule('i'), rule('n'), row_type, table.row_type().and_then(array_edge)].into_iter().flatten().collect()
 }
 
 fn array_edge(element: Oid) -> Option<Edge> {

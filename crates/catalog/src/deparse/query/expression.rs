@@ -72,8 +72,11 @@ impl QueryWriter<'_> {
             ExprKind::Like(like) => self.like(like, expr.at),
             ExprKind::InList { arg, list, negated } => self.in_list(arg, list, *negated),
             ExprKind::InQuery { arg, query, negated } => {
-                self.postfix(arg, &format!(" {}IN ", not(*negated)));
-                self.subquery(query);
+                self.push(not(*negated));
+                self.enclosed_if(*negated, |writer| {
+                    writer.postfix(arg, " IN ");
+                    writer.subquery(query);
+                });
             }
             ExprKind::AnyArray { left, operator, array, all } => {
                 self.postfix(left, &format!(" {} {} ", self.operator(operator, expr.at), quantifier(*all)));
@@ -283,7 +286,12 @@ impl QueryWriter<'_> {
     fn cast(&mut self, arg: &Expr, ty: &TypeName) {
         match &arg.kind {
             ExprKind::Null | ExprKind::Text(_) => self.push(self.literal(arg, false)),
-            ExprKind::Array(_) | ExprKind::Row(_) => self.expr(arg),
+            ExprKind::Array(_) | ExprKind::Row(_) | ExprKind::Star(_) => self.expr(arg),
+            ExprKind::Number(digits)
+                if digits.contains('.') && ty.names.last().is_some_and(|name| name.text == "numeric") =>
+            {
+                self.expr(arg)
+            }
             _ => self.enclosed_if(!self.deparser.pretty, |writer| writer.operand(arg, Parent::Other)),
         }
         self.push(format!("::{}", self.type_name(ty)));

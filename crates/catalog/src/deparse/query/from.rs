@@ -141,7 +141,7 @@ impl<'a> QueryWriter<'a> {
                 self.enclosed_if(!self.deparser.pretty, |writer| writer.expr(condition));
             }
             JoinConstraint::Using { columns, alias } => {
-                self.naming.matches_columns = true;
+                self.naming.joined_on.extend(columns.iter().map(|column| column.text.clone()));
                 self.push(format!(" USING ({})", name_list(columns)));
                 alias.iter().for_each(|alias| self.push(format!(" AS {}", quote_ident(&alias.text))));
             }

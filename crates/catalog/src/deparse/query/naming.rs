@@ -13,8 +13,12 @@ use crate::descriptor::{RelationReference, TableDescriptor};
 pub(super) struct Naming {
     /// Set by [`Naming::decide`].
     pub uses_aliases: bool,
-    /// The query matches columns by name or position, through USING, NATURAL or a column list.
+    /// The query matches columns by name or position, through NATURAL or a column list.
     pub matches_columns: bool,
+    /// The columns of all USING clauses.
+    pub joined_on: BTreeSet<String>,
+    /// The old and new names of columns that were renamed or added.
+    changed_columns: BTreeSet<String>,
     has_changes: bool,
     /// The old and new names of renamed relations without an alias.
     renamed_relations: BTreeMap<String, String>,
@@ -52,8 +56,12 @@ impl Naming {
             None => {}
         }
         self.has_changes |= columns_differ(table, bound);
+        let is_bound = |id, name: &String| bound.columns.iter().any(|known| (known.0, &known.1) == (id, name));
+        let changed = table.visible_columns().filter(|column| !is_bound(column.id, &column.name));
+        self.changed_columns.extend(changed.map(|column| column.name.clone()));
         for (id, name) in &bound.columns {
             if let Some(column) = table.column(*id).filter(|column| column.name != *name) {
+                self.changed_columns.insert(name.clone());
                 self.renamed_columns.insert((table.oid, name.clone()), column.name.clone());
             }
         }
@@ -62,7 +70,9 @@ impl Naming {
     /// Ends the first pass. Returns true if the query must be printed again.
     pub fn decide(&mut self) -> bool {
         let is_ambiguous = |(old, new): (&String, &String)| self.ranges.contains(old) || self.ranges.contains(new);
-        self.uses_aliases = self.matches_columns || self.renamed_relations.iter().any(is_ambiguous);
+        self.uses_aliases = self.matches_columns
+            || !self.joined_on.is_disjoint(&self.changed_columns)
+            || self.renamed_relations.iter().any(is_ambiguous);
         self.is_decided = true;
         self.has_changes
     }
