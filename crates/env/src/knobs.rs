@@ -44,7 +44,7 @@ pub struct Knobs {
     /// replicas (`ranges/src/disk_space.rs`). 0 disables the check.
     pub disk_reserve: Reloadable,
     /// How long the disk may stall before the node stops, so that its replicas are replaced.
-    pub disk_patience: Duration,
+    pub disk_stall_timeout: Duration,
     /// True if leaders use leases. Otherwise every read asks a quorum, and nothing is assumed about clocks.
     pub leader_lease: bool,
     /// The ticks by which a lease is shorter than the followers' vote refusal, before the allowance for drift.
@@ -74,7 +74,7 @@ pub struct Knobs {
     /// Rows in one page of a scan's answer.
     pub scan_page_rows: usize,
     /// The spans that one range's timestamp cache holds before it evicts.
-    pub read_cache_spans: usize,
+    pub timestamp_cache_spans: usize,
     /// The age of a transaction's last heartbeat after which others may abort it.
     pub txn_expiry: Duration,
     /// The heartbeat interval of a transaction that has intents.
@@ -136,7 +136,7 @@ impl Default for Knobs {
         Knobs {
             raft_tick: Duration::from_millis(100),
             election_ticks: 10,
-            disk_patience: Duration::from_secs(20),
+            disk_stall_timeout: Duration::from_secs(20),
             heartbeat_ticks: 2,
             sleep_ticks: 100,
             disk_reserve: Reloadable::new(256 << 20),
@@ -153,7 +153,7 @@ impl Default for Knobs {
             snapshot_rate: Reloadable::new(64 << 20),
             scan_page_bytes: 1 << 20,
             scan_page_rows: 10_000,
-            read_cache_spans: 4096,
+            timestamp_cache_spans: 4096,
             txn_expiry: Duration::from_secs(5),
             txn_heartbeat: Duration::from_secs(1),
             write_buffer_bytes: 64 << 20,

@@ -37,7 +37,7 @@ pub struct Place {
 
 impl Places {
     pub fn new(count: usize) -> Places {
-        assert!(count > 0, "somebody must get in");
+        assert!(count > 0, "at least one slot is needed");
         Places(Arc::new(Shared { count, taken: Mutex::default() }))
     }
 

@@ -8,7 +8,7 @@ use crate::bounds::entries_end;
 use crate::version::{decode_head, split_data_key};
 use crate::{Intents, Record, Result, records};
 
-pub fn checksum(snapshot: &dyn Snapshot, span: &Span, floor: Timestamp) -> Result<u64> {
+pub fn checksum(snapshot: &dyn Snapshot, span: &Span, threshold: Timestamp) -> Result<u64> {
     let mut hash = Fnv::new();
     let mut iter = snapshot.iter(Family::Data, &span.start, &entries_end(&span.end));
     let mut covered: Option<Vec<u8>> = None;
@@ -16,13 +16,13 @@ pub fn checksum(snapshot: &dyn Snapshot, span: &Span, floor: Timestamp) -> Resul
     while iter.valid() {
         let (key, at) = split_data_key(iter.key())?;
         if span.contains(key) {
-            let is_hidden = at <= floor && covered.as_deref() == Some(key);
-            let is_old_deletion = at <= floor && decode_head(at, iter.value())?.deleted;
+            let is_hidden = at <= threshold && covered.as_deref() == Some(key);
+            let is_old_deletion = at <= threshold && decode_head(at, iter.value())?.deleted;
             if !is_hidden && !is_old_deletion {
                 hash.part(iter.key());
                 hash.part(iter.value());
             }
-            if at <= floor && !is_hidden {
+            if at <= threshold && !is_hidden {
                 covered = Some(key.to_vec());
             }
         }

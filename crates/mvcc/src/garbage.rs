@@ -23,26 +23,26 @@ pub struct Collected {
     /// The span to continue with after the batch is applied.
     pub resume: Option<Span>,
     /// The lowest GC threshold at which a visited version that stays becomes garbage.
-    pub next_floor: Option<Timestamp>,
+    pub next_threshold: Option<Timestamp>,
 }
 
 impl Collected {
-    fn becomes_garbage_at(&mut self, floor: Timestamp) {
-        self.next_floor = Some(self.next_floor.map_or(floor, |next| next.min(floor)));
+    fn becomes_garbage_at(&mut self, threshold: Timestamp) {
+        self.next_threshold = Some(self.next_threshold.map_or(threshold, |next| next.min(threshold)));
     }
 }
 
-/// Finds the versions in `span` that are invisible above `floor`. It stops after finding `versions_max` or visiting
+/// Finds the versions in `span` that are invisible above `threshold`. It stops after finding `versions_max` or visiting
 /// `visited_max` entries.
 pub fn collect_versions(
     snapshot: &dyn Snapshot,
     span: &Span,
-    floor: Timestamp,
+    threshold: Timestamp,
     versions_max: u64,
     visited_max: u64,
 ) -> Result<Collected> {
     let mut collector = Collector {
-        floor,
+        threshold,
         collected: Collected::default(),
         key: Vec::new(),
         newer: None,
@@ -109,7 +109,7 @@ pub fn clear_versions(snapshot: &dyn Snapshot, span: &Span, versions_max: u64) -
 }
 
 struct Collector {
-    floor: Timestamp,
+    threshold: Timestamp,
     collected: Collected,
     key: Vec<u8>,
     /// The last visited version above the GC threshold.
@@ -135,9 +135,9 @@ impl Collector {
             return Ok(());
         }
         let is_deletion = decode_head(at, stored)?.deleted;
-        if at > self.floor {
+        if at > self.threshold {
             let next = if is_deletion { Some(at) } else { self.newer };
-            next.into_iter().for_each(|floor| self.collected.becomes_garbage_at(floor));
+            next.into_iter().for_each(|threshold| self.collected.becomes_garbage_at(threshold));
             self.newer = Some(at);
             return Ok(());
         }
@@ -171,7 +171,7 @@ pub struct CollectedRecords {
     /// Where to go on.
     pub resume: Option<Vec<u8>>,
     /// The lowest GC threshold at which a visited record that stays becomes garbage.
-    pub next_floor: Option<Timestamp>,
+    pub next_threshold: Option<Timestamp>,
 }
 
 /// Finds the records at or below the GC threshold that are aborted, or committed with all intents resolved. It visits
@@ -180,7 +180,7 @@ pub fn collect_records(
     snapshot: &dyn Snapshot,
     span: &Span,
     from: &[u8],
-    floor: Timestamp,
+    threshold: Timestamp,
     records_max: usize,
 ) -> Result<CollectedRecords> {
     let mut collected = CollectedRecords::default();
@@ -194,11 +194,11 @@ pub fn collect_records(
     }
     for (anchor, txn, record) in records {
         let is_settled = matches!(record, Record::Aborted | Record::Committed { resolved: true, .. });
-        if is_settled && txn.start() <= floor {
+        if is_settled && txn.start() <= threshold {
             remove_record(&mut collected.batch, &anchor, txn);
         } else if is_settled {
-            let next = collected.next_floor.unwrap_or(txn.start());
-            collected.next_floor = Some(next.min(txn.start()));
+            let next = collected.next_threshold.unwrap_or(txn.start());
+            collected.next_threshold = Some(next.min(txn.start()));
         }
     }
     Ok(collected)

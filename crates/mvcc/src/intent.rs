@@ -14,7 +14,7 @@ const CHANGES_KEY: u8 = 2;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Intent {
     pub txn: TxnId,
-    /// The number it was prewritten at.
+    /// The timestamp of the prewrite.
     pub at: Timestamp,
     /// Where the record of the transaction is.
     pub anchor: Key,

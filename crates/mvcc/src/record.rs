@@ -46,7 +46,7 @@ pub fn remove_record(batch: &mut Batch, anchor: &[u8], txn: TxnId) {
     batch.delete(Family::Txns, record_key(anchor, txn));
 }
 
-/// The records whose anchors lie in `span`.
+/// The records whose anchors are in `span`.
 pub fn records(snapshot: &dyn Snapshot, span: &Span) -> Result<Vec<(Key, TxnId, Record)>> {
     records_from(snapshot, span, &span.start, usize::MAX)
 }

@@ -277,7 +277,7 @@ impl<'s> Scan<'s> {
         }
         if self.iter.valid() && split_data_key(self.iter.key())?.0 == self.key {
             self.iter.seek(&data_key(&self.key, self.at))?;
-            assert!(self.iter.valid(), "a version at or below this number was just seen");
+            assert!(self.iter.valid(), "a version at or below this timestamp was just seen");
             let at = split_data_key(self.iter.key())?.1;
             self.keep_entry(at)?;
         }

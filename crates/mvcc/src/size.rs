@@ -60,7 +60,7 @@ pub fn measure(snapshot: &dyn Snapshot, span: &Span) -> Result<Measured> {
 }
 
 /// The highest timestamp of any version, intent or record in the span. It reads every key.
-pub fn highest_number(snapshot: &dyn Snapshot) -> Result<Timestamp> {
+pub fn highest_timestamp(snapshot: &dyn Snapshot) -> Result<Timestamp> {
     let (all, mut highest) = (Span::all(), Timestamp::ZERO);
     let mut iter = snapshot.iter(Family::Data, &all.start, &all.end);
     iter.seek(&all.start)?;

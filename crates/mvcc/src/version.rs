@@ -16,9 +16,9 @@ pub const HEADER_LEN: usize = 1 + 1 + 8;
 /// All about a version but its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionHead {
-    /// The commit number.
+    /// The commit timestamp.
     pub at: Timestamp,
-    /// Who wrote it.
+    /// The transaction that wrote it.
     pub writer: TxnId,
     pub deleted: bool,
     /// The row was deleted or one of its key columns changed: what KEY SHARE locks guard against.

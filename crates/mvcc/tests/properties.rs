@@ -117,30 +117,30 @@ proptest! {
     }
 
     #[test]
-    fn garbage_is_what_nobody_above_the_floor_sees(model in history(), floor in 0..42_u64, max in 1..6_u64, visited in 1..9_u64) {
+    fn garbage_is_what_nobody_above_the_floor_sees(model in history(), threshold in 0..42_u64, max in 1..6_u64, visited in 1..9_u64) {
         let engine = engine_of(&model);
-        let checksum = |engine: &MemoryEngine| mvcc::checksum(&*engine.snapshot(), &Span::all(), Timestamp(floor)).unwrap();
+        let checksum = |engine: &MemoryEngine| mvcc::checksum(&*engine.snapshot(), &Span::all(), Timestamp(threshold)).unwrap();
         let before = checksum(&engine);
-        let (mut span, mut next_floor) = (Some(Span::all()), None);
+        let (mut span, mut next_threshold) = (Some(Span::all()), None);
         while let Some(todo) = span {
-            let collected = mvcc::collect_versions(&*engine.snapshot(), &todo, Timestamp(floor), max, visited).unwrap();
+            let collected = mvcc::collect_versions(&*engine.snapshot(), &todo, Timestamp(threshold), max, visited).unwrap();
             engine.write(&collected.batch, Durability::Logged).unwrap();
             span = collected.resume;
-            next_floor = next_floor.into_iter().chain(collected.next_floor).min();
+            next_threshold = next_threshold.into_iter().chain(collected.next_threshold).min();
             // After every chunk, not only at the end, readers above the floor see what they saw.
-            for at in floor..42 {
+            for at in threshold..42 {
                 prop_assert_eq!(scan(&engine, &Span::all(), at, Direction::Forward, 0).0, visible(&model, &Span::all(), at));
             }
         }
         prop_assert_eq!(before, checksum(&engine), "the checksum does not see garbage");
         let left = engine.snapshot();
-        let is_garbage_at = |floor: &u64| {
-            mvcc::collect_versions(&*left, &Span::all(), Timestamp(*floor), u64::MAX, u64::MAX).unwrap().versions > 0
+        let is_garbage_at = |threshold: &u64| {
+            mvcc::collect_versions(&*left, &Span::all(), Timestamp(*threshold), u64::MAX, u64::MAX).unwrap().versions > 0
         };
-        prop_assert_eq!(next_floor, (floor..50).find(is_garbage_at).map(Timestamp));
+        prop_assert_eq!(next_threshold, (threshold..50).find(is_garbage_at).map(Timestamp));
         for (key, versions) in &model {
-            let live_below = versions.range(..=floor).next_back().is_some_and(|(_, value)| value.is_some());
-            let expected = versions.range(floor + 1..).count() + usize::from(live_below);
+            let live_below = versions.range(..=threshold).next_back().is_some_and(|(_, value)| value.is_some());
+            let expected = versions.range(threshold + 1..).count() + usize::from(live_below);
             prop_assert_eq!(versions.keys().filter(|at| written(&*left, key, **at)).count(), expected);
         }
     }
@@ -196,16 +196,16 @@ proptest! {
     #[test]
     fn the_highest_number_is_that_of_the_last_version(model in history()) {
         let highest = model.values().flat_map(|versions| versions.keys()).max().copied().unwrap_or(0);
-        prop_assert_eq!(mvcc::highest_number(&*engine_of(&model).snapshot()).unwrap(), Timestamp(highest));
+        prop_assert_eq!(mvcc::highest_timestamp(&*engine_of(&model).snapshot()).unwrap(), Timestamp(highest));
     }
 
     #[test]
-    fn what_is_collected_is_counted(model in history(), floor in 0..42_u64, max in 1..5_u64) {
+    fn what_is_collected_is_counted(model in history(), threshold in 0..42_u64, max in 1..5_u64) {
         let engine = engine_of(&model);
         let mut expected = mvcc::measure(&*engine.snapshot(), &Span::all()).unwrap();
         let mut span = Some(Span::all());
         while let Some(todo) = span {
-            let collected = mvcc::collect_versions(&*engine.snapshot(), &todo, Timestamp(floor), max, 10).unwrap();
+            let collected = mvcc::collect_versions(&*engine.snapshot(), &todo, Timestamp(threshold), max, 10).unwrap();
             let keys: usize = collected.batch.operations().iter().map(|operation| match operation {
                 storage::Operation::Delete { key, .. } => key.len(),
                 _ => 0,

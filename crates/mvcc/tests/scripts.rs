@@ -1,6 +1,6 @@
 //! Runs the stories in tests/scripts, each on the memory engine and on RocksDB, which must tell the same.
 //!
-//! Keys are words, timestamps numbers, a transaction is its start number. Commands:
+//! Keys are words, timestamps are integers, and a transaction is named by its start timestamp. Commands:
 //!
 //! ```text
 //!   put KEY VALUE at=T [by=TXN] [changes_key=true]     a committed version
@@ -193,18 +193,18 @@ fn run(engine: &dyn Engine, command: &Command) -> Outcome {
                 writeln!(out, "{anchor} {txn}: {record:?}")?;
             }
         }
-        Command::Collect(floor, max) => {
+        Command::Collect(threshold, max) => {
             // Two at a time.
             let mut from = Some(Vec::new());
             while let Some(start) = from {
-                let some = mvcc::collect_records(snapshot, &Span::all(), &start, Timestamp(*floor), 2)?;
+                let some = mvcc::collect_records(snapshot, &Span::all(), &start, Timestamp(*threshold), 2)?;
                 batch.append(some.batch);
                 from = some.resume;
             }
             writeln!(out, "records: {}", batch.operations().len())?;
             engine.write(&batch, Durability::Logged)?;
             let collect = |snapshot: &dyn Snapshot, span: &Span| {
-                mvcc::collect_versions(snapshot, span, Timestamp(*floor), max.unwrap_or(1000), 1000)
+                mvcc::collect_versions(snapshot, span, Timestamp(*threshold), max.unwrap_or(1000), 1000)
             };
             return remove(engine, Span::all(), collect, out);
         }

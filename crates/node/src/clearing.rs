@@ -1,5 +1,5 @@
-//! Frees the space of what was dropped (protocol.md, rule 35). Whoever leads the system range does it for the whole
-//! cluster.
+//! Frees the space of dropped tables and indexes (protocol.md, rule 35). The leader of the system range does it for the
+//! whole cluster.
 //!
 //! ```text
 //!   DROP, TRUNCATE, a rewrite         "dropped" row ──► once the garbage floor is above it:
@@ -13,8 +13,8 @@
 //! The rows are all that is remembered. A new leader, or a node that comes back, begins a span again and finds what is
 //! left of it; two that do it at once do no harm.
 //!
-//! The second look is for coordinators that everybody took for dead while they were writing rows ahead of a commit. The
-//! commit cannot succeed any more, but such rows are transactions of their own.
+//! The second pass is for coordinators that were declared dead while they wrote rows ahead of a commit. The commit can
+//! no longer succeed, but those rows are separate transactions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use ranges::Store;
 use rpc::KvError;
 use rpc::range::{AdminReply, AdminRequest, KeyValue, RangeBody, RangeReply};
 use tokio::sync::watch;
-use txn::{ScanSpec, TxnClient, TxnError, TxnOptions, TxnResult, Visible};
+use txn::{ScanSpec, TxnClient, TxnError, TxnOptions, TxnResult};
 
 use crate::heartbeat::Contact;
 use crate::oracle::unavailable;
@@ -79,14 +79,14 @@ impl Clearing {
         (self.env.knobs().gc_ttl / 10).clamp(Duration::from_millis(100), Duration::from_secs(60))
     }
 
-    fn is_on_duty(&self) -> bool {
+    fn is_active(&self) -> bool {
         self.store.system_term().borrow().is_some()
     }
 
     async fn look(&self) -> TxnResult<()> {
         self.env.sleep(self.pause()).await;
-        let floor = self.contact.garbage_floor();
-        if floor == Timestamp::ZERO || !self.is_on_duty() {
+        let floor = self.contact.gc_threshold();
+        if floor == Timestamp::ZERO || !self.is_active() {
             return Ok(());
         }
         self.judge_ahead(floor).await?;
@@ -113,7 +113,7 @@ impl Clearing {
         Ok(())
     }
 
-    /// Rows at or below the floor: who began before they were committed is over.
+    /// The notes at or below the GC threshold. Every transaction that began before them has ended.
     async fn notes(
         &self,
         span: Span,
@@ -121,15 +121,7 @@ impl Clearing {
         parse: fn(&[u8]) -> Option<(TableId, Option<IndexId>)>,
     ) -> TxnResult<Vec<Note>> {
         let txn = self.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        let mut scan = txn.scan(ScanSpec {
-            span,
-            reverse: false,
-            rows_max: 0,
-            program: None,
-            lock: None,
-            visible: Visible::EarlierStatements,
-            untracked: false,
-        });
+        let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), span));
         let note = |row: KeyValue| match parse(&row.key) {
             Some((storage, index)) => Ok(Note { key: row.key, storage, index }),
             None => Err(TxnError::Corrupt { what: format!("the key {} of a dropped table", row.key) }),
@@ -149,20 +141,20 @@ impl Clearing {
         Ok(notes)
     }
 
-    /// What became of the commits that rows were written ahead of. They began before the notes that are looked at, and the
-    /// system range takes no write of such any more: a claim that is not there now will never be.
+    /// Determines the outcome of the commits that wrote rows ahead. They are below the system range's GC threshold, so
+    /// a claim that does not exist now never will.
     async fn judge_ahead(&self, floor: Timestamp) -> TxnResult<()> {
         let notes = self.notes(rows::ahead_span(), floor, rows::parse_ahead_key).await?;
         if notes.is_empty() {
             return Ok(());
         }
-        self.store.raise_garbage_floor(SYSTEM_RANGE, floor).await.map_err(unavailable)?;
+        self.store.raise_gc_threshold(SYSTEM_RANGE, floor).await.map_err(unavailable)?;
         for note in notes {
             let ahead = rows::ahead_rows(note.storage, note.index);
             let claim_key = rows::ahead_claim(&note.key).expect("it was parsed as a note");
             let txn = self.txn.begin(TxnOptions::default()).await?;
             let keys = [claim_key.clone(), note.key.clone()];
-            let found = txn.get_many(&keys, None, Visible::EarlierStatements, false).await?;
+            let found = txn.get(txn.snapshot(), &keys, None).await?;
             if found[1].is_none() {
                 // Another leader has judged it meanwhile, and taken the claim away with the note.
                 txn.rollback().await;
@@ -213,7 +205,7 @@ impl Clearing {
         while from < span.end {
             let began = self.env.now();
             let rest = Span::new(from.clone(), span.end.clone());
-            let body = RangeBody::Admin(AdminRequest::Clear { span: rest, floor });
+            let body = RangeBody::Admin(AdminRequest::Clear { span: rest, threshold: floor });
             match self.txn.ask(&from, body).await.map_err(unavailable)? {
                 RangeReply::Admin(AdminReply::Cleared { versions: more, until }) if until > from || more > 0 => {
                     (from, versions) = (until, versions + more);

@@ -11,7 +11,7 @@ use placement::version::VERSIONS;
 use rpc::cluster::Versions;
 use rpc::range::ReplicaRole;
 use rpc::{InProcessNetwork, Transport};
-use storage::{Engine, MemoryDisk, MemoryEngine, RocksEngine, RocksOptions, Room, StoreDirectory};
+use storage::{Engine, FreeSpace, MemoryDisk, MemoryEngine, RocksEngine, RocksOptions, StoreDirectory};
 
 use crate::{Addresses, Formation, Home, MemoryHome, Node, NodeConfig, NodeError, RocksHome, scheduler};
 
@@ -128,7 +128,7 @@ impl Cluster {
     /// If its data are in a folder.
     pub fn set_free_bytes(&self, index: usize, free_bytes: u64) {
         let SeatDisk::Memory(disk, _) = &self.seats[index].disk else { panic!("a folder has the room that it has") };
-        disk.set_room(Room { free_bytes, total_bytes: DISK_BYTES });
+        disk.set_free_space(FreeSpace { free_bytes, total_bytes: DISK_BYTES });
     }
 
     /// Starts one more node, which joins, and waits until it can serve clients.
@@ -137,7 +137,7 @@ impl Cluster {
         let disk = match &self.options.disk {
             Disk::Memory => {
                 let disk = MemoryDisk::new();
-                disk.set_room(Room { free_bytes: DISK_BYTES, total_bytes: DISK_BYTES });
+                disk.set_free_space(FreeSpace { free_bytes: DISK_BYTES, total_bytes: DISK_BYTES });
                 SeatDisk::Memory(disk, MemoryHome::default())
             }
             Disk::Folder(folder) => SeatDisk::Folder(folder.join(format!("node{}", index + 1))),

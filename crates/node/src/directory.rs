@@ -6,7 +6,7 @@ use env::Env;
 use keyspace::{Key, NodeId, RangeId, Timestamp, TxnId};
 use parking_lot::RwLock;
 use placement::Placement;
-use ranges::{Outside, Store};
+use ranges::{ClusterAccess, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
 use rpc::{BoxFuture, KvError, KvResult, Network, Request, Response};
@@ -28,7 +28,7 @@ impl ClusterDirectory {
         }
         match self.placement.leader().ask(|| ClusterRequest::Locate { key: key.clone() }).await? {
             ClusterReply::Located { descriptor, leader } => Ok((descriptor, leader)),
-            _ => Err(KvError::NotSupported { what: "an answer of another kind".into() }),
+            _ => Err(KvError::NotSupported { what: "unexpected kind of response".into() }),
         }
     }
 }
@@ -45,44 +45,44 @@ impl txn::Directory for ClusterDirectory {
 }
 
 /// The cluster as the store sees it, until the node stops: the store and its way out hold each other.
-pub struct ClusterOutside(RwLock<Option<Arc<WayOut>>>);
+pub struct StoreClusterAccess(RwLock<Option<Arc<Clients>>>);
 
-struct WayOut {
+struct Clients {
     env: Env,
     network: Arc<dyn Network>,
     placement: Placement,
     txn: TxnClient,
 }
 
-impl ClusterOutside {
-    pub fn new(env: Env, network: Arc<dyn Network>, placement: Placement, txn: TxnClient) -> ClusterOutside {
-        ClusterOutside(RwLock::new(Some(Arc::new(WayOut { env, network, placement, txn }))))
+impl StoreClusterAccess {
+    pub fn new(env: Env, network: Arc<dyn Network>, placement: Placement, txn: TxnClient) -> StoreClusterAccess {
+        StoreClusterAccess(RwLock::new(Some(Arc::new(Clients { env, network, placement, txn }))))
     }
 
     pub fn close(&self) {
         *self.0.write() = None;
     }
 
-    fn way_out(&self) -> KvResult<Arc<WayOut>> {
+    fn clients(&self) -> KvResult<Arc<Clients>> {
         self.0.read().clone().ok_or_else(|| KvError::Stopping { why: "the node is stopping".into() })
     }
 }
 
-impl Outside for ClusterOutside {
+impl ClusterAccess for StoreClusterAccess {
     fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>> {
-        Box::pin(async move { Ok(self.way_out()?.placement.timestamps().fresh().await?.first) })
+        Box::pin(async move { Ok(self.clients()?.placement.timestamps().fresh().await?.first) })
     }
 
     fn ask(&self, key: Key, body: RangeBody) -> BoxFuture<'_, RangeResponse> {
-        Box::pin(async move { self.way_out()?.txn.ask(&key, body).await })
+        Box::pin(async move { self.clients()?.txn.ask(&key, body).await })
     }
 
     fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>> {
-        Box::pin(async move { self.way_out()?.may_hold_locks(node, txn).await })
+        Box::pin(async move { self.clients()?.may_hold_locks(node, txn).await })
     }
 }
 
-impl WayOut {
+impl Clients {
     async fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> KvResult<bool> {
         let unavailable =
             || KvError::Unavailable { range: keyspace::SYSTEM_RANGE, why: format!("{node} does not tell") };

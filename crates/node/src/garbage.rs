@@ -1,4 +1,4 @@
-//! Removes what nobody can read any more from the ranges that are led from here.
+//! Garbage collection for the ranges that this node leads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl GarbageCollection {
                 _stopped = stopping.wait_for(|stopping| *stopping) => return,
                 () = self.env.sleep(pause) => {}
             }
-            let floor = self.contact.garbage_floor();
+            let floor = self.contact.gc_threshold();
             if floor == Timestamp::ZERO {
                 continue;
             }

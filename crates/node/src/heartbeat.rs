@@ -1,5 +1,5 @@
-//! What a node tells the system range's leader by itself: that it lives, what it holds, who waits for whom; and
-//! what it is told in answer: who else is there, whose sessions are over, what is garbage.
+//! A node's reports to the system range's leader: its heartbeat, its replicas and its waits. The responses carry the
+//! peers, the ended sessions and the GC threshold.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use env::{Env, Mono};
 use keyspace::{Locality, NodeId, RangeId, ReplicaId, Timestamp};
 use parking_lot::Mutex;
-use placement::{Neighbours, Placement};
+use placement::{Peers, Placement};
 use ranges::{StatusMark, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, NodeStatus, ReplicaStatus, Versions};
 use rpc::{KvError, Transport, codec};
@@ -29,7 +29,7 @@ pub struct Heartbeat {
     pub versions: Versions,
     pub store: Store,
     pub placement: Placement,
-    pub neighbours: Neighbours,
+    pub peers: Peers,
     pub transport: Arc<dyn Transport>,
     pub engine: Arc<dyn Engine>,
     pub contact: Arc<Contact>,
@@ -42,11 +42,11 @@ pub struct Heartbeat {
 pub struct Contact {
     last: Mutex<Option<Mono>>,
     life: Mutex<Timestamp>,
-    garbage_floor: Mutex<Timestamp>,
+    gc_threshold: Mutex<Timestamp>,
     version: AtomicU32,
     /// Why the leader does not take this node for a member.
     refusal: Mutex<Option<String>>,
-    /// Sessions of a node that began before its number are over.
+    /// For each node, the timestamp before which its sessions have ended.
     sessions_over: Mutex<BTreeMap<NodeId, Timestamp>>,
     /// Where nodes are, as far as they say.
     localities: Mutex<Vec<(NodeId, Locality)>>,
@@ -70,12 +70,12 @@ impl Contact {
         *self.last.lock() = Some(now);
     }
 
-    /// Nobody reads at or below it any more, as the leader says.
-    pub fn garbage_floor(&self) -> Timestamp {
-        *self.garbage_floor.lock()
+    /// The GC threshold, as reported by the leader.
+    pub fn gc_threshold(&self) -> Timestamp {
+        *self.gc_threshold.lock()
     }
 
-    /// What the cluster works at; 0 until somebody has said so. Formats and messages that are newer are not used yet.
+    /// The cluster version, or 0 until it is known. Newer formats and messages are not used yet.
     pub fn version(&self) -> u32 {
         self.version.load(Ordering::Relaxed)
     }
@@ -102,14 +102,14 @@ impl Contact {
         self.low_disks.lock().clone()
     }
 
-    /// A number that was issued before the first session of this process began.
+    /// Sets the incarnation: a timestamp that was issued before this process's first session.
     pub fn set_life(&self, life: Timestamp) {
         *self.life.lock() = life;
     }
 }
 
 /// The addresses that were kept.
-pub fn load_neighbours(engine: &dyn Engine) -> storage::Result<Vec<NodeInfo>> {
+pub fn load_peers(engine: &dyn Engine) -> storage::Result<Vec<NodeInfo>> {
     match engine.get(Family::Local, NEIGHBOURS)? {
         Some(record) => {
             codec::decode_record(record).map_err(|error| storage::Error::Corrupt(format!("the list of nodes: {error}")))
@@ -162,21 +162,21 @@ impl Heartbeat {
             let (node, info, versions) = (self.node, self.info.clone(), self.versions);
             ClusterRequest::Heartbeat(NodeStatus { node, info, replicas, life, oldest_read, versions })
         };
-        // Thousands of ranges that nobody uses need not be told of twice a second.
+        // Thousands of idle ranges need not be reported twice a second.
         let ask = || match reported.replicas.knows(leader.leader()) {
             true => report(reported.replicas.news(&marks).filter_map(|range| self.store.status(range)).collect()),
             false => report(self.store.statuses()),
         };
         let answer = leader.ask_within(env.knobs().node_expiry, ask).await;
         match answer {
-            Ok(ClusterReply::Heartbeat { nodes, sessions_over, garbage_floor, version }) => {
+            Ok(ClusterReply::Heartbeat { nodes, sessions_over, gc_threshold, version }) => {
                 reported.replicas.told(leader.leader(), marks);
                 self.contact.note_response(env.now());
                 *self.contact.refusal.lock() = None;
                 let silent = nodes.iter().filter(|info| !info.live).map(|info| info.node);
                 self.store.learn_silent(silent.collect());
                 self.learn_version(version).await;
-                *self.contact.garbage_floor.lock() = garbage_floor;
+                *self.contact.gc_threshold.lock() = gc_threshold;
                 for (node, before) in sessions_over {
                     if reported.sessions_over.get(&node) != Some(&before) {
                         self.store.end_sessions(node, before);
@@ -229,7 +229,8 @@ impl Heartbeat {
                 self.contact.set_localities(nodes);
                 *told = ToldLocality { beats_left: TOLD_AGAIN, failures: 0 };
             }
-            // Who makes a cluster is a member after its first heartbeat; a leader of an older version never takes it.
+            // The founding node is a member only after its first heartbeat, and a leader of an older release never
+            // accepts this.
             Ok(_) | Err(_) => {
                 told.beats_left = told.failures.min(TOLD_AGAIN);
                 told.failures += 1;
@@ -247,7 +248,7 @@ impl Heartbeat {
         let tell = || ClusterRequest::Disk { node: self.node, free_bytes };
         match self.placement.leader().ask_within(self.env.knobs().node_heartbeat, tell).await {
             Ok(ClusterReply::LowDisks { nodes }) => {
-                // Where a disk fills up everybody has to know how the others are.
+                // When a disk runs low, every node must know the state of the others.
                 let beats_left = if nodes.is_empty() { DISK_TOLD_AGAIN } else { 0 };
                 *told = ToldDisk { is_low: free_bytes.is_some(), beats_left, failures: 0 };
                 self.store.learn_low_disks(nodes.iter().map(|(node, _)| *node).collect());
@@ -283,10 +284,10 @@ impl Heartbeat {
 
     async fn learn(&self, nodes: &[NodeInfo]) {
         self.transport.learn(nodes);
-        if !self.neighbours.learn(nodes) {
+        if !self.peers.learn(nodes) {
             return;
         }
-        if let Err(error) = keep_neighbours(&self.env, self.engine.clone(), &self.neighbours).await {
+        if let Err(error) = keep_peers(&self.env, self.engine.clone(), &self.peers).await {
             // The log loop meets the same disk and stops the node.
             tracing::error!(%error, "the list of nodes could not be written");
         }
@@ -355,9 +356,9 @@ struct Reported {
 }
 
 /// Durable when it returns.
-pub async fn keep_neighbours(env: &Env, engine: Arc<dyn Engine>, neighbours: &Neighbours) -> storage::Result<()> {
+pub async fn keep_peers(env: &Env, engine: Arc<dyn Engine>, peers: &Peers) -> storage::Result<()> {
     let mut batch = Batch::new();
-    batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&neighbours.list(), load_version(&*engine)?));
+    batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&peers.list(), load_version(&*engine)?));
     engine.write(&batch, Durability::Logged)?;
     env.blocking(move || engine.sync()).await
 }

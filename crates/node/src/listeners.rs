@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio_stream::wrappers::TcpListenerStream;
 
 use crate::form;
-use crate::heartbeat::load_neighbours;
+use crate::heartbeat::load_peers;
 use crate::{Addresses, Node, NodeConfig, NodeError, RocksHome};
 
 /// Where to listen, `host:port` each, and how others reach that where it differs.
@@ -49,7 +49,7 @@ impl Default for ListenersConfig {
     }
 }
 
-/// Open sockets on which nobody is answered yet.
+/// Bound sockets that are not served yet.
 pub struct Listeners {
     rpc: TcpListener,
     sql: TcpListener,
@@ -155,7 +155,7 @@ impl Listeners {
         let config = NodeConfig { addresses, ..config };
         let home = Arc::new(RocksHome(engine.clone()));
         let transport: Arc<dyn Transport> = Arc::new(network);
-        form::check_directory(&config, &env, &*home, &load_neighbours(&engine)?, &transport).await?;
+        form::check_directory(&config, &env, &*home, &load_peers(&engine)?, &transport).await?;
         let node = Node::start(config, env.clone(), Arc::new(engine), home, transport).await?;
         let first = page.node.set(node.clone()).is_ok();
         assert!(first, "a process starts one node");

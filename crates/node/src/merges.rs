@@ -1,9 +1,9 @@
-//! Merges neighbours that are small and that nobody uses, and ends what others left in the middle of it. The steps are those of
-//! `ranges/merging.rs`.
+//! Merges small, idle adjacent ranges, and finishes the attempts of other nodes. `ranges/format/merging.rs` describes
+//! the steps.
 //!
-//! * **Which**: together at most a quarter of `Knobs::range_bytes_max`, so that they are not split again soon; both quiet for
-//!   `Knobs::merge_after`; not cut apart by hand. Where their replicas lie on different nodes, those of the right one are
-//!   moved first.
+//! * **Candidates**: together at most a quarter of `Knobs::range_bytes_max`, so that they are not split again soon;
+//!   both idle for `Knobs::merge_after`; not split manually. If their replicas are on different nodes, those of the
+//!   right range are moved first.
 //! * **Who**: the node that leads the left range. One merge at a time.
 //! * **What it costs**: the right range answers nothing for as long as its replicas flush, which each has just done.
 
@@ -146,8 +146,8 @@ impl Merges {
 
     // ---- how ----
 
-    /// The range that holds `key` takes its right neighbour in. Both are returned as they were. `quiet`: only if nobody has
-    /// used the right one for so long, and it was not cut off by hand.
+    /// Merges the range that holds `key` with its right-hand neighbour, and returns both old descriptors. With `quiet`,
+    /// the right range must have been idle for that long and not be split manually.
     pub async fn merge(&self, key: &Key, quiet: Option<Duration>) -> KvResult<(RangeDescriptor, RangeDescriptor)> {
         if self.contact.version() < VERSION {
             return Err(refused("the cluster still has nodes that cannot merge ranges: upgrade all of them first"));
@@ -166,7 +166,7 @@ impl Merges {
         if voting_nodes(&left).is_none() || voting_nodes(&left) != voting_nodes(&right) {
             return Err(refused(&format!("the replicas of {} and {} are not on the same nodes", left.id, right.id)));
         }
-        // All of them must be there; and what they have to flush once more, while nobody is answered, is little then.
+        // All replicas must be up. Flushing now also shortens the second flush, during which the range serves nothing.
         self.settle(&left).await?;
         self.settle(&right).await?;
         let attempt = Attempt {
@@ -212,7 +212,7 @@ impl Merges {
         }
         let low_water = self.placement.timestamps().fresh().await?.first;
         hesitate!(&self.env, "hesitated_before_taking_in", 0.3);
-        self.ask(&attempt.left_start, MergeStep::TakeIn { right: frozen, low_water, attempt: number }).await?;
+        self.ask(&attempt.left_start, MergeStep::Subsume { right: frozen, low_water, attempt: number }).await?;
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use env::{Budget, Env, Mono};
 use futures::future::join_all;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Span, system_span};
 use parking_lot::Mutex;
-use placement::{Neighbours, Placement, version};
+use placement::{Peers, Placement, version};
 use ranges::{Store, StoreConfig};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, RangeSurvey, ReplicaStatus, Survey};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -21,10 +21,10 @@ use txn::TxnClient;
 use crate::clearing::Clearing;
 use crate::consistency::Consistency;
 use crate::detours::Detours;
-use crate::directory::{ClusterDirectory, ClusterOutside};
+use crate::directory::{ClusterDirectory, StoreClusterAccess};
 use crate::form::{self, Place};
 use crate::garbage::GarbageCollection;
-use crate::heartbeat::{Contact, Heartbeat, keep_neighbours, load_neighbours, load_version};
+use crate::heartbeat::{Contact, Heartbeat, keep_peers, load_peers, load_version};
 use crate::merges::Merges;
 use crate::oracle::ClusterOracle;
 use crate::service::{Membership, NodeService};
@@ -54,9 +54,9 @@ struct Inner {
     info: NodeInfo,
     transport: Arc<dyn Transport>,
     store: Store,
-    outside: Arc<ClusterOutside>,
+    outside: Arc<StoreClusterAccess>,
     placement: Placement,
-    neighbours: Neighbours,
+    peers: Peers,
     txn: TxnClient,
     sql: Arc<sql::session::Server>,
     contact: Arc<Contact>,
@@ -100,14 +100,14 @@ impl Node {
         transport.identify(place.cluster, place.node);
 
         let info = config.addresses.info(place.node);
-        let neighbours = Neighbours::default();
-        neighbours.learn(&load_neighbours(&*engine)?);
-        neighbours.learn(&place.nodes);
-        neighbours.learn(std::slice::from_ref(&info));
-        transport.learn(&neighbours.list());
+        let peers = Peers::default();
+        peers.learn(&load_peers(&*engine)?);
+        peers.learn(&place.nodes);
+        peers.learn(std::slice::from_ref(&info));
+        transport.learn(&peers.list());
         if !place.nodes.is_empty() {
-            keep_neighbours(&env, engine.clone(), &neighbours).await?;
-            // Only now: a member does not ask to join again, and after a crash it would know nobody.
+            keep_peers(&env, engine.clone(), &peers).await?;
+            // Only now, because a member does not join again, and after a crash it would know no peer.
             form::settle(&*home, &place)?;
         }
 
@@ -136,7 +136,7 @@ impl Node {
             config.versions,
             system_range,
             network.clone(),
-            neighbours.clone(),
+            peers.clone(),
         );
         let directory = ClusterDirectory { store: store.clone(), placement: placement.clone() };
         let oracle = Arc::new(ClusterOracle(placement.clone()));
@@ -144,7 +144,7 @@ impl Node {
         let txn = TxnClient::new(env.clone(), place.node, network.clone(), oracle, Arc::new(directory))
             .with_scratch(home.scratch())
             .with_budget(Budget::new(FULL_WRITE_BUFFERS.saturating_mul(env.knobs().write_buffer_bytes)));
-        let outside = Arc::new(ClusterOutside::new(env.clone(), network, placement.clone(), txn.clone()));
+        let outside = Arc::new(StoreClusterAccess::new(env.clone(), network, placement.clone(), txn.clone()));
         store.connect(outside.clone());
         let sql = sql::session::Server::new(sql::session::ServerConfig {
             env: env.clone(),
@@ -169,7 +169,7 @@ impl Node {
             locality: config.locality.clone(),
             store: store.clone(),
             placement: placement.clone(),
-            neighbours: neighbours.clone(),
+            peers: peers.clone(),
             network: seen_network,
             txn: txn.clone(),
             contact: contact.clone(),
@@ -180,7 +180,7 @@ impl Node {
             node: place.node,
             store: store.clone(),
             placement: placement.clone(),
-            neighbours: neighbours.clone(),
+            peers: peers.clone(),
             txn: txn.clone(),
             sql: sql.clone(),
             network: direct,
@@ -196,7 +196,7 @@ impl Node {
             versions: config.versions,
             store: store.clone(),
             placement: placement.clone(),
-            neighbours: neighbours.clone(),
+            peers: peers.clone(),
             transport: transport.clone(),
             engine,
             contact: contact.clone(),
@@ -230,7 +230,7 @@ impl Node {
             store,
             outside,
             placement,
-            neighbours,
+            peers,
             txn,
             sql,
             contact,
@@ -328,13 +328,11 @@ impl Node {
 
     /// Nodes and ranges as far as this node knows, without asking anybody.
     pub fn survey(&self) -> Survey {
-        self.0
-            .placement
-            .survey()
-            .unwrap_or_else(|| Survey { nodes: self.0.neighbours.list(), ranges: self.local_ranges() })
+        self.0.placement.survey().unwrap_or_else(|| Survey { nodes: self.0.peers.list(), ranges: self.local_ranges() })
     }
 
-    /// As the system range's leader has it, if that says so at once. Only it knows all ranges, and which nodes have left for good.
+    /// The survey of the system range's leader, if it responds promptly. Only the leader knows all ranges and the
+    /// decommissioned nodes.
     async fn best_survey(&self) -> Survey {
         let limit = self.0.env.knobs().node_heartbeat;
         let ask = self.0.placement.leader().ask_within(limit, || ClusterRequest::Survey);
@@ -371,7 +369,7 @@ impl Node {
 
     /// Peers whose links to this node are backing off reconnect when they are greeted.
     async fn greet_peers(self) {
-        let peers = self.0.neighbours.list();
+        let peers = self.0.peers.list();
         join_all(peers.iter().map(|peer| self.greet(peer.node))).await;
     }
 
@@ -395,7 +393,7 @@ impl Node {
         *self.0.stage.lock() = Stage::Stopping;
         self.0.ready.send_replace(false);
         self.0.stopping.send_replace(true);
-        let left = self.0.store.hand_over(HAND_OVER).await;
+        let left = self.0.store.transfer_leaders(HAND_OVER).await;
         if left > 0 {
             tracing::info!(ranges = left, "nobody could take over some of the leaders");
         }
@@ -404,8 +402,8 @@ impl Node {
         self.let_go();
     }
 
-    /// The parts of a node that is gone let go of each other, so that its memory is freed. Where the process ends
-    /// with it nobody has to care; a simulation ends many in one process.
+    /// Breaks the reference cycles of a stopped node, so that its memory is freed. That matters in simulations, which
+    /// stop many nodes in one process.
     pub fn let_go(&self) {
         self.0.outside.close();
         self.0.transport.close();
@@ -446,7 +444,7 @@ impl Node {
         self.0.contact.set_life(life.first);
         self.0.contact.note_response(self.0.env.now());
         catalog::bootstrap(&self.0.txn).await.map_err(|error| error.to_string())?;
-        self.0.sql.learn_table_locks().await.map_err(|error| error.to_string())
+        self.0.sql.prepare_for_sessions().await.map_err(|error| error.to_string())
     }
 
     /// True when there is nothing more to wait for.

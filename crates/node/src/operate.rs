@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
 use rpc::KvError;
-use rpc::cluster::{ClusterReply, ClusterRequest, Duty, RangeSurvey, Wish};
+use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, RangeSurvey, Wish};
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply};
 use sql::services::providers::Operation;
 use sql::{SqlError, SqlResult};
@@ -31,16 +31,16 @@ impl ClusterSight {
             }
             Operation::DrainNode { node } => {
                 self.others_must_serve(NodeId(node)).await?;
-                self.set_duty(NodeId(node), Duty::Drains { life: Default::default() }).await?;
+                self.set_mode(NodeId(node), NodeMode::Draining { life: Default::default() }).await?;
                 Ok(format!("{} is being drained until its process ends", NodeId(node)))
             }
             Operation::DecommissionNode { node } => {
                 self.others_must_serve(NodeId(node)).await?;
-                self.set_duty(NodeId(node), Duty::Leaves).await?;
+                self.set_mode(NodeId(node), NodeMode::Decommissioning).await?;
                 Ok(format!("{} gives all its replicas away", NodeId(node)))
             }
             Operation::UndrainNode { node } | Operation::RecommissionNode { node } => {
-                self.set_duty(NodeId(node), Duty::Serves).await?;
+                self.set_mode(NodeId(node), NodeMode::Active).await?;
                 Ok(format!("{} serves", NodeId(node)))
             }
         }
@@ -120,17 +120,17 @@ impl ClusterSight {
         }
     }
 
-    async fn set_duty(&self, node: NodeId, duty: Duty) -> SqlResult<()> {
-        self.ask(ClusterRequest::SetDuty { node, duty }).await.map(drop)
+    async fn set_mode(&self, node: NodeId, mode: NodeMode) -> SqlResult<()> {
+        self.ask(ClusterRequest::SetNodeMode { node, mode }).await.map(drop)
     }
 
     /// The last node in use stays so.
     async fn others_must_serve(&self, node: NodeId) -> SqlResult<()> {
         let survey = self.survey().await?;
-        let ClusterReply::Duties { duties } = self.ask(ClusterRequest::Duties).await? else {
+        let ClusterReply::NodeModes { modes } = self.ask(ClusterRequest::NodeModes).await? else {
             return Err(SqlError::new("XX000", "the leader of the system range gave an answer of another kind"));
         };
-        let is_in_use = |other: NodeId| !duties.iter().any(|duty| duty.node == other);
+        let is_in_use = |other: NodeId| !modes.iter().any(|mode| mode.node == other);
         if survey.nodes.iter().any(|info| info.live && info.node != node && is_in_use(info.node)) {
             return Ok(());
         }

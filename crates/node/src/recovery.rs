@@ -1,4 +1,4 @@
-//! # A cluster that lost a majority for good goes on
+//! Offline recovery of a cluster that has permanently lost a majority.
 //!
 //! The steps of `cairn recover`, on stopped nodes (docs/operations/operating.md, "When a majority is gone for good"):
 //!
@@ -36,7 +36,7 @@ use storage::{
 };
 
 use crate::NodeError;
-use crate::heartbeat::{NEIGHBOURS, load_neighbours, load_version};
+use crate::heartbeat::{NEIGHBOURS, load_peers, load_version};
 use file::{Action, Bounds, Hex, Known, Place, Replica, Step};
 pub use file::{Plan, Report};
 pub use plan::plan;
@@ -44,7 +44,7 @@ pub use plan::plan;
 /// Which plan was carried out here last.
 const APPLIED: &[u8] = b"n/recovered";
 
-/// The data directory of a node, used by nobody else as long as this is there.
+/// The data directory of a stopped node, which is locked while this exists.
 pub struct Stopped {
     env: Env,
     engine: Arc<dyn Engine>,
@@ -67,9 +67,9 @@ pub struct Changed {
 /// What a node has left that does without a part of its log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Left {
-    /// Ranges that nobody else has: they go on without what was lost.
+    /// The count of ranges without another replica, which continue without the lost writes.
     pub alone: usize,
-    /// Replicas that stay out of use until they are made anew.
+    /// The count of replicas that are quarantined until they are replaced.
     pub shared: usize,
 }
 
@@ -119,15 +119,15 @@ impl Stopped {
     pub fn look(&self) -> Result<Report, NodeError> {
         recovery::replay(&self.env, self.node, &self.engine)?;
         let snapshot = self.engine.snapshot();
-        let (bound, directory) = known(&state::registers(&*snapshot, SYSTEM_RANGE)?).map_err(unreadable)?;
+        let (bound, directory) = known(&state::metadata_entries(&*snapshot, SYSTEM_RANGE)?).map_err(unreadable)?;
         Ok(Report {
             cluster: Hex(self.cluster),
             node: self.node.0,
             token: Hex(self.token),
             version: load_version(&*self.engine)?,
-            highest_number: mvcc::highest_number(&*snapshot)?.max(bound).0,
+            highest_timestamp: mvcc::highest_timestamp(&*snapshot)?.max(bound).0,
             highest_table: highest_table(&*snapshot)?,
-            nodes: load_neighbours(&*self.engine)?.into_iter().map(place).collect(),
+            nodes: load_peers(&*self.engine)?.into_iter().map(place).collect(),
             replicas: recovery::remains(&self.engine)?.iter().map(replica).collect(),
             directory: directory.iter().map(known_range).collect(),
         })
@@ -163,9 +163,9 @@ impl Stopped {
         }
         let given_up: BTreeSet<NodeId> = plan.given_up.iter().copied().map(NodeId).collect();
         recovery::give_up(&self.engine, &given_up, &mut batch)?;
-        let mut neighbours = load_neighbours(&*self.engine)?;
-        neighbours.retain(|info| !given_up.contains(&info.node));
-        batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&neighbours, load_version(&*self.engine)?));
+        let mut peers = load_peers(&*self.engine)?;
+        peers.retain(|info| !given_up.contains(&info.node));
+        batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&peers, load_version(&*self.engine)?));
         batch.put(Family::Local, APPLIED, number);
         // All that it builds on was flushed by `settle`.
         self.engine.write(&batch, Durability::Logged)?;
@@ -219,7 +219,7 @@ impl Stopped {
     /// The replica of the system range here may have missed what others know.
     fn catch_up(&self, bounds: &Bounds, batch: &mut Batch) -> Result<(), NodeError> {
         let survived = Survived {
-            numbers: Timestamp(bounds.numbers),
+            timestamps: Timestamp(bounds.numbers),
             version: bounds.version,
             ids: vec![
                 (IdKind::Range, bounds.range),
@@ -230,10 +230,11 @@ impl Stopped {
             members: bounds.members.iter().map(|(token, place)| (token.0, info(place))).collect(),
         };
         let snapshot = self.engine.snapshot();
-        let registers: BTreeMap<Bytes, Bytes> = state::registers(&*snapshot, SYSTEM_RANGE)?.into_iter().collect();
-        let changed = catch_up(&survived, |name| registers.get(name.as_bytes()).cloned()).map_err(unreadable)?;
+        let metadata_entries: BTreeMap<Bytes, Bytes> =
+            state::metadata_entries(&*snapshot, SYSTEM_RANGE)?.into_iter().collect();
+        let changed = catch_up(&survived, |name| metadata_entries.get(name.as_bytes()).cloned()).map_err(unreadable)?;
         for (name, value) in changed {
-            state::put_register(batch, SYSTEM_RANGE, name.as_bytes(), value);
+            state::put_metadata(batch, SYSTEM_RANGE, name.as_bytes(), value);
         }
         Ok(())
     }

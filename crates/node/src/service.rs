@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use keyspace::NodeId;
-use placement::{Neighbours, Placement};
+use placement::{Peers, Placement};
 use ranges::Store;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse};
 use rpc::{BoxFuture, KvError, LinkHealth, Network, RaftEnvelope, Request, Response, Service, codec};
@@ -22,7 +22,7 @@ pub struct Membership {
     pub node: NodeId,
     pub store: Store,
     pub placement: Placement,
-    pub neighbours: Neighbours,
+    pub peers: Peers,
     pub txn: txn::TxnClient,
     pub sql: Arc<sql::session::Server>,
     /// Without detours: for what is passed on.
@@ -43,7 +43,7 @@ impl NodeService {
             cluster: member.map(|member| member.cluster),
             node: member.map(|member| member.node),
             protocol: u32::from(codec::VERSION),
-            nodes: member.map_or_else(Vec::new, |member| member.neighbours.list()),
+            nodes: member.map_or_else(Vec::new, |member| member.peers.list()),
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Splits the ranges that are led from here when they have grown too large, or too busy. The system range never.
 //!
-//! * **By size**: above `Knobs::range_bytes_max`, in the middle, at a row. The size is true: whoever leads a range counts
-//!   it once after each split (`ranges/size.rs`), and again before it is split.
-//! * **By load**: when more than `Knobs::range_load_max` keys a second were asked for during `Knobs::range_load_seconds`,
-//!   where a sample of them says that a cut leaves either side with about half (`ranges/load.rs`), and only where
-//!   somebody else votes, who could lead one of the sides: on a single node two ranges are no faster than one.
+//! * **By size**: above `Knobs::range_bytes_max`, at the middle row. The size is exact, because the leader measures a
+//!   range after each split (`ranges/format/size.rs`) and again before it splits it.
+//! * **By load**: above `Knobs::range_load_max` keys per second for `Knobs::range_load_seconds`, at a key that halves
+//!   the sampled load (`ranges/replica/load.rs`). This needs another voter that could lead one side, since two ranges
+//!   on one node are no faster than one.
 //!
-//! The range's leader decides by itself, as only it knows; the ids of the new range come from the system range's leader.
-//! A split that fails is decided anew. What was counted is also told to placement, which spreads leaders by it.
+//! The range's leader decides, and gets the new ids from the system range's leader. A failed split is decided again.
+//! The load is also reported to placement, which balances leaders by it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -109,7 +109,7 @@ impl Splits {
 
     fn note_load(&self, range: RangeId, seen: &mut Seen) {
         let (window, now) = (self.store.take_load(range), self.env.now());
-        // What came before it was looked at first came in nobody knows how long, in part to a follower.
+        // The first window has an unknown length, and may have been counted as a follower.
         let Some(since) = seen.load_since.replace(now) else { return };
         seen.untold += window.requests;
         let seconds = now.since(since).as_secs_f64().max(LOAD_WINDOW.as_secs_f64());

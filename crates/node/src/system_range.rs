@@ -37,29 +37,29 @@ impl SystemRange for LocalSystemRange {
         self.0.resign(SYSTEM_RANGE)
     }
 
-    fn register(&self, name: &str) -> KvResult<Option<Bytes>> {
-        self.0.register(SYSTEM_RANGE, name.as_bytes())
+    fn metadata(&self, name: &str) -> KvResult<Option<Bytes>> {
+        self.0.metadata(SYSTEM_RANGE, name.as_bytes())
     }
 
-    fn registers(&self, prefix: &str) -> KvResult<Vec<(String, Bytes)>> {
-        let registers = self.0.registers(SYSTEM_RANGE, prefix.as_bytes())?;
+    fn metadata_entries(&self, prefix: &str) -> KvResult<Vec<(String, Bytes)>> {
+        let metadata_entries = self.0.metadata_entries(SYSTEM_RANGE, prefix.as_bytes())?;
         let named = |(name, value): (Bytes, Bytes)| match String::from_utf8(name.into()) {
             Ok(name) => Ok((name, value)),
             Err(_) => Err(KvError::Corrupt { what: "the name of a register".into() }),
         };
-        registers.into_iter().map(named).collect()
+        metadata_entries.into_iter().map(named).collect()
     }
 
     fn put(&self, term: u64, name: String, value: Bytes) -> BoxFuture<'_, KvResult<()>> {
-        Box::pin(self.0.put_register(SYSTEM_RANGE, term, name.into(), value))
+        Box::pin(self.0.put_metadata(SYSTEM_RANGE, term, name.into(), value))
     }
 
     fn raise(&self, term: u64, name: &'static str, value: u64) -> BoxFuture<'_, KvResult<()>> {
-        Box::pin(self.0.raise_register(SYSTEM_RANGE, term, name.into(), value))
+        Box::pin(self.0.raise_metadata(SYSTEM_RANGE, term, name.into(), value))
     }
 
     fn number(&self, name: &str) -> KvResult<u64> {
-        self.0.register_number(SYSTEM_RANGE, name.as_bytes())
+        self.0.metadata_integer(SYSTEM_RANGE, name.as_bytes())
     }
 
     fn given_up(&self) -> Vec<NodeId> {

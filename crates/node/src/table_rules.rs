@@ -1,5 +1,5 @@
-//! What tables ask of the nodes that have their ranges (`WITH (constraints = 'region=eu')`), on its way from the
-//! catalog to who places replicas. Whoever leads the system range does it for the whole cluster.
+//! Passes the placement rules of tables (`WITH (constraints = 'region=eu')`) from the catalog to the planner. The
+//! leader of the system range does it for the whole cluster.
 //!
 //! `placement` knows no tables and the catalog no nodes: what they have in common are spans of keys. Ranges are split
 //! where a table with rules begins and ends, so that each range has the rules of one table.
@@ -57,7 +57,7 @@ impl TableRules {
     }
 
     async fn cut(&self) {
-        for (range, at) in self.placement.missing_cuts() {
+        for (range, at) in self.placement.missing_splits() {
             match self.txn.split_and_keep_at(at.clone()).await {
                 Ok(()) => {
                     let why = "a table with rules of its own begins or ends there".to_owned();

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use env::{BoxFuture, Env};
 use futures::future::{join, join_all, join3};
 use keyspace::{Locality, NodeId, RangeId, Timestamp, TxnId};
-use placement::{Neighbours, Placement};
+use placement::{Peers, Placement};
 use ranges::Store;
 use rpc::cluster::{
-    ClusterReply, ClusterRequest, Duty, DutyStatus, NodeInfo, PlacementLine, RangeSurvey, Survey, WaitEdge,
+    ClusterReply, ClusterRequest, NodeInfo, NodeMode, NodeModeStatus, PlacementLine, RangeSurvey, Survey, WaitEdge,
 };
 use rpc::range::ReplicaRole;
 use rpc::{Network, Request, Response};
@@ -28,7 +28,7 @@ pub struct ClusterSight {
     pub locality: Locality,
     pub store: Store,
     pub placement: Placement,
-    pub neighbours: Neighbours,
+    pub peers: Peers,
     pub network: Arc<dyn Network>,
     pub txn: TxnClient,
     pub contact: Arc<Contact>,
@@ -50,14 +50,14 @@ impl ClusterSight {
     /// Without the dead: their sessions are over, and every look at the cluster would wait for them.
     fn others(&self) -> impl Iterator<Item = NodeId> {
         let own = self.node;
-        self.neighbours.list().into_iter().filter(move |info| info.live && info.node != own).map(|info| info.node)
+        self.peers.list().into_iter().filter(move |info| info.live && info.node != own).map(|info| info.node)
     }
 
     /// What operators decided about nodes. A leader of an older version knows of none, and does not answer.
-    pub(crate) async fn duties(&self) -> Vec<DutyStatus> {
+    pub(crate) async fn modes(&self) -> Vec<NodeModeStatus> {
         let limit = self.env.knobs().rpc_timeout;
-        match self.placement.leader().ask_within(limit, || ClusterRequest::Duties).await {
-            Ok(ClusterReply::Duties { duties }) => duties,
+        match self.placement.leader().ask_within(limit, || ClusterRequest::NodeModes).await {
+            Ok(ClusterReply::NodeModes { modes }) => modes,
             Ok(_) | Err(_) => Vec::new(),
         }
     }
@@ -120,11 +120,11 @@ impl ClusterView for ClusterSight {
     fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>> {
         Box::pin(async move {
             let survey = self.survey().await?;
-            let (duties, localities, disks) = join3(self.duties(), self.localities(), self.low_disks()).await;
+            let (modes, localities, disks) = join3(self.modes(), self.localities(), self.low_disks()).await;
             let row = |info: &NodeInfo| {
-                let duty = duties.iter().find(|duty| duty.node == info.node);
+                let mode = modes.iter().find(|mode| mode.node == info.node);
                 let disk = disks.get(&info.node).map(|free| nearly_full(*free));
-                NodeRow { disk, ..node_row(info, localities.get(&info.node), duty, &survey.ranges) }
+                NodeRow { disk, ..node_row(info, localities.get(&info.node), mode, &survey.ranges) }
             };
             Ok(survey.nodes.iter().map(row).collect())
         })
@@ -147,7 +147,7 @@ impl ClusterView for ClusterSight {
         Box::pin(async move {
             let told = join_all(self.others().map(|node| self.waits_at(node))).await;
             let edges = self.store.wait_edges().into_iter().chain(told.into_iter().flatten());
-            // What nobody has asked a range for is a session waiting as another transaction of its own.
+            // A wait without a key is an edge between two transactions of one session.
             let row = |edge: WaitEdge| {
                 let (key, mode) = edge.wanted?;
                 Some(WaitRow { waiter: edge.waiter, holder: edge.holder, key, mode })
@@ -220,13 +220,13 @@ fn placement_row(line: PlacementLine) -> PlacementRow {
 fn node_row(
     info: &NodeInfo,
     locality: Option<&Locality>,
-    duty: Option<&DutyStatus>,
+    mode: Option<&NodeModeStatus>,
     ranges: &[RangeSurvey],
 ) -> NodeRow {
     let holds = |range: &&RangeSurvey| range.descriptor.replicas.iter().any(|replica| replica.node == info.node);
     let replicas = ranges.iter().filter(holds).count() as u64;
     let leaders = ranges.iter().filter(|range| range.leader == Some(info.node)).count() as u64;
-    let (state, remaining) = progress(info.live, duty, replicas, leaders);
+    let (state, remaining) = progress(info.live, mode, replicas, leaders);
     NodeRow {
         node: info.node.0,
         rpc_address: info.rpc_address.clone(),
@@ -244,19 +244,19 @@ fn node_row(
 }
 
 /// In a word where a node stands, and what is left to do.
-fn progress(live: bool, duty: Option<&DutyStatus>, replicas: u64, leaders: u64) -> (&'static str, Option<String>) {
-    let Some(duty) = duty else { return (if live { "live" } else { "dead" }, None) };
-    match duty.duty {
-        Duty::Serves => (if live { "live" } else { "dead" }, None),
-        Duty::Drains { .. } if !live => ("dead", None),
-        Duty::Drains { .. } => match duty.sessions {
+fn progress(live: bool, mode: Option<&NodeModeStatus>, replicas: u64, leaders: u64) -> (&'static str, Option<String>) {
+    let Some(mode) = mode else { return (if live { "live" } else { "dead" }, None) };
+    match mode.mode {
+        NodeMode::Active => (if live { "live" } else { "dead" }, None),
+        NodeMode::Draining { .. } if !live => ("dead", None),
+        NodeMode::Draining { .. } => match mode.sessions {
             Some(0) if leaders == 0 => ("drained", None),
             Some(open) => ("draining", Some(format!("{leaders} leaders, {open} sessions"))),
             None => ("draining", Some(format!("{leaders} leaders, sessions are still let in"))),
         },
-        Duty::Leaves if replicas == 0 => ("decommissioned", None),
-        Duty::Leaves => {
-            let why = duty.why_it_stays.as_ref().map_or_else(String::new, |why| format!(": {why}"));
+        NodeMode::Decommissioning if replicas == 0 => ("decommissioned", None),
+        NodeMode::Decommissioning => {
+            let why = mode.why_it_stays.as_ref().map_or_else(String::new, |why| format!(": {why}"));
             ("leaving", Some(format!("{replicas} replicas{why}")))
         }
     }

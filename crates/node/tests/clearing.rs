@@ -9,7 +9,7 @@ use env::{Env, Knobs, Os};
 use keyspace::{Key, Span, TableId, table_span};
 use node::{Cluster, ClusterOptions, Disk, Listeners, ListenersConfig, NodeConfig};
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply};
-use txn::{ScanSpec, TxnClient, TxnOptions, Visible};
+use txn::{ScanSpec, TxnClient, TxnOptions};
 
 fn quick() -> Knobs {
     Knobs {
@@ -48,15 +48,7 @@ async fn fill(client: &TxnClient, table: u64, rows: usize) {
 /// Rows that a reader sees in a span, and all versions in the ranges that it touches.
 async fn rows_and_versions(client: &TxnClient, span: Span) -> (usize, u64) {
     let txn = client.begin(TxnOptions::default()).await.unwrap();
-    let spec = ScanSpec {
-        span: span.clone(),
-        reverse: false,
-        rows_max: 0,
-        program: None,
-        lock: None,
-        visible: Visible::Everything,
-        untracked: false,
-    };
+    let spec = ScanSpec::new(txn.snapshot().with_own_writes(), span.clone());
     let (mut scan, mut rows) = (txn.scan(spec), 0);
     loop {
         let page = scan.next_page().await.unwrap();

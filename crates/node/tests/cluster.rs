@@ -1,4 +1,5 @@
-//! Whole nodes in one process: they form a cluster, elect, hand out numbers, replicate, and go on when one stops.
+//! Whole nodes in one process: they form a cluster, elect leaders, issue timestamps, replicate, and survive the loss of
+//! one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,13 +9,13 @@ use env::{Env, Knobs, Os};
 use keyspace::{Key, NodeId, TableId, Timestamp, table_span};
 use node::{Cluster, ClusterOptions, Disk, Formation, MemoryHome, Node, NodeConfig};
 use placement::version::VERSIONS;
-use rpc::cluster::{ClusterReply, ClusterRequest, Duty, RangeSurvey, Versions, Wish};
+use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, RangeSurvey, Versions, Wish};
 use rpc::range::{LockMode, LockSpec, LockWait};
 use rpc::{Fate, KvResult};
 use sql::session::Startup;
 use storage::memory::Faults;
 use storage::{MemoryDisk, MemoryEngine};
-use txn::{Isolation, Transaction, TxnError, TxnOptions, Visible};
+use txn::{Isolation, Transaction, TxnError, TxnOptions};
 
 use crate::host::TestHost;
 
@@ -66,7 +67,7 @@ async fn read(cluster: &Cluster, index: usize, name: &str) -> Option<String> {
 
 async fn read_as_of(cluster: &Cluster, index: usize, name: &str, as_of: Option<Timestamp>) -> Option<String> {
     let txn = cluster.node(index).txn().begin(TxnOptions { as_of, ..SERIALIZABLE }).await.unwrap();
-    let found = txn.get_many(&[key(name)], None, Visible::EarlierStatements, false).await.unwrap();
+    let found = txn.get(txn.snapshot(), &[key(name)], None).await.unwrap();
     txn.commit().await.unwrap();
     found[0].as_ref().map(|value| String::from_utf8(value.to_vec()).unwrap())
 }
@@ -172,7 +173,7 @@ async fn an_isolated_oracle_answers_nobody_and_another_takes_over() {
     limited("stopping", cluster.shut_down()).await;
 }
 
-/// The third node hears both, so nobody else is elected.
+/// The third node hears both, so no other leader is elected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_go_around_a_broken_link() {
     let cluster = limited("starting", Cluster::start(options(3))).await.unwrap();
@@ -212,7 +213,7 @@ async fn requests_go_around_a_broken_link() {
 
 async fn lock(txn: &Transaction, name: &str) -> Result<(), TxnError> {
     let spec = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-    match txn.get_many(&[key(name)], Some(spec), Visible::EarlierStatements, false).await {
+    match txn.get(txn.snapshot(), &[key(name)], Some(spec)).await {
         Ok(_) | Err(TxnError::StatementRestart { .. }) => Ok(()),
         Err(error) => Err(error),
     }
@@ -356,8 +357,8 @@ async fn ask(cluster: &Cluster, request: ClusterRequest) -> KvResult<ClusterRepl
     limited("asking the leader", node.placement().leader().ask(|| request.clone())).await
 }
 
-async fn set_duty(cluster: &Cluster, node: u64, duty: Duty) {
-    ask(cluster, ClusterRequest::SetDuty { node: NodeId(node), duty }).await.unwrap();
+async fn set_mode(cluster: &Cluster, node: u64, mode: NodeMode) {
+    ask(cluster, ClusterRequest::SetNodeMode { node: NodeId(node), mode }).await.unwrap();
 }
 
 async fn connect(cluster: &Cluster, index: usize) -> Result<(), String> {
@@ -374,7 +375,7 @@ async fn nodes_are_drained_and_decommissioned() {
     }
     until("spreading leaders", || (1..=4).all(|node| holds(&cluster, node).0 > 0)).await;
 
-    set_duty(&cluster, 2, Duty::Drains { life: Default::default() }).await;
+    set_mode(&cluster, 2, NodeMode::Draining { life: Default::default() }).await;
     until("draining", || holds(&cluster, 2).0 == 0 && cluster.node(1).ready().is_err()).await;
     assert_eq!(connect(&cluster, 1).await, Err("the node is being drained".to_owned()));
     assert_eq!(connect(&cluster, 0).await, Ok(()));
@@ -385,7 +386,7 @@ async fn nodes_are_drained_and_decommissioned() {
     until("serving again", || holds(&cluster, 2).0 > 0).await;
     assert_eq!(connect(&cluster, 1).await, Ok(()), "draining ended with the process");
 
-    set_duty(&cluster, 4, Duty::Leaves).await;
+    set_mode(&cluster, 4, NodeMode::Decommissioning).await;
     until("giving everything away", || holds(&cluster, 4) == (0, 0)).await;
     assert!(survey(&cluster).ranges.iter().all(|range| range.descriptor.replicas.len() == 3));
     cluster.stop(3).await;
@@ -398,14 +399,14 @@ async fn nodes_are_drained_and_decommissioned() {
         };
         limited("missing it no more, on every node", is_content).await;
     }
-    set_duty(&cluster, 3, Duty::Leaves).await;
+    set_mode(&cluster, 3, NodeMode::Decommissioning).await;
     until("giving the leaders away", || holds(&cluster, 3).0 == 0).await;
-    let Ok(ClusterReply::Duties { duties }) = ask(&cluster, ClusterRequest::Duties).await else { panic!() };
-    let status = duties.iter().find(|status| status.node == NodeId(3)).unwrap();
+    let Ok(ClusterReply::NodeModes { modes }) = ask(&cluster, ClusterRequest::NodeModes).await else { panic!() };
+    let status = modes.iter().find(|status| status.node == NodeId(3)).unwrap();
     assert_eq!(
         status.why_it_stays.as_deref(),
         Some("no other live node can take a replica of r1: start one more"),
-        "{duties:?}"
+        "{modes:?}"
     );
     assert_eq!(read(&cluster, 0, "a").await.as_deref(), Some("1"));
     cluster.shut_down().await;
@@ -435,7 +436,7 @@ async fn a_node_whose_disk_fills_up_gives_its_leaders_away() {
         ask(&cluster, ClusterRequest::Move { range: user_ranges(&cluster)[0].descriptor.id, wish: to_it }).await;
     assert_eq!(refused.unwrap_err().to_string(), "the disk of n2 is nearly full");
 
-    // Now nobody has room, and nobody gives anything away.
+    // Now no node has space, so no leader moves.
     let leaders = || [1, 2, 3].map(|node| holds(&cluster, node).0);
     cluster.set_free_bytes(0, 200 << 20);
     cluster.set_free_bytes(2, 200 << 20);

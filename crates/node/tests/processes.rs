@@ -9,7 +9,7 @@ use keyspace::{Key, TableId, table_span};
 use node::{Formation, Listeners, ListenersConfig, NodeConfig, NodeError, Process};
 use storage::StoreDirectory;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use txn::{Isolation, TxnOptions, Visible};
+use txn::{Isolation, TxnOptions};
 
 fn env() -> Env {
     let filter = tracing_subscriber::EnvFilter::from_default_env();
@@ -64,7 +64,7 @@ async fn write(process: &Process, value: &'static str) {
 
 async fn read(process: &Process) -> Option<Bytes> {
     let txn = process.node().txn().begin(OPTIONS).await.unwrap();
-    let found = txn.get_many(&[key()], None, Visible::EarlierStatements, false).await.unwrap();
+    let found = txn.get(txn.snapshot(), &[key()], None).await.unwrap();
     found.into_iter().next().flatten()
 }
 
@@ -168,6 +168,6 @@ async fn what_cannot_start_says_why() {
     let Err(error) = sockets.start(folder.path(), config, env()).await else { panic!("nobody is there") };
     assert_eq!(
         error.to_string(),
-        "could not join a cluster within 0 s: nobody answers at 127.0.0.1:1: Connection refused (os error 111); is a node running at each address of --join?"
+        "could not join a cluster within 0 s: no response from 127.0.0.1:1: Connection refused (os error 111); is a node running at each address of --join?"
     );
 }

@@ -15,9 +15,9 @@ use crate::SystemRange;
 
 /// The nodes that this node knows of. It is shared by the whole node, and cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Neighbours(Arc<RwLock<BTreeMap<NodeId, NodeInfo>>>);
+pub struct Peers(Arc<RwLock<BTreeMap<NodeId, NodeInfo>>>);
 
-impl Neighbours {
+impl Peers {
     pub fn list(&self) -> Vec<NodeInfo> {
         self.0.read().values().cloned().collect()
     }
@@ -56,7 +56,7 @@ pub struct LeaderClient(Arc<Shared>);
 struct Shared {
     env: Env,
     network: Arc<dyn Network>,
-    neighbours: Neighbours,
+    peers: Peers,
     range: Arc<dyn SystemRange>,
     guess: Mutex<Guess>,
 }
@@ -70,13 +70,8 @@ struct Guess {
 }
 
 impl LeaderClient {
-    pub fn new(
-        env: Env,
-        network: Arc<dyn Network>,
-        neighbours: Neighbours,
-        range: Arc<dyn SystemRange>,
-    ) -> LeaderClient {
-        LeaderClient(Arc::new(Shared { env, network, neighbours, range, guess: Mutex::default() }))
+    pub fn new(env: Env, network: Arc<dyn Network>, peers: Peers, range: Arc<dyn SystemRange>) -> LeaderClient {
+        LeaderClient(Arc::new(Shared { env, network, peers, range, guess: Mutex::default() }))
     }
 
     pub fn leader(&self) -> Option<NodeId> {
@@ -124,7 +119,7 @@ impl<F: Fn() -> ClusterRequest> LeaderSearch for SystemSearch<'_, F> {
 
     fn candidate(&self, _failures: u32) -> KvResult<NodeId> {
         let guess = self.shared.guess.lock().leader;
-        guess.or_else(|| self.shared.neighbours.after(None, true)).ok_or(KvError::OracleUnavailable)
+        guess.or_else(|| self.shared.peers.after(None, true)).ok_or(KvError::OracleUnavailable)
     }
 
     fn request(&mut self) -> Request {
@@ -153,12 +148,12 @@ impl<F: Fn() -> ClusterRequest> LeaderSearch for SystemSearch<'_, F> {
     /// A cluster remembers every node that it ever had, and each dead one costs a timeout. So dead nodes are skipped until
     /// the search has taken so long that their liveness may have changed.
     async fn on_failure(&mut self, node: NodeId, failure: &Failure) -> Next {
-        let Shared { env, neighbours, guess, .. } = self.shared;
+        let Shared { env, peers, guess, .. } = self.shared;
         let (mut guess, now) = (guess.lock(), env.now());
         // A concurrent request may have found the leader.
         if guess.leader.is_none_or(|guess| guess == node) {
             let living_first = now.since(*guess.lost_at.get_or_insert(now)) < env.knobs().node_expiry;
-            guess.leader = failure.redirect(node).or_else(|| neighbours.after(Some(node), living_first));
+            guess.leader = failure.redirect(node).or_else(|| peers.after(Some(node), living_first));
         }
         Next::Retry
     }

@@ -41,7 +41,7 @@ pub struct Entry {
 }
 
 impl Directory {
-    pub fn register(range: RangeId) -> String {
+    pub fn metadata(range: RangeId) -> String {
         format!("{RANGES}{}", range.0)
     }
 

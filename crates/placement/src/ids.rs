@@ -30,7 +30,7 @@ pub enum Allocated {
 
 impl Ids {
     /// The metadata key of a kind's bound.
-    pub fn register(kind: IdKind) -> &'static str {
+    pub fn metadata(kind: IdKind) -> &'static str {
         match kind {
             IdKind::Node => "ids/node",
             IdKind::Range => "ids/range",

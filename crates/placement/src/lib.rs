@@ -6,12 +6,12 @@
 //!
 //! ```text
 //!   any node                         the system range's leader
-//!   TimestampClient ──Timestamps──►  Placement ── Oracle     numbers from memory, below a persisted bound
+//!   TimestampClient ──Timestamps──►  Placement ── Oracle     timestamps from memory, below a persisted bound
 //!   LeaderClient    ──AllocateIds─►            ── ids        never given out twice
-//!                   ──Join────────►            ── Registry   who belongs to the cluster, who is alive
-//!                   ──Heartbeat───►            ── Directory  where ranges lie, from what nodes report
+//!                   ──Join────────►            ── Registry   membership and liveness
+//!                   ──Heartbeat───►            ── Directory  range locations, from the nodes' reports
 //!                   ──WaitsFor────►            ── Deadlocks  cycles over several nodes
-//!                                              ── replicas   what should move where
+//!                                              ── replicas   replica and leader placement
 //! ```
 //!
 //! Each part is a synchronous struct without tasks, clocks or network access. The async shells around them are
@@ -33,7 +33,7 @@ mod system_range;
 mod timestamps;
 pub mod version;
 
-pub use client::{LeaderClient, Neighbours};
+pub use client::{LeaderClient, Peers};
 pub use deadlocks::{Cycle, Deadlocks};
 pub use directory::Directory;
 pub use ids::Ids;

@@ -17,9 +17,9 @@ use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse, PlacementLine,
 use rpc::{KvError, KvResult, Network};
 use tokio::sync::{Notify, watch};
 
-use crate::registry::LastNumbers;
+use crate::registry::LastTimestamps;
 use crate::timestamps::LocalOracle;
-use crate::{LeaderClient, Neighbours, SystemRange, TimestampClient};
+use crate::{LeaderClient, Peers, SystemRange, TimestampClient};
 use leading::Leading;
 
 /// After a planning pass that finds nothing to do, the next waits this many times as long as the pass took, or for a
@@ -50,7 +50,7 @@ struct Shared {
     versions: Versions,
     range: Arc<dyn SystemRange>,
     network: Arc<dyn Network>,
-    neighbours: Neighbours,
+    peers: Peers,
     oracle: Arc<LocalOracle>,
     leader: LeaderClient,
     timestamps: TimestampClient,
@@ -59,7 +59,7 @@ struct Shared {
     /// Notified of events that may need a decision.
     news: Notify,
     /// Separate from the leader's state, which is locked during planning.
-    last_numbers: Mutex<LastNumbers>,
+    last_timestamps: Mutex<LastTimestamps>,
     stopping: watch::Sender<bool>,
 }
 
@@ -72,10 +72,10 @@ impl Placement {
         versions: Versions,
         range: Arc<dyn SystemRange>,
         network: Arc<dyn Network>,
-        neighbours: Neighbours,
+        peers: Peers,
     ) -> Placement {
         let oracle = Arc::new(LocalOracle::new(env.clone(), range.clone()));
-        let leader = LeaderClient::new(env.clone(), network.clone(), neighbours.clone(), range.clone());
+        let leader = LeaderClient::new(env.clone(), network.clone(), peers.clone(), range.clone());
         let timestamps = TimestampClient::new(env.clone(), oracle.clone(), leader.clone());
         let (leading, log, news, stopping) =
             (Mutex::default(), Mutex::default(), Notify::new(), watch::Sender::new(false));
@@ -86,14 +86,14 @@ impl Placement {
             versions,
             range,
             network,
-            neighbours,
+            peers,
             oracle,
             leader,
             timestamps,
             leading,
             log,
             news,
-            last_numbers: Mutex::default(),
+            last_timestamps: Mutex::default(),
             stopping,
         }))
     }
@@ -138,23 +138,23 @@ impl Placement {
     }
 
     /// The split keys that the rules require, each with the range that contains it.
-    pub fn missing_cuts(&self) -> Vec<(RangeId, Key)> {
-        self.0.leading().map_or_else(Vec::new, |leading| leading.missing_cuts())
+    pub fn missing_splits(&self) -> Vec<(RangeId, Key)> {
+        self.0.leading().map_or_else(Vec::new, |leading| leading.missing_splits())
     }
 
     /// Serves a request to the leader of the system range.
     pub fn call(&self, from: NodeId, request: ClusterRequest) -> BoxFuture<'_, ClusterResponse> {
-        Box::pin(async move { self.0.answer(from, request).await })
+        Box::pin(async move { self.0.response(from, request).await })
     }
 }
 
 impl Shared {
-    async fn answer(&self, from: NodeId, request: ClusterRequest) -> ClusterResponse {
+    async fn response(&self, from: NodeId, request: ClusterRequest) -> ClusterResponse {
         match request {
             ClusterRequest::Timestamps { count } if count <= TIMESTAMPS_MAX => {
                 let reply = self.oracle.timestamps(count).await?;
-                let mut last_numbers = self.last_numbers.lock();
-                let last = last_numbers.entry(from).or_default();
+                let mut last_timestamps = self.last_timestamps.lock();
+                let last = last_timestamps.entry(from).or_default();
                 *last = (reply.first.max(last.0), self.env.now());
                 Ok(ClusterReply::Timestamps(reply))
             }
@@ -181,7 +181,7 @@ impl Shared {
                 Some(leading) => Ok(ClusterReply::Survey(leading.survey(self.env.now()))),
                 // A node outside the cluster learns which other nodes it can ask.
                 None if from == NodeId(0) => {
-                    Ok(ClusterReply::Survey(Survey { nodes: self.neighbours.list(), ranges: Vec::new() }))
+                    Ok(ClusterReply::Survey(Survey { nodes: self.peers.list(), ranges: Vec::new() }))
                 }
                 None => Err(self.not_leader()),
             },
@@ -205,8 +205,8 @@ impl Shared {
             ClusterRequest::LackingVoters => {
                 Ok(ClusterReply::LackingVoters { ranges: self.must_lead()?.lacking_voters(self) })
             }
-            ClusterRequest::SetDuty { node, duty } => self.must_lead()?.set_duty(self, node, duty).await,
-            ClusterRequest::Duties => Ok(ClusterReply::Duties { duties: self.must_lead()?.duties(self) }),
+            ClusterRequest::SetNodeMode { node, mode } => self.must_lead()?.set_mode(self, node, mode).await,
+            ClusterRequest::NodeModes => Ok(ClusterReply::NodeModes { modes: self.must_lead()?.modes(self) }),
             ClusterRequest::Move { range, wish } => self.take_wish(range, wish).await,
             ClusterRequest::PlacementLog => {
                 Ok(ClusterReply::PlacementLog { lines: self.log.lock().iter().cloned().collect() })
@@ -334,8 +334,8 @@ impl Shared {
     async fn watch(&self, leading: Arc<Leading>) {
         while self.still_leads(&leading) {
             self.break_deadlocks(&leading).await;
-            self.bury_the_dead(&leading).await;
-            self.close_doors(&leading).await;
+            self.expire_dead_nodes(&leading).await;
+            self.reject_new_sessions(&leading).await;
             self.env.sleep(leading::WATCH).await;
         }
     }
@@ -359,9 +359,9 @@ impl Shared {
     }
 
     /// Ends the sessions of nodes whose heartbeats have expired, up to a fresh timestamp.
-    async fn bury_the_dead(&self, leading: &Leading) {
-        let last_numbers = self.last_numbers.lock().clone();
-        let dead = leading.newly_dead(&last_numbers, self.env.now());
+    async fn expire_dead_nodes(&self, leading: &Leading) {
+        let last_timestamps = self.last_timestamps.lock().clone();
+        let dead = leading.newly_dead(&last_timestamps, self.env.now());
         if dead.is_empty() {
             return;
         }

@@ -23,7 +23,7 @@ use crate::{Ids, Registry};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survived {
     /// No timestamp up to this one may be issued again.
-    pub numbers: Timestamp,
+    pub timestamps: Timestamp,
     /// The cluster version, which never decreases.
     pub version: u32,
     /// The highest id in use of each kind.
@@ -35,33 +35,33 @@ pub struct Survived {
 /// The ids to skip, because lost nodes may have used ids that no survivor knows. Node ids are known to all.
 const SPARE_IDS: u64 = 1_000;
 
-/// The metadata entries to write. `register` reads the current value of a key.
+/// The metadata entries to write. `metadata` reads the current value of a key.
 pub fn catch_up(
     survived: &Survived,
-    register: impl Fn(&str) -> Option<Bytes>,
+    metadata: impl Fn(&str) -> Option<Bytes>,
 ) -> Result<Vec<(String, Bytes)>, DecodeError> {
     let raised = |name: &str, to: u64| {
-        let value = register(name).map_or(0, |value| number(&value)).max(to);
+        let value = metadata(name).map_or(0, |value| number(&value)).max(to);
         (name.to_owned(), Bytes::copy_from_slice(&value.to_be_bytes()))
     };
-    let mut registers = vec![raised(BOUND, survived.numbers.0), raised(VERSION, u64::from(survived.version))];
+    let mut metadata_entries = vec![raised(BOUND, survived.timestamps.0), raised(VERSION, u64::from(survived.version))];
     for (kind, highest) in &survived.ids {
         let spare = if *kind == IdKind::Node { 0 } else { SPARE_IDS };
-        registers.push(raised(Ids::register(*kind), highest + 1 + spare));
+        metadata_entries.push(raised(Ids::metadata(*kind), highest + 1 + spare));
     }
-    let mut registry = Registry::load(register(NODES), Duration::ZERO, Mono::default())?;
+    let mut registry = Registry::load(metadata(NODES), Duration::ZERO, Mono::default())?;
     for (token, info) in &survived.members {
         registry.admit(*token, info.clone());
     }
-    registers.push((NODES.to_owned(), registry.encode(survived.version)));
-    Ok(registers)
+    metadata_entries.push((NODES.to_owned(), registry.encode(survived.version)));
+    Ok(metadata_entries)
 }
 
 /// The oracle's bound and the range descriptors, from the metadata of a replica of the system range.
-pub fn known(registers: &[(Bytes, Bytes)]) -> Result<(Timestamp, Vec<RangeDescriptor>), DecodeError> {
-    let bound = registers.iter().find(|(name, _)| name == BOUND).map_or(0, |(_, value)| number(value));
+pub fn known(metadata_entries: &[(Bytes, Bytes)]) -> Result<(Timestamp, Vec<RangeDescriptor>), DecodeError> {
+    let bound = metadata_entries.iter().find(|(name, _)| name == BOUND).map_or(0, |(_, value)| number(value));
     let is_range = |name: &Bytes, value: &Bytes| name.starts_with(RANGES.as_bytes()) && !value.is_empty();
-    let ranges = registers.iter().filter(|(name, value)| is_range(name, value));
+    let ranges = metadata_entries.iter().filter(|(name, value)| is_range(name, value));
     let ranges =
         ranges.map(|(_, value)| codec::decode_record(value.clone())).collect::<Result<Vec<RangeDescriptor>, _>>()?;
     Ok((Timestamp(bound), ranges))
@@ -103,11 +103,11 @@ mod tests {
         registry.admit(11, info(1));
         let before: BTreeMap<&str, Bytes> = BTreeMap::from([
             (BOUND, big_endian(500)),
-            (Ids::register(IdKind::Range), big_endian(9_000)),
+            (Ids::metadata(IdKind::Range), big_endian(9_000)),
             (NODES, registry.encode(0)),
         ]);
         let survived = Survived {
-            numbers: Timestamp(900),
+            timestamps: Timestamp(900),
             version: 2,
             ids: vec![(IdKind::Range, 70), (IdKind::Storage, 1_200), (IdKind::Node, 3)],
             members: vec![(99, info(1)), (22, info(2))],
@@ -116,8 +116,8 @@ mod tests {
             catch_up(&survived, |name| before.get(name).cloned()).unwrap().into_iter().collect();
         let now = |name: &str| number(&after[name]);
         assert_eq!((now(BOUND), now(VERSION)), (900, 2));
-        assert_eq!(now(Ids::register(IdKind::Range)), 9_000, "it is above already");
-        assert_eq!((now(Ids::register(IdKind::Storage)), now(Ids::register(IdKind::Node))), (2_201, 4));
+        assert_eq!(now(Ids::metadata(IdKind::Range)), 9_000, "it is above already");
+        assert_eq!((now(Ids::metadata(IdKind::Storage)), now(Ids::metadata(IdKind::Node))), (2_201, 4));
         let registry = Registry::load(Some(after[NODES].clone()), Duration::ZERO, Mono::default()).unwrap();
         assert_eq!((registry.with_token(11), registry.with_token(22)), (Some(NodeId(1)), Some(NodeId(2))));
     }

@@ -13,17 +13,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use env::Mono;
 use keyspace::{Locality, NodeId, Timestamp};
-use rpc::cluster::{Duty, JoinRequest, NodeInfo, NodeStatus, Versions};
+use rpc::cluster::{JoinRequest, NodeInfo, NodeMode, NodeStatus, Versions};
 use rpc::codec::{self, DecodeError};
 
 /// The highest timestamp that the local oracle has issued to each node, and the time of its last request.
-pub type LastNumbers = BTreeMap<NodeId, (Timestamp, Mono)>;
+pub type LastTimestamps = BTreeMap<NodeId, (Timestamp, Mono)>;
 
 pub const NODES: &str = "nodes";
 
 /// The metadata key of the nodes that operators drain or decommission. It is separate so that older releases can ignore
 /// it.
-pub const DUTIES: &str = "duties";
+pub const NODE_MODES: &str = "duties";
 
 /// The metadata key of the nodes' localities. It is separate for the same reason.
 pub const LOCALITIES: &str = "localities";
@@ -49,8 +49,8 @@ struct Member {
     /// Its sessions that began before this timestamp have ended.
     sessions_over: Timestamp,
     /// True if it was declared dead and has not been heard since.
-    is_buried: bool,
-    duty: Duty,
+    is_declared_dead: bool,
+    mode: NodeMode,
     locality: Locality,
     /// The free bytes on its disk, if it reports that as low.
     low_disk: Option<u64>,
@@ -64,7 +64,7 @@ struct Member {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct News {
     pub addresses: bool,
-    pub duties: bool,
+    pub modes: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -80,8 +80,8 @@ impl Member {
             heard: now,
             reads: None,
             sessions_over: Timestamp::ZERO,
-            is_buried: false,
-            duty: Duty::Serves,
+            is_declared_dead: false,
+            mode: NodeMode::Active,
             locality: Locality::default(),
             low_disk: None,
             life: Timestamp::ZERO,
@@ -106,12 +106,12 @@ impl Registry {
         codec::encode_record(&self.nodes.values().map(member).collect::<Vec<_>>(), cluster_version)
     }
 
-    /// Loads the persisted output of [`Registry::duties`].
-    pub fn load_duties(&mut self, persisted: Bytes) -> Result<(), DecodeError> {
-        let duties: Vec<(NodeId, Duty)> = codec::decode_record(persisted)?;
-        for (node, duty) in duties {
+    /// Loads the persisted output of [`Registry::modes`].
+    pub fn load_modes(&mut self, persisted: Bytes) -> Result<(), DecodeError> {
+        let modes: Vec<(NodeId, NodeMode)> = codec::decode_record(persisted)?;
+        for (node, mode) in modes {
             if let Some(member) = self.nodes.get_mut(&node) {
-                member.duty = duty;
+                member.mode = mode;
             }
         }
         Ok(())
@@ -148,20 +148,20 @@ impl Registry {
     }
 
     /// The nodes that are draining or decommissioning.
-    pub fn duties(&self) -> BTreeMap<NodeId, Duty> {
-        let decided = self.nodes.iter().filter(|(_, member)| member.duty != Duty::Serves);
-        decided.map(|(node, member)| (*node, member.duty)).collect()
+    pub fn modes(&self) -> BTreeMap<NodeId, NodeMode> {
+        let decided = self.nodes.iter().filter(|(_, member)| member.mode != NodeMode::Active);
+        decided.map(|(node, member)| (*node, member.mode)).collect()
     }
 
     /// A drain applies to the node's current incarnation. Returns whether it is a change, or `None` for an unknown
     /// node.
-    pub fn set_duty(&mut self, node: NodeId, duty: Duty) -> Option<bool> {
+    pub fn set_mode(&mut self, node: NodeId, mode: NodeMode) -> Option<bool> {
         let member = self.nodes.get_mut(&node)?;
-        let duty = match duty {
-            Duty::Drains { .. } => Duty::Drains { life: member.life },
+        let mode = match mode {
+            NodeMode::Draining { .. } => NodeMode::Draining { life: member.life },
             other => other,
         };
-        Some(std::mem::replace(&mut member.duty, duty) != duty)
+        Some(std::mem::replace(&mut member.mode, mode) != mode)
     }
 
     /// Loads the persisted output of [`Registry::localities`].
@@ -233,7 +233,7 @@ impl Registry {
         let member = Member { versions: Some(request.versions), ..Member::new(request.token, info.clone(), now) };
         let before = self.nodes.insert(node, member);
         if let (Some(before), Some(member)) = (&before, self.nodes.get_mut(&node)) {
-            member.duty = before.duty;
+            member.mode = before.mode;
             member.locality.clone_from(&before.locality);
         }
         before.is_none_or(|before| before.info.rpc_address != info.rpc_address || before.token != request.token)
@@ -244,22 +244,22 @@ impl Registry {
         let info = &status.info;
         let member = self.nodes.get_mut(&status.node)?;
         member.heard = now;
-        member.is_buried = false;
+        member.is_declared_dead = false;
         member.reads = Some(Reads { oldest: status.oldest_read });
         member.versions = Some(status.versions);
         member.sessions_over = member.sessions_over.max(status.life);
         member.life = member.life.max(status.life);
-        let mut duties = false;
-        if let Duty::Drains { life } = &mut member.duty
+        let mut modes = false;
+        if let NodeMode::Draining { life } = &mut member.mode
             && status.life > *life
         {
             if *life == Timestamp::ZERO {
                 // The drain was requested before the node reported its incarnation.
                 *life = status.life;
             } else {
-                member.duty = Duty::Serves;
+                member.mode = NodeMode::Active;
             }
-            duties = true;
+            modes = true;
         }
         let known = &mut member.info;
         let addresses = known.rpc_address != info.rpc_address
@@ -270,11 +270,11 @@ impl Registry {
             known.sql_address.clone_from(&info.sql_address);
             known.http_address.clone_from(&info.http_address);
         }
-        Some(News { addresses, duties })
+        Some(News { addresses, modes })
     }
 
     /// True if every live node has reported to this leader.
-    pub fn has_heard_everybody(&self, now: Mono) -> bool {
+    pub fn have_all_reported(&self, now: Mono) -> bool {
         self.nodes.values().all(|member| member.reads.is_some() || now.since(member.heard) >= self.expiry)
     }
 
@@ -285,13 +285,13 @@ impl Registry {
 
     /// The nodes whose heartbeats have expired and that are not declared dead yet. A dead node that has fetched
     /// timestamps since, without a heartbeat, is included again, so that its new locks are released too.
-    pub fn newly_dead(&self, last_numbers: &LastNumbers, now: Mono) -> Vec<NodeId> {
+    pub fn newly_dead(&self, last_timestamps: &LastTimestamps, now: Mono) -> Vec<NodeId> {
         let has_expired = |sign: Mono| now.since(sign) >= self.expiry;
         let was_back = |member: &Member| {
-            let last = last_numbers.get(&member.info.node);
+            let last = last_timestamps.get(&member.info.node);
             last.is_some_and(|(number, at)| *number >= member.sessions_over && has_expired(*at))
         };
-        let is_dead = |member: &&Member| has_expired(member.heard) && (!member.is_buried || was_back(member));
+        let is_dead = |member: &&Member| has_expired(member.heard) && (!member.is_declared_dead || was_back(member));
         self.nodes.values().filter(is_dead).map(|member| member.info.node).collect()
     }
 
@@ -301,7 +301,7 @@ impl Registry {
             if let Some(member) = self.nodes.get_mut(node)
                 && now.since(member.heard) >= self.expiry
             {
-                member.is_buried = true;
+                member.is_declared_dead = true;
                 member.sessions_over = member.sessions_over.max(before);
             }
         }
@@ -315,8 +315,8 @@ impl Registry {
 
     /// The highest GC threshold up to `wanted` that is below the reads of all sessions. Zero while a node that may have
     /// sessions has not reported.
-    pub fn garbage_floor(&self, wanted: Timestamp) -> Timestamp {
-        let may_read = self.nodes.values().filter(|member| !member.is_buried);
+    pub fn gc_threshold(&self, wanted: Timestamp) -> Timestamp {
+        let may_read = self.nodes.values().filter(|member| !member.is_declared_dead);
         let limits = may_read.map(|member| match member.reads {
             None => Timestamp::ZERO,
             Some(Reads { oldest: None }) => wanted,
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn sessions_end_with_their_node_and_hold_the_garbage_floor_down() {
+    fn sessions_end_with_their_node_and_hold_the_gc_threshold_down() {
         let expiry = Duration::from_secs(5);
         let mut registry = Registry::load(None, expiry, Mono(0)).unwrap();
         registry.join(NodeId(1), &request(1), Mono(0));
@@ -459,19 +459,19 @@ mod tests {
             }
         };
         registry.heartbeat(&status(1, 100, None), Mono(0));
-        assert_eq!(registry.garbage_floor(Timestamp(900)), Timestamp::ZERO, "node 2 has not spoken");
+        assert_eq!(registry.gc_threshold(Timestamp(900)), Timestamp::ZERO, "node 2 has not spoken");
         registry.heartbeat(&status(2, 200, Some(500)), Mono(0));
-        assert_eq!(registry.garbage_floor(Timestamp(900)), Timestamp(499));
+        assert_eq!(registry.gc_threshold(Timestamp(900)), Timestamp(499));
         assert_eq!(registry.sessions_over(), [(NodeId(1), Timestamp(100)), (NodeId(2), Timestamp(200))]);
 
         let later = Mono(0) + expiry;
-        let asked = |number| LastNumbers::from([(NodeId(2), (Timestamp(number), later))]);
+        let asked = |number| LastTimestamps::from([(NodeId(2), (Timestamp(number), later))]);
         registry.heartbeat(&status(1, 100, None), later);
         assert_eq!(registry.newly_dead(&asked(700), later), [NodeId(2)]);
         registry.bury(&[NodeId(2)], Timestamp(800), later);
         assert!(registry.newly_dead(&asked(700), later).is_empty());
         assert_eq!(registry.sessions_over()[1], (NodeId(2), Timestamp(800)));
-        assert_eq!(registry.garbage_floor(Timestamp(900)), Timestamp(900));
+        assert_eq!(registry.gc_threshold(Timestamp(900)), Timestamp(900));
 
         let dies_again = |number, now| registry.newly_dead(&asked(number), now).contains(&NodeId(2));
         assert!(!dies_again(700, later + expiry), "it has begun nothing since");
@@ -499,19 +499,19 @@ mod tests {
         };
         registry.heartbeat(&status(1, 10), Mono(0));
         registry.heartbeat(&status(2, 20), Mono(0));
-        assert_eq!(registry.set_duty(NodeId(1), Duty::Drains { life: Timestamp::ZERO }), Some(true));
-        assert_eq!(registry.set_duty(NodeId(1), Duty::Drains { life: Timestamp::ZERO }), Some(false));
-        assert_eq!(registry.set_duty(NodeId(2), Duty::Leaves), Some(true));
-        assert_eq!(registry.set_duty(NodeId(3), Duty::Leaves), None);
+        assert_eq!(registry.set_mode(NodeId(1), NodeMode::Draining { life: Timestamp::ZERO }), Some(true));
+        assert_eq!(registry.set_mode(NodeId(1), NodeMode::Draining { life: Timestamp::ZERO }), Some(false));
+        assert_eq!(registry.set_mode(NodeId(2), NodeMode::Decommissioning), Some(true));
+        assert_eq!(registry.set_mode(NodeId(3), NodeMode::Decommissioning), None);
 
         let mut loaded = Registry::load(Some(registry.encode(0)), expiry, Mono(0)).unwrap();
-        loaded.load_duties(codec::encode_record(&Vec::from_iter(registry.duties()), 0)).unwrap();
-        assert_eq!(loaded.duties(), registry.duties());
+        loaded.load_modes(codec::encode_record(&Vec::from_iter(registry.modes()), 0)).unwrap();
+        assert_eq!(loaded.modes(), registry.modes());
         assert_eq!(loaded.heartbeat(&status(1, 10), Mono(0)), Some(News::default()));
-        assert_eq!(loaded.duties()[&NodeId(1)], Duty::Drains { life: Timestamp(10) });
-        let news = Some(News { addresses: false, duties: true });
+        assert_eq!(loaded.modes()[&NodeId(1)], NodeMode::Draining { life: Timestamp(10) });
+        let news = Some(News { addresses: false, modes: true });
         assert_eq!(loaded.heartbeat(&status(1, 11), Mono(0)), news, "it lives another life");
         assert_eq!(loaded.heartbeat(&status(2, 21), Mono(0)), Some(News::default()));
-        assert_eq!(loaded.duties(), BTreeMap::from([(NodeId(2), Duty::Leaves)]));
+        assert_eq!(loaded.modes(), BTreeMap::from([(NodeId(2), NodeMode::Decommissioning)]));
     }
 }

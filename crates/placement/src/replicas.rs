@@ -10,7 +10,7 @@
 //!   replicas.
 //! * A damaged replica is removed first if all others are healthy, so that it can be replaced on the same node.
 //! * A manual move (`Wish`) takes precedence over balancing.
-//! * Replicas are placed where their table's rules allow, and as far apart as possible (`terrain`), for example in
+//! * Replicas are placed where their table's rules allow, and as far apart as possible (`topology`), for example in
 //!   different zones.
 //! * Replicas are balanced by count and size (`spread`), as long as no range's placement gets worse. Leaders are
 //!   balanced by load and count (`leaders`).
@@ -22,7 +22,7 @@
 mod leaders;
 mod spread;
 mod survey;
-mod terrain;
+mod topology;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,13 +30,13 @@ use std::fmt;
 use std::time::Duration;
 
 use keyspace::{Locality, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span};
-use rpc::cluster::{Duty, NodeInfo};
+use rpc::cluster::{NodeInfo, NodeMode};
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
 use crate::directory::{Directory, Entry};
 use survey::Survey;
-pub(crate) use terrain::rules_for;
-use terrain::{Misfit, after_move};
+pub(crate) use topology::rules_for;
+use topology::{Misfit, after_move};
 
 /// The default count of voters.
 pub const REPLICAS: usize = 3;
@@ -93,7 +93,7 @@ impl fmt::Display for Action {
 pub struct Situation<'a> {
     pub nodes: &'a [NodeInfo],
     /// The nodes that are draining or decommissioning.
-    pub duties: &'a BTreeMap<NodeId, Duty>,
+    pub modes: &'a BTreeMap<NodeId, NodeMode>,
     /// The localities of the nodes that have one.
     pub localities: &'a BTreeMap<NodeId, Locality>,
     /// Nodes that have not reported to this leader yet.
@@ -148,7 +148,7 @@ pub fn plan(situation: &Situation<'_>) -> Vec<Decision> {
         decisions.push(Decision { range: entry.descriptor.id, leader, action, why });
     }
     if situation.may_balance {
-        survey.mend_and_spread(&mut busy, &mut decisions);
+        survey.repair_and_balance(&mut busy, &mut decisions);
         survey.spread_leaders(&busy, &mut decisions);
     }
     decisions
@@ -168,7 +168,7 @@ pub fn why_it_stays(situation: &Situation<'_>, node: NodeId) -> Option<String> {
         if is_on_its_way || voters > survey.wanted(entry) || survey.free_nodes(entry).next().is_some() {
             return None;
         }
-        let constraints = survey.terrain.rules(range).map(|ruled| &ruled.rules.constraints);
+        let constraints = survey.topology.rules(range).map(|ruled| &ruled.rules.constraints);
         let wanted = match constraints.filter(|constraints| !constraints.is_empty()) {
             Some(constraints) => format!(" that matches {constraints}"),
             None => String::new(),
@@ -218,10 +218,10 @@ impl Survey<'_> {
 
     /// Moves a leader off a draining node. This comes first, because the replica may have to be removed next.
     fn drain(&self, entry: &Entry, leader: NodeId) -> Step {
-        let why = match self.duty(leader) {
-            Duty::Serves => return None,
-            Duty::Drains { .. } => format!("{leader} is being drained"),
-            Duty::Leaves => format!("{leader} is taken out of use"),
+        let why = match self.mode(leader) {
+            NodeMode::Active => return None,
+            NodeMode::Draining { .. } => format!("{leader} is being drained"),
+            NodeMode::Decommissioning => format!("{leader} is taken out of use"),
         };
         if self.drain_moves_left == 0 {
             return None;
@@ -329,7 +329,7 @@ impl Survey<'_> {
             // The voter to remove may be part of a bare majority, so wait.
             return None;
         }
-        let before = self.terrain.misfit(entry.descriptor.id, voters.iter().map(|voter| voter.node));
+        let before = self.topology.misfit(entry.descriptor.id, voters.iter().map(|voter| voter.node));
         if after < before {
             let why = self.why_moved(entry, leaves.node, before, after);
             return self.replace(entry, leader, leaves, learner, why);
@@ -349,7 +349,7 @@ impl Survey<'_> {
     /// fullest. Also returns the resulting misfit.
     fn leaver(&self, entry: &Entry, voters: &[ReplicaDescriptor], new: NodeId) -> Option<(ReplicaDescriptor, Misfit)> {
         let after =
-            |voter: &ReplicaDescriptor| self.terrain.misfit(entry.descriptor.id, after_move(voters, voter.node, new));
+            |voter: &ReplicaDescriptor| self.topology.misfit(entry.descriptor.id, after_move(voters, voter.node, new));
         let leaves = voters.iter().max_by_key(|voter| {
             let relief = self.relief(voter.node, entry.size_bytes);
             (Reverse(after(voter)), !leads_all(entry, voter.node), relief)
@@ -359,14 +359,14 @@ impl Survey<'_> {
 
     /// The reason for moving the replica off `node`.
     fn why_moved(&self, entry: &Entry, node: NodeId, before: Misfit, after: Misfit) -> String {
-        let rules = self.terrain.rules(entry.descriptor.id).map(|ruled| ruled.rules);
+        let rules = self.topology.rules(entry.descriptor.id).map(|ruled| ruled.rules);
         if after.misplaced < before.misplaced {
             let constraints = rules.map(|rules| rules.constraints.to_string()).unwrap_or_default();
             return format!("{node} does not match {constraints}");
         }
         let voters = entry.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
         let others = voters.map(|replica| replica.node).filter(|other| *other != node);
-        let shared = others.map(|other| (other, self.terrain.common(node, other)));
+        let shared = others.map(|other| (other, self.topology.common(node, other)));
         let nearest = shared.max_by_key(|(other, common)| (common.tiers.len(), Reverse(*other)));
         match nearest {
             Some((other, common)) if after.crowding < before.crowding => {
@@ -381,7 +381,7 @@ impl Survey<'_> {
 
     /// How a range violates its table's rules, if it does.
     fn violation(&self, entry: &Entry) -> Option<String> {
-        let ruled = self.terrain.rules(entry.descriptor.id)?;
+        let ruled = self.topology.rules(entry.descriptor.id)?;
         let wanted = self.asked(entry);
         let constraints = &ruled.rules.constraints;
         let replicas = &entry.descriptor.replicas;
@@ -441,7 +441,7 @@ impl Survey<'_> {
         while stay.len() > wanted {
             let without = |leaves: &ReplicaDescriptor| {
                 let nodes = stay.iter().map(|voter| voter.node).filter(|node| *node != leaves.node);
-                self.terrain.misfit(entry.descriptor.id, nodes)
+                self.topology.misfit(entry.descriptor.id, nodes)
             };
             let others = stay.iter().filter(|voter| voter.node != leader);
             let leaves = *others.max_by_key(|voter| {
@@ -454,7 +454,7 @@ impl Survey<'_> {
         // The leader stays, unless another voter is better placed, or is to be the sole voter and is less full.
         let as_only_one = |node: NodeId| if wanted == 1 { self.relief(node, entry.size_bytes) } else { 0 };
         let with = |node: NodeId| {
-            let misfit = self.terrain.misfit(entry.descriptor.id, after_move(&stay, leader, node));
+            let misfit = self.topology.misfit(entry.descriptor.id, after_move(&stay, leader, node));
             (self.is_given_up(node), misfit, as_only_one(node))
         };
         let others = remove.iter().filter(|other| self.takes_leaders(other.node));
@@ -480,7 +480,7 @@ impl Survey<'_> {
 
     /// The count of voters that a range should have if there are enough nodes.
     fn asked(&self, entry: &Entry) -> usize {
-        let rules = self.terrain.rules(entry.descriptor.id);
+        let rules = self.topology.rules(entry.descriptor.id);
         match rules.and_then(|ruled| ruled.rules.replicas) {
             _ if entry.descriptor.id == SYSTEM_RANGE => SYSTEM_REPLICAS,
             Some(replicas) => replicas as usize,
@@ -495,7 +495,7 @@ impl Survey<'_> {
 
     /// The count of nodes, live or not, that are staying and may hold the range.
     fn eligible_nodes(&self, entry: &Entry) -> usize {
-        self.terrain.rules(entry.descriptor.id).map_or(self.members_that_stay, |ruled| ruled.members_that_stay)
+        self.topology.rules(entry.descriptor.id).map_or(self.members_that_stay, |ruled| ruled.members_that_stay)
     }
 
     fn lacking(&self, entry: &Entry) -> usize {

@@ -27,10 +27,10 @@ pub trait SystemRange: Send + Sync + 'static {
     fn resign(&self) -> bool;
 
     /// The applied value of a metadata key. At a leader it includes every acknowledged change.
-    fn register(&self, name: &str) -> KvResult<Option<Bytes>>;
+    fn metadata(&self, name: &str) -> KvResult<Option<Bytes>>;
 
     /// The metadata entries whose names begin with `prefix`, in order.
-    fn registers(&self, prefix: &str) -> KvResult<Vec<(String, Bytes)>>;
+    fn metadata_entries(&self, prefix: &str) -> KvResult<Vec<(String, Bytes)>>;
 
     /// Returns when the change is committed and applied.
     fn put(&self, term: u64, name: String, value: Bytes) -> BoxFuture<'_, KvResult<()>>;

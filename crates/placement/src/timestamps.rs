@@ -56,7 +56,7 @@ impl LocalOracle {
     pub fn try_take(self: &Arc<Self>, count: u32) -> Option<KvResult<TimestampReply>> {
         // The leadership is proven after the timestamps are taken, so that any earlier rival would show.
         match self.take(count) {
-            Ok(Taken::Numbers { term, reply, .. }) if self.range.leads_for_certain(term) => Some(Ok(reply)),
+            Ok(Taken::Timestamps { term, reply, .. }) if self.range.leads_for_certain(term) => Some(Ok(reply)),
             Ok(_) => None,
             Err(error) => Some(Err(error)),
         }
@@ -65,7 +65,7 @@ impl LocalOracle {
     pub async fn timestamps(self: &Arc<Self>, count: u32) -> KvResult<TimestampReply> {
         loop {
             match self.take(count)? {
-                Taken::Numbers { term, reply, .. } => {
+                Taken::Timestamps { term, reply, .. } => {
                     moment!(&self.env, "numbers_taken");
                     hesitate!(&self.env, "hesitated_before_the_proof_of_numbers", 0.01);
                     if !env::sabotage("numbers_without_quorum")
@@ -100,7 +100,7 @@ impl LocalOracle {
     fn take(self: &Arc<Self>, count: u32) -> KvResult<Taken> {
         let (wall_ms, now) = (self.env.wall_ms(), self.env.now());
         let taken = self.oracle.lock().take(count, wall_ms, now, |raise_to| self.range.catalog_key(raise_to))?;
-        if let Taken::Numbers { term, extend: Some(bound), .. } = taken
+        if let Taken::Timestamps { term, extend: Some(bound), .. } = taken
             && !self.extending.swap(true, Ordering::AcqRel)
         {
             let this = self.clone();

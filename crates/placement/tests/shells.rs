@@ -12,9 +12,9 @@ use env::{BoxFuture, Env, Knobs, Os};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp, TxnId};
 use parking_lot::Mutex;
 use placement::version::VERSIONS;
-use placement::{CatalogKey, LeaderClient, Neighbours, Placement, SystemRange};
+use placement::{CatalogKey, LeaderClient, Peers, Placement, SystemRange};
 use rpc::cluster::{
-    ClusterReply, ClusterRequest, Duty, IdKind, JoinRequest, NodeInfo, NodeStatus, ReplicaStatus, Versions,
+    ClusterReply, ClusterRequest, IdKind, JoinRequest, NodeInfo, NodeMode, NodeStatus, ReplicaStatus, Versions,
 };
 use rpc::range::RangeDescriptor;
 use rpc::{KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
@@ -24,7 +24,7 @@ use tokio::sync::watch;
 #[derive(Default)]
 struct Group {
     leader: Mutex<Option<(NodeId, u64)>>,
-    registers: Mutex<BTreeMap<String, Bytes>>,
+    metadata_entries: Mutex<BTreeMap<String, Bytes>>,
     catalog: Mutex<(CatalogKey, Timestamp)>,
     /// The next write of this register fails, and the term goes on.
     refused: Mutex<Option<&'static str>>,
@@ -57,9 +57,9 @@ impl Replica {
         if self.group.refused.lock().take_if(|refused| *refused == name).is_some() {
             return Err(KvError::NotLeader { range: SYSTEM_RANGE, leader: None });
         }
-        let mut registers = self.group.registers.lock();
-        let value = change(registers.get(&name));
-        registers.insert(name, value);
+        let mut metadata_entries = self.group.metadata_entries.lock();
+        let value = change(metadata_entries.get(&name));
+        metadata_entries.insert(name, value);
         Ok(())
     }
 }
@@ -93,13 +93,17 @@ impl SystemRange for Replica {
         true
     }
 
-    fn register(&self, name: &str) -> KvResult<Option<Bytes>> {
-        Ok(self.group.registers.lock().get(name).cloned())
+    fn metadata(&self, name: &str) -> KvResult<Option<Bytes>> {
+        Ok(self.group.metadata_entries.lock().get(name).cloned())
     }
 
-    fn registers(&self, prefix: &str) -> KvResult<Vec<(String, Bytes)>> {
-        let registers = self.group.registers.lock();
-        Ok(registers.iter().filter(|(name, _)| name.starts_with(prefix)).map(|(n, v)| (n.clone(), v.clone())).collect())
+    fn metadata_entries(&self, prefix: &str) -> KvResult<Vec<(String, Bytes)>> {
+        let metadata_entries = self.group.metadata_entries.lock();
+        Ok(metadata_entries
+            .iter()
+            .filter(|(name, _)| name.starts_with(prefix))
+            .map(|(n, v)| (n.clone(), v.clone()))
+            .collect())
     }
 
     fn put(&self, term: u64, name: String, value: Bytes) -> BoxFuture<'_, KvResult<()>> {
@@ -111,7 +115,7 @@ impl SystemRange for Replica {
     }
 
     fn number(&self, name: &str) -> KvResult<u64> {
-        Ok(number(self.group.registers.lock().get(name)))
+        Ok(number(self.group.metadata_entries.lock().get(name)))
     }
 
     fn catalog_key(&self, raise_to: Option<Timestamp>) -> KvResult<CatalogKey> {
@@ -192,10 +196,9 @@ impl Cluster {
                 is_sole: nodes == 1,
             };
             let (replica, end) = (Arc::new(replica), Arc::new(End { node: NodeId(node), wires: wires.clone() }));
-            let neighbours = Neighbours::default();
-            neighbours.learn(&(1..=nodes).map(info).collect::<Vec<_>>());
-            let placement =
-                Placement::new(env.clone(), 7, NodeId(node), *build, replica.clone(), end.clone(), neighbours);
+            let peers = Peers::default();
+            peers.learn(&(1..=nodes).map(info).collect::<Vec<_>>());
+            let placement = Placement::new(env.clone(), 7, NodeId(node), *build, replica.clone(), end.clone(), peers);
             wires.0.lock().insert(NodeId(node), placement.clone());
             placement.start();
             cluster.replicas.push(replica);
@@ -221,7 +224,7 @@ impl Cluster {
 async fn numbers_rise_in_real_time_while_leaders_change() {
     let cluster = Arc::new(Cluster::start(3));
     cluster.elect(1).await;
-    // The highest number anybody has: one that begins later must get a higher one.
+    // The highest timestamp issued so far. A request that begins later must get a higher one.
     let highest = Arc::new(AtomicU64::new(0));
     let mut clients = Vec::new();
     for client in 0..12 {
@@ -349,13 +352,13 @@ async fn localities_and_rules_survive_a_leader() {
     assert!(cluster.placements[1].govern(rules.clone()).await.is_err(), "it does not lead");
     cluster.placements[0].govern(rules).await.unwrap();
     let cuts = [(RangeId(2), Key::from("b")), (RangeId(2), Key::from("d"))];
-    assert_eq!(cluster.placements[0].missing_cuts(), cuts);
+    assert_eq!(cluster.placements[0].missing_splits(), cuts);
 
     cluster.elect(2).await;
     let reply = leader.ask(tell).await.unwrap();
     let ClusterReply::Localities { nodes } = reply else { panic!("{reply:?}") };
     assert_eq!(nodes, [(NodeId(1), zone.clone())]);
-    assert_eq!(cluster.placements[1].missing_cuts(), cuts);
+    assert_eq!(cluster.placements[1].missing_splits(), cuts);
 }
 
 #[tokio::test]
@@ -469,7 +472,7 @@ async fn a_deposed_leader_does_not_agree_to_what_it_takes_for_settled() {
     tokio::time::sleep(Duration::from_millis(100)).await;
     let reply = cluster.placements[0].call(NodeId(1), join()).await;
     let Ok(ClusterReply::Joined { node, .. }) = reply else { panic!("{reply:?}") };
-    let serve = || cluster.placements[0].call(NodeId(1), ClusterRequest::SetDuty { node, duty: Duty::Serves });
+    let serve = || cluster.placements[0].call(NodeId(1), ClusterRequest::SetNodeMode { node, mode: NodeMode::Active });
     serve().await.unwrap();
     *cluster.group.leader.lock() = Some((NodeId(2), 99));
     assert!(matches!(serve().await, Err(KvError::NotLeader { .. })));
@@ -512,8 +515,8 @@ struct Graveyard {
 impl Network for Graveyard {
     fn call(&self, to: NodeId, _request: Request) -> rpc::BoxFuture<'_, Result<Response, NetworkError>> {
         self.asked.lock().push(to.0);
-        let answer = (to == self.leader).then_some(Response::Cluster(Ok(ClusterReply::Done)));
-        Box::pin(std::future::ready(answer.ok_or(NetworkError::Unreachable(to))))
+        let response = (to == self.leader).then_some(Response::Cluster(Ok(ClusterReply::Done)));
+        Box::pin(std::future::ready(response.ok_or(NetworkError::Unreachable(to))))
     }
 
     fn send_raft(&self, _to: NodeId, _envelopes: Vec<RaftEnvelope>) {}
@@ -521,14 +524,14 @@ impl Network for Graveyard {
 
 /// Of nine nodes every third lives.
 fn graveyard(env: Env, leader: u64) -> (LeaderClient, Arc<Graveyard>) {
-    let neighbours = Neighbours::default();
-    neighbours.learn(&(1..=9).map(|node| NodeInfo { live: node % 3 == 0, ..info(node) }).collect::<Vec<_>>());
+    let peers = Peers::default();
+    peers.learn(&(1..=9).map(|node| NodeInfo { live: node % 3 == 0, ..info(node) }).collect::<Vec<_>>());
     let network = Arc::new(Graveyard { leader: NodeId(leader), asked: Mutex::default() });
     let range = Replica { node: NodeId(3), group: Arc::default(), term: watch::Sender::new(None), is_sole: false };
-    (LeaderClient::new(env, network.clone(), neighbours, Arc::new(range)), network)
+    (LeaderClient::new(env, network.clone(), peers, Arc::new(range)), network)
 }
 
-/// Who is asked, beginning with the last node.
+/// The nodes that are tried, starting with the last one.
 async fn search((client, network): &(LeaderClient, Arc<Graveyard>)) -> Vec<u64> {
     client.hint(NodeId(9));
     client.ask(|| ClusterRequest::Survey).await.unwrap();
@@ -554,7 +557,7 @@ async fn each_search_for_a_leader_begins_with_the_living() {
 async fn a_leader_that_cannot_read_its_state_resigns() {
     let cluster = Cluster::start(3);
     // A record of a version that this build does not know.
-    cluster.group.registers.lock().insert("nodes".into(), Bytes::from_static(&[200, 0]));
+    cluster.group.metadata_entries.lock().insert("nodes".into(), Bytes::from_static(&[200, 0]));
     cluster.elect(1).await;
     let resigned = tokio::time::timeout(Duration::from_secs(60), cluster.group.resigned.notified()).await;
     assert!(resigned.is_ok(), "it keeps the leadership and serves no timestamps");

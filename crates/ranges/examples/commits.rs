@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use env::Env;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
-use ranges::{Outside, Store, StoreConfig};
+use ranges::{ClusterAccess, Store, StoreConfig};
 use rpc::range::*;
 use rpc::{BoxFuture, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
 
@@ -33,7 +33,7 @@ impl Clock {
 
 struct Around(Arc<Clock>);
 
-impl Outside for Around {
+impl ClusterAccess for Around {
     fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>> {
         Box::pin(async move { Ok(self.0.now()) })
     }

@@ -14,16 +14,16 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 /// Entries from this size on are large.
 const LARGE_BYTES: usize = 64 << 10;
 /// The most bytes of large entries between proposal and apply on one node.
-const UNDER_WAY_BYTES: usize = 2 << 20;
+const IN_FLIGHT_BYTES: usize = 2 << 20;
 /// The longest wait for the engine. A request that times out is sent again, which would add to the load.
-const PATIENCE: Duration = Duration::from_millis(250);
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const TIMEOUT: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 pub struct Admission(Semaphore);
 
 impl Default for Admission {
     fn default() -> Admission {
-        Admission(Semaphore::new(UNDER_WAY_BYTES))
+        Admission(Semaphore::new(IN_FLIGHT_BYTES))
     }
 }
 
@@ -33,10 +33,10 @@ impl Admission {
         if bytes < LARGE_BYTES {
             return None;
         }
-        let turn = self.0.acquire_many(bytes.min(UNDER_WAY_BYTES) as u32).await.expect("it is never closed");
-        let until = env.now() + PATIENCE;
+        let turn = self.0.acquire_many(bytes.min(IN_FLIGHT_BYTES) as u32).await.expect("it is never closed");
+        let until = env.now() + TIMEOUT;
         while is_behind() && env.now() < until {
-            env.sleep(LOOK_AGAIN).await;
+            env.sleep(CHECK_INTERVAL).await;
         }
         Some(turn)
     }
@@ -52,7 +52,7 @@ mod tests {
     async fn large_entries_take_turns_and_small_ones_pass() {
         let (env, admission) = (Env::os(), Admission::default());
         let at_once = |bytes| admission.admit(&env, bytes, || false).now_or_never();
-        let huge = at_once(10 * UNDER_WAY_BYTES).expect("it goes in alone");
+        let huge = at_once(10 * IN_FLIGHT_BYTES).expect("it goes in alone");
         assert!(at_once(LARGE_BYTES).is_none());
         assert!(at_once(LARGE_BYTES - 1).is_some());
         drop(huge);
@@ -65,6 +65,6 @@ mod tests {
         assert!(admission.admit(&env, 100, || true).now_or_never().is_some());
         let began = env.now();
         let _turn = admission.admit(&env, LARGE_BYTES, || true).await;
-        assert!(env.now().since(began) >= PATIENCE);
+        assert!(env.now().since(began) >= TIMEOUT);
     }
 }

@@ -24,7 +24,7 @@ use rpc::range::{RangeDescriptor, ReplicaRole};
 
 /// The disk status of this node and of its peers.
 #[derive(Debug)]
-pub struct Rooms {
+pub struct DiskSpace {
     node: NodeId,
     /// The free bytes if this node is low, and otherwise zero.
     free: AtomicU64,
@@ -37,9 +37,9 @@ pub struct Rooms {
     silent: RwLock<BTreeSet<NodeId>>,
 }
 
-impl Rooms {
-    pub fn new(node: NodeId) -> Rooms {
-        Rooms {
+impl DiskSpace {
+    pub fn new(node: NodeId) -> DiskSpace {
+        DiskSpace {
             node,
             free: AtomicU64::new(0),
             is_full: AtomicBool::new(false),
@@ -50,13 +50,13 @@ impl Rooms {
     }
 
     /// Records a measurement. Returns whether this node is low, if that has changed.
-    pub fn note(&self, room: storage::Room, reserve: u64) -> Option<bool> {
-        let reserve = reserve.min(room.total_bytes / 16);
+    pub fn note(&self, disk_space: storage::FreeSpace, reserve: u64) -> Option<bool> {
+        let reserve = reserve.min(disk_space.total_bytes / 16);
         let was_low = self.low().is_some();
         let enough = if was_low { reserve + reserve / 2 } else { reserve };
-        let is_low = room.free_bytes < enough;
-        self.free.store(if is_low { room.free_bytes.max(1) } else { 0 }, Ordering::Relaxed);
-        self.is_full.store(room.free_bytes < reserve / 2, Ordering::Relaxed);
+        let is_low = disk_space.free_bytes < enough;
+        self.free.store(if is_low { disk_space.free_bytes.max(1) } else { 0 }, Ordering::Relaxed);
+        self.is_full.store(disk_space.free_bytes < reserve / 2, Ordering::Relaxed);
         (is_low != was_low).then_some(is_low)
     }
 
@@ -131,8 +131,8 @@ mod tests {
         RangeDescriptor { id: RangeId(id), epoch: Default::default(), span: Span::all(), replicas }
     }
 
-    fn has(rooms: &Rooms, free_mib: u64) -> Option<bool> {
-        rooms.note(storage::Room { free_bytes: free_mib * MIB, total_bytes: 100_000 * MIB }, 256 * MIB)
+    fn has(disks: &DiskSpace, free_mib: u64) -> Option<bool> {
+        disks.note(storage::FreeSpace { free_bytes: free_mib * MIB, total_bytes: 100_000 * MIB }, 256 * MIB)
     }
 
     fn low(nodes: &[u64]) -> BTreeSet<NodeId> {
@@ -141,54 +141,54 @@ mod tests {
 
     #[test]
     fn a_node_is_low_until_there_is_some_more_room() {
-        let rooms = Rooms::new(NodeId(1));
-        assert_eq!((has(&rooms, 300), rooms.low()), (None, None));
-        assert_eq!((has(&rooms, 255), rooms.low()), (Some(true), Some(255 * MIB)));
-        assert_eq!((has(&rooms, 300), rooms.low()), (None, Some(300 * MIB)), "it is a compaction");
-        assert_eq!((has(&rooms, 400), rooms.low()), (Some(false), None));
+        let disks = DiskSpace::new(NodeId(1));
+        assert_eq!((has(&disks, 300), disks.low()), (None, None));
+        assert_eq!((has(&disks, 255), disks.low()), (Some(true), Some(255 * MIB)));
+        assert_eq!((has(&disks, 300), disks.low()), (None, Some(300 * MIB)), "it is a compaction");
+        assert_eq!((has(&disks, 400), disks.low()), (Some(false), None));
         // A sixteenth of a small disk.
-        let small = |free_mib: u64| storage::Room { free_bytes: free_mib * MIB, total_bytes: 160 * MIB };
-        assert_eq!(rooms.note(small(11), 256 * MIB), None);
-        assert_eq!(rooms.note(small(9), 256 * MIB), Some(true));
-        assert_eq!(rooms.note(small(0), 0), Some(false), "nobody minds");
+        let small = |free_mib: u64| storage::FreeSpace { free_bytes: free_mib * MIB, total_bytes: 160 * MIB };
+        assert_eq!(disks.note(small(11), 256 * MIB), None);
+        assert_eq!(disks.note(small(9), 256 * MIB), Some(true));
+        assert_eq!(disks.note(small(0), 0), Some(false), "nobody minds");
     }
 
     #[test]
     fn rows_go_where_a_majority_has_room() {
-        let rooms = Rooms::new(NodeId(1));
+        let disks = DiskSpace::new(NodeId(1));
         let (three, alone) = (range(2, &[1, 2, 3]), range(3, &[1]));
-        has(&rooms, 200);
-        assert_eq!(rooms.refusal(&three), None, "until somebody else leads it");
-        assert_eq!(rooms.refusal(&alone).unwrap(), "n1 has 200 MiB left on its disk.");
-        assert_eq!(rooms.refusal(&range(1, &[1])), None, "the system range goes on");
-        rooms.learn(low(&[1, 3]));
-        assert_eq!(rooms.refusal(&three).unwrap(), "n1 has 200 MiB left on its disk.");
-        has(&rooms, 1000);
-        assert_eq!(rooms.refusal(&three), None);
-        rooms.learn(low(&[2, 3]));
-        assert_eq!(rooms.refusal(&three).unwrap(), "Hardly any room is left on the disks of n2 and n3.");
-        assert_eq!(rooms.refusal(&alone), None);
-        rooms.learn(low(&[]));
-        has(&rooms, 100);
-        assert_eq!(rooms.refusal(&three).unwrap(), "n1 has 100 MiB left on its disk.", "it cannot take them itself");
+        has(&disks, 200);
+        assert_eq!(disks.refusal(&three), None, "until somebody else leads it");
+        assert_eq!(disks.refusal(&alone).unwrap(), "n1 has 200 MiB left on its disk.");
+        assert_eq!(disks.refusal(&range(1, &[1])), None, "the system range goes on");
+        disks.learn(low(&[1, 3]));
+        assert_eq!(disks.refusal(&three).unwrap(), "n1 has 200 MiB left on its disk.");
+        has(&disks, 1000);
+        assert_eq!(disks.refusal(&three), None);
+        disks.learn(low(&[2, 3]));
+        assert_eq!(disks.refusal(&three).unwrap(), "Hardly any room is left on the disks of n2 and n3.");
+        assert_eq!(disks.refusal(&alone), None);
+        disks.learn(low(&[]));
+        has(&disks, 100);
+        assert_eq!(disks.refusal(&three).unwrap(), "n1 has 100 MiB left on its disk.", "it cannot take them itself");
     }
 
     #[test]
     fn a_follower_holds_back_where_others_get_along() {
-        let rooms = Rooms::new(NodeId(1));
+        let disks = DiskSpace::new(NodeId(1));
         let three = range(2, &[1, 2, 3]);
-        has(&rooms, 100);
-        assert!(!rooms.holds_back(&three), "nobody has said who else is low");
-        rooms.learn(low(&[1]));
-        assert!(rooms.holds_back(&three) && !rooms.holds_back(&range(1, &[1, 2, 3])));
-        rooms.learn(low(&[1, 2]));
-        assert!(!rooms.holds_back(&three), "only deletions come");
-        rooms.learn(low(&[1]));
-        rooms.learn_silent(low(&[3]));
-        assert!(!rooms.holds_back(&three), "nothing is committed without it");
-        rooms.learn_silent(low(&[]));
-        assert!(rooms.holds_back(&three));
-        has(&rooms, 200);
-        assert!(!rooms.holds_back(&three), "there is room for a while");
+        has(&disks, 100);
+        assert!(!disks.holds_back(&three), "nobody has said who else is low");
+        disks.learn(low(&[1]));
+        assert!(disks.holds_back(&three) && !disks.holds_back(&range(1, &[1, 2, 3])));
+        disks.learn(low(&[1, 2]));
+        assert!(!disks.holds_back(&three), "only deletions come");
+        disks.learn(low(&[1]));
+        disks.learn_silent(low(&[3]));
+        assert!(!disks.holds_back(&three), "nothing is committed without it");
+        disks.learn_silent(low(&[]));
+        assert!(disks.holds_back(&three));
+        has(&disks, 200);
+        assert!(!disks.holds_back(&three), "there is room for a while");
     }
 }

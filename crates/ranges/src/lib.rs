@@ -55,5 +55,5 @@ pub use peer_message::vote_on_the_wire;
 pub use replica::StatusMark;
 pub use replica::checksums::Comparison;
 pub use replica::leadership::LeaderView;
-pub use shared::{Outside, StoreConfig};
+pub use shared::{ClusterAccess, StoreConfig};
 pub use store::{KeyView, LeaseView, Store};

@@ -43,9 +43,9 @@ pub enum PeerMessage {
     Slept {
         round: u64,
     },
-    /// A heartbeat between nodes that share sleeping ranges. `life` changes with every restart.
-    Beat {
-        life: u64,
+    /// A heartbeat between nodes that share sleeping ranges. `incarnation` changes with every restart.
+    NodeHeartbeat {
+        incarnation: u64,
     },
     /// The receiver does not want this snapshot now.
     Declined {
@@ -124,9 +124,9 @@ impl PeerMessage {
                 out.push(SLEPT);
                 put_varint(&mut out, *round);
             }
-            PeerMessage::Beat { life } => {
+            PeerMessage::NodeHeartbeat { incarnation } => {
                 out.push(BEAT);
-                put_varint(&mut out, *life);
+                put_varint(&mut out, *incarnation);
             }
             PeerMessage::Unready => out.push(UNREADY),
         }
@@ -148,7 +148,7 @@ impl PeerMessage {
             DECLINED => PeerMessage::Declined { id: reader.varint()? },
             SLEEP => PeerMessage::Sleep { round: reader.varint()?, term: reader.varint()?, index: reader.varint()? },
             SLEPT => PeerMessage::Slept { round: reader.varint()? },
-            BEAT => PeerMessage::Beat { life: reader.varint()? },
+            BEAT => PeerMessage::NodeHeartbeat { incarnation: reader.varint()? },
             UNREADY => PeerMessage::Unready,
             _ => return Err(reader.malformed("is of an unknown kind")),
         };

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use crate::replica::Replica;
 use crate::replica::empty_spans::PendingWrite;
-use crate::replica::in_flight::Announced;
+use crate::replica::in_flight::InFlightWrite;
 use crate::replica::records::Latch;
 
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub struct Completion {
 /// Released in this order: the in-flight write, the record's latch, the locks.
 #[derive(Debug, Default)]
 pub struct Held {
-    pub announced: Option<Announced>,
+    pub in_flight_write: Option<InFlightWrite>,
     pub latch: Option<Latch>,
     /// The transaction whose locks are released when the entry is applied.
     pub ends: Option<(Arc<Replica>, TxnId)>,
@@ -47,9 +47,9 @@ pub struct Held {
 impl Completion {
     /// The entry is applied.
     pub fn applied(self) {
-        let Held { announced, latch, ends, pending } = self.held;
+        let Held { in_flight_write, latch, ends, pending } = self.held;
         drop(pending);
-        drop(announced);
+        drop(in_flight_write);
         drop(latch);
         if let Some((replica, txn)) = ends {
             replica.locks.end(txn);

@@ -5,13 +5,13 @@
 //! decides for all of them together (`node/recovery`). Each store is then changed with one batch:
 //!
 //! ```text
-//!   replay         applies what is known to be committed, as every start does
-//!   remains        what is there then: whoever decides compares it with what others have
-//!   settle         the whole log of a replica that will stand alone counts, also what no quorum is known to have
-//!   stand_alone    it is the only voter of its range          ┐
-//!   remove         a replica that is not needed any more      │ one batch
-//!   begin_empty    a range of which nothing is left           │
-//!   give_up        nodes that are not listened to any more    ┘
+//!   replay         applies the entries that are known to be committed, as every start does
+//!   remains        reports the resulting state, which the operator's plan compares across stores
+//!   settle         applies the whole log of a surviving replica, including entries that may be uncommitted
+//!   stand_alone    makes it the only voter of its range           ┐
+//!   remove         deletes a replica that is no longer needed     │ one batch
+//!   begin_empty    recreates a range that has no survivor         │
+//!   give_up        excludes the lost nodes                        ┘
 //! ```
 //!
 //! `distrust` is for a single store that has lost a part of its log.
@@ -57,7 +57,7 @@ fn replay_keeping(env: &Env, node: NodeId, engine: &Arc<dyn Engine>, kept: BTree
         env: env.clone(),
         node,
         engine: engine.clone(),
-        network: Arc::new(Nobody),
+        network: Arc::new(NoNetwork),
         on_fatal: Box::new(|_| {}),
     })?;
     LogLoop::new(shared, inputs).replay(kept)
@@ -151,7 +151,7 @@ pub fn begin_empty(
     let members = Members { voters: vec![replica.0], ..Members::default() };
     mvcc::clear_span(&span, batch);
     let descriptor = RangeDescriptor { id: range, epoch, span, replicas };
-    let identity = Identity { replica, descriptor, members, garbage_floor: Timestamp::ZERO, merging: None };
+    let identity = Identity { replica, descriptor, members, gc_threshold: Timestamp::ZERO, merging: None };
     state::put_identity(batch, &identity);
     let applied = Applied { index: INITIAL_INDEX, term: INITIAL_TERM, ..Applied::default() };
     state::put_applied(batch, range, &applied);
@@ -181,9 +181,9 @@ pub fn give_up(engine: &Arc<dyn Engine>, nodes: &BTreeSet<NodeId>, batch: &mut B
 }
 
 /// The network of a stopped store.
-struct Nobody;
+struct NoNetwork;
 
-impl Network for Nobody {
+impl Network for NoNetwork {
     fn call(&self, to: NodeId, _: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
         Box::pin(std::future::ready(Err(NetworkError::Unreachable(to))))
     }

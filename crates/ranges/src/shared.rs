@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, watch};
 use crate::admission::Admission;
 use crate::committed::Committed;
 use crate::consensus::Timing;
-use crate::disk_space::Rooms;
+use crate::disk_space::DiskSpace;
 use crate::format::state::{self, Identity};
 use crate::input::Input;
 use crate::metrics::StoreMetrics;
@@ -30,7 +30,7 @@ use crate::status_index::StatusIndex;
 pub const HOUSEKEEPING_TICKS: u64 = 10;
 
 /// A store's access to the rest of the cluster. The node implements it with its router and its oracle client.
-pub trait Outside: Send + Sync + 'static {
+pub trait ClusterAccess: Send + Sync + 'static {
     /// A timestamp that the oracle issues after this call began.
     fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>>;
 
@@ -58,7 +58,7 @@ pub struct Shared {
     pub engine: Arc<dyn Engine>,
     pub network: Arc<dyn Network>,
     pub on_fatal: Box<dyn Fn(storage::Error) + Send + Sync>,
-    pub outside: OnceLock<Arc<dyn Outside>>,
+    pub cluster: OnceLock<Arc<dyn ClusterAccess>>,
     pub inbox: mpsc::UnboundedSender<Input>,
     pub deadlocks: Arc<Deadlocks>,
     pub committed: Committed,
@@ -72,7 +72,7 @@ pub struct Shared {
     pub replicas_catching_up: AtomicUsize,
     cluster_version: AtomicU32,
     pub metrics: StoreMetrics,
-    pub room: Rooms,
+    pub disk_space: DiskSpace,
     /// The nodes whose messages are ignored; see `recovery.rs`.
     pub given_up: BTreeSet<NodeId>,
     /// Serializes the corrections of range sizes; see `format/size.rs`.
@@ -103,7 +103,7 @@ impl Shared {
             engine,
             network,
             on_fatal,
-            outside: OnceLock::new(),
+            cluster: OnceLock::new(),
             inbox,
             deadlocks: Arc::default(),
             committed: Committed::default(),
@@ -113,7 +113,7 @@ impl Shared {
             replicas_catching_up: AtomicUsize::new(0),
             cluster_version: AtomicU32::new(0),
             metrics,
-            room: Rooms::new(node),
+            disk_space: DiskSpace::new(node),
             admission: Admission::default(),
             counting: tokio::sync::Mutex::default(),
             replicas: RwLock::default(),

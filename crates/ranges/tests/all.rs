@@ -11,6 +11,7 @@ mod locks;
 mod members;
 mod merges;
 mod one_node;
+mod queues;
 mod recovery;
 mod replication;
 mod room;

@@ -1,4 +1,4 @@
-//! Spans that nobody can reach any more are emptied, whatever happens meanwhile (protocol.md, rule 35).
+//! Unreachable spans are cleared, under concurrent writes and leader changes (protocol.md, rule 35).
 
 use crate::cluster::{Client, Cluster, settle, writes};
 use keyspace::{Key, RangeId, ReplicaId, Span, Timestamp};
@@ -6,9 +6,9 @@ use rpc::KvError;
 use rpc::range::*;
 
 /// Asks for one command's worth; how much went, and where to go on.
-async fn clear_some(client: &Client, from: &Key, end: &str, floor: Timestamp) -> Result<(u64, Key), KvError> {
+async fn clear_some(client: &Client, from: &Key, end: &str, threshold: Timestamp) -> Result<(u64, Key), KvError> {
     let span = Span::new(from.clone(), end.into());
-    match client.0.ask(from, RangeBody::Admin(AdminRequest::Clear { span, floor })).await? {
+    match client.0.ask(from, RangeBody::Admin(AdminRequest::Clear { span, threshold })).await? {
         RangeReply::Admin(AdminReply::Cleared { versions, until }) => Ok((versions, until)),
         other => panic!("{other:?}"),
     }
@@ -38,11 +38,11 @@ async fn a_span_is_emptied_through_splits_and_crashes() {
         fill(&client, 9_000).await;
         client.put("s", "before").await.unwrap();
         client.put("u", "after").await.unwrap();
-        let floor = client.0.now();
+        let threshold = client.0.now();
 
         let (mut from, mut steps, mut gone) = (Key::from("t"), 0, 0);
         while from < Key::from("u") {
-            let (versions, until) = clear_some(&client, &from, "u", floor).await.unwrap();
+            let (versions, until) = clear_some(&client, &from, "u", threshold).await.unwrap();
             (from, steps, gone) = (until, steps + 1, gone + versions);
             match steps {
                 1 => {
@@ -74,7 +74,7 @@ async fn a_span_is_emptied_through_splits_and_crashes() {
         for key in ["t", "t05000"] {
             cluster.check_replicas_agree(key).await;
         }
-        assert_eq!(clear_some(&client, &"t".into(), "u", floor).await, Ok((0, "t05000".into())));
+        assert_eq!(clear_some(&client, &"t".into(), "u", threshold).await, Ok((0, "t05000".into())));
     }
 }
 
@@ -83,31 +83,31 @@ async fn late_writers_leave_nothing_behind() {
     let cluster = Cluster::new(7, 3, |_| {});
     cluster.bootstrap(3).await;
     let client = cluster.client();
-    // Committed, and nobody has resolved it yet; and one that never began to write.
+    // One transaction is committed but unresolved, and another has not written yet.
     let (txn, late) = (client.0.txn(), client.0.txn());
-    // Until the leader's low-water mark is there, numbers may be below it.
+    // Until the leader has set its low-water mark, new timestamps may be below it.
     client.put("a", "0").await.unwrap();
     let at = client.0.now();
     let rows = [("t1", Some("1")), ("t2", Some("1"))];
     client.prewrite(writes(txn, at, &rows), "a", None).await.unwrap();
     client.record(txn, "a", RecordOp::Commit { at, attempt: 1 }).await.unwrap();
-    let floor = client.0.now();
-    assert_eq!(clear_some(&client, &"t".into(), "u", floor).await, Ok((2, "u".into())));
+    let threshold = client.0.now();
+    assert_eq!(clear_some(&client, &"t".into(), "u", threshold).await, Ok((2, "u".into())));
 
     client.resolve(txn, Some(at), &["t1", "t2"]).await.unwrap();
     for txn in [txn, late] {
         let again = client.prewrite(writes(txn, client.0.now(), &rows), "a", None).await;
-        assert!(matches!(again, Err(KvError::BelowGarbageFloor { .. } | KvError::TxnCommitted { .. })), "{again:?}");
+        assert!(matches!(again, Err(KvError::BelowGcThreshold { .. } | KvError::TxnCommitted { .. })), "{again:?}");
         let again = client.commit(txn, client.0.now(), &rows).await;
-        assert!(matches!(again, Err(KvError::BelowGarbageFloor { .. })), "{again:?}");
+        assert!(matches!(again, Err(KvError::BelowGcThreshold { .. })), "{again:?}");
     }
     assert_eq!(versions(&client, "t").await, 1, "that of the first row");
 
-    // Who is not decided is waited for, by whoever asks.
+    // The caller must retry while a transaction is undecided.
     let open = client.0.txn();
     client.prewrite(writes(open, client.0.now(), &rows[..1]), "a", None).await.unwrap();
-    let refused = clear_some(&client, &"t".into(), "u", floor).await;
+    let refused = clear_some(&client, &"t".into(), "u", threshold).await;
     assert!(matches!(refused, Err(KvError::GaveWay { .. })), "{refused:?}");
     client.record(open, "a", RecordOp::Abort).await.unwrap();
-    assert_eq!(clear_some(&client, &"t".into(), "u", floor).await, Ok((0, "u".into())));
+    assert_eq!(clear_some(&client, &"t".into(), "u", threshold).await, Ok((0, "u".into())));
 }

@@ -1,4 +1,4 @@
-//! Replicas that differ, or cannot be read: they are found, stay out of use, and are made anew.
+//! Divergent and unreadable replicas are detected, quarantined and replaced.
 
 use std::time::Duration;
 

@@ -15,7 +15,7 @@ async fn three_nodes(seed: u64) -> (Cluster, Client) {
     (cluster, client)
 }
 
-/// What the replica on `node` says, whoever leads.
+/// The response of the replica on `node`, whether or not it is the leader.
 async fn ask(cluster: &Cluster, node: u64, key: &str, at: Timestamp) -> KvResult<Option<String>> {
     let reads = vec![ReadOp::Get { key: key.into(), program: None }];
     let read = ReadRequest { at, txn: None, reads, lock: None, bytes_max: 0 };
@@ -62,7 +62,7 @@ async fn nobody_commits_in_a_past_that_was_read() {
     for node in others(leader) {
         assert_eq!(ask(&cluster, node, "a", at).await, Ok(Some("1".to_owned())), "node {node}");
     }
-    // Also where nobody has looked.
+    // Also for keys that were never read.
     let refused = client.commit_at(late, late.start(), &[("b", Some("2"))]).await;
     assert!(matches!(refused, Err(KvError::Pushed { above, .. }) if above >= at), "{refused:?}");
     client.commit(late, late.start(), &[("b", Some("2"))]).await.unwrap();

@@ -27,7 +27,7 @@ fn others(leader: u64) -> [u64; 2] {
     }
 }
 
-/// Nobody leads in a later term than that of a valid lease.
+/// No leader exists in a later term than that of a valid lease.
 fn check_one_lease(cluster: &Cluster, nodes: impl IntoIterator<Item = u64> + Clone) {
     let elected = nodes.clone().into_iter().filter_map(|node| cluster.elected(node, RANGE)).max();
     for node in nodes {

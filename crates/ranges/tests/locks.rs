@@ -47,7 +47,7 @@ fn delete(txn: TxnId, at: Timestamp, lock_table: LockTableId) -> RangeBody {
     RangeBody::CommitOneRange(CommitRequest { writes })
 }
 
-/// An INSERT of a child: what it has read of its parent leaves nothing but a mark in the read cache.
+/// An INSERT of a child row, whose read of the parent leaves only an entry in the timestamp cache.
 async fn adopt(client: &Client) -> Result<(), KvError> {
     let child = client.0.txn();
     let seen = client.0.now();
@@ -57,7 +57,7 @@ async fn adopt(client: &Client) -> Result<(), KvError> {
         writes.locked =
             vec![LockedKey { key: "parent".into(), mode: LockMode::KeyShare, seen, lock_table: LockTableId::NONE }];
         match client.0.ask(&"child".into(), RangeBody::CommitOneRange(CommitRequest { writes })).await {
-            // The leader has changed since the number was taken.
+            // The leader has changed since the timestamp was fetched.
             Err(KvError::Pushed { .. }) => {}
             outcome => return outcome.map(drop),
         }
@@ -137,7 +137,7 @@ async fn a_hand_over_that_fails_leaves_the_locks_where_they_are() {
     assert_eq!(update_lock(&client, deleter).await, table);
     let now = cluster.leader("parent").await;
     client.release(deleter, "parent").await.unwrap();
-    // Whoever leads next must not find the table of then.
+    // The next leader must not adopt the stale lock table.
     let next = NodeId(other(now));
     client.admin("parent", AdminRequest::TransferLeader { to: next }).await.unwrap();
     timeout(Duration::from_secs(3), adopt(&client)).await.expect("nobody holds it").unwrap();
@@ -159,7 +159,7 @@ async fn who_locks_one_of_many_keys_that_are_about_to_be_announced_is_waited_for
         tokio::task::yield_now().await;
     }
     client.lock(locker, "b", LockMode::Update, BLOCK).await.unwrap();
-    // Nobody hesitates that long.
+    // No injected delay is that long.
     sleep(Duration::from_secs(9)).await;
     assert!(!write.is_finished(), "the row is locked");
     client.release(locker, "b").await.unwrap();

@@ -1,4 +1,4 @@
-//! Who counts in a range, and what changes of its members do while it is in use.
+//! Membership changes of a range under load.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -201,7 +201,8 @@ async fn a_replica_that_sleeps_through_its_removal_is_told() {
     assert!(cluster.replica(removed, 2).is_none());
 }
 
-/// Who was replaced has gone, and those who stay lose power before they have written down that it is so: in what they know it still has a vote.
+/// The replaced replica is gone, and the others lose power before the change is durable. In their state it is still a
+/// voter.
 #[tokio::test(start_paused = true)]
 async fn who_is_replaced_stays_until_the_others_know_it_for_good() {
     for seed in 0..8 {
@@ -250,7 +251,7 @@ async fn hand_over_to_who_has_stopped(sleep_ticks: u64) {
     client.put("k", "before").await.unwrap();
     let [leaves, _] = others(cluster.leader("k").await);
     sleep(Duration::from_secs(4)).await;
-    assert_eq!(cluster.store(leaves).hand_over(Duration::from_secs(3)).await, 0);
+    assert_eq!(cluster.store(leaves).transfer_leaders(Duration::from_secs(3)).await, 0);
     cluster.crash(leaves);
     sleep(Duration::from_millis(200)).await;
     client.admin("k", AdminRequest::TransferLeader { to: NodeId(leaves) }).await.unwrap();

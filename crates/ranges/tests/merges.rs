@@ -1,4 +1,4 @@
-//! Ranges that take their neighbours in: in the middle of work, over crashes, and when whoever began it is gone.
+//! Range merges under load, across crashes, and after the loss of their coordinator.
 
 use std::time::Duration;
 
@@ -65,17 +65,17 @@ impl Merge {
         }
     }
 
-    async fn take_in(&self, frozen: RangeDescriptor) -> KvResult<()> {
+    async fn subsume(&self, frozen: RangeDescriptor) -> KvResult<()> {
         let low_water = self.client.0.now();
-        let take_in = MergeStep::TakeIn { right: frozen, low_water, attempt: ATTEMPT };
-        self.ask(&self.left, take_in).await.map(drop)
+        let subsume = MergeStep::Subsume { right: frozen, low_water, attempt: ATTEMPT };
+        self.ask(&self.left, subsume).await.map(drop)
     }
 
     async fn carry_out(&self) {
         self.begin().await.unwrap();
         let frozen = self.freeze().await.unwrap();
         self.settle(&frozen).await;
-        self.take_in(frozen).await.unwrap();
+        self.subsume(frozen).await.unwrap();
     }
 
     /// What others do when the one who began it is gone. True: it had not succeeded.
@@ -197,11 +197,11 @@ async fn whoever_ends_an_attempt_finds_out_whether_it_has_succeeded() {
         merge.begin().await.unwrap();
         let frozen = merge.freeze().await.unwrap();
         merge.settle(&frozen).await;
-        // Whoever has begun it is gone, and so is a leader.
+        // The coordinator is gone, and so is a leader.
         cluster.restart(1 + seed % 3).await;
         assert!(merge.end().await);
         assert_eq!(client.get("k15").await.unwrap().as_deref(), Some("1"), "the right range goes on");
-        let late = merge.take_in(frozen).await;
+        let late = merge.subsume(frozen).await;
         assert!(matches!(late, Err(KvError::Refused { .. })), "{late:?}");
         client.put("k15", "2").await.unwrap();
 
@@ -224,8 +224,8 @@ async fn late_copies_do_not_begin_an_attempt_again() {
     assert!(merge.end().await);
     let (right, right_epoch) = (merge.right.span.start.clone(), merge.right.epoch);
     let begin = MergeStep::Begin { right, right_epoch, attempt: ATTEMPT };
-    let take_in = MergeStep::TakeIn { right: frozen, low_water: client.0.now(), attempt: ATTEMPT };
-    for step in [begin, take_in] {
+    let subsume = MergeStep::Subsume { right: frozen, low_water: client.0.now(), attempt: ATTEMPT };
+    for step in [begin, subsume] {
         let body = RangeBody::Admin(AdminRequest::Merge(step));
         let request = RangeRequest { range: merge.left.id, epoch: merge.left.epoch, body };
         for node in 1..=3 {
@@ -241,8 +241,7 @@ async fn late_copies_do_not_begin_an_attempt_again() {
     assert_eq!(client.get("k15").await.unwrap().as_deref(), Some("2"));
 }
 
-/// One replica has heard neither that the right range goes on, nor that it goes on without it. Nobody is going to take in
-/// what it has.
+/// One replica has missed both the thaw of the right range and its own removal. Its data will never be subsumed.
 #[tokio::test(start_paused = true)]
 async fn a_frozen_replica_that_was_removed_goes() {
     let (cluster, client) = two_ranges(41, 3).await;
@@ -291,7 +290,7 @@ async fn merged_without_one(keep: u64) -> (Cluster, Client, u64) {
     merge.settle(&frozen).await;
     let away = if cluster.leader("k").await == 3 { 2 } else { 3 };
     cluster.crash(away);
-    merge.take_in(frozen).await.unwrap();
+    merge.subsume(frozen).await.unwrap();
     (cluster, client, away)
 }
 

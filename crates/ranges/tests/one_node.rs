@@ -61,7 +61,7 @@ async fn numbers_are_refused_for_reads_and_newer_versions() {
     let refused = client.commit_at(early, early.start(), &[("a", Some("x"))]).await;
     assert_eq!(refused, Err(KvError::Pushed { key: "a".into(), above: first }));
 
-    // Overtaken by a read of somebody else; one's own read does not push.
+    // Another transaction's read pushes the commit. Its own read does not.
     let reader = client.0.txn();
     let op = ReadOp::Get { key: "b".into(), program: None };
     client.read(Some(reader), reader.start(), vec![op], None).await.unwrap();
@@ -271,18 +271,18 @@ async fn garbage_goes_below_the_floor_and_nothing_that_is_seen() {
     client.commit(client.0.txn(), client.0.now(), &[("gone", Some("1"))]).await.unwrap();
     client.commit(client.0.txn(), client.0.now(), &[("gone", None)]).await.unwrap();
     let late = client.0.txn();
-    let floor = client.0.now();
+    let threshold = client.0.now();
     client.put("hot", "last").await.unwrap();
-    let collected = cluster.store(1).collect_garbage(keyspace::RangeId(2), floor).await.unwrap();
+    let collected = cluster.store(1).collect_garbage(keyspace::RangeId(2), threshold).await.unwrap();
     assert_eq!(collected.versions, 49 + 2);
     for _ in 0..2 {
         assert_eq!(client.get("hot").await.unwrap().as_deref(), Some("last"));
-        assert_eq!(client.get_at("hot", Timestamp(floor.0 + 1)).await.unwrap().as_deref(), Some("49"));
+        assert_eq!(client.get_at("hot", Timestamp(threshold.0 + 1)).await.unwrap().as_deref(), Some("49"));
         assert_eq!(client.get("gone").await.unwrap(), None);
         let old = client.get_at("hot", versions[3]).await;
-        assert_eq!(old, Err(KvError::BelowGarbageFloor { at: versions[3], floor }), "never a wrong answer");
+        assert_eq!(old, Err(KvError::BelowGcThreshold { at: versions[3], threshold }), "never a wrong answer");
         let commit = client.commit(late, client.0.now(), &[("x", Some("1"))]).await;
-        assert!(matches!(commit, Err(KvError::BelowGarbageFloor { .. })), "its fate would not be known");
+        assert!(matches!(commit, Err(KvError::BelowGcThreshold { .. })), "its fate would not be known");
         cluster.restart(1).await;
     }
 }

@@ -1,4 +1,4 @@
-//! A range that lost its quorum for good goes on from one replica, and whoever comes back by mistake is not heard.
+//! A range that has permanently lost its quorum continues from one replica, and a lost node that returns is ignored.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -94,7 +94,7 @@ async fn what_no_quorum_had_counts_too() {
     assert_eq!(client.scan("k", "l").await.unwrap().len(), 50);
 }
 
-/// Who has much to apply stands for election after that, and a sole voter learns only then what is committed.
+/// A replica with an apply backlog campaigns afterwards, and only then does a sole voter learn what is committed.
 #[tokio::test(start_paused = true)]
 async fn a_long_log_is_replayed_to_its_end() {
     for seed in 0..4 {

@@ -24,7 +24,7 @@ async fn three_nodes(seed: u64) -> (Cluster, Client) {
     (cluster, client)
 }
 
-/// Disks fill up or are cleared, and the leader of the system range tells everybody.
+/// Fills or frees disks, and reports that to all nodes as the leader of the system range would.
 async fn fill(cluster: &Cluster, nodes: &[u64], free_mib: u64) {
     nodes.iter().for_each(|node| cluster.set_free_mib(*node, free_mib));
     tokio::time::sleep(Duration::from_secs(2)).await;

@@ -145,8 +145,8 @@ async fn a_follower_that_slept_through_splits_catches_up_by_log_or_snapshot() {
     }
 }
 
-/// The right-hand side begins with a state that is not flushed and a log that is synced. Power fails, and the left-hand side
-/// comes back beyond the split by a snapshot: nobody applies the split here any more.
+/// The right-hand side starts with an unflushed state and a synced log. Power fails, and the left-hand side recovers
+/// from a snapshot beyond the split, so the split is never applied here again.
 #[tokio::test(start_paused = true)]
 async fn a_right_hand_side_without_its_state_asks_for_one() {
     let asked = || {
@@ -172,7 +172,8 @@ async fn a_right_hand_side_without_its_state_asks_for_one() {
         for n in 0..200 {
             client.put("k1", &format!("{n:0200}")).await.unwrap();
         }
-        // Whoever leads now does not know how far the absent one came, and cannot tell it that the split is committed.
+        // The new leader does not know the absent replica's log position, and cannot tell it that the split is
+        // committed.
         let leader = cluster.leader("k").await;
         cluster.restart(leader).await;
         client.put("k1", "last").await.unwrap();
@@ -247,9 +248,9 @@ async fn sizes_are_true_after_splits_and_collections_on_every_replica() {
     assert!(right.0 > 3 * left.0, "{left:?} {right:?}");
 
     // Garbage goes, and its bytes with it; so it is known after a crash, too.
-    let floor = client.0.now();
+    let threshold = client.0.now();
     let leader = cluster.store(cluster.leader("k30").await);
-    assert_eq!(leader.collect_garbage(range, floor).await.unwrap().versions, 10);
+    assert_eq!(leader.collect_garbage(range, threshold).await.unwrap().versions, 10);
     let kept = size(&cluster, "k30", 3).await;
     assert_eq!(kept, (right.0 / 2, 10));
     client.put("k35", "again").await.unwrap();

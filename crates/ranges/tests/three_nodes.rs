@@ -180,7 +180,7 @@ async fn a_removed_replica_finds_out_and_goes() {
     cluster.start(away);
     tokio::time::sleep(Duration::from_secs(15)).await;
     assert!(cluster.store(away).is_empty(), "{:?}", cluster.store(away).statuses());
-    // It does not come back under its old number, also not after a restart.
+    // It does not return under its old id, even after a restart.
     cluster.restart(away).await;
     assert!(cluster.store(away).is_empty());
     let (descriptor, _) = cluster.store(leader).lookup(&"a".into()).unwrap();
@@ -289,7 +289,7 @@ async fn a_node_that_goes_hands_over_first() {
     let (cluster, client) = three_nodes(40).await;
     client.put("a", "1").await.unwrap();
     let old = cluster.leader("a").await;
-    let left = cluster.store(old).hand_over(Duration::from_secs(5)).await;
+    let left = cluster.store(old).transfer_leaders(Duration::from_secs(5)).await;
     assert_eq!(left, 0);
     let started = tokio::time::Instant::now();
     client.put("a", "2").await.unwrap();
@@ -319,7 +319,7 @@ async fn nobody_hands_over_to_who_has_just_come_back() {
     assert!(was_asked > 5);
 }
 
-/// A range that nobody uses sends nothing; it wakes when it is used, and when its leader's node dies.
+/// An idle range sends nothing. It wakes when it is used, and when its leader's node dies.
 #[tokio::test(start_paused = true)]
 async fn a_range_that_nobody_uses_sleeps() {
     for seed in 0..4 {

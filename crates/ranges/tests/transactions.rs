@@ -144,7 +144,7 @@ async fn recovery_fences_what_is_absent_before_it_aborts() {
     let txn = client.0.txn();
     let at = client.0.now();
     client.prewrite(writes(txn, at, &[("a", Some("1"))]), "a", Some(&["a", "z"])).await.unwrap();
-    // The prewrite of z is still on its way when a reader loses its patience.
+    // The prewrite of z is still in flight when a reader finds the transaction expired.
     assert_eq!(client.get("a").await.unwrap().as_deref(), Some("0"));
     let late = client.prewrite(writes(txn, at, &[("z", Some("1"))]), "a", None).await;
     assert!(matches!(late, Err(KvError::Pushed { .. } | KvError::TxnAborted)), "{late:?}");
@@ -196,7 +196,7 @@ async fn a_restaged_attempt_replaces_the_earlier_one() {
     let txn = client.0.txn();
     let at = client.0.now();
     client.prewrite(writes(txn, at, &[("a", Some("1"))]), "a", Some(&["a", "z"])).await.unwrap();
-    // A reader overtakes z before it is prewritten: a fresh number, another attempt.
+    // A reader pushes z before it is prewritten, so the commit retries at a fresh timestamp.
     client.get("z").await.unwrap();
     let refused = client.prewrite(writes(txn, at, &[("z", Some("1"))]), "a", None).await;
     assert!(matches!(refused, Err(KvError::Pushed { .. })));
@@ -212,7 +212,7 @@ async fn a_restaged_attempt_replaces_the_earlier_one() {
     assert_eq!(client.get("z").await.unwrap().as_deref(), Some("2"));
 }
 
-/// A number that a range refused is dead, also where an intent of the attempt before it lies: the coordinator gives it up.
+/// A rejected timestamp is abandoned, even where an intent of the previous attempt remains.
 #[tokio::test(start_paused = true)]
 async fn recovery_does_not_take_an_older_attempt_for_the_one_that_was_staged() {
     let (_cluster, client) = two_ranges(55, 1).await;
@@ -241,7 +241,7 @@ async fn recovery_does_not_take_an_older_attempt_for_the_one_that_was_staged() {
     assert_eq!(client.get("a").await.unwrap().as_deref(), Some("0"));
 }
 
-/// Rule 11. Readers come with higher numbers than the writer's fresh one, and before it.
+/// Rule 11. Readers with timestamps above the writer's fresh one arrive before it.
 #[tokio::test(start_paused = true)]
 async fn who_waits_for_a_refused_writer_does_not_refuse_it_again() {
     let (_cluster, client) = two_ranges(56, 1).await;
@@ -262,7 +262,7 @@ async fn who_waits_for_a_refused_writer_does_not_refuse_it_again() {
     assert!(matches!(refreshed, Err(KvError::ReadChanged { .. })), "{refreshed:?}");
 }
 
-/// Two rounds keep their intents when the number moves, also after a first attempt in one round.
+/// A two-round commit keeps its intents when its timestamp advances, also after a first attempt in one round.
 #[tokio::test(start_paused = true)]
 async fn intents_become_versions_at_a_later_number() {
     let (_cluster, client) = two_ranges(57, 1).await;
@@ -378,7 +378,7 @@ async fn a_deadlock_within_a_node_is_found_at_once_across_ranges() {
     assert!(cluster.store(1).wait_edges().is_empty());
 }
 
-/// A copy of a lock request came when its transaction was over elsewhere: nobody gives that lock up.
+/// A delayed lock request of an ended transaction leaves an orphaned lock.
 #[tokio::test(start_paused = true)]
 async fn a_lock_of_a_transaction_that_is_gone_keeps_nobody_waiting() {
     let (_cluster, client) = two_ranges(90, 1).await;
@@ -392,7 +392,7 @@ async fn a_lock_of_a_transaction_that_is_gone_keeps_nobody_waiting() {
     assert!(matches!(held, Err(KvError::LockNotAvailable { .. })), "{held:?}");
 }
 
-/// Nobody waits for it: whoever gives way, or passes by, has it looked at the second time, a second after the first.
+/// The lock has no waiter. A request that fails or skips it triggers a check the second time, a second after the first.
 #[tokio::test(start_paused = true)]
 async fn who_does_not_wait_clears_what_is_left_over() {
     let (_cluster, client) = two_ranges(91, 1).await;
@@ -429,8 +429,8 @@ async fn who_does_not_wait_clears_what_is_left_over() {
     assert!(matches!(nowait("w").await, Err(KvError::LockNotAvailable { .. })), "who is there keeps what it has");
 }
 
-/// Transfers between accounts in two ranges by clients that die at every step, with crashes of nodes: money
-/// neither appears nor vanishes, and in the end nobody is blocked.
+/// Transfers between accounts in two ranges, with clients that die at every step and node crashes. The total is
+/// preserved, and no request stays blocked.
 #[tokio::test(start_paused = true)]
 async fn money_is_kept_when_coordinators_die() {
     use rand::{Rng, SeedableRng};
@@ -453,7 +453,7 @@ async fn money_is_kept_when_coordinators_die() {
     }
 }
 
-/// Both accounts at one number.
+/// Both accounts at one timestamp.
 async fn total(client: &Client) -> i64 {
     let at = client.0.now();
     let (a, z) = tokio::join!(client.get_at("a", at), client.get_at("z", at));
@@ -496,8 +496,8 @@ async fn transfer(client: &Client, death: u32) {
     client.resolve(txn, Some(at), &["z"]).await.unwrap();
 }
 
-/// The coordinator of a transaction over several ranges is gone before it decided: others find out when its time is up. Who does
-/// not want to wait does not wait for that, and never sees what was there before.
+/// The coordinator of a multi-range transaction dies before the decision, which others detect when it expires. A
+/// non-blocking request does not wait for that, and never sees the overwritten version.
 #[tokio::test(start_paused = true)]
 async fn nowait_and_skip_locked_do_not_wait_for_a_dead_coordinator() {
     let (_cluster, client) = two_ranges(92, 1).await;
@@ -522,7 +522,7 @@ async fn nowait_and_skip_locked_do_not_wait_for_a_dead_coordinator() {
     assert_eq!(client.get("z").await.unwrap().as_deref(), Some("1"));
 }
 
-/// A statement that fails has locked some of its rows already, and nobody was told which.
+/// A failed statement has locked some rows, and the client does not know which.
 #[tokio::test(start_paused = true)]
 async fn what_a_failed_statement_locked_can_be_given_up() {
     let (_cluster, client) = two_ranges(93, 1).await;

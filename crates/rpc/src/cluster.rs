@@ -37,11 +37,11 @@ pub enum ClusterRequest {
     /// To a node: checks whether its transaction is still open and may hold locks.
     MayHoldLocks { txn: TxnId },
     /// Drains, decommissions or recommissions a node. The system range persists it.
-    SetDuty { node: NodeId, duty: Duty },
+    SetNodeMode { node: NodeId, mode: NodeMode },
     /// Moves a replica or the leader of a range. The response means that the move has begun.
     Move { range: RangeId, wish: Wish },
     /// Lists the draining and decommissioning nodes, with their progress.
-    Duties,
+    NodeModes,
     /// To a node: lists the placement decisions that it has made.
     PlacementLog,
     /// To a node: reject new sessions for the next few seconds.
@@ -88,7 +88,7 @@ pub enum ClusterReply {
         /// restarted. Their locks must be released.
         sessions_over: Vec<(NodeId, Timestamp)>,
         /// The GC threshold. No session reads at or below it (rule 16).
-        garbage_floor: Timestamp,
+        gc_threshold: Timestamp,
         /// The cluster version.
         version: u32,
     },
@@ -112,8 +112,8 @@ pub enum ClusterReply {
     MayHoldLocks {
         may: bool,
     },
-    Duties {
-        duties: Vec<DutyStatus>,
+    NodeModes {
+        modes: Vec<NodeModeStatus>,
     },
     PlacementLog {
         lines: Vec<PlacementLine>,
@@ -252,13 +252,13 @@ pub struct WaitEdge {
 
 /// The state that an operator has requested for a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Duty {
+pub enum NodeMode {
     #[default]
-    Serves,
+    Active,
     /// The node gives up its leaders and accepts no new sessions or replicas. The drain ends when the process restarts.
-    Drains { life: Timestamp },
+    Draining { life: Timestamp },
     /// The node is decommissioned, so all its replicas move.
-    Leaves,
+    Decommissioning,
 }
 
 /// A manual move of one range.
@@ -269,9 +269,9 @@ pub enum Wish {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DutyStatus {
+pub struct NodeModeStatus {
     pub node: NodeId,
-    pub duty: Duty,
+    pub mode: NodeMode,
     /// The open sessions that the node last reported.
     pub sessions: Option<u64>,
     /// Why the replicas of a decommissioning node cannot move.

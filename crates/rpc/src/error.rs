@@ -22,7 +22,7 @@ pub enum NetworkError {
 /// A request to an address ([`Transport::ask`](crate::Transport::ask)) has failed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum AskError {
-    #[error("nobody answers at {address}: {why}")]
+    #[error("no response from {address}: {why}")]
     NoAnswer { address: String, why: String },
     /// The process at the address rejected us, or is not a Cairn node.
     #[error("{address} refused: {why}")]
@@ -45,13 +45,13 @@ pub enum KvError {
     RangeNotFound { range: RangeId },
     /// A write was proposed and the leadership was lost, so it may still commit. The caller repeats the request, which
     /// is idempotent.
-    #[error("the fate of a write to {range} is not known")]
+    #[error("the outcome of a write to {range} is unknown")]
     Ambiguous { range: RangeId },
 
     // --- conflicts: handled by the transaction's retry rules ---
     /// The commit timestamp is permanently rejected, because of a read or commit at or above it. The next one must be
     /// above `above`.
-    #[error("the number was overtaken; one above {above} is needed")]
+    #[error("the commit timestamp was pushed above {above}")]
     Pushed { key: Key, above: Timestamp },
     /// A version newer than the transaction's snapshot exists: first committer wins.
     #[error("a newer version of {key} was committed at {newest}")]
@@ -69,7 +69,7 @@ pub enum KvError {
     #[error("deadlock: {cycle:?}")]
     Deadlock { cycle: Vec<TxnId> },
     /// In the commit phase, the younger of two conflicting transactions fails (rule 10).
-    #[error("gave way to {holder} on {key}")]
+    #[error("conflict with the older transaction {holder} on {key}")]
     GaveWay { key: Key, holder: TxnId },
 
     // --- the transaction's outcome ---
@@ -80,8 +80,8 @@ pub enum KvError {
     #[error("the transaction is committed at {at}")]
     TxnCommitted { at: Timestamp },
     /// The timestamp is at or below the GC threshold.
-    #[error("{at} is older than the oldest version kept ({floor})")]
-    BelowGarbageFloor { at: Timestamp, floor: Timestamp },
+    #[error("{at} is older than the oldest version kept ({threshold})")]
+    BelowGcThreshold { at: Timestamp, threshold: Timestamp },
     /// A key exists that the request said must not (conditional write).
     #[error("{key} exists")]
     KeyExists { key: Key },

@@ -527,11 +527,11 @@ pub enum AdminRequest {
     Measure,
     /// Computes a checksum of the versions above the GC threshold, at this replica's applied index.
     Checksum,
-    /// Removes part of a span that is permanently unreachable above `floor` (rule 35), and raises the GC threshold to
-    /// `floor`. The caller continues at [`AdminReply::Cleared::until`].
+    /// Removes part of a span that is permanently unreachable above `threshold` (rule 35), and raises the GC threshold to
+    /// `threshold`. The caller continues at [`AdminReply::Cleared::until`].
     Clear {
         span: Span,
-        floor: Timestamp,
+        threshold: Timestamp,
     },
     /// To any replica: returns its checksum for this consistency check (`ranges/evaluate/consistency.rs`).
     Comparison {
@@ -566,7 +566,7 @@ pub enum MergeStep {
     /// To any replica: flushes its applied state, which must have reached this epoch.
     Settle { epoch: Epoch },
     /// To the left range: subsumes the right one. Nothing may then be written at or below `low_water` in its span.
-    TakeIn { right: RangeDescriptor, low_water: Timestamp, attempt: u64 },
+    Subsume { right: RangeDescriptor, low_water: Timestamp, attempt: u64 },
     /// To the left range: cancels the attempt.
     Cancel { attempt: u64 },
     /// To the right range, after a cancellation: unfreezes it. `epoch` is the one under which it was to be frozen.

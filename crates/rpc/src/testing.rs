@@ -36,7 +36,7 @@ impl Echo {
     pub async fn ask(network: &dyn Network, to: NodeId, count: u32) -> Result<(NodeId, u32), NetworkError> {
         match network.call(to, Request::Cluster(ClusterRequest::Timestamps { count })).await? {
             Response::Cluster(Ok(ClusterReply::Timestamps(reply))) => Ok((NodeId(reply.first.0), reply.count)),
-            other => panic!("an answer of another kind: {other:?}"),
+            other => panic!("unexpected kind of response: {other:?}"),
         }
     }
 }

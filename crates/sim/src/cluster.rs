@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use rpc::cluster::Survey;
 use rpc::range::ReplicaRole;
 use storage::memory::Faults as DiskFaults;
-use storage::{Batch, Durability, Engine, MemoryDisk, MemoryEngine, Room};
+use storage::{Batch, Durability, Engine, FreeSpace, MemoryDisk, MemoryEngine};
 
 use crate::gateway::{Gateway, Gateways};
 use crate::host::{Ambush, DiskDelay};
@@ -261,7 +261,7 @@ impl SimCluster {
     }
 
     pub fn set_free_bytes(&self, node: usize, free_bytes: u64) {
-        self.disk(node).set_room(Room { free_bytes, total_bytes: DISK_BYTES });
+        self.disk(node).set_free_space(FreeSpace { free_bytes, total_bytes: DISK_BYTES });
     }
 
     /// Changes what a running node has without its knowing.

@@ -254,7 +254,7 @@ impl Run {
         if self.world.elapsed().as_millis() % 2_000 < LOOK.as_millis() {
             self.log_matching.check(&self.world, &self.cluster, &self.ranges());
         }
-        // Else it would be made anew, and nobody would know that something had gone wrong.
+        // Otherwise it would be replaced, which would hide the bug.
         if ![Fault::BadBlock, Fault::StrayRow, Fault::FailedSync, Fault::FullDisk]
             .into_iter()
             .any(|it| self.world.had(it))
@@ -315,7 +315,7 @@ impl Run {
     async fn until_repaired(&self) -> bool {
         let deadline = self.world.elapsed() + HEALING;
         while self.world.elapsed() < deadline {
-            self.saboteur.put_duties_right().await;
+            self.saboteur.expire_drains().await;
             if self.cluster.until_whole(self.options.nodes.min(3), Duration::from_secs(1)).await {
                 return true;
             }
@@ -323,7 +323,7 @@ impl Run {
         false
     }
 
-    /// Replicas that differ are found when they are compared next; what is damaged is made anew.
+    /// Waits until divergent replicas are found by the next consistency check, and damaged ones are replaced.
     async fn until_damage_is_mended(&self) {
         if !self.world.had(Fault::BadBlock) && !self.world.had(Fault::StrayRow) {
             return;
@@ -390,7 +390,7 @@ impl Run {
         true
     }
 
-    /// A replica is out of use only where a disk has spoilt something, and only until it is made anew.
+    /// A replica may be quarantined only after disk damage, and only until it is replaced.
     fn check_defects(&self) {
         for (number, node) in self.cluster.nodes() {
             for (range, replica, why) in node.store().defects() {
@@ -487,10 +487,10 @@ fn draw_knobs(random: &mut Random) -> Knobs {
         knobs.scan_page_rows = random.between(1, 5) as usize;
     }
     if random.chance(0.5) {
-        knobs.read_cache_spans = random.between(1, 8) as usize;
+        knobs.timestamp_cache_spans = random.between(1, 8) as usize;
     }
     if random.chance(0.5) {
-        // Logs are cut early, so that whoever was away needs a snapshot.
+        // Logs are truncated early, so that a node that was down needs a snapshot.
         knobs.log_keep_bytes = random.between(0, 20_000);
         knobs.flush_bytes = random.between(1_000, 50_000);
     }

@@ -1,4 +1,4 @@
-//! Deadlocks over several nodes: whoever looks for them may be gone, and with it all it was told.
+//! Distributed deadlocks, including the loss of the detecting leader with all its reports.
 
 mod support;
 
@@ -8,11 +8,11 @@ use std::time::Duration;
 use env::Knobs;
 use sim::{DiskDelay, Outcome, SimCluster, World};
 use support::{MINUTE, form, gateway, key};
-use txn::{LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult, Visible};
+use txn::{LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult};
 
 async fn lock(txn: &Transaction, name: &str) -> TxnResult<()> {
     let spec = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-    txn.get_many(&[key(name)], Some(spec), Visible::EarlierStatements, false).await.map(drop)
+    txn.get(txn.snapshot(), &[key(name)], Some(spec)).await.map(drop)
 }
 
 /// A transaction at a node that has a key locked.

@@ -11,7 +11,7 @@ use env::Knobs;
 use keyspace::{Key, Timestamp};
 use sim::{LinkFaults, Outcome, SimCluster, World};
 use support::{form, gateway, key};
-use txn::{Isolation, Transaction, TxnOptions, TxnResult, Visible};
+use txn::{Isolation, Transaction, TxnOptions, TxnResult};
 
 const LEVELS: [Isolation; 3] = [Isolation::Serializable, Isolation::RepeatableRead, Isolation::ReadCommitted];
 
@@ -38,7 +38,7 @@ fn start_readers(world: &World, cluster: &SimCluster, per_ms: u64, name: fn(u64)
 }
 
 async fn get(txn: &Transaction, key: Key) -> TxnResult<Option<Bytes>> {
-    Ok(txn.get_many(&[key], None, Visible::EarlierStatements, false).await?.remove(0))
+    Ok(txn.get(txn.snapshot(), &[key], None).await?.remove(0))
 }
 
 /// One transaction at the node that leads neither of the ranges; it must commit.
@@ -79,12 +79,12 @@ fn keys_that_everybody_reads_are_written() {
     });
 }
 
-/// So many other keys are read that the cache forgets them within a few milliseconds, and refuses numbers that old for all keys.
-/// A commit that takes longer must not begin all over each time.
+/// So many other keys are read that the timestamp cache evicts within milliseconds, and its low-water mark pushes older
+/// commits. A slower commit must not start over each time.
 #[test]
 fn a_long_commit_gets_through_a_range_whose_other_keys_are_read() {
     World::run(2, |world| async move {
-        let cluster = form(&world, Knobs { read_cache_spans: 64, ..Knobs::default() }).await;
+        let cluster = form(&world, Knobs { timestamp_cache_spans: 64, ..Knobs::default() }).await;
         let delay = Duration::from_millis(1);
         cluster.network().set_faults(LinkFaults { delay_min: delay, delay_max: delay, ..LinkFaults::default() });
         start_readers(&world, &cluster, 1, |number| format!("c{number}"));
@@ -97,12 +97,12 @@ fn a_long_commit_gets_through_a_range_whose_other_keys_are_read() {
                 rows().try_for_each(|key| txn.put(key, Some(written.clone()), false))
             })
             .await;
-            // All of it at one number, whatever numbers its intents had.
+            // All rows have one commit timestamp, whatever the timestamps of their intents.
             for (at, is_there) in [(at.before(), false), (at, true)] {
                 let options = TxnOptions { as_of: Some(at), ..TxnOptions::default() };
                 let reader = gateway(&cluster, 1);
                 let seen = reader.transact(options, move |txn| async move {
-                    txn.get_many(&rows().collect::<Vec<_>>(), None, Visible::EarlierStatements, false).await
+                    txn.get(txn.snapshot(), &rows().collect::<Vec<_>>(), None).await
                 });
                 let Outcome::Committed(seen) = seen.await else { panic!("the past can be read") };
                 assert!(seen.iter().all(|row| (row.as_ref() == Some(&value)) == is_there), "{isolation:?} at {at}");

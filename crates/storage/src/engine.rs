@@ -75,7 +75,7 @@ pub trait Engine: Send + Sync + 'static {
     }
 
     /// The free space on this engine's disk. It is cheap, unlike [`Engine::disk_usage`].
-    fn room(&self) -> Option<Room> {
+    fn free_space(&self) -> Option<FreeSpace> {
         None
     }
 
@@ -91,7 +91,7 @@ pub struct DiskUsage {
 
 /// Of the disk as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Room {
+pub struct FreeSpace {
     pub free_bytes: u64,
     pub total_bytes: u64,
 }

@@ -30,7 +30,7 @@ pub mod rocks;
 mod row_cache;
 
 pub use batch::{Batch, Operation};
-pub use engine::{DiskUsage, Durability, Engine, Family, Iter, Room, SUFFIX_LEN, Snapshot};
+pub use engine::{DiskUsage, Durability, Engine, Family, FreeSpace, Iter, SUFFIX_LEN, Snapshot};
 pub use error::{Error, Result};
 pub use memory::{MemoryDisk, MemoryEngine};
 pub use raftlog::{LogEntry, RaftLog};

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use quick_cache::unsync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
-use crate::{Batch, DiskUsage, Durability, Engine, Family, Operation, Result, Room, SUFFIX_LEN, Snapshot};
+use crate::{Batch, DiskUsage, Durability, Engine, Family, FreeSpace, Operation, Result, SUFFIX_LEN, Snapshot};
 
 /// As many bits as [`Open`] has.
 const SHARDS: usize = 64;
@@ -229,8 +229,8 @@ impl Engine for RowCache {
         self.engine.is_behind()
     }
 
-    fn room(&self) -> Option<Room> {
-        self.engine.room()
+    fn free_space(&self) -> Option<FreeSpace> {
+        self.engine.free_space()
     }
 
     fn disk_usage(&self) -> Option<DiskUsage> {

@@ -1,5 +1,5 @@
-//! What is left of the write-ahead log after a power failure, and what a bad disk makes of it: the end that nobody
-//! had been promised may be torn in any way, and what had been synced may not be missing without a word.
+//! The write-ahead log after a power failure or disk damage. The unacknowledged tail may be torn in any way, and the
+//! loss of synced writes must be detected.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -60,7 +60,7 @@ fn the_end_that_was_not_synced_may_be_torn() {
         |log, synced| log.truncate(synced + 200),
         |log, synced| log[synced + 3..].fill(0),
         |log, synced| log[synced + 150..].iter_mut().step_by(3).for_each(|byte| *byte ^= 0x55),
-        // RocksDB would read this record for ever.
+        // RocksDB would loop endlessly on this record.
         |log, synced| log[synced + 6] ^= 4,
     ];
     for (number, tear) in tears.into_iter().enumerate() {
@@ -121,8 +121,7 @@ fn damage_to_what_was_synced_is_not_passed_over() {
         let (text, name) = (error.to_string(), log.file_name().unwrap().to_str().unwrap());
         assert!(text.contains(name) && text.contains("docs/operations/operating.md"), "{what}: {text}");
     };
-    // All bytes of the first records, also those that say of what kind they are: this very bit has RocksDB read them
-    // for ever.
+    // All bytes of the first records, including the type bytes, in which one bit makes RocksDB loop endlessly.
     for at in (0..300).chain((300..synced).step_by(509)) {
         let mut flipped = whole.clone();
         flipped[at] ^= 4;
@@ -214,7 +213,7 @@ fn a_loss_can_be_accepted() {
     assert_eq!(found(&open(folder.path()).unwrap()), 50);
 }
 
-/// Once they are flushed, large entries of the raft log lie in files of another kind than everything else.
+/// Once they are flushed, large entries of the raft log are in blob files.
 #[test]
 fn a_damaged_blob_file_gives_no_wrong_entry() {
     let folder = tempfile::tempdir().unwrap();

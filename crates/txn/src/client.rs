@@ -156,12 +156,12 @@ impl TxnClient {
         loop {
             let route = router.route(key, &mut backoff).await?;
             match router.send(&route, &mut backoff, request).await? {
-                Sent::Answer(RangeReply::Read(mut reply)) => {
+                Sent::Reply(RangeReply::Read(mut reply)) => {
                     self.shared.metrics.commits_read_only.inc();
                     let rows = reply.results.pop().map(|result| result.rows);
                     return Ok(rows.and_then(|mut rows| rows.pop()).map(|row| row.value));
                 }
-                Sent::Answer(other) => return Err(unexpected(&other)),
+                Sent::Reply(other) => return Err(unexpected(&other)),
                 Sent::Rerouted => {}
             }
         }
@@ -182,7 +182,7 @@ impl TxnClient {
         let mut backoff = Backoff::new();
         loop {
             let route = router.route(key, &mut backoff).await?;
-            if let Sent::Answer(reply) = router.send(&route, &mut backoff, || body.clone()).await? {
+            if let Sent::Reply(reply) = router.send(&route, &mut backoff, || body.clone()).await? {
                 return Ok(reply);
             }
         }
@@ -195,7 +195,7 @@ impl TxnClient {
         loop {
             let route = router.route(key, &mut backoff).await?;
             let describe = || RangeBody::Admin(AdminRequest::Describe);
-            let Sent::Answer(reply) = router.send(&route, &mut backoff, describe).await? else { continue };
+            let Sent::Reply(reply) = router.send(&route, &mut backoff, describe).await? else { continue };
             router.learn_reply(&reply);
             if let RangeReply::Admin(AdminReply::Descriptors(now)) = reply
                 && let Some(found) = now.into_iter().find(|descriptor| descriptor.span.contains(key))
@@ -230,7 +230,7 @@ impl TxnClient {
                     right_replicas: right_replicas.clone(),
                 })
             };
-            if let Sent::Answer(reply) = router.send(&route, &mut backoff, split).await? {
+            if let Sent::Reply(reply) = router.send(&route, &mut backoff, split).await? {
                 router.learn_reply(&reply);
                 return Ok(());
             }
@@ -258,7 +258,7 @@ impl TxnClient {
 impl Client {
     /// Fetches a fresh timestamp.
     pub async fn fresh(&self) -> TxnResult<Stamp> {
-        self.metrics.numbers.inc();
+        self.metrics.timestamps.inc();
         self.oracle.fresh().await
     }
 

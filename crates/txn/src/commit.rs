@@ -1,11 +1,11 @@
 //! The commit protocol.
 //!
 //! ```text
-//! nothing written                     no message (locks that were taken are validated and given up)
-//! all keys in one range               one request: final versions, no intents, no record      one_range.rs
-//! several ranges                      prewrites in parallel, then the record, then the client  several.rs
-//!                                     is told, then the intents are resolved in the background
-//! much, into places of its own        transactions of their own, before any of the above       ahead.rs
+//!   no writes                  no log entry; locks are validated and released
+//!   all keys in one range      one request: final versions, no intents, no record           one_range.rs
+//!   several ranges             parallel prewrites, the record, the acknowledgement,         several.rs
+//!                              and then intent resolution in the background
+//!   large owned spans          separate transactions, before any of the above               ahead.rs
 //! ```
 //!
 //! A commit tries one timestamp until a range rejects it permanently ([`KvError::Pushed`], [`KvError::WriteTooOld`]).
@@ -45,7 +45,7 @@ pub(crate) use several::{Written, record};
 const REFUSALS_MAX: u32 = 16;
 
 /// The attempts that a commit makes in one round each, before it switches to two rounds.
-const HOPEFUL_ATTEMPTS: u32 = 3;
+const ONE_ROUND_ATTEMPTS: u32 = 3;
 
 /// The size limit of one request, which keeps its log entry below [`env::Knobs::entry_bytes_max`].
 const REQUEST_BYTES_MAX: usize = 512 << 10;
@@ -72,14 +72,14 @@ pub(crate) async fn commit(core: &Arc<Core>) -> TxnResult<Timestamp> {
             },
             was_pushed: false,
             version_key: state.catalog_change.clone(),
-            doubt: Mutex::new(None),
+            undecided: Mutex::new(None),
             applied_in: None,
-            dealt_with: Vec::new(),
+            skipped_spans: Vec::new(),
         }
     };
     let outcome = commit.run().await;
     if outcome.is_err() && commit.was_pushed {
-        commit.note_where_refused();
+        commit.note_pushing_ranges();
     }
     let wrote = !core.state.lock().buffer.is_empty();
     let has_locks = commit.settle(&outcome);
@@ -114,11 +114,11 @@ struct Commit<'a> {
     was_pushed: bool,
     version_key: Option<Key>,
     /// Set while a request with an unknown outcome is outstanding, or intents may exist.
-    doubt: Mutex<Option<several::Doubt>>,
+    undecided: Mutex<Option<several::Undecided>>,
     /// The range of a one-range commit, which has also released the transaction's locks there.
     applied_in: Option<Arc<Route>>,
     /// Spans whose buffered writes were written ahead or are not needed, in key order.
-    dealt_with: Vec<Span>,
+    skipped_spans: Vec<Span>,
 }
 
 impl Commit<'_> {
@@ -168,13 +168,13 @@ impl Commit<'_> {
     }
 
     /// Adds the ranges that pushed us to those that get a release request, so that they stop blocking readers.
-    fn note_where_refused(&self) {
+    fn note_pushing_ranges(&self) {
         let Ok((mutations, _)) = self.batch(&Key::MIN) else { return };
         let mut state = self.core.state.lock();
         mutations.into_iter().for_each(|mutation| state.locks.ask(Span::point(mutation.key)));
     }
 
-    // ---- numbers ----
+    // ---- timestamps ----
 
     /// True if the read timestamp cannot be the commit timestamp.
     fn must_move_first(&self) -> bool {
@@ -184,13 +184,13 @@ impl Commit<'_> {
     }
 
     /// True if the next attempt should still use one round.
-    fn is_hopeful(&self) -> bool {
-        self.attempt < HOPEFUL_ATTEMPTS && !buggify!(&self.core.client.env, "no_hope_for_the_next_number", 0.4)
+    fn may_try_one_round(&self) -> bool {
+        self.attempt < ONE_ROUND_ATTEMPTS && !buggify!(&self.core.client.env, "no_hope_for_the_next_number", 0.4)
     }
 
     /// Fetches the next commit timestamp and refreshes the reads to it. `refused` is why the previous one was rejected.
     async fn move_on(&mut self, refused: Option<KvError>) -> TxnResult<()> {
-        self.take_number(refused).await?;
+        self.fetch_timestamp(refused).await?;
         if env::sabotage("refresh_after_staging") {
             self.is_behind = false;
             return Ok(());
@@ -199,7 +199,7 @@ impl Commit<'_> {
     }
 
     /// Only fetches the next commit timestamp. [`Commit::catch_up`] must run before the transaction is committed.
-    async fn take_number(&mut self, refused: Option<KvError>) -> TxnResult<()> {
+    async fn fetch_timestamp(&mut self, refused: Option<KvError>) -> TxnResult<()> {
         if let Some(refused) = &refused {
             self.was_pushed |= matches!(refused, KvError::Pushed { .. });
             self.may_move_past(refused)?;
@@ -263,7 +263,7 @@ impl Commit<'_> {
             let is_version = self.version_key.as_ref() == Some(&key);
             let value = if is_version { Some(self.version()) } else { write.value };
             let (lock_table, seen) = state.locks.table_of(&key).unzip();
-            let seen = match state.locks.seen_now(&key) {
+            let seen = match state.locks.seen_latest(&key) {
                 // Blind writes: concurrent catalog changes conflict on their descriptors, not here (rule 33).
                 _ if is_version || changes_key.as_ref() == Some(&key) => Some(Timestamp::MAX),
                 Some(seen) => Some(seen),
@@ -281,7 +281,7 @@ impl Commit<'_> {
         };
         let mut batch = Batch::new(self.request_bytes);
         let mut from = from;
-        for done in self.dealt_with.iter().filter(|done| done.end > *from) {
+        for done in self.skipped_spans.iter().filter(|done| done.end > *from) {
             let gap = Span::new(from.clone(), done.start.clone());
             if !gap.is_empty()
                 && let Some(rest) = state.buffer.fill_batch(&gap, &mut batch, mutation)?
@@ -340,8 +340,8 @@ impl Commit<'_> {
         };
         let router = &self.core.client.router;
         // No entry is applied, so the locks are released afterwards by a separate request.
-        for (_, answer) in router.scatter(locked, request).await {
-            match answer? {
+        for (_, response) in router.scatter(locked, request).await {
+            match response? {
                 RangeReply::Committed { .. } => {}
                 other => return Err(crate::read::unexpected(&other)),
             }
@@ -373,11 +373,11 @@ impl Shardable for Mutation {
 impl Drop for Commit<'_> {
     /// Decides a commit in the background if its future was dropped early.
     fn drop(&mut self) {
-        if let Some(doubt) = self.doubt.get_mut().take() {
-            doubt.decide_in_background(self.core);
+        if let Some(undecided) = self.undecided.get_mut().take() {
+            undecided.decide_in_background(self.core);
         }
         if self.was_pushed && self.core.state.lock().phase == Phase::Committing {
-            self.note_where_refused();
+            self.note_pushing_ranges();
         }
         let mut state = self.core.state.lock();
         if state.phase == Phase::Committing {

@@ -61,9 +61,9 @@ pub enum TxnError {
 /// Why a transaction could not be serialized.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum Conflict {
-    #[error("What this transaction had read was changed by a concurrent one.")]
+    #[error("A concurrent transaction changed data that this transaction had read.")]
     ReadChanged,
-    #[error("What this transaction writes was read by a concurrent one.")]
+    #[error("A concurrent transaction read data that this transaction writes.")]
     WasRead,
     #[error("A row was changed by a concurrent transaction.")]
     Overwritten,
@@ -71,9 +71,9 @@ pub enum Conflict {
     LockLost,
     #[error("A concurrent transaction that began earlier was committing the same key.")]
     GaveWay,
-    #[error("Another transaction found this one without a sign of life and aborted it.")]
+    #[error("Another transaction aborted this one because its heartbeats had expired.")]
     Aborted,
-    #[error("Every number that was tried was overtaken.")]
+    #[error("The commit timestamp was pushed by concurrent reads too many times.")]
     Attempts,
 }
 
@@ -98,7 +98,7 @@ impl From<KvError> for TxnError {
                 TxnError::LockNotAvailable { key, holder, timed_out }
             }
             KvError::Deadlock { cycle } => TxnError::Deadlock { cycle },
-            KvError::BelowGarbageFloor { at, floor } => TxnError::SnapshotTooOld { at, floor },
+            KvError::BelowGcThreshold { at, threshold } => TxnError::SnapshotTooOld { at, floor: threshold },
             KvError::KeyExists { key } => TxnError::KeyExists { key },
             KvError::Evaluation { error } => TxnError::Evaluation { error },
             KvError::Corrupt { what } => TxnError::Corrupt { what },

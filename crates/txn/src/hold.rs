@@ -17,7 +17,7 @@ use crate::transaction::{Core, Phase};
 use crate::{Conflict, Isolation, Transaction, TxnError, TxnResult};
 
 /// The interval at which a committing transaction is polled.
-const LOOK_AGAIN: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// How long a lock of [`Transaction::hold`] is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl Transaction {
 
 /// A description of an open transaction, for monitoring.
 #[derive(Clone, Debug)]
-pub struct Sight {
+pub struct TxnSummary {
     pub id: TxnId,
     pub isolation: Isolation,
     /// Each key with the strongest mode requested.
@@ -55,10 +55,10 @@ pub struct Sight {
 
 impl LockHandle {
     /// Describes the transaction. `None` if it has ended.
-    pub fn look(&self) -> Option<Sight> {
+    pub fn look(&self) -> Option<TxnSummary> {
         let core = self.0.upgrade()?;
         let state = core.state.lock();
-        (state.phase != Phase::Over).then(|| Sight {
+        (state.phase != Phase::Over).then(|| TxnSummary {
             id: core.id,
             isolation: core.isolation,
             locks: state.locks.list(),
@@ -85,7 +85,7 @@ impl LockHandle {
             let phase = core.state.lock().phase;
             match phase {
                 Phase::Over => return Ok(()),
-                Phase::Committing => core.client.env.sleep(LOOK_AGAIN).await,
+                Phase::Committing => core.client.env.sleep(POLL_INTERVAL).await,
                 Phase::Open => match core.hold(key, mode, LockWait::NoWait, Keep::ToTheEnd).await {
                     Ok(_) | Err(TxnError::LockNotAvailable { .. }) => return Ok(()),
                     // The transaction or its session ended meanwhile.
@@ -124,8 +124,8 @@ impl Core {
             let get = || vec![ReadOp::Get { key: key.clone(), program: None }];
             let request = || RangeBody::Read(self.read_request(at, lock(), get()));
             let reply = match self.client.router.send(&route, &mut backoff, request).await? {
-                Sent::Answer(RangeReply::Read(reply)) => reply,
-                Sent::Answer(other) => return Err(unexpected(&other)),
+                Sent::Reply(RangeReply::Read(reply)) => reply,
+                Sent::Reply(other) => return Err(unexpected(&other)),
                 Sent::Rerouted => continue,
             };
             self.note_waits(reply.waits);

@@ -73,7 +73,7 @@ pub use rpc::range::{
 
 pub use client::{Isolation, TxnClient, TxnOptions};
 pub use error::{Conflict, TxnError, TxnResult};
-pub use hold::{Keep, LockHandle, Sight};
+pub use hold::{Keep, LockHandle, TxnSummary};
 pub use oracle::{Oracle, SchemaGuard, Stamp};
 pub use owned::AheadRows;
 pub use route::Directory;

@@ -26,7 +26,7 @@ struct Grant {
     /// others, but needs no validation.
     counts: bool,
     /// True if the statement read the latest data instead of the transaction's snapshot.
-    of_now: bool,
+    reads_latest: bool,
 }
 
 impl Grant {
@@ -48,7 +48,7 @@ pub(crate) struct LockSet {
     /// The spans of lock requests that failed or are outstanding. They may have granted locks that are not in `keys`.
     unanswered: SmallVec<[Span; 1]>,
     /// True while a statement reads the latest data ([`crate::Transaction::read_now`]).
-    pub of_now: bool,
+    pub reads_latest: bool,
 }
 
 const ASKED_MAX: usize = 64;
@@ -112,7 +112,7 @@ impl LockSet {
     /// Records a granted lock. Returns false if an earlier grant of the key was lost in between.
     #[must_use]
     pub fn grant(&mut self, key: &Key, mode: LockMode, seen: Timestamp, since: CommandId, table: LockTableId) -> bool {
-        let new = Grant { since, mode, seen, table, counts: true, of_now: self.of_now };
+        let new = Grant { since, mode, seen, table, counts: true, reads_latest: self.reads_latest };
         let Some(grants) = self.keys.get_mut(key) else {
             self.keys.insert(key.clone(), SmallVec::from_buf([new]));
             self.journal.push((since, key.clone()));
@@ -151,9 +151,9 @@ impl LockSet {
 
     /// The timestamp up to which the key's versions are known, if it was locked by a statement that read the latest
     /// data.
-    pub fn seen_now(&self, key: &Key) -> Option<Timestamp> {
+    pub fn seen_latest(&self, key: &Key) -> Option<Timestamp> {
         let grant = self.keys.get(key)?.iter().rev().find(|grant| grant.counts)?;
-        grant.of_now.then_some(grant.seen)
+        grant.reads_latest.then_some(grant.seen)
     }
 
     /// Exempts the locks taken at or after `from` from validation. They are still held.

@@ -10,7 +10,7 @@ pub(crate) struct Metrics {
     pub commits_ahead: Counter,
     pub commit_rounds: Counter,
     pub intents: Counter,
-    pub numbers: Counter,
+    pub timestamps: Counter,
     pub rollbacks: Counter,
     pub outcomes_unknown: Counter,
     pub refreshes: Counter,
@@ -27,24 +27,26 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub fn new(registry: &env::Metrics) -> Metrics {
         let counter = |name: &str, help: &str| registry.counter(&format!("txn_{name}"), help);
+        let timestamps = counter("timestamps", "Timestamps that transactions fetched from the oracle");
+        registry.alias("txn_numbers", "txn_timestamps");
         Metrics {
             commits_read_only: counter("commits_read_only", "Transactions that committed without a write"),
             commits_one_range: counter("commits_one_range", "Transactions that committed in one range"),
             commits_one_round: counter("commits_one_round", "Commits over several ranges in one round"),
             commits_two_rounds: counter("commits_two_rounds", "Commits over several ranges in two rounds"),
-            commits_ahead: counter("commits_ahead", "Commits that wrote rows ahead, where nobody else looks"),
+            commits_ahead: counter("commits_ahead", "Commits that wrote new tables or indexes ahead of the commit"),
             commit_rounds: counter("commit_rounds", "Rounds of messages that commits waited for"),
-            intents: counter("intents", "Keys that commits laid down as intents, once for each number tried"),
-            numbers: counter("numbers", "Numbers that transactions asked the oracle for"),
+            intents: counter("intents", "Intents that commits wrote, counted for each attempt"),
+            timestamps,
             rollbacks: counter("rollbacks", "Transactions that were rolled back"),
             outcomes_unknown: counter("outcomes_unknown", "Commits whose outcome could not be learned"),
             refreshes: counter("refreshes", "Refreshes of what a transaction had read"),
             refreshes_failed: counter("refreshes_failed", "Refreshes that found a change"),
-            statement_restarts: counter("statement_restarts", "Statements that ran again after a lock was granted"),
-            retries_pushed: counter("retries_pushed", "Commit numbers refused because of a read"),
+            statement_restarts: counter("statement_restarts", "Statements that restarted after a lock was granted"),
+            retries_pushed: counter("retries_pushed", "Commit timestamps pushed by a read"),
             retries_newer_version: counter(
                 "retries_newer_version",
-                "Commit numbers refused because of a newer version",
+                "Commit timestamps rejected because of a newer version",
             ),
             serialization_failures: counter("serialization_failures", "Commits that ended in 40001"),
             buffer_spills: counter("buffer_spills", "Write buffers written out because they outgrew their memory"),

@@ -22,7 +22,7 @@ impl Core {
             let state = self.state.lock();
             (state.stamp, state.guard.clone())
         };
-        assert!(stamp.at > old.at, "the oracle's numbers grow");
+        assert!(stamp.at > old.at, "the oracle's timestamps increase");
         let same_catalog = stamp.catalog == old.catalog && !stamp.unsettled && !old.unsettled;
         if let (false, Some(guard)) = (same_catalog, guard)
             && let Some(what) = guard.changed_at(stamp, self.id).await?
@@ -74,8 +74,8 @@ impl Core {
         self.client.metrics.refreshes.inc();
         let request =
             |spans: &[Span]| RangeBody::Refresh(RefreshRequest { txn: self.id, spans: spans.to_vec(), from, to });
-        let answers = self.client.router.scatter(spans, request).await;
-        let failures = answers.into_iter().filter_map(|(_, answer)| answer.err());
+        let responses = self.client.router.scatter(spans, request).await;
+        let failures = responses.into_iter().filter_map(|(_, response)| response.err());
         // Prefer a conflict, which is final, to an unavailable range.
         match failures.min_by_key(|error| !matches!(error, KvError::ReadChanged { .. })) {
             None => Ok(()),

@@ -40,21 +40,21 @@ impl Core {
         lock: Option<LockSpec>,
         untracked: bool,
     ) -> TxnResult<Vec<Option<Bytes>>> {
-        let lock = self.fill_in(lock)?;
+        let lock = self.with_lock_timeout(lock)?;
         let is_check = untracked && !self.read_only;
         let mut values = vec![None; keys.len()];
-        let (mut at, own, ask) = self.look_into_buffer(keys, lock.is_some(), snapshot)?;
+        let (mut at, own, ask) = self.read_buffer(keys, lock.is_some(), snapshot)?;
         // A lock that finds no newer version is as good as a read at a fresh timestamp.
         let mut is_fresh = is_check && lock.is_none() && !ask.is_empty();
         if is_fresh {
-            at = self.fresh_number_for_check().await?;
+            at = self.fresh_timestamp_for_check().await?;
         }
         for tries in 1.. {
             let found = self.read_positions(keys, ask.clone(), at, lock).await?;
             let all_known = found.rows.len() == ask.len() || lock.is_some_and(|lock| lock.absent_too);
             let is_certain = found.newer.is_none() && (is_fresh || all_known);
             if is_check && !is_certain && tries < CHECK_TRIES_MAX {
-                at = self.fresh_number_for_check().await?;
+                at = self.fresh_timestamp_for_check().await?;
                 is_fresh = true;
                 continue;
             }
@@ -85,7 +85,7 @@ impl Core {
 
     /// The transaction that wrote each row, or `None` where the snapshot sees no row.
     pub async fn writers(&self, snapshot: Snapshot, keys: &[Key]) -> TxnResult<Vec<Option<TxnId>>> {
-        let (at, own, ask) = self.look_into_buffer(keys, false, snapshot)?;
+        let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
         let mut wanted: Vec<Key> = ask.into_iter().map(|position| keys[position].clone()).collect();
         wanted.sort_unstable();
         wanted.dedup();
@@ -94,8 +94,8 @@ impl Core {
             RangeBody::Read(ReadRequest { bytes_max: usize::MAX, ..self.read_request(at, None, reads) })
         };
         let mut writers = BTreeMap::new();
-        for (_, answer) in self.client.router.scatter(wanted, request).await {
-            let reply = match answer? {
+        for (_, response) in self.client.router.scatter(wanted, request).await {
+            let reply = match response? {
                 RangeReply::Read(reply) => reply,
                 other => return Err(unexpected(&other)),
             };
@@ -111,7 +111,7 @@ impl Core {
     }
 
     /// Returns the read timestamp, the visible own writes, and the keys to request from ranges.
-    fn look_into_buffer(
+    fn read_buffer(
         &self,
         keys: &[Key],
         locks: bool,
@@ -212,8 +212,8 @@ impl Core {
                 self.read_request(at, lock_now(), ask.iter().map(get).collect())
             };
             let reply = match self.send_read(route, backoff, request).await? {
-                Sent::Answer(RangeReply::Read(reply)) => reply,
-                Sent::Answer(other) => return Err(unexpected(&other)),
+                Sent::Reply(RangeReply::Read(reply)) => reply,
+                Sent::Reply(other) => return Err(unexpected(&other)),
                 Sent::Rerouted => {
                     found.rest.extend(ask.iter().copied());
                     break;
@@ -221,7 +221,7 @@ impl Core {
             };
             if reply.results.is_empty() || reply.results.len() > ask.len() {
                 return Err(TxnError::Corrupt {
-                    what: format!("{} answers to {} reads", reply.results.len(), ask.len()),
+                    what: format!("{} results for {} reads", reply.results.len(), ask.len()),
                 });
             }
             done += reply.results.len();
@@ -267,7 +267,7 @@ impl Core {
         {
             let read = FollowerReadRequest { read: request(), further: settled };
             if let Some(reply) = Box::pin(router.read_here(route, read)).await {
-                return Ok(Sent::Answer(RangeReply::Read(reply)));
+                return Ok(Sent::Reply(RangeReply::Read(reply)));
             }
         }
         router.send(route, backoff, move || RangeBody::Read(request())).await
@@ -291,7 +291,7 @@ impl Core {
     }
 
     /// Applies the transaction's lock timeout if the statement sets none.
-    pub(crate) fn fill_in(&self, lock: Option<LockSpec>) -> TxnResult<Option<LockSpec>> {
+    pub(crate) fn with_lock_timeout(&self, lock: Option<LockSpec>) -> TxnResult<Option<LockSpec>> {
         let Some(mut lock) = lock else { return Ok(None) };
         if self.read_only {
             return Err(TxnError::ReadOnly);
@@ -303,7 +303,7 @@ impl Core {
     }
 
     /// Fetches a fresh timestamp for a constraint check. The transaction then commits above it.
-    pub(crate) async fn fresh_number_for_check(&self) -> TxnResult<Timestamp> {
+    pub(crate) async fn fresh_timestamp_for_check(&self) -> TxnResult<Timestamp> {
         let at = self.client.fresh().await?.at;
         self.state.lock().raise_commit_floor(at);
         Ok(at)
@@ -346,5 +346,5 @@ pub(crate) fn hull<'k>(keys: impl Iterator<Item = &'k Key> + Clone) -> Option<Sp
 }
 
 pub(crate) fn unexpected(reply: &RangeReply) -> TxnError {
-    TxnError::Corrupt { what: format!("an answer to another question: {reply:?}") }
+    TxnError::Corrupt { what: format!("unexpected response: {reply:?}") }
 }

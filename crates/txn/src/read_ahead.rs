@@ -12,7 +12,7 @@ use rpc::range::ReadReply;
 use crate::TxnResult;
 
 /// A range's response, or `None` if the request must be routed again.
-pub(crate) type Answer = TxnResult<Option<ReadReply>>;
+pub(crate) type Reply = TxnResult<Option<ReadReply>>;
 
 /// The most prefetch requests in flight.
 const AHEAD_MAX: usize = 3;
@@ -30,16 +30,16 @@ struct Piece {
 }
 
 enum State {
-    Open(BoxFuture<'static, Answer>),
-    There(Answer),
+    Open(BoxFuture<'static, Reply>),
+    There(Reply),
 }
 
 impl Piece {
     fn poll(&mut self, context: &mut Context<'_>) {
         if let State::Open(request) = &mut self.state
-            && let Poll::Ready(answer) = request.as_mut().poll(context)
+            && let Poll::Ready(response) = request.as_mut().poll(context)
         {
-            self.state = State::There(answer);
+            self.state = State::There(response);
         }
     }
 }
@@ -54,23 +54,23 @@ impl ReadAhead {
         self.open.back().map(|piece| &piece.span)
     }
 
-    pub fn push(&mut self, span: Span, at: Timestamp, request: BoxFuture<'static, Answer>) {
+    pub fn push(&mut self, span: Span, at: Timestamp, request: BoxFuture<'static, Reply>) {
         self.open.push_back(Piece { span, at, state: State::Open(request) });
     }
 
     /// The response for exactly `span` at `at`, if it was prefetched. Earlier prefetches are discarded.
-    pub async fn take(&mut self, span: &Span, at: Timestamp) -> Option<Answer> {
+    pub async fn take(&mut self, span: &Span, at: Timestamp) -> Option<Reply> {
         let position = self.open.iter().position(|piece| piece.span == *span && piece.at == at)?;
         self.open.drain(..position);
         let Piece { state, .. } = self.open.pop_front()?;
         Some(match state {
-            State::There(answer) => answer,
+            State::There(response) => response,
             State::Open(request) => self.alongside(request).await,
         })
     }
 
     /// Waits for `request` while also polling the prefetches.
-    pub async fn alongside(&mut self, request: impl Future<Output = Answer>) -> Answer {
+    pub async fn alongside(&mut self, request: impl Future<Output = Reply>) -> Reply {
         if self.open.is_empty() {
             return request.await;
         }

@@ -40,7 +40,7 @@ pub(crate) struct ReadSet {
     reads: SmallVec<[Read; 2]>,
     statement: usize,
     /// The length at which the list is next condensed.
-    tidy_at: usize,
+    condense_at: usize,
     /// Reads in these spans are not recorded for now.
     untracked: Vec<Span>,
 }
@@ -113,19 +113,19 @@ impl ReadSet {
 
     /// Keeps the running statement's reads and the earlier ones each below [`SPANS_MAX`].
     fn bound(&mut self) {
-        if self.reads.len() < self.tidy_at.max(2 * SPANS_MAX) {
+        if self.reads.len() < self.condense_at.max(2 * SPANS_MAX) {
             return;
         }
         let running = self.reads.drain(self.statement..).collect();
         let earlier = std::mem::take(&mut self.reads).into_vec();
-        self.reads = tidy(earlier).into();
+        self.reads = condense(earlier).into();
         self.statement = self.reads.len();
-        self.reads.extend(tidy(running));
-        self.tidy_at = self.reads.len() + SPANS_MAX;
+        self.reads.extend(condense(running));
+        self.condense_at = self.reads.len() + SPANS_MAX;
     }
 }
 
-fn tidy(mut reads: Vec<Read>) -> Vec<Read> {
+fn condense(mut reads: Vec<Read>) -> Vec<Read> {
     reads.sort_by(|a, b| a.start().cmp(b.start()));
     reads.dedup();
     if reads.len() <= SPANS_MAX {

@@ -15,8 +15,8 @@ pub(crate) async fn keys(client: &Client, txn: TxnId, keys: Vec<Key>) -> TxnResu
     let request = |keys: &[Key]| {
         RangeBody::ReleaseLocks(ReleaseLocksRequest { txn, keys: Some(keys.to_vec()), weaken: Vec::new() })
     };
-    for (_, answer) in client.router.scatter(keys, request).await {
-        answer.map_err(TxnError::from)?;
+    for (_, response) in client.router.scatter(keys, request).await {
+        response.map_err(TxnError::from)?;
     }
     Ok(())
 }
@@ -26,8 +26,8 @@ pub(crate) async fn weaken(client: &Client, txn: TxnId, keys: Vec<(Key, LockMode
     let request = |keys: &[(Key, LockMode)]| {
         RangeBody::ReleaseLocks(ReleaseLocksRequest { txn, keys: Some(Vec::new()), weaken: keys.to_vec() })
     };
-    for (_, answer) in client.router.scatter(keys, request).await {
-        answer.map_err(TxnError::from)?;
+    for (_, response) in client.router.scatter(keys, request).await {
+        response.map_err(TxnError::from)?;
     }
     Ok(())
 }
@@ -45,8 +45,8 @@ pub(crate) async fn others(
         let locks = kept.iter().filter(is_meant).cloned().collect();
         RangeBody::KeepLocks(KeepLocksRequest { txn, round, within: spans.to_vec(), locks })
     };
-    for (_, answer) in client.router.scatter(within, request).await {
-        answer.map_err(TxnError::from)?;
+    for (_, response) in client.router.scatter(within, request).await {
+        response.map_err(TxnError::from)?;
     }
     Ok(())
 }
@@ -69,8 +69,8 @@ pub(crate) async fn all(core: &Core) {
     }
     let request =
         |_: &[_]| RangeBody::ReleaseLocks(ReleaseLocksRequest { txn: core.id, keys: None, weaken: Vec::new() });
-    for (spans, answer) in core.client.router.scatter(touched, request).await {
-        if let Err(error) = answer {
+    for (spans, response) in core.client.router.scatter(touched, request).await {
+        if let Err(error) = response {
             tracing::warn!(txn = %core.id, ?spans, %error, "locks could not be released");
         }
     }

@@ -39,12 +39,13 @@ async fn resolve(client: &Client, txn: TxnId, batch: Written, commit_at: Option<
     let request = |keys| RangeBody::Resolve(ResolveRequest { txn, commit_at, keys });
     let errors: Vec<_> = match batch {
         Written::Keys(keys) => {
-            let answers = client.router.scatter(keys, |keys| request(ResolveKeys::These(keys.to_vec()))).await;
-            answers.into_iter().filter_map(|(_, answer)| answer.err()).collect()
+            let responses = client.router.scatter(keys, |keys| request(ResolveKeys::These(keys.to_vec()))).await;
+            responses.into_iter().filter_map(|(_, response)| response.err()).collect()
         }
         Written::Within(span) => {
-            let answers = client.router.scatter(vec![span], |span| request(ResolveKeys::Within(span[0].clone()))).await;
-            answers.into_iter().filter_map(|(_, answer)| answer.err()).collect()
+            let responses =
+                client.router.scatter(vec![span], |span| request(ResolveKeys::Within(span[0].clone()))).await;
+            responses.into_iter().filter_map(|(_, response)| response.err()).collect()
         }
     };
     for error in &errors {

@@ -14,7 +14,7 @@ use rpc::leader::Backoff;
 use rpc::range::{KeyValue, LockSpec, Newer, RangeReply, ReadOp, ReadReply, ScanOp};
 
 use crate::read::{CHECK_TRIES_MAX, unexpected};
-use crate::read_ahead::{Answer, ReadAhead};
+use crate::read_ahead::{ReadAhead, Reply};
 use crate::route::{Route, Sent};
 use crate::transaction::{Core, Visible};
 use crate::{Conflict, Isolation, RegisteredSnapshot, Snapshot, TxnError, TxnResult};
@@ -57,7 +57,7 @@ pub struct Scan {
     /// Rows that were fetched but not yet returned. `covered` is their span.
     fetched: VecDeque<KeyValue>,
     covered: Option<Span>,
-    check_number: Option<Timestamp>,
+    check_timestamp: Option<Timestamp>,
     ahead: ReadAhead,
 }
 
@@ -85,7 +85,7 @@ impl Scan {
             page_rows: if reads_candidates { FIRST_PAGE_CANDIDATES } else { FIRST_PAGE_ROWS },
             fetched: VecDeque::new(),
             covered: None,
-            check_number: None,
+            check_timestamp: None,
             ahead: ReadAhead::default(),
             core,
             spec,
@@ -120,7 +120,7 @@ impl Scan {
             self.covered = Some(left);
             return Ok(());
         }
-        let lock = self.core.fill_in(self.spec.lock)?;
+        let lock = self.core.with_lock_timeout(self.spec.lock)?;
         let mut backoff = Backoff::new();
         let mut tries = 0;
         loop {
@@ -138,7 +138,7 @@ impl Scan {
             if let Some(newer) = newer {
                 tries += 1;
                 if self.is_check() && tries < CHECK_TRIES_MAX {
-                    self.check_number = None;
+                    self.check_timestamp = None;
                     continue;
                 }
                 return Err(self.core.newer_version(newer));
@@ -156,13 +156,13 @@ impl Scan {
         at: Timestamp,
         lock: Option<LockSpec>,
         backoff: &mut Backoff,
-    ) -> Answer {
+    ) -> Reply {
         self.read_ahead(piece, left, at);
-        if let Some(answer) = self.ahead.take(piece, at).await {
-            return answer;
+        if let Some(response) = self.ahead.take(piece, at).await {
+            return response;
         }
-        let question = self.question(route, piece.clone(), at, lock, self.rows_left.min(self.page_rows));
-        self.ahead.alongside(question.ask(&self.core, backoff)).await
+        let page_request = self.page_request(route, piece.clone(), at, lock, self.rows_left.min(self.page_rows));
+        self.ahead.alongside(page_request.ask(&self.core, backoff)).await
     }
 
     /// Prefetches from the ranges after `piece` if the scan will probably need them: it has no limit, and it is past
@@ -186,29 +186,29 @@ impl Scan {
                 return;
             }
             let rows_max = self.core.client.env.knobs().scan_page_rows as u64;
-            let (question, core) = (self.question(route, next.clone(), at, None, rows_max), self.core.clone());
-            self.ahead.push(next, at, Box::pin(async move { question.ask(&core, &mut Backoff::new()).await }));
+            let (page_request, core) = (self.page_request(route, next.clone(), at, None, rows_max), self.core.clone());
+            self.ahead.push(next, at, Box::pin(async move { page_request.ask(&core, &mut Backoff::new()).await }));
         }
     }
 
-    fn question(
+    fn page_request(
         &self,
         route: Arc<Route>,
         span: Span,
         at: Timestamp,
         lock: Option<LockSpec>,
         rows_max: u64,
-    ) -> Question {
+    ) -> PageRequest {
         let (reverse, program) = (self.spec.reverse, self.spec.program.clone());
-        Question { route, scan: ScanOp { span, reverse, rows_max, program }, at, lock }
+        PageRequest { route, scan: ScanOp { span, reverse, rows_max, program }, at, lock }
     }
 
     /// The timestamp for the next page. A constraint check fetches a fresh one.
     async fn number(&mut self) -> TxnResult<Timestamp> {
         if self.is_check() {
-            return match self.check_number {
+            return match self.check_timestamp {
                 Some(at) => Ok(at),
-                None => Ok(*self.check_number.insert(self.core.fresh_number_for_check().await?)),
+                None => Ok(*self.check_timestamp.insert(self.core.fresh_timestamp_for_check().await?)),
             };
         }
         Ok(self.core.read_timestamp(&self.core.state.lock(), self.snapshot.get()))
@@ -241,14 +241,15 @@ impl Scan {
 
     fn take(&mut self, mut reply: ReadReply, left: Span, piece: Span) -> TxnResult<()> {
         let result = reply.results.pop().filter(|_| reply.results.is_empty());
-        let result = result.ok_or_else(|| TxnError::Corrupt { what: "a scan that was not answered".to_owned() })?;
+        let result =
+            result.ok_or_else(|| TxnError::Corrupt { what: "a response to a scan has no result".to_owned() })?;
         let covered = match (&result.resume, self.spec.reverse) {
             (None, _) => piece,
             (Some(resume), false) => Span::new(piece.start, resume.start.clone()),
             (Some(resume), true) => Span::new(resume.end.clone(), piece.end),
         };
         if covered.is_empty() {
-            return Err(TxnError::Corrupt { what: format!("a scan of {left} that does not get on") });
+            return Err(TxnError::Corrupt { what: format!("a scan of {left} that makes no progress") });
         }
         let rest = if self.spec.reverse {
             Span::new(left.start, covered.start.clone())
@@ -329,20 +330,20 @@ pub(crate) async fn next_range(
 }
 
 /// A request for one page of one range.
-struct Question {
+struct PageRequest {
     route: Arc<Route>,
     scan: ScanOp,
     at: Timestamp,
     lock: Option<LockSpec>,
 }
 
-impl Question {
-    async fn ask(self, core: &Core, backoff: &mut Backoff) -> Answer {
+impl PageRequest {
+    async fn ask(self, core: &Core, backoff: &mut Backoff) -> Reply {
         let lock = core.within_time_limit(self.lock);
         let request = || core.read_request(self.at, lock(), vec![ReadOp::Scan(self.scan.clone())]);
         match core.send_read(&self.route, backoff, request).await? {
-            Sent::Answer(RangeReply::Read(reply)) => Ok(Some(reply)),
-            Sent::Answer(other) => Err(unexpected(&other)),
+            Sent::Reply(RangeReply::Read(reply)) => Ok(Some(reply)),
+            Sent::Reply(other) => Err(unexpected(&other)),
             Sent::Rerouted => Ok(None),
         }
     }

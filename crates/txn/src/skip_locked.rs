@@ -52,7 +52,7 @@ impl Transaction {
             let piece = route.span().intersection(&scan.span);
             core.begin_locking(&piece)?;
             let request = || core.request(at, mode, Candidates::Scan(ScanOp { span: piece.clone(), ..scan.clone() }));
-            let Sent::Answer(reply) = core.client.router.send(&route, &mut backoff, request).await? else { continue };
+            let Sent::Reply(reply) = core.client.router.send(&route, &mut backoff, request).await? else { continue };
             let Some(ReadResult { rows, resume }) = core.note_granted(reply, at, mode)?.pop() else {
                 return Err(TxnError::Corrupt { what: "a reply to a scan has no result".to_owned() });
             };
@@ -89,7 +89,7 @@ impl Transaction {
             core.begin_locking(&span)?;
             let request =
                 || core.request(at, mode, Candidates::Keys { keys: in_range.to_vec(), rows_max: needed as u64 });
-            let Sent::Answer(reply) = core.client.router.send(&route, &mut backoff, request).await? else { continue };
+            let Sent::Reply(reply) = core.client.router.send(&route, &mut backoff, request).await? else { continue };
             let results = core.note_granted(reply, at, mode)?;
             core.state.lock().locks.answered(&span);
             return Ok(results.iter().map(|result| !result.rows.is_empty()).collect());

@@ -329,7 +329,7 @@ impl Transaction {
             let mut state = self.core.state.lock();
             assert!(state.reads_now.is_none(), "the snapshot is suspended only once at a time");
             state.reads_now = Some(SuspendedSnapshot { stamp: has_read.then_some(state.stamp) });
-            state.locks.of_now = true;
+            state.locks.reads_latest = true;
             ReadsNow { core: self.core.clone() }
         };
         self.core.move_statement().await?;
@@ -554,7 +554,7 @@ pub struct ReadsNow {
 impl Drop for ReadsNow {
     fn drop(&mut self) {
         let mut state = self.core.state.lock();
-        state.locks.of_now = false;
+        state.locks.reads_latest = false;
         if let Some(SuspendedSnapshot { stamp: Some(stamp) }) = state.reads_now.take() {
             state.stamp = stamp;
         }

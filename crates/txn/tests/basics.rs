@@ -7,7 +7,7 @@ use bytes::Bytes;
 use keyspace::{Key, NodeId, Span, Timestamp};
 use rpc::range::{LockMode, LockSpec, LockWait};
 use txn::fake::{self, Fake};
-use txn::{Isolation, ScanSpec, Stamp, Transaction, TxnClient, TxnError, TxnOptions, TxnResult, Visible};
+use txn::{Isolation, ScanSpec, Stamp, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 fn key(text: &str) -> Key {
     Key::from(text)
@@ -15,7 +15,7 @@ fn key(text: &str) -> Key {
 
 async fn get(txn: &Transaction, name: &str, lock: Option<LockMode>) -> TxnResult<Option<Bytes>> {
     let lock = lock.map(|mode| LockSpec { mode, wait: LockWait::Block { timeout: None }, absent_too: false });
-    Ok(txn.get_many(&[key(name)], lock, Visible::EarlierStatements, false).await?.remove(0))
+    Ok(txn.get(txn.snapshot(), &[key(name)], lock).await?.remove(0))
 }
 
 fn put(txn: &Transaction, name: &str, value: &str) {
@@ -26,7 +26,7 @@ fn number(value: &Bytes) -> i64 {
     std::str::from_utf8(value).unwrap().parse().unwrap()
 }
 
-/// Transfers between accounts in several ranges, many at a time: sums hold, nothing is lost, nobody hangs.
+/// Concurrent transfers between accounts in several ranges preserve the total and never hang.
 #[tokio::test(start_paused = true)]
 async fn transfers_keep_the_sum() {
     for isolation in [Isolation::Serializable, Isolation::RepeatableRead, Isolation::ReadCommitted] {
@@ -52,7 +52,7 @@ async fn transfers_keep_the_sum() {
             task.await.unwrap();
         }
         let check = client.begin(TxnOptions::default()).await.unwrap();
-        let mut scan = check.scan(everything(true));
+        let mut scan = check.scan(everything(&check, true));
         let mut sum = 0;
         loop {
             let page = scan.next_page().await.unwrap();
@@ -127,7 +127,7 @@ async fn the_past_is_read_nearby() {
     for (seconds, expected) in [(101, Some("old")), (99, None)] {
         let txn = client.begin(TxnOptions { as_of: Some(at(seconds)), ..TxnOptions::default() }).await.unwrap();
         assert_eq!(get(&txn, "k", None).await.unwrap(), expected.map(Bytes::from));
-        let rows = txn.scan(everything(false)).next_page().await.unwrap();
+        let rows = txn.scan(everything(&txn, false)).next_page().await.unwrap();
         assert_eq!(rows.len(), usize::from(expected.is_some()));
     }
     // Among those who write only the leader knows.
@@ -135,8 +135,8 @@ async fn the_past_is_read_nearby() {
     assert!(matches!(get(&txn, "k", None).await, Err(TxnError::Unavailable { .. })));
 }
 
-/// Who reads where another transaction does sees what that one saw, however late he comes, and none of its writes; what
-/// others have committed since is in his way.
+/// A transaction that imports a snapshot sees what the exporter saw and none of its writes. Later commits conflict with
+/// it.
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_is_shared() {
     for isolation in [Isolation::Serializable, Isolation::RepeatableRead] {
@@ -145,7 +145,7 @@ async fn a_snapshot_is_shared() {
         let fill = client.begin(TxnOptions::default()).await.unwrap();
         ["a", "b", "z"].iter().for_each(|name| put(&fill, name, "old"));
         fill.commit().await.unwrap();
-        // Until its intents are versions: who meets them gives way.
+        // Wait for the intents to be resolved, because a younger writer that meets them fails.
         fake.env().sleep(Duration::from_millis(10)).await;
 
         let options = TxnOptions { isolation, ..TxnOptions::default() };
@@ -201,11 +201,12 @@ async fn rows_have_writers() {
     put(&txn, "b", "2");
     txn.put(key("a"), None, true).unwrap();
     txn.begin_statement().await.unwrap();
-    let found = txn.writers(&["z", "b", "a", "nowhere", "z"].map(key)).await.unwrap();
+    let found = txn.row_writers(txn.snapshot(), &["z", "b", "a", "nowhere", "z"].map(key)).await.unwrap();
     assert_eq!(found, [Some(writers[2]), Some(txn.id()), None, None, Some(writers[2])]);
 }
 
-/// READ COMMITTED reads each statement at a new number: a commit made under a lock that was lost in between must show.
+/// READ COMMITTED reads each statement at a fresh timestamp. A commit under a lock that was lost in between must be
+/// detected.
 #[tokio::test(start_paused = true)]
 async fn a_lost_lock_fails_the_commit_if_the_row_changed() {
     let fake = Fake::new(fake::env(), 2, []);
@@ -245,7 +246,7 @@ async fn long_scans_read_ahead() {
         check.begin_statement().await.unwrap();
         fake.set_latency(Duration::from_millis(20));
         let began = tokio::time::Instant::now();
-        let mut scan = check.scan(everything(reverse));
+        let mut scan = check.scan(everything(&check, reverse));
         let mut keys = Vec::new();
         loop {
             let page = scan.next_page().await.unwrap();
@@ -269,16 +270,8 @@ async fn long_scans_read_ahead() {
     }
 }
 
-fn everything(reverse: bool) -> ScanSpec {
-    ScanSpec {
-        span: Span::all(),
-        reverse,
-        rows_max: 0,
-        program: None,
-        lock: None,
-        visible: Visible::EarlierStatements,
-        untracked: false,
-    }
+fn everything(txn: &Transaction, reverse: bool) -> ScanSpec {
+    ScanSpec { reverse, ..ScanSpec::new(txn.snapshot(), Span::all()) }
 }
 
 /// Sessions move between threads.
@@ -288,7 +281,7 @@ fn transactions_and_scans_can_be_sent() {
     fn future_is_send<F: Future + Send>(_: fn(&'static Transaction) -> F) {}
     is_send::<Transaction>();
     is_send::<txn::Scan>();
-    future_is_send(|txn| txn.get_many(&[], None, Visible::Everything, false));
+    future_is_send(|txn| txn.get(txn.snapshot().with_own_writes(), &[], None));
     fn commit_is_send<F: Future + Send>(_: fn(Transaction) -> F) {}
     commit_is_send(Transaction::commit);
 }

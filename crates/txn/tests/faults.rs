@@ -13,9 +13,7 @@ use env::{Env, Knobs};
 use keyspace::{Key, NodeId, Span};
 use parking_lot::Mutex;
 use txn::fake::{self, Fake, Fault, Step};
-use txn::{
-    Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult, Visible,
-};
+use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 const ACCOUNTS: u64 = 12;
 const CLIENTS: u64 = 6;
@@ -131,7 +129,7 @@ async fn transfers(env: Env, client: TxnClient, number: u64, ledger: Ledger) {
             let beside = if env.random_below(2) == 0 { account(env.random_below(ACCOUNTS)) } else { Key::from("z") };
             let receipt = [&beside[..], format!("/receipt/{number}/{round:03}/{attempt:03}").as_bytes()].concat();
             let receipt = Key::from(receipt);
-            // Some clients lose patience, at any moment. Their transfer is decided without them.
+            // Some clients cancel at random moments. Their transfers are decided in the background.
             let patience = if env.random_below(8) == 0 { env.random_below(20) } else { 3_600_000 };
             let transfer = transfer(&env, &client, receipt.clone());
             let told = match env.timeout(Duration::from_millis(patience), transfer).await.unwrap_or(Ok(false)) {
@@ -186,8 +184,7 @@ async fn transfer(env: &Env, client: &TxnClient, receipt: Key) -> TxnResult<bool
 
 async fn read(txn: &Transaction, key: &Key, locks: bool) -> TxnResult<i64> {
     let lock = LockSpec { mode: LockMode::NoKeyUpdate, wait: LockWait::Block { timeout: None }, absent_too: false };
-    let value =
-        txn.get_many(std::slice::from_ref(key), locks.then_some(lock), Visible::EarlierStatements, false).await?;
+    let value = txn.get(txn.snapshot(), std::slice::from_ref(key), locks.then_some(lock)).await?;
     Ok(amount(value[0].as_ref().unwrap()))
 }
 
@@ -219,15 +216,7 @@ async fn check(fake: &Fake, client: &TxnClient, ledger: &Ledger, seed: u64) {
 }
 
 async fn scan(txn: &Transaction) -> BTreeMap<Key, Bytes> {
-    let mut scan = txn.scan(ScanSpec {
-        span: Span::all(),
-        reverse: false,
-        rows_max: 0,
-        program: None,
-        lock: None,
-        visible: Visible::EarlierStatements,
-        untracked: false,
-    });
+    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), Span::all()));
     let mut rows = BTreeMap::new();
     loop {
         let page = scan.next_page().await.unwrap();

@@ -1,5 +1,5 @@
-//! What one statement on one local range costs this crate: messages, numbers, heap allocations. A ratchet: a change
-//! that needs more has to say why.
+//! The cost of one statement on one local range, in messages, timestamps and heap allocations. A change that raises a
+//! limit must justify it.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -14,7 +14,7 @@ use rpc::range::{
     KeyValue, RangeBody, RangeDescriptor, RangeReply, ReadReply, ReadResult, ReplicaDescriptor, ReplicaRole,
 };
 use rpc::{KvError, Network, NetworkError, RaftEnvelope, Request, Response};
-use txn::{Directory, Oracle, Stamp, TxnClient, TxnOptions, TxnResult, Visible, fake};
+use txn::{Directory, Oracle, Stamp, TxnClient, TxnOptions, TxnResult, fake};
 
 thread_local! {
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
@@ -117,7 +117,7 @@ async fn a_point_read() {
         async move {
             let txn = client.begin(TxnOptions::default()).await?;
             txn.begin_statement().await?;
-            let row = txn.get_many(std::slice::from_ref(&key), None, Visible::EarlierStatements, false).await?;
+            let row = txn.get(txn.snapshot(), std::slice::from_ref(&key), None).await?;
             assert!(row[0].is_some());
             txn.commit().await.map(|_| ())
         }
@@ -137,7 +137,7 @@ async fn a_point_write() {
         async move {
             let txn = client.begin(TxnOptions::default()).await?;
             txn.begin_statement().await?;
-            txn.get_many(std::slice::from_ref(&key), None, Visible::EarlierStatements, false).await?;
+            txn.get(txn.snapshot(), std::slice::from_ref(&key), None).await?;
             txn.put(key, Some(value), false)?;
             txn.commit().await.map(|_| ())
         }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use env::Knobs;
 use keyspace::{Key, NodeId, Span};
 use txn::fake::{self, Fake, Fault, Step};
-use txn::{AheadRows, Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions, Visible};
+use txn::{AheadRows, Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
 
 const ROWS: u32 = 200_000;
 const BUFFER_BYTES: usize = 4 << 20;
@@ -65,15 +65,7 @@ async fn a_large_transaction_stays_within_its_buffer() {
 
 /// Rows of a scan, which must be in order and what was written.
 async fn count(txn: &Transaction, reverse: bool) -> usize {
-    let mut scan = txn.scan(ScanSpec {
-        span: Span::all(),
-        reverse,
-        rows_max: 0,
-        program: None,
-        lock: None,
-        visible: Visible::EarlierStatements,
-        untracked: false,
-    });
+    let mut scan = txn.scan(ScanSpec { reverse, ..ScanSpec::new(txn.snapshot(), Span::all()) });
     let mut rows = 0;
     let mut last: Option<Key> = None;
     loop {
@@ -87,7 +79,7 @@ async fn count(txn: &Transaction, reverse: bool) -> usize {
     }
 }
 
-/// Storage that nobody else knows of: the rows are there before the commit, at final versions, and no intent ever was.
+/// The rows of an owned span are written as final versions before the commit, without intents.
 #[tokio::test(start_paused = true)]
 async fn what_is_owned_is_written_ahead() {
     for isolation in [Isolation::Serializable, Isolation::RepeatableRead, Isolation::ReadCommitted] {
@@ -95,7 +87,7 @@ async fn what_is_owned_is_written_ahead() {
         let txn = owner(&client, isolation).await;
         // What is read in there is what was written, and no range is asked.
         assert_eq!(owned_rows(&txn).await, OWNED_ROWS as usize);
-        let found = txn.get_many(&[key(3), key(3).successor()], None, Visible::EarlierStatements, true).await.unwrap();
+        let found = txn.get_latest(txn.snapshot(), &[key(3), key(3).successor()], None).await.unwrap();
         assert_eq!(found, [Some(value(3)), None]);
         assert_eq!(fake.take_traffic(), Vec::<String>::new());
         txn.commit().await.unwrap();
@@ -111,7 +103,7 @@ async fn what_is_owned_is_written_ahead() {
 async fn a_commit_that_fails_leaves_a_note_and_no_claim() {
     let (_fake, client) = two_ranges();
     let txn = owner(&client, Isolation::RepeatableRead).await;
-    // Somebody else has the row by which others would learn of the rows.
+    // Another transaction holds the row that would publish the span.
     let other = client.begin(TxnOptions::default()).await.unwrap();
     other.put(catalog_row(), Some(value(0)), false).unwrap();
     other.commit().await.unwrap();
@@ -175,20 +167,12 @@ fn owned_span() -> Span {
 async fn present(client: &TxnClient) -> (usize, bool, bool, bool) {
     let txn = client.begin(TxnOptions::default()).await.unwrap();
     let others = [ahead().note.0, ahead().claim, catalog_row()];
-    let found = txn.get_many(&others, None, Visible::EarlierStatements, false).await.unwrap();
+    let found = txn.get(txn.snapshot(), &others, None).await.unwrap();
     (owned_rows(&txn).await, found[0].is_some(), found[1].is_some(), found[2].is_some())
 }
 
 async fn owned_rows(txn: &Transaction) -> usize {
-    let mut scan = txn.scan(ScanSpec {
-        span: owned_span(),
-        reverse: false,
-        rows_max: 0,
-        program: None,
-        lock: None,
-        visible: Visible::EarlierStatements,
-        untracked: false,
-    });
+    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), owned_span()));
     let mut rows = 0;
     loop {
         match scan.next_page().await.unwrap().len() {
@@ -210,7 +194,7 @@ async fn a_commit_that_gets_on_outlasts_its_refusals_and_gives_signs_of_life() {
     let writer = client.begin(TxnOptions::default()).await.unwrap();
     // A lock outside the anchor's range: the commit is not staged.
     let lock = LockSpec { mode: LockMode::Share, wait: LockWait::Block { timeout: None }, absent_too: true };
-    writer.get_many(&[key(11)], Some(lock), Visible::EarlierStatements, false).await.unwrap();
+    writer.get(writer.snapshot(), &[key(11)], Some(lock)).await.unwrap();
     for range in 0..KEYS {
         writer.put(key(range * 10), Some(value(range)), false).unwrap();
         (0..range).for_each(|_| fake.inject(Step::Prewrite, Some(key(range * 10)), Fault::Delay(ROUND)));
@@ -220,7 +204,7 @@ async fn a_commit_that_gets_on_outlasts_its_refusals_and_gives_signs_of_life() {
         for round in 1..KEYS {
             let reader = client.begin(TxnOptions::default()).await.unwrap();
             let late: Vec<Key> = (round..KEYS).map(|range| key(range * 10)).collect();
-            reader.get_many(&late, None, Visible::EarlierStatements, false).await.unwrap();
+            reader.get(reader.snapshot(), &late, None).await.unwrap();
             env.sleep(ROUND).await;
         }
     };

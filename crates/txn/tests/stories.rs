@@ -1,7 +1,7 @@
 //! Runs the stories of `tests/stories/` against the fake cluster.
 //!
-//! Time stands still while somebody can go on: a command runs until it is done or everybody waits. What then still waits
-//! prints `…`, and its end when it comes, under a later command.
+//! Time is paused while any task can make progress. A command runs until it finishes or all tasks wait. A waiting
+//! command prints `…`, and prints its result under a later command.
 //!
 //! ```text
 //! cluster [nodes=N] [splits=KEY/KEY] [txn knobs: buffer=BYTES]   begins anew; ranges are r1, r2, … and led in turn by n1, n2, …
@@ -37,7 +37,7 @@ use tokio::task::JoinHandle;
 use txn::fake::{self, Fake, Fault, Step};
 use txn::{
     Isolation, LockMode, LockSpec, LockWait, Savepoint, ScanSpec, SchemaGuard, Stamp, Transaction, TxnClient,
-    TxnOptions, TxnResult, Visible,
+    TxnOptions, TxnResult,
 };
 
 macro_rules! stories {
@@ -117,7 +117,7 @@ impl Runner {
         Runner { runtime, env, fake, clients: BTreeMap::new(), open: BTreeMap::new(), waiting: BTreeMap::new() }
     }
 
-    /// Lets everybody run, and tells who has come to an end.
+    /// Runs all tasks, and prints the results of those that have finished.
     fn settle(&mut self) -> String {
         self.runtime.block_on(async { tokio::time::sleep(Duration::from_micros(1)).await });
         let mut out = String::new();
@@ -220,10 +220,13 @@ impl Runner {
                 return Ok(String::new());
             }
             "get" => {
-                let (lock, visible, check) = (words.lock()?, words.visible(), words.has("check"));
+                let (lock, snapshot, check) = (words.lock()?, words.snapshot(&txn), words.has("check"));
                 let keys: Vec<Key> = words.rest().iter().map(|key| Key::from(key.as_str())).collect();
                 Box::pin(async move {
-                    let values = txn.get_many(&keys, lock, visible, check).await?;
+                    let values = match check {
+                        true => txn.get_latest(snapshot, &keys, lock).await?,
+                        false => txn.get(snapshot, &keys, lock).await?,
+                    };
                     let show = |(key, value): (&Key, Option<Bytes>)| {
                         format!("{} = {}", text(key), value.map_or("none".to_owned(), |value| text(&value)))
                     };
@@ -235,11 +238,9 @@ impl Runner {
                 let spec = ScanSpec {
                     reverse: words.has("reverse"),
                     rows_max: words.option("limit").map_or(Ok(0), |limit| limit.parse())?,
-                    program: None,
                     lock,
-                    visible: words.visible(),
                     untracked: words.has("check"),
-                    span: Span::new(words.key()?, words.key()?),
+                    ..ScanSpec::new(words.snapshot(&txn), Span::new(words.key()?, words.key()?))
                 };
                 Box::pin(async move {
                     let mut scan = txn.scan(spec);
@@ -471,8 +472,8 @@ impl Words {
         std::mem::take(&mut self.pairs)
     }
 
-    fn visible(&mut self) -> Visible {
-        if self.has("everything") { Visible::Everything } else { Visible::EarlierStatements }
+    fn snapshot(&mut self, txn: &Transaction) -> txn::Snapshot {
+        if self.has("everything") { txn.snapshot().with_own_writes() } else { txn.snapshot() }
     }
 
     fn lock(&mut self) -> Result<Option<LockSpec>, Box<dyn Error>> {

@@ -13,7 +13,7 @@ pub struct Report {
     /// What the cluster works at, as far as it has heard.
     pub version: u32,
     /// The highest in its data, or that it knows to be given out.
-    pub highest_number: u64,
+    pub highest_timestamp: u64,
     pub highest_table: u64,
     /// All nodes that it knows, itself included.
     pub nodes: Vec<Place>,
@@ -81,7 +81,7 @@ pub struct Plan {
     /// Those that are not.
     pub given_up: Vec<u64>,
     pub steps: Vec<Step>,
-    /// For whoever has the system range, if it is among those that lost their quorum.
+    /// For the node that has the system range, if that has lost its quorum.
     pub system: Option<Bounds>,
 }
 

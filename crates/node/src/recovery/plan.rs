@@ -16,13 +16,12 @@ use keyspace::{Key, SYSTEM_RANGE, Span, Timestamp};
 
 use super::file::{Action, Bounds, Hex, Plan, Replica, Report, Step};
 
-/// How far above all that was seen the oracle goes on. Lost numbers were given out some seconds ahead of what was
-/// written, by a clock that may have been ahead of this one. Until clocks have caught up numbers rise at half the speed.
+/// How far above the highest known timestamp the oracle continues. Lost timestamps may be some seconds ahead of the
+/// written ones, from a clock that was ahead of this one. Timestamps advance at half speed until the clocks catch up.
 const NUMBERS_MARGIN_MS: u64 = 60_000;
 /// Lost replicas that go on among themselves do not get so far.
 const CONFIG_MARGIN: u64 = 1_000_000;
-/// Ranges that are made here have numbers above this one and the time in milliseconds: those that the system range
-/// gives out do not get so far.
+/// The ranges that recovery creates get this id plus the time in milliseconds, which the system range never reaches.
 const FIRST_EMPTIED: u64 = 1_000_000_000;
 
 const NO_SYSTEM_RANGE: &str = "none of these nodes has the system range, and without the catalog in it nothing else \
@@ -112,7 +111,7 @@ fn check(reports: &[Report]) -> Result<Hex<u64>, String> {
     Ok(first.cluster.clone())
 }
 
-/// All nodes that somebody knows and nobody has looked at.
+/// All nodes that a survivor knows and that were not inspected.
 fn given_up(reports: &[Report]) -> Vec<u64> {
     let of_ranges = reports.iter().flat_map(|report| {
         let members = report.replicas.iter().map(|replica| &replica.members);
@@ -320,7 +319,7 @@ fn bounds(reports: &[Report], wall_ms: u64) -> Bounds {
         let all = here.chain(report.directory.iter().map(|known| &known.members)).flatten();
         all.map(|(_, replica)| *replica).max().unwrap_or(0)
     };
-    let seen = highest(&|report: &Report| report.highest_number).max(wall_ms << Timestamp::COUNTER_BITS);
+    let seen = highest(&|report: &Report| report.highest_timestamp).max(wall_ms << Timestamp::COUNTER_BITS);
     let place = |report: &Report| {
         let place = report.nodes.iter().find(|place| place.node == report.node).cloned();
         (report.token.clone(), place.unwrap_or_default())
@@ -477,7 +476,7 @@ mod tests {
     #[test]
     fn with_the_system_range_go_bounds_above_all_that_is_in_use() {
         let mut one = report(2, vec![replica(1, 2, SYSTEM, 9), replica(2, 2, ("c", "Max"), 9)]);
-        (one.highest_number, one.highest_table, one.version) = (77 << Timestamp::COUNTER_BITS, 1_034, 2);
+        (one.highest_timestamp, one.highest_table, one.version) = (77 << Timestamp::COUNTER_BITS, 1_034, 2);
         one.directory.push(Known { range: 12, members: vec![(1, 300)], ..Known::default() });
         let made = plan(&[one], 5, false).unwrap();
         assert_eq!(steps(&made), ["r1: n2 alone under 1000004.8", "r2: n2 alone under 1000004.8"]);
@@ -504,7 +503,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_missed_a_split_gives_the_keys_up() {
-        // Range 2 was cut at k and at p. Who was cut off at k is alive elsewhere, the last part is lost.
+        // Range 2 was split at k and at p. The middle part survives elsewhere, and the last part is lost.
         let old = replica(2, 1, ("c", "Max"), 9);
         let mut cut_off = replica(4, 3, ("k", "p"), 9);
         cut_off.span = 9;

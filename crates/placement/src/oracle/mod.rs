@@ -88,7 +88,7 @@ struct Serving {
 pub enum Taken {
     /// The caller may use the timestamps once it has proven its leadership in `term`. `extend` is a new bound that it
     /// should persist now.
-    Numbers {
+    Timestamps {
         term: u64,
         reply: TimestampReply,
         extend: Option<u64>,
@@ -121,7 +121,7 @@ impl Oracle {
     pub fn bound_persisted(&mut self, term: u64, bound: u64) {
         match &mut self.state {
             State::Syncing(syncing) if syncing.term == term => {
-                assert!(syncing.first < bound, "the bound that was asked for lies above the first number");
+                assert!(syncing.first < bound, "the requested bound is above the first timestamp");
                 let (next, clock) = (syncing.first, syncing.clock);
                 let (catalog, announced) = (Timestamp::ZERO, BTreeMap::new());
                 self.state = State::Serving(Serving { term, next, bound, clock, catalog, covered: 0, announced });
@@ -168,7 +168,7 @@ impl Oracle {
         let reply =
             TimestampReply { first: Timestamp(first), count: count.max(1), catalog: serving.catalog, unsettled };
         let extend = (end + window / 2 > serving.bound).then(|| end + window);
-        Ok(Taken::Numbers { term, reply, extend })
+        Ok(Taken::Timestamps { term, reply, extend })
     }
 
     /// Records that a catalog change is about to fetch its commit timestamp. Timestamps are unsettled until it appears

@@ -74,10 +74,10 @@ impl World {
     }
 
     /// Takes timestamps, and raises the bound when necessary.
-    fn numbers(&mut self, count: u32) -> TimestampReply {
+    fn timestamps(&mut self, count: u32) -> TimestampReply {
         loop {
             match self.take(count) {
-                Taken::Numbers { reply, .. } => return reply,
+                Taken::Timestamps { reply, .. } => return reply,
                 Taken::Exhausted { bound, .. } => self.persist(bound),
                 Taken::NotServing => panic!("not serving"),
             }
@@ -97,26 +97,26 @@ impl World {
 #[test]
 fn numbers_follow_the_wall_clock_and_never_fall() {
     let mut world = World::leading();
-    let first = world.numbers(1).first;
+    let first = world.timestamps(1).first;
     assert_eq!(first.unix_ms(), 1_000_000);
-    let batch = world.numbers(10);
+    let batch = world.timestamps(10);
     assert_eq!(batch.first, Timestamp(first.0 + 1));
-    assert_eq!(world.numbers(1).first, Timestamp(batch.first.0 + 10));
+    assert_eq!(world.timestamps(1).first, Timestamp(batch.first.0 + 10));
     world.pass(Duration::from_millis(700));
-    assert_eq!(world.numbers(1).first, Timestamp(1_000_700 * MS));
+    assert_eq!(world.timestamps(1).first, Timestamp(1_000_700 * MS));
 }
 
 #[test]
 fn a_new_leader_starts_at_the_bound_and_an_old_one_has_forgotten() {
     let mut world = World::leading();
-    world.numbers(1);
+    world.timestamps(1);
     let bound = world.persisted;
     world.oracle.follow();
     assert_eq!(world.take(1), Taken::NotServing);
     // Another node led meanwhile and persisted a bound of its own.
     world.persisted = bound + 77;
     world.elect();
-    assert_eq!(world.numbers(1).first, Timestamp(bound + 77));
+    assert_eq!(world.timestamps(1).first, Timestamp(bound + 77));
 }
 
 #[test]
@@ -127,41 +127,41 @@ fn nothing_is_given_out_before_the_bound_is_persisted_in_this_term() {
     world.oracle.bound_persisted(3, bound + 1000);
     assert_eq!(world.take(1), Taken::NotServing, "a bound of an earlier term is not ours");
     world.oracle.bound_persisted(4, bound);
-    assert!(matches!(world.take(1), Taken::Numbers { term: 4, .. }));
+    assert!(matches!(world.take(1), Taken::Timestamps { term: 4, .. }));
 }
 
 #[test]
 fn the_bound_is_raised_before_it_is_reached() {
     let mut world = World::leading();
     world.pass(Duration::from_secs(2));
-    let Taken::Numbers { extend: Some(bound), .. } = world.take(1) else { panic!("time to extend") };
+    let Taken::Timestamps { extend: Some(bound), .. } = world.take(1) else { panic!("time to extend") };
     world.persist(bound);
-    assert!(matches!(world.take(1), Taken::Numbers { extend: None, .. }));
+    assert!(matches!(world.take(1), Taken::Timestamps { extend: None, .. }));
     world.pass(Duration::from_secs(60));
     let Taken::Exhausted { bound, .. } = world.take(1) else { panic!("too late to extend beforehand") };
     assert!(bound > 1_062_000 * MS);
     // An excessive count is rejected, not truncated.
     world.persist(bound);
-    let rest = world.persisted - world.numbers(1).first.0;
+    let rest = world.persisted - world.timestamps(1).first.0;
     assert!(matches!(world.take(u32::try_from(rest).unwrap()), Taken::Exhausted { .. }));
 }
 
 #[test]
 fn wall_clocks_that_jump_do_no_harm() {
     let mut world = World::leading();
-    let before = world.numbers(1).first;
+    let before = world.timestamps(1).first;
     world.wall_ms -= 600_000;
-    assert_eq!(world.numbers(1).first, Timestamp(before.0 + 1), "behind: numbers go on by counting");
+    assert_eq!(world.timestamps(1).first, Timestamp(before.0 + 1), "behind: numbers go on by counting");
     world.pass(Duration::from_secs(60));
-    let half = world.numbers(1).first.unix_ms();
+    let half = world.timestamps(1).first.unix_ms();
     assert_eq!(half, before.unix_ms() + 30_000, "and at half the speed, until the clock has caught up");
     world.pass(Duration::from_secs(1200));
-    assert_eq!(world.numbers(1).first.unix_ms(), world.wall_ms);
+    assert_eq!(world.timestamps(1).first.unix_ms(), world.wall_ms);
 
-    let before = world.numbers(1).first;
+    let before = world.timestamps(1).first;
     world.wall_ms += 3_600_000;
     world.now = world.now + Duration::from_millis(800);
-    let ahead = world.numbers(1).first;
+    let ahead = world.timestamps(1).first;
     assert_eq!(ahead.unix_ms(), before.unix_ms() + 900, "ahead: no faster than real time and an eighth");
 
     // A new leader ignores a wall clock in the far future.
@@ -169,14 +169,14 @@ fn wall_clocks_that_jump_do_no_harm() {
     world.oracle.follow();
     let persisted_ms = world.persisted >> Timestamp::COUNTER_BITS;
     world.elect();
-    assert!(world.numbers(1).first.unix_ms() <= persisted_ms + 366 * 24 * 3_600_000);
+    assert!(world.timestamps(1).first.unix_ms() <= persisted_ms + 366 * 24 * 3_600_000);
 }
 
 #[test]
 fn settled_numbers_need_one_look_for_many() {
     let mut world = World::leading();
     for _ in 0..1000 {
-        assert!(!world.numbers(1).unsettled);
+        assert!(!world.timestamps(1).unsettled);
     }
     assert_eq!(*world.looks.borrow(), 2);
 }
@@ -184,14 +184,14 @@ fn settled_numbers_need_one_look_for_many() {
 #[test]
 fn a_change_that_was_announced_commits_and_shows() {
     let mut world = World::leading();
-    let before = world.numbers(1);
+    let before = world.timestamps(1);
     let txn = TxnId(before.first.0);
     assert!(world.oracle.announce(txn, world.now));
-    let own = world.numbers(1);
-    let between = world.numbers(1);
+    let own = world.timestamps(1);
+    let between = world.timestamps(1);
     assert!(own.unsettled && between.unsettled);
     assert!(world.commit_change(txn, own.first), "numbers given out meanwhile do not refuse it");
-    let after = world.numbers(1);
+    let after = world.timestamps(1);
     assert!(!after.unsettled);
     assert_eq!(after.catalog, own.first);
 }
@@ -199,31 +199,31 @@ fn a_change_that_was_announced_commits_and_shows() {
 #[test]
 fn a_change_that_comes_too_late_is_refused() {
     let mut world = World::leading();
-    let txn = TxnId(world.numbers(1).first.0);
+    let txn = TxnId(world.timestamps(1).first.0);
     world.oracle.announce(txn, world.now);
-    let own = world.numbers(1);
+    let own = world.timestamps(1);
     world.pass(ANNOUNCEMENT);
-    let settled = world.numbers(1);
+    let settled = world.timestamps(1);
     assert!(!settled.unsettled);
     assert!(!world.commit_change(txn, own.first), "a settled number above it was given out");
     // It announces itself again and takes a new timestamp.
     world.oracle.announce(txn, world.now);
-    let again = world.numbers(1);
+    let again = world.timestamps(1);
     assert!(world.commit_change(txn, again.first));
-    assert_eq!(world.numbers(1).catalog, again.first);
+    assert_eq!(world.timestamps(1).catalog, again.first);
 }
 
 #[test]
 fn numbers_are_unsettled_while_a_change_is_staged_however_long() {
     let mut world = World::leading();
     world.key.borrow_mut().pending = Some(TxnId(5));
-    assert!(world.numbers(1).unsettled);
+    assert!(world.timestamps(1).unsettled);
     world.pass(Duration::from_secs(30));
-    assert!(world.numbers(1).unsettled);
+    assert!(world.timestamps(1).unsettled);
     assert_eq!(*world.read_to.borrow(), Timestamp::ZERO, "a change under way is not pushed by looks");
-    let at = world.numbers(1).first;
+    let at = world.timestamps(1).first;
     *world.key.borrow_mut() = CatalogKey { newest: at, writer: TxnId(5), pending: None };
-    let after = world.numbers(1);
+    let after = world.timestamps(1);
     assert_eq!((after.unsettled, after.catalog), (false, at));
 }
 
@@ -232,7 +232,7 @@ fn a_new_leader_looks_before_its_first_number() {
     let mut world = World::leading();
     *world.key.borrow_mut() = CatalogKey { newest: Timestamp(9), writer: TxnId(3), pending: Some(TxnId(5)) };
     world.elect();
-    let first = world.numbers(1);
+    let first = world.timestamps(1);
     assert_eq!((first.unsettled, first.catalog), (true, Timestamp(9)));
 }
 
@@ -252,7 +252,7 @@ fn settled_answers_are_true_whatever_happens() {
         for step in 0..100 {
             match below(7) {
                 0 | 1 => {
-                    let reply = world.numbers(1 + below(3) as u32);
+                    let reply = world.timestamps(1 + below(3) as u32);
                     assert!(answers.last().is_none_or(|last| last.first.0 + u64::from(last.count) <= reply.first.0));
                     answers.push(reply);
                 }
@@ -264,7 +264,7 @@ fn settled_answers_are_true_whatever_happens() {
                 4 | 5 if !announced.is_empty() => {
                     let (txn, number) = announced.pop().unwrap();
                     match number {
-                        None => announced.push((txn, Some(world.numbers(1).first))),
+                        None => announced.push((txn, Some(world.timestamps(1).first))),
                         Some(at) if world.commit_change(txn, at) => changes.push(at),
                         Some(_) => {}
                     }
@@ -273,16 +273,16 @@ fn settled_answers_are_true_whatever_happens() {
                     world.oracle.follow();
                     // Rule 15: the new leader's timestamp cache starts at a fresh timestamp.
                     world.elect();
-                    let first = world.numbers(1).first;
+                    let first = world.timestamps(1).first;
                     let mut read_to = world.read_to.borrow_mut();
                     *read_to = first.max(*read_to);
                 }
             }
         }
-        for answer in answers.iter().filter(|answer| !answer.unsettled) {
-            let last = Timestamp(answer.first.0 + u64::from(answer.count) - 1);
+        for response in answers.iter().filter(|response| !response.unsettled) {
+            let last = Timestamp(response.first.0 + u64::from(response.count) - 1);
             let expected = *changes.iter().rfind(|change| **change <= last).unwrap();
-            assert_eq!(answer.catalog, expected, "{answer:?} {changes:?}");
+            assert_eq!(response.catalog, expected, "{response:?} {changes:?}");
         }
     }
 }

@@ -22,14 +22,14 @@ impl Shared {
         if self.remember(decision.range, decision.action.to_string(), decision.why.clone(), failure.clone()) {
             match failure {
                 None => tracing::info!(%decision, "placement"),
-                Some(why) => tracing::info!(%decision, why, "placement failed, and will be decided anew"),
+                Some(why) => tracing::info!(%decision, why, "placement failed, and will be planned again"),
             }
         }
         outcome
     }
 
     /// Tells draining and decommissioning nodes to reject new sessions for the next few seconds.
-    pub(super) async fn close_doors(&self, leading: &Leading) {
+    pub(super) async fn reject_new_sessions(&self, leading: &Leading) {
         let tell = async |node: NodeId| {
             if let Ok(ClusterReply::SessionsRefused { open }) =
                 self.ask_node(node, ClusterRequest::RefuseSessions).await
@@ -96,7 +96,7 @@ impl Shared {
                 Err(KvError::StaleEpoch { current })
             }
             Response::Range(Err(error)) => Err(error),
-            Response::Cluster(_) => Err(KvError::NotSupported { what: "an answer of another kind".into() }),
+            Response::Cluster(_) => Err(KvError::NotSupported { what: "unexpected kind of response".into() }),
         }
     }
 
@@ -127,13 +127,13 @@ impl Shared {
     async fn ask_node(&self, node: NodeId, request: ClusterRequest) -> KvResult<ClusterReply> {
         match self.call(node, Request::Cluster(request), self.env.knobs().rpc_timeout).await? {
             Response::Cluster(response) => response,
-            Response::Range(_) => Err(KvError::NotSupported { what: "an answer of another kind".into() }),
+            Response::Range(_) => Err(KvError::NotSupported { what: "unexpected kind of response".into() }),
         }
     }
 
     async fn call(&self, node: NodeId, request: Request, limit: Duration) -> KvResult<Response> {
-        let answer = self.env.timeout(limit, self.network.call(node, request)).await;
-        answer
+        let response = self.env.timeout(limit, self.network.call(node, request)).await;
+        response
             .unwrap_or(Err(NetworkError::Timeout(node)))
             .map_err(|error| KvError::Unavailable { range: keyspace::SYSTEM_RANGE, why: error.to_string() })
     }

@@ -8,7 +8,8 @@ use env::{Env, Mono};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp};
 use parking_lot::Mutex;
 use rpc::cluster::{
-    ClusterReply, ClusterResponse, Duty, DutyStatus, IdKind, JoinRequest, NodeStatus, Survey, Versions, WaitEdge, Wish,
+    ClusterReply, ClusterResponse, IdKind, JoinRequest, NodeMode, NodeModeStatus, NodeStatus, Survey, Versions,
+    WaitEdge, Wish,
 };
 use rpc::codec::{self, Wire};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -18,7 +19,7 @@ use super::Shared;
 use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
 use crate::loads::Loads;
-use crate::registry::{DUTIES, GIVEN_UP, LOCALITIES, LastNumbers, NODES};
+use crate::registry::{GIVEN_UP, LOCALITIES, LastTimestamps, NODE_MODES, NODES};
 use crate::replicas::{lacking_voters, rules_for, violations, why_it_stays};
 use crate::version::{self, VERSION};
 use crate::{
@@ -69,7 +70,7 @@ impl State {
     /// True for a decommissioned node that is silent and has no replicas.
     fn has_left(&self, node: NodeId, now: Mono) -> bool {
         let holds = |entry: &Entry| entry.descriptor.replicas.iter().any(|replica| replica.node == node);
-        self.registry.duties().get(&node) == Some(&Duty::Leaves)
+        self.registry.modes().get(&node) == Some(&NodeMode::Decommissioning)
             && !self.registry.list(now).iter().any(|info| info.node == node && info.live)
             && !self.directory.entries().any(holds)
     }
@@ -78,13 +79,13 @@ impl State {
         version::check(build, self.version).map_err(|why| KvError::Refused { why })
     }
 
-    /// Calls `judge` with the inputs of a plan.
-    fn situation<T>(&self, shared: &Shared, judge: impl FnOnce(&Situation<'_>) -> T) -> T {
+    /// Calls `planner` with the inputs of a plan.
+    fn situation<T>(&self, shared: &Shared, planner: impl FnOnce(&Situation<'_>) -> T) -> T {
         let wishes = self.wishes.iter().map(|(range, (from, to, _))| (*range, (*from, *to))).collect();
         let pinned: BTreeSet<RangeId> = self.pinned.keys().copied().collect();
-        judge(&Situation {
+        planner(&Situation {
             nodes: &self.registry.list(shared.env.now()),
-            duties: &self.registry.duties(),
+            modes: &self.registry.modes(),
             localities: &self.registry.localities(),
             low_disks: &self.registry.low_disks(shared.env.now()).into_keys().collect(),
             unheard: &self.registry.unheard(),
@@ -95,7 +96,7 @@ impl State {
             wishes: &wishes,
             pinned: &pinned,
             // A new leader learns of some ranges later than of others.
-            may_balance: self.registry.has_heard_everybody(shared.env.now())
+            may_balance: self.registry.have_all_reported(shared.env.now())
                 && self.directory.entries().all(|entry| entry.leader.is_some()),
             limits: Limits {
                 load_margin: shared.env.knobs().range_load_max.get() / LOAD_MARGIN_DIVISOR,
@@ -127,23 +128,23 @@ impl Leading {
     pub fn load(term: u64, range: &dyn SystemRange, env: &Env, build: Versions) -> KvResult<Leading> {
         let corrupt =
             |error: codec::DecodeError| KvError::Corrupt { what: format!("the system range's registers: {error}") };
-        let ids = Ids::load(|kind| range.number(Ids::register(kind)))?;
+        let ids = Ids::load(|kind| range.number(Ids::metadata(kind)))?;
         let mut registry =
-            Registry::load(range.register(NODES)?, env.knobs().node_expiry, env.now()).map_err(corrupt)?;
-        if let Some(duties) = range.register(DUTIES)? {
-            registry.load_duties(duties).map_err(corrupt)?;
+            Registry::load(range.metadata(NODES)?, env.knobs().node_expiry, env.now()).map_err(corrupt)?;
+        if let Some(modes) = range.metadata(NODE_MODES)? {
+            registry.load_modes(modes).map_err(corrupt)?;
         }
-        if let Some(localities) = range.register(LOCALITIES)? {
+        if let Some(localities) = range.metadata(LOCALITIES)? {
             registry.load_localities(localities).map_err(corrupt)?;
         }
-        if let Some(given_up) = range.register(GIVEN_UP)? {
+        if let Some(given_up) = range.metadata(GIVEN_UP)? {
             registry.load_given_up(given_up).map_err(corrupt)?;
         }
         registry.give_up(range.given_up());
         let rules: Option<Vec<(Span, PlacementRules)>> =
-            range.register(RULES)?.map(codec::decode_record).transpose().map_err(corrupt)?;
+            range.metadata(RULES)?.map(codec::decode_record).transpose().map_err(corrupt)?;
         let mut directory = Directory::default();
-        for (_, descriptor) in range.registers(RANGES)? {
+        for (_, descriptor) in range.metadata_entries(RANGES)? {
             directory.load(descriptor).map_err(corrupt)?;
         }
         let version = match range.number(VERSION)? {
@@ -182,7 +183,7 @@ impl Leading {
                 Allocated::First(first) => return Ok(first),
                 Allocated::Exhausted { bound } => bound,
             };
-            shared.range.raise(self.term, Ids::register(kind), bound).await?;
+            shared.range.raise(self.term, Ids::metadata(kind), bound).await?;
             self.state.lock().ids.bound_persisted(kind, bound);
         }
     }
@@ -206,7 +207,7 @@ impl Leading {
     /// transfer.
     pub async fn settle_members(&self, shared: &Shared) -> KvResult<()> {
         self.persist_registry(shared).await?;
-        self.persist_duties(shared).await
+        self.persist_modes(shared).await
     }
 
     /// Persists the nodes that an offline recovery has excluded, for later leaders.
@@ -214,7 +215,7 @@ impl Leading {
         let cluster_version = shared.cluster_version()?;
         let given_up = self.state.lock().registry.encode_given_up(cluster_version);
         let Some(given_up) = given_up else { return Ok(()) };
-        if shared.range.register(GIVEN_UP)?.as_ref() == Some(&given_up) {
+        if shared.range.metadata(GIVEN_UP)?.as_ref() == Some(&given_up) {
             return Ok(());
         }
         shared.range.put(self.term, GIVEN_UP.into(), given_up).await?;
@@ -261,12 +262,12 @@ impl Leading {
                 state.registry.join(status.node, &founder(&status), now);
             }
             let news = state.registry.heartbeat(&status, now);
-            news.map(|news| (news.addresses || is_founder, news.duties))
+            news.map(|news| (news.addresses || is_founder, news.modes))
         };
-        let Some((addresses_are_news, duties_are_news)) = is_member else {
+        let Some((addresses_are_news, modes_changed)) = is_member else {
             return Err(not_a_member(status.node));
         };
-        if addresses_are_news || duties_are_news {
+        if addresses_are_news || modes_changed {
             self.settle_members(shared).await?;
         }
         let mut changed = Vec::new();
@@ -284,7 +285,7 @@ impl Leading {
             ClusterReply::Heartbeat {
                 nodes: state.registry.list(now),
                 sessions_over: state.registry.sessions_over(),
-                garbage_floor: state.registry.garbage_floor(Timestamp(wanted)),
+                gc_threshold: state.registry.gc_threshold(Timestamp(wanted)),
                 version,
             }
         };
@@ -331,7 +332,7 @@ impl Leading {
     }
 
     /// The missing split keys that would give each range the rules of only one table.
-    pub fn missing_cuts(&self) -> Vec<(RangeId, Key)> {
+    pub fn missing_splits(&self) -> Vec<(RangeId, Key)> {
         let state = self.state.lock();
         let borders = state.rules.iter().flat_map(|(span, _)| [&span.start, &span.end]);
         let uncut = |border: &Key| {
@@ -352,8 +353,8 @@ impl Leading {
         self.state.lock().situation(shared, lacking_voters)
     }
 
-    pub fn newly_dead(&self, last_numbers: &LastNumbers, now: Mono) -> Vec<NodeId> {
-        self.state.lock().registry.newly_dead(last_numbers, now)
+    pub fn newly_dead(&self, last_timestamps: &LastTimestamps, now: Mono) -> Vec<NodeId> {
+        self.state.lock().registry.newly_dead(last_timestamps, now)
     }
 
     pub fn bury(&self, dead: &[NodeId], before: Timestamp, now: Mono) {
@@ -372,11 +373,13 @@ impl Leading {
     /// Omits decommissioned nodes that are silent and have no replicas.
     pub fn survey(&self, now: Mono) -> Survey {
         let state = self.state.lock();
-        let duties = state.registry.duties();
+        let modes = state.registry.modes();
         let mut nodes = state.registry.list(now);
         let holds_something =
             |node| state.directory.entries().any(|entry| entry.descriptor.replicas.iter().any(|r| r.node == node));
-        nodes.retain(|info| info.live || duties.get(&info.node) != Some(&Duty::Leaves) || holds_something(info.node));
+        nodes.retain(|info| {
+            info.live || modes.get(&info.node) != Some(&NodeMode::Decommissioning) || holds_something(info.node)
+        });
         Survey { nodes, ranges: state.directory.survey() }
     }
 
@@ -389,52 +392,52 @@ impl Leading {
 
     // ---- what operators decide ----
 
-    pub async fn set_duty(&self, shared: &Shared, node: NodeId, duty: Duty) -> ClusterResponse {
+    pub async fn set_mode(&self, shared: &Shared, node: NodeId, mode: NodeMode) -> ClusterResponse {
         let is_news = {
             let mut state = self.state.lock();
             state.sessions.remove(&node);
-            state.registry.set_duty(node, duty)
+            state.registry.set_mode(node, mode)
         };
         let Some(is_news) = is_news else {
             return Err(KvError::Refused { why: format!("{node} is not a member of this cluster") });
         };
         if is_news {
-            tracing::info!(%node, ?duty, "an operator decided what a node does");
+            tracing::info!(%node, ?mode, "an operator decided what a node does");
         }
         // Also without a change, because an earlier attempt may have failed before its write.
-        self.persist_duties(shared).await?;
+        self.persist_modes(shared).await?;
         // Without a write, nothing has proven that no later leader has decided otherwise.
         shared.range.confirm(self.term).await?;
         shared.news.notify_one();
         Ok(ClusterReply::Done)
     }
 
-    pub fn duties(&self, shared: &Shared) -> Vec<DutyStatus> {
+    pub fn modes(&self, shared: &Shared) -> Vec<NodeModeStatus> {
         let state = self.state.lock();
-        let duties = state.registry.duties().into_iter();
-        let status = |(node, duty): (NodeId, Duty)| DutyStatus {
+        let modes = state.registry.modes().into_iter();
+        let status = |(node, mode): (NodeId, NodeMode)| NodeModeStatus {
             node,
-            duty,
+            mode,
             sessions: state.sessions.get(&node).copied(),
-            why_it_stays: match duty {
-                Duty::Leaves => state.situation(shared, |situation| why_it_stays(situation, node)),
-                Duty::Serves | Duty::Drains { .. } => None,
+            why_it_stays: match mode {
+                NodeMode::Decommissioning => state.situation(shared, |situation| why_it_stays(situation, node)),
+                NodeMode::Active | NodeMode::Draining { .. } => None,
             },
         };
-        duties.map(status).collect()
+        modes.map(status).collect()
     }
 
     /// The nodes that must reject new sessions.
     pub fn refusing(&self, now: Mono) -> Vec<NodeId> {
         let state = self.state.lock();
-        let duties = state.registry.duties();
+        let modes = state.registry.modes();
         state
             .registry
             .list(now)
             .iter()
             .filter(|info| info.live)
             .map(|info| info.node)
-            .filter(|node| duties.contains_key(node))
+            .filter(|node| modes.contains_key(node))
             .collect()
     }
 
@@ -451,11 +454,11 @@ impl Leading {
             let mut voters = entry.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
             voters.any(|replica| replica.node == node)
         };
-        let unknown = || KvError::Unavailable { range, why: "nobody is known to lead it".into() };
+        let unknown = || KvError::Unavailable { range, why: "its leader is unknown".into() };
         let (_, leader) = entry.leader.ok_or_else(unknown)?;
-        let duties = state.registry.duties();
+        let modes = state.registry.modes();
         let live = state.registry.list(now).into_iter().filter(|info| info.live).map(|info| info.node);
-        let in_use: BTreeSet<NodeId> = live.filter(|node| !duties.contains_key(node)).collect();
+        let in_use: BTreeSet<NodeId> = live.filter(|node| !modes.contains_key(node)).collect();
         let low_disks = state.registry.low_disks(now);
         let must_take_it = |node: NodeId| match in_use.contains(&node) {
             true if low_disks.contains_key(&node) => Err(refused(format!("the disk of {node} is nearly full"))),
@@ -550,31 +553,31 @@ impl Leading {
     }
 
     /// Writes a list to its metadata key, unless that is unchanged.
-    async fn keep<T: Wire>(&self, shared: &Shared, register: &str, list: fn(&State) -> Vec<T>) -> KvResult<()> {
+    async fn keep<T: Wire>(&self, shared: &Shared, metadata: &str, list: fn(&State) -> Vec<T>) -> KvResult<()> {
         let _one_at_a_time = self.changing.lock().await;
         let cluster_version = shared.cluster_version()?;
         let (record, is_empty) = {
             let list = list(&self.state.lock());
             (codec::encode_record(&list, cluster_version), list.is_empty())
         };
-        if shared.range.register(register)?.map_or(is_empty, |written| written == record) {
+        if shared.range.metadata(metadata)?.map_or(is_empty, |written| written == record) {
             return Ok(());
         }
-        shared.range.put(self.term, register.into(), record).await
+        shared.range.put(self.term, metadata.into(), record).await
     }
 
     async fn persist_registry(&self, shared: &Shared) -> KvResult<()> {
         let _one_at_a_time = self.changing.lock().await;
         let cluster_version = shared.cluster_version()?;
         let nodes = self.state.lock().registry.encode(cluster_version);
-        if shared.range.register(NODES)?.as_ref() == Some(&nodes) {
+        if shared.range.metadata(NODES)?.as_ref() == Some(&nodes) {
             return Ok(());
         }
         shared.range.put(self.term, NODES.into(), nodes).await
     }
 
-    async fn persist_duties(&self, shared: &Shared) -> KvResult<()> {
-        self.keep(shared, DUTIES, |state| state.registry.duties().into_iter().collect()).await
+    async fn persist_modes(&self, shared: &Shared) -> KvResult<()> {
+        self.keep(shared, NODE_MODES, |state| state.registry.modes().into_iter().collect()).await
     }
 
     async fn persist_gone(&self, shared: &Shared) -> KvResult<()> {
@@ -585,7 +588,7 @@ impl Leading {
         // Waits for a concurrent write of their old descriptors.
         let _one_at_a_time = self.changing.lock().await;
         for range in gone {
-            shared.range.put(self.term, Directory::register(range), Bytes::new()).await?;
+            shared.range.put(self.term, Directory::metadata(range), Bytes::new()).await?;
         }
         Ok(())
     }
@@ -599,7 +602,7 @@ impl Leading {
         let newest = changed.iter().filter_map(|descriptor| self.range(descriptor.id)).map(|entry| entry.descriptor);
         let cluster_version = shared.cluster_version()?;
         let put = |now: RangeDescriptor| {
-            shared.range.put(self.term, Directory::register(now.id), codec::encode_record(&now, cluster_version))
+            shared.range.put(self.term, Directory::metadata(now.id), codec::encode_record(&now, cluster_version))
         };
         // All in one round, because a heartbeat that waited for thousands of sequential writes would time out.
         futures::future::join_all(newest.map(put)).await.into_iter().collect()

@@ -60,11 +60,11 @@ impl<'a> Survey<'a> {
 
     fn move_by_preference(&self, entry: &'a Entry, from: NodeId) -> Option<Move<'a>> {
         let id = entry.descriptor.id;
-        if self.terrain.may_lead(id, from) {
+        if self.topology.may_lead(id, from) {
             return None;
         }
-        let to = self.successor(entry, from).filter(|to| self.takes_leaders(*to) && self.terrain.may_lead(id, *to))?;
-        let why = format!("its table prefers {}", self.terrain.rules(id)?.rules.leader_preference);
+        let to = self.successor(entry, from).filter(|to| self.takes_leaders(*to) && self.topology.may_lead(id, *to))?;
+        let why = format!("its table prefers {}", self.topology.rules(id)?.rules.leader_preference);
         Some(Move { entry, from, to, why })
     }
 
@@ -108,7 +108,7 @@ impl<'a> Survey<'a> {
 
     /// The nodes that can lead a range instead of `from`, and are at least as preferred.
     fn takers(&self, entry: &Entry, from: NodeId) -> impl Iterator<Item = NodeId> {
-        let is_preferred = |node: NodeId| self.terrain.may_lead(entry.descriptor.id, node);
+        let is_preferred = |node: NodeId| self.topology.may_lead(entry.descriptor.id, node);
         let able = entry.descriptor.replicas.iter().filter(|replica| self.can_lead(entry, replica));
         able.map(|replica| replica.node)
             .filter(move |to| *to != from && self.takes_leaders(*to) && (is_preferred(*to) || !is_preferred(from)))

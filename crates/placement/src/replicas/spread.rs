@@ -1,4 +1,4 @@
-//! Moves badly placed replicas (`terrain`), and then balances replicas by count and size.
+//! Moves badly placed replicas (`topology`), and then balances replicas by count and size.
 //!
 //! A balancing move never worsens a range's placement, and every other move improves it, so neither undoes the other.
 //! If localities have different node counts, the nodes of the small ones stay fuller.
@@ -16,7 +16,7 @@ use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
 use super::survey::{Seat, Survey, has_replica};
-use super::terrain::{Misfit, after_move};
+use super::topology::{Misfit, after_move};
 use super::{Action, Decision, leads_all};
 use crate::directory::Entry;
 
@@ -44,22 +44,22 @@ fn pairs(extremes: &[Extremes]) -> impl Iterator<Item = ((NodeId, Seat), (NodeId
 
 impl<'a> Survey<'a> {
     /// Balances only when no repair is needed and no badly placed replica can be moved.
-    pub(super) fn mend_and_spread(&mut self, busy: &mut BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
+    pub(super) fn repair_and_balance(&mut self, busy: &mut BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
         let is_repairing = decisions.iter().any(|decision| matches!(decision.action, Action::AddLearner { .. }));
         if is_repairing {
             return;
         }
         self.anticipate(busy);
         let before = decisions.len();
-        self.mend(busy, decisions);
+        self.repair(busy, decisions);
         if decisions.len() == before && self.is_uneven() {
             self.spread_replicas(busy, decisions);
         }
     }
 
     /// Starts moves of replicas that would be better placed elsewhere.
-    fn mend(&mut self, busy: &mut BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
-        if self.terrain.is_flat() {
+    fn repair(&mut self, busy: &mut BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
+        if self.topology.is_flat() {
             return;
         }
         let (mut settled, mut waiting) = (BTreeSet::new(), 0);
@@ -69,11 +69,11 @@ impl<'a> Survey<'a> {
                 continue;
             }
             let nodes = entry.descriptor.replicas.iter().map(|replica| replica.node);
-            let now = self.terrain.misfit(id, nodes.clone());
+            let now = self.topology.misfit(id, nodes.clone());
             if now == Misfit::default() {
                 continue;
             }
-            let arrangement = (now, self.terrain.arrangement(id, nodes));
+            let arrangement = (now, self.topology.arrangement(id, nodes));
             if settled.contains(&arrangement) {
                 continue;
             }
@@ -104,12 +104,12 @@ impl<'a> Survey<'a> {
         // Nodes of one locality with the same leader preference are interchangeable.
         let mut known: BTreeMap<_, Vec<(NodeId, Misfit)>> = BTreeMap::new();
         for (to, _) in self.free_nodes(entry).filter(|(_, seat)| seat.takes_replicas()) {
-            let judge = || {
+            let planner = || {
                 let nodes = replicas.iter().map(|replica| replica.node);
-                nodes.map(|from| (from, self.terrain.misfit(id, after_move(replicas, from, to)))).collect()
+                nodes.map(|from| (from, self.topology.misfit(id, after_move(replicas, from, to)))).collect()
             };
-            let alike = (self.terrain.place(to), self.terrain.may_lead(id, to));
-            for (from, after) in known.entry(alike).or_insert_with(judge).iter().copied() {
+            let alike = (self.topology.place(to), self.topology.may_lead(id, to));
+            for (from, after) in known.entry(alike).or_insert_with(planner).iter().copied() {
                 if after < best {
                     (best, moves) = (after, Vec::new());
                 }
@@ -194,7 +194,7 @@ impl<'a> Survey<'a> {
     fn extremes_by(&self, load: impl Fn(&Seat) -> u64) -> Extremes {
         let (mut fullest, mut emptiest) = (BTreeMap::new(), BTreeMap::new());
         for (node, seat) in self.seats.iter().filter(|(_, seat)| seat.is_in_use()).map(|(node, seat)| (*node, *seat)) {
-            let place = self.terrain.place(node);
+            let place = self.topology.place(node);
             let most = fullest.entry(place).or_insert((node, seat));
             if load(&seat) > load(&most.1) {
                 *most = (node, seat);
@@ -255,7 +255,7 @@ impl<'a> Survey<'a> {
                 return Some((entry, from, to));
             }
             // With uniform nodes there are at most two pairs, and the next move may change the gains.
-            if !self.terrain.is_flat() {
+            if !self.topology.is_flat() {
                 hopeless.insert((from, to));
             }
         }
@@ -263,11 +263,11 @@ impl<'a> Survey<'a> {
     }
 
     fn lies_no_worse(&self, entry: &Entry, from: NodeId, to: NodeId) -> bool {
-        if self.terrain.is_flat() {
+        if self.topology.is_flat() {
             return true;
         }
         let (id, replicas) = (entry.descriptor.id, &entry.descriptor.replicas);
-        let now = self.terrain.misfit(id, replicas.iter().map(|replica| replica.node));
-        self.terrain.misfit(id, after_move(replicas, from, to)) <= now
+        let now = self.topology.misfit(id, replicas.iter().map(|replica| replica.node));
+        self.topology.misfit(id, after_move(replicas, from, to)) <= now
     }
 }

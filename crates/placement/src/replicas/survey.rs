@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use keyspace::NodeId;
-use rpc::cluster::Duty;
+use rpc::cluster::NodeMode;
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
-use super::terrain::Terrain;
+use super::topology::Topology;
 use super::{Action, Situation};
 use crate::directory::Entry;
 
@@ -16,7 +16,7 @@ const BYTES_MIN: f64 = (64 << 20) as f64;
 
 pub(super) struct Survey<'a> {
     pub situation: &'a Situation<'a>,
-    pub terrain: Terrain<'a>,
+    pub topology: Topology<'a>,
     pub seats: BTreeMap<NodeId, Seat>,
     /// The count of members, live or not, that are not decommissioning.
     pub members_that_stay: usize,
@@ -35,8 +35,8 @@ pub(super) struct Seat {
     /// True if it has reported its replicas to this leader.
     pub has_reported: bool,
     /// Its disk is not nearly full.
-    pub has_room: bool,
-    pub duty: Duty,
+    pub has_space: bool,
+    pub mode: NodeMode,
     pub replicas: usize,
     pub bytes: u64,
     pub leaders: usize,
@@ -49,11 +49,11 @@ pub(super) struct Seat {
 impl Seat {
     /// True if it is live and neither draining nor decommissioning.
     pub fn is_in_use(&self) -> bool {
-        self.is_live && self.duty == Duty::Serves
+        self.is_live && self.mode == NodeMode::Active
     }
 
     pub fn takes_leaders(&self) -> bool {
-        self.is_in_use() && self.has_room
+        self.is_in_use() && self.has_space
     }
 
     /// A node that has not reported yet has no known locality either.
@@ -65,14 +65,14 @@ impl Seat {
 impl<'a> Survey<'a> {
     pub fn new(situation: &'a Situation<'a>) -> Survey<'a> {
         let seat = |node: &rpc::cluster::NodeInfo| {
-            let duty = situation.duties.get(&node.node).copied().unwrap_or(Duty::Serves);
+            let mode = situation.modes.get(&node.node).copied().unwrap_or(NodeMode::Active);
             let is_gone = Duration::from_millis(node.silent_ms) >= situation.repair_after;
             let seat = Seat {
                 is_live: node.live,
-                is_given_up: is_gone || duty == Duty::Leaves,
+                is_given_up: is_gone || mode == NodeMode::Decommissioning,
                 has_reported: !situation.unheard.contains(&node.node),
-                has_room: !situation.low_disks.contains(&node.node),
-                duty,
+                has_space: !situation.low_disks.contains(&node.node),
+                mode,
                 replicas: 0,
                 bytes: 0,
                 leaders: 0,
@@ -83,7 +83,7 @@ impl<'a> Survey<'a> {
         };
         let mut survey = Survey {
             situation,
-            terrain: Terrain::new(situation),
+            topology: Topology::new(situation),
             seats: situation.nodes.iter().map(seat).collect(),
             members_that_stay: 0,
             leader_moves_left: situation.limits.leader_moves,
@@ -91,7 +91,7 @@ impl<'a> Survey<'a> {
             replicas_mean: 0.0,
             bytes_mean: 0.0,
         };
-        survey.members_that_stay = survey.seats.values().filter(|seat| seat.duty != Duty::Leaves).count();
+        survey.members_that_stay = survey.seats.values().filter(|seat| seat.mode != NodeMode::Decommissioning).count();
         survey.count();
         survey
     }
@@ -154,8 +154,8 @@ impl<'a> Survey<'a> {
 
     // ---- of a node ----
 
-    pub fn duty(&self, node: NodeId) -> Duty {
-        self.seats.get(&node).map_or(Duty::Serves, |seat| seat.duty)
+    pub fn mode(&self, node: NodeId) -> NodeMode {
+        self.seats.get(&node).map_or(NodeMode::Active, |seat| seat.mode)
     }
 
     pub fn is_live(&self, node: NodeId) -> bool {
@@ -177,8 +177,8 @@ impl<'a> Survey<'a> {
     }
 
     pub fn why_given_up(&self, node: NodeId) -> String {
-        match self.duty(node) {
-            Duty::Leaves => format!("{node} is taken out of use"),
+        match self.mode(node) {
+            NodeMode::Decommissioning => format!("{node} is taken out of use"),
             _ => format!("{node} is gone"),
         }
     }
@@ -225,7 +225,7 @@ impl<'a> Survey<'a> {
     pub fn free_nodes(&self, entry: &Entry) -> impl Iterator<Item = (NodeId, &Seat)> {
         let with_room = self.seats.iter().filter(|(_, seat)| seat.takes_leaders()).map(|(node, seat)| (*node, seat));
         with_room
-            .filter(move |(node, _)| !has_replica(entry, *node) && self.terrain.may_hold(entry.descriptor.id, *node))
+            .filter(move |(node, _)| !has_replica(entry, *node) && self.topology.may_hold(entry.descriptor.id, *node))
     }
 
     /// The node for one more replica: the emptiest of those that give the best placement. If it accepts none now, the
@@ -234,8 +234,8 @@ impl<'a> Survey<'a> {
         let range = entry.descriptor.id;
         let others = entry.descriptor.replicas.iter().map(|replica| replica.node);
         let stay: Vec<NodeId> =
-            others.filter(|node| !self.is_given_up(*node) && self.terrain.may_hold(range, *node)).collect();
-        let with = |node: NodeId| (self.terrain.misfit(range, stay.iter().copied().chain([node])), node);
+            others.filter(|node| !self.is_given_up(*node) && self.topology.may_hold(range, *node)).collect();
+        let with = |node: NodeId| (self.topology.misfit(range, stay.iter().copied().chain([node])), node);
         let free = self.free_nodes(entry).filter(|(_, seat)| seat.takes_replicas());
         let free: Vec<_> = free.map(|(node, _)| with(node)).collect();
         let best = free.iter().map(|(misfit, _)| *misfit).min()?;
@@ -248,9 +248,9 @@ impl<'a> Survey<'a> {
     pub fn successor(&self, entry: &Entry, leader: NodeId) -> Option<NodeId> {
         let others = entry.descriptor.replicas.iter().filter(|replica| replica.node != leader);
         let willing = others.filter(|replica| self.can_lead(entry, replica)).map(|replica| replica.node);
-        let gives_up_too = self.duty(leader) != Duty::Serves;
+        let gives_up_too = self.mode(leader) != NodeMode::Active;
         let willing = willing.filter(|node| self.is_in_use(*node) || !gives_up_too);
-        let is_preferred = |node: NodeId| self.terrain.may_lead(entry.descriptor.id, node);
+        let is_preferred = |node: NodeId| self.topology.may_lead(entry.descriptor.id, node);
         let is_last_resort = |node: NodeId| (!self.is_in_use(node), !self.takes_leaders(node));
         willing.min_by_key(|node| (is_last_resort(*node), !is_preferred(*node), self.seats[node].leaders, *node))
     }

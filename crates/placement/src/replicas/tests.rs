@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use env::Mono;
 use keyspace::{Epoch, Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, Span};
-use rpc::cluster::{Duty, NodeInfo, ReplicaStatus};
+use rpc::cluster::{NodeInfo, NodeMode, ReplicaStatus};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
 use super::{Action, Decision, Limits, Situation, lacking_voters, plan, violations, why_it_stays};
@@ -16,7 +16,7 @@ const MIB: u64 = 1 << 20;
 
 struct Cluster {
     nodes: Vec<NodeInfo>,
-    duties: BTreeMap<NodeId, Duty>,
+    modes: BTreeMap<NodeId, NodeMode>,
     localities: BTreeMap<NodeId, Locality>,
     unheard: BTreeSet<NodeId>,
     low_disks: BTreeSet<NodeId>,
@@ -51,7 +51,7 @@ impl Cluster {
     fn empty(nodes: u64) -> Cluster {
         let mut cluster = Cluster {
             nodes: Vec::new(),
-            duties: BTreeMap::new(),
+            modes: BTreeMap::new(),
             localities: BTreeMap::new(),
             unheard: BTreeSet::new(),
             low_disks: BTreeSet::new(),
@@ -178,7 +178,7 @@ impl Cluster {
     fn situation(&self) -> Situation<'_> {
         Situation {
             nodes: &self.nodes,
-            duties: &self.duties,
+            modes: &self.modes,
             localities: &self.localities,
             unheard: &self.unheard,
             low_disks: &self.low_disks,
@@ -369,7 +369,7 @@ fn a_range_lacks_voters_until_it_is_whole() {
     let damaged = cluster.ranges[0].descriptor.replicas.iter().find(|replica| replica.node.0 == 3).unwrap().replica;
     cluster.directory.note_damaged(RangeId(1), damaged);
     assert_eq!(lacking(&cluster), [(RangeId(1), 1)]);
-    cluster.duties.insert(NodeId(3), Duty::Leaves);
+    cluster.modes.insert(NodeId(3), NodeMode::Decommissioning);
     cluster.settle();
     assert_eq!(lacking(&cluster), [(RangeId(1), 1)], "two are left, and no node for the third");
     cluster.grow(1);
@@ -392,7 +392,7 @@ fn the_system_range_has_five_replicas_where_there_are_five_nodes() {
     cluster.silence(5, REPAIR);
     assert!(!cluster.settle().iter().any(|done| done.starts_with("r1:")), "nobody else can take it: it may come back");
     // After decommissioning, the range goes back to three voters in one step.
-    cluster.duties.insert(NodeId(5), Duty::Leaves);
+    cluster.modes.insert(NodeId(5), NodeMode::Decommissioning);
     let done = cluster.settle();
     assert_eq!(cluster.ranges.iter().map(Range::voters).collect::<Vec<_>>(), [3, 3], "{done:?}");
     assert!(!cluster.holds(5));
@@ -425,11 +425,11 @@ fn a_node_that_joins_gets_its_share_and_one_that_leaves_gives_it_back() {
     let learners = moves.iter().filter(|done| done.contains("a learner on")).count();
     assert!(learners <= 52, "{learners}");
 
-    cluster.duties.insert(NodeId(4), Duty::Leaves);
+    cluster.modes.insert(NodeId(4), NodeMode::Decommissioning);
     cluster.settle();
     assert!(!cluster.holds(4));
     assert_eq!(why_it_stays(&cluster.situation(), NodeId(4)), None);
-    cluster.duties.insert(NodeId(5), Duty::Leaves);
+    cluster.modes.insert(NodeId(5), NodeMode::Decommissioning);
     cluster.settle();
     let loads = cluster.loads();
     assert_eq!((loads[3][1], loads[4][1]), (0, 0));
@@ -438,7 +438,7 @@ fn a_node_that_joins_gets_its_share_and_one_that_leaves_gives_it_back() {
         "{loads:?}"
     );
 
-    cluster.duties.insert(NodeId(3), Duty::Leaves);
+    cluster.modes.insert(NodeId(3), NodeMode::Decommissioning);
     cluster.settle();
     assert!(
         cluster.ranges.iter().all(|range| range.voters() == 3),
@@ -452,14 +452,14 @@ fn a_node_that_joins_gets_its_share_and_one_that_leaves_gives_it_back() {
 fn a_drained_node_leads_nothing_and_keeps_its_replicas() {
     let mut cluster = Cluster::new(3, 12);
     cluster.settle();
-    cluster.duties.insert(NodeId(1), Duty::Drains { life: Default::default() });
+    cluster.modes.insert(NodeId(1), NodeMode::Draining { life: Default::default() });
     let done = cluster.settle();
     assert!(done.iter().all(|done| done.contains("led from")), "{done:?}");
     assert!(done[0].ends_with("because n1 is being drained"), "{done:?}");
     let loads = cluster.loads();
     assert_eq!(loads.iter().map(|[leaders, ..]| *leaders).collect::<Vec<_>>(), [0, 6, 6]);
     assert!(loads.iter().all(|[_, replicas, _]| *replicas == 12));
-    cluster.duties.clear();
+    cluster.modes.clear();
     cluster.settle();
     let leaders: Vec<u64> = cluster.loads().iter().map(|[leaders, ..]| *leaders).collect();
     assert!(leaders.iter().all(|leaders| (3..=5).contains(leaders)), "{leaders:?}");
@@ -562,7 +562,7 @@ fn nobody_is_replaced_for_balance_while_another_voter_lags() {
 fn the_only_voter_leaves_when_another_has_its_log() {
     let mut cluster = Cluster::new(2, 1);
     cluster.settle();
-    cluster.duties.insert(NodeId(1), Duty::Leaves);
+    cluster.modes.insert(NodeId(1), NodeMode::Decommissioning);
     let done = cluster.settle();
     assert_eq!(
         cluster.loads().iter().map(|[leaders, replicas, _]| (*leaders, *replicas)).collect::<Vec<_>>(),
@@ -577,7 +577,7 @@ fn all_holders_of_a_range_may_leave() {
     cluster.settle();
     cluster.grow(3);
     for node in 1..=3 {
-        cluster.duties.insert(NodeId(node), Duty::Leaves);
+        cluster.modes.insert(NodeId(node), NodeMode::Decommissioning);
     }
     cluster.settle();
     assert!((1..=3).all(|node| !cluster.holds(node)), "{:?}", cluster.loads());
@@ -661,7 +661,7 @@ fn two_replicas_are_in_one_zone_only_where_there_is_no_other_choice() {
     cluster.grow_at("zone=b", 1);
     assert!(cluster.settle().is_empty(), "it would be in two zones as before");
     cluster.grow_at("zone=c", 1);
-    cluster.duties.insert(NodeId(4), Duty::Leaves);
+    cluster.modes.insert(NodeId(4), NodeMode::Decommissioning);
     assert_eq!(
         cluster.settle(),
         [
@@ -734,13 +734,13 @@ fn rules_of_tables_are_met_or_said_to_be_broken() {
             "r4: only 4 live nodes, and 5 replicas are wanted",
         ]
     );
-    cluster.duties.insert(NodeId(3), Duty::Leaves);
+    cluster.modes.insert(NodeId(3), NodeMode::Decommissioning);
     cluster.settle();
     assert_eq!(
         why_it_stays(&cluster.situation(), NodeId(3)).unwrap(),
         "no other live node that matches region=eu can take a replica of r2: start one more"
     );
-    cluster.duties.clear();
+    cluster.modes.clear();
 
     cluster.grow_at("region=eu,zone=c", 1);
     cluster.settle();

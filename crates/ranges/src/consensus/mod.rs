@@ -148,7 +148,7 @@ pub struct Output {
     pub outgoing: Vec<Outgoing>,
     /// Set to the term if `messages` contains a TimeoutNow. The leader must give up its lease for the rest of that term
     /// before it sends them (protocol.md, rule 25).
-    pub hands_over: Option<u64>,
+    pub transfers_in: Option<u64>,
 }
 
 /// Raft's timing parameters.
@@ -161,7 +161,7 @@ pub struct Timing {
 }
 
 /// Returns a random integer in `0..bound`.
-pub type Draw<'a> = &'a mut dyn FnMut(u64) -> u64;
+pub type RandomBelow<'a> = &'a mut dyn FnMut(u64) -> u64;
 
 pub struct Consensus {
     raft: RawNode<LogStorage>,
@@ -222,7 +222,7 @@ impl Consensus {
         applied: u64,
         timing: Timing,
         now: Mono,
-        draw: Draw<'_>,
+        draw: RandomBelow<'_>,
     ) -> Result<Consensus, Defect> {
         let (first, last) = (log.first_index(), log.last_index());
         let hard_state = match log.hard_state() {
@@ -321,7 +321,7 @@ impl Consensus {
     }
 
     /// Advances the logical clock by one tick.
-    pub fn tick(&mut self, now: Mono, draw: Draw<'_>) -> Result<(), Defect> {
+    pub fn tick(&mut self, now: Mono, draw: RandomBelow<'_>) -> Result<(), Defect> {
         let raft = &mut self.raft;
         guarded(|| raft.tick())?;
         let elapsed = self.raft.raft.election_elapsed;
@@ -410,7 +410,7 @@ impl Consensus {
 
     /// Handles the loss of the leader while asleep. The replica campaigns within an election timeout, and the other
     /// sleepers can vote at once.
-    pub fn miss_leader(&mut self, draw: Draw<'_>) {
+    pub fn miss_leader(&mut self, draw: RandomBelow<'_>) {
         // If the leader is back, its first heartbeat arrives in time.
         let election = self.timing.election_ticks;
         self.election_timeout = election + 2 * self.timing.heartbeat_ticks + draw(election);
@@ -573,9 +573,9 @@ impl Consensus {
         output.after_sync = ready.take_persisted_messages();
         let well_placed = output.messages.iter().chain(&output.after_sync).all(is_contiguous);
         assert!(well_placed, "entries are sent with the place that they follow");
-        let is_hand_over = |message: &&Message| message.msg_type() == MessageType::MsgTimeoutNow;
-        output.hands_over =
-            output.messages.iter().chain(&output.after_sync).find(is_hand_over).map(|message| message.term);
+        let is_leader_transfer = |message: &&Message| message.msg_type() == MessageType::MsgTimeoutNow;
+        output.transfers_in =
+            output.messages.iter().chain(&output.after_sync).find(is_leader_transfer).map(|message| message.term);
         if env::sabotage("answer_before_sync") {
             output.messages.append(&mut output.after_sync);
         }
@@ -606,7 +606,7 @@ impl Consensus {
     }
 
     /// True if the current membership would survive a crash. If not, the next poll makes it durable.
-    pub fn knows_members_for_good(&mut self) -> bool {
+    pub fn is_membership_durable(&mut self) -> bool {
         let knows = self.known.kept >= self.known.members_since;
         self.known.is_due |= !knows;
         knows
@@ -707,7 +707,7 @@ impl Consensus {
 
     /// True if this replica hears from no leader and cannot campaign. Raft never clears the last leader of such a
     /// replica.
-    pub fn only_listens_in_vain(&self) -> bool {
+    pub fn is_orphaned_learner(&self) -> bool {
         let raft = &self.raft.raft;
         let is_forsaken = raft.leader_id == raft::INVALID_ID || raft.election_elapsed as u64 > self.election_timeout;
         !raft.promotable() && is_forsaken
@@ -751,7 +751,7 @@ impl Consensus {
         Standing { role, term: raft.term, leader }
     }
 
-    fn draw_timeout(&mut self, draw: Draw<'_>) {
+    fn draw_timeout(&mut self, draw: RandomBelow<'_>) {
         self.election_timeout = self.timing.election_ticks + draw(self.timing.election_ticks);
     }
 }

@@ -84,7 +84,7 @@ impl Story {
             let leader = standing.leader.map_or("nobody".to_owned(), |leader| leader.0.to_string());
             writeln!(out, "{id}: {:?} in term {}, leader {leader}", standing.role, standing.term)?;
         }
-        if let Some(term) = output.hands_over {
+        if let Some(term) = output.transfers_in {
             writeln!(out, "{id}: has no lease in term {term} any more")?;
         }
         for context in &output.reads {

@@ -32,10 +32,10 @@ pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<Ad
             Ok(AdminReply::Measured { bytes, versions, middle })
         }
         AdminRequest::Checksum => checksum(request),
-        AdminRequest::Clear { span, floor } => clear::clear(request, &span, floor).await,
+        AdminRequest::Clear { span, threshold } => clear::clear(request, &span, threshold).await,
         AdminRequest::Comparison { id } => match request.replica.checksum.of(id) {
             Some(Checksum::Is(hash)) => Ok(AdminReply::Comparison { hash: Some(hash) }),
-            Some(Checksum::UnderWay) if request.replica.defect().is_none() => Ok(AdminReply::Comparison { hash: None }),
+            Some(Checksum::Running) if request.replica.defect().is_none() => Ok(AdminReply::Comparison { hash: None }),
             _ => Err(refused(request, "it takes no part in the comparison")),
         },
         AdminRequest::Condemn { replica, why } => {
@@ -166,8 +166,8 @@ fn checksum(request: &Evaluation<'_>) -> KvResult<AdminReply> {
     let snapshot = request.shared.engine.snapshot();
     let applied = state::applied(&*snapshot, request.replica.range).map_err(engine_error)?;
     let span = request.replica.descriptor().span.clone();
-    let floor = request.replica.garbage_floor();
-    let hash = mvcc::checksum(&*snapshot, &span, floor).map_err(engine_error)?;
+    let threshold = request.replica.gc_threshold();
+    let hash = mvcc::checksum(&*snapshot, &span, threshold).map_err(engine_error)?;
     Ok(AdminReply::Checksum { applied: applied.index, hash })
 }
 

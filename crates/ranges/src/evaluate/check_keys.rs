@@ -18,26 +18,26 @@ pub async fn check_keys(request: &Evaluation<'_>, check: CheckKeysRequest) -> Kv
     loop {
         let ticket = request.admit().await?;
         request.check_keys_inside(&check.keys)?;
-        let mut answer = CheckKeysReply::AllPresent;
+        let mut response = CheckKeysReply::AllPresent;
         for key in &check.keys {
             match check_key(request, &check, key).await? {
                 CheckKeysReply::AllPresent => {}
                 committed @ CheckKeysReply::Committed { .. } => {
-                    answer = committed;
+                    response = committed;
                     break;
                 }
                 absent @ CheckKeysReply::Absent { .. } => {
-                    answer = absent;
+                    response = absent;
                     break;
                 }
             }
         }
         if request.confirm(&ticket).await {
             // A version that is found is reliable. One that is not found may have been garbage-collected.
-            if matches!(answer, CheckKeysReply::Absent { .. }) {
-                request.replica.check_floor(check.txn.start())?;
+            if matches!(response, CheckKeysReply::Absent { .. }) {
+                request.replica.check_gc_threshold(check.txn.start())?;
             }
-            return Ok(answer);
+            return Ok(response);
         }
     }
 }
@@ -50,7 +50,7 @@ async fn check_key(request: &Evaluation<'_>, check: &CheckKeysRequest, key: &Key
         let fence = Read { at: Timestamp(check.at.0.saturating_add(1)), reader: None };
         request.replica.cache.raise_point(key, fence);
     }
-    while let Some(waiting) = request.replica.announcements.active(key) {
+    while let Some(waiting) = request.replica.in_flight.active(key) {
         request.await_writer(waiting).await;
     }
     if let Some(found) = look(request, check, key)? {

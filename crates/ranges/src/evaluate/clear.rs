@@ -1,11 +1,9 @@
 //! Clearing an unreachable span: a dropped table or index, or the rows of a failed commit (rule 35).
 //!
 //! ```text
-//!   the floor is raised     who began at or below it is refused when he writes, by every later leader, too
-//!   writers are waited for  who was announced before he could see the floor; and every intent is resolved,
-//!                           or else it would become a version behind our back
-//!   versions are removed    by name and through the log, like garbage: an entry that meets a split, or another
-//!                           leader, is a no-op, and whoever asked asks again
+//!   raise the GC threshold   every leader then rejects writes of transactions that began at or below it
+//!   wait for writers         those that are already in flight, and all intents, which could still become versions
+//!   remove versions          through the log, like garbage; after a split or a leader change the caller retries
 //! ```
 //!
 //! Each request clears one command's worth, so the caller sets the pace. It keeps no state, and finds the remaining
@@ -16,16 +14,16 @@ use rpc::KvResult;
 use rpc::range::AdminReply;
 use storage::Snapshot;
 
-use super::garbage::{VERSIONS_PER_COMMAND, raise_floor, remove};
-use super::{Evaluation, Obstacle, Patience, recovery};
+use super::garbage::{VERSIONS_PER_COMMAND, raise_gc_threshold, remove};
+use super::{Evaluation, Obstacle, WaitPolicy, recovery};
 
-pub async fn clear(request: &Evaluation<'_>, span: &Span, floor: Timestamp) -> KvResult<AdminReply> {
+pub async fn clear(request: &Evaluation<'_>, span: &Span, threshold: Timestamp) -> KvResult<AdminReply> {
     let ticket = request.admit().await?;
     let span = span.intersection(&request.replica.descriptor().span);
     if span.is_empty() {
         return Err(request.stale_epoch());
     }
-    raise_floor(request, &ticket, floor).await?;
+    raise_gc_threshold(request, &ticket, threshold).await?;
     wait_for_writers(request, &span).await?;
     let within = span.clone();
     let search = move |engine: &dyn Snapshot| mvcc::clear_versions(engine, &within, VERSIONS_PER_COMMAND);
@@ -46,10 +44,10 @@ pub async fn clear(request: &Evaluation<'_>, span: &Span, floor: Timestamp) -> K
 async fn wait_for_writers(request: &Evaluation<'_>, span: &Span) -> KvResult<()> {
     while let Some(obstacle) = request.obstacle(span, Timestamp::MAX, None) {
         match obstacle {
-            Obstacle::Announced(waiting) => request.await_writer(waiting).await,
+            Obstacle::InFlightWrite(waiting) => request.await_writer(waiting).await,
             Obstacle::Intent { key, intent, until } => {
                 env::probe!("an_unreachable_span_had_intents");
-                recovery::settle(request, &key, &until, intent, None, Patience::None).await?;
+                recovery::settle(request, &key, &until, intent, None, WaitPolicy::None).await?;
             }
         }
     }

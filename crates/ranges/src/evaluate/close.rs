@@ -6,7 +6,7 @@ use keyspace::Timestamp;
 use rpc::range::{CloseRequest, RangeReply};
 use rpc::{KvError, KvResult};
 
-use super::lock::AT_ONCE;
+use super::lock::BRIEF_WAIT;
 use super::{Evaluation, Obstacle, engine_error};
 use crate::format::state;
 use crate::input::Input;
@@ -18,19 +18,19 @@ use crate::input::Input;
 pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<RangeReply> {
     let CloseRequest { at, further } = close;
     let (replica, env) = (&request.replica, &request.shared.env);
-    let until = env.now() + AT_ONCE;
+    let until = env.now() + BRIEF_WAIT;
     loop {
         let ticket = request.admit().await?;
         let span = replica.descriptor().span.clone();
-        let in_the_way = |at: Timestamp| request.obstacle(&span, at, None);
+        let conflicting = |at: Timestamp| request.obstacle(&span, at, None);
         // A transaction that is committing below the timestamp goes first and is not pushed.
-        if let Some(obstacle) = in_the_way(at) {
+        if let Some(obstacle) = conflicting(at) {
             wait_out(request, obstacle, until).await?;
             continue;
         }
-        let up_to = if in_the_way(further).is_none() { at.max(further) } else { at };
+        let up_to = if conflicting(further).is_none() { at.max(further) } else { at };
         replica.cache.raise_low_water(up_to);
-        if let Some(obstacle) = in_the_way(up_to) {
+        if let Some(obstacle) = conflicting(up_to) {
             wait_out(request, obstacle, until).await?;
             continue;
         }
@@ -51,6 +51,6 @@ async fn wait_out(request: &Evaluation<'_>, obstacle: Obstacle, until: Mono) -> 
 }
 
 fn not_now(request: &Evaluation<'_>) -> KvError {
-    let why = "a transaction is still committing at an old number".to_owned();
+    let why = "a transaction is still committing at an old timestamp".to_owned();
     KvError::Unavailable { range: request.replica.range, why }
 }

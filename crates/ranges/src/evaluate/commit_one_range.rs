@@ -6,7 +6,7 @@ use rpc::range::{CommitRequest, Writes};
 use rpc::{KvError, KvResult};
 use storage::Batch;
 
-use super::{Evaluation, Patience};
+use super::{Evaluation, WaitPolicy};
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
 
@@ -27,9 +27,9 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
         let ticket = request.admit().await?;
         request.check_mutations_inside(&writes)?;
         // It has no intents, so it may wait in lock queues as a statement does.
-        let cleared = match request.is_way_clear(&writes) {
+        let cleared = match request.try_without_locks(&writes) {
             Some(cleared) => Ok(cleared),
-            None => request.clear_the_way(&writes, Patience::Wait, &mut own).await,
+            None => request.acquire_write_locks(&writes, WaitPolicy::Wait, &mut own).await,
         };
         let cleared = match cleared {
             // The transaction has ended here, perhaps because it committed.
@@ -40,8 +40,8 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
             outcome => outcome?,
         };
         hesitate!(&request.shared.env, "hesitated_before_announcing", 0.004);
-        let announced = match request.announce(&writes, cleared).await {
-            Ok(Some(announced)) => announced,
+        let in_flight_write = match request.register_write(&writes, cleared).await {
+            Ok(Some(in_flight_write)) => in_flight_write,
             Ok(None) => continue,
             Err(KvError::TxnAborted) => return ended(request, &ticket, &writes).await,
             Err(error) => return Err(error),
@@ -56,7 +56,7 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
                 probe!("repeated_one_range_commit");
                 return Ok(at);
             }
-            Err(error) => return Err(request.refuse(announced, error)),
+            Err(error) => return Err(request.refuse(in_flight_write, error)),
         }
         drop(snapshot);
         let mut batch = Batch::new();
@@ -78,9 +78,9 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
             }
             continue;
         }
-        request.check_room(&writes.mutations)?;
+        request.check_disk_space(&writes.mutations)?;
         let ends = Some((request.replica.clone(), writes.txn));
-        let held = Held { announced: Some(announced), ends, ..Held::default() };
+        let held = Held { in_flight_write: Some(in_flight_write), ends, ..Held::default() };
         request.propose(&ticket, batch, held).await?;
         // Applying the entry has released all locks of the transaction.
         own.keep();
@@ -95,7 +95,7 @@ async fn ended(request: &Evaluation<'_>, ticket: &Ticket, writes: &Writes) -> Kv
     };
     if committed.is_none() {
         // The evidence of a commit may have been garbage-collected (rule 7).
-        request.replica.check_floor(writes.txn.start())?;
+        request.replica.check_gc_threshold(writes.txn.start())?;
     }
     match committed {
         Some(at) => Ok(at),

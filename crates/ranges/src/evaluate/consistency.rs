@@ -1,8 +1,7 @@
 //! Consistency checks, which compare the state of all replicas of a range.
 //!
 //! ```text
-//!   leader:  register "compared" = id  ──► log ──► every replica: a snapshot of its engine at this very entry,
-//!                                                   and beside its work a checksum of it
+//!   leader:  metadata "compared" = id ──► log ──► every replica checksums its state at this entry, in the background
 //!            Comparison { id } to each ◄── its checksum
 //!            Condemn to one that differs from a majority; several are removed through the log
 //! ```
@@ -24,7 +23,7 @@ use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply, RangeRequest, 
 use rpc::{KvError, KvResult, Request, Response};
 
 use super::Evaluation;
-use crate::format::command::{Body, RegisterChange};
+use crate::format::command::{Body, MetadataChange};
 use crate::input::Input;
 use crate::proposal::Held;
 use crate::replica::Replica;
@@ -32,7 +31,7 @@ use crate::replica::checksums::{COMPARED, Comparison};
 use crate::shared::Shared;
 
 /// How long a replica may take to compute its checksum.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// The consecutive polls that a replica may leave unanswered, which take a few seconds.
 const SILENCE_MAX: u32 = 10;
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -77,17 +76,17 @@ impl Checker<'_> {
         let ticket = request.admit().await?;
         let id = self.shared.env.random_u64();
         let value = Bytes::copy_from_slice(&id.to_be_bytes());
-        let body = Body::Register { name: Bytes::from_static(COMPARED), change: RegisterChange::Put(value) };
+        let body = Body::Metadata { name: Bytes::from_static(COMPARED), change: MetadataChange::Put(value) };
         let encoded = body.encode(ticket.term, ticket.epoch);
         request.send_proposal(&ticket, encoded, Held::default(), Input::Propose).await?;
         let replicas = request.replica.descriptor().replicas.clone();
         let ask = |replica: ReplicaDescriptor| async move { (replica, self.checksum_of(range, replica, id).await) };
-        let answers = join_all(replicas.into_iter().map(ask)).await;
-        let Some(comparison) = judge(&answers) else {
-            return Err(KvError::Corrupt { what: format!("{range} differs from replica to replica: {answers:?}") });
+        let responses = join_all(replicas.into_iter().map(ask)).await;
+        let Some(comparison) = classify(&responses) else {
+            return Err(KvError::Corrupt { what: format!("{range} differs from replica to replica: {responses:?}") });
         };
         let why = "its data differs from that of the other replicas";
-        for (replica, _) in answers.iter().filter(|(replica, _)| comparison.differ.contains(&replica.replica)) {
+        for (replica, _) in responses.iter().filter(|(replica, _)| comparison.differ.contains(&replica.replica)) {
             probe!("a_replica_differed");
             tracing::error!(%range, replica = %replica.replica, node = %replica.node, why, "a replica is damaged");
             if comparison.differ.len() == 1 {
@@ -96,7 +95,7 @@ impl Checker<'_> {
             }
         }
         if comparison.differ.len() > 1 {
-            self.remove_who_differs(&replica, &comparison).await?;
+            self.remove_divergent(&replica, &comparison).await?;
         }
         Ok(comparison)
     }
@@ -104,7 +103,7 @@ impl Checker<'_> {
     /// Removes several divergent replicas through the log, under a leader with the correct data. Quarantining them at
     /// once could lose the quorum: a learner inherits the damage of its snapshot's sender, and may have been promoted
     /// since the check.
-    async fn remove_who_differs(&self, replica: &Replica, found: &Comparison) -> KvResult<()> {
+    async fn remove_divergent(&self, replica: &Replica, found: &Comparison) -> KvResult<()> {
         let range = replica.range;
         for _ in 0..REMOVAL_TRIES {
             let descriptor = replica.descriptor();
@@ -131,7 +130,7 @@ impl Checker<'_> {
 
     async fn checksum_of(&self, range: RangeId, replica: ReplicaDescriptor, id: u64) -> Option<u64> {
         let env = &self.shared.env;
-        let deadline = env.now() + PATIENCE;
+        let deadline = env.now() + TIMEOUT;
         let (mut pause, mut silence) = (PAUSE_MIN, 0);
         while env.now() < deadline && silence < SILENCE_MAX {
             match self.ask_replica(range, replica, AdminRequest::Comparison { id }).await {
@@ -151,32 +150,32 @@ impl Checker<'_> {
         let request = RangeRequest { range, epoch, body: RangeBody::Admin(admin) };
         let unavailable = |why: String| KvError::Unavailable { range, why };
         let call = self.shared.network.call(to.node, Request::Range(request));
-        let answer = match self.shared.env.timeout(self.shared.env.knobs().rpc_timeout, call).await {
-            Some(Ok(Response::Range(answer))) => answer,
-            Some(Ok(Response::Cluster(_))) => Err(unavailable("an answer of another kind".to_owned())),
+        let response = match self.shared.env.timeout(self.shared.env.knobs().rpc_timeout, call).await {
+            Some(Ok(Response::Range(response))) => response,
+            Some(Ok(Response::Cluster(_))) => Err(unavailable("unexpected kind of response".to_owned())),
             Some(Err(error)) => Err(unavailable(error.to_string())),
             None => Err(unavailable(format!("{} did not answer in time", to.node))),
         };
-        match answer? {
+        match response? {
             RangeReply::Admin(reply) => Ok(reply),
-            other => Err(KvError::NotSupported { what: format!("an answer to another question: {other:?}") }),
+            other => Err(KvError::NotSupported { what: format!("unexpected response: {other:?}") }),
         }
     }
 }
 
 /// Classifies the replicas. `None` if they differ and no majority of the voters agrees.
-fn judge(answers: &[(ReplicaDescriptor, Option<u64>)]) -> Option<Comparison> {
-    let voters = || answers.iter().filter(|(replica, _)| replica.role == ReplicaRole::Voter);
+fn classify(responses: &[(ReplicaDescriptor, Option<u64>)]) -> Option<Comparison> {
+    let voters = || responses.iter().filter(|(replica, _)| replica.role == ReplicaRole::Voter);
     let count = |hash: u64| voters().filter(|(_, other)| *other == Some(hash)).count();
     let is_majority = |hash: &u64| count(*hash) * 2 > voters().count();
     let majority = voters().filter_map(|(_, hash)| *hash).find(is_majority);
-    let mut known = answers.iter().filter_map(|(_, hash)| *hash);
+    let mut known = responses.iter().filter_map(|(_, hash)| *hash);
     let first = known.next();
     if majority.is_none() && known.any(|hash| Some(hash) != first) {
         return None;
     }
     let mut comparison = Comparison::default();
-    for (replica, hash) in answers {
+    for (replica, hash) in responses {
         let list = match hash {
             None => &mut comparison.silent,
             Some(_) if majority.is_none() || *hash == majority || env::sabotage("keep_who_differs") => {
@@ -197,23 +196,23 @@ mod tests {
 
     #[test]
     fn a_majority_of_the_voters_is_right() {
-        let judge = |voters: &[Option<u64>], learner: Option<u64>| {
+        let classify = |voters: &[Option<u64>], learner: Option<u64>| {
             let describe = |(id, hash): (u64, Option<u64>), role| {
                 (ReplicaDescriptor { node: NodeId(id), replica: ReplicaId(id), role }, hash)
             };
-            let mut answers: Vec<_> =
+            let mut responses: Vec<_> =
                 (1..).zip(voters).map(|(id, hash)| describe((id, *hash), ReplicaRole::Voter)).collect();
-            answers.push(describe((9, learner), ReplicaRole::Learner));
-            judge(&answers).map(|found| {
+            responses.push(describe((9, learner), ReplicaRole::Learner));
+            classify(&responses).map(|found| {
                 let ids = |list: Vec<ReplicaId>| list.into_iter().map(|id| id.0).collect::<Vec<_>>();
                 (ids(found.agree), ids(found.differ), ids(found.silent))
             })
         };
-        assert_eq!(judge(&[Some(1), Some(1), Some(1)], Some(1)), Some((vec![1, 2, 3, 9], vec![], vec![])));
-        assert_eq!(judge(&[Some(1), Some(2), Some(1)], Some(3)), Some((vec![1, 3], vec![2, 9], vec![])));
-        assert_eq!(judge(&[Some(1), None, Some(1)], None), Some((vec![1, 3], vec![], vec![2, 9])));
-        assert_eq!(judge(&[Some(1), None, None], None), Some((vec![1], vec![], vec![2, 3, 9])));
-        assert_eq!(judge(&[Some(1), None, Some(2)], None), None, "nobody knows who is right");
-        assert_eq!(judge(&[Some(1), None, None], Some(2)), None);
+        assert_eq!(classify(&[Some(1), Some(1), Some(1)], Some(1)), Some((vec![1, 2, 3, 9], vec![], vec![])));
+        assert_eq!(classify(&[Some(1), Some(2), Some(1)], Some(3)), Some((vec![1, 3], vec![2, 9], vec![])));
+        assert_eq!(classify(&[Some(1), None, Some(1)], None), Some((vec![1, 3], vec![], vec![2, 9])));
+        assert_eq!(classify(&[Some(1), None, None], None), Some((vec![1], vec![], vec![2, 3, 9])));
+        assert_eq!(classify(&[Some(1), None, Some(2)], None), None, "nobody knows who is right");
+        assert_eq!(classify(&[Some(1), None, None], Some(2)), None);
     }
 }

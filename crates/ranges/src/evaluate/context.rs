@@ -32,14 +32,14 @@ pub struct Evaluation<'a> {
 /// A conflicting write that a read must wait for.
 pub enum Obstacle {
     /// An in-flight write that may commit at or below the read timestamp.
-    Announced(Waiting),
+    InFlightWrite(Waiting),
     /// Another transaction's intent. The request will read the keys up to `until`.
     Intent { key: Key, intent: IntentHead, until: Key },
 }
 
 /// Which transactions a request may wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Patience {
+pub enum WaitPolicy {
     /// Any, without a time limit. Deadlocks are detected.
     Wait,
     /// Only younger ones, in the commit phase (rule 10).
@@ -155,17 +155,17 @@ impl<'a> Evaluation<'a> {
         besides: &[TxnId],
     ) -> Option<Obstacle> {
         let now = || self.shared.env.now();
-        let announced = match span.as_point() {
-            Some(key) => self.replica.announcements.below(key, at, reader, now),
-            None => self.replica.announcements.below_in(span, at, reader, now),
+        let in_flight_write = match span.as_point() {
+            Some(key) => self.replica.in_flight.below(key, at, reader, now),
+            None => self.replica.in_flight.below_in(span, at, reader, now),
         };
-        announced.map(Obstacle::Announced).or_else(|| self.foreign_intent_in(span, at, reader, besides))
+        in_flight_write.map(Obstacle::InFlightWrite).or_else(|| self.foreign_intent_in(span, at, reader, besides))
     }
 
     /// Like [`Evaluation::obstacle`], for a refresh.
     pub fn obstacle_to_refresh(&self, span: &Span, at: Timestamp, txn: TxnId) -> Option<Obstacle> {
-        let announced = self.replica.announcements.below_refresh(span, at, txn, || self.shared.env.now());
-        announced.map(Obstacle::Announced).or_else(|| self.foreign_intent_in(span, at, Some(txn), &[]))
+        let in_flight_write = self.replica.in_flight.below_refresh(span, at, txn, || self.shared.env.now());
+        in_flight_write.map(Obstacle::InFlightWrite).or_else(|| self.foreign_intent_in(span, at, Some(txn), &[]))
     }
 
     fn foreign_intent_in(
@@ -200,8 +200,8 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Rejects the write if disks are too full. It is checked last, so that the retry of a completed write succeeds.
-    pub fn check_room(&self, mutations: &[Mutation]) -> KvResult<()> {
-        match self.shared.room.refusal(&self.replica.descriptor()) {
+    pub fn check_disk_space(&self, mutations: &[Mutation]) -> KvResult<()> {
+        match self.shared.disk_space.refusal(&self.replica.descriptor()) {
             Some(why) if mutations.iter().any(|mutation| mutation.value.is_some()) => Err(KvError::DiskFull { why }),
             _ => Ok(()),
         }
@@ -213,7 +213,7 @@ impl<'a> Evaluation<'a> {
     pub async fn propose(&self, ticket: &Ticket, writes: Batch, held: Held) -> KvResult<()> {
         let mut held = held;
         if env::sabotage("withdraw_before_applied") {
-            drop(held.announced.take());
+            drop(held.in_flight_write.take());
         }
         hesitate!(&self.shared.env, "hesitated_before_proposing", 0.002);
         let rows = mvcc::written_rows(&writes);

@@ -19,7 +19,7 @@ use crate::format::state::{self, Identity};
 use crate::replica::Replica;
 
 /// How long a read waits for its timestamp to be closed.
-const PATIENCE: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause after a failed request to close a timestamp.
 const REST: Duration = Duration::from_secs(3);
 
@@ -36,7 +36,7 @@ pub async fn read(request: &Evaluation<'_>, follower_read: FollowerReadRequest) 
     }
     let epoch = replica.descriptor().epoch;
     if !is_closed(replica, read.at, epoch) {
-        let closed = request.shared.env.timeout(PATIENCE, close(request, epoch, read.at, further)).await;
+        let closed = request.shared.env.timeout(TIMEOUT, close(request, epoch, read.at, further)).await;
         if !matches!(closed, Some(Ok(()))) {
             probe!("a_follower_could_not_answer");
             return Err(replica.not_leader());
@@ -45,7 +45,7 @@ pub async fn read(request: &Evaluation<'_>, follower_read: FollowerReadRequest) 
     let snapshot = request.shared.engine.snapshot();
     check_state(replica, &read, &*snapshot)?;
     let reply = read::read_final(request, &read, &*snapshot)?;
-    replica.check_floor(read.at)?;
+    replica.check_gc_threshold(read.at)?;
     probe!("a_follower_answered");
     request.shared.metrics.follower_reads.inc();
     Ok(reply)
@@ -69,8 +69,8 @@ async fn close(request: &Evaluation<'_>, epoch: Epoch, at: Timestamp, further: T
     *not_before = env.now() + REST;
     let body = RangeBody::Close(CloseRequest { at, further });
     let question = Request::Range(RangeRequest { range: replica.range, epoch, body });
-    let answer = request.shared.network.call(leader, question).await;
-    let Ok(Response::Range(Ok(RangeReply::Closed { at, index }))) = answer else { return Err(replica.not_leader()) };
+    let response = request.shared.network.call(leader, question).await;
+    let Ok(Response::Range(Ok(RangeReply::Closed { at, index }))) = response else { return Err(replica.not_leader()) };
     replica.until_applied(index).await;
     replica.closed.learn(at, epoch.span);
     *not_before = Mono::default();
@@ -89,7 +89,7 @@ fn check_state(replica: &Replica, read: &ReadRequest, snapshot: &dyn Snapshot) -
             && read.reads.iter().all(|op| is_within(op, &descriptor.span))
     };
     let identity = state::identity(snapshot, replica.range).map_err(engine_error)?.filter(is_fit);
-    let Some(Identity { garbage_floor: floor, .. }) = identity else { return Err(replica.not_leader()) };
+    let Some(Identity { gc_threshold: threshold, .. }) = identity else { return Err(replica.not_leader()) };
     // A raft snapshot brings its own GC threshold, which reaches memory slightly later.
-    if read.at <= floor { Err(KvError::BelowGarbageFloor { at: read.at, floor }) } else { Ok(()) }
+    if read.at <= threshold { Err(KvError::BelowGcThreshold { at: read.at, threshold }) } else { Ok(()) }
 }

@@ -28,50 +28,50 @@ pub struct Collected {
     pub records: u64,
 }
 
-/// The lowest GC threshold at which the range has garbage, or `floor` if it has some now. It writes nothing, so a
+/// The lowest GC threshold at which the range has garbage, or `threshold` if it has some now. It writes nothing, so a
 /// sleeping range stays asleep.
-pub async fn next_garbage(request: &Evaluation<'_>, floor: Timestamp) -> KvResult<Timestamp> {
+pub async fn next_garbage(request: &Evaluation<'_>, threshold: Timestamp) -> KvResult<Timestamp> {
     let span = request.replica.descriptor().span.clone();
     let (mut next, mut left) = (Timestamp::MAX, Some(span.clone()));
     while let Some(todo) = left {
         let snapshot = request.shared.engine.snapshot();
-        let search = move || mvcc::collect_versions(&*snapshot, &todo, floor, 1, VISITED_PER_COMMAND);
+        let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, 1, VISITED_PER_COMMAND);
         let found = request.shared.env.blocking(search).await.map_err(engine_error)?;
         if found.versions > 0 {
-            return Ok(floor);
+            return Ok(threshold);
         }
-        next = found.next_floor.map_or(next, |at| next.min(at));
+        next = found.next_threshold.map_or(next, |at| next.min(at));
         left = found.resume;
     }
     let mut from = Some(span.start.to_vec());
     while let Some(start) = from {
         let snapshot = request.shared.engine.snapshot();
-        let found = mvcc::collect_records(&*snapshot, &span, &start, floor, RECORDS_PER_COMMAND);
+        let found = mvcc::collect_records(&*snapshot, &span, &start, threshold, RECORDS_PER_COMMAND);
         let found = found.map_err(engine_error)?;
         if !found.batch.is_empty() {
-            return Ok(floor);
+            return Ok(threshold);
         }
-        next = found.next_floor.map_or(next, |at| next.min(at));
+        next = found.next_threshold.map_or(next, |at| next.min(at));
         from = found.resume;
     }
     Ok(next)
 }
 
 /// Raises the GC threshold and removes the garbage below it.
-pub async fn collect_garbage(request: &Evaluation<'_>, floor: Timestamp) -> KvResult<Collected> {
+pub async fn collect_garbage(request: &Evaluation<'_>, threshold: Timestamp) -> KvResult<Collected> {
     let ticket = request.admit().await?;
-    raise_floor(request, &ticket, floor).await?;
+    raise_gc_threshold(request, &ticket, threshold).await?;
     let mut collected = Collected::default();
     let mut left = Some(request.replica.descriptor().span.clone());
     while let Some(span) = left {
-        left = collect_some(request, &ticket, &span, floor, &mut collected).await?;
+        left = collect_some(request, &ticket, &span, threshold, &mut collected).await?;
     }
     let span = request.replica.descriptor().span.clone();
     let mut from = Some(span.start.to_vec());
     while let Some(start) = from {
         let batch = {
             let snapshot = request.shared.engine.snapshot();
-            let found = mvcc::collect_records(&*snapshot, &span, &start, floor, RECORDS_PER_COMMAND);
+            let found = mvcc::collect_records(&*snapshot, &span, &start, threshold, RECORDS_PER_COMMAND);
             let found = found.map_err(engine_error)?;
             from = found.resume;
             found.batch
@@ -86,11 +86,11 @@ pub async fn collect_garbage(request: &Evaluation<'_>, floor: Timestamp) -> KvRe
 }
 
 /// Replicates the GC threshold. Every later writer sees it, under any leader.
-pub async fn raise_floor(request: &Evaluation<'_>, ticket: &Ticket, floor: Timestamp) -> KvResult<()> {
-    if request.replica.garbage_floor() >= floor {
+pub async fn raise_gc_threshold(request: &Evaluation<'_>, ticket: &Ticket, threshold: Timestamp) -> KvResult<()> {
+    if request.replica.gc_threshold() >= threshold {
         return Ok(());
     }
-    let encoded = Body::GarbageFloor(floor).encode(ticket.term, ticket.epoch);
+    let encoded = Body::GcThreshold(threshold).encode(ticket.term, ticket.epoch);
     request.send_proposal(ticket, encoded, Held::default(), Input::Propose).await
 }
 
@@ -98,12 +98,12 @@ async fn collect_some(
     request: &Evaluation<'_>,
     ticket: &Ticket,
     span: &Span,
-    floor: Timestamp,
+    threshold: Timestamp,
     collected: &mut Collected,
 ) -> KvResult<Option<Span>> {
     let span = span.clone();
     let search = move |engine: &dyn Snapshot| {
-        mvcc::collect_versions(engine, &span, floor, VERSIONS_PER_COMMAND, VISITED_PER_COMMAND)
+        mvcc::collect_versions(engine, &span, threshold, VERSIONS_PER_COMMAND, VISITED_PER_COMMAND)
     };
     let found = remove(request, ticket, search).await?;
     collected.versions += found.versions;

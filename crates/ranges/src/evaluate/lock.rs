@@ -17,14 +17,14 @@ use rpc::range::{LockMode, LockWait};
 use rpc::{KvError, KvResult};
 use tokio::sync::oneshot;
 
-use super::{Evaluation, Patience, recovery};
+use super::{Evaluation, WaitPolicy, recovery};
 use crate::replica::locks::Taken;
 
 /// The interval between two checks of the holder.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a non-blocking request (NOWAIT, SKIP LOCKED) waits for something that is normally quick: a commit decision,
 /// or another node's response.
-pub(super) const AT_ONCE: Duration = Duration::from_millis(200);
+pub(super) const BRIEF_WAIT: Duration = Duration::from_millis(200);
 
 impl Evaluation<'_> {
     /// Locks `key`, in FIFO order. Returns true if it had to wait.
@@ -46,26 +46,26 @@ impl Evaluation<'_> {
     async fn settle_holders(&self, txn: TxnId, key: &Key, mode: LockMode) -> KvError {
         loop {
             if let Some(intent) = self.foreign_intent(key, txn, mode) {
-                match recovery::settle(self, key, &key.successor(), intent, Some(txn), Patience::Wait).await {
+                match recovery::settle(self, key, &key.successor(), intent, Some(txn), WaitPolicy::Wait).await {
                     Err(deadlock @ KvError::Deadlock { .. }) => return deadlock,
                     Ok(()) => probe!("a_waiter_settled_what_the_holder_wrote"),
                     // The record's range is unreachable. The next round tries again.
                     Err(_) => {}
                 }
             }
-            self.shared.env.sleep(LOOK_AGAIN).await;
+            self.shared.env.sleep(CHECK_INTERVAL).await;
             self.release_locks_of_the_gone(key, self.holders_to_look_at(txn, key, mode)).await;
         }
     }
 
     /// Checks the holders once on behalf of a non-blocking request, since an orphaned lock may never get a waiter. It
-    /// skips holders that are new or were checked recently. A check that takes longer than [`AT_ONCE`] continues in the
+    /// skips holders that are new or were checked recently. A check that takes longer than [`BRIEF_WAIT`] continues in the
     /// background.
     pub async fn clear_leftovers(&self, txn: TxnId, key: &Key, mode: LockMode) {
         let holders = self.holders_to_look_at(txn, key, mode);
         let is_looked_at = |holder| holders.iter().any(|(other, _)| *other == holder);
         let intent = self.foreign_intent(key, txn, mode);
-        let intent = intent.filter(|intent| is_looked_at(intent.txn) || self.is_to_be_looked_at(intent.txn));
+        let intent = intent.filter(|intent| is_looked_at(intent.txn) || self.is_due_for_check(intent.txn));
         if holders.is_empty() && intent.is_none() {
             return;
         }
@@ -75,12 +75,12 @@ impl Evaluation<'_> {
             let request = Evaluation { shared: &shared, replica, from, epoch };
             if let Some(intent) = intent {
                 let _undecided_or_out_of_reach =
-                    recovery::settle(&request, &key, &key.successor(), intent, Some(txn), Patience::None).await;
+                    recovery::settle(&request, &key, &key.successor(), intent, Some(txn), WaitPolicy::None).await;
             }
             request.release_locks_of_the_gone(&key, holders).await;
             drop(cleared);
         });
-        let _cleared_or_not = self.shared.env.timeout(AT_ONCE, is_cleared).await;
+        let _cleared_or_not = self.shared.env.timeout(BRIEF_WAIT, is_cleared).await;
     }
 
     /// Locks `key` for SKIP LOCKED, if no live transaction is in the way.
@@ -89,7 +89,7 @@ impl Evaluation<'_> {
         match acquire()? {
             Taken::Busy { holder } if self.end_if_committed(holder) => acquire(),
             busy @ Taken::Busy { .. } => {
-                self.release_locks_of_the_gone_later(txn, key, mode);
+                self.check_holders_in_background(txn, key, mode);
                 Ok(busy)
             }
             taken => Ok(taken),
@@ -108,7 +108,7 @@ impl Evaluation<'_> {
     }
 
     /// Checks the holders in the background, for SKIP LOCKED, which passes many locked rows.
-    fn release_locks_of_the_gone_later(&self, txn: TxnId, key: &Key, mode: LockMode) {
+    fn check_holders_in_background(&self, txn: TxnId, key: &Key, mode: LockMode) {
         let holders = self.holders_to_look_at(txn, key, mode);
         if holders.is_empty() {
             return;
@@ -121,15 +121,15 @@ impl Evaluation<'_> {
     }
 
     fn holders_to_look_at(&self, txn: TxnId, key: &Key, mode: LockMode) -> Vec<(TxnId, NodeId)> {
-        let mut holders = self.replica.locks.holders_in_the_way(txn, key, mode);
-        holders.retain(|(holder, _)| self.is_to_be_looked_at(*holder));
+        let mut holders = self.replica.locks.conflicting_holders(txn, key, mode);
+        holders.retain(|(holder, _)| self.is_due_for_check(*holder));
         holders
     }
 
     async fn release_locks_of_the_gone(&self, key: &Key, holders: Vec<(TxnId, NodeId)>) {
-        let Some(outside) = self.shared.outside.get() else { return };
+        let Some(cluster) = self.shared.cluster.get() else { return };
         for (holder, node) in holders {
-            if matches!(outside.may_hold_locks(node, holder).await, Ok(false)) {
+            if matches!(cluster.may_hold_locks(node, holder).await, Ok(false)) {
                 probe!("released_a_lock_of_a_transaction_that_is_gone");
                 self.replica.locks.release(holder, std::slice::from_ref(key));
             }
@@ -137,7 +137,7 @@ impl Evaluation<'_> {
     }
 
     /// Most holders finish quickly, so a holder is not checked when it is first seen, and then only rarely.
-    fn is_to_be_looked_at(&self, holder: TxnId) -> bool {
-        self.replica.locks.is_to_be_looked_at(holder, self.shared.env.now(), LOOK_AGAIN)
+    fn is_due_for_check(&self, holder: TxnId) -> bool {
+        self.replica.locks.is_due_for_check(holder, self.shared.env.now(), CHECK_INTERVAL)
     }
 }

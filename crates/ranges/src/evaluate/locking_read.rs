@@ -6,7 +6,7 @@ use rpc::range::{KeyValue, LockMode, LockSpec, LockWait, Newer, ReadOp, ReadRequ
 use rpc::{KvError, KvResult};
 
 use super::page::Narrowed;
-use super::{Evaluation, Patience, engine_error, recovery};
+use super::{Evaluation, WaitPolicy, engine_error, recovery};
 
 /// Locks the rows of a response, and checks that they have no newer versions.
 pub struct Locking<'l> {
@@ -52,7 +52,7 @@ impl<'l> Locking<'l> {
         let env = &self.request.shared.env;
         let began = env.now();
         let ask = || self.request.lock(self.txn, key, self.lock.mode, self.lock.wait);
-        let answer = match ask().await {
+        let response = match ask().await {
             Err(KvError::LockNotAvailable { holder, timed_out: false, .. })
                 if self.request.end_if_committed(holder) =>
             {
@@ -62,9 +62,9 @@ impl<'l> Locking<'l> {
                 self.request.clear_leftovers(self.txn, key, self.lock.mode).await;
                 ask().await
             }
-            answer => answer,
+            response => response,
         };
-        match answer {
+        match response {
             Ok(true) => {
                 self.waited = true;
                 self.waits.locks += env.now().since(began);
@@ -78,7 +78,7 @@ impl<'l> Locking<'l> {
         // Normally a key that was just locked has no writer. But the lock may have been revoked from a transaction (its
         // client left, or its node was declared dead) whose commit is already in the log. We must see that write.
         let only_if_key_changes = self.lock.mode == LockMode::KeyShare;
-        while let Some(late) = self.request.replica.announcements.active_of_others(key, self.txn, only_if_key_changes) {
+        while let Some(late) = self.request.replica.in_flight.active_of_others(key, self.txn, only_if_key_changes) {
             probe!("locked_what_is_being_written");
             self.request.await_writer(late).await;
         }
@@ -110,7 +110,7 @@ impl<'l> Locking<'l> {
                     self.waited = true;
                     let began = self.request.shared.env.now();
                     let until = key.successor();
-                    let settled = recovery::settle(self.request, key, &until, intent, Some(self.txn), Patience::Wait);
+                    let settled = recovery::settle(self.request, key, &until, intent, Some(self.txn), WaitPolicy::Wait);
                     match timeout {
                         None => settled.await?,
                         Some(limit) => match self.request.shared.env.timeout(limit, settled).await {

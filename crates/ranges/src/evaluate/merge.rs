@@ -9,7 +9,7 @@ use rpc::range::{AdminReply, MergeStep, RangeDescriptor};
 use rpc::{KvError, KvResult};
 
 use super::{Evaluation, engine_error};
-use crate::format::command::{Body, RegisterChange};
+use crate::format::command::{Body, MetadataChange};
 use crate::format::merging::{KEPT_APART, Merging, Step, voting_nodes};
 use crate::format::state;
 use crate::input::Input;
@@ -29,7 +29,7 @@ pub async fn carry_out(request: &Evaluation<'_>, step: MergeStep) -> KvResult<Ad
             freeze(request, Step::Freeze { left, left_start, attempt }, attempt, epoch, quiet).await
         }
         MergeStep::Settle { epoch } => settle(request, epoch).await,
-        MergeStep::TakeIn { right, low_water, attempt } => take_in(request, right, low_water, attempt).await,
+        MergeStep::Subsume { right, low_water, attempt } => subsume(request, right, low_water, attempt).await,
         MergeStep::Cancel { attempt } => cancel(request, attempt).await,
         MergeStep::Thaw { epoch, attempt } => thaw(request, epoch, attempt).await,
         MergeStep::Forget { attempt } => {
@@ -50,7 +50,7 @@ pub async fn keep_apart(request: &Evaluation<'_>, is_wanted: bool) -> KvResult<A
         return Ok(AdminReply::Done);
     }
     let (name, value) = (Bytes::from_static(KEPT_APART), Bytes::copy_from_slice(&[u8::from(is_wanted)]));
-    let encoded = Body::Register { name, change: RegisterChange::Put(value) }.encode(ticket.term, ticket.epoch);
+    let encoded = Body::Metadata { name, change: MetadataChange::Put(value) }.encode(ticket.term, ticket.epoch);
     request.send_proposal(&ticket, encoded, Held::default(), Input::Propose).await?;
     Ok(AdminReply::Done)
 }
@@ -67,7 +67,7 @@ async fn begin(request: &Evaluation<'_>, right: Key, right_epoch: Epoch, attempt
 }
 
 fn is_kept_apart(request: &Evaluation<'_>) -> KvResult<bool> {
-    let mark = state::register(&*request.shared.engine, request.replica.range, KEPT_APART).map_err(engine_error)?;
+    let mark = state::metadata(&*request.shared.engine, request.replica.range, KEPT_APART).map_err(engine_error)?;
     Ok(mark.is_some_and(|mark| mark[..] == [1]))
 }
 
@@ -114,7 +114,7 @@ async fn settle(request: &Evaluation<'_>, epoch: Epoch) -> KvResult<AdminReply> 
     Ok(AdminReply::Done)
 }
 
-async fn take_in(
+async fn subsume(
     request: &Evaluation<'_>,
     right: RangeDescriptor,
     low_water: Timestamp,
@@ -127,7 +127,7 @@ async fn take_in(
         if voting_nodes(&before).is_none() || voting_nodes(&before) != voting_nodes(&right) {
             return Err(refused("the replicas of the two ranges are not on the same nodes"));
         }
-        let step = Step::TakeIn { right: right.clone(), low_water, attempt };
+        let step = Step::Subsume { right: right.clone(), low_water, attempt };
         propose(request, &ticket, step, Input::ProposeSplit).await?;
     }
     let now = request.replica.descriptor();

@@ -2,12 +2,12 @@
 //! are those of protocol.md.
 //!
 //! ```text
-//!   admit ──► a ticket: this replica serves, under the epoch the sender knows
+//!   admit ──► a ticket: this replica serves the range under the sender's epoch
 //!     │
-//!   evaluate against memory (cache, announcements, intents, locks) and a snapshot of the engine
-//!     │            └── something is in the way: wait for it, then from the start
-//!   reads: confirm ──► the ticket still holds, and where others could lead a lease or a quorum says so
-//!   writes: propose ─► through the log; the answer is what application said
+//!   evaluate against memory (timestamp cache, in-flight writes, intents, locks) and a snapshot of the engine
+//!     │            └── on a conflict: wait for it, and start over
+//!   reads: confirm ──► the ticket is still valid, and a lease or a quorum confirms the leadership
+//!   writes: propose ─► through the log; the response is the result of the apply
 //! ```
 
 mod admin;
@@ -46,7 +46,7 @@ use rpc::range::{
 
 use crate::shared::{HOUSEKEEPING_TICKS, Shared};
 pub use context::{Evaluation, engine_error};
-use context::{Obstacle, Patience};
+use context::{Obstacle, WaitPolicy};
 
 pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -> RangeResponse {
     let RangeRequest { range, epoch, body } = request;
@@ -56,7 +56,7 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     let body = match body {
         RangeBody::Read(read) => match read::at_once(&request, &read) {
             Some(Err(KvError::Corrupt { what })) => return Err(Box::pin(damage(shared, range, what)).await),
-            Some(answer) => return answer.map(RangeReply::Read),
+            Some(response) => return response.map(RangeReply::Read),
             None => RangeBody::Read(read),
         },
         other => other,
@@ -66,7 +66,7 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     let is_comparison = matches!(body, RangeBody::Admin(AdminRequest::Compare { .. }));
     let what = match Box::pin(dispatch(request, body)).await {
         Err(KvError::Corrupt { what }) if !is_comparison => what,
-        answer => return answer,
+        response => return response,
     };
     Err(Box::pin(damage(shared, range, what)).await)
 }

@@ -58,7 +58,7 @@ impl<'p> Page<'p> {
         Page { request, read, snapshot, empty, intents, bytes: 0 }
     }
 
-    pub fn fill(mut self, reads: &[Narrowed<'_>], programs: &mut [Sieve]) -> KvResult<Vec<ReadResult>> {
+    pub fn fill(mut self, reads: &[Narrowed<'_>], programs: &mut [RowFilter]) -> KvResult<Vec<ReadResult>> {
         let mut results = Vec::with_capacity(reads.len());
         for (Narrowed { op, span }, program) in reads.iter().zip(programs) {
             if self.is_full() {
@@ -77,7 +77,7 @@ impl<'p> Page<'p> {
         self.read.bytes_max > 0 && self.bytes >= self.read.bytes_max
     }
 
-    fn scan(&mut self, scan: &ScanOp, narrowed: &Span, program: &mut Sieve) -> KvResult<ReadResult> {
+    fn scan(&mut self, scan: &ScanOp, narrowed: &Span, program: &mut RowFilter) -> KvResult<ReadResult> {
         if scan.span.is_empty() {
             return Ok(ReadResult::default());
         }
@@ -159,7 +159,7 @@ impl<'p> Page<'p> {
         mvcc::get(self.snapshot, key, self.read.at).map_err(engine_error)
     }
 
-    fn get(&mut self, key: &Key, program: &mut Sieve) -> KvResult<ReadResult> {
+    fn get(&mut self, key: &Key, program: &mut RowFilter) -> KvResult<ReadResult> {
         let row = match self.version(key)? {
             Some(Version { value, at, .. }) if program.is_present() => {
                 program.pass(key, &value)?.map(|value| (value, at))
@@ -248,22 +248,22 @@ fn skips(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> Result<bool
 }
 
 /// The push-down program of one read, if it has one.
-pub struct Sieve {
+pub struct RowFilter {
     runner: Option<Runner>,
 }
 
-impl Sieve {
-    pub fn of(op: &ReadOp) -> KvResult<Sieve> {
-        Sieve::new(match op {
+impl RowFilter {
+    pub fn of(op: &ReadOp) -> KvResult<RowFilter> {
+        RowFilter::new(match op {
             ReadOp::Get { program, .. } | ReadOp::Scan(ScanOp { program, .. }) => program.as_ref(),
             ReadOp::Writer { .. } => None,
         })
     }
 
-    pub fn new(program: Option<&Bytes>) -> KvResult<Sieve> {
-        let Some(bytes) = program else { return Ok(Sieve { runner: None }) };
+    pub fn new(program: Option<&Bytes>) -> KvResult<RowFilter> {
+        let Some(bytes) = program else { return Ok(RowFilter { runner: None }) };
         match Program::decode(bytes) {
-            Ok(Some(program)) => Ok(Sieve { runner: Some(Runner::new(program)) }),
+            Ok(Some(program)) => Ok(RowFilter { runner: Some(Runner::new(program)) }),
             Ok(None) => Err(KvError::NotSupported { what: "push-down programs of this version".to_owned() }),
             Err(_) => Err(KvError::NotSupported { what: "a push-down program that cannot be read".to_owned() }),
         }

@@ -7,7 +7,7 @@ use rpc::range::{Mutation, PrewriteRequest, StageRecord, Writes};
 use rpc::{KvError, KvResult};
 use storage::Batch;
 
-use super::{Evaluation, Patience, record};
+use super::{Evaluation, WaitPolicy, record};
 use crate::proposal::Held;
 use crate::replica::intents::IntentHead;
 use crate::replica::leadership::Ticket;
@@ -70,13 +70,14 @@ impl Piece<'_> {
             let ticket = request.admit().await?;
             request.check_mutations_inside(writes)?;
             if is_anchored_here {
-                request.replica.records.sign_of_life(writes.txn, request.shared.env.now());
+                request.replica.records.record_heartbeat(writes.txn, request.shared.env.now());
             }
             if self.is_done(&ticket).await? {
                 return Ok(());
             }
-            let patience = if env::sabotage("wait_for_older_commits") { Patience::Wait } else { Patience::WaitDie };
-            let cleared = match request.clear_the_way(writes, patience, &mut own).await {
+            let wait_policy =
+                if env::sabotage("wait_for_older_commits") { WaitPolicy::Wait } else { WaitPolicy::WaitDie };
+            let cleared = match request.acquire_write_locks(writes, wait_policy, &mut own).await {
                 Err(KvError::TxnAborted) => return Err(self.why_it_ended()?),
                 // The lock table was replaced during the wait, so the lock is lost.
                 Err(KvError::LockLost { .. }) if !request.replica.leadership.holds(&ticket) => continue,
@@ -87,8 +88,8 @@ impl Piece<'_> {
                 true => Some(request.replica.records.latch(writes.txn).await),
                 false => None,
             };
-            let announced = match request.announce(writes, cleared).await {
-                Ok(Some(announced)) => announced,
+            let in_flight_write = match request.register_write(writes, cleared).await {
+                Ok(Some(in_flight_write)) => in_flight_write,
                 Ok(None) => continue,
                 Err(KvError::TxnAborted) => return Err(self.why_it_ended()?),
                 Err(error) => return Err(error),
@@ -98,7 +99,7 @@ impl Piece<'_> {
             }
             let batch = match self.evaluate(is_anchored_here, &mut own) {
                 Ok(batch) => batch,
-                Err(error) => return Err(request.refuse(announced, error)),
+                Err(error) => return Err(request.refuse(in_flight_write, error)),
             };
             if batch.is_empty() {
                 if request.confirm(&ticket).await {
@@ -106,8 +107,8 @@ impl Piece<'_> {
                 }
                 continue;
             }
-            request.check_room(&writes.mutations)?;
-            let held = Held { announced: Some(announced), latch, ..Held::default() };
+            request.check_disk_space(&writes.mutations)?;
+            let held = Held { in_flight_write: Some(in_flight_write), latch, ..Held::default() };
             request.propose(&ticket, batch, held).await?;
             // The locks stay until the intents are resolved.
             own.keep();
@@ -224,7 +225,7 @@ impl Piece<'_> {
             return Ok(KvError::TxnCommitted { at });
         }
         // The evidence of a commit may have been garbage-collected (rule 7).
-        self.request.replica.check_floor(txn.start())?;
+        self.request.replica.check_gc_threshold(txn.start())?;
         Ok(KvError::TxnAborted)
     }
 }

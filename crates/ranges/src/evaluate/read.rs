@@ -15,9 +15,9 @@ use rpc::range::{
 use rpc::{KvError, KvResult};
 use storage::Snapshot;
 
-use super::lock::AT_ONCE;
+use super::lock::BRIEF_WAIT;
 use super::locking_read::Locking;
-use super::page::{KnownIntents, Narrowed, Page, ROW_OVERHEAD, Sieve, direction, scan_occupied};
+use super::page::{KnownIntents, Narrowed, Page, ROW_OVERHEAD, RowFilter, direction, scan_occupied};
 use super::resolve::resolve_in_background;
 use super::{Evaluation, Obstacle, engine_error};
 use crate::replica::empty_spans::View;
@@ -46,7 +46,7 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> Option<KvResult<
     }
     let now = || request.shared.env.now();
     let may_have_to_wait =
-        || replica.announcements.below(key, read.at, read.txn, now).is_some() || replica.intents.get(key).is_some();
+        || replica.in_flight.below(key, read.at, read.txn, now).is_some() || replica.intents.get(key).is_some();
     if !env::sabotage("raise_before_waiting") && may_have_to_wait() {
         return None;
     }
@@ -59,7 +59,7 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> Option<KvResult<
         Ok(version) => version,
         Err(error) => return Some(Err(engine_error(error))),
     };
-    if let Err(error) = replica.check_floor(read.at) {
+    if let Err(error) = replica.check_gc_threshold(read.at) {
         return Some(Err(error));
     }
     let is_certain = ticket.sole_voter || leadership.is_leased(now);
@@ -78,11 +78,11 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
     if read.lock.is_some() && read.txn.is_none() {
         return Err(KvError::NotSupported { what: "a lock without a transaction".to_owned() });
     }
-    let mut programs = read.reads.iter().map(Sieve::of).collect::<KvResult<Vec<Sieve>>>()?;
+    let mut programs = read.reads.iter().map(RowFilter::of).collect::<KvResult<Vec<RowFilter>>>()?;
     let mut waited = false;
     let mut waits = Waits::default();
     let (mut passed_over, env) = (Vec::new(), &request.shared.env);
-    let at_once = env.now() + AT_ONCE;
+    let at_once = env.now() + BRIEF_WAIT;
     loop {
         let ticket = request.admit().await?;
         let reads = within_range(request, &ticket, &read, &mut programs)?;
@@ -139,7 +139,7 @@ async fn wait_out(
 }
 
 async fn finish(request: &Evaluation<'_>, ticket: &Ticket, at: Timestamp) -> KvResult<bool> {
-    request.replica.check_floor(at)?;
+    request.replica.check_gc_threshold(at)?;
     Ok(request.confirm(ticket).await)
 }
 
@@ -149,7 +149,7 @@ fn within_range<'r>(
     request: &Evaluation<'_>,
     ticket: &Ticket,
     read: &'r ReadRequest,
-    programs: &mut [Sieve],
+    programs: &mut [RowFilter],
 ) -> KvResult<Vec<Narrowed<'r>>> {
     let descriptor = request.replica.descriptor();
     let mut reads = Vec::with_capacity(read.reads.len());
@@ -193,7 +193,7 @@ fn narrow(
     ticket: &Ticket,
     scan: &ScanOp,
     read: &ReadRequest,
-    program: &mut Sieve,
+    program: &mut RowFilter,
 ) -> KvResult<Span> {
     let empty = request.replica.empty_spans.view(ticket);
     let snapshot = request.shared.engine.snapshot();
@@ -231,7 +231,7 @@ fn attempt(
     ticket: &Ticket,
     read: &ReadRequest,
     reads: &[Narrowed<'_>],
-    programs: &mut [Sieve],
+    programs: &mut [RowFilter],
     passed_over: &[TxnId],
 ) -> KvResult<Attempt> {
     if !env::sabotage("raise_before_waiting")
@@ -289,7 +289,7 @@ fn look(
 
 /// Reads at a closed timestamp (`follower.rs`), which needs neither the timestamp cache nor any wait.
 pub fn read_final(request: &Evaluation<'_>, read: &ReadRequest, snapshot: &dyn Snapshot) -> KvResult<ReadReply> {
-    let mut programs = read.reads.iter().map(Sieve::of).collect::<KvResult<Vec<Sieve>>>()?;
+    let mut programs = read.reads.iter().map(RowFilter::of).collect::<KvResult<Vec<RowFilter>>>()?;
     let reads: Vec<Narrowed<'_>> = read.reads.iter().map(|op| Narrowed { op, span: span_of(op) }).collect();
     let page = Page::new(request, read, snapshot, View::default(), KnownIntents::default());
     Ok(ReadReply { results: page.fill(&reads, &mut programs)?, ..ReadReply::default() })

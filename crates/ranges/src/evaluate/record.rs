@@ -18,7 +18,7 @@ pub async fn record(request: &Evaluation<'_>, record: RecordRequest) -> KvResult
     match op {
         RecordOp::Query { wait } => query(request, txn, &anchor, wait).await,
         RecordOp::Heartbeat => {
-            request.replica.records.sign_of_life(txn, request.shared.env.now());
+            request.replica.records.record_heartbeat(txn, request.shared.env.now());
             change(request, txn, &anchor, |record| match record {
                 None => Verdict::Write(Record::Pending),
                 Some(_) => Verdict::Keep,
@@ -99,7 +99,7 @@ async fn change(
                 // A record that may have been garbage-collected is not created again, because its outcome is unknown
                 // here.
                 if record.is_none() {
-                    request.replica.check_floor(txn.start())?;
+                    request.replica.check_gc_threshold(txn.start())?;
                     if let (Record::Aborted, Some(at)) = (&changed, committed_without_a_record(request, txn, anchor)?) {
                         probe!("a_one_range_commit_was_not_aborted");
                         return Ok(TxnRecord { state: TxnState::Committed { at } });
@@ -135,7 +135,7 @@ async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duratio
         if record.as_ref().is_some_and(Record::is_decided) {
             return Ok(to_rpc(record));
         }
-        if record.is_none() && request.replica.check_floor(txn.start()).is_err() {
+        if record.is_none() && request.replica.check_gc_threshold(txn.start()).is_err() {
             if is_lost(request, &ticket, txn, anchor).await? {
                 probe!("an_intent_older_than_the_garbage_floor");
                 return Ok(TxnRecord { state: TxnState::Aborted });

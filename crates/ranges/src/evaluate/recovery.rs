@@ -19,7 +19,7 @@ use rpc::range::{
 };
 use rpc::{BoxFuture, KvError, KvResult};
 
-use super::{Evaluation, Obstacle, Patience};
+use super::{Evaluation, Obstacle, WaitPolicy};
 use crate::replica::intents::IntentHead;
 use crate::replica::locks::Wait;
 
@@ -32,14 +32,14 @@ impl Evaluation<'_> {
     /// Waits until the obstacle is gone.
     pub async fn wait_out(&self, obstacle: Obstacle, waiter: Option<TxnId>) -> KvResult<()> {
         match obstacle {
-            Obstacle::Announced(waiting) => {
+            Obstacle::InFlightWrite(waiting) => {
                 probe!("a_reader_waited_for_a_writer");
                 self.await_writer(waiting).await;
                 Ok(())
             }
             Obstacle::Intent { key, intent, until } => {
                 probe!("a_reader_waited_for_an_intent");
-                settle(self, &key, &until, intent, waiter, Patience::Wait).await
+                settle(self, &key, &until, intent, waiter, WaitPolicy::Wait).await
             }
         }
     }
@@ -56,14 +56,14 @@ pub fn settle<'r>(
     until: &'r Key,
     intent: IntentHead,
     waiter: Option<TxnId>,
-    patience: Patience,
+    wait_policy: WaitPolicy,
 ) -> BoxFuture<'r, KvResult<()>> {
     Box::pin(async move {
-        let gives_way = match patience {
-            Patience::Wait => false,
+        let gives_way = match wait_policy {
+            WaitPolicy::Wait => false,
             // Wait-die: only the older transaction waits, so no cycle can form.
-            Patience::WaitDie => waiter.is_some_and(|waiter| waiter > intent.txn),
-            Patience::None => true,
+            WaitPolicy::WaitDie => waiter.is_some_and(|waiter| waiter > intent.txn),
+            WaitPolicy::None => true,
         };
         // Usually the transaction is already decided, so the first query adds no waits-for edge.
         let (mut wait, mut edge): (_, Option<Wait>) = (Duration::ZERO, None);
@@ -156,7 +156,7 @@ async fn all_present(request: &Evaluation<'_>, txn: TxnId, at: Timestamp, keys: 
             // The leader has no trace of the transaction, and may have collected a version. A version exists only after
             // the record says Committed (rule 2), and then our verdict has no effect, since it requires a Staging
             // record. A delayed write cannot land below the threshold either.
-            Err(KvError::BelowGarbageFloor { .. }) => {
+            Err(KvError::BelowGcThreshold { .. }) => {
                 probe!("recovered_below_the_garbage_floor");
                 Ok(false)
             }
@@ -164,23 +164,23 @@ async fn all_present(request: &Evaluation<'_>, txn: TxnId, at: Timestamp, keys: 
             Err(error) => Err(error),
         }
     });
-    let answers: Vec<KvResult<bool>> = join_all(checks).await;
+    let responses: Vec<KvResult<bool>> = join_all(checks).await;
     // One absent key decides, whatever the other results are.
-    if answers.iter().any(|answer| matches!(answer, Ok(false))) {
+    if responses.iter().any(|response| matches!(response, Ok(false))) {
         return Ok(false);
     }
-    answers.into_iter().collect::<KvResult<Vec<bool>>>().map(|_| true)
+    responses.into_iter().collect::<KvResult<Vec<bool>>>().map(|_| true)
 }
 
 async fn ask(request: &Evaluation<'_>, key: &Key, body: RangeBody) -> KvResult<RangeReply> {
-    let Some(outside) = request.shared.outside.get() else {
+    let Some(cluster) = request.shared.cluster.get() else {
         return Err(KvError::Unavailable {
             range: request.replica.range,
             why: "this node is still starting".to_owned(),
         });
     };
     let range = request.replica.range;
-    outside.ask(key.clone(), body).await.map_err(|error| match error {
+    cluster.ask(key.clone(), body).await.map_err(|error| match error {
         // The damage is in another range, so this replica must not be quarantined.
         KvError::Corrupt { what } => KvError::Unavailable { range, why: what },
         other => other,
@@ -203,5 +203,5 @@ async fn clean(
 }
 
 fn unexpected(reply: &RangeReply) -> KvError {
-    KvError::NotSupported { what: format!("an answer to another question: {reply:?}") }
+    KvError::NotSupported { what: format!("unexpected response: {reply:?}") }
 }

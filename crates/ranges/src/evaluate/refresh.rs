@@ -7,7 +7,7 @@ use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::range::RefreshRequest;
 use rpc::{KvError, KvResult};
 
-use super::{Evaluation, Obstacle, Patience, engine_error, recovery};
+use super::{Evaluation, Obstacle, WaitPolicy, engine_error, recovery};
 use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
 
@@ -38,7 +38,7 @@ pub async fn refresh(request: &Evaluation<'_>, refresh: RefreshRequest) -> KvRes
         }
         let changed =
             if env::sabotage("refresh_nothing") { None } else { find_change(request, &ticket, &spans, from, to)? };
-        request.replica.check_floor(from)?;
+        request.replica.check_gc_threshold(from)?;
         if !request.confirm(&ticket).await {
             continue;
         }
@@ -70,14 +70,14 @@ fn find_change(
 /// 10). Otherwise the intent counts as a change.
 async fn wait_or_die(request: &Evaluation<'_>, obstacle: Obstacle, txn: TxnId) -> KvResult<()> {
     let (key, intent, until) = match obstacle {
-        Obstacle::Announced(waiting) => {
+        Obstacle::InFlightWrite(waiting) => {
             request.await_writer(waiting).await;
             return Ok(());
         }
         Obstacle::Intent { key, intent, until } => (key, intent, until),
     };
     let (at, by) = (intent.at, intent.txn);
-    let settled = recovery::settle(request, &key, &until, intent, Some(txn), Patience::WaitDie);
+    let settled = recovery::settle(request, &key, &until, intent, Some(txn), WaitPolicy::WaitDie);
     match request.shared.env.timeout(WAIT_MAX, settled).await {
         None | Some(Err(KvError::GaveWay { .. } | KvError::Deadlock { .. })) => {
             Err(KvError::ReadChanged { key, at, by })

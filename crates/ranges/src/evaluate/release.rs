@@ -12,7 +12,7 @@ pub async fn release(request: &Evaluation<'_>, release: ReleaseLocksRequest) -> 
         Some(keys) => request.replica.locks.release(release.txn, &keys),
         None => {
             request.replica.locks.end(release.txn);
-            request.replica.announcements.withdraw_refused(release.txn, request.shared.env.now());
+            request.replica.in_flight.withdraw_refused(release.txn, request.shared.env.now());
         }
     }
     request.replica.locks.weaken(release.txn, &release.weaken);

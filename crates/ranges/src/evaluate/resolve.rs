@@ -47,7 +47,7 @@ pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest) -> KvRes
     moment!(&request.shared.env, "intents_resolved");
     // The transaction is decided, so its locks are released even if it had no intent left here.
     request.replica.locks.end(txn);
-    request.replica.announcements.withdraw_refused(txn, request.shared.env.now());
+    request.replica.in_flight.withdraw_refused(txn, request.shared.env.now());
     Ok(())
 }
 
@@ -105,8 +105,8 @@ async fn resolve_some(
     keys: Vec<Key>,
 ) -> KvResult<()> {
     let keys = keys.into_iter().map(|key| (key, true)).collect();
-    let announced = match request.replica.announcements.announce(txn, Timestamp::MAX, keys, usize::MAX) {
-        Ok(announced) => announced,
+    let in_flight_write = match request.replica.in_flight.register_write(txn, Timestamp::MAX, keys, usize::MAX) {
+        Ok(in_flight_write) => in_flight_write,
         Err(waiting) => {
             request.await_writer(waiting).await;
             return Ok(());
@@ -115,7 +115,7 @@ async fn resolve_some(
     let bytes_max = request.shared.env.knobs().entry_bytes_max;
     let snapshot = request.shared.engine.snapshot();
     let mut batch = Batch::new();
-    for key in announced.keys() {
+    for key in in_flight_write.keys() {
         if batch.bytes() >= bytes_max {
             break;
         }
@@ -124,12 +124,12 @@ async fn resolve_some(
     drop(snapshot);
     if batch.is_empty() {
         // The index lags behind the engine, where these intents are already gone.
-        drop(announced);
+        drop(in_flight_write);
         request.shared.env.sleep(INDEX_FOLLOWS).await;
         return Ok(());
     }
     // The locks are released with the first resolved intents, so that a leader transfer does not carry them along.
     let ends = Some((request.replica.clone(), txn));
-    let held = Held { announced: Some(announced), ends, ..Held::default() };
+    let held = Held { in_flight_write: Some(in_flight_write), ends, ..Held::default() };
     request.propose(ticket, batch, held).await
 }

@@ -154,8 +154,8 @@ async fn store(
 }
 
 async fn fresh_timestamp(request: &Evaluation<'_>) -> KvResult<Timestamp> {
-    let fresh = match request.shared.outside.get() {
-        Some(outside) => outside.fresh_timestamp().await,
+    let fresh = match request.shared.cluster.get() {
+        Some(cluster) => cluster.fresh_timestamp().await,
         None => Err(KvError::OracleUnavailable),
     };
     fresh.map_err(|error| KvError::Unavailable { range: request.replica.range, why: error.to_string() })

@@ -6,7 +6,7 @@ use mvcc::Measured;
 use rpc::KvResult;
 
 use super::{Evaluation, engine_error};
-use crate::format::command::{Body, RegisterChange};
+use crate::format::command::{Body, MetadataChange};
 use crate::format::size::{COUNTED, Counted};
 use crate::format::state;
 use crate::input::Input;
@@ -35,8 +35,8 @@ pub async fn measure(request: &Evaluation<'_>) -> KvResult<Measured> {
 }
 
 pub fn counted_under(engine: &dyn storage::Engine, range: RangeId) -> KvResult<u64> {
-    let register = state::register(engine, range, COUNTED).map_err(engine_error)?;
-    let counted = register.map(Counted::decode).transpose().map_err(|error| engine_error(error.into()))?;
+    let metadata = state::metadata(engine, range, COUNTED).map_err(engine_error)?;
+    let counted = metadata.map(Counted::decode).transpose().map_err(|error| engine_error(error.into()))?;
     Ok(counted.map_or(0, |counted| counted.span))
 }
 
@@ -47,6 +47,6 @@ pub async fn note_removed(request: &Evaluation<'_>, ticket: &Ticket, value_bytes
 }
 
 async fn put(request: &Evaluation<'_>, ticket: &Ticket, difference: Counted) -> KvResult<()> {
-    let body = Body::Register { name: Bytes::from_static(COUNTED), change: RegisterChange::Put(difference.encode()) };
+    let body = Body::Metadata { name: Bytes::from_static(COUNTED), change: MetadataChange::Put(difference.encode()) };
     request.send_proposal(ticket, body.encode(ticket.term, ticket.epoch), Held::default(), Input::Propose).await
 }

@@ -9,8 +9,8 @@ use mvcc::{Limits, Row, Visit};
 use rpc::KvResult;
 use rpc::range::{Candidates, KeyValue, ReadReply, ReadResult, ScanOp, SkipLockedRequest};
 
-use super::lock::AT_ONCE;
-use super::page::{Failure, ROW_OVERHEAD, Sieve, VISITED_BYTES_MAX, direction, scan_occupied};
+use super::lock::BRIEF_WAIT;
+use super::page::{Failure, ROW_OVERHEAD, RowFilter, VISITED_BYTES_MAX, direction, scan_occupied};
 use super::{Evaluation, Obstacle, engine_error};
 use crate::replica::leadership::Ticket;
 use crate::replica::locks::Taken;
@@ -35,7 +35,7 @@ pub async fn lock_available(request: &Evaluation<'_>, wanted: SkipLockedRequest)
                 vec![locker.scan(&ticket, scan)?]
             }
         };
-        request.replica.check_floor(wanted.at)?;
+        request.replica.check_gc_threshold(wanted.at)?;
         if request.confirm(&ticket).await {
             return Ok(ReadReply { results, lock_table, ..ReadReply::default() });
         }
@@ -49,7 +49,7 @@ struct Locker<'l> {
 
 impl Locker<'_> {
     /// An intent may belong to a commit that was acknowledged, whose rows must be found. Transactions that stay undecided
-    /// for [`AT_ONCE`] are passed over (rule 23).
+    /// for [`BRIEF_WAIT`] are passed over (rule 23).
     async fn settle_intents(&self, scan: &ScanOp) -> KvResult<()> {
         let (request, txn) = (self.request, Some(self.wanted.txn));
         let env = &request.shared.env;
@@ -59,7 +59,7 @@ impl Locker<'_> {
         {
             let holder = intent.txn;
             let settled = request.wait_out(Obstacle::Intent { key, intent, until: scan.span.end.clone() }, txn);
-            let left = deadline.get_or_insert_with(|| env.now() + AT_ONCE).since(env.now());
+            let left = deadline.get_or_insert_with(|| env.now() + BRIEF_WAIT).since(env.now());
             match env.timeout(left, settled).await {
                 Some(outcome) => outcome?,
                 None => {
@@ -73,7 +73,7 @@ impl Locker<'_> {
 
     fn scan(&self, ticket: &Ticket, scan: &ScanOp) -> KvResult<ReadResult> {
         let shared = self.request.shared;
-        let mut program = Sieve::new(scan.program.as_ref())?;
+        let mut program = RowFilter::new(scan.program.as_ref())?;
         let empty = self.request.replica.empty_spans.view(ticket);
         let snapshot = shared.engine.snapshot();
         let (mut rows, mut visited) = (Vec::new(), 0);
@@ -139,7 +139,7 @@ impl Locker<'_> {
 
     fn is_being_written(&self, key: &Key) -> bool {
         let (replica, txn) = (&self.request.replica, self.wanted.txn);
-        replica.announcements.active_of_others(key, txn, false).is_some()
+        replica.in_flight.active_of_others(key, txn, false).is_some()
             || replica.intents.get(key).is_some_and(|intent| intent.txn != txn)
     }
 

@@ -2,12 +2,11 @@
 //! commit timestamp.
 //!
 //! ```text
-//!   lock the keys, settle foreign intents     waits happen here, nothing is announced; many keys that nobody has
-//!                                             locked are not locked either: the announcement is enough
-//!   announce all keys                         from now on readers above the number wait for us
-//!   versions, locks, cache: is the number good?
-//!      yes → the command is proposed with the announcement in its hands
-//!      no  → refused; after a push the announcement stays for a while (rule 11)
+//!   lock the keys, settle foreign intents    all waits happen here; a bulk write into an unlocked span takes no locks
+//!   register the keys as in flight           from now on, readers above the timestamp wait for us
+//!   validate versions, locks and the timestamp cache
+//!      valid     → propose the command, which keeps the registration until it is applied
+//!      rejected  → after a push, the registration stays briefly as a reservation (rule 11)
 //! ```
 
 use std::time::Duration;
@@ -18,9 +17,9 @@ use rpc::range::{LockMode, LockTableId, LockedKey, Mutation, Writes};
 use rpc::{KvError, KvResult};
 use storage::Snapshot;
 
-use super::lock::AT_ONCE;
-use super::{Evaluation, Patience, engine_error, recovery};
-use crate::replica::in_flight::Announced;
+use super::lock::BRIEF_WAIT;
+use super::{Evaluation, WaitPolicy, engine_error, recovery};
+use crate::replica::in_flight::InFlightWrite;
 use crate::replica::locks::{OwnLocks, Taken};
 use crate::replica::timestamp_cache::Read;
 
@@ -43,9 +42,9 @@ pub struct Cleared {
 
 impl Evaluation<'_> {
     /// The fast path for a write of many keys in one entry: it needs no locks if their span has none and the range has
-    /// no intents. A later locker checks for in-flight writes, and [`Evaluation::announce`] detects a lock that is
+    /// no intents. A later locker checks for in-flight writes, and [`Evaluation::register_write`] detects a lock that is
     /// taken in between.
-    pub fn is_way_clear(&self, writes: &Writes) -> Option<Cleared> {
+    pub fn try_without_locks(&self, writes: &Writes) -> Option<Cleared> {
         let relies_on_locks = !writes.locked.is_empty()
             || writes.mutations.iter().any(|mutation| mutation.lock_table != LockTableId::NONE);
         if writes.mutations.len() < self.many() || relies_on_locks || !self.replica.intents.is_empty() {
@@ -65,11 +64,11 @@ impl Evaluation<'_> {
     }
 
     /// Locks the written keys, and settles foreign intents on them and on the keys to validate. New locks are recorded
-    /// in `own`. The result goes to [`Evaluation::announce`], which checks that it is still valid.
-    pub async fn clear_the_way(
+    /// in `own`. The result goes to [`Evaluation::register_write`], which checks that it is still valid.
+    pub async fn acquire_write_locks(
         &self,
         writes: &Writes,
-        patience: Patience,
+        wait_policy: WaitPolicy,
         own: &mut OwnLocks<'_>,
     ) -> KvResult<Cleared> {
         let cleared = Cleared { revocations: self.replica.locks.revocations(), is_unlocked: false };
@@ -77,11 +76,11 @@ impl Evaluation<'_> {
         let last = writes.mutations.iter().map(|mutation| &mutation.key).max();
         let until = last.map_or(Key::MIN, Key::successor);
         for mutation in &writes.mutations {
-            self.lock_for_write(writes, mutation, patience, own).await?;
-            self.settle_foreign(&mutation.key, &until, writes.txn, LockMode::Update, patience).await?;
+            self.lock_for_write(writes, mutation, wait_policy, own).await?;
+            self.settle_foreign(&mutation.key, &until, writes.txn, LockMode::Update, wait_policy).await?;
         }
         for LockedKey { key, mode, .. } in &writes.locked {
-            self.settle_foreign(key, &key.successor(), writes.txn, *mode, patience).await?;
+            self.settle_foreign(key, &key.successor(), writes.txn, *mode, wait_policy).await?;
         }
         Ok(cleared)
     }
@@ -90,7 +89,7 @@ impl Evaluation<'_> {
         &self,
         writes: &Writes,
         mutation: &Mutation,
-        patience: Patience,
+        wait_policy: WaitPolicy,
         own: &mut OwnLocks<'_>,
     ) -> KvResult<()> {
         let mode =
@@ -102,13 +101,13 @@ impl Evaluation<'_> {
         }
         self.must_be_held_still(writes, key, mutation.lock_table, taken)?;
         let Taken::Busy { mut holder } = taken else { return Ok(()) };
-        let may_wait = |holder| match patience {
-            Patience::Wait => true,
-            Patience::WaitDie => txn < holder,
-            Patience::None => false,
+        let may_wait = |holder| match wait_policy {
+            WaitPolicy::Wait => true,
+            WaitPolicy::WaitDie => txn < holder,
+            WaitPolicy::None => false,
         };
         while !may_wait(holder) {
-            let is_decided = self.is_decided(txn, key, mode, holder, patience).await;
+            let is_decided = self.is_decided(txn, key, mode, holder, wait_policy).await;
             if !is_decided {
                 self.clear_leftovers(txn, key, mode).await;
             }
@@ -127,7 +126,7 @@ impl Evaluation<'_> {
         let was_held = self.replica.locks.holds(txn, key, LockMode::KeyShare);
         // A commit cannot be cancelled. An insert that has not locked its key fails early, and is retried with a locking read.
         let is_blind_insert = mutation.must_be_absent && mutation.seen.is_none();
-        let timeout = Some(if is_blind_insert { AT_ONCE } else { self.shared.env.knobs().range_unavailable });
+        let timeout = Some(if is_blind_insert { BRIEF_WAIT } else { self.shared.env.knobs().range_unavailable });
         let block = rpc::range::LockWait::Block { timeout };
         match self.lock(txn, key, mode, block).await {
             Ok(_) => {
@@ -143,15 +142,15 @@ impl Evaluation<'_> {
 
     /// True if the lock's holder has committed or aborted. Its client may know that while the lock is still held for
     /// its intents, which this resolves.
-    async fn is_decided(&self, txn: TxnId, key: &Key, mode: LockMode, holder: TxnId, patience: Patience) -> bool {
+    async fn is_decided(&self, txn: TxnId, key: &Key, mode: LockMode, holder: TxnId, wait_policy: WaitPolicy) -> bool {
         if self.shared.committed.at(holder).is_some() {
             self.replica.locks.end(holder);
             return true;
         }
         let intent = self.foreign_intent(key, txn, mode).filter(|intent| intent.txn == holder);
         let (Some(intent), until) = (intent, key.successor()) else { return false };
-        let settled = recovery::settle(self, key, &until, intent, Some(txn), patience);
-        matches!(self.shared.env.timeout(AT_ONCE, settled).await, Some(Ok(())))
+        let settled = recovery::settle(self, key, &until, intent, Some(txn), wait_policy);
+        matches!(self.shared.env.timeout(BRIEF_WAIT, settled).await, Some(Ok(())))
     }
 
     /// Fails if a lock that a statement relied on was lost. Another holder may have read the row in between without
@@ -186,10 +185,10 @@ impl Evaluation<'_> {
         until: &Key,
         txn: TxnId,
         mode: LockMode,
-        patience: Patience,
+        wait_policy: WaitPolicy,
     ) -> KvResult<()> {
         while let Some(intent) = self.foreign_intent(key, txn, mode) {
-            recovery::settle(self, key, until, intent, Some(txn), patience).await?;
+            recovery::settle(self, key, until, intent, Some(txn), wait_policy).await?;
         }
         Ok(())
     }
@@ -211,15 +210,15 @@ impl Evaluation<'_> {
     ///
     /// # Errors
     /// `TxnAborted` if the transaction's session ended while it was taking its locks.
-    pub async fn announce(&self, writes: &Writes, cleared: Cleared) -> KvResult<Option<Announced>> {
+    pub async fn register_write(&self, writes: &Writes, cleared: Cleared) -> KvResult<Option<InFlightWrite>> {
         let key = |mutation: &Mutation| (mutation.key.clone(), mutation.changes_key || mutation.value.is_none());
         let keys = writes.mutations.iter().map(key).collect();
-        let announced = match self.replica.announcements.announce(writes.txn, writes.at, keys, self.many()) {
+        let in_flight_write = match self.replica.in_flight.register_write(writes.txn, writes.at, keys, self.many()) {
             Err(waiting) => {
                 self.await_writer(waiting).await;
                 return Ok(None);
             }
-            Ok(announced) => announced,
+            Ok(in_flight_write) => in_flight_write,
         };
         // Our locks may have been revoked and granted to a transaction that checked for in-flight writes before ours
         // was registered. Either it sees our write, or we see the revocation.
@@ -235,20 +234,20 @@ impl Evaluation<'_> {
         }
         // Conversely, a previous holder of such a lock may have a write in flight.
         let late = writes.locked.iter().find_map(|locked| {
-            self.replica.announcements.active_of_others(&locked.key, writes.txn, locked.mode == LockMode::KeyShare)
+            self.replica.in_flight.active_of_others(&locked.key, writes.txn, locked.mode == LockMode::KeyShare)
         });
         if let Some(waiting) = late {
             probe!("a_write_under_a_lost_lock_was_under_way");
-            drop(announced);
+            drop(in_flight_write);
             self.await_writer(waiting).await;
             return Ok(None);
         }
-        Ok(self.is_clear(writes, &announced).then_some(announced))
+        Ok(self.is_clear(writes, &in_flight_write).then_some(in_flight_write))
     }
 
-    fn is_clear(&self, writes: &Writes, announced: &Announced) -> bool {
+    fn is_clear(&self, writes: &Writes, in_flight_write: &InFlightWrite) -> bool {
         let is_free = |key: &Key, mode| self.foreign_intent(key, writes.txn, mode).is_none();
-        announced.keys().all(|key| is_free(key, LockMode::Update))
+        in_flight_write.keys().all(|key| is_free(key, LockMode::Update))
             && writes.locked.iter().all(|locked| is_free(&locked.key, locked.mode))
     }
 
@@ -274,7 +273,7 @@ impl Evaluation<'_> {
         skip: impl Fn(&Key) -> bool,
         own: &mut OwnLocks<'_>,
     ) -> KvResult<()> {
-        if let Err(below) = self.replica.check_floor(writes.txn.start()) {
+        if let Err(below) = self.replica.check_gc_threshold(writes.txn.start()) {
             // A version from an earlier copy of the request is reliable. Its absence is not, below the GC threshold
             // (rule 7).
             let committed = self.committed_before(snapshot, writes)?;
@@ -380,11 +379,11 @@ impl Evaluation<'_> {
     }
 
     /// After a rejection, a writer that only needs a fresh timestamp keeps a reservation until it retries.
-    pub fn refuse(&self, announced: Announced, error: KvError) -> KvError {
+    pub fn refuse(&self, in_flight_write: InFlightWrite, error: KvError) -> KvError {
         if let KvError::Pushed { above, .. } = &error
             && !env::sabotage("forget_refused_writers")
         {
-            announced.refuse(*above, self.shared.env.now() + REFUSED_HOLD);
+            in_flight_write.refuse(*above, self.shared.env.now() + REFUSED_HOLD);
         }
         error
     }

@@ -36,9 +36,9 @@ pub enum Body {
     /// Writes to the range's replicated column families.
     Writes(Batch),
     /// Sets a range-local metadata key, which has no versions.
-    Register {
+    Metadata {
         name: Bytes,
-        change: RegisterChange,
+        change: MetadataChange,
     },
     /// The keys from `at` on become the range `right`. `right_replicas` is in the order of the descriptor's replicas.
     Split {
@@ -47,7 +47,7 @@ pub enum Body {
         right_replicas: Vec<ReplicaId>,
     },
     /// Raises the GC threshold, at or below which nothing may be read or written.
-    GarbageFloor(Timestamp),
+    GcThreshold(Timestamp),
     /// A part of the lock table, for the next leader. Empty if the transfer was abandoned. It changes no replicated
     /// state.
     Locks(Bytes),
@@ -59,7 +59,7 @@ pub enum Body {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RegisterChange {
+pub enum MetadataChange {
     Put(Bytes),
     /// Raises an integer to at least this value, so that a late entry is harmless. The oracle's bound uses it.
     Maximum(u64),
@@ -87,15 +87,15 @@ impl Body {
                 out.push(WRITES);
                 put_writes(&mut out, batch);
             }
-            Body::Register { name, change } => {
+            Body::Metadata { name, change } => {
                 out.push(REGISTER);
                 put_bytes(&mut out, name);
                 match change {
-                    RegisterChange::Put(value) => {
+                    MetadataChange::Put(value) => {
                         out.push(0);
                         put_bytes(&mut out, value);
                     }
-                    RegisterChange::Maximum(value) => {
+                    MetadataChange::Maximum(value) => {
                         out.push(1);
                         put_u64(&mut out, *value);
                     }
@@ -107,9 +107,9 @@ impl Body {
                 put_varint(&mut out, right.0);
                 put_list(&mut out, right_replicas, |out, replica| put_varint(out, replica.0));
             }
-            Body::GarbageFloor(floor) => {
+            Body::GcThreshold(threshold) => {
                 out.push(GARBAGE_FLOOR);
-                put_u64(&mut out, floor.0);
+                put_u64(&mut out, threshold.0);
             }
             Body::Locks(table) => {
                 out.push(LOCKS);
@@ -150,7 +150,7 @@ pub fn term_of(encoded: &[u8]) -> Option<u64> {
 }
 
 /// True if the encoded command sets this metadata key.
-pub fn sets_register(encoded: &[u8], name: &[u8]) -> bool {
+pub fn sets_metadata(encoded: &[u8], name: &[u8]) -> bool {
     let Some((head, body)) = encoded.split_at_checked(HEADER_LEN) else { return false };
     head[HEADER_LEN - 1] == REGISTER
         && body.split_first().is_some_and(|(len, rest)| usize::from(*len) == name.len() && rest.starts_with(name))
@@ -165,13 +165,13 @@ impl Command {
         let sequence = reader.u64()?;
         let body = match reader.u8()? {
             WRITES => Body::Writes(read_writes(&mut reader)?),
-            REGISTER => Body::Register { name: reader.bytes()?, change: read_register_change(&mut reader)? },
+            REGISTER => Body::Metadata { name: reader.bytes()?, change: read_metadata_change(&mut reader)? },
             SPLIT => Body::Split {
                 at: reader.key()?,
                 right: RangeId(reader.varint()?),
                 right_replicas: reader.list(|reader| Ok(ReplicaId(reader.varint()?)))?,
             },
-            GARBAGE_FLOOR => Body::GarbageFloor(Timestamp(reader.u64()?)),
+            GARBAGE_FLOOR => Body::GcThreshold(Timestamp(reader.u64()?)),
             LOCKS => Body::Locks(reader.bytes()?),
             MEMBERS => Body::Members { descriptor: reader.descriptor()? },
             MERGE => Body::Merge(Step::read(&mut reader)?),
@@ -219,8 +219,8 @@ fn replicated_family(number: u8) -> Option<Family> {
     Family::from_u8(number).filter(|family| matches!(family, Family::Data | Family::Intents | Family::Txns))
 }
 
-fn read_register_change(reader: &mut Reader) -> std::result::Result<RegisterChange, Malformed> {
-    Ok(if reader.bool()? { RegisterChange::Maximum(reader.u64()?) } else { RegisterChange::Put(reader.bytes()?) })
+fn read_metadata_change(reader: &mut Reader) -> std::result::Result<MetadataChange, Malformed> {
+    Ok(if reader.bool()? { MetadataChange::Maximum(reader.u64()?) } else { MetadataChange::Put(reader.bytes()?) })
 }
 
 #[cfg(test)]
@@ -241,10 +241,10 @@ mod tests {
         vec![
             Body::Writes(batch),
             Body::Writes(Batch::new()),
-            Body::Register { name: "window".into(), change: RegisterChange::Maximum(u64::MAX) },
-            Body::Register { name: "nodes".into(), change: RegisterChange::Put("…".into()) },
+            Body::Metadata { name: "window".into(), change: MetadataChange::Maximum(u64::MAX) },
+            Body::Metadata { name: "nodes".into(), change: MetadataChange::Put("…".into()) },
             Body::Split { at: "m".into(), right: RangeId(9), right_replicas: vec![ReplicaId(3), ReplicaId(300)] },
-            Body::GarbageFloor(Timestamp(12)),
+            Body::GcThreshold(Timestamp(12)),
             Body::Members { descriptor },
             Body::Merge(Step::Cancel { attempt: 5 }),
         ]

@@ -1,12 +1,11 @@
 //! Range merges: a range subsumes its right-hand neighbour.
 //!
 //! ```text
-//!   who asks (node/merges.rs)         the left range                 the right range
-//!   Begin ─────────────────────────►  notes the attempt
-//!   Freeze ───────────────────────────────────────────────────────►  answers nothing any more
-//!   Settle, to every replica of it ───────────────────────────────►  has applied that, durably
-//!   a fresh number, then TakeIn ───►  on each node, what the replica of the right
-//!                                     range has there belongs to the left one
+//!   coordinator (node/merges.rs)           the left range                 the right range
+//!   Begin ──────────────────────────────►  records the attempt
+//!   Freeze ────────────────────────────────────────────────────────────►  stops serving
+//!   Settle, to each of its replicas ───────────────────────────────────►  has durably applied the freeze
+//!   a fresh timestamp, then Subsume ────►  on each node, takes over the data of the right range's replica
 //! ```
 //!
 //! Both ranges have their replicas on the same nodes, so no data moves. Each step is a log entry, and the progress
@@ -20,7 +19,7 @@
 //! * **The right range has no locks.** Otherwise it is not frozen.
 //!
 //! If the coordinating node dies, another node ends the attempt. It first cancels it in the *left* log, which rejects
-//! `TakeIn` from then on, then unfreezes the right range, and last clears the left range's state. So if the right range
+//! `Subsume` from then on, then unfreezes the right range, and last clears the left range's state. So if the right range
 //! is frozen by an attempt that the left range does not know, the merge has succeeded. Late requests are rejected,
 //! because both epochs have changed.
 
@@ -64,7 +63,7 @@ pub enum Step {
     Thaw {
         attempt: u64,
     },
-    TakeIn {
+    Subsume {
         right: RangeDescriptor,
         low_water: Timestamp,
         attempt: u64,
@@ -125,7 +124,7 @@ impl Merging {
 }
 
 impl Step {
-    /// The merge state after this entry, or `None` if the entry has no effect. `TakeIn` is handled by the caller.
+    /// The merge state after this entry, or `None` if the entry has no effect. `Subsume` is handled by the caller.
     pub fn applied_to(&self, now: Option<&Merging>) -> Option<Option<Merging>> {
         match (self, now) {
             (Step::Begin { right, right_epoch, attempt }, None) => Some(Some(Merging::Left {
@@ -180,7 +179,7 @@ impl Step {
                 out.push(5);
                 put_u64(out, *attempt);
             }
-            Step::TakeIn { right, low_water, attempt } => {
+            Step::Subsume { right, low_water, attempt } => {
                 out.push(6);
                 put_u64(out, *attempt);
                 put_u64(out, low_water.0);
@@ -197,7 +196,7 @@ impl Step {
             3 => Step::Forget { attempt },
             4 => Step::Freeze { left: RangeId(reader.varint()?), left_start: reader.key()?, attempt },
             5 => Step::Thaw { attempt },
-            6 => Step::TakeIn { low_water: Timestamp(reader.u64()?), right: reader.descriptor()?, attempt },
+            6 => Step::Subsume { low_water: Timestamp(reader.u64()?), right: reader.descriptor()?, attempt },
             _ => return Err(reader.malformed("has a step of a merge that is not known")),
         })
     }
@@ -236,7 +235,7 @@ mod tests {
             Step::Forget { attempt },
             Step::Freeze { left: RangeId(400), left_start: "a".into(), attempt },
             Step::Thaw { attempt },
-            Step::TakeIn { right, low_water: Timestamp(77), attempt },
+            Step::Subsume { right, low_water: Timestamp(77), attempt },
         ]
     }
 
@@ -261,7 +260,7 @@ mod tests {
     #[test]
     fn the_left_range_forgets_an_attempt_only_after_it_was_canceled() {
         let steps_of_one = steps(1);
-        let [begin, cancel, forget, .., Step::TakeIn { right, .. }] = &steps_of_one[..] else {
+        let [begin, cancel, forget, .., Step::Subsume { right, .. }] = &steps_of_one[..] else {
             unreachable!("there are six")
         };
         let open = begin.applied_to(None).unwrap();

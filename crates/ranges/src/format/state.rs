@@ -1,15 +1,15 @@
 //! The state of a replica besides the range's data, in [`Family::Local`]:
 //!
 //! ```text
-//!   'r' ++ range ++ 01           who it is: replica id, descriptor, raft's configuration
-//!   'r' ++ range ++ 02           how far it has applied, in the same batch as what was applied
-//!   'r' ++ range ++ 03 ++ name   a register
-//!   'r' ++ range ++ 04           a snapshot is being put in place (rule 28)
-//!   'r' ++ range ++ 05 ++ number a chunk of a snapshot that is arriving
-//!   'r' ++ range ++ 06           the replica left: no replica with this number or a lower one comes back
-//!   'r' ++ range ++ 07           why the replica is out of use
-//!   'r' ++ range ++ 08           the range is part of another one: what is left to say of it
-//!   "given up"                   the nodes that this one was recovered without
+//!   'r' ++ range ++ 01           identity: replica id, descriptor, raft's configuration
+//!   'r' ++ range ++ 02           the applied index, written in the same batch as the applied data
+//!   'r' ++ range ++ 03 ++ name   a metadata key
+//!   'r' ++ range ++ 04           the marker of a snapshot that is being installed (rule 28)
+//!   'r' ++ range ++ 05 ++ index  a chunk of an incoming snapshot
+//!   'r' ++ range ++ 06           a tombstone: no replica with this id or a lower one may be created
+//!   'r' ++ range ++ 07           why the replica is quarantined
+//!   'r' ++ range ++ 08           the last descriptor of a subsumed range
+//!   "given up"                   the nodes that an offline recovery has excluded
 //! ```
 //!
 //! The applied index is always written in one batch with the applied data, so the two agree after a crash.
@@ -50,7 +50,7 @@ pub struct Identity {
     pub descriptor: RangeDescriptor,
     pub members: Members,
     /// The GC threshold. Nothing may be read or written at or below it (rule 16).
-    pub garbage_floor: Timestamp,
+    pub gc_threshold: Timestamp,
     pub merging: Option<Merging>,
 }
 
@@ -85,7 +85,7 @@ pub struct Installing {
     pub chunks: u64,
     pub identity: Identity,
     pub applied: Applied,
-    pub registers: Vec<(Bytes, Bytes)>,
+    pub metadata_entries: Vec<(Bytes, Bytes)>,
 }
 
 fn key(range: RangeId, kind: u8) -> Vec<u8> {
@@ -111,7 +111,7 @@ impl Identity {
             put_list(&mut out, list, |out, id| put_varint(out, *id));
         }
         out.push(u8::from(self.members.auto_leave));
-        put_u64(&mut out, self.garbage_floor.0);
+        put_u64(&mut out, self.gc_threshold.0);
         if let Some(merging) = &self.merging {
             merging.put(&mut out);
         }
@@ -129,9 +129,9 @@ impl Identity {
         let mut ids = || reader.list(Reader::varint);
         let (voters, learners, outgoing, learners_next) = (ids()?, ids()?, ids()?, ids()?);
         let members = Members { voters, learners, outgoing, learners_next, auto_leave: reader.bool()? };
-        let garbage_floor = Timestamp(reader.u64()?);
+        let gc_threshold = Timestamp(reader.u64()?);
         let merging = if merges { Some(Merging::read(reader)?) } else { None };
-        Ok(Identity { replica, descriptor, members, garbage_floor, merging })
+        Ok(Identity { replica, descriptor, members, gc_threshold, merging })
     }
 }
 
@@ -166,7 +166,7 @@ impl Installing {
         }
         put_bytes(&mut out, &self.identity.encode());
         put_bytes(&mut out, &self.applied.encode());
-        put_list(&mut out, &self.registers, |out, (name, value)| {
+        put_list(&mut out, &self.metadata_entries, |out, (name, value)| {
             put_bytes(out, name);
             put_bytes(out, value);
         });
@@ -179,9 +179,9 @@ impl Installing {
         let (index, term, chunks) = (reader.varint()?, reader.varint()?, reader.varint()?);
         let identity = Identity::decode(&mut Reader::new("an identity", reader.bytes()?))?;
         let applied = Applied::decode(&mut Reader::new("an applied position", reader.bytes()?))?;
-        let registers = reader.list(|reader| Ok((reader.bytes()?, reader.bytes()?)))?;
+        let metadata_entries = reader.list(|reader| Ok((reader.bytes()?, reader.bytes()?)))?;
         reader.end()?;
-        Ok(Installing { index, term, chunks, identity, applied, registers })
+        Ok(Installing { index, term, chunks, identity, applied, metadata_entries })
     }
 }
 
@@ -227,13 +227,13 @@ pub fn identity(snapshot: &dyn Snapshot, range: RangeId) -> storage::Result<Opti
     }
 }
 
-pub fn put_register(batch: &mut Batch, range: RangeId, name: &[u8], value: Bytes) {
+pub fn put_metadata(batch: &mut Batch, range: RangeId, name: &[u8], value: Bytes) {
     let mut key = key(range, REGISTER);
     key.extend_from_slice(name);
     batch.put(Family::Local, key, value);
 }
 
-pub fn registers(snapshot: &dyn Snapshot, range: RangeId) -> storage::Result<Vec<(Bytes, Bytes)>> {
+pub fn metadata_entries(snapshot: &dyn Snapshot, range: RangeId) -> storage::Result<Vec<(Bytes, Bytes)>> {
     let (start, end) = (key(range, REGISTER), key(range, REGISTER + 1));
     let mut iter = snapshot.iter(Family::Local, &start, &end);
     let mut found = Vec::new();
@@ -300,7 +300,7 @@ pub fn destroy(batch: &mut Batch, range: RangeId, replica: ReplicaId) {
 
 /// Records that the range was subsumed, and keeps its data. The stored [`gone_descriptor`] is sent to replicas that
 /// missed the merge.
-pub fn take_in(batch: &mut Batch, replica: ReplicaId, gone: &RangeDescriptor) {
+pub fn subsume(batch: &mut Batch, replica: ReplicaId, gone: &RangeDescriptor) {
     destroy(batch, gone.id, replica);
     let mut value = vec![VERSION];
     put_descriptor(&mut value, gone);
@@ -314,7 +314,7 @@ pub fn gone_descriptor(descriptor: &RangeDescriptor, version: u64) -> RangeDescr
 }
 
 /// The ranges that were subsumed on this node.
-pub fn taken_in(engine: &dyn Engine) -> storage::Result<Vec<RangeDescriptor>> {
+pub fn subsumed(engine: &dyn Engine) -> storage::Result<Vec<RangeDescriptor>> {
     let snapshot = engine.snapshot();
     let mut found = Vec::new();
     let (start, end) = ([b'r'], [b'r' + 1]);
@@ -391,14 +391,14 @@ pub fn gone(engine: &dyn Engine, range: RangeId) -> storage::Result<Option<Repli
     Ok(Some(ReplicaId(reader.varint()?)))
 }
 
-pub fn register(engine: &dyn Engine, range: RangeId, name: &[u8]) -> storage::Result<Option<Bytes>> {
+pub fn metadata(engine: &dyn Engine, range: RangeId, name: &[u8]) -> storage::Result<Option<Bytes>> {
     let mut key = key(range, REGISTER);
     key.extend_from_slice(name);
     engine.get(Family::Local, &key)
 }
 
 /// The value that an unwritten batch gives the metadata key.
-pub fn register_in(batch: &Batch, range: RangeId, name: &[u8]) -> Option<Bytes> {
+pub fn metadata_in(batch: &Batch, range: RangeId, name: &[u8]) -> Option<Bytes> {
     let mut wanted = key(range, REGISTER);
     wanted.extend_from_slice(name);
     batch.operations().iter().rev().find_map(|operation| match operation {
@@ -408,9 +408,9 @@ pub fn register_in(batch: &Batch, range: RangeId, name: &[u8]) -> Option<Bytes> 
 }
 
 /// Replaces all metadata keys of the range.
-pub fn replace_registers(batch: &mut Batch, range: RangeId, registers: &[(Bytes, Bytes)]) {
+pub fn replace_metadata(batch: &mut Batch, range: RangeId, metadata_entries: &[(Bytes, Bytes)]) {
     batch.delete_range(Family::Local, key(range, REGISTER), key(range, REGISTER + 1));
-    for (name, value) in registers {
-        put_register(batch, range, name, value.clone());
+    for (name, value) in metadata_entries {
+        put_metadata(batch, range, name, value.clone());
     }
 }

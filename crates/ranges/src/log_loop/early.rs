@@ -14,7 +14,7 @@ use crate::consensus::RaftMessage;
 const WAITING_MAX: usize = 1024;
 
 #[derive(Default)]
-pub struct Early {
+pub struct EarlyMessages {
     waiting: VecDeque<Message>,
 }
 
@@ -25,7 +25,7 @@ struct Message {
     message: RaftMessage,
 }
 
-impl Early {
+impl EarlyMessages {
     pub fn hold(&mut self, tick: u64, range: RangeId, from: ReplicaId, message: RaftMessage) {
         if self.waiting.len() == WAITING_MAX {
             self.waiting.pop_front();
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn waits_in_order_and_not_for_ever() {
-        let mut early = Early::default();
+        let mut early = EarlyMessages::default();
         let message = |term| RaftMessage { term, ..RaftMessage::default() };
         for (tick, range) in [(1, 7), (2, 8), (3, 7)] {
             early.hold(tick, RangeId(range), ReplicaId(1), message(tick));

@@ -55,8 +55,8 @@ impl LogLoop {
                 if view.term != term || !view.leads {
                     return;
                 }
-                if let Some(outside) = shared.outside.get()
-                    && let Ok(fresh) = outside.fresh_timestamp().await
+                if let Some(cluster) = shared.cluster.get()
+                    && let Ok(fresh) = cluster.fresh_timestamp().await
                 {
                     if !env::sabotage("forget_reads_of_earlier_leaders") {
                         replica.cache.raise_low_water(fresh);

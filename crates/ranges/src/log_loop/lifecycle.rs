@@ -15,9 +15,9 @@ use crate::peer_message::PeerMessage;
 impl LogLoop {
     /// Opens the replicas that are on disk.
     pub(super) fn load(&mut self) -> storage::Result<()> {
-        for descriptor in state::taken_in(&*self.shared.engine)? {
+        for descriptor in state::subsumed(&*self.shared.engine)? {
             // The process may have stopped before the range's log was erased.
-            self.taken_in.insert(descriptor.id, descriptor);
+            self.subsumed.insert(descriptor.id, descriptor);
         }
         for range in state::left(&*self.shared.engine)? {
             if RaftLog::open(self.shared.engine.clone(), range.0).is_ok_and(|log| log.last_index() > 0) {
@@ -42,7 +42,7 @@ impl LogLoop {
                     probe!("snapshot_put_in_place_again_after_a_crash");
                     // The span in an uninitialized replica's descriptor may belong to other ranges by now.
                     let old_span = identity.has_state().then_some(&identity.descriptor.span);
-                    super::snapshot::put_in_place(&*self.shared.engine, &installing, old_span)?;
+                    super::snapshot::install_chunks(&*self.shared.engine, &installing, old_span)?;
                     installing.identity
                 }
             };
@@ -317,11 +317,11 @@ impl LogLoop {
     /// Asks peers whether local replicas are still members. That is needed by removed replicas, which stay until they
     /// are released ([`Peer::release`]), by quarantined ones, by non-voters without a leader, and occasionally by
     /// sleeping ones, which may have missed their removal.
-    pub(super) fn ask_whether_wanted(&mut self) {
+    pub(super) fn check_memberships(&mut self) {
         let sleepers_ask = self.ticks.is_multiple_of(SLEEPERS_ASK_TICKS);
         let asks = |peer: &&Peer| {
             matches!(peer.halted, Some(Halt::Defect))
-                || peer.consensus.only_listens_in_vain()
+                || peer.consensus.is_orphaned_learner()
                 || !peer.is_member()
                 || peer.is_told_to_go()
         };
@@ -353,7 +353,7 @@ impl LogLoop {
             return;
         }
         probe!("removed_replica_learnt_it_from_a_peer");
-        self.stir(range);
+        self.mark_active(range);
         if self.peers.get_mut(&range).is_none_or(|peer| peer.release(from, descriptor)) {
             self.destroy(range);
         }
@@ -425,7 +425,7 @@ pub fn waiting_identity(descriptor: &RangeDescriptor, replica: ReplicaId) -> Ide
         replica,
         descriptor: descriptor.clone(),
         members: Members::default(),
-        garbage_floor: keyspace::Timestamp::ZERO,
+        gc_threshold: keyspace::Timestamp::ZERO,
         merging: None,
     }
 }

@@ -23,8 +23,8 @@ impl LogLoop {
                 return;
             }
         };
-        if let PeerMessage::Beat { life } = message {
-            return self.receive_heartbeat(from.0, life);
+        if let PeerMessage::NodeHeartbeat { incarnation } = message {
+            return self.receive_heartbeat(from.0, incarnation);
         }
         if let PeerMessage::Introduce(descriptor) = &message {
             self.introduced(descriptor, to.1);
@@ -45,7 +45,7 @@ impl LogLoop {
         now: Mono,
     ) {
         let Some(peer) = self.peers.get_mut(&range) else {
-            if let Some(descriptor) = self.taken_in.get(&range) {
+            if let Some(descriptor) = self.subsumed.get(&range) {
                 // The sender has missed the merge of its range.
                 return self.outbox.push(range, to.1, from, &PeerMessage::Retire(descriptor.clone()));
             }
@@ -67,7 +67,7 @@ impl LogLoop {
         }
         if let PeerMessage::Raft(message) = &message
             && !message.entries.is_empty()
-            && self.shared.room.holds_back(peer.descriptor())
+            && self.shared.disk_space.holds_back(peer.descriptor())
         {
             probe!("a_full_disk_took_no_entries");
             return;
@@ -78,14 +78,14 @@ impl LogLoop {
             PeerMessage::Raft(message) => self.step(range, from.1, message, now),
             PeerMessage::Introduce(_) => {
                 self.wake_if_led_by(range, from.1);
-                self.tell_if_stranger(range, from.1);
+                self.notify_if_not_member(range, from.1);
             }
             PeerMessage::Retire(_) => {}
             PeerMessage::Chunk { id, number, data } => self.chunk(range, from.1, id, number, data),
             PeerMessage::Finish { id, chunks, head, accept } => self.finish(range, from.1, id, chunks, head, accept),
             PeerMessage::Sleep { round, term, index } => self.fall_asleep(range, from.1, round, term, index),
             PeerMessage::Slept { round } => self.follower_sleeps(range, from.1, round),
-            PeerMessage::Beat { .. } => {}
+            PeerMessage::NodeHeartbeat { .. } => {}
             PeerMessage::Unready => {
                 let silence = self.shared.env.knobs().election_ticks;
                 peer.note_unready(from.1, silence);
@@ -103,7 +103,7 @@ impl LogLoop {
         if is_from_a_leader(&message) && message.term >= peer.consensus.term() {
             self.catch_up.heard_leader(range, message.commit, self.ticks, now);
         }
-        self.tell_if_stranger(range, from);
+        self.notify_if_not_member(range, from);
         self.wake_for(range, &message);
         let hears = |peer: &Peer| peer.consensus.may_take_over(now) && !self.is_leaving;
         if is_from_a_leader(&message) && !self.peers.get(&range).is_some_and(hears) {
@@ -148,11 +148,11 @@ impl LogLoop {
 
     /// Sends our descriptor to a sender that is not a member. From the epoch it can tell whether it was removed or is
     /// newer than our state. This waits until our membership is durable, since its vote may be needed until then.
-    fn tell_if_stranger(&mut self, range: RangeId, from: ReplicaId) {
+    fn notify_if_not_member(&mut self, range: RangeId, from: ReplicaId) {
         let Some(peer) = self.peers.get_mut(&range) else { return };
         let is_known = peer.descriptor().replicas.iter().any(|known| known.replica == from);
         if peer.is_initialized() && !peer.consensus.is_member(from) && !is_known {
-            if !peer.consensus.knows_members_for_good() {
+            if !peer.consensus.is_membership_durable() {
                 return self.mark_dirty(range);
             }
             let descriptor = peer.descriptor().clone();

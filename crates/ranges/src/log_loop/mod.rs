@@ -22,11 +22,11 @@
 
 mod apply;
 mod catch_up;
-mod confirms;
 mod early;
 mod election;
 mod flushes;
-mod hand_over;
+mod leader_transfer;
+mod lease_renewal;
 mod lifecycle;
 mod messages;
 mod node_heartbeats;
@@ -57,7 +57,7 @@ use crate::input::Input;
 use crate::proposal::Proposal;
 use crate::shared::Shared;
 use catch_up::CatchUp;
-use early::Early;
+use early::EarlyMessages;
 use flushes::Flushes;
 pub use lifecycle::waiting_identity;
 use node_heartbeats::NodeHeartbeats;
@@ -75,7 +75,7 @@ pub struct LogLoop {
     /// Replicas whose log cannot be opened.
     broken: BTreeMap<RangeId, Identity>,
     /// Ranges that were merged into others, with the descriptor to send to their remaining replicas.
-    taken_in: BTreeMap<RangeId, RangeDescriptor>,
+    subsumed: BTreeMap<RangeId, RangeDescriptor>,
     /// Replicas to poll in the next turn.
     dirty: BTreeSet<RangeId>,
     /// Replicas that tick.
@@ -88,7 +88,7 @@ pub struct LogLoop {
     catch_up: CatchUp,
     removals: RemovalNotices,
     transfers: Transfers,
-    early: Early,
+    early: EarlyMessages,
 
     ticks: u64,
     ticked_at: Mono,
@@ -120,7 +120,7 @@ impl LogLoop {
             inbox,
             peers: BTreeMap::new(),
             broken: BTreeMap::new(),
-            taken_in: BTreeMap::new(),
+            subsumed: BTreeMap::new(),
             dirty: BTreeSet::new(),
             awake: BTreeSet::new(),
             outbox: Outbox::new(shared.node),
@@ -130,7 +130,7 @@ impl LogLoop {
             catch_up: CatchUp::new(now),
             removals: RemovalNotices::default(),
             transfers: Transfers::default(),
-            early: Early::default(),
+            early: EarlyMessages::default(),
             ticks: 0,
             ticked_at: now,
             kept: None,
@@ -248,7 +248,7 @@ impl LogLoop {
                 self.propose(proposal, |peer, proposal| peer.propose_members(proposal, &steps))
             }
             Input::Confirm { range, term, reply } => {
-                self.stir(range);
+                self.mark_active(range);
                 if let Some(peer) = self.touch(range) {
                     peer.confirm(term, reply);
                 }
@@ -262,13 +262,13 @@ impl LogLoop {
             }
             Input::LinkChanged { node, health } => self.link_changed(node, health),
             Input::BroadcastCommit(range) => {
-                self.stir(range);
+                self.mark_active(range);
                 self.broadcast_commit(range);
             }
             Input::Transfer { range, to } => {
-                self.stir(range);
+                self.mark_active(range);
                 if let Some(peer) = self.touch(range) {
-                    peer.hand_over(to);
+                    peer.begin_transfer(to);
                 }
             }
             Input::LowWaterSet { range, term } => {
@@ -302,7 +302,7 @@ impl LogLoop {
 
     fn propose(&mut self, proposal: Proposal, how: impl FnOnce(&mut Peer, Proposal)) {
         let range = proposal.range;
-        self.stir(range);
+        self.mark_active(range);
         match self.touch(range) {
             Some(peer) => how(peer, proposal),
             None => proposal.completion.failed(rpc::KvError::RangeNotFound { range }),

@@ -37,7 +37,7 @@ impl NodeHeartbeats {
     }
 
     pub fn send(&self, outbox: &mut Outbox) {
-        let message = PeerMessage::Beat { life: self.incarnation };
+        let message = PeerMessage::NodeHeartbeat { incarnation: self.incarnation };
         for node in &self.peers {
             // The message belongs to no range.
             outbox.push(RangeId(0), ReplicaId(0), (*node, ReplicaId(0)), &message);

@@ -10,10 +10,10 @@ use rpc::KvError;
 use rpc::range::{RangeDescriptor, ReplicaRole};
 use tokio::sync::oneshot;
 
-use super::confirms::Confirms;
-use super::hand_over::{HandOver, LeftLocks};
+use super::leader_transfer::{LeaderTransfer, LeftLocks};
+use super::lease_renewal::LeaseRenewal;
 use super::sleep::Sleep;
-use crate::consensus::{Consensus, Content, Defect, Draw, MemberStep, NotProposed, Role};
+use crate::consensus::{Consensus, Content, Defect, MemberStep, NotProposed, RandomBelow, Role};
 use crate::format::command;
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, Identity, Installing};
@@ -43,7 +43,7 @@ pub struct Peer {
     /// The term in which the leader may use the locks that a split has moved here.
     pub inherits_locks_in: Option<u64>,
     /// The leader transfer in progress.
-    pub hand_over: Option<HandOver>,
+    pub leader_transfer: Option<LeaderTransfer>,
     pub sleep: Sleep,
     pub left_locks: Option<LeftLocks>,
     /// The node of each replica, including those that are being removed.
@@ -60,7 +60,7 @@ pub struct Peer {
     /// The proposals that arrived during this turn.
     queue: Vec<Proposal>,
     in_flight: VecDeque<InFlight>,
-    confirms: Confirms,
+    lease_renewal: LeaseRenewal,
 }
 
 pub enum Halt {
@@ -110,7 +110,7 @@ impl Peer {
             paused_until: None,
             may_serve: None,
             inherits_locks_in: None,
-            hand_over: None,
+            leader_transfer: None,
             sleep: Sleep::default(),
             left_locks: None,
             addresses: BTreeMap::new(),
@@ -121,7 +121,7 @@ impl Peer {
             sequence: 0,
             queue: Vec::new(),
             in_flight: VecDeque::new(),
-            confirms: Confirms::new(lease),
+            lease_renewal: LeaseRenewal::new(lease),
             identity,
         };
         peer.learn_addresses();
@@ -162,7 +162,7 @@ impl Peer {
         self.heard.insert(replica, self.ticks);
     }
 
-    pub fn tick(&mut self, now: Mono, draw: Draw<'_>) -> Result<(), Defect> {
+    pub fn tick(&mut self, now: Mono, draw: RandomBelow<'_>) -> Result<(), Defect> {
         self.ticks += 1;
         self.consensus.tick(now, draw)
     }
@@ -335,7 +335,7 @@ impl Peer {
 
     fn obstacle(&self, term: u64, epoch: keyspace::Epoch) -> Option<KvError> {
         let leads = self.consensus.is_leader() && self.consensus.term() == term;
-        let is_paused = self.paused_until.is_some() || self.is_handing_over() || self.halted.is_some();
+        let is_paused = self.paused_until.is_some() || self.is_paused_for_transfer() || self.halted.is_some();
         if !(leads || env::sabotage("forward_proposals")) || is_paused {
             return Some(self.replica.not_leader());
         }
@@ -387,7 +387,7 @@ impl Peer {
         let may = self.consensus.is_leader()
             && self.may_serve == Some(term)
             && self.paused_until.is_none()
-            && !self.is_handing_over()
+            && !self.is_paused_for_transfer()
             && self.halted.is_none()
             && (!self.identity.merging.as_ref().is_some_and(Merging::is_frozen) || env::sabotage("serve_while_frozen"));
         if may {
@@ -406,9 +406,9 @@ impl Peer {
         self.replica.forget_leadership();
         self.may_serve = None;
         self.paused_until = None;
-        self.hand_over = None;
+        self.leader_transfer = None;
         self.sequence = 0;
-        self.confirms.clear();
+        self.lease_renewal.clear();
         self.snapshots_sent.clear();
         for Proposal { completion, .. } in self.queue.drain(..) {
             completion.failed(self.replica.not_leader());
@@ -434,7 +434,7 @@ impl Peer {
         self.lose_leadership();
         self.replica.change_view(|view| *view = Default::default());
         self.halted = Some(Halt::Defect);
-        self.stir();
+        self.mark_active();
     }
 
     // ---- confirmations ----
@@ -442,7 +442,7 @@ impl Peer {
     pub fn confirm(&mut self, term: u64, reply: oneshot::Sender<bool>) {
         let leads = self.consensus.is_leader() && self.consensus.term() == term && self.replica.leadership.view().leads;
         if leads && !self.consensus.is_sole_voter() {
-            self.confirms.wait(reply);
+            self.lease_renewal.wait(reply);
         } else {
             let _nobody_waits = reply.send(leads);
         }
@@ -450,7 +450,7 @@ impl Peer {
 
     /// Starts one read-index round for all requests since the last turn. `now` was read before.
     pub fn ask_for_confirmation(&mut self, now: Mono) {
-        if let Some(context) = self.confirms.ask(now) {
+        if let Some(context) = self.lease_renewal.ask(now) {
             self.consensus.read_index(context);
         }
     }
@@ -459,7 +459,7 @@ impl Peer {
         let term = self.consensus.term();
         // A leader that stepped down in this turn has already failed its requests.
         let leads = self.consensus.is_leader() && self.replica.leadership.view().leads;
-        if let Some(until) = self.confirms.answered(context, term, now).filter(|_| leads) {
+        if let Some(until) = self.lease_renewal.answered(context, term, now).filter(|_| leads) {
             probe!("a_lease_was_renewed");
             self.replica.leadership.renew_lease(term, until);
         }
@@ -471,21 +471,21 @@ impl Peer {
     pub fn renew_lease_if_used(&mut self, heartbeat_ticks: u64) {
         let is_due = self.ticks.is_multiple_of(heartbeat_ticks.max(1));
         if is_due && self.replica.leadership.take_lease_use() && self.replica.leadership.view().leads {
-            self.stir();
-            self.confirms.renew(self.consensus.term());
+            self.mark_active();
+            self.lease_renewal.renew(self.consensus.term());
         }
     }
 
     /// Drops the lease, because the voters have changed or this replica is stepping down. Only a later request can
     /// grant a new one.
     pub fn void_lease(&mut self) {
-        self.confirms.forget_questions();
+        self.lease_renewal.invalidate_requests();
         self.replica.leadership.void_lease();
     }
 
     /// Gives up leases for the term, because a TimeoutNow overrides the followers' promises.
     pub fn forfeit_lease(&mut self, term: u64) {
-        self.confirms.forfeit(term);
+        self.lease_renewal.forfeit(term);
         if !env::sabotage("lease_after_a_hand_over") {
             self.replica.leadership.void_lease();
         }
@@ -493,7 +493,7 @@ impl Peer {
 
     /// Whether this leader has forfeited its lease and could win it back in a new term now.
     pub fn should_renew_term(&self) -> bool {
-        self.confirms.needs_new_term(self.consensus.term())
+        self.lease_renewal.needs_new_term(self.consensus.term())
             && self.consensus.is_leader()
             && !self.consensus.is_sole_voter()
             && !self.consensus.is_joint()

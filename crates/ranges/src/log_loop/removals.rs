@@ -39,7 +39,7 @@ impl RemovalNotices {
         self.notices.retain(|notice| tick < notice.expires_at_tick);
         for Notice { range, to, .. } in &self.notices {
             let Some(peer) = peers.get_mut(range).filter(|peer| peer.consensus.is_leader()) else { continue };
-            if peer.consensus.knows_members_for_good() {
+            if peer.consensus.is_membership_durable() {
                 outbox.push(*range, peer.replica.id, *to, &PeerMessage::Retire(peer.descriptor().clone()));
             }
         }

@@ -12,13 +12,13 @@ impl LogLoop {
     pub(crate) fn replay(mut self, kept: BTreeSet<RangeId>) -> storage::Result<()> {
         self.kept = Some(kept);
         self.load()?;
-        self.work_off()?;
+        self.run_until_idle()?;
         // A replica with an apply backlog has not campaigned yet. A sole voter commits the end of its log by
         // campaigning.
         let left = self.peers.iter().filter(|(_, peer)| peer.halted.is_none() && !peer.consensus.is_leader());
         let left: Vec<RangeId> = left.map(|(range, _)| *range).collect();
         left.into_iter().for_each(|range| self.campaign_if_alone(range));
-        self.work_off()?;
+        self.run_until_idle()?;
         self.abandon();
         self.shared.engine.flush()
     }
@@ -29,7 +29,7 @@ impl LogLoop {
     }
 
     /// Turns until there is nothing to do.
-    fn work_off(&mut self) -> storage::Result<()> {
+    fn run_until_idle(&mut self) -> storage::Result<()> {
         while !self.dirty.is_empty() {
             self.turn()?;
         }

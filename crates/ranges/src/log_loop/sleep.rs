@@ -7,7 +7,7 @@
 //!     ◄────────────────────── Slept { round } ──
 //!   all of them sleep: no more ticks
 //!
-//!   node ── Beat { life } ──► node              as long as they share a range that sleeps
+//!   node ── NodeHeartbeat ──► node              as long as they share a range that sleeps
 //! ```
 //!
 //! * Any request wakes a sleeping leader, and its first message wakes the followers. Its lease has expired by then, so
@@ -35,7 +35,7 @@ use crate::peer_message::PeerMessage;
 pub struct Sleep {
     is_asleep: bool,
     /// The replica's tick at which it was last used.
-    stirred_at: u64,
+    active_at: u64,
     round: Option<Round>,
 }
 
@@ -53,9 +53,9 @@ const PEER_REFRESH_TICKS: u64 = 100;
 
 impl LogLoop {
     /// Wakes the range and records that it is in use.
-    pub(super) fn stir(&mut self, range: RangeId) {
+    pub(super) fn mark_active(&mut self, range: RangeId) {
         if let Some(peer) = self.peers.get_mut(&range) {
-            peer.stir();
+            peer.mark_active();
             self.awake.insert(range);
         }
     }
@@ -193,10 +193,10 @@ impl Peer {
         self.sleep.is_asleep
     }
 
-    pub fn stir(&mut self) {
+    pub fn mark_active(&mut self) {
         self.sleep.is_asleep = false;
         self.sleep.round = None;
-        self.sleep.stirred_at = self.ticks();
+        self.sleep.active_at = self.ticks();
     }
 
     /// True if this tick is skipped to wait for followers. Otherwise a heartbeat may be sent, which wakes them.
@@ -208,23 +208,23 @@ impl Peer {
     }
 
     /// True if this leader is idle and all followers have caught up. For `silence` see [`Peer::close`].
-    fn may_sleep(&self, patience: u64, silence: u64) -> bool {
+    fn may_sleep(&self, timeout: u64, silence: u64) -> bool {
         let (consensus, replica) = (&self.consensus, &self.replica);
         let last = consensus.last_index();
         let is_level = |id: &ReplicaId, matched: u64| matched == last && self.close(silence).any(|close| close == *id);
         consensus.is_leader()
             && replica.range != SYSTEM_RANGE
-            && self.ticks() >= self.sleep.stirred_at + patience
+            && self.ticks() >= self.sleep.active_at + timeout
             && consensus.is_between_heartbeats()
             && !consensus.is_joint()
             && !consensus.is_transferring()
             && (consensus.committed_index(), self.applied.index) == (last, last)
             && replica.leadership.ticket().is_some()
-            && self.hand_over.is_none()
+            && self.leader_transfer.is_none()
             && self.has_nothing_in_flight()
             && replica.intents.is_empty()
             && replica.locks.is_empty()
-            && replica.announcements.is_empty()
+            && replica.in_flight.is_empty()
             && consensus.peers().iter().all(|(id, peer)| is_level(id, peer.matched) && !peer.needs_snapshot)
     }
 }

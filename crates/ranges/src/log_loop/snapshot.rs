@@ -51,8 +51,8 @@ impl LogLoop {
             Some((head, outgoing.state, peer.node_of(to)?))
         });
         let may_go = |node: NodeId| {
-            let has_room = range == SYSTEM_RANGE || !self.shared.room.is_low(node);
-            has_room && self.transfers.has_capacity()
+            let has_space = range == SYSTEM_RANGE || !self.shared.disk_space.is_low(node);
+            has_space && self.transfers.has_capacity()
         };
         let Some((head, state, node)) = head.filter(|(_, _, node)| may_go(*node)) else {
             peer.consensus.report_snapshot(to, false);
@@ -85,9 +85,9 @@ impl LogLoop {
     /// Stores a chunk. Chunks must arrive in order, and the response names the next one expected.
     pub(super) fn chunk(&mut self, range: RangeId, from: ReplicaId, id: u64, number: u64, data: Bytes) {
         let heard_at = self.shared.env.now();
-        self.stir(range);
+        self.mark_active(range);
         let Some(peer) = self.peers.get_mut(&range) else { return };
-        if range != SYSTEM_RANGE && self.shared.room.low().is_some() {
+        if range != SYSTEM_RANGE && self.shared.disk_space.low().is_some() {
             probe!("no_room_for_a_snapshot");
             return self.decline(range, from, id);
         }
@@ -136,7 +136,7 @@ impl LogLoop {
         }
         let fits = peer.incoming.as_ref().is_some_and(|incoming| incoming.id == id && incoming.next == chunks);
         let head = Installing::decode(head).ok().filter(|head| {
-            fits && head.chunks == chunks && self.is_of_use(range, head) && self.has_room_for(range, head)
+            fits && head.chunks == chunks && self.is_of_use(range, head) && self.has_no_overlap(range, head)
         });
         let Some(head) = head.filter(|head| {
             accept.snapshot.as_ref().is_some_and(|snapshot| snapshot.get_metadata().index == head.index)
@@ -173,7 +173,7 @@ impl LogLoop {
         let Some(incoming) = incoming.filter(|incoming| incoming.id == id) else { return };
         let Some(head) = incoming.head.clone() else { return };
         incoming.is_ready = flushed.is_ok();
-        if !incoming.is_ready || !self.is_of_use(range, &head) || !self.has_room_for(range, &head) {
+        if !incoming.is_ready || !self.is_of_use(range, &head) || !self.has_no_overlap(range, &head) {
             return self.decline(range, from, id);
         }
         self.step(range, from, accept, self.shared.env.now());
@@ -213,9 +213,9 @@ impl LogLoop {
 
     /// Deletes the chunks of transfers whose sender has died or given up.
     pub(super) fn drop_abandoned_parts(&mut self, now: Mono) {
-        let patience = self.shared.env.knobs().rpc_timeout * ABANDONED_AFTER;
+        let timeout = self.shared.env.knobs().rpc_timeout * ABANDONED_AFTER;
         let is_abandoned =
-            |peer: &Peer| peer.incoming.as_ref().is_some_and(|incoming| now.since(incoming.heard_at) > patience);
+            |peer: &Peer| peer.incoming.as_ref().is_some_and(|incoming| now.since(incoming.heard_at) > timeout);
         let abandoned = self.awake.iter().copied().filter(|range| self.peers.get(range).is_some_and(is_abandoned));
         for range in abandoned.collect::<Vec<_>>() {
             self.drop_parts(range);
@@ -224,7 +224,7 @@ impl LogLoop {
 
     /// True if no other local range overlaps the snapshot, as one with an unapplied split would. Ranges that it has
     /// subsumed do not count.
-    fn has_room_for(&self, range: RangeId, head: &Installing) -> bool {
+    fn has_no_overlap(&self, range: RangeId, head: &Installing) -> bool {
         let is_us = head.identity.descriptor.id == range
             && self.peers.get(&range).is_some_and(|peer| peer.replica.id == head.identity.replica);
         is_us && (self.outlived_by(&head.identity.descriptor).is_some() || env::sabotage("snapshot_over_other_ranges"))
@@ -240,7 +240,7 @@ impl LogLoop {
         let head = self.peers.get(&range)?.incoming.as_ref().and_then(|incoming| incoming.head.clone());
         if let Some(Installing { identity: Identity { descriptor, .. }, .. }) = &head {
             let outlived = self.outlived_by(descriptor).unwrap_or_default();
-            self.bury(outlived, descriptor.epoch.span, log);
+            self.remove_subsumed(outlived, descriptor.epoch.span, log);
         }
         let peer = self.peers.get_mut(&range)?;
         let installing = head.filter(|head| (head.index, head.term) == (at.index, at.term));
@@ -261,7 +261,7 @@ impl LogLoop {
             hesitate!(&env, "hesitated_with_a_snapshot", 0.1);
             let engine = shared.engine.clone();
             let outcome =
-                env.blocking(move || put_in_place(&*engine, &installing, old_span.as_ref()).map(|()| installing));
+                env.blocking(move || install_chunks(&*engine, &installing, old_span.as_ref()).map(|()| installing));
             let outcome = outcome.await;
             let _stopped = shared.inbox.send(Input::Installed { range, outcome });
         });
@@ -295,7 +295,7 @@ impl LogLoop {
         }
         peer.replica.set_merging(peer.identity.merging.clone());
         peer.replica.set_descriptor(peer.identity.descriptor.clone());
-        peer.replica.set_garbage_floor(peer.identity.garbage_floor);
+        peer.replica.set_gc_threshold(peer.identity.gc_threshold);
         peer.replica.set_applied(&peer.applied);
         self.shared.reindex(&peer.replica);
         if let Err(defect) = peer.consensus.applied(installing.index) {
@@ -313,8 +313,8 @@ fn head_of(state: &dyn storage::Snapshot, peer: &Peer, to: ReplicaId, index: u64
     let identity = state::identity(state, peer.replica.range)?;
     let missing = || storage::Error::Corrupt(format!("{} has no identity", peer.replica.range));
     let identity = Identity { replica: to, ..identity.ok_or_else(missing)? };
-    let registers = state::registers(state, peer.replica.range)?;
-    Ok(Installing { index, term: applied.term, chunks: 0, identity, applied, registers })
+    let metadata_entries = state::metadata_entries(state, peer.replica.range)?;
+    Ok(Installing { index, term: applied.term, chunks: 0, identity, applied, metadata_entries })
 }
 
 fn clear(engine: &dyn Engine, span: Option<&keyspace::Span>) -> storage::Result<()> {
@@ -325,7 +325,7 @@ fn clear(engine: &dyn Engine, span: Option<&keyspace::Span>) -> storage::Result<
 }
 
 /// Clears the old and the new span, and copies the chunks into place. It starts over if it is interrupted.
-pub fn put_in_place(
+pub fn install_chunks(
     engine: &dyn Engine,
     installing: &Installing,
     old_span: Option<&keyspace::Span>,
@@ -345,7 +345,7 @@ pub fn put_in_place(
     state::put_identity(&mut batch, &installing.identity);
     state::put_applied(&mut batch, range, &installing.applied);
     if !env::sabotage("leave_registers_out_of_snapshots") {
-        state::replace_registers(&mut batch, range, &installing.registers);
+        state::replace_metadata(&mut batch, range, &installing.metadata_entries);
     }
     state::clear_installing(&mut batch, range);
     engine.write(&batch, Durability::Unlogged)?;

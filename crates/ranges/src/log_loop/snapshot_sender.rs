@@ -30,13 +30,13 @@ pub struct Transfers {
     next_id: u64,
     /// When the rate limit allows the next chunk of any snapshot.
     next_turn: Arc<Mutex<Mono>>,
-    under_way: BTreeMap<u64, mpsc::UnboundedSender<Option<u64>>>,
+    active: BTreeMap<u64, mpsc::UnboundedSender<Option<u64>>>,
 }
 
 impl Transfers {
     /// True if another snapshot may be sent now.
     pub fn has_capacity(&self) -> bool {
-        self.under_way.len() < TRANSFERS_MAX
+        self.active.len() < TRANSFERS_MAX
     }
 
     /// Sends `state` in the background, followed by raft's message `accept`. It ends with [`Input::SnapshotSent`].
@@ -54,7 +54,7 @@ impl Transfers {
         // The random part distinguishes it from transfers before a restart, whose acknowledgements may still arrive.
         let id = shared.env.random_u64() & (u64::MAX << 16) | self.next_id & 0xffff;
         let (acknowledge, acknowledged) = mpsc::unbounded_channel();
-        self.under_way.insert(id, acknowledge);
+        self.active.insert(id, acknowledge);
         let (range, to, next_turn) =
             (head.identity.descriptor.id, (node, head.identity.replica), self.next_turn.clone());
         tracing::info!(%range, to = %to.1, index = head.index, "sending a snapshot");
@@ -63,13 +63,13 @@ impl Transfers {
     }
 
     pub fn acknowledge(&self, id: u64, next: Option<u64>) {
-        if let Some(transfer) = self.under_way.get(&id) {
+        if let Some(transfer) = self.active.get(&id) {
             let _ended = transfer.send(next);
         }
     }
 
     pub fn finish(&mut self, id: u64) {
-        self.under_way.remove(&id);
+        self.active.remove(&id);
     }
 }
 
@@ -135,11 +135,11 @@ impl Transfer {
     /// Sends a message until all chunks below `wanted` are acknowledged.
     async fn send(&mut self, message: &PeerMessage, wanted: u64) -> bool {
         let envelope = message.envelope(self.range, (self.shared.node, self.from), self.to);
-        let patience = self.shared.env.knobs().rpc_timeout;
+        let timeout = self.shared.env.knobs().rpc_timeout;
         for _ in 0..TRIES_MAX {
             self.shared.network.send_raft(self.to.0, vec![envelope.clone()]);
             let env = self.shared.env.clone();
-            match env.timeout(patience, self.acknowledgement(wanted)).await {
+            match env.timeout(timeout, self.acknowledgement(wanted)).await {
                 Some(arrived) => return arrived,
                 None => probe!("part_of_a_snapshot_sent_again"),
             }
@@ -148,8 +148,8 @@ impl Transfer {
     }
 
     async fn acknowledgement(&mut self, wanted: u64) -> bool {
-        while let Some(answer) = self.acknowledged.recv().await {
-            match answer {
+        while let Some(response) = self.acknowledged.recv().await {
+            match response {
                 Some(next) if next >= wanted => return true,
                 Some(_) => {}
                 None => return false,

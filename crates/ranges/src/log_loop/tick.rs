@@ -9,7 +9,7 @@ use super::LogLoop;
 use crate::shared::HOUSEKEEPING_TICKS;
 
 /// How long the heartbeats of transactions are remembered.
-const RECORD_SIGNS_KEPT: Duration = Duration::from_secs(600);
+const HEARTBEATS_KEPT: Duration = Duration::from_secs(600);
 
 impl LogLoop {
     pub(super) fn tick(&mut self) {
@@ -37,7 +37,7 @@ impl LogLoop {
             self.tick_peer(range, now, stalled, housekeeping);
         }
         if housekeeping {
-            self.ask_whether_wanted();
+            self.check_memberships();
             self.removals.notify(&mut self.peers, &mut self.outbox, self.ticks);
             self.drop_abandoned_parts(now);
         }
@@ -55,10 +55,10 @@ impl LogLoop {
         if peer.halted.is_some() || peer.awaits_sleepers() {
             return;
         }
-        peer.replica.announcements.expire(now);
+        peer.replica.in_flight.expire(now);
         let is_alone =
             peer.consensus.is_leader() && peer.consensus.is_sole_voter() && peer.consensus.peers().is_empty();
-        let idle = is_alone && peer.hand_over.is_none();
+        let idle = is_alone && peer.leader_transfer.is_none();
         if !idle {
             let mut outcome = peer.tick(now, &mut |bound| env.random_below(bound));
             peer.renew_lease_if_used(env.knobs().heartbeat_ticks);
@@ -80,7 +80,7 @@ impl LogLoop {
             let silence = env.knobs().election_ticks;
             peer.note_caught_up(silence);
             peer.forget_left_locks();
-            peer.replica.records.forget_older_than(RECORD_SIGNS_KEPT, now);
+            peer.replica.records.forget_older_than(HEARTBEATS_KEPT, now);
             for (replica, message) in peer.introductions(silence) {
                 self.enqueue(range, replica, &message);
             }

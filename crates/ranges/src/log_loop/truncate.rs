@@ -7,7 +7,7 @@ use storage::{Batch, RaftLog};
 
 use super::LogLoop;
 use super::peer::Peer;
-use crate::disk_space::Rooms;
+use crate::disk_space::DiskSpace;
 use crate::input::Input;
 
 impl LogLoop {
@@ -47,7 +47,7 @@ impl LogLoop {
             RaftLog::erase(range.0, batch);
         }
         for peer in self.peers.values_mut().filter(|peer| peer.halted.is_none()) {
-            let through = cut_point(peer, self.shared.env.knobs(), &self.shared.room);
+            let through = truncation_index(peer, self.shared.env.knobs(), &self.shared.disk_space);
             if through >= peer.consensus.first_index() {
                 assert!(through <= peer.applied.index, "only applied entries are truncated");
                 probe!("log_cut_by_a_flush");
@@ -60,7 +60,7 @@ impl LogLoop {
 }
 
 /// The last entry that may be removed.
-fn cut_point(peer: &Peer, knobs: &Knobs, rooms: &Rooms) -> u64 {
+fn truncation_index(peer: &Peer, knobs: &Knobs, disks: &DiskSpace) -> u64 {
     let mut durable = peer.durable.min(peer.applied.index);
     if env::sabotage("cut_the_unflushed_log") {
         durable = peer.applied.index;
@@ -68,11 +68,11 @@ fn cut_point(peer: &Peer, knobs: &Knobs, rooms: &Rooms) -> u64 {
     // This includes unresponsive followers, which may return.
     let slowest = peer.consensus.peers().values().map(|peer| peer.matched).min();
     // A node with a full disk responds but does not catch up. It must not fill the other disks.
-    let all_have_room = || !peer.descriptor().replicas.iter().any(|replica| rooms.is_low(replica.node));
+    let all_have_space = || !peer.descriptor().replicas.iter().any(|replica| disks.is_low(replica.node));
     let needed = match peer.log_size.bytes().saturating_sub(knobs.log_keep_bytes) {
         0 => slowest,
         // The log is still cheaper than a snapshot, which under a steady load would be outdated on arrival.
-        excess if excess <= knobs.flush_bytes.saturating_add(peer.applied.bytes) && all_have_room() => {
+        excess if excess <= knobs.flush_bytes.saturating_add(peer.applied.bytes) && all_have_space() => {
             peer.slowest_to_catch_up(knobs.election_ticks)
         }
         _ => None,

@@ -39,7 +39,7 @@ impl LogLoop {
         if peer.halted.is_some() {
             return;
         }
-        peer.advance_hand_over(self.shared.env.knobs(), self.shared.cluster_version());
+        peer.advance_transfer(self.shared.env.knobs(), self.shared.cluster_version());
         peer.ask_for_confirmation(now);
         match peer.consensus.poll(log) {
             Ok(None) => {}
@@ -71,12 +71,12 @@ impl LogLoop {
             snapshot,
             outgoing,
             entries_to_sync,
-            hands_over,
+            transfers_in,
         } = output;
         if let Some(standing) = standing {
             self.new_standing(range, standing);
         }
-        if let (Some(term), Some(peer)) = (hands_over, self.peers.get_mut(&range)) {
+        if let (Some(term), Some(peer)) = (transfers_in, self.peers.get_mut(&range)) {
             peer.forfeit_lease(term);
         }
         self.enqueue_raft(range, messages, outgoing);

@@ -58,7 +58,7 @@ pub struct LastChecksum(Mutex<Option<(u64, Checksum)>>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checksum {
-    UnderWay,
+    Running,
     Is(u64),
 }
 

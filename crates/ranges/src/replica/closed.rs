@@ -4,7 +4,7 @@
 //! ```text
 //!   follower                                       leader
 //!   a read at x, and x is not known to be closed
-//!     ── Close { x } ────────────────────────────► raise the read cache's low-water mark to x
+//!     ── Close { x } ────────────────────────────► raise the timestamp cache's low-water mark to x
 //!                                                  wait for writers and intents at or below x
 //!                                                  take the index that is applied; still the leader?
 //!     ◄───────────────────── Closed { x, index } ──

@@ -26,10 +26,10 @@ use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
 #[derive(Debug, Default)]
-pub struct Announcements {
+pub struct InFlightWrites {
     /// The count of registered keys and runs. Readers skip the mutex when it is zero.
     count: AtomicUsize,
-    announced: Mutex<State>,
+    in_flight_write: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
@@ -79,26 +79,26 @@ pub struct Waiting {
 
 /// The keys that one writer has registered. Dropping it unregisters them.
 #[derive(Debug)]
-pub struct Announced {
-    home: Arc<Announcements>,
+pub struct InFlightWrite {
+    home: Arc<InFlightWrites>,
     keys: Keys,
     is_run: bool,
     waiters: Waiters,
 }
 
-impl Announcements {
+impl InFlightWrites {
     /// Registers a write of `keys` at `lowest` or above, and replaces the transaction's own reservations. If another
     /// write is active on one of the keys, returns the wait for it. `run_min` or more keys are registered as a run.
-    pub fn announce(
+    pub fn register_write(
         self: &Arc<Self>,
         txn: TxnId,
         lowest: Timestamp,
         keys: Vec<(Key, bool)>,
         run_min: usize,
-    ) -> Result<Announced, Waiting> {
+    ) -> Result<InFlightWrite, Waiting> {
         let is_run = keys.len() >= run_min.max(1) && keys.is_sorted_by(|(left, _), (right, _)| left < right);
         let waiters = Waiters::default();
-        let mut state = self.announced.lock();
+        let mut state = self.in_flight_write.lock();
         let keys: Keys = if is_run {
             let run = Run { txn, lowest, keys: keys.into(), waiters: waiters.clone() };
             if let Some(waiting) = state.active_within(&run) {
@@ -125,7 +125,7 @@ impl Announcements {
         self.count.store(state.len(), Ordering::SeqCst);
         drop(state);
         fence(Ordering::SeqCst);
-        Ok(Announced { home: self.clone(), keys, is_run, waiters })
+        Ok(InFlightWrite { home: self.clone(), keys, is_run, waiters })
     }
 
     pub fn is_empty(&self) -> bool {
@@ -137,11 +137,11 @@ impl Announcements {
         if self.is_empty() {
             return None;
         }
-        let state = self.announced.lock();
+        let state = self.in_flight_write.lock();
         if let Some(run) = state.runs.iter().find(|run| run.concerns(at, reader) && run.find(key).is_some()) {
             return Some(run.wait());
         }
-        in_the_way(state.keys.get(key)?, at, reader, &now, &|_| false).map(Entry::wait)
+        conflicting(state.keys.get(key)?, at, reader, &now, &|_| false).map(Entry::wait)
     }
 
     /// Like `below`, for all keys of `span`.
@@ -172,12 +172,12 @@ impl Announcements {
         if self.is_empty() || span.is_empty() {
             return None;
         }
-        let state = self.announced.lock();
+        let state = self.in_flight_write.lock();
         if let Some(run) = state.runs.iter().find(|run| run.concerns(at, reader) && run.has_keys_in(span)) {
             return Some(run.wait());
         }
         let mut keys = state.keys.range::<Key, _>((Bound::Included(&span.start), Bound::Excluded(&span.end)));
-        keys.find_map(|(_, entries)| in_the_way(entries, at, reader, &now, &passes_by)).map(Entry::wait)
+        keys.find_map(|(_, entries)| conflicting(entries, at, reader, &now, &passes_by)).map(Entry::wait)
     }
 
     /// The wait for this transaction's own active write of `key`, if there is one.
@@ -185,7 +185,7 @@ impl Announcements {
         if self.is_empty() {
             return None;
         }
-        self.announced.lock().active(key, |_, _| true)
+        self.in_flight_write.lock().active(key, |_, _| true)
     }
 
     /// The wait for another transaction's active write of `key`, optionally only for one that changes the row's keys.
@@ -194,7 +194,7 @@ impl Announcements {
             return None;
         }
         let counts = |writer, changes_key| writer != txn && (changes_key || !only_if_key_changes);
-        self.announced.lock().active(key, counts)
+        self.in_flight_write.lock().active(key, counts)
     }
 
     /// Drops the reservations of a transaction that has ended.
@@ -202,7 +202,7 @@ impl Announcements {
         if self.is_empty() {
             return;
         }
-        let mut state = self.announced.lock();
+        let mut state = self.in_flight_write.lock();
         if state.refused_until.is_none_or(|until| now >= until) {
             return;
         }
@@ -224,7 +224,7 @@ impl Announcements {
         if self.is_empty() {
             return;
         }
-        let mut state = self.announced.lock();
+        let mut state = self.in_flight_write.lock();
         state.keys.retain(|_, entries| {
             entries.retain(|entry| entry.until.is_none_or(|until| now < until));
             !entries.is_empty()
@@ -301,7 +301,7 @@ fn wait_for(writer: TxnId, until: Option<Mono>, waiters: &Waiters) -> Waiting {
 
 /// The first writer of a key that a reader must wait for, except for reservations that it `passes_by`. If two rejected
 /// writers of a key both read it, the one that was rejected first goes ahead.
-fn in_the_way<'e>(
+fn conflicting<'e>(
     entries: &'e [Entry],
     at: Timestamp,
     reader: Option<TxnId>,
@@ -337,7 +337,7 @@ impl Run {
 
     /// The `changes_key` flag for `key`, if the run contains it.
     fn find(&self, key: &Key) -> Option<bool> {
-        let place = self.keys.binary_search_by(|(announced, _)| announced.cmp(key)).ok()?;
+        let place = self.keys.binary_search_by(|(in_flight_write, _)| in_flight_write.cmp(key)).ok()?;
         Some(self.keys[place].1)
     }
 
@@ -360,7 +360,7 @@ impl Run {
     }
 }
 
-impl Announced {
+impl InFlightWrite {
     /// The keys in the order of their registration.
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
         self.keys.iter().map(|(key, _)| key)
@@ -370,7 +370,7 @@ impl Announced {
     pub fn refuse(mut self, bound: Timestamp, until: Mono) {
         let keys = std::mem::take(&mut self.keys);
         let (lowest, until) = (Timestamp(bound.0.saturating_add(1)), Some(until));
-        let mut state = self.home.announced.lock();
+        let mut state = self.home.in_flight_write.lock();
         state.refused_until = state.refused_until.max(until);
         if let Some(Run { txn, waiters, .. }) = state.take_run(&self.waiters) {
             for (key, changes_key) in keys.iter() {
@@ -391,13 +391,13 @@ impl Announced {
     }
 }
 
-impl Drop for Announced {
+impl Drop for InFlightWrite {
     fn drop(&mut self) {
         // It has become a reservation.
         if self.keys.is_empty() {
             return;
         }
-        let mut state = self.home.announced.lock();
+        let mut state = self.home.in_flight_write.lock();
         if self.is_run {
             state.take_run(&self.waiters);
         } else {
@@ -431,8 +431,8 @@ mod tests {
 
     #[test]
     fn readers_wait_for_writers_at_or_below_their_number() {
-        let home = Arc::new(Announcements::default());
-        let writer = home.announce(TxnId(1), Timestamp(10), keys(&["a", "c"]), usize::MAX).unwrap();
+        let home = Arc::new(InFlightWrites::default());
+        let writer = home.register_write(TxnId(1), Timestamp(10), keys(&["a", "c"]), usize::MAX).unwrap();
         let key = Key::from("a");
         assert!(home.below(&key, Timestamp(9), None, NOW).is_none());
         assert!(home.below(&key, Timestamp(10), Some(TxnId(1)), NOW).is_none(), "one's own write");
@@ -448,10 +448,10 @@ mod tests {
 
     #[test]
     fn nobody_waits_for_a_refused_writer_that_has_given_up() {
-        let home = Arc::new(Announcements::default());
-        let refused = home.announce(TxnId(1), Timestamp(10), keys(&["a"]), usize::MAX).unwrap();
+        let home = Arc::new(InFlightWrites::default());
+        let refused = home.register_write(TxnId(1), Timestamp(10), keys(&["a"]), usize::MAX).unwrap();
         refused.refuse(Timestamp(20), Mono(200));
-        let active = home.announce(TxnId(1), Timestamp(21), keys(&["b"]), usize::MAX).unwrap();
+        let active = home.register_write(TxnId(1), Timestamp(21), keys(&["b"]), usize::MAX).unwrap();
         let mut wait = home.below(&"a".into(), Timestamp(30), None, NOW).unwrap();
         home.withdraw_refused(TxnId(2), Mono(100));
         assert!(wait.changed.try_recv().is_err());
@@ -465,21 +465,21 @@ mod tests {
 
     #[test]
     fn active_writers_exclude_each_other_and_announce_all_or_nothing() {
-        let home = Arc::new(Announcements::default());
-        let first = home.announce(TxnId(1), Timestamp(10), keys(&["b"]), usize::MAX).unwrap();
-        let mut wait = home.announce(TxnId(2), Timestamp(11), keys(&["a", "b"]), usize::MAX).unwrap_err();
+        let home = Arc::new(InFlightWrites::default());
+        let first = home.register_write(TxnId(1), Timestamp(10), keys(&["b"]), usize::MAX).unwrap();
+        let mut wait = home.register_write(TxnId(2), Timestamp(11), keys(&["a", "b"]), usize::MAX).unwrap_err();
         assert!(home.active(&"a".into()).is_none(), "nothing of a refused announcement stays");
         drop(first);
         assert!(wait.changed.try_recv().is_ok());
-        drop(home.announce(TxnId(2), Timestamp(11), keys(&["a", "b"]), usize::MAX).unwrap());
+        drop(home.register_write(TxnId(2), Timestamp(11), keys(&["a", "b"]), usize::MAX).unwrap());
     }
 
     #[test]
     fn of_two_refused_writers_the_first_reads_on() {
-        let home = Arc::new(Announcements::default());
+        let home = Arc::new(InFlightWrites::default());
         let key = Key::from("a");
         for txn in [1, 2] {
-            home.announce(TxnId(txn), Timestamp(10), keys(&["a"]), usize::MAX)
+            home.register_write(TxnId(txn), Timestamp(10), keys(&["a"]), usize::MAX)
                 .unwrap()
                 .refuse(Timestamp(20), Mono(200));
         }
@@ -488,16 +488,16 @@ mod tests {
         assert!(home.below_in(&span, Timestamp(30), Some(TxnId(1)), NOW).is_none());
         assert_eq!(home.below(&key, Timestamp(30), Some(TxnId(2)), NOW).unwrap().writer, TxnId(1));
         assert_eq!(home.below_in(&span, Timestamp(30), Some(TxnId(2)), NOW).unwrap().writer, TxnId(1));
-        let active = home.announce(TxnId(3), Timestamp(25), keys(&["a"]), usize::MAX).unwrap();
+        let active = home.register_write(TxnId(3), Timestamp(25), keys(&["a"]), usize::MAX).unwrap();
         assert_eq!(home.below(&key, Timestamp(30), Some(TxnId(1)), NOW).unwrap().writer, TxnId(3));
         drop(active);
     }
 
     #[test]
     fn of_two_that_read_what_the_other_writes_the_older_one_goes_on() {
-        let home = Arc::new(Announcements::default());
+        let home = Arc::new(InFlightWrites::default());
         for (txn, key) in [(1, "a"), (2, "b")] {
-            home.announce(TxnId(txn), Timestamp(10), keys(&[key]), usize::MAX)
+            home.register_write(TxnId(txn), Timestamp(10), keys(&[key]), usize::MAX)
                 .unwrap()
                 .refuse(Timestamp(20), Mono(200));
         }
@@ -505,23 +505,26 @@ mod tests {
         assert!(home.below_refresh(&span, Timestamp(30), TxnId(1), NOW).is_none());
         assert_eq!(home.below_refresh(&span, Timestamp(30), TxnId(2), NOW).unwrap().writer, TxnId(1));
         assert!(home.below_in(&span, Timestamp(30), Some(TxnId(1)), NOW).is_some(), "others wait for both");
-        let active = home.announce(TxnId(2), Timestamp(25), keys(&["b"]), usize::MAX).unwrap();
+        let active = home.register_write(TxnId(2), Timestamp(25), keys(&["b"]), usize::MAX).unwrap();
         assert_eq!(home.below_refresh(&span, Timestamp(30), TxnId(1), NOW).unwrap().writer, TxnId(2));
         drop(active);
     }
 
     #[test]
     fn a_refused_writer_holds_readers_above_its_bound_for_a_while() {
-        let home = Arc::new(Announcements::default());
+        let home = Arc::new(InFlightWrites::default());
         let key = Key::from("a");
-        home.announce(TxnId(1), Timestamp(10), keys(&["a"]), usize::MAX).unwrap().refuse(Timestamp(20), Mono(200));
+        home.register_write(TxnId(1), Timestamp(10), keys(&["a"]), usize::MAX)
+            .unwrap()
+            .refuse(Timestamp(20), Mono(200));
         assert!(home.below(&key, Timestamp(20), None, NOW).is_none(), "what pushed it reads on");
         let mut wait = home.below(&key, Timestamp(21), None, NOW).unwrap();
         assert_eq!(wait.until, Some(Mono(200)));
         assert!(home.below(&key, Timestamp(21), None, || Mono(200)).is_none(), "its time is up");
-        let other = home.announce(TxnId(2), Timestamp(30), keys(&["a"]), usize::MAX).expect("other writers go on");
+        let other =
+            home.register_write(TxnId(2), Timestamp(30), keys(&["a"]), usize::MAX).expect("other writers go on");
         drop(other);
-        let again = home.announce(TxnId(1), Timestamp(25), keys(&["a"]), usize::MAX).unwrap();
+        let again = home.register_write(TxnId(1), Timestamp(25), keys(&["a"]), usize::MAX).unwrap();
         assert!(wait.changed.try_recv().is_ok(), "it came back");
         assert!(home.below(&key, Timestamp(24), None, NOW).is_none());
         drop(again);
@@ -552,37 +555,37 @@ mod tests {
     }
 
     /// The results of all queries.
-    fn answers(home: &Announcements) -> Vec<bool> {
-        let mut answers = vec![home.is_empty()];
+    fn responses(home: &InFlightWrites) -> Vec<bool> {
+        let mut responses = vec![home.is_empty()];
         for number in 0..8 {
             let span = Span::new(key(number), key(number + 2));
-            answers.push(home.active(&key(number)).is_some());
+            responses.push(home.active(&key(number)).is_some());
             for txn in 1..5 {
                 let txn = TxnId(txn);
-                answers.push(home.active_of_others(&key(number), txn, false).is_some());
-                answers.push(home.active_of_others(&key(number), txn, true).is_some());
+                responses.push(home.active_of_others(&key(number), txn, false).is_some());
+                responses.push(home.active_of_others(&key(number), txn, true).is_some());
                 for at in (8..22).map(Timestamp) {
-                    answers.push(home.below(&key(number), at, Some(txn), NOW).is_some());
-                    answers.push(home.below_in(&span, at, Some(txn), NOW).is_some());
+                    responses.push(home.below(&key(number), at, Some(txn), NOW).is_some());
+                    responses.push(home.below_in(&span, at, Some(txn), NOW).is_some());
                 }
             }
         }
-        answers
+        responses
     }
 
     proptest! {
         #[test]
         fn a_run_is_as_good_as_its_keys(acts in proptest::collection::vec(act(), 1..30)) {
-            let homes = [Arc::new(Announcements::default()), Arc::new(Announcements::default())];
-            let mut open: Vec<[Announced; 2]> = Vec::new();
+            let homes = [Arc::new(InFlightWrites::default()), Arc::new(InFlightWrites::default())];
+            let mut open: Vec<[InFlightWrite; 2]> = Vec::new();
             for act in acts {
                 match act {
                     Act::Announce { txn, lowest, keys, changes_key } => {
-                        let announce = |home: &Arc<Announcements>, run_min| {
+                        let register_write = |home: &Arc<InFlightWrites>, run_min| {
                             let keys = keys.iter().map(|number| (key(*number), changes_key)).collect();
-                            home.announce(TxnId(txn), Timestamp(lowest), keys, run_min)
+                            home.register_write(TxnId(txn), Timestamp(lowest), keys, run_min)
                         };
-                        match (announce(&homes[0], usize::MAX), announce(&homes[1], 2)) {
+                        match (register_write(&homes[0], usize::MAX), register_write(&homes[1], 2)) {
                             (Ok(singly), Ok(run)) => open.push([singly, run]),
                             (Err(singly), Err(run)) => prop_assert_eq!(singly.until, run.until),
                             (singly, run) => prop_assert!(false, "{:?} and {:?}", singly, run),
@@ -590,14 +593,14 @@ mod tests {
                     }
                     Act::Withdraw(place) if !open.is_empty() => drop(open.swap_remove(place % open.len())),
                     Act::Refuse { place, bound } if !open.is_empty() => {
-                        for announced in open.swap_remove(place % open.len()) {
-                            announced.refuse(Timestamp(bound), Mono(105));
+                        for in_flight_write in open.swap_remove(place % open.len()) {
+                            in_flight_write.refuse(Timestamp(bound), Mono(105));
                         }
                     }
                     Act::Expire(now) => homes.iter().for_each(|home| home.expire(Mono(now))),
                     Act::Withdraw(_) | Act::Refuse { .. } => {}
                 }
-                prop_assert_eq!(answers(&homes[0]), answers(&homes[1]));
+                prop_assert_eq!(responses(&homes[0]), responses(&homes[1]));
             }
             drop(open);
             homes.iter().for_each(|home| home.expire(Mono(200)));

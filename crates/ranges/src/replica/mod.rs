@@ -29,7 +29,7 @@ use tokio::sync::{Notify, watch};
 use self::checksums::{Comparisons, LastChecksum};
 use self::closed::ClosedPast;
 use self::empty_spans::EmptySpans;
-use self::in_flight::Announcements;
+use self::in_flight::InFlightWrites;
 use self::intents::IntentIndex;
 use self::leadership::{LeaderView, Leadership};
 use self::load::Load;
@@ -37,7 +37,7 @@ use self::locks::{Deadlocks, Locks};
 use self::records::Records;
 use self::sequences::Sequences;
 use self::stale_flag::StaleFlag;
-use self::timestamp_cache::ReadCache;
+use self::timestamp_cache::TimestampCache;
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, Identity};
 
@@ -60,8 +60,8 @@ pub struct Replica {
     pub range: RangeId,
     pub id: ReplicaId,
     pub leadership: Leadership,
-    pub cache: ReadCache,
-    pub announcements: Arc<Announcements>,
+    pub cache: TimestampCache,
+    pub in_flight: Arc<InFlightWrites>,
     pub intents: IntentIndex,
     pub locks: Locks,
     pub records: Arc<Records>,
@@ -73,7 +73,7 @@ pub struct Replica {
     pub closed: ClosedPast,
     pub(crate) stale_flag: StaleFlag,
     descriptor: RwLock<Arc<RangeDescriptor>>,
-    garbage_floor: AtomicU64,
+    gc_threshold: AtomicU64,
     applied: AtomicU64,
     applied_more: Notify,
     bytes: AtomicU64,
@@ -98,8 +98,8 @@ impl Replica {
             range,
             id: identity.replica,
             leadership: Leadership::new(leading),
-            cache: ReadCache::new(env.knobs().read_cache_spans),
-            announcements: Arc::default(),
+            cache: TimestampCache::new(env.knobs().timestamp_cache_spans),
+            in_flight: Arc::default(),
             intents: IntentIndex::default(),
             locks: Locks::new(env.clone(), range, deadlocks),
             records: Arc::default(),
@@ -111,7 +111,7 @@ impl Replica {
             closed: ClosedPast::default(),
             stale_flag,
             descriptor: RwLock::new(Arc::new(identity.descriptor.clone())),
-            garbage_floor: AtomicU64::new(identity.garbage_floor.0),
+            gc_threshold: AtomicU64::new(identity.gc_threshold.0),
             applied: AtomicU64::new(0),
             applied_more: Notify::new(),
             bytes: AtomicU64::new(0),
@@ -131,18 +131,18 @@ impl Replica {
         self.descriptor.read().span.contains(key)
     }
 
-    pub fn garbage_floor(&self) -> Timestamp {
-        Timestamp(self.garbage_floor.load(Ordering::SeqCst))
+    pub fn gc_threshold(&self) -> Timestamp {
+        Timestamp(self.gc_threshold.load(Ordering::SeqCst))
     }
 
     /// Fails if `at` is at or below the GC threshold (rule 16). Call it after reading.
-    pub fn check_floor(&self, at: Timestamp) -> Result<(), KvError> {
-        let floor = self.garbage_floor();
-        if at > floor || env::sabotage("read_below_the_floor") {
+    pub fn check_gc_threshold(&self, at: Timestamp) -> Result<(), KvError> {
+        let threshold = self.gc_threshold();
+        if at > threshold || env::sabotage("read_below_the_floor") {
             return Ok(());
         }
         env::probe!("asked_below_the_garbage_floor");
-        Err(KvError::BelowGarbageFloor { at, floor })
+        Err(KvError::BelowGcThreshold { at, threshold })
     }
 
     pub fn leads(&self) -> bool {
@@ -245,8 +245,8 @@ impl Replica {
         *self.merging.write() = merging;
     }
 
-    pub(crate) fn set_garbage_floor(&self, floor: Timestamp) {
-        self.garbage_floor.fetch_max(floor.0, Ordering::SeqCst);
+    pub(crate) fn set_gc_threshold(&self, threshold: Timestamp) {
+        self.gc_threshold.fetch_max(threshold.0, Ordering::SeqCst);
     }
 
     pub(crate) fn set_applied(&self, applied: &Applied) {

@@ -70,7 +70,7 @@ impl Records {
     }
 
     /// Records a heartbeat.
-    pub fn sign_of_life(&self, txn: TxnId, now: Mono) {
+    pub fn record_heartbeat(&self, txn: TxnId, now: Mono) {
         self.signs.lock().insert(txn, now);
     }
 
@@ -135,7 +135,7 @@ mod tests {
         let second = Duration::from_secs(1);
         assert_eq!(records.silence(TxnId(1), Mono(0)), Duration::ZERO);
         assert_eq!(records.silence(TxnId(1), Mono(0) + second), second);
-        records.sign_of_life(TxnId(1), Mono(0) + second);
+        records.record_heartbeat(TxnId(1), Mono(0) + second);
         assert_eq!(records.silence(TxnId(1), Mono(0) + second), Duration::ZERO);
     }
 }

@@ -49,17 +49,17 @@ impl Read {
 }
 
 #[derive(Debug)]
-pub struct ReadCache {
+pub struct TimestampCache {
     points: [Mutex<Generations<Points>>; SHARDS],
     spans: Mutex<Generations<Segments>>,
     hasher: FixedState,
 }
 
-impl ReadCache {
+impl TimestampCache {
     /// Holds about `entries` points and spans exactly.
-    pub fn new(entries: usize) -> ReadCache {
+    pub fn new(entries: usize) -> TimestampCache {
         let per_shard = (entries / SHARDS / 2).max(1);
-        ReadCache {
+        TimestampCache {
             points: std::array::from_fn(|_| Mutex::new(Generations::new(per_shard))),
             spans: Mutex::new(Generations::new((entries / 2).max(1))),
             hasher: FixedState::default(),
@@ -98,7 +98,7 @@ impl ReadCache {
         obstacle(point).max(obstacle(span))
     }
 
-    /// True if all reads were below `at`. Like [`ReadCache::obstacle`], it is for a registered writer and begins with a
+    /// True if all reads were below `at`. Like [`TimestampCache::obstacle`], it is for a registered writer and begins with a
     /// fence.
     pub fn is_below(&self, at: Timestamp) -> bool {
         fence(Ordering::SeqCst);
@@ -298,7 +298,7 @@ mod tests {
 
     use super::*;
 
-    struct Story(ReadCache);
+    struct Story(TimestampCache);
 
     impl goldenscript::Runner for Story {
         type Command = goldenscript::Command;
@@ -313,7 +313,7 @@ mod tests {
             let by = number("by", &mut args)?.map(TxnId);
             let target = args.next_pos().ok_or("SPAN, KEY or N")?;
             args.reject_next()?;
-            let answer = match command.name.as_str() {
+            let response = match command.name.as_str() {
                 "read" => {
                     let span = match target.split_once('-') {
                         Some((start, end)) => Span::new(start.into(), end.into()),
@@ -331,25 +331,25 @@ mod tests {
                     String::new()
                 }
                 "shrink" => {
-                    self.0 = ReadCache::new(target.parse()?);
+                    self.0 = TimestampCache::new(target.parse()?);
                     String::new()
                 }
                 other => return Err(format!("no command {other}").into()),
             };
-            Ok(answer)
+            Ok(response)
         }
     }
 
     #[test]
     fn stories() {
         for entry in std::fs::read_dir("testscripts/read_cache").unwrap() {
-            goldenscript::run(&mut Story(ReadCache::new(1024)), entry.unwrap().path()).unwrap();
+            goldenscript::run(&mut Story(TimestampCache::new(1024)), entry.unwrap().path()).unwrap();
         }
     }
 
     #[test]
     fn a_collapsed_cache_is_empty_and_forbids_no_less() {
-        let (cache, writer) = (ReadCache::new(1024), TxnId(1));
+        let (cache, writer) = (TimestampCache::new(1024), TxnId(1));
         cache.raise_point(&"a".into(), Read { at: Timestamp(20), reader: None });
         cache.raise(&Span::new("m".into(), "p".into()), Read { at: Timestamp(10), reader: None });
         cache.collapse();
@@ -363,7 +363,7 @@ mod tests {
     #[test]
     fn the_cache_does_not_keep_a_receive_buffer_alive() {
         let buffer = bytes::Bytes::from(b"abcxyz".to_vec());
-        let (cache, read) = (ReadCache::new(1024), Read { at: Timestamp(1), reader: None });
+        let (cache, read) = (TimestampCache::new(1024), Read { at: Timestamp(1), reader: None });
         cache.raise_point(&Key(buffer.slice(..3)), read);
         cache.raise(&Span::new(Key(buffer.slice(..3)), Key(buffer.slice(3..))), read);
         assert!(buffer.is_unique());
@@ -375,7 +375,7 @@ mod tests {
         use rand::{Rng, SeedableRng};
         for (entries, exact) in [(100_000, true), (64, false)] {
             let mut rng = rand::rngs::SmallRng::seed_from_u64(7);
-            let cache = ReadCache::new(entries);
+            let cache = TimestampCache::new(entries);
             let mut list: Vec<(Span, Read)> = Vec::new();
             let key = |n: u32| Key::from(format!("{n:03}").as_str());
             for step in 0..4_000u64 {

@@ -15,20 +15,20 @@ use crate::replica::load::Window;
 
 impl Store {
     /// Raises the GC threshold. Transactions that began at or below it can no longer write to the range.
-    pub async fn raise_garbage_floor(&self, range: RangeId, floor: Timestamp) -> KvResult<()> {
+    pub async fn raise_gc_threshold(&self, range: RangeId, threshold: Timestamp) -> KvResult<()> {
         let request = Evaluation::local(&self.shared, range)?;
         let ticket = request.admit().await?;
-        garbage::raise_floor(&request, &ticket, floor).await
+        garbage::raise_gc_threshold(&request, &ticket, threshold).await
     }
 
-    /// The lowest GC threshold at which the range has garbage, or `floor` if it has some now. It does not wake the range.
-    pub async fn next_garbage(&self, range: RangeId, floor: Timestamp) -> KvResult<Timestamp> {
-        garbage::next_garbage(&Evaluation::local(&self.shared, range)?, floor).await
+    /// The lowest GC threshold at which the range has garbage, or `threshold` if it has some now. It does not wake the range.
+    pub async fn next_garbage(&self, range: RangeId, threshold: Timestamp) -> KvResult<Timestamp> {
+        garbage::next_garbage(&Evaluation::local(&self.shared, range)?, threshold).await
     }
 
     /// Raises the GC threshold and removes the garbage below it. After a failure the next call does the rest.
-    pub async fn collect_garbage(&self, range: RangeId, floor: Timestamp) -> KvResult<Collected> {
-        garbage::collect_garbage(&Evaluation::local(&self.shared, range)?, floor).await
+    pub async fn collect_garbage(&self, range: RangeId, threshold: Timestamp) -> KvResult<Collected> {
+        garbage::collect_garbage(&Evaluation::local(&self.shared, range)?, threshold).await
     }
 
     /// True if the range's size is exact, false if it is the estimate that a split left.

@@ -1,10 +1,10 @@
 //! The public interface to all replicas of one node.
 //!
 //! A [`Store`] opens the replicas on disk, runs the log loop and serves requests. It reaches the rest of the cluster
-//! through [`rpc::Network`] for messages between replicas, and through [`Outside`] for routed requests and timestamps.
+//! through [`rpc::Network`] for messages between replicas, and through [`ClusterAccess`] for routed requests and timestamps.
 
 mod maintenance;
-mod registers;
+mod metadata;
 mod watchdog;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,9 +27,9 @@ use crate::input::Input;
 use crate::log_loop::{LogLoop, waiting_identity};
 use crate::replica::leadership::LeaderView;
 use crate::replica::{Replica, StatusMark};
-use crate::shared::{Outside, Shared, StoreConfig, stopping};
+use crate::shared::{ClusterAccess, Shared, StoreConfig, stopping};
 use crate::status_index::StatusEntry;
-pub use registers::KeyView;
+pub use metadata::KeyView;
 
 /// A replica's leadership and lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,8 +66,8 @@ impl Store {
     }
 
     /// Connects the store to the rest of the cluster. No range is served before that.
-    pub fn connect(&self, outside: Arc<dyn Outside>) {
-        let first = self.shared.outside.set(outside).is_ok();
+    pub fn connect(&self, cluster: Arc<dyn ClusterAccess>) {
+        let first = self.shared.cluster.set(cluster).is_ok();
         assert!(first, "a store is connected once");
     }
 
@@ -106,17 +106,17 @@ impl Store {
 
     /// The free bytes on this node's disk, if it is low.
     pub fn low_disk(&self) -> Option<u64> {
-        self.shared.room.low()
+        self.shared.disk_space.low()
     }
 
     /// Sets the nodes whose disks are low, as reported by the leader of the system range.
     pub fn learn_low_disks(&self, nodes: BTreeSet<NodeId>) {
-        self.shared.room.learn(nodes);
+        self.shared.disk_space.learn(nodes);
     }
 
     /// Sets the nodes that are unresponsive, as reported by the leader of the system range.
     pub fn learn_silent(&self, nodes: BTreeSet<NodeId>) {
-        self.shared.room.learn_silent(nodes);
+        self.shared.disk_space.learn_silent(nodes);
     }
 
     /// The nodes that an offline recovery has excluded, whose messages are ignored.
@@ -151,7 +151,7 @@ impl Store {
                 learners: with_role(ReplicaRole::Learner),
                 ..Members::default()
             };
-            let identity = Identity { replica, descriptor, members, garbage_floor: Timestamp::ZERO, merging: None };
+            let identity = Identity { replica, descriptor, members, gc_threshold: Timestamp::ZERO, merging: None };
             let applied = Applied { index: INITIAL_INDEX, term: INITIAL_TERM, ..Applied::default() };
             self.create(identity, applied).await?;
         }
@@ -343,7 +343,7 @@ impl Store {
     /// Transfers the leadership of all ranges to other voters that have caught up, so that stopping this node causes no
     /// election. It returns when that is done or `limit` has passed, with the count of replicated ranges that are still
     /// led here.
-    pub async fn hand_over(&self, limit: Duration) -> usize {
+    pub async fn transfer_leaders(&self, limit: Duration) -> usize {
         let env = self.shared.env.clone();
         let deadline = env.now() + limit;
         let led = self.leading().into_iter().filter_map(|status| self.shared.replica(status.descriptor.id));
@@ -360,7 +360,7 @@ impl Store {
             if left == 0 && env.now() >= known_at || env.now() >= deadline {
                 return left;
             }
-            env.sleep(HAND_OVER_RETRY).await;
+            env.sleep(TRANSFER_RETRY).await;
         }
     }
 
@@ -374,7 +374,9 @@ impl Store {
                 .filter(|other| other.replica != status.replica && other.role == ReplicaRole::Voter);
             left += usize::from(others.clone().next().is_some());
             let ready = others.filter(|other| status.caught_up.contains(&other.replica));
-            if let Some(to) = ready.min_by_key(|other| (self.shared.room.is_low(other.node), given.get(&other.node))) {
+            if let Some(to) =
+                ready.min_by_key(|other| (self.shared.disk_space.is_low(other.node), given.get(&other.node)))
+            {
                 *given.entry(to.node).or_default() += 1;
                 let _stopped = self.shared.send(Input::Transfer { range: status.descriptor.id, to: to.replica });
             }
@@ -391,4 +393,4 @@ impl Store {
     }
 }
 
-const HAND_OVER_RETRY: Duration = Duration::from_millis(100);
+const TRANSFER_RETRY: Duration = Duration::from_millis(100);

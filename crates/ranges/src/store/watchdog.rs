@@ -18,7 +18,7 @@ pub async fn detect_stalls(shared: Weak<Shared>) {
         let Some(moved_at) = *shared.moved_at.lock() else { return };
         silence = if last == Some(moved_at) { silence + pause } else { Duration::ZERO };
         last = Some(moved_at);
-        if silence >= env.knobs().disk_patience {
+        if silence >= env.knobs().disk_stall_timeout {
             let why = format!("the disk has not answered for {} s", silence.as_secs());
             return (shared.on_fatal)(storage::Error::Unusable(why));
         }
@@ -32,11 +32,13 @@ pub async fn track_free_space(shared: Weak<Shared>) {
         env.sleep(Duration::from_secs(1)).await;
         let Some(shared) = shared.upgrade() else { return };
         let engine = shared.engine.clone();
-        let Some(room) = env.blocking(move || engine.room()).await else { return };
-        let free_mib = room.free_bytes >> 20;
-        match shared.room.note(room, env.knobs().disk_reserve.get()) {
-            Some(true) => tracing::warn!(free_mib, "the disk is nearly full: others are to lead and to take replicas"),
-            Some(false) => tracing::info!(free_mib, "the disk has room again"),
+        let Some(disk_space) = env.blocking(move || engine.free_space()).await else { return };
+        let free_mib = disk_space.free_bytes >> 20;
+        match shared.disk_space.note(disk_space, env.knobs().disk_reserve.get()) {
+            Some(true) => {
+                tracing::warn!(free_mib, "the disk is nearly full: shedding leadership and accepting no replicas")
+            }
+            Some(false) => tracing::info!(free_mib, "the disk has enough free space again"),
             None => {}
         }
     }

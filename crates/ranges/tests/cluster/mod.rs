@@ -19,11 +19,11 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use ranges::format::state;
 use ranges::peer_message::PeerMessage;
-use ranges::{Outside, Store, StoreConfig};
+use ranges::{ClusterAccess, Store, StoreConfig};
 use rpc::range::*;
 use rpc::{BoxFuture, KvError, KvResult, Lane, Network, NetworkError, RaftEnvelope, Request, Response};
 use storage::memory::Faults;
-use storage::{Batch, Durability, Engine as _, Family, MemoryDisk, MemoryEngine, Room};
+use storage::{Batch, Durability, Engine as _, Family, FreeSpace, MemoryDisk, MemoryEngine};
 
 /// What all nodes share.
 pub struct World {
@@ -42,7 +42,7 @@ pub struct World {
     clock: AtomicU64,
     /// Messages of replicas; what nodes say to each other for all their ranges does not count.
     raft_messages: AtomicU64,
-    /// Clients' and the oracle's numbers stop while this is set.
+    /// While this is set, the oracle issues no timestamps.
     pub oracle_down: std::sync::atomic::AtomicBool,
     /// Transactions that their clients know nothing of any more.
     pub gone: Mutex<BTreeSet<TxnId>>,
@@ -63,7 +63,7 @@ struct TestNode {
 }
 
 impl World {
-    /// A number of the oracle.
+    /// A fresh timestamp.
     pub fn now(&self) -> Timestamp {
         Timestamp(self.clock.fetch_add(10, Ordering::SeqCst) + 10)
     }
@@ -108,7 +108,7 @@ impl World {
         }
     }
 
-    /// Asks whoever leads the range of `key`, again and again while routing fails.
+    /// Sends a request to the leader of the range of `key`, and retries routing errors.
     pub async fn ask(&self, key: &Key, body: RangeBody) -> RangeResponse {
         let mut last = KvError::OracleUnavailable;
         for _ in 0..300 {
@@ -180,7 +180,7 @@ impl Network for Wires {
 
 struct Around(Arc<World>);
 
-impl Outside for Around {
+impl ClusterAccess for Around {
     fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<Timestamp>> {
         Box::pin(async move {
             match self.0.oracle_down.load(Ordering::SeqCst) {
@@ -256,7 +256,7 @@ impl Cluster {
         self.world.stores.lock().insert(id, store);
     }
 
-    /// A value on this node becomes another one, as by a bad disk that nobody notices.
+    /// Silently corrupts a value on this node, as a bad disk would.
     pub fn falsify(&self, node: u64, key: &str) {
         let engine = self.nodes[&NodeId(node)].engine.as_ref().expect("it runs");
         let snapshot = engine.snapshot();
@@ -273,8 +273,13 @@ impl Cluster {
 
     /// So much seems to be free on the node's disk.
     pub fn set_free_mib(&self, node: u64, free_mib: u64) {
-        let room = Room { free_bytes: free_mib << 20, total_bytes: 100_000 << 20 };
-        self.nodes[&NodeId(node)].disk.set_room(room);
+        let room = FreeSpace { free_bytes: free_mib << 20, total_bytes: 100_000 << 20 };
+        self.nodes[&NodeId(node)].disk.set_free_space(room);
+    }
+
+    /// The count of point reads and iterator steps on the node's disk.
+    pub fn disk_reads(&self, node: u64) -> u64 {
+        self.nodes[&NodeId(node)].disk.reads()
     }
 
     /// The next read of the node's disk finds a damaged block.
@@ -343,7 +348,7 @@ impl Cluster {
         self.world.loss_permille.store(permille, Ordering::SeqCst);
     }
 
-    /// Snapshots of `range` do not get through, or do again. Who sends one tries for ten seconds.
+    /// Starts or stops dropping the snapshots of `range`. A sender retries for ten seconds.
     pub fn lose_snapshots(&self, range: u64, lost: bool) {
         let mut ranges = self.world.lost_snapshots.lock();
         if lost {
@@ -400,7 +405,7 @@ impl Cluster {
         self.store(node).leases().into_iter().find(|view| view.range == RangeId(range))?.elected_in
     }
 
-    /// Asks `node` itself for `key`, at a new number; `None` if it has nothing to say for a moment.
+    /// Reads `key` from `node` itself at a fresh timestamp. `None` if it does not respond promptly.
     pub async fn ask_node(&self, node: u64, key: &str) -> Option<RangeResponse> {
         let (descriptor, _) = self.store(node).lookup(&key.into())?;
         let reads = vec![ReadOp::Get { key: key.into(), program: None }];
@@ -509,7 +514,7 @@ impl Client {
         self.commit(txn, txn.start(), &[(key, Some(value))]).await
     }
 
-    /// A one-range commit that fetches fresh numbers as it is pushed.
+    /// A one-range commit that fetches a fresh timestamp whenever it is pushed.
     pub async fn commit(&self, txn: TxnId, at: Timestamp, rows: &[(&str, Option<&str>)]) -> KvResult<Timestamp> {
         let mut at = at;
         loop {

@@ -19,9 +19,9 @@ wire_enum!(ClusterRequest {
     13 => Waits,
     14 => Sessions { question },
     15 => MayHoldLocks { txn },
-    16 => SetDuty { node, duty },
+    16 => SetNodeMode { node, mode },
     17 => Move { range, wish },
-    18 => Duties,
+    18 => NodeModes,
     19 => PlacementLog,
     20 => RefuseSessions,
     21 => Damaged { replicas },
@@ -37,7 +37,7 @@ wire_enum!(ClusterReply {
     2 => Done,
     3 => Ids { first },
     4 => Joined { cluster, node, nodes },
-    5 => Heartbeat { nodes, sessions_over, garbage_floor, version },
+    5 => Heartbeat { nodes, sessions_over, gc_threshold, version },
     6 => Located { descriptor, leader },
     7 => Survey(survey),
     8 => Hello { cluster, node, protocol, nodes },
@@ -45,7 +45,7 @@ wire_enum!(ClusterReply {
     10 => WaitBroken { stood },
     11 => Sessions { answer },
     12 => MayHoldLocks { may },
-    13 => Duties { duties },
+    13 => NodeModes { modes },
     14 => PlacementLog { lines },
     15 => SessionsRefused { open },
     16 => Localities { nodes },
@@ -71,14 +71,14 @@ wire_struct!(ReplicaStatus { descriptor, replica, is_leader, term, applied, size
 wire_struct!(Survey { nodes, ranges });
 wire_struct!(RangeSurvey { descriptor, leader, size_bytes, keys });
 wire_struct!(WaitEdge { waiter, holder, range, wait, wanted });
-wire_enum!(Duty {
-    1 => Serves,
-    2 => Drains { life },
-    3 => Leaves,
+wire_enum!(NodeMode {
+    1 => Active,
+    2 => Draining { life },
+    3 => Decommissioning,
 });
 wire_enum!(Wish {
     1 => Leader { on },
     2 => Replica { from, to },
 });
-wire_struct!(DutyStatus { node, duty, sessions, why_it_stays });
+wire_struct!(NodeModeStatus { node, mode, sessions, why_it_stays });
 wire_struct!(PlacementLine { wall_ms, node, range, action, why, failure });

@@ -17,7 +17,7 @@ wire_enum!(KvError {
     11 => GaveWay { key, holder },
     12 => TxnAborted,
     13 => TxnCommitted { at },
-    14 => BelowGarbageFloor { at, floor },
+    14 => BelowGcThreshold { at, threshold },
     15 => KeyExists { key },
     16 => Unavailable { range, why },
     17 => OracleUnavailable,

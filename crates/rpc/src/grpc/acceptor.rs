@@ -11,7 +11,7 @@ use keyspace::NodeId;
 use tonic::{Status, Streaming};
 
 use super::Shared;
-use super::greeting::Acquaintance;
+use super::greeting::Handshake;
 use super::proto::frame::Content;
 use super::proto::peer_server::Peer;
 use super::proto::{Answer, Frame, Greeting, Question};
@@ -22,7 +22,7 @@ use crate::network::is_open_to_strangers;
 use crate::{Request, Response, codec};
 
 /// The size limit of a request from an unknown sender.
-const QUESTION_BYTES_MAX: usize = 64 << 10;
+const ANONYMOUS_REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// The time within which a connecting peer must send its greeting.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
@@ -94,7 +94,7 @@ impl Peer for Acceptor {
         let identity = self.shared.identity();
         let greeting = greeting.ok_or_else(|| Status::failed_precondition("it did not greet"))?;
         let known = identity.accept(&greeting).map_err(Status::failed_precondition)?;
-        if request.len() > QUESTION_BYTES_MAX {
+        if request.len() > ANONYMOUS_REQUEST_BYTES_MAX {
             return Err(Status::failed_precondition("the question is too large"));
         }
         let request = codec::decode_request(request).map_err(|error| Status::failed_precondition(error.to_string()))?;
@@ -113,7 +113,7 @@ impl Acceptor {
         Acceptor { shared }
     }
 
-    async fn greeted(&self, incoming: &mut Streaming<Frame>) -> Result<Acquaintance, Status> {
+    async fn greeted(&self, incoming: &mut Streaming<Frame>) -> Result<Handshake, Status> {
         let first = self.shared.scheduler.timeout(GREETING_TIMEOUT, incoming.message()).await;
         let first = first.ok_or_else(|| Status::deadline_exceeded("it did not greet in time"))??;
         let Some(Frame { content: Some(Content::Greeting(greeting)) }) = first else {
@@ -128,7 +128,7 @@ impl Acceptor {
         Ok(known)
     }
 
-    fn answers(&self, to: Acquaintance) -> (Arc<Outbox>, FrameStream) {
+    fn answers(&self, to: Handshake) -> (Arc<Outbox>, FrameStream) {
         let outbox = Arc::new(Outbox::default());
         let greeting = Some(self.shared.identity().greeting(to.peer));
         (outbox.clone(), FrameStream { greeting, batches: Frames(outbox) })
@@ -148,12 +148,7 @@ async fn next_batch(shared: &Shared, incoming: &mut Streaming<Frame>) -> Option<
     }
 }
 
-fn answer_batch(
-    shared: &Shared,
-    peer: Acquaintance,
-    outbox: &Arc<Outbox>,
-    mut batch: Bytes,
-) -> Result<(), DecodeError> {
+fn answer_batch(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, mut batch: Bytes) -> Result<(), DecodeError> {
     while let Some(message) = batch::take_message(&mut batch)? {
         if message.kind != Kind::Request {
             return Err(DecodeError::Invalid("a request was expected"));
@@ -170,7 +165,7 @@ fn answer_batch(
 
 /// Serves in-memory requests of the oracle and the registry inline. Every other request gets a task, so that a slow one
 /// does not block the connection.
-fn answer(shared: &Shared, peer: Acquaintance, outbox: &Arc<Outbox>, id: u64, request: Request) {
+fn answer(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, id: u64, request: Request) {
     let Some(service) = shared.service() else {
         let _peer_is_gone = outbox.push_refusal(id, "the node is not ready");
         return;

@@ -14,7 +14,7 @@ pub struct Identity {
 
 /// The result of a handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Acquaintance {
+pub struct Handshake {
     pub peer: NodeId,
     /// The highest version that both speak.
     pub version: u8,
@@ -32,7 +32,7 @@ impl Identity {
     }
 
     /// Checks that the sender of `greeting` may connect. The error is a message for its operator.
-    pub fn accept(self, greeting: &proto::Greeting) -> Result<Acquaintance, String> {
+    pub fn accept(self, greeting: &proto::Greeting) -> Result<Handshake, String> {
         let (low, high) = (u32::from(codec::VERSION_MIN), u32::from(codec::VERSION));
         let version = high.min(greeting.protocol_max);
         if version < low || version < greeting.protocol_min {
@@ -52,11 +52,11 @@ impl Identity {
             });
         }
         let version = u8::try_from(version).expect("it is not above ours");
-        Ok(Acquaintance { peer: NodeId(greeting.node), version })
+        Ok(Handshake { peer: NodeId(greeting.node), version })
     }
 
     /// As [`Identity::accept`], and it must be a node of our cluster.
-    pub fn accept_node(self, greeting: &proto::Greeting) -> Result<Acquaintance, String> {
+    pub fn accept_node(self, greeting: &proto::Greeting) -> Result<Handshake, String> {
         if greeting.node == 0 || greeting.cluster == 0 {
             return Err("it does not say which node of which cluster it is".into());
         }

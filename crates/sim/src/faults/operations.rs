@@ -1,12 +1,12 @@
 //! What operators do, and what machines make them do: nodes come, rest, go and lose their disks.
 //!
-//! Three replicas survive the loss of one, so a seed has one loss for good at most: a disk, a block or a row.
+//! Three replicas survive the loss of one, so a seed has at most one permanent loss: a disk, a block or a row.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use keyspace::{IndexId, NodeId, TableId, Timestamp, TxnId, index_span};
-use rpc::cluster::{ClusterReply, ClusterRequest, Duty, Survey};
+use rpc::cluster::{ClusterReply, ClusterRequest, NodeMode, Survey};
 use storage::Batch;
 use storage::memory::Faults as DiskFaults;
 
@@ -23,7 +23,7 @@ impl Saboteur {
         if let Some(running) = self.cluster.node(node) {
             let Some(gateway) = self.cluster.gateways().get(node) else { return };
             let host = gateway.host.clone();
-            // Its process ends also if nobody waits for that any more.
+            // Its process ends even if the caller has stopped waiting.
             let stop = async move {
                 running.stop().await;
                 host.crash();
@@ -35,16 +35,16 @@ impl Saboteur {
 
     pub(super) async fn drain(&self, node: usize, random: &mut Random) {
         let Some(id) = self.cluster.id(node) else { return };
-        self.set_duty(id, Duty::Drains { life: Timestamp::ZERO }).await;
+        self.set_mode(id, NodeMode::Draining { life: Timestamp::ZERO }).await;
         self.last(random, 500, 4_000).await;
-        if random.chance(0.5) { self.restart(node, random).await } else { self.set_duty(id, Duty::Serves).await }
+        if random.chance(0.5) { self.restart(node, random).await } else { self.set_mode(id, NodeMode::Active).await }
     }
 
     /// As soon as the cluster says that the node holds nothing its machine is given away, and another one joins. If that
     /// takes too long it is recommissioned, in the middle of whatever moves.
     pub(super) async fn decommission(&self, node: usize, random: &mut Random) {
         let Some(id) = self.cluster.id(node) else { return };
-        self.set_duty(id, Duty::Leaves).await;
+        self.set_mode(id, NodeMode::Decommissioning).await;
         let is_empty = |survey: Survey| {
             survey.ranges.iter().flat_map(|range| &range.descriptor.replicas).all(|replica| replica.node != id)
         };
@@ -54,14 +54,14 @@ impl Saboteur {
                 return self.replace(node, random).await;
             }
         }
-        self.set_duty(id, Duty::Serves).await;
+        self.set_mode(id, NodeMode::Active).await;
     }
 
     pub(super) async fn lose_disk(&self, node: usize, random: &mut Random) {
         let id = self.cluster.id(node);
         self.replace(node, random).await;
         if let Some(id) = id {
-            self.set_duty(id, Duty::Leaves).await;
+            self.set_mode(id, NodeMode::Decommissioning).await;
         }
     }
 
@@ -101,27 +101,27 @@ impl Saboteur {
         }
     }
 
-    /// May something be lost for good now? Only once.
+    /// True if a permanent loss is still allowed, which happens only once.
     pub(super) fn take_the_loss(&self) -> bool {
         self.may_lose.swap(false, Ordering::Relaxed)
     }
 
     /// What an operator does when all is over: nodes that are there serve, those whose disks are gone are decommissioned.
-    pub async fn put_duties_right(&self) {
-        let Some(ClusterReply::Duties { duties }) = self.ask(ClusterRequest::Duties).await else { return };
+    pub async fn expire_drains(&self) {
+        let Some(ClusterReply::NodeModes { modes }) = self.ask(ClusterRequest::NodeModes).await else { return };
         let lost = self.cluster.lost();
-        for status in duties.iter().filter(|status| !lost.contains(&status.node)) {
-            self.set_duty(status.node, Duty::Serves).await;
+        for status in modes.iter().filter(|status| !lost.contains(&status.node)) {
+            self.set_mode(status.node, NodeMode::Active).await;
         }
         for node in lost {
-            if !duties.iter().any(|status| (status.node, status.duty) == (node, Duty::Leaves)) {
-                self.set_duty(node, Duty::Leaves).await;
+            if !modes.iter().any(|status| (status.node, status.mode) == (node, NodeMode::Decommissioning)) {
+                self.set_mode(node, NodeMode::Decommissioning).await;
             }
         }
     }
 
-    async fn set_duty(&self, node: NodeId, duty: Duty) {
-        let _may_be_lost = self.ask(ClusterRequest::SetDuty { node, duty }).await;
+    async fn set_mode(&self, node: NodeId, mode: NodeMode) {
+        let _may_be_lost = self.ask(ClusterRequest::SetNodeMode { node, mode }).await;
     }
 
     /// Asks the leader of the system range through any node that takes clients.

@@ -1,10 +1,10 @@
 //! Transfers between accounts, each written down in a journal by the same transaction.
 //!
-//! An account is a balance and the number of transfers that touched it. What must hold:
-//! * whoever reads all accounts at one number finds the money that was there at the begin;
+//! An account is a balance and a count of its transfers. The invariants:
+//! * a read of all accounts at one timestamp finds the initial total;
 //! * a reader that begins after a transfer was acknowledged, or after another reader saw it, sees it (strict
 //!   serializability, in real time);
-//! * whoever reads AS OF the number of an earlier reader finds what that one found, on whatever node, and however late;
+//! * a read AS OF an earlier reader's timestamp finds the same values, on any node and at any later time;
 //! * at the end, the journal has every acknowledged transfer and none that failed, and the accounts are
 //!   exactly what the journal says: nothing lost, nothing twice.
 
@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use keyspace::{IndexId, Key, TableId, Timestamp, encoding, index_span};
 use parking_lot::Mutex;
-use txn::{Isolation, KeyValue, LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult, Visible};
+use txn::{Isolation, KeyValue, LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult};
 
 use super::rows::{check_failure, row_key, scan};
 use super::{RETRY, Shift};
@@ -26,7 +26,7 @@ use crate::{Random, World};
 const ACCOUNTS: TableId = TableId(1000);
 const JOURNAL: TableId = TableId(1001);
 const OPENING_BALANCE: i64 = 100;
-/// Looks at all accounts that are remembered, to be compared with what is read at their numbers later.
+/// The count of full reads that are remembered, for comparison with later reads at their timestamps.
 const LOOKS_KEPT: usize = 64;
 
 /// Cheap to clone.
@@ -45,7 +45,7 @@ struct State {
     /// Transfers of each account that any later reader must see.
     seen: Vec<u64>,
     reads: u64,
-    /// What was found at which number.
+    /// The results of those reads, by timestamp.
     looks: Vec<(Timestamp, Vec<Account>)>,
 }
 
@@ -94,7 +94,7 @@ impl Bank {
         self.state.lock().failed.len() as u64
     }
 
-    /// Transfers of which nobody told what became of them.
+    /// Transfers whose outcome is unknown.
     pub fn unknown(&self) -> u64 {
         self.state.lock().unknown
     }
@@ -196,7 +196,7 @@ impl Bank {
         }
     }
 
-    /// Reads all accounts once more at a number at which somebody has read them before.
+    /// Reads all accounts again at the timestamp of an earlier read.
     async fn look_back(&self, gateway: &Gateway, random: &mut Random) {
         let looks = self.state.lock().looks.clone();
         let Some((at, then)) = random.pick(&looks) else { return };
@@ -206,7 +206,7 @@ impl Bank {
         }
     }
 
-    /// All accounts at one number. `None`: nobody answered, or the past is gone.
+    /// All accounts at one timestamp. `None` if there was no response, or the timestamp is below the GC threshold.
     async fn read_accounts(&self, gateway: &Gateway, as_of: Option<Timestamp>) -> Option<(Timestamp, Vec<Account>)> {
         let options = TxnOptions { read_only: true, as_of, ..TxnOptions::default() };
         let outcome = gateway.work(options, |txn| async move {
@@ -230,7 +230,8 @@ impl Bank {
         }
     }
 
-    /// After everything has healed and all clients have come to an end. `false`: ask again, nobody answered.
+    /// The final check, after all faults have healed and all clients have finished. Returns false if it must be
+    /// retried.
     pub async fn audit(&self, gateway: &Gateway) -> bool {
         let outcome = gateway.transact(TxnOptions::default(), |txn| async move {
             Ok((
@@ -283,7 +284,7 @@ impl Bank {
 async fn carry_out(txn: &Transaction, transfer: Transfer, locks: bool) -> TxnResult<[u64; 2]> {
     let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: false };
     let keys = [account_key(transfer.from), account_key(transfer.to)];
-    let found = txn.get_many(&keys, locks.then_some(lock), Visible::EarlierStatements, false).await?;
+    let found = txn.get(txn.snapshot(), &keys, locks.then_some(lock)).await?;
     let mut counts = [0; 2];
     for (((key, found), amount), count) in
         keys.into_iter().zip(found).zip([-transfer.amount, transfer.amount]).zip(&mut counts)

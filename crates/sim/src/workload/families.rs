@@ -1,8 +1,7 @@
-//! Children and their parents: no child is ever seen without its parent (rule 21). Children are adopted at READ COMMITTED, as an
-//! INSERT with a foreign key does it: the parent's row is locked and looked at as it is *now*, and the child's row is written without
-//! having been read. Parents are founded all the time, and children look for the one that is just being founded: a child that
-//! found its parent at a number fetched for the check must not appear below that number, at which readers still find no parent.
-//! Those who look take their number early, and read late.
+//! Foreign keys: no child is ever visible without its parent (rule 21). Children are inserted at READ COMMITTED, as SQL
+//! does: the parent's latest row is locked and read, and the child is written blindly. Parents are created constantly,
+//! and children pick the one being created. A child whose check found its parent at a fresh timestamp must not commit
+//! below that timestamp. Readers fetch their timestamps early and read late.
 //!
 //! Every other parent is buried again, if it has no child, as a DELETE with a foreign key on it does it: what the look for children
 //! found is true at the commit only because the parent's row has been locked all the time (rule 19). The others are founded by two at
@@ -16,7 +15,7 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use keyspace::{Key, TableId, encoding};
 use parking_lot::Mutex;
-use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnOptions, TxnResult, Visible};
+use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnOptions, TxnResult};
 
 use super::recorder::Recorded;
 use super::rows::{check, check_failure, get, row_key, rows_span, scan};
@@ -203,7 +202,7 @@ fn is_contested(parent: i64) -> bool {
 async fn look_under_lock(txn: &Transaction, key: &Key, mode: LockMode) -> TxnResult<bool> {
     let wait = LockWait::Block { timeout: None };
     let lock = LockSpec { mode, wait, absent_too: mode != LockMode::KeyShare };
-    let found = txn.get_many(std::slice::from_ref(key), Some(lock), Visible::Everything, true).await?;
+    let found = txn.get_latest(txn.snapshot().with_own_writes(), std::slice::from_ref(key), Some(lock)).await?;
     Ok(found.into_iter().flatten().next().is_some())
 }
 
@@ -264,7 +263,7 @@ impl Recorded for Families {
                     _ => families.adopt(&gateway, millis(150)).await,
                 }
                 shift.turn().await;
-                // Whatever fails at once must not be tried for ever at one instant.
+                // An attempt that fails at once must not spin without simulated time passing.
                 families.world.sleep(Duration::from_millis(random.between(1, 20))).await;
             }
             drop(working);

@@ -3,14 +3,14 @@
 use checker::load::Forks;
 use checker::long_fork::ForkOp;
 use keyspace::{Key, TableId};
-use txn::{Transaction, TxnOptions, TxnResult, Visible};
+use txn::{Transaction, TxnOptions, TxnResult};
 
 use super::recorder::Workload;
 use super::rows::{encode, row_key};
 use crate::Random;
 use crate::gateway::{Gateway, Outcome};
 
-/// Key `n` of a group lies in table `n`.
+/// Key `n` of a group is in table `n`.
 const TABLES: [TableId; Forks::KEYS as usize] = [TableId(1017), TableId(1018), TableId(1019), TableId(1020)];
 
 pub(super) struct LongFork;
@@ -46,7 +46,7 @@ async fn carry_out(txn: &Transaction, op: ForkOp) -> TxnResult<ForkOp> {
         }
         ForkOp::Read { group, .. } => {
             let keys = TABLES.map(|table| row_key(table, &[i64::from(group)]));
-            let found = txn.get_many(&keys, None, Visible::EarlierStatements, false).await?;
+            let found = txn.get(txn.snapshot(), &keys, None).await?;
             let seen = (0_u32..).zip(found).filter(|(_, row)| row.is_some()).map(|(key, _)| key).collect();
             Ok(ForkOp::Read { group, seen: Some(seen) })
         }

@@ -1,10 +1,10 @@
-//! A counter without a counter: each reads the highest number in three tables and inserts the next one into one of them. The number of
-//! the commit goes into the history.
+//! Each transaction reads the highest value in three tables and inserts the next value into one of them. Its commit
+//! timestamp is recorded in the history.
 
 use checker::load::Numbers;
 use checker::monotonic::{MonotonicOp, Row};
 use keyspace::{Key, TableId};
-use txn::{ScanSpec, Transaction, TxnOptions, TxnResult, Visible};
+use txn::{ScanSpec, Transaction, TxnOptions, TxnResult};
 
 use super::recorder::Workload;
 use super::rows::{decode_one, encode, row_key, rows_span, scan};
@@ -63,15 +63,8 @@ async fn carry_out(txn: &Transaction, op: &MonotonicOp) -> TxnResult<MonotonicOp
 async fn highest(txn: &Transaction) -> TxnResult<u32> {
     let mut highest = 0;
     for table in TABLES {
-        let mut last = txn.scan(ScanSpec {
-            span: rows_span(table, &[]),
-            reverse: true,
-            rows_max: 1,
-            program: None,
-            lock: None,
-            visible: Visible::EarlierStatements,
-            untracked: false,
-        });
+        let mut last =
+            txn.scan(ScanSpec { reverse: true, rows_max: 1, ..ScanSpec::new(txn.snapshot(), rows_span(table, &[])) });
         for row in last.next_page().await? {
             highest = highest.max(decode_one(&row.value)?);
         }

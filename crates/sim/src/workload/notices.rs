@@ -1,9 +1,9 @@
-//! Notes, and a board that says which is the newest. Both rows are written by one transaction that has read nothing, in two ranges,
-//! and everybody looks at the board all the time: the number with which a writer began is mostly refused there, after the note's
-//! range has accepted it. So there are many second attempts over intents and records of a first one, nothing but the order of
-//! attempts keeps the two apart (rule 4), and late copies of the first come while the second is being decided.
+//! Notes, and a board that names the newest. One transaction writes both blindly, in two ranges, while all clients keep
+//! reading the board. So the writer's first timestamp is usually accepted by the note's range and pushed at the board.
+//! That causes many second attempts over the intents and records of a first one (rule 4), with delayed copies of the
+//! first arriving while the second is decided.
 //!
-//! Whoever sees a note on the board finds it; what failed is never seen there; what was acknowledged is there at the end.
+//! A note that is on the board exists. A failed note never appears there, and an acknowledged one exists at the end.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use keyspace::{Key, TableId, encoding};
 use parking_lot::Mutex;
-use txn::{TxnError, TxnOptions, TxnResult, Visible};
+use txn::{TxnError, TxnOptions, TxnResult};
 
 use super::recorder::Recorded;
 use super::rows::{check_failure, get, row_key, rows_span, scan};
@@ -78,7 +78,7 @@ impl Notices {
         let options = TxnOptions { read_only: true, ..TxnOptions::default() };
         let outcome = gateway.transact(options, move |txn| async move {
             let places: Vec<Key> = (0..PLACES).map(|place| row_key(BOARD, &[place])).collect();
-            let board = txn.get_many(&places, None, Visible::EarlierStatements, false).await?;
+            let board = txn.get(txn.snapshot(), &places, None).await?;
             let mut seen = Vec::new();
             for row in board.into_iter().flatten() {
                 let note = decode(&row)?;
@@ -133,7 +133,7 @@ impl Notices {
                 self.write(&gateway, (client, sequence), place, thinks).await;
             }
             shift.turn().await;
-            // Whatever fails at once must not be tried for ever at one instant.
+            // An attempt that fails at once must not spin without simulated time passing.
             self.world.sleep(Duration::from_millis(random.between(1, 20))).await;
         }
     }

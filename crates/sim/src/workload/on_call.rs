@@ -1,12 +1,11 @@
 //! Write skew: of two doctors one must be on call. Each goes off only after having seen that the other is
 //! on. Under SERIALIZABLE, and under nothing weaker, one of the two is always on.
 //!
-//! The doctors of a pair lie far apart, so that each lies in a range of its own: a read of one range
-//! protects the reader's write in the other only if every guard between reads and writes holds. Under READ COMMITTED
-//! the same is kept by locks on both, of which one is on what is only read, or by a check of the other at a fresh
-//! number, as constraints are checked.
+//! The doctors of a pair are in different ranges, so the invariant holds only if every check between reads and writes
+//! works. Under READ COMMITTED it is kept by locking both rows, one of which is only read, or by a constraint check of
+//! the other row at a fresh timestamp.
 //!
-//! Each turn leaves its number, and no number of a turn that failed is ever seen.
+//! Each turn writes its id, and the id of a failed turn is never seen.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use keyspace::{Key, TableId};
 use parking_lot::Mutex;
-use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult, Visible};
+use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult};
 
 use super::rows::{check_failure, get, row_key};
 use super::{RETRY, Shift};
@@ -39,7 +38,7 @@ struct State {
     begun: u64,
     acknowledged: u64,
     failed: BTreeSet<u64>,
-    /// Turns that somebody has seen.
+    /// The turns that some reader has seen.
     seen: BTreeSet<u64>,
 }
 
@@ -57,7 +56,7 @@ enum Manner {
     Plain,
     /// READ COMMITTED: both rows are locked by what reads them.
     Locked,
-    /// READ COMMITTED: the other row is locked and read as a constraint's check reads, at a number fetched for it.
+    /// READ COMMITTED: the other row is locked and read as a constraint check, at a fresh timestamp.
     Checked,
 }
 
@@ -90,7 +89,7 @@ impl OnCall {
         (0..self.pairs).flat_map(|pair| [doctor(pair, 0), doctor(pair, 1)]).collect()
     }
 
-    /// Everybody is on call. Safe to repeat until it says that it is done.
+    /// Puts all doctors on call. It may be repeated until it succeeds.
     pub async fn open(&self, gateway: &Gateway) -> bool {
         let pairs = self.pairs;
         let outcome = gateway.transact(TxnOptions::default(), move |txn| async move {
@@ -147,7 +146,7 @@ impl OnCall {
             Outcome::Committed(seen) => {
                 self.state.lock().acknowledged += 1;
                 self.check_turns(&seen);
-                // A check reads the two at different numbers.
+                // A check reads the two rows at different timestamps.
                 if manner != Manner::Checked {
                     self.check(pair, seen);
                 }
@@ -164,7 +163,7 @@ impl OnCall {
         }
     }
 
-    /// Reads at a number that is no longer new.
+    /// Reads at a slightly old timestamp.
     async fn look(&self, gateway: &Gateway, pair: i64, later: Duration) {
         let options = TxnOptions { read_only: true, ..TxnOptions::default() };
         let world = self.world.clone();
@@ -180,7 +179,7 @@ impl OnCall {
         }
     }
 
-    /// `false`: ask again, nobody answered.
+    /// Returns false if there was no response, and it must be retried.
     pub async fn audit(&self, gateway: &Gateway) -> bool {
         for pair in 0..self.pairs {
             let options = TxnOptions { read_only: true, ..TxnOptions::default() };
@@ -193,7 +192,7 @@ impl OnCall {
         true
     }
 
-    /// What was read at one number.
+    /// Checks what was read at one timestamp.
     fn check(&self, pair: i64, seen: [Doctor; 2]) {
         if seen.iter().all(|doctor| !doctor.is_on) {
             self.world.violation("on_call", format!("nobody of pair {pair} is on call"));
@@ -238,7 +237,7 @@ async fn take_turn(world: &World, txn: &Transaction, turn: Turn) -> TxnResult<[D
             let mine = decode(get(txn, &doctor(pair, side), None).await?)?;
             world.sleep(thinks).await;
             let key = doctor(pair, 1 - side);
-            let found = txn.get_many(&[key], Some(lock), Visible::Everything, true).await?;
+            let found = txn.get_latest(txn.snapshot().with_own_writes(), &[key], Some(lock)).await?;
             let other = decode(found.into_iter().next().flatten())?;
             if side == 0 { [mine, other] } else { [other, mine] }
         }
@@ -253,7 +252,7 @@ async fn take_turn(world: &World, txn: &Transaction, turn: Turn) -> TxnResult<[D
 
 async fn read(txn: &Transaction, pair: i64, lock: Option<LockSpec>) -> TxnResult<[Doctor; 2]> {
     let keys = [doctor(pair, 0), doctor(pair, 1)];
-    let mut found = txn.get_many(&keys, lock, Visible::EarlierStatements, false).await?.into_iter();
+    let mut found = txn.get(txn.snapshot(), &keys, lock).await?.into_iter();
     Ok([decode(found.next().flatten())?, decode(found.next().flatten())?])
 }
 

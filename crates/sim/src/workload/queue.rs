@@ -173,12 +173,14 @@ async fn lock_jobs(txn: &Transaction, Take { rows_max, reverse, by_keys }: Take)
         let untracked = txn.untracked(&[all_jobs()]);
         let keys: Vec<Key> = scan(txn, all_jobs()).await?.into_iter().map(|row| row.key).collect();
         drop(untracked);
-        let locked = txn.lock_available(&keys, LockMode::Update, rows_max as usize).await?;
+        let locked = txn.lock_skip_locked(txn.snapshot(), &keys, LockMode::Update, rows_max as usize).await?;
         return Ok(keys.into_iter().zip(locked).filter_map(|(key, is_locked)| is_locked.then_some(key)).collect());
     }
     let mut left = Some(all_jobs());
     while let Some(span) = left {
-        let page = txn.scan_available(&ScanOp { span, reverse, rows_max, program: None }, LockMode::Update).await?;
+        let page = txn
+            .scan_skip_locked(txn.snapshot(), &ScanOp { span, reverse, rows_max, program: None }, LockMode::Update)
+            .await?;
         if !page.rows.is_empty() {
             return Ok(page.rows.into_iter().map(|row| row.key).collect());
         }

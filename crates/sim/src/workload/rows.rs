@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use keyspace::{IndexId, Key, Span, TableId, encoding, index_span};
-use txn::{KeyValue, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnError, TxnResult, Visible};
+use txn::{KeyValue, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnError, TxnResult};
 
 use crate::{Fault, World};
 
@@ -54,7 +54,7 @@ pub(super) fn exclusive() -> LockSpec {
 }
 
 pub(super) async fn get(txn: &Transaction, key: &Key, lock: Option<LockSpec>) -> TxnResult<Option<Bytes>> {
-    let found = txn.get_many(std::slice::from_ref(key), lock, Visible::EarlierStatements, false).await?;
+    let found = txn.get(txn.snapshot(), std::slice::from_ref(key), lock).await?;
     Ok(found.into_iter().next().flatten())
 }
 
@@ -68,15 +68,7 @@ pub(super) async fn check(txn: &Transaction, span: Span) -> TxnResult<Vec<KeyVal
 }
 
 async fn all_rows(txn: &Transaction, span: Span, untracked: bool) -> TxnResult<Vec<KeyValue>> {
-    let mut scan = txn.scan(ScanSpec {
-        span,
-        reverse: false,
-        rows_max: 0,
-        program: None,
-        lock: None,
-        visible: Visible::EarlierStatements,
-        untracked,
-    });
+    let mut scan = txn.scan(ScanSpec { untracked, ..ScanSpec::new(txn.snapshot(), span) });
     let mut rows = Vec::new();
     loop {
         let page = scan.next_page().await?;

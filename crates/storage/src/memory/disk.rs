@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::{Batch, Durability, Error, Family, Result, Room};
+use crate::{Batch, Durability, Error, Family, FreeSpace, Result};
 
 /// Entries of all families; index is [`family_index`].
 pub(super) type Entries = [BTreeMap<Bytes, Bytes>; 5];
@@ -44,8 +44,9 @@ struct DiskState {
     generation: u64,
     faults: Faults,
     syncs: u64,
+    reads: u64,
     watch: Option<Watch>,
-    room: Option<Room>,
+    free_space: Option<FreeSpace>,
 }
 
 struct TailBatch {
@@ -97,8 +98,8 @@ impl MemoryDisk {
     /// The whole store is lost; the disk is as new.
     pub fn wipe(&self) {
         let mut state = self.state.lock();
-        let (generation, watch, room) = (state.generation + 1, state.watch.take(), state.room);
-        *state = DiskState { generation, watch, room, ..DiskState::default() };
+        let (generation, watch, free_space) = (state.generation + 1, state.watch.take(), state.free_space);
+        *state = DiskState { generation, watch, free_space, ..DiskState::default() };
         state.forget_what_was_seen();
     }
 
@@ -120,12 +121,12 @@ impl MemoryDisk {
     }
 
     /// Sets the free space that the disk reports, which is unlimited by default. Writes succeed regardless.
-    pub fn set_room(&self, room: Room) {
-        self.state.lock().room = Some(room);
+    pub fn set_free_space(&self, free_space: FreeSpace) {
+        self.state.lock().free_space = Some(free_space);
     }
 
-    pub(super) fn room(&self) -> Option<Room> {
-        self.state.lock().room
+    pub(super) fn free_space(&self) -> Option<FreeSpace> {
+        self.state.lock().free_space
     }
 
     pub fn set_faults(&self, faults: Faults) {
@@ -151,6 +152,11 @@ impl MemoryDisk {
     /// How often a sync or flush succeeded: what tests of group commit count.
     pub fn syncs(&self) -> u64 {
         self.state.lock().syncs
+    }
+
+    /// The count of point reads and iterator steps so far, for tests that bound the work of a request.
+    pub fn reads(&self) -> u64 {
+        self.state.lock().reads
     }
 
     /// Opens the disk, which invalidates older handles. Returns the generation and the state.
@@ -197,6 +203,7 @@ impl MemoryDisk {
     pub(super) fn read(&self, generation: u64) -> Result<()> {
         let mut state = self.state.lock();
         state.check(generation)?;
+        state.reads += 1;
         if count_down(&mut state.faults.corrupt_read) {
             return Err(Error::Corrupt("a simulated bad checksum".to_owned()));
         }

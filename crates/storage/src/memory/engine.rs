@@ -9,7 +9,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::disk::MemoryDisk;
 use super::versioned::Versioned;
-use crate::{Batch, Durability, Engine, Error, Family, Iter, Result, Room, SUFFIX_LEN, Snapshot};
+use crate::{Batch, Durability, Engine, Error, Family, FreeSpace, Iter, Result, SUFFIX_LEN, Snapshot};
 
 /// Opening a disk again makes older handles useless: one engine at a time.
 pub struct MemoryEngine {
@@ -78,8 +78,8 @@ impl Engine for MemoryEngine {
         self.inner.check()
     }
 
-    fn room(&self) -> Option<Room> {
-        self.inner.disk.room()
+    fn free_space(&self) -> Option<FreeSpace> {
+        self.inner.disk.free_space()
     }
 
     fn approximate_bytes(&self, family: Family, start: &[u8], end: &[u8]) -> Result<u64> {

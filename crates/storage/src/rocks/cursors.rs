@@ -27,7 +27,7 @@ impl VersionCursor {
     pub unsafe fn new(inner: &Inner, mut options: ReadOptions) -> VersionCursor {
         options.set_prefix_same_as_start(true);
         let cursor = inner.db.raw_iterator_cf_opt(inner.family(Family::Data), options);
-        // SAFETY: the caller drops it in time; the database lies in an allocation that does not move.
+        // SAFETY: the caller drops it in time, and the database's allocation does not move.
         let cursor = unsafe {
             std::mem::transmute::<DBRawIteratorWithThreadMode<'_, DB>, DBRawIteratorWithThreadMode<'static, DB>>(cursor)
         };

@@ -14,7 +14,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use super::poison::disk_error;
-use crate::{DiskUsage, Error, Result, Room};
+use crate::{DiskUsage, Error, FreeSpace, Result};
 
 /// The format of everything below the directory. Raised when an older build could not read a newer store.
 const FORMAT: u32 = 1;
@@ -98,11 +98,11 @@ impl StoreDirectory {
     }
 
     pub fn disk_usage(&self) -> Option<DiskUsage> {
-        Some(DiskUsage { used_bytes: bytes_below(&self.path), free_bytes: self.room()?.free_bytes })
+        Some(DiskUsage { used_bytes: bytes_below(&self.path), free_bytes: self.free_space()?.free_bytes })
     }
 
-    pub fn room(&self) -> Option<Room> {
-        room(&self.path)
+    pub fn free_space(&self) -> Option<FreeSpace> {
+        free_space(&self.path)
     }
 
     pub(super) fn data(&self) -> PathBuf {
@@ -202,15 +202,16 @@ fn bytes_below(path: &Path) -> u64 {
     entries.filter_map(io::Result::ok).map(bytes).sum()
 }
 
-fn room(path: &Path) -> Option<Room> {
+fn free_space(path: &Path) -> Option<FreeSpace> {
     use std::os::unix::ffi::OsStrExt;
     let path = std::ffi::CString::new(path.as_os_str().as_bytes()).ok()?;
     // SAFETY: all zeros is a valid value of this plain struct of integers.
     let mut stat: libc::statvfs = unsafe { std::mem::zeroed() };
     // SAFETY: `path` ends in a zero byte and `stat` is a statvfs that the call fills in.
     let code = unsafe { libc::statvfs(path.as_ptr(), &raw mut stat) };
-    let room = || Room { free_bytes: stat.f_bavail * stat.f_frsize, total_bytes: stat.f_blocks * stat.f_frsize };
-    (code == 0).then(room)
+    let free_space =
+        || FreeSpace { free_bytes: stat.f_bavail * stat.f_frsize, total_bytes: stat.f_blocks * stat.f_frsize };
+    (code == 0).then(free_space)
 }
 
 #[cfg(test)]

@@ -17,7 +17,8 @@ use super::poison::{Poison, disk_error};
 use super::snapshot::RocksSnapshot;
 use super::synced::{self, Synced, WHAT_TO_DO};
 use crate::{
-    Batch, DiskUsage, Durability, Engine, Error, Family, Operation, Result, RocksOptions, Room, SUFFIX_LEN, Snapshot,
+    Batch, DiskUsage, Durability, Engine, Error, Family, FreeSpace, Operation, Result, RocksOptions, SUFFIX_LEN,
+    Snapshot,
 };
 
 /// A handle; clones share the database, which closes with the last of them and their snapshots.
@@ -180,8 +181,8 @@ impl Engine for RocksEngine {
         })
     }
 
-    fn room(&self) -> Option<Room> {
-        self.inner.directory.lock().room()
+    fn free_space(&self) -> Option<FreeSpace> {
+        self.inner.directory.lock().free_space()
     }
 
     fn disk_usage(&self) -> Option<DiskUsage> {

@@ -26,8 +26,8 @@ pub(super) struct RocksSnapshot {
 impl RocksSnapshot {
     pub(super) fn new(inner: Arc<Inner>) -> RocksSnapshot {
         let snapshot = inner.db.snapshot();
-        // SAFETY: the snapshot holds a reference to `inner.db`, which lies in the allocation of the Arc and
-        // does not move or go as long as the Arc in the same struct does; the snapshot is dropped before it.
+        // SAFETY: the snapshot borrows `inner.db`, which neither moves nor is freed while this struct holds the `Arc`.
+        // The snapshot is dropped first.
         let snapshot = unsafe {
             std::mem::transmute::<SnapshotWithThreadMode<'_, DB>, SnapshotWithThreadMode<'static, DB>>(snapshot)
         };

@@ -194,7 +194,7 @@ fn read_mark(data: &Path) -> Option<u64> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
         Err(error) => error.to_string(),
     };
-    tracing::warn!(why, "{} cannot be read: nobody knows whether the log is complete", file.display());
+    tracing::warn!(why, "{} cannot be read: the completeness of the log cannot be checked", file.display());
     None
 }
 

@@ -135,7 +135,7 @@ impl Buffer {
         if write.must_be_absent && self.get(&key, CommandId::MAX)?.flatten().is_some() {
             return Err(TxnError::KeyExists { key });
         }
-        self.make_room(version_bytes(&key, &write))?;
+        self.spill_if_full(version_bytes(&key, &write))?;
         let versions = self.keys.entry(key.clone()).or_default();
         let write = match versions.last() {
             Some(last) => write.over(&last.write),
@@ -180,7 +180,7 @@ impl Buffer {
     pub fn fill(&mut self, writes: Vec<(Key, Write)>, command: CommandId) -> TxnResult<()> {
         assert!(self.is_empty(), "only an empty buffer is filled");
         let bytes = writes.iter().map(|(key, write)| version_bytes(key, write)).sum();
-        self.make_room(bytes)?;
+        self.spill_if_full(bytes)?;
         self.bytes = bytes;
         self.journal = writes.iter().map(|(key, _)| (command, key.clone())).collect();
         let versions = |write| SmallVec::from_buf([Version { command, author: command, write }]);
@@ -189,7 +189,7 @@ impl Buffer {
     }
 
     /// Spills the buffer if `bytes` more would exceed its limit.
-    fn make_room(&mut self, bytes: usize) -> TxnResult<()> {
+    fn spill_if_full(&mut self, bytes: usize) -> TxnResult<()> {
         let wanted = self.bytes + bytes;
         let fits = wanted <= self.limit_bytes && self.reserve(wanted).is_ok();
         // A single write is in memory already, whatever its size; the next one spills it.
@@ -336,7 +336,7 @@ impl Buffer {
     ) -> TxnResult<Option<Key>> {
         let mut merge = Merge::over(self, span, false)?;
         while let Some((key, versions)) = merge.next()? {
-            let Some(write) = standing_for_all(versions) else { continue };
+            let Some(write) = combined(versions) else { continue };
             let size = key.len() + write.value.as_ref().map_or(0, Bytes::len) + MUTATION_BYTES;
             if size > batch.bytes_left && !batch.writes.is_empty() {
                 return Ok(Some(key));
@@ -381,7 +381,7 @@ fn visible(versions: &Versions, below: CommandId) -> Option<&Write> {
 }
 
 /// Combines all versions of a key into one write.
-fn standing_for_all(versions: Versions) -> Option<Write> {
+fn combined(versions: Versions) -> Option<Write> {
     versions.into_iter().map(|version| version.write).reduce(|earlier, later| later.over(&earlier))
 }
 

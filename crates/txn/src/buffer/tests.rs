@@ -162,8 +162,8 @@ fn without_room_and_without_scratch_it_says_so() {
         }
         Ok(20_000)
     };
-    let mut alone = Buffer::new(1 << 30, None, Some(&budget));
-    assert!(matches!(fill(&mut alone), Err(TxnError::OutOfMemory { .. })));
+    let mut commit_separately = Buffer::new(1 << 30, None, Some(&budget));
+    assert!(matches!(fill(&mut commit_separately), Err(TxnError::OutOfMemory { .. })));
     assert!(budget.used_bytes() <= budget.limit_bytes());
     // With a place to write to, a buffer goes on while another one holds the whole budget.
     let mut spills = Buffer::new(1 << 30, Some(Arc::new(MemoryScratch::default())), Some(&budget));

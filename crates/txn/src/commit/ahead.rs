@@ -5,9 +5,9 @@
 //! transaction commits afterwards. Its rows are therefore written first, as separate one-range transactions.
 //!
 //! ```text
-//! notes committed          which spans are about to be written
-//! rows committed           at numbers below that of the commit
-//! the commit itself        writes the catalog, and claims the spans
+//!   commit the notes     they list the spans that are about to be written
+//!   commit the rows      at timestamps below that of the main commit
+//!   the main commit      writes the catalog, and claims the spans
 //! ```
 //!
 //! After a failure, a note without a claim identifies the unreachable rows for cleanup.
@@ -39,7 +39,7 @@ impl Commit<'_> {
         }
         self.core.client.metrics.commits_ahead.inc();
         let note = |rows: &AheadRows| (rows.note.0.clone(), put(Some(rows.note.1.clone())));
-        self.alone(spans.iter().map(|(_, rows)| note(rows)).collect()).await?;
+        self.commit_separately(spans.iter().map(|(_, rows)| note(rows)).collect()).await?;
         {
             let state = &mut *self.core.state.lock();
             for (_, rows) in &spans {
@@ -50,8 +50,8 @@ impl Commit<'_> {
         for (span, _) in &spans {
             self.write_span(span).await?;
         }
-        self.dealt_with.extend(spans.into_iter().map(|(span, _)| span));
-        self.dealt_with.sort_unstable_by(|a, b| a.start.cmp(&b.start));
+        self.skipped_spans.extend(spans.into_iter().map(|(span, _)| span));
+        self.skipped_spans.sort_unstable_by(|a, b| a.start.cmp(&b.start));
         Ok(())
     }
 
@@ -65,7 +65,7 @@ impl Commit<'_> {
         let mut chosen = Vec::new();
         for (span, rows) in state.owned.ahead() {
             if state.buffer.writes(&rows.given_up)? {
-                self.dealt_with.push(span);
+                self.skipped_spans.push(span);
             } else if state.buffer.fill_batch(&span, &mut Batch::new(REQUEST_BYTES_MAX), |_, _| ())?.is_some() {
                 chosen.push((span, rows.clone()));
             }
@@ -82,7 +82,7 @@ impl Commit<'_> {
                 let mut batch = Batch::new(REQUEST_BYTES_MAX);
                 let left = Span::new(start, span.end.clone());
                 from = self.core.state.lock().buffer.fill_batch(&left, &mut batch, |key, write| (key, write))?;
-                open.push(self.alone(batch.writes));
+                open.push(self.commit_separately(batch.writes));
             }
             let Some(written) = open.next().await else { return Ok(()) };
             written?;
@@ -90,7 +90,7 @@ impl Commit<'_> {
     }
 
     /// Commits rows in a separate transaction.
-    async fn alone(&self, rows: Vec<Row>) -> TxnResult<()> {
+    async fn commit_separately(&self, rows: Vec<Row>) -> TxnResult<()> {
         let client = TxnClient::of(self.core.client.clone());
         let txn = client.begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() }).await?;
         // A delete can only concern a row that this transaction wrote, so it is skipped.

@@ -37,24 +37,24 @@ impl Commit<'_> {
                 RangeBody::CommitOneRange(CommitRequest { writes })
             };
             match router.send(&route, &mut backoff, request).await {
-                Ok(Sent::Answer(RangeReply::Committed { at })) => {
+                Ok(Sent::Reply(RangeReply::Committed { at })) => {
                     self.applied_in = Some(route);
                     return Ok(Some(at));
                 }
                 Err(KvError::TxnCommitted { at }) => return Ok(Some(at)),
-                Ok(Sent::Answer(other)) => return Err(unexpected(&other)),
+                Ok(Sent::Reply(other)) => return Err(unexpected(&other)),
                 // If an earlier copy committed under the old descriptor, every key has a version of this transaction,
                 // and the next request finds it (rule 7).
                 Ok(Sent::Rerouted) => {}
                 Err(refused @ (KvError::Pushed { .. } | KvError::WriteTooOld { .. })) => {
-                    if !self.is_hopeful() {
-                        return self.take_number(Some(refused)).await.map(|()| None);
+                    if !self.may_try_one_round() {
+                        return self.fetch_timestamp(Some(refused)).await.map(|()| None);
                     }
                     self.move_on(Some(refused)).await?;
                     mutations = self.batch(&Key::MIN)?.0;
                 }
                 // An earlier copy of the request may have committed before the GC threshold passed it (rule 7).
-                Err(error @ KvError::BelowGarbageFloor { .. }) if backoff.failures() > 0 => {
+                Err(error @ KvError::BelowGcThreshold { .. }) if backoff.failures() > 0 => {
                     env::probe!("an_outcome_below_the_garbage_floor");
                     return Err(TxnError::OutcomeUnknown { why: error.to_string() });
                 }
@@ -66,7 +66,7 @@ impl Commit<'_> {
     /// A delayed copy could still commit, so a key is fenced before the failure is reported (rule 3).
     async fn after_failure(&self, key: &Key, error: KvError) -> TxnResult<Timestamp> {
         match error {
-            KvError::BelowGarbageFloor { .. } | KvError::TooLarge { .. } | KvError::NotSupported { .. } => {
+            KvError::BelowGcThreshold { .. } | KvError::TooLarge { .. } | KvError::NotSupported { .. } => {
                 return Err(error.into());
             }
             // The router has already retried until its deadline.
@@ -79,8 +79,8 @@ impl Commit<'_> {
         let request = |keys: &[Key]| {
             RangeBody::CheckKeys(CheckKeysRequest { txn: self.core.id, at: self.stamp.at, keys: keys.to_vec() })
         };
-        let mut answers = self.core.client.router.scatter(vec![key.clone()], request).await;
-        match answers.pop() {
+        let mut responses = self.core.client.router.scatter(vec![key.clone()], request).await;
+        match responses.pop() {
             Some((_, Ok(RangeReply::Checked(CheckKeysReply::Absent { .. })))) => {
                 env::probe!("one_range_commit_was_fenced");
                 Err(error.into())

@@ -48,11 +48,11 @@ const STAGED_KEYS_MAX: usize = 128;
 /// How long a READ COMMITTED commit retries before it yields to an older transaction (rule 10), and the pause between
 /// retries. Usually the older one is about to finish. If it waits for this one in turn, both are blocked for this long.
 const GIVE_WAY_AFTER: Duration = Duration::from_secs(2);
-const ASK_AGAIN: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What must be cleaned up, or finished, if a commit is left undecided.
 #[derive(Clone, Debug)]
-pub(super) struct Doubt {
+pub(super) struct Undecided {
     anchor: Key,
     /// The keys of every batch that was sent or is about to be. Batches are the same in each attempt.
     written: Vec<Written>,
@@ -94,7 +94,7 @@ struct Work {
     /// True if the anchor's share stages the record, for a commit in one round.
     is_staged: bool,
     /// True if a range accepted intents in the last round.
-    has_got_on: bool,
+    made_progress: bool,
 }
 
 /// The result of the prewrites at one timestamp.
@@ -109,9 +109,10 @@ enum Round {
 
 impl Commit<'_> {
     pub(super) async fn over_several_ranges(&mut self, anchor: Key) -> TxnResult<Timestamp> {
-        *self.doubt.get_mut() = Some(Doubt { anchor: anchor.clone(), written: Vec::new(), may_be_committed: false });
+        *self.undecided.get_mut() =
+            Some(Undecided { anchor: anchor.clone(), written: Vec::new(), may_be_committed: false });
         let env = &self.core.client.env;
-        let mut beat_due = env.now() + env.knobs().txn_heartbeat;
+        let mut heartbeat_due = env.now() + env.knobs().txn_heartbeat;
         let mut kept = None;
         loop {
             self.attempt += 1;
@@ -119,10 +120,10 @@ impl Commit<'_> {
                 Some(work) => work,
                 None => match self.all_work(&anchor).await {
                     Ok(work) => work,
-                    Err(error) => return self.kill(error).await,
+                    Err(error) => return self.abort(error).await,
                 },
             };
-            let next = match self.round(&anchor, &mut work, &mut beat_due).await {
+            let next = match self.round(&anchor, &mut work, &mut heartbeat_due).await {
                 Round::Committed(at) => return Ok(self.is_committed(at)),
                 Round::Done if work.is_staged => {
                     hesitate!(env, "hesitated_before_telling", 0.005);
@@ -132,7 +133,10 @@ impl Commit<'_> {
                     }
                 }
                 Round::Done if self.is_behind && !env::sabotage("decide_without_catching_up") => {
-                    SignsOfLife::new(self.core, &anchor, &mut beat_due).beside(self.last_validations()).await.map(Some)
+                    Heartbeats::new(self.core, &anchor, &mut heartbeat_due)
+                        .beside(self.last_validations())
+                        .await
+                        .map(Some)
                 }
                 Round::Done => {
                     hesitate!(env, "hesitated_before_the_decision", 0.005);
@@ -140,15 +144,15 @@ impl Commit<'_> {
                 }
                 // A range may have rejected it because its session ended, while its record is not aborted yet (rule 3).
                 Round::Aborted => Err(KvError::TxnAborted.into()),
-                Round::Refused(refused) if work.is_staged && self.is_hopeful() => {
+                Round::Refused(refused) if work.is_staged && self.may_try_one_round() => {
                     self.move_on(Some(refused)).await.map(|()| None)
                 }
-                Round::Refused(refused) => self.what_is_left(work, refused).await.map(Some),
+                Round::Refused(refused) => self.remaining_work(work, refused).await.map(Some),
                 Round::Failed(error) => Err(error),
             };
             match next {
                 Ok(next) => kept = next,
-                Err(failure) => return self.kill(failure).await,
+                Err(failure) => return self.abort(failure).await,
             }
         }
     }
@@ -156,9 +160,9 @@ impl Commit<'_> {
     // ---- prewrites ----
 
     /// Prewrites `work` at the current timestamp. Rejected shares stay in it.
-    async fn round(&self, anchor: &Key, work: &mut Work, beat_due: &mut Mono) -> Round {
+    async fn round(&self, anchor: &Key, work: &mut Work, heartbeat_due: &mut Mono) -> Round {
         let env = &self.core.client.env;
-        let mut signs_of_life = SignsOfLife::new(self.core, anchor, beat_due);
+        let mut heartbeats = Heartbeats::new(self.core, anchor, heartbeat_due);
         if !work.shares.is_empty() {
             self.core.client.metrics.commit_rounds.inc();
         }
@@ -179,10 +183,10 @@ impl Commit<'_> {
             if open.is_empty() {
                 return refused.map_or(Round::Done, Round::Refused);
             }
-            let (share, answer) = tokio::select! {
+            let (share, response) = tokio::select! {
                 biased;
-                answer = open.next() => answer.expect("prewrites are open"),
-                alive = signs_of_life.next() => match alive {
+                response = open.next() => response.expect("prewrites are open"),
+                alive = heartbeats.next() => match alive {
                     Ok(()) => {
                         moment!(env, "prewrites_take_long");
                         continue;
@@ -191,17 +195,17 @@ impl Commit<'_> {
                     Err(error) => return Round::Failed(error.into()),
                 },
             };
-            match answer {
-                Ok(Sent::Answer(RangeReply::Prewritten)) => {
-                    work.has_got_on |= share.1.mutations.iter().any(|mutation| !self.is_version(mutation));
+            match response {
+                Ok(Sent::Reply(RangeReply::Prewritten)) => {
+                    work.made_progress |= share.1.mutations.iter().any(|mutation| !self.is_version(mutation));
                     if !open.is_empty() {
                         moment!(env, "some_prewrites_done");
                     }
                 }
-                Ok(Sent::Answer(RangeReply::Committed { at })) | Err(KvError::TxnCommitted { at }) => {
+                Ok(Sent::Reply(RangeReply::Committed { at })) | Err(KvError::TxnCommitted { at }) => {
                     return Round::Committed(at);
                 }
-                Ok(Sent::Answer(other)) => return Round::Failed(unexpected(&other)),
+                Ok(Sent::Reply(other)) => return Round::Failed(unexpected(&other)),
                 Ok(Sent::Rerouted) => {
                     if let Err(error) = self.divide_again(anchor, share, work).await {
                         return Round::Failed(error);
@@ -228,7 +232,7 @@ impl Commit<'_> {
         if is_few && !self.is_behind {
             let record = StageRecord { keys: written().map(|mutation| mutation.key.clone()).collect() };
             work.is_staged = stage(&mut work.shares, anchor, record);
-            self.doubt.lock().as_mut().expect(IN_DOUBT).may_be_committed |= work.is_staged;
+            self.undecided.lock().as_mut().expect(IN_DOUBT).may_be_committed |= work.is_staged;
         }
         Ok(work)
     }
@@ -243,12 +247,12 @@ impl Commit<'_> {
 
     /// After a rejection: fetches the next timestamp and returns the writes that have no intent yet, without
     /// validations or staging.
-    async fn what_is_left(&mut self, mut work: Work, refused: KvError) -> TxnResult<Work> {
+    async fn remaining_work(&mut self, mut work: Work, refused: KvError) -> TxnResult<Work> {
         probe!("a_commit_kept_its_intents");
-        if std::mem::take(&mut work.has_got_on) {
+        if std::mem::take(&mut work.made_progress) {
             self.refusals = 0;
         }
-        self.take_number(Some(refused)).await?;
+        self.fetch_timestamp(Some(refused)).await?;
         work.is_staged = false;
         for (_, share, backoff) in &mut work.shares {
             share.mutations.retain(|mutation| !self.is_version(mutation));
@@ -275,8 +279,8 @@ impl Commit<'_> {
     }
 
     fn note_sent(&self, batch: usize, written: Written) {
-        let mut doubt = self.doubt.lock();
-        let noted = &mut doubt.as_mut().expect(IN_DOUBT).written;
+        let mut undecided = self.undecided.lock();
+        let noted = &mut undecided.as_mut().expect(IN_DOUBT).written;
         if noted.len() <= batch {
             noted.push(written);
         }
@@ -302,7 +306,7 @@ impl Commit<'_> {
                 return ((route, share, backoff), sent);
             }
             probe!("read_committed_did_not_give_way_at_once");
-            client.env.sleep(ASK_AGAIN).await;
+            client.env.sleep(RETRY_INTERVAL).await;
         }
     }
 
@@ -348,9 +352,9 @@ impl Commit<'_> {
 
     /// The second round: commits the record.
     async fn decide(&mut self) -> TxnResult<Timestamp> {
-        let doubt = self.doubt.get_mut().as_mut().expect(IN_DOUBT);
-        doubt.may_be_committed = true;
-        let anchor = doubt.anchor.clone();
+        let undecided = self.undecided.get_mut().as_mut().expect(IN_DOUBT);
+        undecided.may_be_committed = true;
+        let anchor = undecided.anchor.clone();
         let metrics = &self.core.client.metrics;
         metrics.commit_rounds.inc();
         let op = RecordOp::Commit { at: self.stamp.at, attempt: self.attempt };
@@ -361,23 +365,23 @@ impl Commit<'_> {
             }
             Ok(TxnState::Aborted) | Err(KvError::TxnAborted) => Err(self.is_aborted(KvError::TxnAborted.into())),
             // A leader of an older release commits a staged record only at the staged timestamp.
-            Ok(TxnState::Staging { .. }) => self.kill(TxnError::serialization(Conflict::Attempts, None, None)).await,
+            Ok(TxnState::Staging { .. }) => self.abort(TxnError::serialization(Conflict::Attempts, None, None)).await,
             Ok(other) => {
                 let what = format!("the record of {} is {other:?} after its commit", self.core.id);
-                self.kill(TxnError::Corrupt { what }).await
+                self.abort(TxnError::Corrupt { what }).await
             }
             Err(error) => Err(self.is_unknown(&error)),
         }
     }
 
     /// Aborts the transaction and returns `failure`, unless it turns out to be committed.
-    async fn kill(&mut self, failure: TxnError) -> TxnResult<Timestamp> {
+    async fn abort(&mut self, failure: TxnError) -> TxnResult<Timestamp> {
         if env::sabotage("tell_failure_at_once") {
-            self.doubt.get_mut().take();
+            self.undecided.get_mut().take();
             return Err(failure);
         }
-        let doubt = self.doubt.get_mut().as_ref().expect(IN_DOUBT);
-        let (anchor, may_be_committed) = (doubt.anchor.clone(), doubt.may_be_committed);
+        let undecided = self.undecided.get_mut().as_ref().expect(IN_DOUBT);
+        let (anchor, may_be_committed) = (undecided.anchor.clone(), undecided.may_be_committed);
         match record(&self.core.client, self.core.id, &anchor, RecordOp::Abort).await {
             Ok(TxnState::Committed { at }) | Err(KvError::TxnCommitted { at }) => {
                 probe!("a_commit_was_told_by_its_record");
@@ -410,17 +414,17 @@ impl Commit<'_> {
         moment!(&self.core.client.env, "staged");
         self.core.client.metrics.commits_one_round.inc();
         let (at, attempt) = (self.stamp.at, self.attempt);
-        if let Some(doubt) = self.doubt.get_mut().take() {
+        if let Some(undecided) = self.undecided.get_mut().take() {
             let (client, txn) = (self.core.client.clone(), self.core.id);
             self.core.client.env.spawn("commit a staged record", async move {
                 if env::sabotage("resolve_before_committed") {
-                    return resolve::finish(&client, txn, &doubt.anchor, doubt.written, Some(at)).await;
+                    return resolve::finish(&client, txn, &undecided.anchor, undecided.written, Some(at)).await;
                 }
                 hesitate!(&client.env, "hesitated_before_the_record", 0.02);
-                match record(&client, txn, &doubt.anchor, RecordOp::Commit { at, attempt }).await {
+                match record(&client, txn, &undecided.anchor, RecordOp::Commit { at, attempt }).await {
                     Ok(TxnState::Committed { at: written }) if written == at => {
                         moment!(&client.env, "record_committed");
-                        resolve::finish(&client, txn, &doubt.anchor, doubt.written, Some(at)).await;
+                        resolve::finish(&client, txn, &undecided.anchor, undecided.written, Some(at)).await;
                     }
                     Ok(state) => panic!("{txn} was told committed at {at} and its record is {state:?}"),
                     Err(error) => tracing::info!(%txn, %error, "a staged transaction stays for others to finish"),
@@ -431,15 +435,15 @@ impl Commit<'_> {
     }
 
     fn is_committed(&mut self, at: Timestamp) -> Timestamp {
-        if let Some(doubt) = self.doubt.get_mut().take() {
-            doubt.resolve_in_background(self.core, Some(at));
+        if let Some(undecided) = self.undecided.get_mut().take() {
+            undecided.resolve_in_background(self.core, Some(at));
         }
         at
     }
 
     fn is_aborted(&mut self, why: TxnError) -> TxnError {
-        if let Some(doubt) = self.doubt.get_mut().take() {
-            doubt.resolve_in_background(self.core, None);
+        if let Some(undecided) = self.undecided.get_mut().take() {
+            undecided.resolve_in_background(self.core, None);
         }
         why
     }
@@ -450,8 +454,8 @@ impl Commit<'_> {
     }
 
     fn leave_to_background(&mut self) {
-        if let Some(doubt) = self.doubt.get_mut().take() {
-            doubt.decide_in_background(self.core);
+        if let Some(undecided) = self.undecided.get_mut().take() {
+            undecided.decide_in_background(self.core);
         }
     }
 }
@@ -478,7 +482,7 @@ impl Written {
     }
 }
 
-impl Doubt {
+impl Undecided {
     /// Aborts the transaction unless it is committed, and resolves its intents.
     pub(super) fn decide_in_background(self, core: &Arc<Core>) {
         probe!("outcome_decided_in_the_background");
@@ -509,9 +513,9 @@ pub(crate) async fn record(client: &Client, txn: TxnId, anchor: &Key, op: Record
         let route = client.router.route(anchor, &mut backoff).await?;
         let request = || RangeBody::Record(RecordRequest { txn, anchor: anchor.clone(), op: op.clone() });
         match client.router.send(&route, &mut backoff, request).await? {
-            Sent::Answer(RangeReply::Record(record)) => return Ok(record.state),
-            Sent::Answer(RangeReply::Committed { at }) => return Ok(TxnState::Committed { at }),
-            Sent::Answer(other) => return Err(KvError::Corrupt { what: unexpected(&other).to_string() }),
+            Sent::Reply(RangeReply::Record(record)) => return Ok(record.state),
+            Sent::Reply(RangeReply::Committed { at }) => return Ok(TxnState::Committed { at }),
+            Sent::Reply(other) => return Err(KvError::Corrupt { what: unexpected(&other).to_string() }),
             Sent::Rerouted => {}
         }
     }
@@ -519,18 +523,18 @@ pub(crate) async fn record(client: &Client, txn: TxnId, anchor: &Key, op: Record
 
 /// Heartbeats the record during the prewrites. It must not outlive the loop that polls it, because a heartbeat to a
 /// local leader runs inside it and may hold the record's latch.
-struct SignsOfLife<'a> {
+struct Heartbeats<'a> {
     core: &'a Core,
     anchor: &'a Key,
     /// When the next heartbeat is due. It is shared by all rounds, each of which may be shorter than the interval.
     due: &'a mut Mono,
     /// A pause and a heartbeat, kept across polls.
-    beat: Option<env::BoxFuture<'a, KvResult<TxnState>>>,
+    heartbeat: Option<env::BoxFuture<'a, KvResult<TxnState>>>,
 }
 
-impl<'a> SignsOfLife<'a> {
-    fn new(core: &'a Core, anchor: &'a Key, due: &'a mut Mono) -> SignsOfLife<'a> {
-        SignsOfLife { core, anchor, due, beat: None }
+impl<'a> Heartbeats<'a> {
+    fn new(core: &'a Core, anchor: &'a Key, due: &'a mut Mono) -> Heartbeats<'a> {
+        Heartbeats { core, anchor, due, heartbeat: None }
     }
 
     /// Sends heartbeats until `work` completes.
@@ -548,7 +552,7 @@ impl<'a> SignsOfLife<'a> {
     /// Sends the next heartbeat when it is due. It is cancel-safe.
     async fn next(&mut self) -> KvResult<()> {
         let (client, txn, anchor, due) = (&self.core.client, self.core.id, self.anchor, *self.due);
-        let beat = self.beat.get_or_insert_with(|| {
+        let heartbeat = self.heartbeat.get_or_insert_with(|| {
             Box::pin(async move {
                 client.env.sleep(due.since(client.env.now())).await;
                 if buggify!(&client.env, "no_sign_of_life", 0.8) {
@@ -557,8 +561,8 @@ impl<'a> SignsOfLife<'a> {
                 record(client, txn, anchor, RecordOp::Heartbeat).await
             })
         });
-        let state = beat.await;
-        (self.beat, *self.due) = (None, client.env.now() + client.env.knobs().txn_heartbeat);
+        let state = heartbeat.await;
+        (self.heartbeat, *self.due) = (None, client.env.now() + client.env.knobs().txn_heartbeat);
         match state? {
             TxnState::Aborted => Err(KvError::TxnAborted),
             _ => Ok(()),

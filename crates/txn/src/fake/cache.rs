@@ -1,4 +1,4 @@
-//! The read-timestamp cache: the highest number at which somebody else has read a key.
+//! The timestamp cache: the highest timestamp at which another transaction has read a key.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use keyspace::{Key, Span, Timestamp, TxnId};
 const SPANS_MAX: usize = 256;
 
 #[derive(Default)]
-pub(super) struct ReadCache {
+pub(super) struct TimestampCache {
     points: BTreeMap<Key, Reads>,
     spans: Vec<(Span, Reads)>,
     low_water: Timestamp,
@@ -43,8 +43,8 @@ impl Reads {
     }
 }
 
-impl ReadCache {
-    /// `reader`: `None` pushes everybody.
+impl TimestampCache {
+    /// A `reader` of `None` pushes every writer.
     pub fn raise(&mut self, span: &Span, at: Timestamp, reader: Option<TxnId>) {
         if let Some(key) = span.as_point() {
             self.points.entry(key.clone()).or_default().add(at, reader);

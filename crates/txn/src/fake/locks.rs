@@ -19,7 +19,7 @@ struct Entry {
 }
 
 impl Entry {
-    /// Who keeps `txn` from having the lock now: holders, and those who came before it.
+    /// The holders and earlier waiters that block `txn`.
     fn in_the_way(&self, txn: TxnId, mode: LockMode) -> Option<TxnId> {
         let conflicts = |(other, held): &&(TxnId, LockMode)| *other != txn && !mode.is_compatible_with(*held);
         let holds = self.holders.iter().any(|(holder, _)| *holder == txn);
@@ -42,7 +42,7 @@ impl Entry {
 }
 
 impl LockTable {
-    /// Who keeps `txn` from having the lock now?
+    /// The transactions that block `txn`.
     pub fn in_the_way(&self, key: &Key, txn: TxnId, mode: LockMode) -> Option<TxnId> {
         self.keys.get(key)?.in_the_way(txn, mode)
     }

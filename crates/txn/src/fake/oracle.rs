@@ -1,4 +1,4 @@
-//! Numbers one after the other, and the catalog version that holds at each.
+//! Consecutive timestamps, with the catalog version at each.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,7 +43,7 @@ impl FakeOracle {
         self.state.lock().is_down = is_down;
     }
 
-    /// Numbers given out so far.
+    /// The last timestamp issued.
     pub fn last(&self) -> Timestamp {
         Timestamp(self.state.lock().last)
     }
@@ -55,7 +55,7 @@ impl FakeOracle {
         Timestamp(*last)
     }
 
-    /// Time passes: the next number is above `at`.
+    /// Advances the clock, so that the next timestamp is above `at`.
     pub fn advance_to(&self, at: Timestamp) {
         let last = &mut self.state.lock().last;
         *last = at.0.max(*last);

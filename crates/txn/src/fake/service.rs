@@ -42,11 +42,11 @@ pub enum Step {
 pub enum Fault {
     /// It does not arrive.
     LoseRequest,
-    /// It is carried out and nobody hears of it.
+    /// The request is executed, and its response is lost.
     LoseAnswer,
     /// It arrives twice; the first answer counts.
     Repeat,
-    /// It is carried out twice, the second time long after everybody has forgotten it.
+    /// The request is executed twice, the second time much later.
     RepeatAfter(Duration),
     /// It is held up before it arrives.
     Delay(Duration),
@@ -156,7 +156,7 @@ impl Fake {
         std::mem::replace(&mut *self.until_failure.lock(), request)
     }
 
-    /// A node that is down answers nobody; ranges it leads have no leader until one is chosen.
+    /// A node that is down does not respond. Its ranges have no leader until the test chooses one.
     pub fn set_down(&self, node: NodeId, is_down: bool) {
         let mut map = self.map.lock();
         if is_down {

@@ -18,7 +18,7 @@ use rpc::range::{
 };
 use rpc::{KvError, KvResult};
 
-use super::cache::ReadCache;
+use super::cache::TimestampCache;
 use super::locks::LockTable;
 use super::{Evaluator, FakeOracle};
 
@@ -75,7 +75,7 @@ pub(super) struct Store {
     intents: BTreeMap<Key, Intent>,
     records: BTreeMap<TxnId, Record>,
     pub locks: LockTable,
-    cache: ReadCache,
+    cache: TimestampCache,
 }
 
 impl Store {
@@ -89,14 +89,14 @@ impl Store {
             intents: BTreeMap::new(),
             records: BTreeMap::new(),
             locks: LockTable::default(),
-            cache: ReadCache::default(),
+            cache: TimestampCache::default(),
         }
     }
 
     // ---- reads ----
 
     pub fn read(&mut self, request: &ReadRequest) -> Outcome<RangeReply> {
-        // There is one table of locks, for ever: what is lost from it is noticed by the versions that follow.
+        // The lock table's id never changes. A lost lock is detected by the versions that follow.
         let lock_table = request.lock.map_or(LockTableId::NONE, |_| LockTableId(1));
         let mut reply = ReadReply { lock_table, ..ReadReply::default() };
         let mut bytes = 0;
@@ -191,7 +191,7 @@ impl Store {
         Ok(ReadResult { rows, resume })
     }
 
-    /// Raises the cache, then waits for what may still commit at or below the number.
+    /// Raises the cache, and waits for writes that may still commit at or below the timestamp.
     fn prepare_read(&mut self, request: &ReadRequest, span: &Span) -> Outcome<()> {
         self.cache.raise(span, request.at, request.txn);
         let foreign = |(key, intent): (&Key, &Intent)| {
@@ -451,7 +451,7 @@ impl Store {
         Ok(())
     }
 
-    /// The state of a transaction; one that shows no sign of life is decided first.
+    /// The state of a transaction. An expired one is decided first.
     fn query(&mut self, txn: TxnId, silent_since: Mono) -> TxnState {
         let state = self.records.get(&txn).map_or(TxnState::Missing, |record| record.state.clone());
         if self.now.since(silent_since) < self.txn_expiry {

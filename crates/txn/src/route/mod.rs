@@ -76,7 +76,7 @@ impl Route {
 
 /// How a request to one range ended.
 pub(crate) enum Sent {
-    Answer(RangeReply),
+    Reply(RangeReply),
     /// The range has changed and the cache is updated. The request was not executed under the new descriptor, but an
     /// earlier copy may have been under the old one.
     Rerouted,
@@ -229,7 +229,7 @@ impl Router {
     ) -> KvResult<Sent> {
         let mut search = RangeSearch::new(self, route, make);
         let reply = call_leader(&self.env, &*self.network, &mut search, backoff).await?;
-        Ok(reply.map_or(Sent::Rerouted, Sent::Answer))
+        Ok(reply.map_or(Sent::Rerouted, Sent::Reply))
     }
 
     /// True if this node has a replica that is not known to be the leader.
@@ -268,7 +268,7 @@ impl Router {
         make: impl Fn(&[T]) -> RangeBody + Sync,
     ) -> Vec<(Vec<T>, KvResult<RangeReply>)> {
         let make = &make;
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         let mut open = FuturesUnordered::new();
         let mut to_do = Some((items, Backoff::new()));
         loop {
@@ -281,14 +281,14 @@ impl Router {
                             (share, backoff, sent)
                         }
                     })),
-                    Err((rest, error)) => answers.push((rest, Err(error))),
+                    Err((rest, error)) => responses.push((rest, Err(error))),
                 }
             }
             match open.next().await {
-                Some((share, _, Ok(Sent::Answer(reply)))) => answers.push((share, Ok(reply))),
+                Some((share, _, Ok(Sent::Reply(reply)))) => responses.push((share, Ok(reply))),
                 Some((share, backoff, Ok(Sent::Rerouted))) => to_do = Some((share, backoff)),
-                Some((share, _, Err(error))) => answers.push((share, Err(error))),
-                None => return answers,
+                Some((share, _, Err(error))) => responses.push((share, Err(error))),
+                None => return responses,
             }
         }
     }
@@ -431,7 +431,7 @@ mod tests {
         let (route, began) = (router.cached(b"b").unwrap(), env.now());
         let describe = || RangeBody::Admin(AdminRequest::Describe);
         let sent = router.send(&route, &mut Backoff::new(), describe).await;
-        assert!(matches!(sent, Ok(Sent::Answer(_))));
+        assert!(matches!(sent, Ok(Sent::Reply(_))));
         assert!(env.now().since(began) < env.knobs().rpc_timeout / 2);
     }
 
@@ -441,11 +441,11 @@ mod tests {
     impl Network for OneIsDeposed {
         fn call(&self, to: NodeId, _: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
             let current = vec![descriptor(2, 1, ("a", "m")), descriptor(5, 1, ("m", "z"))];
-            let answer = match to {
+            let response = match to {
                 NodeId(1) => Err(KvError::StaleEpoch { current }),
                 _ => Ok(RangeReply::Admin(AdminReply::Done)),
             };
-            Box::pin(std::future::ready(Ok(Response::Range(answer))))
+            Box::pin(std::future::ready(Ok(Response::Range(response))))
         }
 
         fn send_raft(&self, _: NodeId, _: Vec<RaftEnvelope>) {}
@@ -461,7 +461,7 @@ mod tests {
         router.learn(range, Some(NodeId(1)));
         let describe = || RangeBody::Admin(AdminRequest::Describe);
         let sent = router.send(&router.cached(b"b").unwrap(), &mut Backoff::new(), describe).await;
-        assert!(matches!(sent, Ok(Sent::Answer(_))), "the caller would come back with the same route");
+        assert!(matches!(sent, Ok(Sent::Reply(_))), "the caller would come back with the same route");
     }
 
     fn descriptor(id: u64, version: u64, span: (&str, &str)) -> RangeDescriptor {

@@ -151,7 +151,12 @@ impl<F: Fn() -> RangeBody> LeaderSearch for RangeSearch<'_, F> {
     }
 
     async fn unavailable(&self, last: Failure) -> KvError {
-        let why = self.missing_quorum().await.unwrap_or_else(|| last.to_string());
+        let why = self.missing_quorum().await.unwrap_or_else(|| match last {
+            Failure::Node(KvError::NotLeader { leader: Some(leader), .. }) => {
+                format!("its leader {leader} does not respond")
+            }
+            other => other.to_string(),
+        });
         KvError::Unavailable { range: self.range(), why }
     }
 }

@@ -10,11 +10,11 @@ use crate::shared::Shared;
 /// Takes a snapshot of the engine now, and computes the replica's checksum in the background.
 pub fn take_checksum(shared: &Arc<Shared>, replica: &Arc<Replica>, identity: &Identity, comparison: u64) {
     let snapshot = shared.engine.snapshot();
-    let (span, floor) = (identity.descriptor.span.clone(), identity.garbage_floor);
+    let (span, threshold) = (identity.descriptor.span.clone(), identity.gc_threshold);
     let (shared, replica) = (shared.clone(), replica.clone());
-    replica.checksum.set(comparison, Checksum::UnderWay);
+    replica.checksum.set(comparison, Checksum::Running);
     shared.env.clone().spawn("checksum", async move {
-        let hash = shared.env.blocking(move || mvcc::checksum(&*snapshot, &span, floor)).await;
+        let hash = shared.env.blocking(move || mvcc::checksum(&*snapshot, &span, threshold)).await;
         match hash {
             Ok(hash) => replica.checksum.set(comparison, Checksum::Is(hash)),
             // A random checksum makes this replica differ from the others.

@@ -8,7 +8,7 @@ use rpc::KvError;
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Engine, RaftLog};
 
-use super::{Answer, Changes, Effect};
+use super::{ApplyResult, Changes, Effect};
 use crate::consensus::{Committed, Defect};
 use crate::format::merging::{Merging, Step, voting_nodes};
 use crate::format::state::{self, Identity};
@@ -21,9 +21,9 @@ pub(super) fn apply_step(
     entry: &Committed,
     step: Step,
     changes: &mut Changes,
-) -> Result<Answer, Defect> {
-    if let Step::TakeIn { right, low_water, attempt } = step {
-        return take_in(engine, peer, entry, right, low_water, attempt, changes);
+) -> Result<ApplyResult, Defect> {
+    if let Step::Subsume { right, low_water, attempt } = step {
+        return subsume(engine, peer, entry, right, low_water, attempt, changes);
     }
     let Some(merging) = step.applied_to(peer.identity.merging.as_ref()) else { return Ok(too_late()) };
     peer.replica.leadership.pause();
@@ -33,11 +33,11 @@ pub(super) fn apply_step(
     }
     peer.identity.merging = merging;
     describe(peer, entry, changes);
-    Ok(Answer::Applied)
+    Ok(ApplyResult::Applied)
 }
 
 /// Subsumes the right range's replica on this node.
-fn take_in(
+fn subsume(
     engine: &Arc<dyn Engine>,
     peer: &mut Peer,
     entry: &Committed,
@@ -45,7 +45,7 @@ fn take_in(
     low_water: Timestamp,
     attempt: u64,
     changes: &mut Changes,
-) -> Result<Answer, Defect> {
+) -> Result<ApplyResult, Defect> {
     let left = peer.descriptor();
     let is_allowed = peer.identity.merging.as_ref().is_some_and(|merging| merging.allows(&right, attempt));
     let nodes = voting_nodes(left);
@@ -71,19 +71,19 @@ fn take_in(
     peer.replica.leadership.pause();
     peer.applied.bytes += counted.bytes;
     peer.applied.versions += counted.versions;
-    let floor = peer.identity.garbage_floor.max(beside.garbage_floor);
-    peer.identity.garbage_floor = floor;
-    peer.replica.set_garbage_floor(floor);
+    let threshold = peer.identity.gc_threshold.max(beside.gc_threshold);
+    peer.identity.gc_threshold = threshold;
+    peer.replica.set_gc_threshold(threshold);
     peer.identity.merging = None;
     let descriptor = &mut peer.identity.descriptor;
     descriptor.span.end = right.span.end.clone();
     // Of two ranges that have held a key, the later one has the higher epoch.
     descriptor.epoch.span = descriptor.epoch.span.max(right.epoch.span) + 1;
     let gone = state::gone_descriptor(&right, descriptor.epoch.span);
-    changes.taken_in.push((beside.replica, gone.clone()));
-    changes.effects.push(Effect::TakenIn { left: peer.replica.range, right: gone, low_water });
+    changes.subsumed.push((beside.replica, gone.clone()));
+    changes.effects.push(Effect::Subsumed { left: peer.replica.range, right: gone, low_water });
     describe(peer, entry, changes);
-    Ok(Answer::Applied)
+    Ok(ApplyResult::Applied)
 }
 
 fn describe(peer: &Peer, entry: &Committed, changes: &mut Changes) {
@@ -91,20 +91,20 @@ fn describe(peer: &Peer, entry: &Committed, changes: &mut Changes) {
     changes.effects.push(Effect::Described { range: peer.replica.range, index: entry.index });
 }
 
-fn too_late() -> Answer {
-    Answer::NoOp(KvError::Refused { why: "the merge has ended, or its ranges have changed meanwhile".to_owned() })
+fn too_late() -> ApplyResult {
+    ApplyResult::NoOp(KvError::Refused { why: "the merge has ended, or its ranges have changed meanwhile".to_owned() })
 }
 
 impl LogLoop {
     /// Updates the in-memory state after the engine has merged `right` into `left`.
-    pub(super) fn taken_in(
+    pub(super) fn subsumed(
         &mut self,
         left: RangeId,
         right: &RangeDescriptor,
         low_water: Timestamp,
     ) -> storage::Result<()> {
         self.let_go(right.id);
-        self.taken_in.insert(right.id, right.clone());
+        self.subsumed.insert(right.id, right.clone());
         // Its log is needed until the merge is flushed.
         self.flushes.erase_after_flush(right.id);
         let Some(peer) = self.peers.get(&left) else { return Ok(()) };
@@ -130,7 +130,7 @@ impl LogLoop {
         let peers = self.peers.values().flat_map(Peer::holdings);
         let broken = self.broken.values().filter(|identity| identity.has_state());
         let broken = broken.map(|identity| (&identity.descriptor, false));
-        let in_the_way =
+        let conflicting =
             peers.chain(broken).filter(|(other, _)| other.id != descriptor.id && other.span.overlaps(&descriptor.span));
         let is_outlived = |other: &RangeDescriptor| {
             let heir = self.heir(other.id, descriptor.epoch.span);
@@ -139,7 +139,7 @@ impl LogLoop {
                 heir.is_some_and(|heir| heir.id != descriptor.id && !descriptor.span.contains(&heir.span.start));
             descriptor.span.contains(&other.span.start) && other.epoch.span < descriptor.epoch.span && !is_needed
         };
-        in_the_way.map(|(other, is_busy)| (is_outlived(other) && !is_busy).then_some(other.id)).collect()
+        conflicting.map(|(other, is_busy)| (is_outlived(other) && !is_busy).then_some(other.id)).collect()
     }
 
     /// The local range that may still need a frozen range's data, because it or a range split from it has yet to apply
@@ -154,15 +154,15 @@ impl LogLoop {
 
     /// Removes ranges that an incoming snapshot covers, whose span has this `version`. `log` must be synced before the
     /// snapshot is installed.
-    pub(in crate::log_loop) fn bury(&mut self, ranges: Vec<RangeId>, version: u64, log: &mut Batch) {
+    pub(in crate::log_loop) fn remove_subsumed(&mut self, ranges: Vec<RangeId>, version: u64, log: &mut Batch) {
         for range in ranges {
             let Some(identity) = self.identity(range).cloned() else { continue };
             probe!("a_snapshot_took_ranges_in");
             self.let_go(range);
             let gone = state::gone_descriptor(&identity.descriptor, version);
-            state::take_in(log, identity.replica, &gone);
+            state::subsume(log, identity.replica, &gone);
             RaftLog::erase(range.0, log);
-            self.taken_in.insert(range, gone);
+            self.subsumed.insert(range, gone);
         }
     }
 }

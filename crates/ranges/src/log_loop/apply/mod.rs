@@ -19,7 +19,7 @@ use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN};
 use super::LogLoop;
 use super::peer::{Peer, content_bytes};
 use crate::consensus::{Committed, Content, Defect, MemberChange, begin_log};
-use crate::format::command::{Body, Command, RegisterChange, sets_register};
+use crate::format::command::{Body, Command, MetadataChange, sets_metadata};
 use crate::format::size::{COUNTED, Counted};
 use crate::format::state::{self, Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::proposal::Completion;
@@ -50,7 +50,7 @@ pub enum Effect {
         right_replica: ReplicaId,
     },
     /// `left` has subsumed `right`.
-    TakenIn {
+    Subsumed {
         left: RangeId,
         right: RangeDescriptor,
         low_water: Timestamp,
@@ -69,7 +69,7 @@ pub enum Effect {
         range: RangeId,
         index: u64,
         term: u64,
-        answer: Answer,
+        response: ApplyResult,
     },
 }
 
@@ -81,13 +81,13 @@ struct Changes {
     logs: Batch,
     effects: Vec<Effect>,
     /// The replicas of subsumed ranges, each with the descriptor to store for it.
-    taken_in: Vec<(ReplicaId, RangeDescriptor)>,
+    subsumed: Vec<(ReplicaId, RangeDescriptor)>,
     /// The bytes of values that the batch deletes.
     freed_bytes: u64,
 }
 
 /// The result for the proposer.
-pub enum Answer {
+pub enum ApplyResult {
     Applied,
     /// The entry had no effect, and never will.
     NoOp(KvError),
@@ -119,9 +119,9 @@ impl LogLoop {
         for (range, defect) in defects {
             self.quarantine(range, &defect);
         }
-        let Changes { mut batch, logs, effects, taken_in, freed_bytes } = changes;
+        let Changes { mut batch, logs, effects, subsumed, freed_bytes } = changes;
         // Last, so that it also removes what those replicas wrote in this turn.
-        taken_in.iter().for_each(|(replica, gone)| state::take_in(&mut batch, *replica, gone));
+        subsumed.iter().for_each(|(replica, gone)| state::subsume(&mut batch, *replica, gone));
         if !logs.is_empty() {
             // First, so that a flush that includes the right-hand side of a split also includes the start of its log.
             self.shared.engine.write(&logs, Durability::Logged)?;
@@ -164,8 +164,8 @@ impl LogLoop {
                 self.split(left, right, right_replica)?;
                 moment!(&self.shared.env, "split_applied");
             }
-            Effect::TakenIn { left, right, low_water } => {
-                self.taken_in(left, &right, low_water)?;
+            Effect::Subsumed { left, right, low_water } => {
+                self.subsumed(left, &right, low_water)?;
                 moment!(&self.shared.env, "merge_applied");
             }
             Effect::Compare { range, id } => {
@@ -174,15 +174,15 @@ impl LogLoop {
                 }
             }
             Effect::BroadcastCommit { range } => self.broadcast_commit(range),
-            Effect::Done { range, index, term, answer } => self.done(range, index, term, answer),
+            Effect::Done { range, index, term, response } => self.done(range, index, term, response),
         }
         Ok(())
     }
 
-    fn done(&mut self, range: RangeId, index: u64, term: u64, answer: Answer) {
+    fn done(&mut self, range: RangeId, index: u64, term: u64, response: ApplyResult) {
         let Some(peer) = self.peers.get_mut(&range) else { return };
         if let Some(completion) = peer.take_completion(index, term) {
-            conclude(completion, answer);
+            conclude(completion, response);
             moment!(&self.shared.env, "acknowledged");
         }
         peer.unpause(index);
@@ -198,13 +198,13 @@ impl LogLoop {
 }
 
 fn asks_for_checksum(entry: &Committed) -> bool {
-    matches!(&entry.content, Content::Command(command) if sets_register(command, COMPARED))
+    matches!(&entry.content, Content::Command(command) if sets_metadata(command, COMPARED))
 }
 
-fn conclude(completion: Completion, answer: Answer) {
-    match answer {
-        Answer::Applied => completion.applied(),
-        Answer::NoOp(error) => completion.failed(error),
+fn conclude(completion: Completion, response: ApplyResult) {
+    match response {
+        ApplyResult::Applied => completion.applied(),
+        ApplyResult::NoOp(error) => completion.failed(error),
     }
 }
 
@@ -231,8 +231,8 @@ fn apply_entries(
         peer.applied.index = entry.index;
         peer.applied.term = entry.term;
         peer.log_size.add(entry.index, content_bytes(&entry.content));
-        let answer = apply_entry(engine, peer, &entry, changes)?;
-        changes.effects.push(Effect::Done { range, index: entry.index, term: entry.term, answer });
+        let response = apply_entry(engine, peer, &entry, changes)?;
+        changes.effects.push(Effect::Done { range, index: entry.index, term: entry.term, response });
     }
     peer.applied_at_tick = peer.ticks();
     state::put_applied(&mut changes.batch, range, &peer.applied);
@@ -244,10 +244,10 @@ fn apply_entry(
     peer: &mut Peer,
     entry: &Committed,
     changes: &mut Changes,
-) -> Result<Answer, Defect> {
+) -> Result<ApplyResult, Defect> {
     let (change, bytes) = match &entry.content {
         // A new leader's empty entry, or a proposal that raft dropped.
-        Content::Empty => return Ok(Answer::NoOp(peer.replica.not_leader())),
+        Content::Empty => return Ok(ApplyResult::NoOp(peer.replica.not_leader())),
         Content::Command(bytes) => (None, bytes),
         Content::Members { change, command } => (Some(change), command),
     };
@@ -260,23 +260,23 @@ fn apply_entry(
         return apply_members(peer, entry, change, command.filter(|_| refusal.is_none()), refusal, changes);
     }
     if let Some(refusal) = refusal {
-        return Ok(Answer::NoOp(refusal));
+        return Ok(ApplyResult::NoOp(refusal));
     }
-    let Some(command) = command else { return Ok(Answer::Applied) };
+    let Some(command) = command else { return Ok(ApplyResult::Applied) };
     if !matches!(command.body, Body::Writes(_)) {
         changes.effects.push(Effect::BroadcastCommit { range: peer.replica.range });
     }
     match command.body {
         Body::Writes(writes) => apply_writes(peer, writes, changes)?,
         Body::Locks(part) => peer.note_left_locks(entry.index, part),
-        Body::Register { name, change } => apply_register(engine, peer, &name, change, changes)?,
+        Body::Metadata { name, change } => apply_metadata(engine, peer, &name, change, changes)?,
         Body::Split { at, right, right_replicas } => {
             return apply_split(engine, peer, entry, at, right, &right_replicas, changes);
         }
-        Body::GarbageFloor(floor) => {
+        Body::GcThreshold(threshold) => {
             // Set in memory before any version is removed. Readers check it after reading.
-            peer.identity.garbage_floor = peer.identity.garbage_floor.max(floor);
-            peer.replica.set_garbage_floor(floor);
+            peer.identity.gc_threshold = peer.identity.gc_threshold.max(threshold);
+            peer.replica.set_gc_threshold(threshold);
             state::put_identity(&mut changes.batch, &peer.identity);
         }
         Body::Merge(step) => return merge::apply_step(engine, peer, entry, step, changes),
@@ -284,7 +284,7 @@ fn apply_entry(
             return Err(Defect::Unreadable("a change of members that raft does not know of".to_owned()));
         }
     }
-    Ok(Answer::Applied)
+    Ok(ApplyResult::Applied)
 }
 
 /// The reason why this command is a no-op on every replica, if there is one.
@@ -361,42 +361,42 @@ fn written_key(operation: &Operation) -> Result<&[u8], Defect> {
     .ok_or_else(|| Defect::Unreadable("a command writes to a key that is too short".to_owned()))
 }
 
-fn apply_register(
+fn apply_metadata(
     engine: &std::sync::Arc<dyn storage::Engine>,
     peer: &mut Peer,
     name: &Bytes,
-    change: RegisterChange,
+    change: MetadataChange,
     changes: &mut Changes,
 ) -> Result<(), Defect> {
     let range = peer.replica.range;
     let batch = &mut changes.batch;
     if name == COUNTED
-        && let RegisterChange::Put(value) = &change
+        && let MetadataChange::Put(value) = &change
     {
         let counted = Counted::decode(value.clone()).map_err(|error| Defect::Unreadable(error.to_string()))?;
         counted.add_to(&mut peer.applied);
         changes.freed_bytes += counted.bytes.min(0).unsigned_abs();
     }
     if name == COMPARED
-        && let RegisterChange::Put(value) = &change
+        && let MetadataChange::Put(value) = &change
         && let Ok(id) = value[..].try_into()
     {
         changes.effects.push(Effect::Compare { range, id: u64::from_be_bytes(id) });
     }
     let value = match change {
-        RegisterChange::Put(value) => value,
-        RegisterChange::Maximum(value) => {
+        MetadataChange::Put(value) => value,
+        MetadataChange::Maximum(value) => {
             let unreadable = |error: storage::Error| Defect::Unreadable(error.to_string());
             // The only command that reads existing state, including earlier entries of this batch.
-            let known = match state::register_in(batch, range, name) {
+            let known = match state::metadata_in(batch, range, name) {
                 Some(known) => Some(known),
-                None => state::register(&**engine, range, name).map_err(unreadable)?,
+                None => state::metadata(&**engine, range, name).map_err(unreadable)?,
             };
             let known = known.and_then(|known| known[..].try_into().ok()).map_or(0, u64::from_be_bytes);
             Bytes::copy_from_slice(&known.max(value).to_be_bytes())
         }
     };
-    state::put_register(batch, range, name, value);
+    state::put_metadata(batch, range, name, value);
     Ok(())
 }
 
@@ -408,9 +408,9 @@ fn apply_members(
     command: Option<Command>,
     refusal: Option<KvError>,
     changes: &mut Changes,
-) -> Result<Answer, Defect> {
+) -> Result<ApplyResult, Defect> {
     if let Some(refusal) = refusal {
-        return Ok(Answer::NoOp(refusal));
+        return Ok(ApplyResult::NoOp(refusal));
     }
     peer.replica.leadership.pause();
     if !env::sabotage("lease_of_other_voters") {
@@ -429,7 +429,7 @@ fn apply_members(
     }
     state::put_identity(&mut changes.batch, &peer.identity);
     changes.effects.push(Effect::Described { range: peer.replica.range, index: entry.index });
-    Ok(Answer::Applied)
+    Ok(ApplyResult::Applied)
 }
 
 /// The left-hand side keeps the log. The right-hand side starts a new one from the current state, which is the same on
@@ -442,7 +442,7 @@ fn apply_split(
     right: RangeId,
     right_replicas: &[ReplicaId],
     changes: &mut Changes,
-) -> Result<Answer, Defect> {
+) -> Result<ApplyResult, Defect> {
     let left = peer.descriptor().clone();
     let fits = left.span.contains(&at)
         && at > left.span.start
@@ -450,7 +450,7 @@ fn apply_split(
         && !peer.consensus.is_joint();
     if !fits {
         let why = "a split that does not fit the range".to_owned();
-        return Ok(Answer::NoOp(KvError::NotSupported { what: why }));
+        return Ok(ApplyResult::NoOp(KvError::NotSupported { what: why }));
     }
     peer.replica.leadership.pause();
     let mut right_side = left.clone();
@@ -478,7 +478,7 @@ fn apply_split(
         begin_right_side(engine, peer, right_side.clone(), right_replica, right_replicas, &left, changes)?;
         changes.effects.push(Effect::Split { left: peer.replica.range, right: right_side, right_replica });
     }
-    Ok(Answer::Applied)
+    Ok(ApplyResult::Applied)
 }
 
 /// Writes the initial state of the right-hand side. If the split is replayed after a crash, its log and vote already
@@ -506,8 +506,8 @@ fn begin_right_side(
         ..Members::default()
     };
     let range = descriptor.id;
-    let garbage_floor = left.identity.garbage_floor;
-    let identity = Identity { replica, descriptor, members, garbage_floor, merging: None };
+    let gc_threshold = left.identity.gc_threshold;
+    let identity = Identity { replica, descriptor, members, gc_threshold, merging: None };
     let applied = Applied {
         index: INITIAL_INDEX,
         term: INITIAL_TERM,

@@ -5,7 +5,7 @@
 //!
 //! Requests of an ended transaction or session are rejected. Otherwise a delayed request would leave an orphaned lock.
 
-mod hand_over;
+mod leader_transfer;
 mod table;
 mod waits_for;
 
@@ -313,13 +313,13 @@ impl Locks {
     }
 
     /// The holders of `key` that conflict with `txn`, each with its node.
-    pub fn holders_in_the_way(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Vec<(TxnId, NodeId)> {
-        self.state.lock().table.holders_in_the_way(txn, key, mode)
+    pub fn conflicting_holders(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Vec<(TxnId, NodeId)> {
+        self.state.lock().table.conflicting_holders(txn, key, mode)
     }
 
     /// True if this blocking holder is due for a liveness check: one `interval` after it was first seen, and then once
     /// per interval.
-    pub fn is_to_be_looked_at(&self, holder: TxnId, now: Mono, interval: Duration) -> bool {
+    pub fn is_due_for_check(&self, holder: TxnId, now: Mono, interval: Duration) -> bool {
         let mut state = self.state.lock();
         if state.looked_at.len() >= LOOKED_AT_MAX {
             state.looked_at.clear();

@@ -109,8 +109,8 @@ impl LockTable {
             return Acquired::Granted;
         }
         let upgrades = held.is_some();
-        let in_the_way = locks.blockers(txn, mode, 0);
-        if in_the_way.is_empty() {
+        let conflicting = locks.blockers(txn, mode, 0);
+        if conflicting.is_empty() {
             locks.hold(txn, mode);
             let overtakes = !locks.queue.is_empty();
             if !upgrades {
@@ -118,7 +118,7 @@ impl LockTable {
             }
             return if overtakes { Acquired::GrantedBeforeOthers } else { Acquired::Granted };
         }
-        let Some(id) = wait else { return Acquired::Busy { holder: in_the_way[0] } };
+        let Some(id) = wait else { return Acquired::Busy { holder: conflicting[0] } };
         let place = locks.place_of_newcomer(txn, upgrades);
         let blockers = locks.blockers(txn, mode, place);
         locks.queue.insert(place, Waiter { id, txn, mode, upgrades });
@@ -215,7 +215,7 @@ impl LockTable {
     }
 
     /// The holders of `key` that conflict with `txn`, each with its node.
-    pub fn holders_in_the_way(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Vec<(TxnId, NodeId)> {
+    pub fn conflicting_holders(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Vec<(TxnId, NodeId)> {
         let Some(locks) = self.keys.get(key) else { return Vec::new() };
         let holders = locks.blockers(txn, mode, 0).into_iter();
         holders.filter_map(|holder| Some((holder, self.owners.get(&holder)?.node))).collect()
@@ -234,7 +234,7 @@ impl LockTable {
     }
 
     /// All holders, in key order.
-    pub fn holders(&self) -> Vec<(Key, Vec<super::hand_over::Held>)> {
+    pub fn holders(&self) -> Vec<(Key, Vec<super::leader_transfer::Held>)> {
         let with_node = |holder: &Holder| {
             let node = self.owners.get(&holder.txn).map_or(NodeId(0), |owner| owner.node);
             (holder.txn, (node, holder.mode))

@@ -13,8 +13,8 @@
 //! timeout by more than the maximum clock drift, so no leader is elected during it.
 //!
 //! * A lease starts when the request was *sent*, not when it was confirmed.
-//! * A request from before a change of the voters grants no lease: [`Confirms::forget_questions`].
-//! * A leader that has sent TimeoutNow has no lease for the rest of its term: [`Confirms::forfeit`].
+//! * A request from before a change of the voters grants no lease: [`LeaseRenewal::invalidate_requests`].
+//! * A leader that has sent TimeoutNow has no lease for the rest of its term: [`LeaseRenewal::forfeit`].
 //! * A confirmation is requested by a read that finds no valid lease, and once per heartbeat while the lease is in use.
 //!   An idle range requests none.
 
@@ -24,7 +24,7 @@ use std::time::Duration;
 use env::{Mono, probe};
 use tokio::sync::oneshot;
 
-pub struct Confirms {
+pub struct LeaseRenewal {
     /// The duration of a lease. `None` if leases are off.
     lease: Option<Duration>,
     /// The context of the last request.
@@ -32,21 +32,21 @@ pub struct Confirms {
     waiting: Vec<oneshot::Sender<bool>>,
     /// True if a request is due although no caller waits for it.
     renews: bool,
-    asked: VecDeque<Question>,
+    asked: VecDeque<PendingConfirmation>,
     /// Requests up to this context grant no lease.
     forgotten: u64,
     forfeited_in: Option<u64>,
 }
 
-struct Question {
+struct PendingConfirmation {
     context: u64,
     asked: Mono,
     replies: Vec<oneshot::Sender<bool>>,
 }
 
-impl Confirms {
-    pub fn new(lease: Option<Duration>) -> Confirms {
-        Confirms {
+impl LeaseRenewal {
+    pub fn new(lease: Option<Duration>) -> LeaseRenewal {
+        LeaseRenewal {
             lease,
             context: 0,
             waiting: Vec::new(),
@@ -78,7 +78,7 @@ impl Confirms {
         self.renews = false;
         self.context += 1;
         let replies = std::mem::take(&mut self.waiting);
-        self.asked.push_back(Question { context: self.context, asked: now, replies });
+        self.asked.push_back(PendingConfirmation { context: self.context, asked: now, replies });
         Some(self.context)
     }
 
@@ -101,7 +101,7 @@ impl Confirms {
     }
 
     /// Prevents the outstanding requests from granting a lease. Their callers still get a result.
-    pub fn forget_questions(&mut self) {
+    pub fn invalidate_requests(&mut self) {
         self.forgotten = self.context;
     }
 
@@ -118,7 +118,8 @@ impl Confirms {
 
     /// Fails all waiting callers, because the leadership has ended.
     pub fn clear(&mut self) {
-        *self = Confirms { context: self.context, forfeited_in: self.forfeited_in, ..Confirms::new(self.lease) };
+        *self =
+            LeaseRenewal { context: self.context, forfeited_in: self.forfeited_in, ..LeaseRenewal::new(self.lease) };
     }
 }
 
@@ -128,67 +129,67 @@ mod tests {
 
     const LEASE: Duration = Duration::from_nanos(100);
 
-    fn asked_by_somebody(confirms: &mut Confirms, now: u64) -> (u64, oneshot::Receiver<bool>) {
+    fn asked_by_somebody(lease_renewal: &mut LeaseRenewal, now: u64) -> (u64, oneshot::Receiver<bool>) {
         let (reply, told) = oneshot::channel();
-        confirms.wait(reply);
-        (confirms.ask(Mono(now)).unwrap(), told)
+        lease_renewal.wait(reply);
+        (lease_renewal.ask(Mono(now)).unwrap(), told)
     }
 
     #[test]
     fn it_counts_from_the_question() {
-        let mut confirms = Confirms::new(Some(LEASE));
-        let (first, mut told_first) = asked_by_somebody(&mut confirms, 10);
-        let (second, mut told_second) = asked_by_somebody(&mut confirms, 20);
+        let mut lease_renewal = LeaseRenewal::new(Some(LEASE));
+        let (first, mut told_first) = asked_by_somebody(&mut lease_renewal, 10);
+        let (second, mut told_second) = asked_by_somebody(&mut lease_renewal, 20);
         // Confirming the second request also confirms the first.
-        assert_eq!(confirms.answered(second, 6, Mono(70)), Some(Mono(120)));
+        assert_eq!(lease_renewal.answered(second, 6, Mono(70)), Some(Mono(120)));
         assert_eq!((told_first.try_recv(), told_second.try_recv()), (Ok(true), Ok(true)));
-        assert_eq!(confirms.answered(first, 6, Mono(80)), None);
+        assert_eq!(lease_renewal.answered(first, 6, Mono(80)), None);
     }
 
     #[test]
     fn nobody_asks_where_nobody_reads() {
-        let mut confirms = Confirms::new(Some(LEASE));
-        assert_eq!(confirms.ask(Mono(10)), None);
-        confirms.renew(6);
-        let context = confirms.ask(Mono(20)).unwrap();
-        assert_eq!(confirms.ask(Mono(30)), None);
-        assert_eq!(confirms.answered(context, 6, Mono(40)), Some(Mono(120)));
+        let mut lease_renewal = LeaseRenewal::new(Some(LEASE));
+        assert_eq!(lease_renewal.ask(Mono(10)), None);
+        lease_renewal.renew(6);
+        let context = lease_renewal.ask(Mono(20)).unwrap();
+        assert_eq!(lease_renewal.ask(Mono(30)), None);
+        assert_eq!(lease_renewal.answered(context, 6, Mono(40)), Some(Mono(120)));
     }
 
     #[test]
     fn a_question_under_other_voters_makes_no_lease() {
-        let mut confirms = Confirms::new(Some(LEASE));
-        let (before, mut told) = asked_by_somebody(&mut confirms, 10);
-        confirms.forget_questions();
-        let (after, _) = asked_by_somebody(&mut confirms, 20);
-        assert_eq!(confirms.answered(before, 6, Mono(30)), None);
+        let mut lease_renewal = LeaseRenewal::new(Some(LEASE));
+        let (before, mut told) = asked_by_somebody(&mut lease_renewal, 10);
+        lease_renewal.invalidate_requests();
+        let (after, _) = asked_by_somebody(&mut lease_renewal, 20);
+        assert_eq!(lease_renewal.answered(before, 6, Mono(30)), None);
         assert_eq!(told.try_recv(), Ok(true));
-        assert_eq!(confirms.answered(after, 6, Mono(40)), Some(Mono(120)));
+        assert_eq!(lease_renewal.answered(after, 6, Mono(40)), Some(Mono(120)));
     }
 
     #[test]
     fn who_handed_over_has_no_lease_in_that_term() {
-        let mut confirms = Confirms::new(Some(LEASE));
-        let (before, _) = asked_by_somebody(&mut confirms, 10);
-        confirms.forfeit(6);
-        assert_eq!(confirms.answered(before, 6, Mono(20)), None);
-        let (after, mut told) = asked_by_somebody(&mut confirms, 30);
-        assert_eq!(confirms.answered(after, 6, Mono(40)), None);
+        let mut lease_renewal = LeaseRenewal::new(Some(LEASE));
+        let (before, _) = asked_by_somebody(&mut lease_renewal, 10);
+        lease_renewal.forfeit(6);
+        assert_eq!(lease_renewal.answered(before, 6, Mono(20)), None);
+        let (after, mut told) = asked_by_somebody(&mut lease_renewal, 30);
+        assert_eq!(lease_renewal.answered(after, 6, Mono(40)), None);
         assert_eq!(told.try_recv(), Ok(true), "the question itself is answered");
-        confirms.renew(6);
-        assert_eq!(confirms.ask(Mono(50)), None, "nothing is to be won by asking");
-        confirms.clear();
-        let (later, _) = asked_by_somebody(&mut confirms, 60);
-        assert_eq!(confirms.answered(later, 7, Mono(70)), Some(Mono(160)));
+        lease_renewal.renew(6);
+        assert_eq!(lease_renewal.ask(Mono(50)), None, "nothing is to be won by asking");
+        lease_renewal.clear();
+        let (later, _) = asked_by_somebody(&mut lease_renewal, 60);
+        assert_eq!(lease_renewal.answered(later, 7, Mono(70)), Some(Mono(160)));
     }
 
     #[test]
     fn without_leases_an_answer_is_good_for_its_question() {
-        let mut confirms = Confirms::new(None);
-        confirms.renew(6);
-        assert_eq!(confirms.ask(Mono(10)), None);
-        let (context, mut told) = asked_by_somebody(&mut confirms, 20);
-        assert_eq!(confirms.answered(context, 6, Mono(30)), None);
+        let mut lease_renewal = LeaseRenewal::new(None);
+        lease_renewal.renew(6);
+        assert_eq!(lease_renewal.ask(Mono(10)), None);
+        let (context, mut told) = asked_by_somebody(&mut lease_renewal, 20);
+        assert_eq!(lease_renewal.answered(context, 6, Mono(30)), None);
         assert_eq!(told.try_recv(), Ok(true));
     }
 }

@@ -2,12 +2,12 @@
 //! cost a transaction its locks (protocol.md, rule 22).
 //!
 //! ```text
-//!   wait       it serves on until the other one's log is close behind, and stays if that takes an election timeout
-//!   pause      no ticket holds and none is given out: no lock is granted any more of which anybody learns
-//!   drain      what was proposed before is applied, and has ended its locks
-//!   log        the table becomes the last entries of this leader
-//!   transfer   raft's: TimeoutNow to a voter whose log has caught up
-//!   adopt      a leader whose own first entry follows directly on the table takes it over: nobody has served in between
+//!   wait       keep serving until the target has caught up; give up after an election timeout
+//!   pause      revoke all tickets, so that no further lock is granted to a client
+//!   drain      apply the earlier proposals, which releases their locks
+//!   log        write the lock table as this leader's last entries
+//!   transfer   send raft's TimeoutNow to the target
+//!   adopt      a leader whose first entry directly follows the table adopts it, since no leader has served in between
 //! ```
 //!
 //! An empty lock table is not logged. If the transfer fails, the leader first logs that it continues, so that a later
@@ -34,7 +34,7 @@ const LOGGED_TIMEOUTS: u64 = 5;
 const RENEWAL_TIMEOUTS: u64 = 10;
 
 #[derive(Clone, Copy, Debug)]
-pub enum HandOver {
+pub enum LeaderTransfer {
     Waiting {
         to: ReplicaId,
         since_tick: u64,
@@ -70,8 +70,8 @@ pub struct LeftLocks {
 }
 
 impl Peer {
-    pub fn hand_over(&mut self, to: ReplicaId) {
-        if !matches!(self.hand_over, None | Some(HandOver::Waiting { .. })) || !self.consensus.is_leader() {
+    pub fn begin_transfer(&mut self, to: ReplicaId) {
+        if !matches!(self.leader_transfer, None | Some(LeaderTransfer::Waiting { .. })) || !self.consensus.is_leader() {
             return;
         }
         if !self.may_take_over(to) {
@@ -79,38 +79,38 @@ impl Peer {
             probe!("did_not_hand_over_to_who_would_not_hear");
             return;
         }
-        self.hand_over = Some(HandOver::Waiting { to, since_tick: self.ticks() });
+        self.leader_transfer = Some(LeaderTransfer::Waiting { to, since_tick: self.ticks() });
     }
 
     /// True while the range is paused for a transfer.
-    pub fn is_handing_over(&self) -> bool {
-        !matches!(self.hand_over, None | Some(HandOver::Waiting { .. } | HandOver::Blocked { .. }))
+    pub fn is_paused_for_transfer(&self) -> bool {
+        !matches!(self.leader_transfer, None | Some(LeaderTransfer::Waiting { .. } | LeaderTransfer::Blocked { .. }))
     }
 
     /// Advances the transfer by one step, if that is due.
-    pub fn advance_hand_over(&mut self, knobs: &Knobs, cluster_version: u32) {
+    pub fn advance_transfer(&mut self, knobs: &Knobs, cluster_version: u32) {
         let (now, timeout) = (self.ticks(), knobs.election_ticks);
         if let Some(to) = self.ready_successor(timeout) {
             self.replica.leadership.pause();
-            self.hand_over = Some(HandOver::Draining { to, since_tick: now });
+            self.leader_transfer = Some(LeaderTransfer::Draining { to, since_tick: now });
         }
-        let Some(step) = self.hand_over else { return };
-        let was_paused = self.is_handing_over();
+        let Some(step) = self.leader_transfer else { return };
+        let was_paused = self.is_paused_for_transfer();
         let (applied, applied_at_tick) = (self.applied.index, self.applied_at_tick);
         let is_drained = applied >= self.consensus.last_index();
         let has_stalled = |since_tick: u64, limit: u64| now > since_tick.max(applied_at_tick) + limit;
-        self.hand_over = match step {
-            HandOver::Waiting { since_tick, .. } if now > since_tick + timeout => None,
-            HandOver::Draining { to, .. } if is_drained => {
+        self.leader_transfer = match step {
+            LeaderTransfer::Waiting { since_tick, .. } if now > since_tick + timeout => None,
+            LeaderTransfer::Draining { to, .. } if is_drained => {
                 Some(self.log_locks(to, knobs.lock_part_bytes, cluster_version))
             }
-            HandOver::Draining { since_tick, .. } if has_stalled(since_tick, timeout) => {
+            LeaderTransfer::Draining { since_tick, .. } if has_stalled(since_tick, timeout) => {
                 tracing::warn!(range = %self.replica.range, "leader transfer abandoned: the log does not commit");
-                Some(HandOver::Blocked { applied })
+                Some(LeaderTransfer::Blocked { applied })
             }
-            HandOver::Blocked { applied: blocked_at } if applied > blocked_at => None,
-            HandOver::Logged { to, at, .. } if applied >= at => Some(self.transfer(to, true)),
-            HandOver::Transferring { since_tick, logged }
+            LeaderTransfer::Blocked { applied: blocked_at } if applied > blocked_at => None,
+            LeaderTransfer::Logged { to, at, .. } if applied >= at => Some(self.transfer(to, true)),
+            LeaderTransfer::Transferring { since_tick, logged }
                 if now > since_tick + TRANSFER_TICKS && !self.consensus.is_transferring() =>
             {
                 probe!("a_leader_was_not_taken_over_from");
@@ -120,13 +120,13 @@ impl Peer {
                 }
                 match logged.then(|| self.log_table(vec![Bytes::new()])) {
                     None => None,
-                    Some(Some(from)) => Some(HandOver::GoingOn { from, since_tick: now }),
+                    Some(Some(from)) => Some(LeaderTransfer::GoingOn { from, since_tick: now }),
                     // The proposal failed, and is retried at the next tick.
                     Some(None) => Some(step),
                 }
             }
-            HandOver::GoingOn { from, .. } if applied >= from => None,
-            HandOver::Logged { since_tick, .. } | HandOver::GoingOn { since_tick, .. }
+            LeaderTransfer::GoingOn { from, .. } if applied >= from => None,
+            LeaderTransfer::Logged { since_tick, .. } | LeaderTransfer::GoingOn { since_tick, .. }
                 if has_stalled(since_tick, LOGGED_TIMEOUTS * timeout) =>
             {
                 tracing::warn!(range = %self.replica.range, "stepping down: the log does not commit during a leader transfer");
@@ -135,15 +135,15 @@ impl Peer {
             }
             _ => Some(step),
         };
-        if was_paused && !self.is_handing_over() {
+        if was_paused && !self.is_paused_for_transfer() {
             self.serve_if_possible();
         }
     }
 
     /// The replica for which the range is to be paused now, if any.
     fn ready_successor(&self, timeout: u64) -> Option<ReplicaId> {
-        let to = match self.hand_over {
-            Some(HandOver::Waiting { to, .. }) => self.close(timeout).find(|close| *close == to)?,
+        let to = match self.leader_transfer {
+            Some(LeaderTransfer::Waiting { to, .. }) => self.close(timeout).find(|close| *close == to)?,
             None if self.ticks().is_multiple_of(RENEWAL_TIMEOUTS * timeout) && self.should_renew_term() => {
                 self.replica.id
             }
@@ -153,14 +153,14 @@ impl Peer {
         self.replica.leadership.view().leads.then_some(to)
     }
 
-    fn log_locks(&mut self, to: ReplicaId, part_bytes: usize, cluster_version: u32) -> HandOver {
+    fn log_locks(&mut self, to: ReplicaId, part_bytes: usize, cluster_version: u32) -> LeaderTransfer {
         if self.replica.locks.is_empty() {
             return self.transfer(to, false);
         }
         let since_tick = self.ticks();
         match self.log_table(self.replica.locks.encode(part_bytes, cluster_version)) {
-            Some(at) => HandOver::Logged { to, at, since_tick },
-            None => HandOver::GoingOn { from: self.applied.index, since_tick },
+            Some(at) => LeaderTransfer::Logged { to, at, since_tick },
+            None => LeaderTransfer::GoingOn { from: self.applied.index, since_tick },
         }
     }
 
@@ -174,11 +174,11 @@ impl Peer {
         self.consensus.propose(commands).ok().map(|_first| self.consensus.last_index())
     }
 
-    fn transfer(&mut self, to: ReplicaId, logged: bool) -> HandOver {
+    fn transfer(&mut self, to: ReplicaId, logged: bool) -> LeaderTransfer {
         if to != self.replica.id {
             self.consensus.transfer_leader(to);
         }
-        HandOver::Transferring { since_tick: self.ticks(), logged }
+        LeaderTransfer::Transferring { since_tick: self.ticks(), logged }
     }
 
     /// Records an applied part of a lock table. An empty part retracts the table.

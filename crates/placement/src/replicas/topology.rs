@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use keyspace::{Locality, NodeId, PlacementRules, RangeId, Span};
-use rpc::cluster::Duty;
+use rpc::cluster::NodeMode;
 use rpc::range::ReplicaDescriptor;
 
 use super::Situation;
@@ -25,7 +25,7 @@ pub(super) struct Misfit {
     is_led_elsewhere: bool,
 }
 
-pub(super) struct Terrain<'a> {
+pub(super) struct Topology<'a> {
     localities: &'a BTreeMap<NodeId, Locality>,
     /// Groups of nodes that are equally close to every node, and to each other.
     places: BTreeMap<NodeId, usize>,
@@ -54,27 +54,27 @@ pub(crate) fn rules_for<'r>(rules: &'r [(Span, PlacementRules)], span: &Span) ->
 
 static NOWHERE: Locality = Locality { tiers: Vec::new() };
 
-impl<'a> Terrain<'a> {
-    pub fn new(situation: &'a Situation<'a>) -> Terrain<'a> {
+impl<'a> Topology<'a> {
+    pub fn new(situation: &'a Situation<'a>) -> Topology<'a> {
         let at = |node: NodeId| situation.localities.get(&node).unwrap_or(&NOWHERE);
         let (places, nearness) =
             survey_places(situation.nodes.iter().map(|info| (&at(info.node).tiers[..], info.node)));
         let localities = situation.localities;
-        let mut terrain = Terrain { localities, places, nearness, rules: Vec::new(), of_range: BTreeMap::new() };
+        let mut topology = Topology { localities, places, nearness, rules: Vec::new(), of_range: BTreeMap::new() };
         if situation.rules.is_empty() {
-            return terrain;
+            return topology;
         }
         let mut known: BTreeMap<&PlacementRules, usize> = BTreeMap::new();
         for entry in situation.directory.entries() {
             let Some(rules) = rules_for(situation.rules, &entry.descriptor.span) else { continue };
-            let next = terrain.rules.len();
+            let next = topology.rules.len();
             let number = *known.entry(rules).or_insert(next);
             if number == next {
-                terrain.rules.push(Ruled::new(rules, situation));
+                topology.rules.push(Ruled::new(rules, situation));
             }
-            terrain.of_range.insert(entry.descriptor.id, number);
+            topology.of_range.insert(entry.descriptor.id, number);
         }
-        terrain
+        topology
     }
 
     /// True if all nodes are equivalent for every range.
@@ -144,7 +144,7 @@ impl<'a> Ruled<'a> {
         let members = || situation.nodes.iter().map(|info| info.node);
         let may_hold: BTreeSet<NodeId> = members().filter(|node| rules.constraints.are_met(at(*node))).collect();
         let may_lead = members().filter(|node| rules.leader_preference.are_met(at(*node))).collect();
-        let stays = |node: &&NodeId| situation.duties.get(*node) != Some(&Duty::Leaves);
+        let stays = |node: &&NodeId| situation.modes.get(*node) != Some(&NodeMode::Decommissioning);
         let members_that_stay = may_hold.iter().filter(stays).count();
         Ruled { rules, may_hold, may_lead, members_that_stay }
     }
@@ -167,14 +167,14 @@ fn survey_places<'t>(nodes: impl Iterator<Item = (Tiers<'t>, NodeId)>) -> (BTree
     let mut nodes: Vec<_> = nodes.collect();
     // In this order each node is adjacent to its closest one.
     nodes.sort_unstable();
-    let mut numbers: BTreeMap<Tiers<'t>, usize> = BTreeMap::new();
+    let mut timestamps: BTreeMap<Tiers<'t>, usize> = BTreeMap::new();
     let mut tiers: Vec<Tiers<'t>> = Vec::new();
     let mut places = BTreeMap::new();
     for (at, &(own, node)) in nodes.iter().enumerate() {
         let before = at.checked_sub(1).map_or(0, |before| shared(own, nodes[before].0));
         let after = nodes.get(at + 1).map_or(0, |(after, _)| shared(own, after));
         let place = &own[..before.max(after)];
-        let number = *numbers.entry(place).or_insert(tiers.len());
+        let number = *timestamps.entry(place).or_insert(tiers.len());
         if number == tiers.len() {
             tiers.push(place);
         }

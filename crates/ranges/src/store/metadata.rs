@@ -11,7 +11,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::Store;
 use crate::evaluate::engine_error;
-use crate::format::command::{Body, RegisterChange};
+use crate::format::command::{Body, MetadataChange};
 use crate::format::state;
 use crate::input::Input;
 use crate::proposal::{Completion, Held, Proposal};
@@ -35,40 +35,40 @@ impl Store {
     }
 
     /// The applied value of a metadata key. At a leader it includes every acknowledged change.
-    pub fn register(&self, range: RangeId, name: &[u8]) -> KvResult<Option<Bytes>> {
-        state::register(&*self.shared.engine, range, name).map_err(engine_error)
+    pub fn metadata(&self, range: RangeId, name: &[u8]) -> KvResult<Option<Bytes>> {
+        state::metadata(&*self.shared.engine, range, name).map_err(engine_error)
     }
 
     /// The metadata entries of a range whose names begin with `prefix`, in order.
-    pub fn registers(&self, range: RangeId, prefix: &[u8]) -> KvResult<Vec<(Bytes, Bytes)>> {
+    pub fn metadata_entries(&self, range: RangeId, prefix: &[u8]) -> KvResult<Vec<(Bytes, Bytes)>> {
         let snapshot = self.shared.engine.snapshot();
-        let all = state::registers(&*snapshot, range).map_err(engine_error)?;
+        let all = state::metadata_entries(&*snapshot, range).map_err(engine_error)?;
         Ok(all.into_iter().filter(|(name, _)| name.starts_with(prefix)).collect())
     }
 
-    /// The integer that [`Store::raise_register`] has stored, or 0.
-    pub fn register_number(&self, range: RangeId, name: &[u8]) -> KvResult<u64> {
-        let value = self.register(range, name)?;
+    /// The integer that [`Store::raise_metadata`] has stored, or 0.
+    pub fn metadata_integer(&self, range: RangeId, name: &[u8]) -> KvResult<u64> {
+        let value = self.metadata(range, name)?;
         Ok(value.and_then(|value| value[..].try_into().ok()).map_or(0, u64::from_be_bytes))
     }
 
     /// Returns when the change is committed and applied.
-    pub async fn put_register(&self, range: RangeId, term: u64, name: Bytes, value: Bytes) -> KvResult<()> {
-        self.change_register(range, term, name, RegisterChange::Put(value)).await
+    pub async fn put_metadata(&self, range: RangeId, term: u64, name: Bytes, value: Bytes) -> KvResult<()> {
+        self.change_metadata(range, term, name, MetadataChange::Put(value)).await
     }
 
     /// Raises an integer to at least `value`, so that a late entry is harmless.
-    pub async fn raise_register(&self, range: RangeId, term: u64, name: Bytes, value: u64) -> KvResult<()> {
-        self.change_register(range, term, name, RegisterChange::Maximum(value)).await
+    pub async fn raise_metadata(&self, range: RangeId, term: u64, name: Bytes, value: u64) -> KvResult<()> {
+        self.change_metadata(range, term, name, MetadataChange::Maximum(value)).await
     }
 
-    async fn change_register(&self, range: RangeId, term: u64, name: Bytes, change: RegisterChange) -> KvResult<()> {
+    async fn change_metadata(&self, range: RangeId, term: u64, name: Bytes, change: MetadataChange) -> KvResult<()> {
         let replica = self.shared.replica(range).ok_or(KvError::RangeNotFound { range })?;
         if replica.leadership.view().leading_term() != Some(term) {
             return Err(replica.not_leader());
         }
         let epoch = replica.descriptor().epoch;
-        let encoded = Body::Register { name, change }.encode(term, epoch);
+        let encoded = Body::Metadata { name, change }.encode(term, epoch);
         let (reply, applied) = oneshot::channel();
         let completion = Completion { held: Held::default(), reply };
         self.shared.send(Input::Propose(Proposal { range, term, epoch, encoded, completion }))?;
@@ -87,9 +87,9 @@ impl Store {
             replica.cache.raise_point(key, Read { at, reader: None });
         }
         let env = &self.shared.env;
-        let announced =
-            replica.announcements.below(key, Timestamp::MAX, None, || env.now()).map(|waiting| waiting.writer);
-        let pending = announced.or_else(|| replica.intents.get(key).map(|intent| intent.txn));
+        let in_flight_write =
+            replica.in_flight.below(key, Timestamp::MAX, None, || env.now()).map(|waiting| waiting.writer);
+        let pending = in_flight_write.or_else(|| replica.intents.get(key).map(|intent| intent.txn));
         let snapshot = self.shared.engine.snapshot();
         let head = mvcc::newest(&*snapshot, key).map_err(engine_error)?;
         Ok(KeyView {
