@@ -1,12 +1,11 @@
-//! The order of values, and hashes that agree with it.
+//! The order of values.
 //!
-//! The order is that of PostgreSQL's default operator classes: NaN above all numbers, -0 equal to 0, text
-//! by its bytes (collation C), char(n) without the blanks at its end, intervals with months of 30 days.
-//! NULL comes last and equals itself, as sorting and grouping want it.
+//! The order is that of PostgreSQL's default operator classes: NaN is above all numbers, -0 equals 0, text compares by
+//! bytes, char(n) ignores trailing blanks, and a month has 30 days. NULL sorts last and equals itself, as sorting and
+//! grouping require.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
-use std::hash::{Hash, Hasher};
 
 use crate::{ArrayValue, Datum, SqlType};
 
@@ -39,7 +38,7 @@ pub(crate) fn compare_floats(a: f64, b: f64) -> Ordering {
     a.partial_cmp(&b).unwrap_or_else(|| a.is_nan().cmp(&b.is_nan()))
 }
 
-/// The order of values that say their type themselves.
+/// The order of values whose variant determines how they compare.
 fn compare_natural(a: &Datum, b: &Datum) -> Ordering {
     use Datum as D;
     match (a, b) {
@@ -118,59 +117,13 @@ pub(crate) fn compare_fields(a: &[Datum], b: &[Datum]) -> Ordering {
     fields.into_iter().find(|order| order.is_ne()).unwrap_or_else(|| a.len().cmp(&b.len()))
 }
 
-/// Feeds a value to a hasher: values that compare equal give the same hash, also across the integer
-/// types and across the floating-point types.
-pub fn hash_into(value: &Datum, ty: SqlType, hasher: &mut impl Hasher) {
-    match value {
-        Datum::Null => hasher.write_u8(0),
-        Datum::Bool(value) => hasher.write_u8(1 + u8::from(*value)),
-        Datum::Int2(value) => hasher.write_i64(i64::from(*value)),
-        Datum::Int4(value) => hasher.write_i64(i64::from(*value)),
-        Datum::Int8(value) => hasher.write_i64(*value),
-        Datum::Oid(value) => hasher.write_i64(i64::from(*value)),
-        Datum::Float4(value) => hash_float(f64::from(*value), hasher),
-        Datum::Float8(value) => hash_float(*value, hasher),
-        Datum::Numeric(value) => value.hash(hasher),
-        Datum::Text(text) => comparable_text(text, ty).hash(hasher),
-        Datum::Enum(value) => value.key().hash(hasher),
-        Datum::Custom(value) => value.key().hash(hasher),
-        Datum::Bytea(bytes) => bytes.hash(hasher),
-        Datum::Date(date) => hasher.write_i32(*date),
-        Datum::Time(time) => hasher.write_i64(*time),
-        Datum::TimeTz(time, zone) => {
-            hasher.write_i64(*time);
-            hasher.write_i32(*zone);
-        }
-        Datum::Timestamp(value) | Datum::TimestampTz(value) => hasher.write_i64(*value),
-        Datum::Interval(interval) => hasher.write_i128(interval.comparison_micros()),
-        Datum::Uuid(bytes) => hasher.write(bytes),
-        Datum::Jsonb(document) => document.hash(hasher),
-        Datum::Array(array) => {
-            hasher.write_usize(array.elements.len());
-            array.elements.iter().for_each(|element| hash_into(element, array.element, hasher));
-        }
-        Datum::Record(fields) => fields.iter().for_each(|field| hash_into(field, field.natural_type(), hasher)),
-    }
-}
-
-fn hash_float(value: f64, hasher: &mut impl Hasher) {
-    let value = if value == 0.0 {
-        0.0
-    } else if value.is_nan() {
-        f64::NAN
-    } else {
-        value
-    };
-    hasher.write_u64(value.to_bits());
-}
-
 /// Whether two values group together: equal, or both NULL.
 pub fn same_group(a: &Datum, b: &Datum, ty: SqlType) -> bool {
     compare(a, b, ty) == Ordering::Equal
 }
 
 impl Datum {
-    /// Bytes on the heap, roughly, for memory accounting.
+    /// An estimate of the heap memory in bytes, for memory accounting.
     pub fn heap_bytes(&self) -> usize {
         match self {
             Datum::Text(text) => text.len() + 16,
@@ -207,14 +160,13 @@ mod tests {
 
     fn equal(ty: SqlType, a: &str, b: &str) {
         let ctx = EvalContext::detached();
-        let hash = |datum: &Datum| {
-            use std::hash::BuildHasher;
-            let mut hasher = foldhash::fast::FixedState::default().build_hasher();
-            hash_into(datum, ty, &mut hasher);
-            hasher.finish()
+        let key = |datum: &Datum| {
+            let mut key = Vec::new();
+            crate::keys::put_grouping(&mut key, datum, ty);
+            key
         };
         let (a, b) = (Datum::parse(a, ty, &ctx).unwrap(), Datum::parse(b, ty, &ctx).unwrap());
-        assert!(same_group(&a, &b, ty) && hash(&a) == hash(&b), "{a:?} {b:?}");
+        assert!(same_group(&a, &b, ty) && key(&a) == key(&b), "{a:?} {b:?}");
     }
 
     #[test]

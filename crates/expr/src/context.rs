@@ -1,5 +1,4 @@
-//! What an expression is evaluated under: parameters, the statement's time, the session's settings, and
-//! the way to ask the session for what only it knows.
+//! The evaluation context: parameters, statement and transaction times, settings, and access to the session.
 
 use std::sync::Arc;
 
@@ -8,7 +7,7 @@ use crate::datetime::{DateStyle, IntervalStyle, TimeZone};
 use crate::types::RecordColumns;
 use crate::{BuiltIn, Datum, Definitions, EvalError, EvalResult, FunctionId, SqlType, UserType, identifier};
 
-/// Cheap to make: all parts are borrowed.
+/// All parts are borrowed, so it is cheap to create.
 #[derive(Clone, Copy)]
 pub struct EvalContext<'a> {
     /// `$1`, `$2`, … and the slots that enclosing queries fill ([`crate::Expr::Param`]).
@@ -21,15 +20,15 @@ pub struct EvalContext<'a> {
     pub environment: &'a dyn Environment,
 }
 
-/// The settings that results depend on; they travel with push-down programs.
+/// The settings that results depend on. Push-down programs carry them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     pub time_zone: TimeZone,
     pub date_style: DateStyle,
     pub interval_style: IntervalStyle,
     pub bytea_output: ByteaOutput,
-    /// Above 0 floating point is written with the fewest digits that read back to the same value; from 0
-    /// down with 15 (6 for real) and so many digits.
+    /// If positive, floats are written in the shortest form that reads back exactly. Otherwise it is added to the 15
+    /// significant digits of double precision, or the 6 of real.
     pub extra_float_digits: i32,
 }
 
@@ -52,18 +51,17 @@ pub enum ByteaOutput {
     Escape,
 }
 
-/// The session behind an expression: the catalog, sequences, random numbers. Push-down programs have none
-/// ([`NoEnvironment`]); the planner does not push down what needs it.
+/// The services of the session: the catalog, sequences, random numbers. Push-down programs run with [`NoEnvironment`],
+/// so expressions that need these are not pushed down.
 pub trait Environment: Send + Sync {
-    /// A function that is not native to this crate (`current_user`, `pg_get_expr`, `nextval` …).
+    /// Calls a built-in function that this crate does not implement, such as `current_user` or `pg_get_expr`.
     fn call(&self, function: FunctionId, args: &[&Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
         let _ = (args, ctx);
         let name = procs::by_id(function).map_or("?", |entry| entry.name);
         Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("function {name} is not supported")))
     }
 
-    /// The OID that a name stands for in one of the reg* types; `None` where there is none. Names of
-    /// built-in types and functions need not be asked for.
+    /// Resolves a name for one of the reg* types. After `None`, the built-in names are tried.
     fn oid_of_name(&self, kind: SqlType, name: &str) -> EvalResult<Option<u32>> {
         let _ = (kind, name);
         Ok(None)
@@ -84,11 +82,6 @@ pub trait Environment: Send + Sync {
     fn setting(&self, name: &str) -> Option<String> {
         let _ = name;
         None
-    }
-
-    /// As [`Definitions::format_type`].
-    fn format_type(&self, ty: SqlType) -> String {
-        self.definitions().format_type(ty.oid, Some(ty.typmod))
     }
 
     /// The setting `array_nulls`: an unquoted NULL in an array's text is a null element.
@@ -122,7 +115,7 @@ pub trait Environment: Send + Sync {
     }
 }
 
-/// Knows nothing of any session.
+/// An environment without a session or a catalog.
 pub struct NoEnvironment;
 
 impl Environment for NoEnvironment {}
@@ -183,6 +176,16 @@ impl EvalContext<'_> {
             domain.check(&value, !ty.is_domain(), self)?;
         }
         Ok(value)
+    }
+
+    /// The names and declared types, domains included, of the fields of a row type. `None` if they are not known.
+    pub(crate) fn declared_columns(&self, ty: SqlType) -> EvalResult<Option<RecordColumns>> {
+        if !ty.is_composite() {
+            return Ok(ty.record_columns());
+        }
+        Ok(Some(
+            self.user_type(ty)?.attributes().iter().map(|attribute| (attribute.name.clone(), attribute.ty)).collect(),
+        ))
     }
 
     /// The name and type of each field of a row value. If `ty` does not say, they are `f1`, `f2`, … and the natural types.

@@ -80,6 +80,13 @@ pub struct ArrayValue {
     pub elements: Vec<Datum>,
 }
 
+impl ArrayValue {
+    /// The elements of a text array that are not NULL.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = &str> {
+        self.elements.iter().filter_map(|element| if let Datum::Text(text) = element { Some(&**text) } else { None })
+    }
+}
+
 pub type Row = Vec<Datum>;
 
 impl Datum {
@@ -97,12 +104,12 @@ impl Datum {
         Datum::Array(Arc::new(ArrayValue { element, dimensions, elements }))
     }
 
-    /// The `xid` of a transaction. Its number has 64 bits, with time and a counter at their places: what is left of it
-    /// in 32 should still tell apart who wrote a row and who wrote it next.
+    /// The 32-bit `xid` of a 64-bit transaction id, which consists of a time and a counter. Successive writers of a row
+    /// should get different values.
     pub fn xid(txn: u64) -> Datum {
-        // The golden ratio puts numbers that follow each other, in whatever steps, far apart.
+        // Fibonacci hashing spreads ids that differ by any small step.
         let spread = txn.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
-        // Below 3 are PostgreSQL's own: none, of the bootstrap, frozen.
+        // PostgreSQL reserves 0 to 2: invalid, bootstrap and frozen.
         Datum::Oid((spread as u32).max(3))
     }
 }
@@ -112,13 +119,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_writes_next_has_another_xid() {
+    fn successive_writers_have_distinct_xids() {
         let xid = |txn| match Datum::xid(txn) {
             Datum::Oid(xid) => xid,
             other => panic!("{other:?}"),
         };
         let first = 457_000_000_000_000_123_u64;
-        // Other counters within a millisecond, other milliseconds, both.
+        // Steps in the counter, in the milliseconds, and in both.
         for step in (1..4096_u64).flat_map(|step| [step, step << 18, (step << 18) + 1, step << 32]) {
             assert_ne!(xid(first), xid(first + step), "{step}");
         }

@@ -24,7 +24,7 @@ impl std::fmt::Debug for SqlState {
 
 pub type EvalResult<T> = Result<T, EvalError>;
 
-/// What PostgreSQL would say. Boxed: it is rare, and results of evaluation are everywhere.
+/// An error with PostgreSQL's SQLSTATE and message. It is boxed to keep `EvalResult` small.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EvalError(pub Box<EvalFailure>);
 
@@ -46,7 +46,7 @@ impl EvalError {
         }))
     }
 
-    /// The form in which an error of a push-down program travels.
+    /// The wire form of an error of a push-down program.
     pub fn encode(&self) -> Vec<u8> {
         let failure = &self.0;
         let mut out = failure.state.0.to_vec();

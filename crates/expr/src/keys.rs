@@ -241,8 +241,8 @@ mod rank {
     pub const NAN: u8 = 0x50;
 }
 
-/// Rank, then (flipped for negative numbers) the weight of the first base-10000 digit and the digits, each one more than it
-/// is, ended by a zero: a number that goes on is larger than one that ends.
+/// Appends a rank, the weight of the first base-10000 digit, each digit plus one, and a terminating zero, so that a
+/// prefix sorts first. For a negative number, all but the rank is inverted.
 fn put_numeric(out: &mut Vec<u8>, value: &Numeric) {
     let finite = value.with_digits(|negative, weight, digits| {
         if digits.is_empty() {
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_order_is_refused() {
+    fn unordered_types_are_rejected() {
         let array = crate::ArrayValue { element: SqlType::JSON, dimensions: Vec::new(), elements: Vec::new() };
         let error = put(&mut Vec::new(), &Datum::Array(std::sync::Arc::new(array)), &ascending(SqlType::JSON_ARRAY))
             .unwrap_err();

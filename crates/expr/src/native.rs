@@ -1,7 +1,7 @@
-//! How a native function takes its arguments and gives its result.
+//! The calling convention of built-in functions.
 //!
-//! A table of a topic file is a list of `(name of PostgreSQL's internal function, code)`; the macro
-//! [`scalar!`] wraps a typed closure:
+//! A table is a list of `(name of PostgreSQL's internal function, implementation)`. The macro [`scalar!`] wraps a typed
+//! closure:
 //!
 //! ```text
 //! scalar!("int4pl", |a: i32, b: i32| a.checked_add(b).ok_or_else(|| out_of_range("integer")))
@@ -13,7 +13,7 @@ use crate::{
     ArrayValue, CustomValue, Datum, EvalContext, EvalError, EvalResult, Expr, Interval, Jsonb, Numeric, Row, SqlType,
 };
 
-/// What a function may know of its call besides the values.
+/// The context of a call: the evaluation context, and the types of the arguments and the result.
 #[derive(Clone, Copy)]
 pub struct Call<'a> {
     pub ctx: &'a EvalContext<'a>,
@@ -21,7 +21,7 @@ pub struct Call<'a> {
     pub result: SqlType,
 }
 
-/// Where the types of the arguments stand.
+/// The source of the argument types.
 #[derive(Clone, Copy)]
 pub(crate) enum ArgTypes<'a> {
     Exprs(&'a [Expr]),
@@ -57,14 +57,28 @@ pub type Rows = Box<dyn Iterator<Item = EvalResult<Row>> + Send>;
 pub(crate) type SetFn = fn(&Call<'_>, &[&Datum]) -> EvalResult<Rows>;
 pub(crate) type SetTable = &'static [(&'static str, SetFn)];
 
-/// A typed view of an argument.
-pub(crate) trait Take<'a>: Sized {
-    fn take(datum: &'a Datum) -> EvalResult<Self>;
+/// An aggregate that needs all its input at once. It receives the values that are not NULL, at least one, and the result type.
+pub(crate) type AggregateFn = fn(&[Datum], SqlType) -> EvalResult<Datum>;
+/// By name and declared result type.
+pub(crate) type AggregateTable = &'static [(&'static str, SqlType, AggregateFn)];
+
+/// A set of one column.
+pub(crate) fn column(values: Vec<Datum>) -> Rows {
+    Box::new(values.into_iter().map(|value| Ok(vec![value])))
 }
 
-/// What a function's code may return.
-pub(crate) trait Give {
-    fn give(self) -> EvalResult<Datum>;
+pub(crate) fn rows(rows: Vec<Row>) -> Rows {
+    Box::new(rows.into_iter().map(Ok))
+}
+
+/// A typed view of an argument.
+pub(crate) trait FromDatum<'a>: Sized {
+    fn from_datum(datum: &'a Datum) -> EvalResult<Self>;
+}
+
+/// A Rust value that a function can return.
+pub(crate) trait IntoDatum {
+    fn into_datum(self) -> EvalResult<Datum>;
 }
 
 #[cold]
@@ -72,7 +86,7 @@ pub(crate) fn mismatch(wanted: &str, found: &Datum) -> EvalError {
     EvalError::new(sqlstate::INTERNAL_ERROR, format!("a function that takes {wanted} was given {found:?}"))
 }
 
-/// Newtypes that tell apart what has one representation.
+/// Newtypes that distinguish SQL types with the same Rust representation.
 #[derive(Clone, Copy)]
 pub(crate) struct Date(pub i32);
 #[derive(Clone, Copy)]
@@ -86,11 +100,11 @@ pub(crate) struct TimestampTz(pub i64);
 #[derive(Clone, Copy)]
 pub(crate) struct OidArg(pub u32);
 
-macro_rules! take {
+macro_rules! from_datum {
     ($($ty:ty, $name:literal, $($pattern:pat => $value:expr),+;)*) => {
-        $(impl<'a> Take<'a> for $ty {
+        $(impl<'a> FromDatum<'a> for $ty {
             #[inline]
-            fn take(datum: &'a Datum) -> EvalResult<$ty> {
+            fn from_datum(datum: &'a Datum) -> EvalResult<$ty> {
                 match datum {
                     $($pattern => Ok($value),)+
                     other => Err(mismatch($name, other)),
@@ -100,7 +114,7 @@ macro_rules! take {
     };
 }
 
-take! {
+from_datum! {
     bool, "boolean", Datum::Bool(v) => *v;
     i16, "smallint", Datum::Int2(v) => *v;
     i32, "integer", Datum::Int4(v) => *v, Datum::Int2(v) => i32::from(*v);
@@ -124,38 +138,38 @@ take! {
     TimestampTz, "timestamp with time zone", Datum::TimestampTz(v) => TimestampTz(*v);
 }
 
-impl<'a, T: CustomValue> Take<'a> for &'a T {
-    fn take(datum: &'a Datum) -> EvalResult<&'a T> {
+impl<'a, T: CustomValue> FromDatum<'a> for &'a T {
+    fn from_datum(datum: &'a Datum) -> EvalResult<&'a T> {
         datum.downcast().ok_or_else(|| mismatch(std::any::type_name::<T>(), datum))
     }
 }
 
-impl<T: CustomValue> Give for T {
-    fn give(self) -> EvalResult<Datum> {
+impl<T: CustomValue> IntoDatum for T {
+    fn into_datum(self) -> EvalResult<Datum> {
         Ok(Datum::custom(self))
     }
 }
 
 /// Any value, NULL included.
-impl<'a> Take<'a> for &'a Datum {
+impl<'a> FromDatum<'a> for &'a Datum {
     #[inline]
-    fn take(datum: &'a Datum) -> EvalResult<&'a Datum> {
+    fn from_datum(datum: &'a Datum) -> EvalResult<&'a Datum> {
         Ok(datum)
     }
 }
 
-/// NULL is none.
-impl<'a, T: Take<'a>> Take<'a> for Option<T> {
-    fn take(datum: &'a Datum) -> EvalResult<Option<T>> {
-        if datum.is_null() { Ok(None) } else { T::take(datum).map(Some) }
+/// NULL becomes `None`.
+impl<'a, T: FromDatum<'a>> FromDatum<'a> for Option<T> {
+    fn from_datum(datum: &'a Datum) -> EvalResult<Option<T>> {
+        if datum.is_null() { Ok(None) } else { T::from_datum(datum).map(Some) }
     }
 }
 
-macro_rules! give {
+macro_rules! into_datum {
     ($($ty:ty, $value:ident => $datum:expr;)*) => {
-        $(impl Give for $ty {
+        $(impl IntoDatum for $ty {
             #[inline]
-            fn give(self) -> EvalResult<Datum> {
+            fn into_datum(self) -> EvalResult<Datum> {
                 let $value = self;
                 Ok($datum)
             }
@@ -163,7 +177,7 @@ macro_rules! give {
     };
 }
 
-give! {
+into_datum! {
     bool, v => Datum::Bool(v);
     i16, v => Datum::Int2(v);
     i32, v => Datum::Int4(v);
@@ -186,17 +200,17 @@ give! {
     TimestampTz, v => Datum::TimestampTz(v.0);
 }
 
-impl<T: Give> Give for EvalResult<T> {
+impl<T: IntoDatum> IntoDatum for EvalResult<T> {
     #[inline]
-    fn give(self) -> EvalResult<Datum> {
-        self.and_then(T::give)
+    fn into_datum(self) -> EvalResult<Datum> {
+        self.and_then(T::into_datum)
     }
 }
 
-impl<T: Give> Give for Option<T> {
+impl<T: IntoDatum> IntoDatum for Option<T> {
     #[inline]
-    fn give(self) -> EvalResult<Datum> {
-        self.map_or(Ok(Datum::Null), T::give)
+    fn into_datum(self) -> EvalResult<Datum> {
+        self.map_or(Ok(Datum::Null), T::into_datum)
     }
 }
 
@@ -217,8 +231,8 @@ macro_rules! scalar {
         ($name, {
             fn run($call: &$crate::native::Call<'_>, args: &[&$crate::Datum]) -> $crate::EvalResult<$crate::Datum> {
                 let [$($arg),*] = args else { return Err($crate::native::wrong_count($name, args.len())) };
-                $(let $arg = <$ty as $crate::native::Take>::take($arg)?;)*
-                $crate::native::Give::give($body)
+                $(let $arg = <$ty as $crate::native::FromDatum>::from_datum($arg)?;)*
+                $crate::native::IntoDatum::into_datum($body)
             }
             run as $crate::native::ScalarFn
         })
@@ -227,15 +241,15 @@ macro_rules! scalar {
 
 /// A table of `=`, `<>`, `<`, `<=`, `>`, `>=` and the three-way comparison, in the order of [`compare`](crate::compare).
 macro_rules! comparisons {
-    ($eq:literal, $ne:literal, $lt:literal, $le:literal, $gt:literal, $ge:literal, $cmp:literal) => {
+    ($prefix:literal) => {
         &[
-            ($eq, |call, args| Ok($crate::Datum::Bool(call.order(args).is_eq()))),
-            ($ne, |call, args| Ok($crate::Datum::Bool(call.order(args).is_ne()))),
-            ($lt, |call, args| Ok($crate::Datum::Bool(call.order(args).is_lt()))),
-            ($le, |call, args| Ok($crate::Datum::Bool(call.order(args).is_le()))),
-            ($gt, |call, args| Ok($crate::Datum::Bool(call.order(args).is_gt()))),
-            ($ge, |call, args| Ok($crate::Datum::Bool(call.order(args).is_ge()))),
-            ($cmp, |call, args| Ok($crate::Datum::Int4(call.order(args) as i32))),
+            (concat!($prefix, "eq"), |call, args| Ok($crate::Datum::Bool(call.order(args).is_eq()))),
+            (concat!($prefix, "ne"), |call, args| Ok($crate::Datum::Bool(call.order(args).is_ne()))),
+            (concat!($prefix, "lt"), |call, args| Ok($crate::Datum::Bool(call.order(args).is_lt()))),
+            (concat!($prefix, "le"), |call, args| Ok($crate::Datum::Bool(call.order(args).is_le()))),
+            (concat!($prefix, "gt"), |call, args| Ok($crate::Datum::Bool(call.order(args).is_gt()))),
+            (concat!($prefix, "ge"), |call, args| Ok($crate::Datum::Bool(call.order(args).is_ge()))),
+            (concat!($prefix, "cmp"), |call, args| Ok($crate::Datum::Int4(call.order(args) as i32))),
         ]
     };
 }

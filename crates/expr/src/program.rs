@@ -1,8 +1,8 @@
-//! Push-down programs: what a range does to the rows of a scan before it sends them.
+//! Push-down programs: the filter and projection that a range applies to a scan before it returns rows.
 //!
-//! A program carries everything it needs: where columns are found, the filter, which columns to send, and the context of
-//! the statement (parameters, times, settings). To everyone between `sql` and `ranges` it is an opaque byte string with a
-//! version in front; a range that does not know the version says so, and the scan is done without it.
+//! A program is self-contained: it has the row layout, the filter, the output columns and the statement's parameters,
+//! times and settings. The layers between `sql` and `ranges` treat it as opaque bytes that begin with a version. A
+//! range that does not know the version reports that, and the gateway repeats the scan without the program.
 
 use crate::context::Settings;
 use crate::keys::KeyColumn;
@@ -25,7 +25,7 @@ pub struct Program {
     pub layout: Layout,
     /// Over the layout's row.
     pub filter: Option<Expr>,
-    /// The columns to send, by their place in the layout's row.
+    /// The columns to return, by their position in the layout's row.
     pub output: Vec<usize>,
     pub params: Vec<Datum>,
     pub statement_time: i64,
@@ -33,7 +33,7 @@ pub struct Program {
     pub settings: Settings,
 }
 
-/// A program with the buffers it runs in.
+/// A program and its row buffer.
 pub struct Runner {
     program: Program,
     row: Row,
@@ -44,7 +44,7 @@ impl Runner {
         Runner { program, row: Row::new() }
     }
 
-    /// Appends the tuple of a row that passes the filter; false where it does not.
+    /// Appends the tuple of a row that passes the filter. Returns false if it does not pass.
     pub fn run(&mut self, key: &[u8], value: &[u8], out: &mut Vec<u8>) -> EvalResult<bool> {
         let program = &self.program;
         program
@@ -59,7 +59,7 @@ impl Runner {
                 return Ok(false);
             }
         }
-        program.output.iter().for_each(|place| stored::put(out, &self.row[*place]));
+        program.output.iter().for_each(|position| stored::put(out, &self.row[*position]));
         Ok(true)
     }
 }
@@ -139,7 +139,7 @@ impl Program {
             codec::put(&mut out, filter);
         }
         stored::put_uint(&mut out, self.output.len() as u64);
-        self.output.iter().for_each(|place| stored::put_uint(&mut out, *place as u64));
+        self.output.iter().for_each(|position| stored::put_uint(&mut out, *position as u64));
         stored::put_uint(&mut out, self.params.len() as u64);
         rows::put_tuple(&mut out, &self.params);
         stored::put_int(&mut out, self.statement_time);
@@ -148,7 +148,7 @@ impl Program {
         out
     }
 
-    /// `None` for a version this build does not know; an error for bytes that are no program.
+    /// `None` for a version that this build does not know; an error for malformed bytes.
     pub fn decode(bytes: &[u8]) -> Result<Option<Program>, Malformed> {
         let (version, mut input) = bytes.split_first().ok_or(Malformed)?;
         if !(ORIGINAL..=VERSION).contains(version) {
@@ -166,7 +166,7 @@ impl Program {
             0 => None,
             _ => Some(codec::take(input)?),
         };
-        let output = (0..take_count(input)?).map(|_| place(input, layout.width)).collect::<Result<_, _>>()?;
+        let output = (0..take_count(input)?).map(|_| take_position(input, layout.width)).collect::<Result<_, _>>()?;
         let params = (0..take_count(input)?).map(|_| stored::take(input)).collect::<Result<Vec<Datum>, _>>()?;
         let (statement_time, transaction_time) = (stored::take_int(input)?, stored::take_int(input)?);
         let settings = take_settings(input)?;
@@ -186,15 +186,15 @@ impl Program {
 fn put_layout(out: &mut Vec<u8>, layout: &Layout) {
     stored::put_uint(out, layout.width as u64);
     stored::put_uint(out, layout.key.len() as u64);
-    for (column, place) in &layout.key {
+    for (column, position) in &layout.key {
         stored::put_type(out, column.ty);
         out.push(u8::from(column.descending) | u8::from(column.nulls_first) << 1);
-        stored::put_uint(out, place.map_or(0, |place| place as u64 + 1));
+        stored::put_uint(out, position.map_or(0, |position| position as u64 + 1));
     }
     stored::put_uint(out, layout.value.len() as u64);
-    for (id, place, missing) in &layout.value {
+    for (id, position, missing) in &layout.value {
         stored::put_uint(out, u64::from(*id));
-        stored::put_uint(out, *place as u64);
+        stored::put_uint(out, *position as u64);
         stored::put(out, missing);
     }
 }
@@ -217,14 +217,14 @@ fn take_layout(input: &mut &[u8]) -> Result<Layout, Malformed> {
     let mut value = Vec::new();
     for _ in 0..take_count(input)? {
         let id = u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?;
-        value.push((id, place(input, width)?, stored::take(input)?));
+        value.push((id, take_position(input, width)?, stored::take(input)?));
     }
     Ok(Layout { key, value, width, composites: Vec::new() })
 }
 
-fn place(input: &mut &[u8], width: usize) -> Result<usize, Malformed> {
+fn take_position(input: &mut &[u8], width: usize) -> Result<usize, Malformed> {
     match usize::try_from(stored::take_uint(input)?) {
-        Ok(place) if place < width => Ok(place),
+        Ok(position) if position < width => Ok(position),
         _ => Err(Malformed),
     }
 }
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_filters_and_projects_after_its_journey() {
+    fn a_decoded_program_filters_and_projects() {
         let row = |out: Option<Vec<u8>>| out.map(|tuple| format!("{:?}", rows::take_tuple(&tuple, 1).unwrap()));
         assert_eq!(row(run(42, "y")).as_deref(), Some(r#"[Text("y")]"#));
         assert_eq!(row(run(1, "x")).as_deref(), Some(r#"[Text("x")]"#));

@@ -1,12 +1,12 @@
-//! Rows as values of the key-value store, and as results of push-down programs.
+//! The encoding of rows in the key-value store, and in the results of push-down programs.
 //!
 //! ```text
 //! row    = version byte 1, then for each column that is not in the key: uint(column id), value      ascending ids
 //! tuple  = value value value …
 //! ```
 //!
-//! A column that is not there has the catalog's default for rows older than it: a [`Layout`] knows it. Where columns come
-//! from (the key or the value, and of which type) is said once by the layout; ranges that run programs know no schema.
+//! A row that was written before a column was added lacks that column, and a [`Layout`] supplies its default. The
+//! layout also says whether each column is in the key or the value, so a range can run a program without the schema.
 
 use keyspace::encoding;
 
@@ -39,13 +39,13 @@ pub fn take_tuple(mut bytes: &[u8], width: usize) -> Result<Row, Malformed> {
 /// Where the columns of a scan are found in an index entry.
 #[derive(Clone, Debug, Default)]
 pub struct Layout {
-    /// Columns of the key, in its order, each with the place it has in the row (`None`: not wanted).
+    /// The key columns in order, each with its position in the output row, or `None` if it is not needed.
     pub key: Vec<(KeyColumn, Option<usize>)>,
-    /// Columns of the value by ascending id: `(id, place in the row, what rows without it have)`.
+    /// The value columns by ascending id: `(id, position in the output row, default for rows that lack the column)`.
     pub value: Vec<(u32, usize, Datum)>,
     /// The columns of `value` that hold composite values, by column id.
     pub composites: Vec<(u32, CompositeLayout)>,
-    /// Columns in the row.
+    /// The number of columns in the output row.
     pub width: usize,
 }
 
@@ -54,7 +54,7 @@ impl Layout {
     pub fn decode(&self, key: &[u8], value: &[u8], row: &mut Row) -> Result<(), Malformed> {
         row.clear();
         row.resize(self.width, Datum::Null);
-        if self.key.iter().any(|(_, place)| place.is_some()) {
+        if self.key.iter().any(|(_, position)| position.is_some()) {
             self.decode_key(key, row)?;
         }
         if !self.value.is_empty() {
@@ -67,11 +67,11 @@ impl Layout {
         let mut rest = key;
         encoding::take_uint(&mut rest).ok_or(Malformed)?;
         encoding::take_uint(&mut rest).ok_or(Malformed)?;
-        let last = self.key.iter().rposition(|(_, place)| place.is_some()).map_or(0, |last| last + 1);
-        for (column, place) in &self.key[..last] {
+        let last = self.key.iter().rposition(|(_, position)| position.is_some()).map_or(0, |last| last + 1);
+        for (column, position) in &self.key[..last] {
             let value = keys::take(&mut rest, column).ok_or(Malformed)?;
-            if let Some(place) = place {
-                row[*place] = value;
+            if let Some(position) = position {
+                row[*position] = value;
             }
         }
         Ok(())
@@ -86,14 +86,14 @@ impl Layout {
         while !rest.is_empty() {
             let id = stored::take_uint(&mut rest)?;
             // The row is older than these columns.
-            while let Some((_, place, default)) = wanted.next_if(|(want, ..)| u64::from(*want) < id) {
-                row[*place] = default.clone();
+            while let Some((_, position, default)) = wanted.next_if(|(want, ..)| u64::from(*want) < id) {
+                row[*position] = default.clone();
             }
             match wanted.peek() {
                 None => return Ok(()),
-                Some((want, place, _)) if u64::from(*want) == id => {
+                Some((want, position, _)) if u64::from(*want) == id => {
                     let value = stored::take(&mut rest)?;
-                    row[*place] = match self.composites.iter().find(|(column, _)| column == want) {
+                    row[*position] = match self.composites.iter().find(|(column, _)| column == want) {
                         Some((_, layout)) => layout.restore(&value),
                         None => value,
                     };
@@ -102,8 +102,8 @@ impl Layout {
                 Some(_) => stored::skip(&mut rest)?,
             }
         }
-        for (_, place, default) in wanted {
-            row[*place] = default.clone();
+        for (_, position, default) in wanted {
+            row[*position] = default.clone();
         }
         Ok(())
     }
@@ -116,7 +116,7 @@ mod tests {
 
     fn layout(wanted: &[(u32, usize)]) -> Layout {
         let id = KeyColumn { ty: SqlType::INT4, descending: false, nulls_first: false };
-        let value = wanted.iter().map(|(id, place)| (*id, *place, Datum::text("default"))).collect();
+        let value = wanted.iter().map(|(id, position)| (*id, *position, Datum::text("default"))).collect();
         Layout { key: vec![(id, Some(0))], value, width: 1 + wanted.len(), ..Layout::default() }
     }
 
@@ -155,7 +155,7 @@ mod tests {
         let (key, value) = entry();
         let mut row = Row::new();
         for cut in 0..value.len() {
-            // Cutting at a column's end gives a shorter row, everything else is found out.
+            // Truncation at the end of a column gives a shorter row. Any other truncation is an error.
             let _ = layout(&[(2, 1), (7, 2)]).decode(&key, &value[..cut], &mut row);
         }
         assert_eq!(layout(&[(2, 1)]).decode(&key, &[], &mut row), Err(Malformed));

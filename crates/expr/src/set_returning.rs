@@ -8,10 +8,10 @@ use std::sync::{Arc, LazyLock};
 
 use crate::datetime::arithmetic::{timestamp_plus_interval, timestamptz_plus_interval};
 use crate::datetime::{TimeZone, is_finite_timestamp};
-use crate::functions::{self, Call, FunctionEntry};
+use crate::functions::{self, Call};
 use crate::json::{Jsonb, NodeKind, parse};
 use crate::modules::MODULES;
-use crate::native::{SetFn, SetTable};
+use crate::native::{SetFn, SetTable, column};
 use crate::table::{Rows as TableRows, StaticMap};
 use crate::{ArrayValue, Datum, EvalError, EvalResult, FunctionId, Interval, Numeric, Row};
 
@@ -50,17 +50,13 @@ const FUNCTIONS: SetTable = &[
     ("pg_timezone_abbrevs", zone_abbreviations),
     ("pg_timezone_names", zone_names),
     ("pg_options_to_table", options),
-    ("pg_partition_ancestors", no_partitions),
-    ("pg_partition_tree", no_partitions),
 ];
 
-static BY_SOURCE: LazyLock<StaticMap<&'static str, SetFn>> =
-    LazyLock::new(|| FUNCTIONS.iter().chain(MODULES.iter().flat_map(|module| module.set_functions)).copied().collect());
-
-/// The set-returning overloads of a name.
-pub fn by_name(name: &str) -> impl Iterator<Item = &'static FunctionEntry> {
-    functions::by_name(name).iter().filter(|entry| entry.returns_set)
-}
+static BY_SOURCE: LazyLock<StaticMap<&'static str, SetFn>> = LazyLock::new(|| {
+    let tables =
+        [FUNCTIONS].into_iter().chain(functions::SET_TABLES).chain(MODULES.iter().map(|module| module.set_functions));
+    tables.flatten().copied().collect()
+});
 
 /// Whether [`call`] can run a function.
 pub fn is_native(function: FunctionId) -> bool {
@@ -82,15 +78,6 @@ pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> EvalResul
         return Ok(Box::new(std::iter::empty()));
     }
     run(call, args)
-}
-
-/// One column of values that are there already.
-fn column(values: Vec<Datum>) -> Rows {
-    Box::new(values.into_iter().map(|value| Ok(vec![value])))
-}
-
-fn table(rows: Vec<Row>) -> Rows {
-    Box::new(rows.into_iter().map(Ok))
 }
 
 fn wrong_argument() -> EvalError {
@@ -136,7 +123,7 @@ fn series(args: &[&Datum], value: fn(i64) -> Datum) -> EvalResult<Rows> {
 }
 
 fn series_int4(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
-    // What leaves i32 is beyond `stop`.
+    // A value outside i32 is beyond `stop`, so it is never produced.
     series(args, |value| Datum::Int4(value as i32))
 }
 
@@ -261,7 +248,7 @@ fn not_an_object(name: &str, is_array: bool) -> EvalError {
 fn json_rows(args: &[&Datum], name: &str, row: impl Fn(&str, &crate::json::Node<'_>) -> Row) -> EvalResult<Rows> {
     let node = parse(text(args, 0)?)?;
     match &node.kind {
-        NodeKind::Object(pairs) => Ok(table(pairs.iter().map(|(key, value)| row(key, value)).collect())),
+        NodeKind::Object(pairs) => Ok(crate::native::rows(pairs.iter().map(|(key, value)| row(key, value)).collect())),
         other => Err(not_an_object(name, matches!(other, NodeKind::Array(_)))),
     }
 }
@@ -315,7 +302,7 @@ fn jsonb_elements_text(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
 
 fn jsonb_rows(args: &[&Datum], name: &str, row: impl Fn(&Arc<str>, &Jsonb) -> Row) -> EvalResult<Rows> {
     match document(args)? {
-        Jsonb::Object(pairs) => Ok(table(pairs.iter().map(|(key, value)| row(key, value)).collect())),
+        Jsonb::Object(pairs) => Ok(crate::native::rows(pairs.iter().map(|(key, value)| row(key, value)).collect())),
         other => Err(not_an_object(name, matches!(other, Jsonb::Array(_)))),
     }
 }
@@ -389,12 +376,7 @@ fn options(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
             None => vec![Datum::text(&**option), Datum::Null],
         })
     };
-    Ok(table(list.elements.iter().map(option).collect::<EvalResult<_>>()?))
-}
-
-/// Tables are cut into ranges, not into partitions; of a table that has to do with none PostgreSQL says nothing.
-fn no_partitions(_: &Call<'_>, _: &[&Datum]) -> EvalResult<Rows> {
-    Ok(Box::new(std::iter::empty()))
+    Ok(crate::native::rows(list.elements.iter().map(option).collect::<EvalResult<_>>()?))
 }
 
 #[cfg(test)]

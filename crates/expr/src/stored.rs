@@ -1,13 +1,13 @@
-//! Values as bytes that say themselves what they are: in rows, in push-down programs and in their results.
+//! The self-describing encoding of values, used in rows, in push-down programs and in their results.
 //!
-//! One byte names the form, the rest follows from it. Integers are written with as few bytes as they need (zigzag, then
-//! seven bits a byte); everything of variable length begins with its length, so that a reader can pass over it.
+//! A tag byte identifies the variant. Integers are zigzag varints. Every variable-length value begins with its length,
+//! so that a reader can skip it.
 
 use std::sync::Arc;
 
 use crate::{ArrayValue, Datum, EnumValue, EvalContext, Interval, Jsonb, Numeric, Oid, SqlType, modules};
 
-/// What was read back is not what was written.
+/// The bytes are not a valid encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
@@ -19,7 +19,7 @@ impl std::fmt::Display for Malformed {
 
 impl std::error::Error for Malformed {}
 
-/// How deep arrays, records and documents may lie in each other.
+/// The limit on the nesting of arrays, records and documents.
 const DEPTH_MAX: u32 = 512;
 
 mod tag {
@@ -118,7 +118,7 @@ pub fn take(input: &mut &[u8]) -> Result<Datum, Malformed> {
     take_nested(input, 0)
 }
 
-/// Passes over one value.
+/// Skips one value.
 pub fn skip(input: &mut &[u8]) -> Result<(), Malformed> {
     match take_u8(input)? {
         tag::NULL | tag::FALSE | tag::TRUE | tag::NUMERIC_NAN | tag::NUMERIC_INFINITY | tag::NUMERIC_NEG_INFINITY => {
@@ -260,7 +260,7 @@ fn narrow<T: TryFrom<i64>>(value: i64) -> Result<T, Malformed> {
     T::try_from(value).map_err(|_| Malformed)
 }
 
-/// Reads a body to its very end.
+/// Reads a value that must consume the whole body.
 fn whole<T>(mut body: &[u8], read: impl FnOnce(&mut &[u8]) -> Result<T, Malformed>) -> Result<T, Malformed> {
     let value = read(&mut body)?;
     if body.is_empty() { Ok(value) } else { Err(Malformed) }
@@ -292,7 +292,7 @@ fn take_list(input: &mut &[u8], depth: u32) -> Result<Vec<Datum>, Malformed> {
     (0..count).map(|_| take_nested(input, depth)).collect()
 }
 
-/// A count of things that take a byte at least.
+/// Reads a count of items, each of which takes at least one byte.
 pub(crate) fn take_count(input: &mut &[u8]) -> Result<usize, Malformed> {
     let count = usize::try_from(take_uint(input)?).map_err(|_| Malformed)?;
     if count > input.len() { Err(Malformed) } else { Ok(count) }
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_comes_back() {
+    fn every_form_round_trips() {
         let array = ArrayValue {
             element: SqlType::INT4,
             dimensions: vec![(2, 1)],
@@ -462,7 +462,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn integers_come_back(value: i64) {
+        fn integers_round_trip(value: i64) {
             let mut bytes = Vec::new();
             put_int(&mut bytes, value);
             prop_assert_eq!(take_int(&mut &bytes[..]), Ok(value));

@@ -1,4 +1,4 @@
-//! Reading the tables of `data/`: lines of tab-separated fields, as `data/extract` wrote them.
+//! Reads the tables in `data/`: lines of tab-separated fields, which `data/extract` generates.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -35,8 +35,7 @@ impl Iterator for Rows {
     }
 }
 
-/// The fields of a line, to be taken in their order. The tables are part of the program: what is wrong
-/// in them is a defect of the build.
+/// The fields of a line, read in order. The tables are compiled in, so a malformed one is a bug and panics.
 pub(crate) struct Fields(std::str::Split<'static, char>);
 
 impl Fields {

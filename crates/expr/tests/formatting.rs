@@ -1,6 +1,6 @@
-//! `to_char`, `to_date`, `to_timestamp` and `to_number`: examples that PostgreSQL 15 gave these answers to, and, where
-//! `EXPR_POSTGRES` names a server as for tests/postgres.rs, thousands of templates that nobody would write.
-//! `EXPR_CASES=n` sets how many of each kind.
+//! `to_char`, `to_date`, `to_timestamp` and `to_number` against results recorded from PostgreSQL 15. If `EXPR_POSTGRES`
+//! names a server, as for tests/postgres.rs, thousands of random templates are compared too. `EXPR_CASES=n` sets the
+//! number of cases of each kind.
 
 #[allow(dead_code, reason = "another test uses the rest")]
 mod samples;
@@ -8,9 +8,9 @@ mod server;
 
 use expr::functions::{self, Call, FunctionEntry};
 use expr::{Datum, EvalContext, NoEnvironment, SqlType};
-use server::{Case, Dice, differences, failure, guarded, quote, settings, shown};
+use server::{Case, Random, differences, failure, guarded, quote, settings, shown};
 
-/// `function | value | template | answer`; errors with their SQLSTATE.
+/// Each line is `function | value | template | result`. An error is given by its SQLSTATE.
 const EXAMPLES: &str = include_str!("formatting.txt");
 
 #[test]
@@ -58,7 +58,7 @@ const DATETIME_PATTERNS: &[&str] = &[
     "W", "Y,YYY", "YYYY", "YYY", "YY", "Y",
 ];
 
-/// What templates for reading are mostly made of.
+/// The patterns that are common in input templates.
 const READ_PATTERNS: &[&str] = &[
     "YYYY", "MM", "DD", "HH24", "MI", "SS", "YYYY", "MM", "DD", "YY", "Mon", "MS", "US", "HH12", "AM", "TZH", "FF3",
     "Month", "DDD", "J", "BC", "IYYY", "IW", "ID", "CC", "RM", "Day", "TZM", "Y,YYY", "FX", "SSSS", "Q", "W", "WW",
@@ -73,50 +73,50 @@ const NUMBER_PATTERNS: &[&str] = &[
     "th", "V", "L", "RN", "rn", "EEEE", "B", " ", "\"x\"", "SP", "C", "é",
 ];
 
-fn one<'a>(dice: &mut Dice, list: &[&'a str]) -> &'a str {
-    list[dice.below(list.len())]
+fn one<'a>(random: &mut Random, list: &[&'a str]) -> &'a str {
+    list[random.below(list.len())]
 }
 
-fn datetime_template(dice: &mut Dice, patterns: &[&str]) -> String {
+fn datetime_template(random: &mut Random, patterns: &[&str]) -> String {
     let mut out = String::new();
-    for _ in 0..=dice.below(5) {
-        out.push_str(match dice.below(12) {
+    for _ in 0..=random.below(5) {
+        out.push_str(match random.below(12) {
             0 | 1 => "FM",
             2 => "TM",
             _ => "",
         });
-        let pattern = one(dice, patterns);
-        out.push_str(&if dice.below(4) == 0 { pattern.to_lowercase() } else { pattern.to_owned() });
-        out.push_str(match dice.below(16) {
+        let pattern = one(random, patterns);
+        out.push_str(&if random.below(4) == 0 { pattern.to_lowercase() } else { pattern.to_owned() });
+        out.push_str(match random.below(16) {
             0 => "TH",
             1 => "th",
             2 => "SP",
             _ => "",
         });
-        out.push_str(one(dice, SEPARATORS));
+        out.push_str(one(random, SEPARATORS));
     }
     out
 }
 
-fn number_template(dice: &mut Dice) -> String {
-    let count = 1 + dice.below(8);
-    let is_plain = dice.below(2) == 0;
-    // Most templates of any patterns are errors.
+fn number_template(random: &mut Random) -> String {
+    let count = 1 + random.below(8);
+    let is_plain = random.below(2) == 0;
+    // Most random templates are invalid.
     let patterns = if is_plain { &NUMBER_PATTERNS[..17] } else { NUMBER_PATTERNS };
-    (0..count).map(|_| one(dice, patterns)).collect()
+    (0..count).map(|_| one(random, patterns)).collect()
 }
 
-/// As people type: a character too many, too few, another one.
-fn mistyped(dice: &mut Dice, text: &str) -> String {
+/// A typing error: one character is added, removed or replaced.
+fn mistyped(random: &mut Random, text: &str) -> String {
     let mut characters: Vec<char> = text.chars().collect();
-    if characters.is_empty() || dice.below(2) == 0 {
+    if characters.is_empty() || random.below(2) == 0 {
         return text.to_owned();
     }
-    let at = dice.below(characters.len());
-    match dice.below(4) {
+    let at = random.below(characters.len());
+    match random.below(4) {
         0 => drop(characters.remove(at)),
         1 => characters.insert(at, ' '),
-        2 => characters[at] = one(dice, &["1", "7", "0", "-", "+", "x", " "]).chars().next().unwrap(),
+        2 => characters[at] = one(random, &["1", "7", "0", "-", "+", "x", " "]).chars().next().unwrap(),
         _ => characters.truncate(at + 1),
     }
     characters.into_iter().collect()
@@ -126,7 +126,7 @@ fn written(case: &Case) -> Option<&str> {
     case.ours.strip_prefix('=')
 }
 
-fn datetime_cases(count: usize, dice: &mut Dice, ctx: &EvalContext<'_>) -> Vec<Case> {
+fn datetime_cases(count: usize, random: &mut Random, ctx: &EvalContext<'_>) -> Vec<Case> {
     let kinds = [
         ("timestamp_to_char", SqlType::TIMESTAMP),
         ("timestamptz_to_char", SqlType::TIMESTAMPTZ),
@@ -136,23 +136,23 @@ fn datetime_cases(count: usize, dice: &mut Dice, ctx: &EvalContext<'_>) -> Vec<C
     for (source, ty) in kinds {
         let values = samples::of(ty).expect("the type has samples");
         cases.extend((0..count).map(|_| {
-            let template = datetime_template(dice, DATETIME_PATTERNS);
-            case(source, one(dice, values), &template, ctx)
+            let template = datetime_template(random, DATETIME_PATTERNS);
+            case(source, one(random, values), &template, ctx)
         }));
     }
     let values = samples::of(SqlType::TIMESTAMP).expect("the type has samples");
     for source in ["to_date", "to_timestamp"] {
         for _ in 0..count {
-            let template = datetime_template(dice, READ_PATTERNS);
-            let text = case("timestamp_to_char", one(dice, values), &template, ctx);
-            let text = mistyped(dice, written(&text).unwrap_or("2024-02-29 13:14:15"));
+            let template = datetime_template(random, READ_PATTERNS);
+            let text = case("timestamp_to_char", one(random, values), &template, ctx);
+            let text = mistyped(random, written(&text).unwrap_or("2024-02-29 13:14:15"));
             cases.push(case(source, &text, &template, ctx));
         }
     }
     cases
 }
 
-fn number_cases(count: usize, dice: &mut Dice, ctx: &EvalContext<'_>) -> Vec<Case> {
+fn number_cases(count: usize, random: &mut Random, ctx: &EvalContext<'_>) -> Vec<Case> {
     let kinds = [
         ("int4_to_char", SqlType::INT4),
         ("int8_to_char", SqlType::INT8),
@@ -169,10 +169,10 @@ fn number_cases(count: usize, dice: &mut Dice, ctx: &EvalContext<'_>) -> Vec<Cas
             values.extend(BROKEN);
         }
         for _ in 0..count {
-            let to_char = case(source, one(dice, &values), &number_template(dice), ctx);
-            let text = mistyped(dice, written(&to_char).unwrap_or("-12.34"));
+            let to_char = case(source, one(random, &values), &number_template(random), ctx);
+            let text = mistyped(random, written(&to_char).unwrap_or("-12.34"));
             cases.push(to_char);
-            cases.push(case("numeric_to_number", &text, &number_template(dice), ctx));
+            cases.push(case("numeric_to_number", &text, &number_template(random), ctx));
         }
     }
     cases
@@ -188,8 +188,8 @@ fn any_template_does_as_in_postgres() {
     let seed = std::env::var("EXPR_SEED").ok().and_then(|n| n.parse().ok()).unwrap_or(1);
     let settings = settings();
     let ctx = EvalContext::new(&settings, &NoEnvironment);
-    let mut dice = Dice(seed);
-    let mut cases = datetime_cases(count, &mut dice, &ctx);
-    cases.extend(number_cases(count, &mut dice, &ctx));
+    let mut random = Random(seed);
+    let mut cases = datetime_cases(count, &mut random, &ctx);
+    cases.extend(number_cases(count, &mut random, &ctx));
     assert_eq!(differences(&connection, &cases, |_, _| false), 0, "they are listed above");
 }

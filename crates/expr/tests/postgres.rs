@@ -7,10 +7,11 @@
 mod samples;
 mod server;
 
-use expr::casts::{self, CastContext};
+use expr::casts::CastContext;
 use expr::functions::{self, Call, FunctionEntry, FunctionKind};
-use expr::{CastMethod, Datum, EvalContext, EvalResult, Expr, NoEnvironment, SqlType, operators, types};
-use server::{Case, Dice, differences, failure, guarded, quote, settings, shown};
+use expr::resolve::{Coercion, Resolver};
+use expr::{BuiltIn, CastMethod, Datum, EvalContext, EvalResult, Expr, NoEnvironment, SqlType, operators, types};
+use server::{Case, Random, differences, failure, guarded, quote, settings, shown};
 
 fn literal(value: Option<&str>, ty: SqlType) -> String {
     // `character` alone would mean character(1).
@@ -81,7 +82,13 @@ fn result_type(declared: expr::Oid, args: &[SqlType], declared_args: &[expr::Oid
     }
 }
 
-fn function_cases(entry: &FunctionEntry, count: usize, ctx: &EvalContext<'_>, dice: &mut Dice, cases: &mut Vec<Case>) {
+fn function_cases(
+    entry: &FunctionEntry,
+    count: usize,
+    ctx: &EvalContext<'_>,
+    random: &mut Random,
+    cases: &mut Vec<Case>,
+) {
     let operator = operators::all().iter().find(|op| op.function == entry.id);
     for types in concrete(&entry.args) {
         let Some(pools) = types.iter().map(|ty| pool(*ty)).collect::<Option<Vec<_>>>() else { return };
@@ -95,7 +102,7 @@ fn function_cases(entry: &FunctionEntry, count: usize, ctx: &EvalContext<'_>, di
                     rest /= pool.len();
                     return pool[at];
                 }
-                pool[dice.below(pool.len())]
+                pool[random.below(pool.len())]
             };
             let values: Vec<Option<&str>> = pools.iter().map(&mut choose).collect();
             let literals: Vec<String> = values.iter().zip(&types).map(|(value, ty)| literal(*value, *ty)).collect();
@@ -124,7 +131,7 @@ fn function_cases(entry: &FunctionEntry, count: usize, ctx: &EvalContext<'_>, di
     }
 }
 
-/// What no server can agree on: the time, random numbers, the session.
+/// Functions whose results depend on the clock, on randomness or on the session.
 const NOT_COMPARED: &[&str] = &[
     "pg_typeof",
     // Extensions put theirs into another schema.
@@ -143,7 +150,7 @@ const NOT_COMPARED: &[&str] = &[
     "initcap",
     "upper",
     "lower",
-    // Names that are no names are NULL here.
+    // Invalid names give NULL here.
     "to_regcollation",
     "to_regnamespace",
     "to_regoper",
@@ -167,7 +174,7 @@ const NOT_COMPARED: &[&str] = &[
 ];
 
 fn all_functions(count: usize, only: Option<&str>, ctx: &EvalContext<'_>) -> Vec<Case> {
-    let (mut dice, mut cases) = (Dice(7), Vec::new());
+    let (mut random, mut cases) = (Random(7), Vec::new());
     for entry in functions::all() {
         let compared = entry.kind == FunctionKind::Function
             && !entry.returns_set
@@ -180,7 +187,7 @@ fn all_functions(count: usize, only: Option<&str>, ctx: &EvalContext<'_>) -> Vec
             && only.is_none_or(|only| entry.name == only || entry.source == only);
         // An SQL function's plan may fold what its text would not.
         if compared && !entry.args.contains(&SqlType::INTERNAL.oid) {
-            function_cases(entry, count, ctx, &mut dice, &mut cases);
+            function_cases(entry, count, ctx, &mut random, &mut cases);
         }
     }
     cases
@@ -194,7 +201,11 @@ fn all_casts(only: Option<&str>, ctx: &EvalContext<'_>) -> Vec<Case> {
     let typed = samples::types();
     for from in &typed {
         for to in typed.iter().chain(&samples::types_with_modifiers()) {
-            let Some(method) = casts::pathway(from.oid, to.oid, CastContext::Explicit) else { continue };
+            let Some(Coercion::Cast(method)) =
+                Resolver::new(&BuiltIn).coercion(from.oid, to.oid, CastContext::Explicit)
+            else {
+                continue;
+            };
             // A literal is read by the type's own input function.
             let method = if from.oid == to.oid { CastMethod::Relabel } else { method };
             for text in samples::of(*from).unwrap_or(&[]) {
@@ -215,7 +226,7 @@ fn all_casts(only: Option<&str>, ctx: &EvalContext<'_>) -> Vec<Case> {
     cases
 }
 
-/// What is written in many ways, and what is not valid at all.
+/// Alternative spellings and invalid input.
 fn all_inputs(only: Option<&str>, ctx: &EvalContext<'_>) -> Vec<Case> {
     let mut cases = Vec::new();
     if only.is_some_and(|only| only != "input") {
@@ -231,7 +242,7 @@ fn all_inputs(only: Option<&str>, ctx: &EvalContext<'_>) -> Vec<Case> {
     cases
 }
 
-/// What `\df` shows of each function.
+/// The signature of each function, as `\df` shows it.
 fn all_signatures(only: Option<&str>) -> Vec<Case> {
     let shown = |text: Option<String>| text.map_or("NULL".to_owned(), |text| format!("={text}"));
     let of = |entry: &FunctionEntry| {
@@ -247,21 +258,21 @@ fn all_signatures(only: Option<&str>) -> Vec<Case> {
         ]
     };
     let wanted = only.is_none_or(|only| only == "signature");
-    // OIDs from 9000 on are functions of extensions, which have other ones there.
+    // OIDs from 9000 on belong to extension functions, whose OIDs differ in PostgreSQL.
     functions::all().iter().filter(|entry| wanted && entry.id.0 < 9000).flat_map(of).collect()
 }
 
-/// Differences that are meant.
+/// Intended differences.
 fn accepted(case: &Case, theirs: &str) -> bool {
     let number = |text: &str| text.strip_prefix('=').and_then(|text| text.parse::<f64>().ok());
     match (number(&case.ours), number(theirs)) {
-        // What a comparison says is in the sign alone.
+        // Only the sign of a three-way comparison is significant.
         (Some(ours), Some(theirs)) if case.name.contains("cmp") => ours.signum() == theirs.signum() || ours == theirs,
-        // The C library's last bit.
+        // The C library may differ in the last bit.
         (Some(ours), Some(theirs)) if ["cbrt", "acosh", "cotd"].iter().any(|name| case.name.contains(name)) => {
             (ours - theirs).abs() <= theirs.abs() * 1e-15
         }
-        // There intervals wrap around, and infinite timestamps have an age.
+        // In PostgreSQL intervals wrap around, and infinite timestamps have an age.
         _ => {
             let out_of_range =
                 ["!22008: interval out of range", "!22008: timestamp out of range"].contains(&case.ours.as_str());

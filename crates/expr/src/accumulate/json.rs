@@ -1,4 +1,4 @@
-//! `json_agg`, `json_object_agg` and their jsonb forms: documents that grow by a value with each row.
+//! `json_agg`, `json_object_agg` and their jsonb counterparts.
 
 use std::sync::Arc;
 
@@ -10,19 +10,19 @@ use crate::{Datum, EvalContext, EvalError, EvalResult, SqlType};
 #[derive(Clone, Debug)]
 pub(super) struct Document {
     content: Content,
-    /// Of the first argument and, for objects, the second.
+    /// The types of the first argument and, for objects, the second.
     types: [SqlType; 2],
-    /// What a jsonb document takes, counted as it grows.
+    /// The memory of a jsonb document, updated with each value.
     bytes: usize,
 }
 
 #[derive(Clone, Debug)]
 enum Content {
-    /// json keeps its text: the elements, `[` or `{` not included.
+    /// The text of the elements, without the brackets.
     ArrayText(String),
     ObjectText(String),
     Array(Vec<Jsonb>),
-    /// A key may come again; the last one counts.
+    /// If a key repeats, the last value wins.
     Object(Vec<(Arc<str>, Jsonb)>),
 }
 

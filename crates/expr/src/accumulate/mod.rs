@@ -1,18 +1,22 @@
-//! Aggregates at work: one [`Accumulator`] holds the state of one aggregate over one group.
+//! Aggregate evaluation: an [`Accumulator`] holds the state of one aggregate over one group.
 //!
-//! States can be merged, so that ranges may aggregate what they hold and send states instead of rows. NULL arguments are
-//! skipped by the accumulators whose aggregate says so; FILTER, DISTINCT and ORDER BY are the executor's.
+//! States can be merged, so that an aggregate can be computed in parts. Accumulators skip NULL arguments where the
+//! aggregate requires it. The executor applies FILTER, DISTINCT and ORDER BY.
 
 mod json;
+mod ordered_set;
 mod statistics;
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
 use json::Document;
+use ordered_set::OrderedSet;
 use statistics::{Moments, PairMoments, Relation, Spread, check_overflow};
 
 use crate::functions::{self, FunctionEntry};
+use crate::modules::MODULES;
+use crate::native::{AggregateFn, Call};
 use crate::numeric::NumericMoments;
 use crate::{
     Aggregate, AggregateKind, ArrayValue, Datum, EvalContext, EvalError, EvalResult, FunctionId, Interval, Numeric,
@@ -23,7 +27,7 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct Accumulator {
     state: State,
-    /// Of its first argument.
+    /// The type of the first argument.
     argument: SqlType,
     result: SqlType,
 }
@@ -82,10 +86,22 @@ enum State {
     Array {
         elements: Vec<Datum>,
         element: SqlType,
-        /// What the elements take: counted as they come, not anew with each.
+        /// The memory of the elements, updated with each one.
         bytes: usize,
     },
     Document(Document),
+    OrderedSet(Box<OrderedSet>),
+    /// The first value, combined with each further one by a built-in function.
+    Fold {
+        value: Datum,
+        transition: FunctionId,
+    },
+    /// The values, for an aggregate of a module.
+    Collected {
+        values: Vec<Datum>,
+        bytes: usize,
+        finish: AggregateFn,
+    },
     Variance(Box<NumericMoments>, Spread),
     VarianceFloat(Moments, Spread),
     Pairs(PairMoments, Relation),
@@ -99,20 +115,25 @@ enum Bits {
 }
 
 impl Accumulator {
-    /// 0A000 for aggregates that are not there.
+    /// The error is 0A000 for an aggregate that is not implemented.
     pub fn new(aggregate: &Aggregate) -> EvalResult<Accumulator> {
         let ty = |at: usize| aggregate.args.get(at).map_or(SqlType::ANY, crate::Expr::ty);
         Accumulator::of(aggregate.function, [ty(0), ty(1)], aggregate.ty)
     }
 
+    pub(crate) fn supports(entry: &FunctionEntry) -> bool {
+        initial(entry, [0, 1].map(|position| entry.args.get(position).map_or(SqlType::ANY, |oid| (*oid).into())))
+            .is_ok()
+    }
+
     fn of(kind: AggregateKind, arguments: [SqlType; 2], result: SqlType) -> EvalResult<Accumulator> {
         let entry = functions::by_id(FunctionId(kind.0))
-            .ok_or_else(|| EvalError::new(sqlstate::UNDEFINED_FUNCTION, "an aggregate that does not exist"))?;
+            .ok_or_else(|| EvalError::new(sqlstate::UNDEFINED_FUNCTION, "the aggregate does not exist"))?;
         let state = initial(entry, arguments)?;
         Ok(Accumulator { state, argument: arguments[0], result })
     }
 
-    /// Takes in the arguments of one row.
+    /// Accumulates the arguments of one row.
     pub fn update(&mut self, args: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<()> {
         let first = args.first().unwrap_or(&Datum::Null);
         match &mut self.state {
@@ -122,7 +143,17 @@ impl Accumulator {
                 elements.push(first.clone());
             }
             State::Document(document) => document.add(args, ctx)?,
+            State::OrderedSet(set) => set.add(args),
             _ if first.is_null() => {}
+            State::Fold { value: value @ Datum::Null, .. } => *value = first.clone(),
+            State::Fold { value, transition } => {
+                *value =
+                    functions::call(*transition, &Call::new(ctx, &[self.result; 2], self.result), &[value, first])?;
+            }
+            State::Collected { values, bytes, .. } => {
+                *bytes += size_of::<Datum>() + first.heap_bytes();
+                values.push(first.clone());
+            }
             State::SumInt { sum, seen } => {
                 *sum += integer(first)?;
                 *seen = true;
@@ -203,8 +234,8 @@ impl Accumulator {
         Ok(())
     }
 
-    /// Takes in what another accumulator of the same aggregate has seen. Those that depend on the order of rows (string_agg,
-    /// array_agg) append.
+    /// Merges the state of another accumulator of the same aggregate. Order-sensitive aggregates such as array_agg
+    /// append.
     pub fn merge(&mut self, other: Accumulator) -> EvalResult<()> {
         match (&mut self.state, other.state) {
             (State::Count { rows, .. }, State::Count { rows: more, .. }) => *rows += more,
@@ -256,7 +287,7 @@ impl Accumulator {
             }
             (State::Variance(moments, _), State::Variance(more, _)) => moments.merge(*more)?,
             (State::VarianceFloat(moments, _), State::VarianceFloat(more, _)) => moments.merge(more)?,
-            // Nothing was seen over there.
+            // The other accumulator had no input.
             (
                 _,
                 State::SumFloat { sum: None }
@@ -309,6 +340,10 @@ impl Accumulator {
             State::Array { elements, .. } if elements.is_empty() => Datum::Null,
             State::Array { elements, element, .. } => array(elements, element)?,
             State::Document(document) => document.finish(),
+            State::OrderedSet(set) => set.finish(result)?,
+            State::Fold { value, .. } => value,
+            State::Collected { values, .. } if values.is_empty() => Datum::Null,
+            State::Collected { values, finish, .. } => finish(&values, result)?,
             State::Variance(moments, how) => {
                 moments.variance(how.of_sample, how.root)?.map_or(Datum::Null, Datum::Numeric)
             }
@@ -317,12 +352,13 @@ impl Accumulator {
         })
     }
 
-    /// Bytes on the heap, roughly.
+    /// An estimate of the heap memory, in bytes.
     pub fn bytes(&self) -> usize {
         match &self.state {
             State::Text { text } => text.as_ref().map_or(0, String::len),
             State::Bytes { bytes } => bytes.as_ref().map_or(0, Vec::len),
-            State::Array { bytes, .. } => *bytes,
+            State::Array { bytes, .. } | State::Collected { bytes, .. } => *bytes,
+            State::OrderedSet(set) => set.bytes(),
             State::Document(document) => document.bytes(),
             State::Extreme { best, .. } => best.heap_bytes(),
             _ => 0,
@@ -334,6 +370,9 @@ fn initial(entry: &FunctionEntry, arguments: [SqlType; 2]) -> EvalResult<State> 
     let argument = arguments[0];
     if let Some(document) = Document::of(entry.name, arguments) {
         return Ok(State::Document(document));
+    }
+    if let Some(set) = OrderedSet::of(entry.name) {
+        return Ok(State::OrderedSet(Box::new(set)));
     }
     let base = argument.base();
     let is_int = matches!(base, SqlType::INT2 | SqlType::INT4 | SqlType::INT8);
@@ -378,6 +417,7 @@ fn initial(entry: &FunctionEntry, arguments: [SqlType; 2]) -> EvalResult<State> 
         "regr_r2" => pairs(Relation::R2),
         "regr_slope" => pairs(Relation::Slope),
         "regr_intercept" => pairs(Relation::Intercept),
+        _ if let Some(state) = of_module(entry) => state,
         name => {
             return Err(EvalError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
@@ -385,6 +425,19 @@ fn initial(entry: &FunctionEntry, arguments: [SqlType; 2]) -> EvalResult<State> 
             ));
         }
     })
+}
+
+/// The state of an aggregate that a module implements: by its table, or by the aggregate's transition function.
+fn of_module(entry: &FunctionEntry) -> Option<State> {
+    let mut listed = MODULES.iter().flat_map(|module| module.aggregates);
+    if let Some((_, _, finish)) = listed.find(|(name, result, _)| *name == entry.name && result.oid == entry.result) {
+        return Some(State::Collected { values: Vec::new(), bytes: 0, finish: *finish });
+    }
+    let aggregate = crate::aggregates::by_kind(AggregateKind(entry.id.0))?;
+    let is_fold = *entry.args == [aggregate.state]
+        && aggregate.finish.is_none()
+        && functions::native(aggregate.transition).is_some();
+    is_fold.then_some(State::Fold { value: Datum::Null, transition: aggregate.transition })
 }
 
 impl Bits {
@@ -414,7 +467,7 @@ fn float(value: &Datum) -> EvalResult<f64> {
     })
 }
 
-/// For min and max. Of equal values that can look different, as 1.0 and 1.00, PostgreSQL keeps the later one.
+/// Whether `value` becomes the new min or max. Among equal values such as 1.0 and 1.00, PostgreSQL keeps the later one.
 fn replaces(value: &Datum, best: &Datum, wanted: Ordering, ty: SqlType) -> bool {
     if best.is_null() {
         return true;
@@ -444,12 +497,12 @@ fn interval(value: &Datum) -> EvalResult<Interval> {
     }
 }
 
-/// One dimension of values; of arrays, one dimension more than they have.
+/// The result of array_agg. Aggregating arrays adds a dimension.
 fn array(elements: Vec<Datum>, element: SqlType) -> EvalResult<Datum> {
     let length = i32::try_from(elements.len())
         .map_err(|_| EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "array size exceeds the maximum allowed"))?;
     let Some(inner) = element.element() else {
-        // The modifier of a record are its columns.
+        // The modifier of a record identifies its columns.
         let element = if element.oid == SqlType::RECORD.oid { element } else { element.base() };
         let array = ArrayValue { element, dimensions: vec![(length, 1)], elements };
         return Ok(Datum::Array(Arc::new(array)));

@@ -38,7 +38,7 @@ fn deviations(sum: f64, inputs: &[f64]) -> EvalResult<f64> {
     check_overflow(sum, inputs).map(|sum| if inputs.iter().all(|input| input.is_finite()) { sum } else { f64::NAN })
 }
 
-/// Of one variable: the number of values, their sum, and the sum of their squared deviations from the mean.
+/// The moments of one variable: the count, the sum, and the sum of squared deviations from the mean.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Moments {
     rows: f64,
@@ -86,7 +86,7 @@ impl Moments {
     }
 }
 
-/// Of two variables: the moments of each, and the sum of the products of their deviations.
+/// The moments of two variables, and the sum of the products of their deviations.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct PairMoments {
     x: Moments,

@@ -1,4 +1,4 @@
-//! What aggregates make of a few rows.
+//! Tests of aggregates over small inputs.
 
 use super::*;
 use crate::aggregates;

@@ -1,10 +1,9 @@
-//! Aggregates: those rows of `pg_proc` that are aggregates, with their rows of `pg_aggregate`
-//! (data/aggregates.tsv). An [`AggregateKind`] is the `pg_proc` OID.
+//! The rows of `pg_aggregate` (data/aggregates.tsv). An [`AggregateKind`] is the aggregate's `pg_proc` OID.
 
 use std::sync::LazyLock;
 
 use super::procs::{self, FunctionEntry, FunctionKind};
-use crate::table::{Fields, Rows, StaticMap};
+use crate::table::{Fields, StaticMap, read_with_extensions};
 use crate::{AggregateKind, FunctionId, Oid};
 
 #[derive(Clone, Debug)]
@@ -18,17 +17,22 @@ pub struct AggregateEntry {
     pub transition: FunctionId,
     pub finish: Option<FunctionId>,
     pub state: Oid,
-    /// The operator whose order gives the result its first row has (min, max).
+    /// For min and max: the operator by which the result sorts first.
     pub sort_operator: Option<Oid>,
     pub initial: &'static str,
 }
 
 static AGGREGATES: LazyLock<StaticMap<u32, AggregateEntry>> = LazyLock::new(|| {
-    let entries = Rows::of(include_str!("../../data/aggregates.tsv")).map(read);
+    let entries = read_with_extensions(
+        include_str!("../../data/aggregates.tsv"),
+        include_str!("../../data/extension_aggregates.tsv"),
+        read,
+    )
+    .into_iter();
     entries.map(|entry| (entry.id.0, entry)).collect()
 });
 
-fn read(mut row: Fields) -> AggregateEntry {
+fn read(_: Option<&'static str>, mut row: Fields) -> AggregateEntry {
     let id: u32 = row.number();
     AggregateEntry {
         id: AggregateKind(id),
@@ -43,8 +47,7 @@ fn read(mut row: Fields) -> AggregateEntry {
     }
 }
 
-/// All aggregates of a name. Resolution goes over [`procs::by_name`], which has them too; this is the
-/// question whether a name is an aggregate at all.
+/// The aggregates among the overloads of a name.
 pub fn by_name(name: &str) -> impl Iterator<Item = &'static AggregateEntry> {
     let overloads = procs::by_name(name).iter().filter(|entry| entry.kind == FunctionKind::Aggregate);
     overloads.filter_map(|entry| by_kind(AggregateKind(entry.id.0)))
@@ -54,7 +57,7 @@ pub fn by_kind(kind: AggregateKind) -> Option<&'static AggregateEntry> {
     AGGREGATES.get(&kind.0)
 }
 
-/// By OID.
+/// All aggregates, sorted by OID.
 pub fn all() -> Vec<&'static AggregateEntry> {
     let mut entries: Vec<_> = AGGREGATES.values().collect();
     entries.sort_by_key(|entry| entry.id.0);

@@ -1,5 +1,4 @@
-//! Casts: the rows of `pg_cast` (data/casts.tsv), and the ways to convert one type into another that
-//! follow from them: relabelling, a function, the text form, element by element.
+//! The built-in rows of `pg_cast` (data/casts.tsv).
 
 use std::sync::LazyLock;
 
@@ -24,13 +23,13 @@ pub struct CastEntry {
     pub oid: Oid,
     pub from: Oid,
     pub to: Oid,
-    /// The `pg_proc` OID of the conversion function, where the method is that.
+    /// The conversion function, if the method is `Function`.
     pub function: Option<FunctionId>,
     pub context: CastContext,
     pub method: CastMethod,
 }
 
-/// Where a cast may be used without being written: each includes those before it.
+/// The contexts in which a cast applies. Each context also allows the casts of those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CastContext {
     /// In any expression.
@@ -92,7 +91,7 @@ pub fn find(from: Oid, to: Oid) -> Option<&'static CastEntry> {
     CASTS.get(&(from.0, to.0))
 }
 
-/// How a value of type `from` becomes one of type `to` in a context; `None` where that is not allowed.
+/// How a value of type `from` becomes one of type `to` in a context; `None` if that is not allowed.
 /// PostgreSQL's `find_coercion_pathway`: what `pg_cast` has, else arrays element by element, else through
 /// the text form to a string type (on assignment) or from one (when explicit).
 pub fn pathway(from: Oid, to: Oid, context: CastContext) -> Option<CastMethod> {

@@ -15,8 +15,13 @@ const fn extension(name: &'static str, version: &'static str, comment: &'static 
 pub const ALL: &[Extension] = &[
     extension("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     extension("btree_gist", "1.7", "support for indexing common datatypes in GiST"),
+    extension("citext", "1.6", "data type for case-insensitive character strings"),
+    extension("hstore", "1.8", "data type for storing sets of (key, value) pairs"),
+    extension("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
     extension("pgcrypto", "1.3", "cryptographic functions"),
+    extension("unaccent", "1.1", "text search dictionary that removes accents"),
     extension("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
+    extension("vector", "0.7.0", "vector data type and exact nearest-neighbor search"),
 ];
 
 pub fn by_name(name: &str) -> Option<&'static Extension> {

@@ -9,3 +9,4 @@ pub mod extensions;
 pub mod operators;
 pub(crate) mod procs;
 mod signature;
+pub mod text_search;

@@ -1,4 +1,4 @@
-//! Operators: the rows of `pg_operator` (data/operators.tsv). An operator is a name for a function.
+//! The built-in rows of `pg_operator` (data/operators.tsv).
 
 use std::sync::LazyLock;
 
@@ -13,7 +13,7 @@ pub struct OperatorEntry {
     pub left: Option<Oid>,
     pub right: Oid,
     pub result: Oid,
-    /// What gives the same with its operands exchanged.
+    /// The operator that gives the same result with the operands swapped.
     pub commutator: Option<Oid>,
     pub negator: Option<Oid>,
     pub function: FunctionId,
@@ -85,17 +85,17 @@ pub fn by_oid(oid: Oid) -> Option<&'static OperatorEntry> {
     OPERATORS.by_oid.get(&oid.0).map(|at| &OPERATORS.entries[*at])
 }
 
-/// The operator that `function` implements: what the planner needs to turn a comparison around.
+/// The operator that `function` implements.
 pub fn by_function(function: FunctionId) -> Option<&'static OperatorEntry> {
     OPERATORS.by_function.get(&function.0).map(|at| &OPERATORS.entries[*at])
 }
 
-/// The function of the commutator of the operator behind `function`.
+/// The function of the commutator of the operator after `function`.
 pub fn commutator(function: FunctionId) -> Option<FunctionId> {
     Some(by_oid(by_function(function)?.commutator?)?.function)
 }
 
-/// The function of the negator of the operator behind `function`.
+/// The function of the negator of the operator after `function`.
 pub fn negator(function: FunctionId) -> Option<FunctionId> {
     Some(by_oid(by_function(function)?.negator?)?.function)
 }

@@ -24,15 +24,15 @@ pub struct FunctionEntry {
     pub strict: bool,
     pub leakproof: bool,
     pub parallel: char,
-    /// The element type of the last argument if that is VARIADIC; `any` takes all as they are.
+    /// The element type of the last argument, if that is VARIADIC. With `"any"`, the arguments are passed separately.
     pub variadic: Option<Oid>,
     pub result: Oid,
     /// Input arguments.
     pub args: Box<[Oid]>,
-    /// Arguments with the OUT ones, where there are such; else empty. Parallel to `arg_modes`.
+    /// All arguments, if there are OUT arguments; otherwise empty. Parallel to `arg_modes`.
     pub all_args: Box<[Oid]>,
     pub arg_modes: Box<[ArgMode]>,
-    /// Names of the arguments (of all), where they have names; else empty.
+    /// The names of all arguments; empty if they have none.
     pub arg_names: Box<[&'static str]>,
     /// The defaults of the last arguments, as `pg_get_expr` writes them.
     pub defaults: Box<[&'static str]>,
@@ -107,7 +107,7 @@ impl FunctionEntry {
             .map(|(at, (oid, _))| (self.arg_names.get(at).copied().unwrap_or(""), SqlType::from(*oid)))
     }
 
-    /// The text form and type of the default of input argument `at`, for those that are left out of a call.
+    /// The text and the type of the default of the input argument at position `at`.
     pub fn default_of(&self, at: usize) -> Option<(&'static str, SqlType)> {
         let first = self.args.len() - self.defaults.len();
         let written = *self.defaults.get(at.checked_sub(first)?)?;

@@ -12,12 +12,12 @@ struct Argument {
     mode: ArgMode,
     name: &'static str,
     ty: Oid,
-    /// Only of those that a caller gives.
+    /// Only input arguments have one.
     default: Option<&'static str>,
 }
 
 impl FunctionEntry {
-    /// `text, VARIADIC "any"`; with the defaults of those that may be left out, if wanted.
+    /// The argument list, such as `text, VARIADIC "any"`, optionally with defaults.
     pub fn arguments_text(&self, with_defaults: bool) -> String {
         let mut shown: Vec<Argument> = self.arguments().filter(|arg| arg.mode != ArgMode::Table).collect();
         let mut sorted_from = usize::MAX;
@@ -60,7 +60,7 @@ impl FunctionEntry {
         Some(format!("{set}{}", format_type(self.result, None)))
     }
 
-    /// How many arguments of an ordered-set aggregate stand before its ORDER BY.
+    /// The number of direct arguments of an ordered-set aggregate.
     fn direct_arguments(&self) -> Option<usize> {
         let aggregate = aggregates::by_kind(AggregateKind(self.id.0))?;
         (aggregate.kind != 'n').then(|| usize::from(aggregate.direct_args))
@@ -98,7 +98,7 @@ impl Argument {
             let _ = write!(out, "{} ", quote_identifier(self.name));
         }
         match format_type(self.ty, None) {
-            // The name of this one is a word of the language.
+            // `any` is a reserved word.
             name if name == "any" => out.push_str("\"any\""),
             name => out.push_str(&name),
         }

@@ -7,7 +7,7 @@ use crate::{EvalResult, Interval};
 
 const POWERS: [i64; 7] = [1_000_000, 100_000, 10_000, 1000, 100, 10, 1];
 
-/// To `typmod` digits behind the second's point, half away from zero.
+/// Rounds to `typmod` fractional digits of a second, half away from zero.
 fn round_micros(micros: i64, typmod: i32) -> i64 {
     let unit = usize::try_from(typmod).ok().and_then(|digits| POWERS.get(digits)).copied().unwrap_or(1);
     let half = unit / 2;
@@ -26,7 +26,7 @@ pub(crate) fn round_time(time: i64, typmod: i32) -> i64 {
     if typmod < 0 { time } else { round_micros(time, typmod) }
 }
 
-/// Cuts an interval to the fields and the precision of its type.
+/// Truncates an interval to the fields and the precision of its type.
 pub(crate) fn adjust_interval(mut interval: Interval, typmod: i32) -> EvalResult<Interval> {
     use interval_field::*;
     let (range, precision) = interval_parts(typmod);
@@ -52,7 +52,7 @@ pub(crate) fn adjust_interval(mut interval: Interval, typmod: i32) -> EvalResult
     Ok(interval)
 }
 
-/// A day that the month does not have becomes its last.
+/// A day beyond the end of the month is clamped to its last day.
 fn add_months(civil: &mut Civil, months: i32) -> Option<()> {
     let total = i64::from(civil.year) * 12 + i64::from(civil.month) - 1 + i64::from(months);
     civil.year = i32::try_from(total.div_euclid(12)).ok()?;
@@ -61,7 +61,7 @@ fn add_months(civil: &mut Civil, months: i32) -> Option<()> {
     Some(())
 }
 
-/// The span of all timestamps has more microseconds than 63 bits hold.
+/// The range of timestamps exceeds 63 bits of microseconds.
 fn add_days(timestamp: i64, days: i32) -> Option<i64> {
     i64::try_from(i128::from(timestamp) + i128::from(days) * i128::from(DAY)).ok()
 }
@@ -84,7 +84,7 @@ pub(crate) fn timestamp_plus_interval(timestamp: i64, interval: &Interval) -> Ev
     plus().ok_or_else(timestamp_out_of_range)
 }
 
-/// Months and days are local ones: a day in which clocks change is still a day.
+/// Months and days are added in local time, so a day with a daylight-saving change still counts as one day.
 pub fn timestamptz_plus_interval(utc: i64, interval: &Interval, zone: &TimeZone) -> EvalResult<i64> {
     if !is_finite_timestamp(utc) {
         return Ok(utc);
@@ -105,7 +105,7 @@ pub fn timestamptz_plus_interval(utc: i64, interval: &Interval, zone: &TimeZone)
     plus().ok_or_else(timestamp_out_of_range)
 }
 
-/// Days and time, each day 24 hours.
+/// The difference in days and time, with days of 24 hours.
 pub(crate) fn timestamp_minus(a: i64, b: i64) -> EvalResult<Interval> {
     if !is_finite_timestamp(a) || !is_finite_timestamp(b) {
         return Err(EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "cannot subtract infinite timestamps"));
@@ -209,7 +209,7 @@ pub(crate) fn justify_days(interval: &Interval) -> EvalResult<Interval> {
     Ok(result)
 }
 
-/// Both, with all parts of one sign.
+/// Justifies both days and hours, and gives all parts the same sign.
 pub(crate) fn justify_interval(interval: &Interval) -> EvalResult<Interval> {
     let days = i64::from(interval.days) + interval.micros / DAY;
     let mut result = Interval { months: 0, days: (days % 30) as i32, micros: interval.micros % DAY };
@@ -234,7 +234,7 @@ pub(crate) fn age(a: i64, b: i64) -> EvalResult<Interval> {
     if a < b { between(b, a).checked_neg() } else { Ok(between(a, b)) }
 }
 
-/// Days that are borrowed from a month are those of the earlier one.
+/// Days are borrowed from the month of the earlier timestamp.
 fn between(later: i64, earlier: i64) -> Interval {
     let (l, e) = (split_timestamp(later), split_timestamp(earlier));
     let mut micros = l.time() - e.time();
@@ -277,7 +277,7 @@ pub(crate) fn timestamp_to_date(timestamp: i64) -> i32 {
     }
 }
 
-/// A date against a timestamp; a date beyond all timestamps is still after them.
+/// Compares a date with a timestamp. A date beyond the range of timestamps is greater than all finite ones.
 pub(crate) fn compare_date_timestamp(date: i32, timestamp: i64) -> std::cmp::Ordering {
     match date_to_timestamp(date) {
         Ok(midnight) => midnight.cmp(&timestamp),

@@ -2,7 +2,7 @@
 
 use super::{DAY, HOUR, MINUTE, SECOND};
 
-/// A moment in fields. The year is astronomical: 0 is 1 BC.
+/// A timestamp split into fields. The year is astronomical: 0 is 1 BC.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Civil {
     pub year: i32,
@@ -21,7 +21,7 @@ const DAYS_PER_CYCLE: i64 = 146_097;
 /// The month may be any number: 13 is January of the next year.
 pub(crate) fn days_from_civil(year: i32, month: i32, day: i32) -> i64 {
     let months = i64::from(year) * 12 + i64::from(month) - 1;
-    // Years begin in March: the day that comes and goes is then the last one.
+    // Years begin in March here, so that the leap day comes last.
     let shifted = months - 2;
     let (year, month) = (shifted.div_euclid(12), shifted.rem_euclid(12));
     let (cycle, year) = (year.div_euclid(400), year.rem_euclid(400));
@@ -110,7 +110,7 @@ impl Civil {
     }
 }
 
-/// A finite timestamp in fields.
+/// Splits a finite timestamp into fields.
 pub(crate) fn split_timestamp(timestamp: i64) -> Civil {
     let mut civil = Civil::default();
     civil.set_days(timestamp.div_euclid(DAY));
@@ -118,7 +118,7 @@ pub(crate) fn split_timestamp(timestamp: i64) -> Civil {
     civil
 }
 
-/// Back; `None` where it does not fit a timestamp.
+/// The timestamp of these fields; `None` if it is out of range.
 pub(crate) fn timestamp_of(civil: &Civil) -> Option<i64> {
     super::check_timestamp(civil.days().checked_mul(DAY)?.checked_add(civil.time())?)
         .filter(|t| super::is_finite_timestamp(*t))
@@ -148,7 +148,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn days_go_round(days in -2_500_000_i64..2_147_483_647) {
+        fn days_round_trip(days in -2_500_000_i64..2_147_483_647) {
             let (year, month, day) = civil_from_days(days);
             prop_assert_eq!(days_from_civil(year, month, day), days);
             prop_assert!((1..=12).contains(&month) && (1..=days_in_month(year, month)).contains(&day));

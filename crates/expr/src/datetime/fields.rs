@@ -5,7 +5,7 @@ use super::tokens::{Unit, field_unit};
 use super::*;
 use crate::{EvalResult, Numeric};
 
-/// What a unit is asked of, for messages.
+/// The type that a unit is applied to, for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     Date,
@@ -58,7 +58,7 @@ fn scaled(value: i64, scale: u16) -> EvalResult<Option<Numeric>> {
     Ok(Some(Numeric::from_scaled(i128::from(value), scale)))
 }
 
-/// An infinite moment has infinite years; of what comes around (hours, days of the week) it has none.
+/// Monotonic fields of an infinite timestamp are infinite. Cyclic ones, such as the hour, are NULL.
 fn of_infinity(unit: Unit, negative: bool) -> Option<Option<Numeric>> {
     use Unit::*;
     match unit {
@@ -71,7 +71,7 @@ fn of_infinity(unit: Unit, negative: bool) -> Option<Option<Numeric>> {
     }
 }
 
-/// Fields of the calendar; `None` for those that are no such.
+/// A calendar field; `None` for other units.
 fn calendar_field(unit: Unit, civil: &Civil) -> Option<i64> {
     let (year, month) = (i64::from(civil.year), i64::from(civil.month));
     // There is no year 0: astronomical 0 is 1 BC, which is -1.
@@ -249,7 +249,7 @@ pub(crate) fn extract_interval(written: &str, interval: &Interval) -> EvalResult
     }
 }
 
-/// Sets what is smaller than the unit to its first value; true if the unit is a day or larger.
+/// Resets the fields below the unit. Returns true if the unit is a day or larger.
 fn truncate(unit: Unit, civil: &mut Civil) -> Option<bool> {
     match unit {
         Unit::Microsecond => return Some(false),
@@ -298,7 +298,7 @@ fn truncate(unit: Unit, civil: &mut Civil) -> Option<bool> {
     Some(true)
 }
 
-/// The unit of `date_trunc`: those of `extract` that are only fields are not recognized at all.
+/// The unit of `date_trunc`. Fields that only `extract` knows are not recognized.
 fn trunc_unit(written: &str, source: Source) -> EvalResult<Unit> {
     let unit = super::tokens::interval_unit(&written.to_lowercase());
     unit.filter(|unit| *unit != Unit::Ago).ok_or_else(|| source.unknown(written))
@@ -351,7 +351,7 @@ pub(crate) fn trunc_interval(written: &str, interval: &Interval) -> EvalResult<I
     })
 }
 
-/// The start of the stride-long bin that a timestamp lies in, counted from `origin`.
+/// The start of the bin that contains a timestamp. Bins have the length `stride` and are aligned with `origin`.
 pub(crate) fn date_bin(stride: &Interval, timestamp: i64, origin: i64) -> EvalResult<i64> {
     if !is_finite_timestamp(timestamp) {
         return Ok(timestamp);

@@ -40,7 +40,7 @@ pub enum IntervalStyle {
 }
 
 impl DateStyle {
-    /// Changes what `SET datestyle` names: a format, an order, or both. `None` for anything else.
+    /// Applies a value of `SET datestyle`: a format, an order, or both. `None` if it is invalid.
     pub fn parse(mut self, value: &str) -> Option<DateStyle> {
         for word in value.split([',', ' ']).filter(|word| !word.is_empty()) {
             match word.to_ascii_lowercase().as_str() {
@@ -59,7 +59,7 @@ impl DateStyle {
     }
 }
 
-/// As `SHOW datestyle` has it.
+/// The value that `SHOW datestyle` reports.
 impl std::fmt::Display for DateStyle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let format = match self.format {
@@ -129,7 +129,7 @@ fn digits(out: &mut String, value: i32, width: usize) {
     let _ = write!(out, "{value:0width$}");
 }
 
-/// The year as people count: 1 BC is year 0.
+/// The year within its era: astronomical year 0 is 1 BC.
 fn shown_year(year: i32) -> (i32, bool) {
     if year > 0 { (year, false) } else { (1 - year, true) }
 }
@@ -178,7 +178,7 @@ pub(crate) fn write_date(out: &mut String, date: i32, ctx: &EvalContext<'_>) {
     }
 }
 
-/// `.123`, without zeros at the end; nothing for zero.
+/// The fraction without trailing zeros, such as `.123`; nothing for zero.
 fn write_fraction(out: &mut String, micros: i32) {
     if micros != 0 {
         let text = format!(".{:06}", micros.unsigned_abs());
@@ -239,7 +239,7 @@ pub(crate) fn write_timestamptz(out: &mut String, utc: i64, ctx: &EvalContext<'_
     write_moment(out, utc + i64::from(zone.seconds) * SECOND, Some(&zone), ctx);
 }
 
-/// Dates and timestamps as JSON has them: ISO 8601 with a `T`, zones as `+hh:mm`.
+/// Writes a date or timestamp for JSON: ISO 8601 with a `T`, and the zone as `+hh:mm`.
 pub(crate) fn write_json_moment(out: &mut String, value: &Datum, ctx: &EvalContext<'_>) {
     let iso = DateStyle::default();
     let (local, offset) = match value {
@@ -294,7 +294,7 @@ fn write_moment(out: &mut String, local: i64, zone: Option<&zone::Offset>, ctx: 
         write_clock(out, &civil);
     }
     if let Some(zone) = zone {
-        // Other styles than ISO print the zone's name where it is one.
+        // Styles other than ISO print the zone's abbreviation if it has one.
         if style.format == DateFormat::Iso {
             write_offset(out, zone.seconds);
         } else if zone.abbreviation.starts_with(|c: char| c.is_ascii_alphabetic()) {
@@ -370,7 +370,7 @@ fn seconds_text(seconds: i64, micros: i64, width: usize) -> String {
 }
 
 fn write_postgres_interval(out: &mut String, p: &Parts) -> std::fmt::Result {
-    // A plus is written after a negative part, as a minus would otherwise be read on.
+    // A positive part after a negative one gets a plus sign, because the minus would otherwise apply to it too.
     let (mut first, mut after_negative) = (true, false);
     for (value, unit) in [(p.years, "year"), (p.months, "mon"), (p.days, "day")] {
         if value != 0 {
@@ -398,7 +398,7 @@ fn write_postgres_interval(out: &mut String, p: &Parts) -> std::fmt::Result {
 
 fn write_verbose_interval(out: &mut String, p: &Parts) -> std::fmt::Result {
     out.push('@');
-    // The sign of the first part decides: all is shown from its side, and "ago" added if it was negative.
+    // If the first part is negative, all parts are negated and "ago" is appended.
     let (mut first, mut ago) = (true, false);
     let whole = [
         (i64::from(p.years), "year"),

@@ -7,7 +7,7 @@ use super::*;
 use crate::types::modifier::{interval_field, interval_parts};
 use crate::{EvalContext, EvalResult};
 
-/// Parts that add up while a text is read, wider than what an interval holds.
+/// The parts accumulated during parsing, in wider integers than an interval has.
 #[derive(Clone, Copy, Default)]
 struct Sum {
     years: i64,
@@ -112,11 +112,11 @@ fn narrow(value: i64) -> Result<i64, Fault> {
     i32::try_from(value).map(i64::from).map_err(|_| Fault::Range)
 }
 
-/// Reads from the last field to the first, so that a unit is known before its number.
+/// Reads the fields from last to first, so that each unit is known before its value.
 fn read(fields: &[Field], range: Option<i32>, negative_leads: bool) -> Result<Sum, Fault> {
     let mut sum = Sum::default();
     let (mut unit, mut seen, mut ago) = (None, 0_u32, false);
-    // In the SQL standard a minus in front of all is meant for all, if no other part has a sign.
+    // In the SQL standard style, a leading minus applies to all parts if no other part has a sign.
     let leading_minus = fields.first().is_some_and(|field| field.text.starts_with('-'));
     let others_signed = fields.iter().skip(1).any(|field| field.text.starts_with(['-', '+']));
     let all_negative = negative_leads && leading_minus && !others_signed;
@@ -145,7 +145,7 @@ fn read(fields: &[Field], range: Option<i32>, negative_leads: bool) -> Result<Su
                 }
                 mark(&mut seen, unit_mask(of, fraction != 0.0))?;
                 sum.add(of, value, fraction)?;
-                // As before a time of day, a bare number before hours is days.
+                // A bare number before hours means days, as it does before a time of day.
                 unit = Some(if of == Unit::Hour { Unit::Day } else { of });
             }
             FieldKind::Word | FieldKind::Signed => match interval_unit(&field.text) {
@@ -174,7 +174,7 @@ fn mark(seen: &mut u32, mask: u32) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Seconds with a fraction are milli- and microseconds too.
+/// Fractional seconds also count as milliseconds and microseconds.
 fn unit_mask(unit: Unit, has_fraction: bool) -> u32 {
     match unit {
         Unit::Microsecond => 1,
@@ -315,7 +315,7 @@ fn read_iso(text: &str) -> Result<Sum, Fault> {
     Ok(sum)
 }
 
-/// The parts behind the first one of `yyyy-mm-dd` and `hh:mm:ss`.
+/// The remaining parts of `yyyy-mm-dd` and `hh:mm:ss`, after the first.
 fn iso_list<'a>(sum: &mut Sum, mut rest: &'a str, separator: char, units: &[Unit]) -> Result<&'a str, Fault> {
     for unit in units {
         let (value, fraction, _, after) = iso_number(rest)?;

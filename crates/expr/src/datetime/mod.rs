@@ -1,9 +1,8 @@
-//! Dates, times, timestamps and intervals: their calendar, their text, their arithmetic.
+//! Dates, times, timestamps and intervals: the calendar, input and output, and arithmetic.
 //!
-//! As in PostgreSQL, all count from 2000-01-01 in the proleptic Gregorian calendar: dates in days (to
-//! 5874897 AD), timestamps in microseconds (to 294276 AD), both with `infinity` and `-infinity`. A
-//! timestamp with time zone is UTC; the session's zone matters only where text or fields are made of it.
-//! The zones' rules come from jiff's bundled database, everything else is here.
+//! As in PostgreSQL, values count from 2000-01-01 in the proleptic Gregorian calendar: dates in days (up to 5874897
+//! AD), timestamps in microseconds (up to 294276 AD), both with `infinity` and `-infinity`. A timestamp with time zone
+//! is in UTC; the session's zone affects only its text and its fields. Zone rules come from jiff's bundled database.
 
 mod abbreviation;
 pub(crate) mod arithmetic;
@@ -87,7 +86,7 @@ pub(crate) fn check_date(date: i32) -> Option<i32> {
 impl Interval {
     pub const ZERO: Interval = Interval { months: 0, days: 0, micros: 0 };
 
-    /// What intervals are compared by: a month is 30 days, a day 24 hours.
+    /// The value by which intervals are compared: a month is 30 days, a day 24 hours.
     pub fn comparison_micros(&self) -> i128 {
         let days = i128::from(self.months) * i128::from(DAYS_PER_MONTH) + i128::from(self.days);
         days * i128::from(DAY) + i128::from(self.micros)

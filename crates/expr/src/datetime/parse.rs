@@ -1,8 +1,8 @@
-//! Dates and times from text, with PostgreSQL's tolerance.
+//! Input of dates and times, as lenient as PostgreSQL's.
 //!
-//! The text is cut into fields by what they look like ([`fields_of`]), then each field is taken for what
-//! it can be after those before it ([`Reader`]): `2024-03-01 12:00+02`, `Mar 1 2024 3pm`, `20240301T120000Z`,
-//! `J2460371`, `now`, `yesterday 04:05 PST`. The order of day, month and year in `1/2/03` is DateStyle's.
+//! [`fields_of`] splits the text into fields by their shape, and [`Reader`] interprets each field in the light of those
+//! before it: `2024-03-01 12:00+02`, `Mar 1 2024 3pm`, `20240301T120000Z`, `J2460371`, `now`, `yesterday 04:05 PST`.
+//! DateStyle determines the order of day, month and year in `1/2/03`.
 
 use super::calendar::{days_in_month, is_leap};
 use super::tokens::{Word, date_word};
@@ -26,11 +26,11 @@ pub(super) enum FieldKind {
 
 pub(super) struct Field {
     pub kind: FieldKind,
-    /// In small letters.
+    /// In lower case.
     pub text: String,
 }
 
-/// Why a text is no date or time; the messages are made from it.
+/// The reason why a text is not a valid date or time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     Format,
@@ -65,7 +65,7 @@ impl Fault {
     }
 }
 
-/// An unknown zone's name is reported as such; all else by its fault.
+/// An unknown zone name has its own error message.
 pub(super) enum Trouble {
     Fault(Fault),
     Error(EvalError),
@@ -86,11 +86,11 @@ impl Trouble {
     }
 }
 
-/// Longer than any text that means something.
+/// Longer than any valid input.
 const TEXT_MAX: usize = 1024;
 const FIELDS_MAX: usize = 25;
 
-/// Cuts the text into fields.
+/// Splits the text into fields.
 pub(super) fn fields_of(text: &str) -> Result<Vec<Field>, Fault> {
     if text.len() > TEXT_MAX {
         return Err(Fault::Format);
@@ -203,7 +203,7 @@ mod part {
     pub const DAYLIGHT: u32 = 512;
 }
 
-/// What a text was found to be.
+/// The result of parsing.
 pub(super) enum Moment {
     NegInfinity,
     Infinity,
@@ -211,7 +211,7 @@ pub(super) enum Moment {
     Civil(Civil),
 }
 
-/// A field that says what the next one is.
+/// A field that labels the next one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Prefix {
     Julian,
@@ -276,7 +276,7 @@ impl<'a> Reader<'a> {
         for (at, field) in fields.iter().enumerate() {
             match field.kind {
                 FieldKind::Date => {
-                    // A time may come with a date, either in front of it or at the very end.
+                    // A time may have a date, either before it or at the very end.
                     let near_time = fields.get(1).is_some_and(|next| next.kind == FieldKind::Time);
                     let last_is_date =
                         fields.len() >= 2 && fields.last().is_some_and(|last| last.kind == FieldKind::Date);
@@ -302,10 +302,10 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// `may_lead`: of a time, this can be the date in front of it.
+    /// `may_lead`: when reading a time, this field can be the date that precedes it.
     fn date_field(&mut self, text: &str, may_lead: bool) -> Result<(), Trouble> {
         if self.prefix == Some(Prefix::Julian) {
-            // A Julian day with a zone behind it.
+            // A Julian day followed by a zone.
             self.prefix = None;
             let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
             self.julian_day(text[..end].parse().map_err(|_| Fault::Range)?)?;
@@ -317,7 +317,7 @@ impl<'a> Reader<'a> {
             return Ok(self.date(text)?);
         }
         if text.starts_with(|c: char| c.is_ascii_digit()) || self.prefix.is_some() {
-            // A time without colons and a zone behind it: 040506-08.
+            // A time without colons, followed by a zone: 040506-08.
             self.prefix = None;
             if self.has(part::TIME) {
                 return Err(Fault::Format.into());
@@ -362,7 +362,7 @@ impl<'a> Reader<'a> {
         for number in numbers {
             self.number(number)?;
         }
-        // Nothing but a zone may stand in front of such a date.
+        // Only a zone may precede such a date.
         let wrong_before = before & !(part::DATE | part::DAY_OF_YEAR | part::ZONE);
         if self.has(part::DATE) && wrong_before == 0 { Ok(()) } else { Err(Fault::Format) }
     }
@@ -413,7 +413,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// One number, taken for the part of the date that is due.
+    /// Interprets a numeric field as the next missing part of the date.
     fn number(&mut self, text: &str) -> Result<(), Fault> {
         let digits = text.find('.').unwrap_or(text.len());
         let value: i32 = text[..digits].parse().map_err(|_| Fault::Range)?;
@@ -444,7 +444,7 @@ impl<'a> Reader<'a> {
             MONTH => DAY,
             seen if seen == YEAR | MONTH => {
                 if self.text_month && long && self.two_digit_year {
-                    // What was taken for the year was the day.
+                    // The field that was read as the year is the day.
                     self.mark(DAY)?;
                     self.civil.day = self.civil.year;
                     self.civil.year = value;
@@ -532,7 +532,7 @@ impl<'a> Reader<'a> {
             }
             Word::Ignored => {}
             Word::Month(month) => {
-                // A number that was taken for the month is the day after all.
+                // The field that was read as the month is the day.
                 if self.has(part::MONTH)
                     && !self.text_month
                     && !self.has(part::DAY)
@@ -610,7 +610,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// The year in full, the day of the year, and whether there is such a day.
+    /// Completes the year, resolves a day of the year, and validates the date.
     fn check_date(&mut self) -> Result<(), Fault> {
         let civil = &mut self.civil;
         if self.seen & part::YEAR != 0 && !self.julian {
@@ -707,7 +707,7 @@ pub(super) struct ColonTime {
     pub minute: i32,
     pub second: i32,
     pub micros: i32,
-    /// Only two parts were there, the second without a fraction.
+    /// There were only two parts, the second without a fraction.
     pub two_parts: bool,
 }
 
@@ -716,7 +716,7 @@ pub(super) fn colon_time(text: &str) -> Result<ColonTime, Fault> {
     let mut parts = text.splitn(3, ':');
     let hour: i64 = parts.next().unwrap_or("").parse().map_err(|_| Fault::Range)?;
     let second = parts.next().ok_or(Fault::Format)?;
-    // What is missing is nothing: `1:2:` is `1:2:0`.
+    // An empty part is zero: `1:2:` is `1:2:0`.
     let number = |text: &str| match text.bytes().all(|b| b.is_ascii_digit()) {
         true if text.is_empty() => Ok(0),
         true => text.parse::<i32>().map_err(|_| Fault::Range),
@@ -753,7 +753,7 @@ pub(super) fn numeric_zone(text: &str) -> Result<i32, Fault> {
         Some(b'+') => false,
         _ => return Err(Fault::Format),
     };
-    // The range is checked before what may follow.
+    // The range is checked before any trailing text.
     let digits = |text: &str| text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let mut rest = &text[1..];
     let mut parts = [0, 0, 0];
@@ -820,7 +820,7 @@ pub(crate) fn parse_date(text: &str, ctx: &EvalContext<'_>) -> EvalResult<i32> {
     }
 }
 
-/// `yyyy-mm-dd` and nothing else: what nearly all input is.
+/// The fast path for exactly `yyyy-mm-dd`.
 fn iso_date(bytes: &[u8]) -> Option<i32> {
     let digits = |from: usize, to: usize| {
         bytes[from..to].iter().try_fold(0_i32, |value, b| b.is_ascii_digit().then(|| value * 10 + i32::from(b - b'0')))
@@ -875,13 +875,13 @@ fn whole_timestamp(moment: &Moment) -> Option<i64> {
 /// The time of day, and the reader for its zone.
 fn read_time<'a>(text: &str, name: &str, ctx: &'a EvalContext<'a>) -> EvalResult<Reader<'a>> {
     let (reader, moment) = read(text, ctx, true).map_err(|t| t.error(text, name))?;
-    // A date need not be there, but one that is must be right.
+    // The date is optional, but must be valid if present.
     match moment {
         Ok(Moment::Civil(_)) | Err(Fault::Format) if reader.has(part::TIME) => {}
         Ok(_) => return Err(Fault::Format.error(text, name)),
         Err(fault) => return Err(fault.error(text, name)),
     }
-    // A zone that has more than one offset needs a date to choose by.
+    // A zone with more than one offset needs a date.
     if !reader.has(part::DATE) && !reader.is_abbreviated && reader.zone.as_ref().is_some_and(|zone| !zone.is_constant())
     {
         return Err(Fault::Format.error(text, name));

@@ -1,6 +1,6 @@
-//! The words that dates, times and intervals are written with.
+//! The keywords of date, time and interval input.
 
-/// What a word stands for in a date or time.
+/// The meaning of a keyword in a date or time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Word {
     Month(i32),
@@ -11,7 +11,7 @@ pub(super) enum Word {
     /// Anno Domini, or before Christ.
     Ad,
     Bc,
-    /// `dst` behind a zone: an hour more.
+    /// `dst` after a zone adds an hour.
     DaylightSaving,
     Now,
     Today,
@@ -28,11 +28,11 @@ pub(super) enum Word {
     IsoTime,
     /// Words without meaning: `at`, `on`.
     Ignored,
-    /// A unit alone: `y`, `m`, `d`, `h`, `mm`, `s`, which no input has today.
+    /// A unit on its own: `y`, `m`, `d`, `h`, `mm`, `s`. No input format accepts these.
     Unit,
 }
 
-/// `word` is in small letters; only its first ten count.
+/// `word` is in lower case. Only its first ten letters are significant.
 pub(super) fn date_word(word: &str) -> Option<Word> {
     let word = word.get(..10).unwrap_or(word);
     Some(match word {

@@ -8,7 +8,7 @@ use jiff::tz::{AmbiguousOffset, TimeZoneDatabase};
 use super::{SECOND, UNIX_EPOCH_SECONDS};
 use crate::{EvalError, EvalResult};
 
-/// A zone with the name under which it was asked for.
+/// A time zone, with the name by which it was requested.
 #[derive(Clone)]
 pub struct TimeZone {
     name: String,
@@ -17,7 +17,7 @@ pub struct TimeZone {
 
 #[derive(Clone)]
 enum Rules {
-    /// Seconds east of UTC, and what the zone is called when printed.
+    /// A fixed offset in seconds east of UTC, and its display name.
     Fixed(i32, String),
     Jiff(jiff::tz::TimeZone),
     /// One abbreviation of a zone, with the moments from which the zone used it and its offset each time. Never empty.
@@ -37,7 +37,7 @@ pub fn zone_names() -> Vec<String> {
     DATABASE.available().map(|name| name.as_str().to_owned()).collect()
 }
 
-/// What a zone says of a moment.
+/// A zone's offset and abbreviation at one instant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Offset {
     /// Seconds east of UTC.
@@ -54,11 +54,11 @@ impl TimeZone {
     /// `seconds` east of UTC.
     pub fn fixed(seconds: i32) -> TimeZone {
         let text = offset_text(seconds);
-        // PostgreSQL names such a zone as POSIX does, whose signs are the other way round.
+        // PostgreSQL names such a zone in POSIX style, in which the sign is reversed.
         TimeZone { name: format!("<{text}>{}", offset_text(-seconds)), rules: Rules::Fixed(seconds, text) }
     }
 
-    /// A name of the database (in letters of any size), an offset in hours, or a POSIX rule. 22023 else.
+    /// A name in the database (in any case), an offset in hours, or a POSIX rule. The error is 22023.
     pub fn named(name: &str) -> EvalResult<TimeZone> {
         TimeZone::find(name).ok_or_else(|| {
             EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("time zone \"{name}\" not recognized"))
@@ -82,7 +82,7 @@ impl TimeZone {
     /// What `abbreviation` means in the zone `name`: the offset with which it was used last, or else first. If the
     /// database does not have the abbreviation, it stands for the zone itself.
     pub(super) fn of_abbreviation(name: &str, abbreviation: &str) -> Option<TimeZone> {
-        /// More than any zone has before its rules repeat without end.
+        /// Exceeds the number of transitions that any zone has before its rules become periodic.
         const TRANSITIONS_MAX: usize = 400;
         let zone = DATABASE.get(name).ok()?;
         let transitions = zone.following(jiff::Timestamp::MIN).take(TRANSITIONS_MAX);
@@ -102,7 +102,7 @@ impl TimeZone {
         }
     }
 
-    /// What `SET TIME ZONE` takes: a name, or a number of hours east of UTC.
+    /// Parses the argument of `SET TIME ZONE`: a name, or a number of hours east of UTC.
     pub fn from_setting(value: &str) -> EvalResult<TimeZone> {
         let invalid = || {
             EvalError::new(
@@ -180,7 +180,7 @@ impl TimeZone {
         }
     }
 
-    /// The local time of a timestamp of UTC; `None` where it is out of range.
+    /// The local time of a timestamp of UTC; `None` if it is out of range.
     pub(crate) fn to_local(&self, utc: i64) -> Option<i64> {
         if !super::is_finite_timestamp(utc) {
             return Some(utc);
@@ -219,7 +219,7 @@ pub(crate) fn offset_text(seconds: i32) -> String {
 
 /// A POSIX zone: `UTC+3`, `<+02>-02`, `CET-1CEST`. Offsets count westward. PostgreSQL allows any label, or none.
 fn posix(name: &str) -> Option<TimeZone> {
-    /// When daylight saving applies if the name does not say.
+    /// The daylight-saving rule for a name that gives none.
     const DEFAULT_RULE: &str = ",M3.2.0,M11.1.0";
     let name = name.to_ascii_uppercase();
     let (label, rest) = match name.strip_prefix('<') {
@@ -277,9 +277,9 @@ mod tests {
         assert_eq!(berlin.name(), "Europe/Berlin");
         assert_eq!(berlin.offset_at(at(2024, 7, 1, 0)), 7200);
         assert_eq!(berlin.offset_at(at(2024, 1, 1, 0)), 3600);
-        assert_eq!(berlin.offset_at(at(123_424, 7, 1, 0)), 7200, "rules go on for ever");
+        assert_eq!(berlin.offset_at(at(123_424, 7, 1, 0)), 7200, "rules repeat indefinitely");
         assert_eq!(berlin.offset_info_at(at(2024, 7, 1, 0)).abbreviation, "CEST");
-        // 2024-03-31 02:30 does not exist, 2024-10-27 02:30 is there twice.
+        // 2024-03-31 02:30 does not exist, and 2024-10-27 02:30 is ambiguous.
         assert_eq!(berlin.offset_of_local(at(2024, 3, 31, 2) + HOUR / 2), 3600);
         assert_eq!(berlin.offset_of_local(at(2024, 10, 27, 2) + HOUR / 2), 3600);
     }

@@ -75,7 +75,7 @@ impl Converter {
         }
     }
 
-    /// The length of the character that a byte announces.
+    /// The length of the character that begins with this byte.
     fn length(&self, lead: u8) -> usize {
         match (self.0.conversion(), lead) {
             (Conversion::None, _) => utf8_length(lead),
@@ -123,7 +123,7 @@ fn valid_utf8_prefix(bytes: &[u8]) -> &str {
     text.find('\0').map_or(text, |end| &text[..end])
 }
 
-/// The length of the character that a byte announces.
+/// The length of the character that begins with this byte.
 fn utf8_length(lead: u8) -> usize {
     match lead {
         0xc0..=0xdf => 2,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::subscript::{integer, position, positions};
 use crate::io::{ELEMENTS_MAX, check_dimensions, too_large};
+use crate::modules::hstore::Hstore;
 use crate::{ArrayValue, Datum, EvalError, EvalResult, SqlType, json};
 
 /// The lower and upper subscript in each dimension.
@@ -24,6 +25,9 @@ impl Datum {
     pub fn with_element(self, ty: SqlType, subscripts: &[Datum], value: Datum) -> EvalResult<Datum> {
         if ty.oid == SqlType::JSONB.oid {
             return json::assign(self, subscripts, value);
+        }
+        if let (SqlType::HSTORE, [key]) = (ty.base(), subscripts) {
+            return Hstore::assign(&self, key, &value);
         }
         let indexes = subscripts.iter().map(required).collect::<EvalResult<Vec<_>>>()?;
         let mut shared = array_or_empty(self, ty);

@@ -1,8 +1,7 @@
 //! Evaluation of bound expressions.
 //!
-//! An expression is walked for each row. Columns, parameters and constants are passed to functions by
-//! reference; what is computed on the way lives on the stack. Three-valued logic, short circuits and the
-//! strictness of functions are PostgreSQL's.
+//! The tree is interpreted for each row. Functions receive columns, parameters and constants by reference, and
+//! intermediate results stay on the stack. Three-valued logic, short-circuiting and strictness follow PostgreSQL.
 
 mod assign;
 mod subscript;
@@ -16,26 +15,26 @@ use crate::{
     ArrayValue, Datum, EvalContext, EvalError, EvalResult, Expr, FunctionId, Quantifier, SliceBounds, SqlType,
 };
 
-/// An operand: found in the row, the plan or the parameters, or just computed.
+/// An operand: borrowed from the row, the plan or the parameters, or computed.
 enum Operand<'a> {
-    Found(&'a Datum),
-    Made(Datum),
+    Borrowed(&'a Datum),
+    Owned(Datum),
 }
 
 impl Operand<'_> {
     #[inline]
     fn get(&self) -> &Datum {
         match self {
-            Operand::Found(datum) => datum,
-            Operand::Made(datum) => datum,
+            Operand::Borrowed(datum) => datum,
+            Operand::Owned(datum) => datum,
         }
     }
 
     #[inline]
     fn into_datum(self) -> Datum {
         match self {
-            Operand::Found(datum) => datum.clone(),
-            Operand::Made(datum) => datum,
+            Operand::Borrowed(datum) => datum.clone(),
+            Operand::Owned(datum) => datum,
         }
     }
 }
@@ -89,16 +88,16 @@ impl Expr {
 
     fn operand<'a>(&'a self, row: &'a [Datum], ctx: &'a EvalContext<'_>) -> EvalResult<Operand<'a>> {
         Ok(match self {
-            Expr::Const { value, .. } => Operand::Found(value),
-            Expr::Column { index, .. } => Operand::Found(&row[*index]),
-            Expr::Param { index, .. } => Operand::Found(param(*index, ctx)?),
-            Expr::Call { function, args, ty } => Operand::Made(call(*function, args, *ty, row, ctx)?),
+            Expr::Const { value, .. } => Operand::Borrowed(value),
+            Expr::Column { index, .. } => Operand::Borrowed(&row[*index]),
+            Expr::Param { index, .. } => Operand::Borrowed(param(*index, ctx)?),
+            Expr::Call { function, args, ty } => Operand::Owned(call(*function, args, *ty, row, ctx)?),
             Expr::Cast { arg, method, ty, explicit } => {
                 let value = arg.operand(row, ctx)?;
                 if value.get().is_null() {
-                    return Ok(Operand::Made(Datum::Null));
+                    return Ok(Operand::Owned(Datum::Null));
                 }
-                Operand::Made(functions::cast(value.into_datum(), arg.ty(), *ty, *method, *explicit, ctx)?)
+                Operand::Owned(functions::cast(value.into_datum(), arg.ty(), *ty, *method, *explicit, ctx)?)
             }
             Expr::Case { whens, otherwise, .. } => {
                 for (when, then) in whens {
@@ -108,14 +107,14 @@ impl Expr {
                 }
                 match otherwise {
                     Some(otherwise) => return otherwise.operand(row, ctx),
-                    None => Operand::Made(Datum::Null),
+                    None => Operand::Owned(Datum::Null),
                 }
             }
             Expr::Let { slot, value, body } => {
                 let mut params = ctx.params.to_vec();
                 params.resize(params.len().max(slot + 1), Datum::Null);
                 params[*slot] = value.eval(row, ctx)?;
-                Operand::Made(body.eval(row, &ctx.with_params(&params))?)
+                Operand::Owned(body.eval(row, &ctx.with_params(&params))?)
             }
             Expr::Coalesce { args, .. } => {
                 for arg in args {
@@ -124,25 +123,25 @@ impl Expr {
                         return Ok(value);
                     }
                 }
-                Operand::Made(Datum::Null)
+                Operand::Owned(Datum::Null)
             }
             Expr::NullIf { left, right, equals, .. } => {
                 let (left_value, right_value) = (left.operand(row, ctx)?, right.operand(row, ctx)?);
                 let equal = apply(*equals, [(left, &left_value), (right, &right_value)], ctx)?;
-                if truth(&equal)? == Some(true) { Operand::Made(Datum::Null) } else { left_value }
+                if truth(&equal)? == Some(true) { Operand::Owned(Datum::Null) } else { left_value }
             }
             Expr::Extreme { args, greatest, ty } => extreme(args, *greatest, *ty, row, ctx)?,
-            Expr::Array { elements, ty } => Operand::Made(array(elements, *ty, row, ctx)?),
-            Expr::Row { fields, .. } => Operand::Made(Datum::Record(eval_all(fields, row, ctx)?.into())),
+            Expr::Array { elements, ty } => Operand::Owned(array(elements, *ty, row, ctx)?),
+            Expr::Row { fields, .. } => Operand::Owned(Datum::Record(eval_all(fields, row, ctx)?.into())),
             Expr::Field { arg, index, .. } => match arg.operand(row, ctx)?.get() {
-                Datum::Record(fields) => Operand::Made(fields.get(*index).cloned().unwrap_or_default()),
-                _ => Operand::Made(Datum::Null),
+                Datum::Record(fields) => Operand::Owned(fields.get(*index).cloned().unwrap_or_default()),
+                _ => Operand::Owned(Datum::Null),
             },
             Expr::Subscript { array, indexes, .. } => {
-                Operand::Made(subscript::element(array.operand(row, ctx)?.get(), &eval_all(indexes, row, ctx)?))
+                Operand::Owned(subscript::element(array.operand(row, ctx)?.get(), &eval_all(indexes, row, ctx)?))
             }
             Expr::Slice { array, bounds, .. } => {
-                Operand::Made(subscript::slice(array.operand(row, ctx)?.get(), &eval_bounds(bounds, row, ctx)?))
+                Operand::Owned(subscript::slice(array.operand(row, ctx)?.get(), &eval_bounds(bounds, row, ctx)?))
             }
             Expr::Collate { arg, .. } => arg.operand(row, ctx)?,
             Expr::CheckDomain { arg, domain, each_element } => {
@@ -152,7 +151,7 @@ impl Expr {
             }
             Expr::Routine { routine, .. } => return Err(routine_refused(routine)),
             Expr::SetElement { .. } | Expr::SetSlice { .. } | Expr::SetField { .. } => {
-                Operand::Made(assignment(self, row, ctx)?)
+                Operand::Owned(assignment(self, row, ctx)?)
             }
             Expr::And(_)
             | Expr::Or(_)
@@ -161,7 +160,7 @@ impl Expr {
             | Expr::IsBool { .. }
             | Expr::IsDistinct { .. }
             | Expr::AnyAll { .. }
-            | Expr::InList { .. } => Operand::Made(self.eval_bool(row, ctx)?.map_or(Datum::Null, Datum::Bool)),
+            | Expr::InList { .. } => Operand::Owned(self.eval_bool(row, ctx)?.map_or(Datum::Null, Datum::Bool)),
         })
     }
 }
@@ -196,7 +195,7 @@ fn call(function: FunctionId, args: &[Expr], ty: SqlType, row: &[Datum], ctx: &E
         let refs: SmallVec<[&Datum; 4]> = values.iter().map(Operand::get).collect();
         return functions::call_environment(function, &info, &refs);
     };
-    // The usual numbers of arguments need no list.
+    // The common argument counts avoid building a list.
     match args {
         [] => (native.run)(&info, &[]),
         [a] => {
@@ -245,7 +244,7 @@ fn is_distinct(
     }
 }
 
-/// NULL if nothing decides and there was a NULL.
+/// NULL if no result is decisive and one of them is NULL.
 fn quantified(
     mut results: impl Iterator<Item = EvalResult<Option<bool>>>,
     quantifier: Quantifier,
@@ -316,7 +315,7 @@ fn in_list(
     quantified(results, Quantifier::Any)
 }
 
-/// NULLs are passed over; of equal values the first stays.
+/// NULLs are ignored. Among equal values, the first is kept.
 fn extreme<'a>(
     args: &'a [Expr],
     greatest: bool,
@@ -338,10 +337,10 @@ fn extreme<'a>(
             best = Some(value);
         }
     }
-    Ok(best.unwrap_or(Operand::Made(Datum::Null)))
+    Ok(best.unwrap_or(Operand::Owned(Datum::Null)))
 }
 
-/// Elements of the array's own type are its inner dimensions.
+/// Elements that are arrays themselves become inner dimensions.
 fn array(elements: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
     let values = eval_all(elements, row, ctx)?;
     let element = ty.element().unwrap_or(SqlType::TEXT);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::modules::hstore::Hstore;
 use crate::{ArrayValue, Datum, json};
 
 /// `None` for NULL.
@@ -22,6 +23,9 @@ pub(super) fn element(container: &Datum, subscripts: &[Datum]) -> Datum {
             indexes.and_then(|indexes| position(array, &indexes)).map(|offset| array.elements[offset].clone())
         }
         Datum::Jsonb(document) => json::subscript(document, subscripts),
+        Datum::Custom(_) if let [Datum::Text(key)] = subscripts => {
+            container.downcast::<Hstore>().and_then(|map| map.get(key).cloned())
+        }
         _ => None,
     };
     found.unwrap_or_default()

@@ -1,4 +1,4 @@
-//! Arrays: their shape, their elements, putting them together and taking them apart.
+//! Array functions and operators.
 
 use std::sync::Arc;
 
@@ -160,7 +160,7 @@ fn extend(call: &Call<'_>, array: Option<&ArrayValue>, value: &Datum, in_front: 
     Ok(with_lower(element, all, lower))
 }
 
-/// Arrays of one shape follow each other; an array of one dimension less is an element of the other.
+/// Arrays of the same dimensionality are concatenated. An array of one dimension less becomes an element of the other.
 fn concatenate(a: &Datum, b: &Datum) -> EvalResult<Datum> {
     let (a, b) = match (a, b) {
         (Datum::Array(a), Datum::Array(b)) => (a, b),
@@ -281,7 +281,7 @@ const TEXT: Table = &[
     }),
 ];
 
-/// NULLs are left out unless a text stands for them.
+/// NULLs are skipped unless a replacement text is given.
 fn joined(call: &Call<'_>, array: &ArrayValue, separator: &str, null: Option<&str>) -> EvalResult<String> {
     let mut out = String::new();
     let mut first = true;
@@ -298,7 +298,7 @@ fn joined(call: &Call<'_>, array: &ArrayValue, separator: &str, null: Option<&st
     Ok(out)
 }
 
-/// Before so many pieces are made.
+/// Checked before the elements are allocated.
 fn check_pieces(text: Option<&str>, separator: Option<&str>) -> EvalResult<()> {
     let text = text.unwrap_or_default();
     let pieces = match separator {
@@ -320,7 +320,7 @@ pub(crate) fn split(text: &str, separator: Option<&str>, null: Option<&str>) -> 
     }
 }
 
-/// Puts arrays of one shape together into one with a dimension more.
+/// Combines arrays of equal shape into an array with one more dimension.
 pub fn nest_arrays(element: SqlType, values: Vec<Datum>) -> EvalResult<Datum> {
     let mismatch = || {
         EvalError::new(

@@ -1,4 +1,4 @@
-//! Booleans, and what asks of NULLs.
+//! Boolean functions, and those that count NULLs.
 
 use crate::native::{Table, scalar};
 use crate::{Datum, EvalResult};

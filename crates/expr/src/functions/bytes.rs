@@ -159,7 +159,7 @@ fn decode_escape(text: &str) -> EvalResult<Vec<u8>> {
 
 const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/// Lines of 76 characters, as RFC 2045 has them.
+/// Lines have 76 characters, as in RFC 2045.
 fn encode_base64(out: &mut String, bytes: &[u8]) {
     for (at, group) in bytes.chunks(3).enumerate() {
         let bits = group.iter().fold(0_u32, |bits, byte| bits << 8 | u32::from(*byte)) << (8 * (3 - group.len()));

@@ -1,4 +1,4 @@
-//! Conversions between types, and of values to the modifier of their type.
+//! Casts between built-in types, and the application of type modifiers.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::numeric::out_of_range;
 use crate::resolve::{Coercion, Resolver};
 use crate::{ArrayValue, BuiltIn, CastMethod, Datum, EvalContext, EvalError, EvalResult, Jsonb, Numeric, SqlType};
 
-/// Converts a value of type `from` to `to`, then brings it to the modifier of `to`.
+/// Converts a value of type `from` to `to`, then applies the modifier of `to`.
 pub(crate) fn cast(
     value: Datum,
     from: SqlType,
@@ -34,8 +34,8 @@ pub(crate) fn cast(
     if to.typmod < 0 { Ok(converted) } else { apply_typmod(converted, to, explicit) }
 }
 
-/// Brings a value to the length, precision or scale that its type declares. What is too long is cut when
-/// `explicit`, else an error.
+/// Applies the length, precision or scale of a type. A value that is too long is truncated if `explicit`, and is
+/// otherwise an error.
 pub fn apply_typmod(value: Datum, ty: SqlType, explicit: bool) -> EvalResult<Datum> {
     if ty.typmod < 0 {
         return Ok(value);
@@ -88,7 +88,8 @@ fn module_cast(from: SqlType, to: SqlType) -> Option<&'static super::FunctionEnt
     if from.capabilities().in_version_3 && to.capabilities().in_version_3 {
         return None;
     }
-    super::by_id(casts::find(from.oid, to.oid)?.function?)
+    // The cast of a type to itself only applies a modifier.
+    super::by_id(casts::find(from.oid, to.oid).filter(|_| from.oid != to.oid)?.function?)
 }
 
 /// A conversion function takes the value, and optionally the modifier and whether the cast is explicit.
@@ -106,8 +107,8 @@ fn call_cast(
 
 fn through_text(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
     let text = value.text_form(from, ctx);
-    // The modifier is applied afterwards, as an explicit cast does it; but the fields of an interval say what a number
-    // without a unit is: interval '5' minute.
+    // The modifier is applied afterwards, as for an explicit cast. An interval needs it during input, because it gives
+    // a bare number its unit: interval '5' minute.
     let is_interval = to.base() == SqlType::INTERVAL;
     Datum::parse(&text, if is_interval { to } else { to.base() }, ctx)
 }
@@ -149,7 +150,7 @@ fn float_of(value: &Datum) -> Option<f64> {
     }
 }
 
-/// A double to an integer type: to the nearest, even on ties.
+/// Rounds a double to an integer type, with ties to even.
 fn rounded(value: f64, low: f64, high: f64, name: &str) -> EvalResult<i64> {
     let nearest = value.round_ties_even();
     // `high` itself is one above the largest.
@@ -163,7 +164,7 @@ fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> E
     use SqlType as T;
     let target = to.base();
     if from.base() == target {
-        // The entry that applies a modifier: done by the caller.
+        // A cast to the same type only applies a modifier, which the caller does.
         return Ok(value);
     }
     if let Datum::Jsonb(document) = &value {
@@ -231,7 +232,7 @@ fn convert(value: Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -> E
         T::CHAR => to_char_type(&value)?.ok_or_else(|| no_such_cast(from, to))?,
         T::NAME => Datum::parse(trimmed(&value, from), T::NAME, ctx)?,
         T::REGCLASS if matches!(value, Datum::Text(_)) => Datum::parse(trimmed(&value, from), T::REGCLASS, ctx)?,
-        T::TEXT | T::VARCHAR | T::BPCHAR => match &value {
+        T::TEXT | T::VARCHAR | T::BPCHAR | T::CITEXT => match &value {
             Datum::Bool(v) => Datum::text(if *v { "true" } else { "false" }),
             Datum::Text(text) if from.oid == T::BPCHAR.oid => match text.trim_end_matches(' ') {
                 trimmed if trimmed.len() == text.len() => Datum::Text(text.clone()),
@@ -306,7 +307,7 @@ fn to_timetz(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>) -
         }
         Datum::TimestampTz(_) => Datum::Null,
         Datum::Time(v) => {
-            // The zone's offset is that of this time today.
+            // Uses the offset that the zone has at this time today.
             let today = local(ctx.transaction_time, ctx)?.div_euclid(DAY) * DAY;
             Datum::TimeTz(*v, -zone.offset_of_local(today + v))
         }

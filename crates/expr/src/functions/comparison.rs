@@ -1,4 +1,4 @@
-//! `=`, `<>`, `<`, `<=`, `>`, `>=` and the three-way comparison of each type, larger and smaller.
+//! The comparison operators, three-way comparisons and larger/smaller functions of the basic types.
 
 use std::cmp::Ordering;
 
@@ -28,7 +28,7 @@ macro_rules! six_generic {
     };
 }
 
-/// Date against timestamp, without going out of range: a date beyond all timestamps is still ordered.
+/// Compares a date with a timestamp, also if the date is beyond the range of timestamps.
 fn date_timestamp(date: Date, timestamp: i64) -> Ordering {
     crate::datetime::compare_date_timestamp(date.0, timestamp)
 }
@@ -40,7 +40,7 @@ fn timestamp_timestamptz(local: i64, utc: i64, zone: &TimeZone) -> Ordering {
 fn date_timestamptz(date: Date, utc: i64, zone: &TimeZone) -> Ordering {
     match crate::datetime::arithmetic::date_to_timestamp(date.0) {
         Ok(local) => timestamp_timestamptz(local, utc, zone),
-        // Beyond all timestamps but one.
+        // The date is greater than every timestamp but infinity.
         Err(_) if utc == i64::MAX => Ordering::Less,
         Err(_) => Ordering::Greater,
     }
@@ -130,7 +130,7 @@ fn bytes(a: &str, b: &str) -> Ordering {
     a.as_bytes().cmp(b.as_bytes())
 }
 
-/// An integer that an xid is compared with has no sign.
+/// An integer is compared with an xid as unsigned.
 fn xid_bits(value: &Datum) -> Option<u32> {
     match value {
         Datum::Oid(xid) => Some(*xid),
@@ -169,7 +169,7 @@ const PATTERN_ORDER: Table = &[
     scalar!("bpchar_pattern_ge", |a: &str, b: &str| compare_bpchar(a, b).is_ge()),
 ];
 
-/// -1, 0, 1: what indexes compare by.
+/// The three-way comparisons, which return -1, 0 or 1.
 const THREE_WAY: Table = &[
     scalar!("btint2cmp", |a: i16, b: i16| a.cmp(&b) as i32),
     scalar!("btint4cmp", |a: i32, b: i32| a.cmp(&b) as i32),

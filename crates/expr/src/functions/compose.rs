@@ -1,4 +1,4 @@
-//! Text put together from other values: `||`, concat, format, quoting.
+//! Functions that build text from other values: `||`, concat, format and quoting.
 
 use super::Call;
 use super::text::check_length;
@@ -60,7 +60,7 @@ fn concat_ws(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     Ok(Datum::text(out))
 }
 
-/// `value::text`, which says true and false in full.
+/// `value::text`, which spells out true and false.
 fn as_text(call: &Call<'_>, at: usize, value: &Datum) -> String {
     match value {
         Datum::Bool(value) => value.to_string(),
@@ -75,7 +75,7 @@ pub(super) fn quote_literal(text: &str) -> String {
     format!("{prefix}'{inner}'")
 }
 
-/// The place of a directive: `%[position$][-][width]type`.
+/// One directive: `%[position$][-][width]type`.
 struct Directive {
     position: Option<usize>,
     left: bool,
@@ -97,7 +97,7 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     let Some((Datum::Text(template), _)) = args.split_first() else { return Ok(Datum::Null) };
     let mut out = String::new();
     let mut rest = &**template;
-    // The next argument that is taken without a number.
+    // The argument for the next directive without a position.
     let mut next = 1;
     while let Some(at) = rest.find('%') {
         out.push_str(&rest[..at]);
@@ -157,7 +157,7 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     Ok(Datum::text(out))
 }
 
-/// Behind the `%`.
+/// Parses the text after the `%`.
 fn directive(text: &str) -> EvalResult<(Directive, &str)> {
     let unterminated = || {
         EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "unterminated format() type specifier")

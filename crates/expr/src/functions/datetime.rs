@@ -111,7 +111,7 @@ const TIMESTAMPS: Table = &[
     scalar!("float8_timestamptz", |seconds: f64| from_unix(seconds).map(TimestampTz)),
 ];
 
-/// Both kinds of timestamps, where only the number matters.
+/// The microseconds of a timestamp with or without time zone.
 fn moment(value: &Datum) -> EvalResult<i64> {
     match value {
         Datum::Timestamp(t) | Datum::TimestampTz(t) => Ok(*t),
@@ -143,7 +143,7 @@ fn from_unix(seconds: f64) -> EvalResult<i64> {
     check_timestamp(micros as i64).ok_or_else(out_of_range)
 }
 
-/// A zone of `AT TIME ZONE`: an abbreviation comes before a name.
+/// Resolves the zone of `AT TIME ZONE`. An abbreviation takes precedence over a name.
 fn zone(name: &str) -> EvalResult<TimeZone> {
     match Abbreviation::find(&name.to_ascii_lowercase()) {
         Some(abbreviation) => Ok(abbreviation.zone()),
@@ -164,7 +164,7 @@ fn interval_zone(i: &Interval, ctx: &EvalContext<'_>) -> EvalResult<TimeZone> {
     Ok(TimeZone::fixed((i.micros / SECOND) as i32))
 }
 
-/// An infinite moment is the same everywhere: the zone is not even looked at.
+/// An infinite timestamp is returned unchanged, without resolving the zone.
 fn into_zone(t: i64, zone: impl Fn() -> EvalResult<TimeZone>) -> EvalResult<Timestamp> {
     if !is_finite_timestamp(t) {
         return Ok(Timestamp(t));
@@ -245,7 +245,7 @@ fn shown_date(year: i32, month: i32, day: i32) -> String {
     format!("{year}-{month:02}-{day:02}")
 }
 
-/// The days of a date that there is, within what Julian days can count; `shown` is what messages call it.
+/// The day number of a valid date within the range of Julian days. `shown` is the date as error messages print it.
 fn date_days(year: i32, month: i32, day: i32, shown: impl Fn() -> String) -> EvalResult<i64> {
     let wrong = |what: &str| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("{what}: {}", shown()));
     let civil = if year == 0 || year == i32::MIN { None } else { civil_date(year, month, day) };
@@ -334,8 +334,8 @@ fn zone_or_offset(name: &str) -> EvalResult<TimeZone> {
     }
 }
 
-/// Whether two periods have a moment in common; each may be given with its ends exchanged, and a period
-/// of no length is the moment itself. NULL ends are unknown.
+/// Whether two periods overlap. The endpoints of each may be in either order, a period of length zero is an instant,
+/// and a NULL endpoint is unknown.
 fn overlaps<T: Copy>(ends: [Option<T>; 4], order: impl Fn(T, T) -> std::cmp::Ordering) -> Option<bool> {
     let period = |a: Option<T>, b: Option<T>| match (a, b) {
         (None, None) => None,
@@ -351,7 +351,7 @@ fn overlaps<T: Copy>(ends: [Option<T>; 4], order: impl Fn(T, T) -> std::cmp::Ord
             (Some(_), Some(_)) => Some(true),
             _ => None,
         },
-        // The later start must lie before the end of the other period.
+        // The later start must precede the end of the other period.
         order if order.is_gt() => match before(first.0, second.1) {
             Some(true) => Some(true),
             Some(false) if first.1.is_some() => Some(false),

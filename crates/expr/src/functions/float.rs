@@ -1,4 +1,4 @@
-//! Floating point: arithmetic that reports overflow, and the functions of mathematics.
+//! Floating-point arithmetic with overflow checks, and mathematical functions.
 
 use crate::native::{Table, scalar};
 use crate::numeric::division_by_zero;

@@ -1,6 +1,7 @@
-//! Checksums of text and bytes, random bytes.
+//! Cryptographic digests, HMAC and random bytes.
 
 use md5::Md5;
+use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use crate::native::{Table, scalar};
@@ -30,6 +31,7 @@ fn bytes_of(data: &Datum) -> &[u8] {
 #[derive(Clone, Copy)]
 enum Algorithm {
     Md5,
+    Sha1,
     Sha224,
     Sha256,
     Sha384,
@@ -43,9 +45,7 @@ fn algorithm(name: &str) -> EvalResult<Algorithm> {
         "sha256" => Algorithm::Sha256,
         "sha384" => Algorithm::Sha384,
         "sha512" => Algorithm::Sha512,
-        "sha1" => {
-            return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, "hash algorithm \"sha1\" is not supported"));
-        }
+        "sha1" => Algorithm::Sha1,
         _ => {
             return Err(EvalError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
@@ -56,13 +56,14 @@ fn algorithm(name: &str) -> EvalResult<Algorithm> {
 }
 
 impl Algorithm {
-    /// Of all parts, one after the other.
+    /// The digest of the concatenated parts.
     fn hash(self, parts: &[&[u8]]) -> Vec<u8> {
         fn of<D: Digest>(parts: &[&[u8]]) -> Vec<u8> {
             parts.iter().fold(D::new(), |hash, part| hash.chain_update(part)).finalize().to_vec()
         }
         match self {
             Algorithm::Md5 => of::<Md5>(parts),
+            Algorithm::Sha1 => of::<Sha1>(parts),
             Algorithm::Sha224 => of::<Sha224>(parts),
             Algorithm::Sha256 => of::<Sha256>(parts),
             Algorithm::Sha384 => of::<Sha384>(parts),
@@ -80,7 +81,7 @@ impl Algorithm {
     }
 }
 
-fn random_bytes(count: i32, ctx: &EvalContext<'_>) -> EvalResult<Vec<u8>> {
+pub(super) fn random_bytes(count: i32, ctx: &EvalContext<'_>) -> EvalResult<Vec<u8>> {
     if !(1..=1024).contains(&count) {
         return Err(EvalError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, "Length not in range"));
     }
@@ -107,7 +108,6 @@ mod tests {
         let md5 = algorithm("MD5").unwrap();
         assert_eq!(hex(&md5.hash(&[b"a", b"bc"])), "900150983cd24fb0d6963f7d28e17f72");
         assert_eq!(hex(&md5.hmac(b"abc", b"key")), "d2fe98063f876b03193afb49b4979591");
-        assert_eq!(algorithm("sha1").err().map(|error| error.0.state.as_str().to_owned()).as_deref(), Some("0A000"));
         assert!(algorithm("nothing").is_err());
     }
 }

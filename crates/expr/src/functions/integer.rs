@@ -1,4 +1,4 @@
-//! Arithmetic and bits of smallint, integer and bigint.
+//! Arithmetic and bitwise operators of smallint, integer and bigint.
 
 use crate::native::{Table, scalar};
 use crate::numeric::{division_by_zero, out_of_range};
@@ -39,7 +39,7 @@ macro_rules! arithmetic {
     };
 }
 
-/// What one type has alone.
+/// The functions whose operands are all of one type.
 macro_rules! single {
     ($prefix:literal, $t:ty, $wide:ty) => {
         &[
@@ -59,7 +59,7 @@ macro_rules! single {
             scalar!(concat!($prefix, "or"), |a: $t, b: $t| a | b),
             scalar!(concat!($prefix, "xor"), |a: $t, b: $t| a ^ b),
             scalar!(concat!($prefix, "not"), |a: $t| !a),
-            // Shifts by more than the register's width count from its start again, as the processor does.
+            // The shift count wraps at the register's width, as in PostgreSQL on common processors.
             scalar!(concat!($prefix, "shl"), |a: $t, by: i32| <$wide>::from(a).wrapping_shl(by as u32) as $t),
             scalar!(concat!($prefix, "shr"), |a: $t, by: i32| <$wide>::from(a).wrapping_shr(by as u32) as $t),
         ]

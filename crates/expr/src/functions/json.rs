@@ -1,4 +1,4 @@
-//! json and jsonb: taking documents apart.
+//! Functions and operators that extract from json and jsonb.
 
 use crate::cancel::Progress;
 use crate::json::{Jsonb, Node, NodeKind, array_index, node_at, parse, value_at};

@@ -1,4 +1,4 @@
-//! Documents made of values: to_json, row_to_json, json_build_object and their kin.
+//! Functions that build JSON from SQL values: to_json, row_to_json, json_build_object and their relatives.
 
 use std::sync::Arc;
 
@@ -52,17 +52,25 @@ fn scalar_text(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> (Form, Stri
     }
 }
 
+/// The JSON text of a value whose type has a cast to json, as hstore does.
+fn cast_to_json(value: &Datum, ctx: &EvalContext<'_>) -> Option<String> {
+    let from = value.natural_type();
+    let method = crate::casts::find(from.oid, SqlType::JSON.oid)?.method;
+    Some(super::cast(value.clone(), from, SqlType::JSON, method, true, ctx).ok()?.text_form(SqlType::JSON, ctx))
+}
+
 /// Appends a value as JSON text, without blanks.
 pub(crate) fn write_json(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) {
     write_json_lines(out, value, ty, ctx, false);
 }
 
-/// `lines`: the elements of the outermost array or record stand on lines of their own.
+/// With `lines`, each element of the outermost array or record gets its own line.
 fn write_json_lines(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalContext<'_>, lines: bool) {
     let separator = if lines { ",\n " } else { "," };
     match value {
         Datum::Null => out.push_str("null"),
         Datum::Text(text) if ty.oid == SqlType::JSON.oid => out.push_str(text),
+        Datum::Custom(_) if let Some(json) = cast_to_json(value, ctx) => out.push_str(&json),
         Datum::Jsonb(document) => out.push_str(&document.to_string()),
         Datum::Array(array) => write_dimension(out, array, 0, &mut array.elements.iter(), ctx, separator),
         Datum::Record(fields) => {
@@ -117,7 +125,7 @@ fn lines_of(call: &Call<'_>, value: &Datum, pretty: bool) -> String {
     out
 }
 
-/// A value as a document.
+/// Converts a SQL value to jsonb.
 pub(crate) fn jsonb_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Jsonb> {
     Ok(match value {
         Datum::Null => Jsonb::Null,
@@ -127,6 +135,7 @@ pub(crate) fn jsonb_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> Eva
         Datum::Int8(v) if ty == SqlType::INT8 => Jsonb::Number(Numeric::from(*v)),
         Datum::Numeric(v) if v.is_finite() => Jsonb::Number(v.clone()),
         Datum::Text(text) if ty.oid == SqlType::JSON.oid => Jsonb::from_node(&parse(text)?)?,
+        Datum::Custom(_) if let Some(json) = cast_to_json(value, ctx) => Jsonb::parse(&json)?,
         Datum::Jsonb(document) => (**document).clone(),
         Datum::Array(array) => dimension_of(array, 0, &mut array.elements.iter(), ctx)?,
         Datum::Record(fields) => {
@@ -175,7 +184,7 @@ fn build_array(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Jsonb> {
     Ok(Jsonb::Array(args.iter().enumerate().map(element).collect::<EvalResult<_>>()?))
 }
 
-/// A key from a value: a scalar's text.
+/// Converts a scalar to an object key.
 pub(crate) fn key_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<String> {
     match value {
         Datum::Array(_) | Datum::Record(_) | Datum::Jsonb(_) => Err(not_a_key()),

@@ -1,4 +1,4 @@
-//! jsonb documents changed: joined, with parts set, inserted, deleted.
+//! Functions that modify jsonb: concatenation, and setting, inserting and deleting at a path.
 
 use crate::json::{Jsonb, Node, NodeKind, array_index, escape_into, parse, write_pretty};
 use crate::native::{Table, scalar};
@@ -99,7 +99,7 @@ fn is_empty(json: &Jsonb) -> bool {
         || matches!(json, Jsonb::Object(pairs) if pairs.is_empty())
 }
 
-/// Objects are merged, everything else makes an array.
+/// Two objects are merged. Any other operands are concatenated into an array.
 fn concatenate(a: &Jsonb, b: &Jsonb) -> EvalResult<Jsonb> {
     Ok(match (a, b) {
         (Jsonb::Object(a), Jsonb::Object(b)) => Jsonb::object(a.iter().chain(b).cloned().collect()),
@@ -136,21 +136,21 @@ fn delete_path(json: &Jsonb, path: &ArrayValue) -> EvalResult<Jsonb> {
 fn set(json: &Jsonb, path: &ArrayValue, new: &Jsonb, create: bool) -> EvalResult<Jsonb> {
     one_dimension(path)?;
     no_scalar(json, "cannot set path in scalar")?;
-    // Without permission to create, an empty document cannot change.
+    // Without `create_if_missing`, an empty document stays unchanged.
     if is_empty(json) && !create {
         return Ok(json.clone());
     }
     change_at(json, path, &Change::Set { new, create })
 }
 
-/// What is done at the end of a path.
+/// The change to apply at the end of a path.
 enum Change<'a> {
     Set { new: &'a Jsonb, create: bool },
     Insert { new: &'a Jsonb, after: bool },
     Delete,
 }
 
-/// A path that leads nowhere changes nothing.
+/// A path that does not exist changes nothing.
 fn change_at(json: &Jsonb, path: &ArrayValue, change: &Change<'_>) -> EvalResult<Jsonb> {
     change_level(json, &path.elements, 1, change)
 }
@@ -196,7 +196,7 @@ fn change_level(json: &Jsonb, path: &[Datum], position: usize, change: &Change<'
     }
 }
 
-/// Positions before the first or behind the last element are those ends, where something is to be added.
+/// When adding an element, an index beyond either end of the array means that end.
 fn change_element(
     elements: &[Jsonb],
     index: i64,

@@ -1,26 +1,28 @@
-//! Functions: the table of `pg_proc` and the code behind it.
+//! The built-in scalar functions of the basic types, one topic per file.
 //!
-//! The table (data/functions.tsv) has every function, aggregate and window function of PostgreSQL 15's
-//! `pg_catalog`, so that names resolve as they do there; data/extension_functions.tsv has those of the extensions whose
-//! functions are partly built in, data/own_functions.tsv what PostgreSQL does not have. What each scalar function
-//! does is a Rust function in the files of this folder, one topic each, found by the name of PostgreSQL's internal
-//! function (`prosrc`): several entries share one. A function that is not native here is asked of the session's
-//! [`Environment`](crate::Environment); what neither knows is 0A000.
+//! An implementation is registered under the name of PostgreSQL's internal function (`prosrc`), which several rows of
+//! `pg_proc` can share. A function without one is passed to the session's [`Environment`](crate::Environment), and
+//! fails with 0A000 if that does not know it either.
 
+mod acl;
 mod array;
 mod boolean;
 mod bytes;
 mod cast;
+mod citext;
 mod comparison;
 mod compose;
+mod crypto;
 mod datetime;
 mod float;
 mod formatting;
 mod hash;
+mod hash_index;
 mod integer;
 mod json;
 mod json_build;
 mod json_change;
+mod json_record;
 mod numeric;
 mod pattern;
 mod registry;
@@ -28,6 +30,7 @@ mod regular;
 mod send;
 mod session;
 mod text;
+mod unicode;
 mod uuid;
 mod variadic;
 
@@ -66,4 +69,12 @@ static TABLES: &[&[crate::native::Table]] = &[
     hash::FUNCTIONS,
     uuid::FUNCTIONS,
     variadic::FUNCTIONS,
+    citext::FUNCTIONS,
+    crypto::FUNCTIONS,
+    hash_index::FUNCTIONS,
+    json_record::FUNCTIONS,
+    unicode::FUNCTIONS,
 ];
+
+pub(crate) const SET_TABLES: [crate::native::SetTable; 3] =
+    [acl::SET_FUNCTIONS, citext::SET_FUNCTIONS, json_record::SET_FUNCTIONS];

@@ -70,7 +70,7 @@ fn width_bucket(a: &Numeric, low: &Numeric, high: &Numeric, count: i32) -> EvalR
     share.div_trunc(&high.sub(low)?)?.to_i32().map(|bucket| bucket.min(count - 1) + 1)
 }
 
-/// As `pg_size_pretty`: 1024 bytes are a kB, shown from ten of them on.
+/// `pg_size_pretty`: a kB is 1024 bytes, and each unit is used from ten of them on.
 pub(super) fn size_pretty(bytes: i128) -> String {
     let half_up = |value: i128, unit: i128| {
         let doubled = value.unsigned_abs() * 2 / unit.unsigned_abs();
@@ -92,7 +92,7 @@ pub(super) fn size_pretty(bytes: i128) -> String {
     format!("{bytes} bytes")
 }
 
-/// What does not fit 128 bits is shown in the largest unit.
+/// A value beyond 128 bits is shown in the largest unit.
 fn large_size_pretty(bytes: &Numeric) -> EvalResult<String> {
     let doubled = bytes.div_trunc(&Numeric::from(1_i64 << 49))?;
     let rounded = doubled.add(&Numeric::from(doubled.signum()))?.div_trunc(&Numeric::from(2_i32))?;

@@ -40,8 +40,8 @@ fn ilike(call: &Call<'_>, text: &str, pattern: &str) -> EvalResult<bool> {
     text_like(call, &lower(text), &lower(pattern))
 }
 
-/// `%` any text, `_` any character, `\` takes the next one as it is. A mismatch goes back to the last `%`
-/// and lets it take one character more: no earlier one can help.
+/// `%` matches any text, `_` any character, and `\` escapes the next one. On a mismatch, only the last `%` needs to
+/// backtrack.
 fn like(ctx: &EvalContext<'_>, text: &[u8], pattern: &[u8], utf8: bool) -> EvalResult<bool> {
     let width = |at: usize| match text[at] {
         0xc0..=0xdf if utf8 => 2,
@@ -153,7 +153,7 @@ pub(super) fn similar(pattern: &str, escape: &str) -> EvalResult<String> {
         if after_escape {
             if c == '"' && depth == 0 {
                 match quotes {
-                    // The first part takes as little as it can, the middle what it must.
+                    // The first part is non-greedy, so that the middle part takes priority.
                     0 => out.push_str("){1,1}?("),
                     1 => out.push_str("){1,1}(?:"),
                     _ => {
@@ -165,7 +165,7 @@ pub(super) fn similar(pattern: &str, escape: &str) -> EvalResult<String> {
                 }
                 quotes += 1;
             } else {
-                // Escapes of the other syntax (\\d) may be used too.
+                // Regular expression escapes such as \\d are allowed too.
                 out.push('\\');
                 out.push(c);
             }

@@ -6,20 +6,20 @@ use crate::modules::MODULES;
 use crate::native::{Call, ScalarFn};
 use crate::{Datum, EvalResult, FunctionId};
 
-/// The code behind an entry of the function table.
+/// The implementation of a built-in function.
 #[derive(Clone, Copy)]
 pub struct Native {
     pub run: ScalarFn,
     pub strict: bool,
 }
 
-/// By OID, for those that are native.
+/// The implementations, indexed by OID.
 static NATIVE: LazyLock<Vec<Option<Native>>> = LazyLock::new(|| {
     let mut by_source = crate::table::StaticMap::default();
     let tables = super::TABLES.iter().copied().chain(MODULES.iter().map(|module| module.functions));
     for (source, run) in tables.flatten().copied().flatten() {
         let earlier = by_source.insert(*source, *run);
-        assert!(earlier.is_none(), "the function {source} is there twice");
+        assert!(earlier.is_none(), "the function {source} is registered twice");
     }
     let entries = super::all();
     let most = entries.iter().map(|entry| entry.id.0).max().unwrap_or(0);
@@ -32,7 +32,7 @@ static NATIVE: LazyLock<Vec<Option<Native>>> = LazyLock::new(|| {
     by_id
 });
 
-/// The code of a function, if it is in this crate.
+/// The implementation of a function, if it is in this crate.
 pub fn native(function: FunctionId) -> Option<&'static Native> {
     NATIVE.get(function.0 as usize)?.as_ref()
 }

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use crate::io::{ELEMENTS_MAX, char_count, char_end, too_large};
-use crate::native::{Call, Table, Take, scalar};
+use crate::native::{Call, FromDatum, Table, scalar};
 use crate::regular::{Captures, Matcher, Options, Regex, Span};
 use crate::{Datum, EvalError, EvalResult, SqlType};
 
@@ -54,8 +54,8 @@ const SEARCHES: Table = &[
     }),
 ];
 
-fn argument<'a, T: Take<'a>>(args: &[&'a Datum], at: usize, default: T) -> EvalResult<T> {
-    args.get(at).map_or(Ok(default), |arg| T::take(arg))
+fn argument<'a, T: FromDatum<'a>>(args: &[&'a Datum], at: usize, default: T) -> EvalResult<T> {
+    args.get(at).map_or(Ok(default), |arg| T::from_datum(arg))
 }
 
 /// An integer argument that must be at least `least`, which is also its default.

@@ -28,6 +28,21 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     ("json_send", send),
     ("jsonb_send", send),
     ("array_send", send),
+    ("record_send", send),
+    ("enum_send", send),
+    ("range_send", send),
+    ("multirange_send", send),
+    ("bit_send", send),
+    ("varbit_send", send),
+    ("cash_send", send),
+    ("inet_send", send),
+    ("cidr_send", send),
+    ("macaddr_send", send),
+    ("macaddr8_send", send),
+    ("tsvectorsend", send),
+    ("tsquerysend", send),
+    ("jsonpath_send", send),
+    ("hstore_send", send),
 ]];
 
 fn send(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {

@@ -1,4 +1,4 @@
-//! The statement's time, and what is asked of the session.
+//! Functions of the statement's time, of types and names, and of the session.
 
 use crate::encoding::Encoding;
 use crate::native::{Table, TimestampTz, scalar};
@@ -11,6 +11,12 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("clock_timestamp", |call; | TimestampTz(call.ctx.environment.clock_time(call.ctx))),
     scalar!("drandom", |call; | (call.ctx.environment.random_u64()? >> 11) as f64 / (1_u64 << 53) as f64),
     ("pg_typeof", |call, _| Ok(Datum::Oid(call.arg_type(0).oid.0))),
+    ("pg_collation_for", |call, _| collation_for(call)),
+    scalar!("oidvectortypes", |call; oids: &crate::ArrayValue| {
+        let name = |oid: &Datum| format_type(call, &[oid]).text_form(SqlType::TEXT, call.ctx);
+        oids.elements.iter().map(name).collect::<Vec<_>>().join(", ")
+    }),
+    scalar!("pg_column_size", |call; value: &Datum| column_size(value, call.arg_type(0))),
     ("format_type", |call, args| Ok(format_type(call, args))),
     ("to_regtype", |call, args| to_reg(call, args, SqlType::REGTYPE)),
     ("to_regclass", |call, args| to_reg(call, args, SqlType::REGCLASS)),
@@ -27,8 +33,8 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("pg_client_encoding", || "UTF8"),
 ]];
 
-/// So long ago as CockroachDB's function of that name says: far enough for a replica on the reader's node to answer
-/// ([`env::Knobs::follower_read_age`]), and a little more, so that one question to the leader does for many reads.
+/// The staleness of CockroachDB's function of this name. It slightly exceeds the age at which a follower can serve a
+/// read (`Knobs::follower_read_age`), so that one request to the leader covers many reads.
 const FOLLOWER_READ_MICROS: i64 = 4_200_000;
 
 fn format_type(call: &super::Call<'_>, args: &[&Datum]) -> Datum {
@@ -40,7 +46,29 @@ fn format_type(call: &super::Call<'_>, args: &[&Datum]) -> Datum {
     Datum::text(crate::types::format_type_under(call.ctx.environment, crate::Oid(*oid), typmod))
 }
 
-/// What the input function of the type makes of a name; NULL where there is no such thing.
+fn collation_for(call: &super::Call<'_>) -> EvalResult<Datum> {
+    match call.arg_type(0) {
+        SqlType::UNKNOWN => Ok(Datum::Null),
+        ty if ty.is_collatable() => {
+            Ok(Datum::text(Datum::Oid(ty.collation.oid().0).text_form(SqlType::REGCOLLATION, call.ctx)))
+        }
+        ty => {
+            let message = format!("collations are not supported by type {}", call.ctx.describe_type(ty));
+            Err(EvalError::new(sqlstate::DATATYPE_MISMATCH, message))
+        }
+    }
+}
+
+/// The length of a fixed-length type, and for other types the bytes that the value takes in a row here.
+fn column_size(value: &Datum, ty: SqlType) -> i32 {
+    ty.entry().map(|entry| i32::from(entry.len)).filter(|length| *length > 0).unwrap_or_else(|| {
+        let mut stored = Vec::new();
+        crate::stored::put(&mut stored, value);
+        stored.len() as i32
+    })
+}
+
+/// Resolves a name as the input function of the type does, but returns NULL if the object does not exist.
 fn to_reg(call: &super::Call<'_>, args: &[&Datum], ty: SqlType) -> EvalResult<Datum> {
     let [Datum::Text(name)] = args else { return Ok(Datum::Null) };
     if name.bytes().all(|b| b.is_ascii_digit()) {

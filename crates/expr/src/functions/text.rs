@@ -1,4 +1,4 @@
-//! Text: its length, parts, case, padding. Positions count characters, from 1.
+//! String functions: length, substrings, case and padding. Positions count characters, from 1.
 
 use crate::io::{char_count, char_end, char_of_byte};
 use crate::letter_case::{initcap, lower, upper};
@@ -6,8 +6,8 @@ use crate::native::{Table, scalar};
 use crate::table::StaticMap;
 use crate::{Datum, EvalError, EvalResult};
 
-/// Longer results than this are refused, as PostgreSQL refuses what does not fit a gigabyte.
-/// Where PostgreSQL stops at 1 GB: several copies of a value are alive at once, and a node serves many statements.
+/// The limit on a result. It is below PostgreSQL's 1 GB, because several copies of a value can be alive at once and a
+/// node serves many statements.
 const BYTES_MAX: usize = 256 << 20;
 
 pub(super) const FUNCTIONS: &[Table] = &[LENGTHS, PARTS, CASE, PADDING, SEARCH];
@@ -47,9 +47,9 @@ const PARTS: Table = &[
 ];
 
 const CASE: Table = &[
-    scalar!("lower", |text: &str| lower(text)),
-    scalar!("upper", |text: &str| upper(text)),
-    scalar!("initcap", |text: &str| initcap(text, false)),
+    scalar!("lower", |call; text: &str| if call.arg_type(0).collation.is_ascii() { text.to_ascii_lowercase() } else { lower(text) }),
+    scalar!("upper", |call; text: &str| if call.arg_type(0).collation.is_ascii() { text.to_ascii_uppercase() } else { upper(text) }),
+    scalar!("initcap", |call; text: &str| initcap(text, call.arg_type(0).collation.is_ascii())),
     // The same under the collation "C".
     scalar!("lower_ascii", |text: &str| text.to_ascii_lowercase()),
     scalar!("upper_ascii", |text: &str| text.to_ascii_uppercase()),
@@ -138,7 +138,7 @@ fn overlay(text: &str, new: &str, start: i32, len: i32) -> EvalResult<String> {
     Ok([head, new, tail].concat())
 }
 
-/// Tests characters against a set, in time that does not grow with the set's size as a search of its text would.
+/// A set of characters with a membership test that does not scan the set's text.
 fn member_of(set: &str) -> impl Fn(char) -> bool {
     let mut members: Vec<char> = set.chars().collect();
     members.sort_unstable();
@@ -162,7 +162,7 @@ fn repeat(text: &str, n: i32) -> EvalResult<String> {
     Ok(text.repeat(n))
 }
 
-/// Characters of `from` without a partner in `to` are dropped.
+/// Characters of `from` without a counterpart in `to` are removed.
 fn translate(text: &str, from: &str, to: &str) -> String {
     let (mut partners, mut replacements) = (StaticMap::default(), to.chars());
     for c in from.chars() {

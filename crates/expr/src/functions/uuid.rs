@@ -1,4 +1,4 @@
-//! UUIDs: random ones, and those of names (RFC 4122). Those of the clock and of SHA-1 (versions 1 and 5) are not made.
+//! UUIDs of RFC 4122: random ones, and those that derive from the clock or from a name.
 
 use md5::{Digest, Md5};
 
@@ -12,6 +12,12 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
         let hash = Md5::new().chain_update(namespace).chain_update(name).finalize();
         versioned(u128::from_be_bytes(hash.into()), 3)
     }),
+    scalar!("uuid_generate_v5", |namespace: [u8; 16], name: &str| {
+        let hash = sha1::Sha1::new().chain_update(namespace).chain_update(name).finalize();
+        versioned(hash[..16].iter().fold(0, |bits, byte| bits << 8 | u128::from(*byte)), 5)
+    }),
+    scalar!("uuid_generate_v1", |call; | from_clock(call.ctx)),
+    scalar!("uuid_generate_v1mc", |call; | from_clock(call.ctx)),
     scalar!("uuid_nil", || [0_u8; 16]),
     scalar!("uuid_ns_dns", || namespace(0)),
     scalar!("uuid_ns_url", || namespace(1)),
@@ -27,6 +33,16 @@ fn namespace(number: u128) -> [u8; 16] {
 fn random(ctx: &EvalContext<'_>) -> EvalResult<[u8; 16]> {
     let (high, low) = (ctx.environment.random_u64()?, ctx.environment.random_u64()?);
     Ok(versioned(u128::from(high) << 64 | u128::from(low), 4))
+}
+
+/// The node id is a random multicast address, never the machine's own.
+fn from_clock(ctx: &EvalContext<'_>) -> EvalResult<[u8; 16]> {
+    /// From 1582-10-15 to 2000-01-01, in units of 100 ns.
+    const GREGORIAN_OFFSET: i64 = 131_659_776_000_000_000;
+    const MULTICAST: u64 = 1 << 40;
+    let ticks = (ctx.environment.clock_time(ctx) * 10 + GREGORIAN_OFFSET) as u64;
+    let time = ticks << 32 | ticks >> 16 & 0xffff_0000 | ticks >> 48;
+    Ok(versioned(u128::from(time) << 64 | u128::from(ctx.environment.random_u64()? | MULTICAST), 1))
 }
 
 fn versioned(bits: u128, version: u128) -> [u8; 16] {

@@ -4,7 +4,9 @@
 //! selects a superset of the matching rows, so the condition must always be rechecked.
 
 mod array;
+mod hstore;
 mod jsonb;
+mod text;
 
 use crate::builtin::procs;
 use crate::{Datum, EvalContext, EvalResult, FunctionId, SqlType, keys};
@@ -138,7 +140,10 @@ impl OperatorClass {
             Self::Array => &array::METHODS,
             Self::Jsonb => &jsonb::METHODS,
             Self::JsonbPath => &jsonb::PATH_METHODS,
-            Self::TsVector | Self::Trigram | Self::Hstore | Self::Scalar => &SCALAR,
+            Self::TsVector => &text::TSVECTOR_METHODS,
+            Self::Trigram => &text::TRIGRAM_METHODS,
+            Self::Hstore => &hstore::METHODS,
+            Self::Scalar => &SCALAR,
         }
     }
 }
@@ -156,6 +161,5 @@ fn key_of(value: &Datum, ty: SqlType) -> Vec<u8> {
 
 /// The elements of a text array that are not NULL.
 fn texts(array: &Datum) -> impl Iterator<Item = &str> {
-    let elements = if let Datum::Array(array) = array { &array.elements[..] } else { &[] };
-    elements.iter().filter_map(|element| if let Datum::Text(text) = element { Some(&**text) } else { None })
+    <&crate::ArrayValue as crate::native::FromDatum>::from_datum(array).into_iter().flat_map(|array| array.texts())
 }

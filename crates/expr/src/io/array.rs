@@ -6,10 +6,10 @@ use crate::quoted::is_blank;
 use crate::{ArrayValue, Datum, Environment, EvalContext, EvalError, EvalResult, SqlType};
 
 pub(crate) const DIMENSIONS_MAX: usize = 6;
-/// A sixteenth of PostgreSQL's: an element takes dozens of bytes here, and more while a statement computes with it.
+/// A sixteenth of PostgreSQL's limit, because an element takes at least 24 bytes here.
 pub(crate) const ELEMENTS_MAX: i64 = (1 << 23) - 1;
 
-/// Braces within braces, before it is known whether they make a rectangle.
+/// The nested braces of a literal, before they are checked to be rectangular.
 enum Item {
     Leaf(Option<String>),
     List(Vec<Item>),
@@ -37,7 +37,7 @@ impl Reader<'_> {
         self.rest = &self.rest[c.len_utf8()..];
     }
 
-    /// Behind the opening brace, to behind the closing one.
+    /// Reads from after the opening brace through the closing one.
     fn list(&mut self, depth: usize) -> EvalResult<Vec<Item>> {
         if depth > DIMENSIONS_MAX {
             return Err(too_many_dimensions(depth));
@@ -92,7 +92,7 @@ impl Reader<'_> {
                 }
             }
         }
-        // Blanks at the end do not belong to it, unless they are escaped.
+        // Trailing blanks are dropped unless they are escaped.
         let (mut kept, mut escaped) = (0, false);
         while let Some(c) = self.rest.chars().next() {
             if c == '}' || c == self.delimiter {
@@ -127,7 +127,7 @@ impl Reader<'_> {
         Ok(c)
     }
 
-    /// `[lower:upper]…=` in front of the braces: `(length, lower)` of each.
+    /// Reads the prefix `[lower:upper]…=`, and returns `(length, lower)` for each dimension.
     fn dimensions(&mut self) -> EvalResult<Vec<(i32, i32)>> {
         let mut dimensions = Vec::new();
         while self.peek() == Some('[') {
@@ -223,7 +223,7 @@ pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResul
     Ok(Datum::Array(Arc::new(ArrayValue { element: element.base(), dimensions, elements })))
 }
 
-/// The lengths along the first items: what all others must have too.
+/// The length of the first item at each level. All other items must match it.
 fn lengths(items: &[Item]) -> Vec<i32> {
     let mut lengths = vec![items.len() as i32];
     if let Some(Item::List(inner)) = items.first() {

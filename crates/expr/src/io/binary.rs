@@ -14,14 +14,14 @@ const NUMERIC_INFINITY: u16 = 0xd000;
 const NUMERIC_NEG_INFINITY: u16 = 0xf000;
 
 impl Datum {
-    /// Appends the binary form. NULL has none: nothing is appended.
+    /// Appends the binary form. Nothing is appended for NULL.
     pub fn to_binary(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
         match self {
             Datum::Null => {}
             Datum::Bool(value) => out.push(u8::from(*value)),
             Datum::Int2(value) => out.extend_from_slice(&value.to_be_bytes()),
             Datum::Int4(value) => out.extend_from_slice(&value.to_be_bytes()),
-            Datum::Int8(place) if ty.oid == SqlType::TID.oid => out.extend_from_slice(&place.to_be_bytes()[2..]),
+            Datum::Int8(tid) if ty.oid == SqlType::TID.oid => out.extend_from_slice(&tid.to_be_bytes()[2..]),
             Datum::Int8(value) => out.extend_from_slice(&value.to_be_bytes()),
             Datum::Float4(value) => out.extend_from_slice(&value.to_be_bytes()),
             Datum::Float8(value) => out.extend_from_slice(&value.to_be_bytes()),
@@ -55,7 +55,7 @@ impl Datum {
         Ok(())
     }
 
-    /// Reads the binary form of a value that is not NULL. 22P03 or 08P01 where it is not one.
+    /// Reads the binary form of a value that is not NULL. The error is 22P03 or 08P01.
     pub fn from_binary(bytes: &[u8], ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {
         let mut input = Input(bytes);
         let datum = read(&mut input, ty, ctx)?;
@@ -210,7 +210,7 @@ fn read_array(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> Eval
     if element != wanted.oid && is_fixed(element.into()) && is_fixed(wanted) {
         let message = format!(
             "binary data has array element type {element} ({}) instead of expected {} ({})",
-            crate::types::format_type_be(element),
+            SqlType::from(element),
             wanted.oid,
             wanted.base()
         );
@@ -222,7 +222,7 @@ fn read_array(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> Eval
         total.checked_mul(usize::try_from(*length).ok()?)
     });
     let total = if count == 0 { 0 } else { total.ok_or_else(super::array::too_large)? };
-    // Each element has four bytes at least: a message that is too short is found out before memory is taken.
+    // Each element takes at least four bytes, so a short message is detected before any allocation.
     if total > input.0.len() / 4 {
         return Err(insufficient());
     }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use crate::types::modifier::character_length;
 use crate::{Datum, EvalError, EvalResult, SqlType};
 
-/// Bytes of a `name`.
+/// The maximum length of a `name`, in bytes.
 const NAME_BYTES_MAX: usize = 63;
 
 pub(crate) fn char_count(text: &str) -> usize {
@@ -50,8 +50,8 @@ pub(super) fn declared_length(ty: SqlType) -> Option<usize> {
     if matches!(ty.base(), SqlType::VARCHAR | SqlType::BPCHAR) { character_length(ty.typmod) } else { None }
 }
 
-/// Brings a text to the declared length: too long a one is cut when explicitly cast, else only where
-/// blanks are lost (22001 else); a char(n) is filled up with blanks.
+/// Applies the declared length. An explicit cast truncates a longer text; otherwise only blanks may be removed, or the
+/// error is 22001. A char(n) is padded with blanks.
 pub(crate) fn apply_length(text: &str, ty: SqlType, explicit: bool) -> EvalResult<Cow<'_, str>> {
     let Some(length) = declared_length(ty) else { return Ok(Cow::Borrowed(text)) };
     let end = char_end(text, length);
@@ -68,7 +68,7 @@ pub(crate) fn apply_length(text: &str, ty: SqlType, explicit: bool) -> EvalResul
     Ok(if missing > 0 { Cow::Owned([text, &" ".repeat(missing)].concat()) } else { Cow::Borrowed(text) })
 }
 
-/// Hexadecimal digits; hyphens may stand behind each group of four, braces around all.
+/// Hexadecimal digits, with an optional hyphen after each group of four and optional braces.
 pub(super) fn parse_uuid(text: &str) -> EvalResult<[u8; 16]> {
     let read = || {
         let inner = match text.strip_prefix('{') {

@@ -46,10 +46,10 @@ fn special(out: &mut String, value: f64) -> bool {
     !value.is_finite()
 }
 
-/// `scientific` is Rust's shortest form, `d.ddde-x`. From 10^`limit` on, and below 10^-4, with exponent.
+/// `scientific` is Rust's shortest form, `d.ddde-x`. The output has an exponent from 10^`limit` upward and below 10^-4.
 ///
-/// Rust also takes a decimal that lies exactly in the middle between two floats, if it reads back; PostgreSQL
-/// takes only those that are nearer: it then shows more digits.
+/// Rust accepts a decimal exactly halfway between two floats if it reads back correctly. PostgreSQL does not, and
+/// prints more digits.
 fn shortest(
     out: &mut String,
     value: f64,
@@ -62,7 +62,7 @@ fn shortest(
     if special(out, value) {
         return;
     }
-    // Of two decimals that are equally near, the one with an even last digit: only long ones can be such.
+    // Among two equally near decimals, chooses the one with an even last digit. Only long decimals can tie.
     let digits = scientific.bytes().take_while(|b| *b != b'e').filter(u8::is_ascii_digit).count();
     if digits >= 16 {
         let nearest = with_digits(digits - 1);

@@ -1,7 +1,7 @@
-//! Values as text and in binary: what goes over the wire, into literals and through casts to text.
+//! The text and binary forms of values, for the wire protocol, literals and casts through text.
 //!
-//! [`Datum::parse`] and [`Datum::to_text`] are PostgreSQL's input and output functions,
-//! [`Datum::from_binary`] and [`Datum::to_binary`] its receive and send functions.
+//! [`Datum::parse`] and [`Datum::to_text`] are PostgreSQL's input and output functions. [`Datum::from_binary`] and
+//! [`Datum::to_binary`] are its receive and send functions.
 
 mod array;
 mod binary;
@@ -27,7 +27,7 @@ use crate::modules::{self, enums};
 use crate::{Datum, EvalContext, EvalError, EvalResult, Jsonb, SqlType};
 
 pub(crate) fn unsupported_type(ty: SqlType) -> EvalError {
-    EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("type {} is not supported yet", ty.base()))
+    EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("type {} is not supported", ty.base()))
 }
 
 impl Datum {
@@ -83,14 +83,14 @@ impl Datum {
         })
     }
 
-    /// PostgreSQL's output function: appends the text form. NULL has none: nothing is appended.
+    /// PostgreSQL's output function: appends the text form. Nothing is appended for NULL.
     pub fn to_text(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut String) {
         match self {
             Datum::Null => {}
             Datum::Bool(value) => out.push(if *value { 't' } else { 'f' }),
             Datum::Int2(value) => number::write_int(out, i64::from(*value)),
             Datum::Int4(value) => number::write_int(out, i64::from(*value)),
-            Datum::Int8(place) if ty.oid == SqlType::TID.oid => tid::write(out, *place),
+            Datum::Int8(tid) if ty.oid == SqlType::TID.oid => tid::write(out, *tid),
             Datum::Int8(value) => number::write_int(out, *value),
             Datum::Float4(value) => write_f32(out, *value, ctx.settings.extra_float_digits),
             Datum::Float8(value) => write_f64(out, *value, ctx.settings.extra_float_digits),
@@ -117,7 +117,7 @@ impl Datum {
         }
     }
 
-    /// The same appended to bytes; without a detour for what is frequent.
+    /// Appends the text form to bytes, without an intermediate string for the common types.
     pub fn to_text_bytes(&self, ty: SqlType, ctx: &EvalContext<'_>, out: &mut Vec<u8>) {
         match self {
             Datum::Text(text) => out.extend_from_slice(text.as_bytes()),
@@ -133,7 +133,7 @@ impl Datum {
         }
     }
 
-    /// The text form as a string of its own.
+    /// The text form as a new string.
     pub fn text_form(&self, ty: SqlType, ctx: &EvalContext<'_>) -> String {
         match self {
             Datum::Text(text) => text.to_string(),
@@ -145,7 +145,7 @@ impl Datum {
         }
     }
 
-    /// The type that a value shows by itself: for fields of anonymous records, whose types stand nowhere.
+    /// The type that the variant implies. It serves for fields of anonymous records, whose declared types are unknown.
     pub fn natural_type(&self) -> SqlType {
         match self {
             Datum::Null => SqlType::UNKNOWN,
@@ -175,7 +175,7 @@ impl Datum {
     }
 }
 
-/// Types that are text with another name here: pg_node_tree, refcursor.
+/// Types that are represented as text: pg_node_tree and refcursor.
 fn is_text_like(ty: SqlType) -> bool {
     matches!(ty.oid.0, 194 | 1790)
 }
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_have_the_words_of_postgres() {
+    fn errors_match_postgres() {
         use SqlType as T;
         let ctx = EvalContext::detached();
         for (ty, text, state, message) in [
@@ -273,7 +273,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn floats_go_round(value: f64, small: f32) {
+        fn floats_round_trip(value: f64, small: f32) {
             let ctx = EvalContext::detached();
             let text = Datum::Float8(value).text_form(SqlType::FLOAT8, &ctx);
             if let Datum::Float8(back) = Datum::parse(&text, SqlType::FLOAT8, &ctx).unwrap() {
@@ -286,7 +286,7 @@ mod tests {
         }
 
         #[test]
-        fn timestamps_go_round(value in -211_813_488_000_000_000_i64..9_223_371_331_200_000_000) {
+        fn timestamps_round_trip(value in -211_813_488_000_000_000_i64..9_223_371_331_200_000_000) {
             let ctx = EvalContext::detached();
             let text = Datum::Timestamp(value).text_form(SqlType::TIMESTAMP, &ctx);
             match Datum::parse(&text, SqlType::TIMESTAMP, &ctx).unwrap() {

@@ -52,7 +52,7 @@ pub(super) fn parse_oid(text: &str, ty: SqlType) -> EvalResult<u32> {
     })
 }
 
-/// Any beginning of true, false, yes, no, on, off that is clear; 1 and 0.
+/// Accepts 1, 0, and any unambiguous prefix of true, false, yes, no, on and off.
 pub(super) fn parse_bool(text: &str) -> EvalResult<bool> {
     let word = trimmed(text).to_ascii_lowercase();
     let begins = |full: &str, least: usize| word.len() >= least && full.starts_with(&word);
@@ -65,7 +65,7 @@ pub(super) fn parse_bool(text: &str) -> EvalResult<bool> {
     Err(invalid_syntax("boolean", text))
 }
 
-/// What both floating-point types read: the words, and whether the text is a number at all.
+/// The parsing that both float types share: special values, and the check of the syntax.
 fn special_float(text: &str, type_name: &str) -> EvalResult<Option<f64>> {
     let word = trimmed(text);
     let unsigned = word.strip_prefix(['-', '+']).unwrap_or(word);
@@ -81,7 +81,7 @@ fn special_float(text: &str, type_name: &str) -> EvalResult<Option<f64>> {
     if is_number { Ok(None) } else { Err(invalid_syntax(type_name, text)) }
 }
 
-/// Whether a number's digits are all zero: only then may it read as zero.
+/// Whether all digits are zero. Any other input that parses as zero has underflowed.
 fn is_written_zero(text: &str) -> bool {
     let mantissa = text.split(['e', 'E']).next().unwrap_or("");
     !mantissa.bytes().any(|b| matches!(b, b'1'..=b'9'))

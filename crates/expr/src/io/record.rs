@@ -6,10 +6,7 @@ use crate::{Datum, EvalContext, EvalError, EvalResult, Oid, SqlType};
 
 /// The declared type of each field, which can be a domain. `None` for an anonymous record.
 fn field_types(ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Option<Vec<SqlType>>> {
-    if ty.is_composite() {
-        return Ok(Some(ctx.user_type(ty)?.attributes().iter().map(|attribute| attribute.ty).collect()));
-    }
-    Ok(ty.record_columns().map(|columns| columns.iter().map(|(_, ty)| *ty).collect()))
+    Ok(ctx.declared_columns(ty)?.map(|columns| columns.iter().map(|(_, ty)| *ty).collect()))
 }
 
 pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<Datum> {

@@ -1,10 +1,10 @@
-//! The types whose values are OIDs with a name: regtype, regproc, regclass and their kin.
+//! Input and output of the object identifier types: regtype, regproc, regclass and their relatives.
 
-use crate::builtin::procs;
+use crate::builtin::{procs, text_search};
 use crate::types::{self, parse_name};
-use crate::{Environment, EvalContext, EvalError, EvalResult, FunctionId, Oid, SqlType, operators};
+use crate::{Collation, Environment, EvalContext, EvalError, EvalResult, FunctionId, Oid, SqlType, operators};
 
-/// A number is taken as it is, `-` is 0; all else is a name that must exist.
+/// The input is a numeric OID, `-` for 0, or the name of an existing object.
 pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult<u32> {
     if text == "-" {
         return Ok(0);
@@ -12,10 +12,10 @@ pub(super) fn parse(text: &str, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResul
     if text.bytes().all(|b| b.is_ascii_digit()) && !text.is_empty() {
         return super::number::parse_oid(text, SqlType::OID);
     }
-    if let Some(oid) = built_in(text, ty)? {
-        return Ok(oid);
+    match ctx.environment.oid_of_name(ty, text)? {
+        Some(oid) => Ok(oid),
+        None => built_in(text, ty)?.ok_or_else(|| missing(text, ty)),
     }
-    ctx.environment.oid_of_name(ty, text)?.ok_or_else(|| missing(text, ty))
 }
 
 fn missing(text: &str, ty: SqlType) -> EvalError {
@@ -26,6 +26,8 @@ fn missing(text: &str, ty: SqlType) -> EvalError {
         SqlType::REGPROC | SqlType::REGPROCEDURE => (sqlstate::UNDEFINED_FUNCTION, "function"),
         SqlType::REGTYPE => (sqlstate::UNDEFINED_OBJECT, "type"),
         SqlType::REGCOLLATION => (sqlstate::UNDEFINED_OBJECT, "collation"),
+        SqlType::REGCONFIG => (sqlstate::UNDEFINED_OBJECT, "text search configuration"),
+        SqlType::REGDICTIONARY => (sqlstate::UNDEFINED_OBJECT, "text search dictionary"),
         SqlType::REGOPER | SqlType::REGOPERATOR => {
             return EvalError::new(sqlstate::UNDEFINED_FUNCTION, format!("operator does not exist: {text}"));
         }
@@ -34,13 +36,12 @@ fn missing(text: &str, ty: SqlType) -> EvalError {
     EvalError::new(state, format!("{what} \"{text}\" does not exist"))
 }
 
-/// Names from the tables of this crate.
+/// Resolves the name of a built-in object.
 fn built_in(text: &str, ty: SqlType) -> EvalResult<Option<u32>> {
     let name = text.strip_prefix("pg_catalog.").unwrap_or(text);
     match ty {
         SqlType::REGTYPE => match parse_name(text) {
-            Ok(ty) => Ok(Some(ty.oid.0)),
-            // The session may know it.
+            Ok(ty) => Ok(ty.entry().filter(|entry| entry.extension.is_none()).map(|entry| entry.oid.0)),
             Err(error) if error.0.state.as_str() == sqlstate::UNDEFINED_OBJECT => Ok(None),
             Err(error) => Err(error),
         },
@@ -65,12 +66,12 @@ fn built_in(text: &str, ty: SqlType) -> EvalResult<Option<u32>> {
                 .find(|op| args == [op.left.unwrap_or(Oid(0)), op.right])
                 .map(|op| op.oid.0))
         }
-        SqlType::REGCOLLATION => Ok(match name {
-            "\"default\"" => Some(100),
-            "\"C\"" => Some(950),
-            "\"POSIX\"" => Some(951),
-            _ => None,
-        }),
+        SqlType::REGCOLLATION => Ok(Collation::by_name(&identifier(name)).map(|collation| collation.oid().0)),
+        SqlType::REGCONFIG => Ok(text_search::configuration_named(&identifier(name)).map(|entry| entry.oid.0)),
+        SqlType::REGDICTIONARY => {
+            let name = identifier(name.rsplit('.').next().unwrap_or(name));
+            Ok(text_search::dictionaries().find(|(known, _)| *known == name).map(|(_, oid)| oid.0))
+        }
         _ => Ok(None),
     }
 }
@@ -104,7 +105,7 @@ pub(super) fn write(out: &mut String, oid: u32, ty: SqlType, ctx: &EvalContext<'
     if oid == 0 {
         return out.push('-');
     }
-    match built_in_name(oid, base, ctx.environment).or_else(|| ctx.environment.name_of_oid(base, oid)) {
+    match ctx.environment.name_of_oid(base, oid).or_else(|| built_in_name(oid, base, ctx.environment)) {
         Some(name) => out.push_str(&name),
         None => super::number::write_int(out, i64::from(oid)),
     }
@@ -127,12 +128,13 @@ fn built_in_name(oid: u32, ty: SqlType, session: &dyn Environment) -> Option<Str
         SqlType::REGOPERATOR => operators::by_oid(Oid(oid)).map(|op| {
             format!("{}({},{})", op.name, op.left.map_or_else(|| "NONE".to_owned(), type_name), type_name(op.right))
         }),
-        SqlType::REGCOLLATION => match oid {
-            100 => Some("\"default\"".to_owned()),
-            950 => Some("\"C\"".to_owned()),
-            951 => Some("\"POSIX\"".to_owned()),
-            _ => None,
-        },
+        SqlType::REGCOLLATION => Collation::from_oid(Oid(oid)).name().map(|name| session.quote_identifier(name)),
+        SqlType::REGCONFIG => {
+            text_search::configurations().iter().find(|entry| entry.oid.0 == oid).map(|entry| entry.name.to_owned())
+        }
+        SqlType::REGDICTIONARY => {
+            text_search::dictionaries().find(|(_, known)| known.0 == oid).map(|(name, _)| name.to_owned())
+        }
         _ => None,
     }
 }

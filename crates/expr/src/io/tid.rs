@@ -1,4 +1,4 @@
-//! `tid`, the place of a row: 32 bits of block and 16 of offset, in one number.
+//! `tid`: a 32-bit block and a 16-bit offset, packed into one integer.
 
 use std::fmt::Write;
 
@@ -7,14 +7,14 @@ use crate::EvalResult;
 
 pub(super) fn parse(text: &str) -> EvalResult<i64> {
     let inner = text.trim().strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
-    let place = inner.and_then(|inner| {
+    let tid = inner.and_then(|inner| {
         let (block, offset) = inner.split_once(',')?;
         let (block, offset): (u32, u16) = (block.trim().parse().ok()?, offset.trim().parse().ok()?);
         Some(i64::from(block) << 16 | i64::from(offset))
     });
-    place.ok_or_else(|| invalid_syntax("tid", text))
+    tid.ok_or_else(|| invalid_syntax("tid", text))
 }
 
-pub(super) fn write(out: &mut String, place: i64) {
-    let _a_string_takes_everything = write!(out, "({},{})", place >> 16, place & 0xffff);
+pub(super) fn write(out: &mut String, tid: i64) {
+    let _a_string_takes_everything = write!(out, "({},{})", tid >> 16, tid & 0xffff);
 }

@@ -1,5 +1,5 @@
-//! JSON: the text of type `json`, checked and taken apart without being changed, and `jsonb`, parsed, with
-//! PostgreSQL's order of keys and its order of documents.
+//! JSON values. Type `json` is validated text, which is kept unchanged. Type `jsonb` is a parsed tree, with
+//! PostgreSQL's order of keys and of documents.
 
 mod order;
 mod parse;
@@ -28,7 +28,7 @@ pub enum Jsonb {
 }
 
 impl Jsonb {
-    /// 22P02 where the text is not JSON.
+    /// 22P02 if the text is not JSON.
     pub fn parse(text: &str) -> EvalResult<Jsonb> {
         Jsonb::from_node(&parse(text)?)
     }
@@ -49,7 +49,7 @@ impl Jsonb {
         })
     }
 
-    /// An object of pairs in any order; of pairs with equal keys the last one stays.
+    /// An object from pairs in any order. Among pairs with equal keys, the last is kept.
     pub fn object(mut pairs: Vec<(Arc<str>, Jsonb)>) -> Jsonb {
         let in_order = pairs.windows(2).all(|two| key_order(&two[0].0, &two[1].0).is_lt());
         if !in_order {
@@ -87,7 +87,7 @@ impl Jsonb {
         }
     }
 
-    /// What `->>` gives: a string without quotes, NULL for null.
+    /// The result of `->>`: a string without quotes, and `None` for null.
     pub fn as_text(&self) -> Option<String> {
         match self {
             Jsonb::Null => None,
@@ -96,7 +96,7 @@ impl Jsonb {
         }
     }
 
-    /// Bytes on the heap, roughly, for memory accounting.
+    /// An estimate of the heap memory in bytes, for memory accounting.
     pub fn heap_bytes(&self) -> usize {
         match self {
             Jsonb::Null | Jsonb::Bool(_) => 0,

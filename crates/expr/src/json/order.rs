@@ -1,7 +1,6 @@
 //! The order of documents: PostgreSQL's `compareJsonbContainers`.
 
 use std::cmp::Ordering;
-use std::hash::{Hash, Hasher};
 
 use super::Jsonb;
 
@@ -45,8 +44,8 @@ fn within(a: &Jsonb, b: &Jsonb) -> Ordering {
 impl Ord for Jsonb {
     fn cmp(&self, other: &Jsonb) -> Ordering {
         match (self, other) {
-            // A scalar document counts as an array of one element, below a true one of that length: only
-            // the empty array lies below scalars.
+            // A scalar document counts as an array of one element that sorts before a real one, so only the empty array
+            // is less than a scalar.
             (Jsonb::Array(elements), scalar) if scalar.is_scalar() => {
                 if elements.is_empty() {
                     Ordering::Less
@@ -79,17 +78,3 @@ impl PartialEq for Jsonb {
 }
 
 impl Eq for Jsonb {}
-
-impl Hash for Jsonb {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u8(self.rank());
-        match self {
-            Jsonb::Null => {}
-            Jsonb::String(text) => text.hash(state),
-            Jsonb::Number(number) => number.hash(state),
-            Jsonb::Bool(value) => value.hash(state),
-            Jsonb::Array(elements) => elements.hash(state),
-            Jsonb::Object(pairs) => pairs.hash(state),
-        }
-    }
-}

@@ -2,7 +2,7 @@
 
 use crate::{EvalError, EvalResult};
 
-/// Deeper nesting is refused: parsing, comparing and freeing go down the levels one by one.
+/// The limit on nesting, because parsing, comparing and dropping a document are recursive.
 const DEPTH_MAX: usize = 1500;
 
 /// A part of the text, without the white space around it.
@@ -24,7 +24,7 @@ pub(crate) enum NodeKind<'a> {
 }
 
 impl Node<'_> {
-    /// What `->>` gives: a string without quotes, NULL for null.
+    /// The result of `->>`: a string without quotes, and `None` for null.
     pub(crate) fn as_text(&self) -> Option<String> {
         match &self.kind {
             NodeKind::Null => None,
@@ -45,13 +45,13 @@ impl Node<'_> {
     }
 }
 
-/// 22P02 where the text is not one JSON value.
+/// 22P02 if the text is not one JSON value.
 pub(crate) fn parse(text: &str) -> EvalResult<Node<'_>> {
     Parser { text, at: 0, keep_escapes: false }.document()
 }
 
-/// As [`parse`] for the input of type json, which leaves escapes as they are: `"\ud800"` is JSON, though no
-/// text can be made of it.
+/// Validates the input of type json, which leaves escapes unresolved: `"\ud800"` is accepted, although it is not valid
+/// Unicode.
 pub(crate) fn check(text: &str) -> EvalResult<()> {
     Parser { text, at: 0, keep_escapes: true }.document().map(drop)
 }
@@ -83,7 +83,7 @@ impl<'a> Parser<'a> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    /// The token at this place, as messages quote it.
+    /// The token at the current position, as error messages quote it.
     fn token(&self) -> &'a str {
         let rest = &self.text[self.at..];
         let end = match rest.chars().next() {
@@ -95,7 +95,7 @@ impl<'a> Parser<'a> {
         &rest[..end]
     }
 
-    /// The error for a token that is no value, or is one where something else must stand.
+    /// The error for an invalid or unexpected token.
     fn unexpected(&mut self, expected: &str) -> EvalError {
         self.skip_blanks();
         let token = self.token();
@@ -190,7 +190,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// From the opening quote to behind the closing one.
+    /// Reads from the opening quote through the closing one.
     fn string(&mut self) -> EvalResult<String> {
         let bytes = self.text.as_bytes();
         let start = self.at;
@@ -221,7 +221,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Behind a backslash.
+    /// Reads an escape after its backslash.
     fn escape(&mut self, start: usize) -> EvalResult<char> {
         let Some(c) = self.text[self.at..].chars().next() else {
             return Err(syntax(format!("Token \"{}\" is invalid.", &self.text[start..])));

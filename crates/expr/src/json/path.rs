@@ -17,7 +17,7 @@ pub(crate) fn value_at<'a>(document: &'a Jsonb, path: &[&str]) -> Option<&'a Jso
     })
 }
 
-/// The same in the text of a document. Of equal keys, the last one under which the rest of the path exists counts.
+/// The same for a json text. Among equal keys, it takes the last under which the rest of the path exists.
 pub(crate) fn node_at<'n, 'a>(node: &'n Node<'a>, path: &[&str]) -> Option<&'n Node<'a>> {
     let Some((step, rest)) = path.split_first() else { return Some(node) };
     match &node.kind {

@@ -8,7 +8,7 @@ use crate::{Datum, EnumLabel, EnumValue, EvalContext, EvalError, EvalResult, Oid
 
 pub(super) const MODULE: Module = Module {
     functions: &[
-        comparisons!("enum_eq", "enum_ne", "enum_lt", "enum_le", "enum_gt", "enum_ge", "enum_cmp"),
+        comparisons!("enum_"),
         &[
             scalar!("enum_first", |call; _value: &Datum| end(call, <[_]>::first)),
             scalar!("enum_last", |call; _value: &Datum| end(call, <[_]>::last)),

@@ -1,4 +1,4 @@
-//! Plus, minus, times, divided by, and what is left over.
+//! Addition, subtraction, multiplication, division and remainder.
 
 use super::digits::{self, Digits};
 use super::{DISPLAY_SCALE_MAX, Numeric, Repr, SCALE_MAX, SIGNIFICANT_DIGITS_MIN};
@@ -119,7 +119,7 @@ impl Numeric {
         }
     }
 
-    /// The quotient of finite numbers, rounded to `scale` digits behind the point.
+    /// The quotient of finite numbers, rounded to `scale` digits after the point.
     pub(crate) fn div_to_scale(&self, other: &Numeric, scale: i32) -> EvalResult<Numeric> {
         if let Some(quotient) = self.div_scaled(other, scale) {
             return Ok(quotient);
@@ -151,7 +151,7 @@ impl Numeric {
         (SIGNIFICANT_DIGITS_MIN - weight * 4).max(shown).clamp(0, DISPLAY_SCALE_MAX)
     }
 
-    /// The quotient cut to an integer: `div(a, b)`.
+    /// The quotient truncated to an integer: `div(a, b)`.
     pub fn div_trunc(&self, other: &Numeric) -> EvalResult<Numeric> {
         match (self.to_digits(), other.to_digits()) {
             (Some(_), Some(b)) if b.is_zero() => Err(division_by_zero()),
@@ -201,7 +201,7 @@ impl Numeric {
         self.div_trunc(&gcd)?.mul(other)?.abs().with_display_scale(scale)
     }
 
-    /// `n!`. 22003 where the result is beyond what numeric can hold.
+    /// `n!`. The error is 22003 if the result overflows numeric.
     pub fn factorial(n: i64, ctx: &EvalContext<'_>) -> EvalResult<Numeric> {
         if n < 0 {
             return Err(EvalError::new(

@@ -18,7 +18,7 @@ impl From<i32> for Numeric {
 
 impl From<i128> for Numeric {
     fn from(value: i128) -> Numeric {
-        // Every mantissa can be negated: the one that cannot takes the long form.
+        // The fast form excludes `i128::MIN`, so that every mantissa can be negated.
         if value == i128::MIN {
             return Numeric(Repr::Big(Box::new(Digits::from_int(value))));
         }
@@ -27,7 +27,7 @@ impl From<i128> for Numeric {
 }
 
 impl Numeric {
-    /// Rounded to the nearest integer. 22003 where `name` ("bigint") cannot hold it.
+    /// Rounded to the nearest integer. 22003 if `name` ("bigint") cannot hold it.
     fn to_integer(&self, name: &str) -> EvalResult<i128> {
         let special =
             |what: &str| EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("cannot convert {what} to {name}"));
@@ -65,7 +65,7 @@ impl Numeric {
         }
     }
 
-    /// 22003 where there is no finite double.
+    /// 22003 if there is no finite double.
     pub fn to_f64(&self) -> EvalResult<f64> {
         let value = self.to_f64_lossy();
         if self.is_finite() && value.is_infinite() || value == 0.0 && !self.is_zero() {

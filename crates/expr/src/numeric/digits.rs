@@ -4,28 +4,28 @@ use std::cmp::Ordering;
 
 pub(super) const BASE: u32 = 10_000;
 
-/// The most decimal digits that every number of that length fits an i128 with.
+/// Every number with at most this many decimal digits fits an i128.
 const SCALED_DIGITS_MAX: i32 = 38;
 
 /// Normalized: no zeros at either end; zero has no digits and is not negative.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Digits {
     pub negative: bool,
-    /// The power of 10000 that the first digit counts.
+    /// The power of 10000 of the first digit.
     pub weight: i32,
-    /// Decimal digits shown behind the point.
+    /// Decimal digits shown after the point.
     pub scale: i32,
     pub digits: Vec<u16>,
 }
 
-/// The base-10000 digits of `mantissa / 10^scale`: a buffer, where in it they begin, how many they are, and
-/// the weight of the first. Without zeros at either end.
+/// The base-10000 digits of `mantissa / 10^scale`, without leading or trailing zeros: a buffer, their offset in it,
+/// their count, and the weight of the first.
 pub(super) fn split(mut mantissa: u128, scale: u16) -> ([u16; 11], usize, usize, i32) {
     let mut buffer = [0_u16; 11];
     if mantissa == 0 {
         return (buffer, 0, 0, 0);
     }
-    // The last digit counts 10000^-groups; fill it up with zeros if the scale does not fill it.
+    // The last digit has the weight `-groups`. It is padded with zeros if the scale is not a multiple of four.
     let groups = (i32::from(scale) + 3) / 4;
     let fill = groups * 4 - i32::from(scale);
     let mut at = buffer.len();
@@ -110,7 +110,7 @@ impl Digits {
         }
     }
 
-    /// The digit that counts `10000^weight`.
+    /// The digit with the given weight.
     fn at(&self, weight: i32) -> u16 {
         usize::try_from(self.weight - weight).ok().and_then(|at| self.digits.get(at)).copied().unwrap_or(0)
     }
@@ -227,13 +227,13 @@ impl Digits {
         product
     }
 
-    /// The quotient to `scale` decimal digits, rounded half away from zero or cut. The divisor is not zero.
+    /// The quotient to `scale` decimal digits, rounded half away from zero or truncated. The divisor is not zero.
     pub fn div(&self, other: &Digits, scale: i32, round: bool) -> Digits {
         assert!(!other.is_zero(), "the caller has reported a division by zero");
         if self.is_zero() {
             return Digits::zero(scale);
         }
-        // As many base-10000 digits behind the point as `scale` needs, and one to round by.
+        // As many base-10000 digits after the point as `scale` needs, and one to round by.
         let weight = self.weight - other.weight;
         let wanted = weight + 1 + (scale + 3).div_euclid(4) + 1;
         if wanted <= 0 {
@@ -265,7 +265,7 @@ impl Digits {
         self.scale = scale.max(0);
     }
 
-    /// Drops what lies behind the decimal place `scale`; true if anything changed.
+    /// Drops the digits beyond `scale`. Returns true if the value changed.
     fn cut(&mut self, scale: i32, round: bool) -> bool {
         // Decimal digits that are kept, counted from the first base-10000 digit.
         let kept = (self.weight + 1) * 4 + scale;
@@ -306,7 +306,7 @@ impl Digits {
         self.weight += 1;
     }
 
-    /// Whether there is nothing behind the point.
+    /// Whether the fraction is zero.
     pub fn is_integer(&self) -> bool {
         self.digits.len() as i32 <= self.weight + 1
     }
@@ -335,7 +335,7 @@ fn long_division(a: &[u16], b: &[u16], count: usize) -> Vec<u16> {
     }
     let factor = BASE / (u32::from(b[0]) + 1);
     let scale = |digits: &[u16], len: usize| {
-        // One place in front for the carry.
+        // One leading digit holds the carry.
         let mut out = vec![0_i64; len + 1];
         let mut carry = 0;
         for at in (0..len).rev() {

@@ -1,12 +1,11 @@
-//! PostgreSQL's numeric: any number of decimal digits, a display scale, NaN and the infinities.
+//! PostgreSQL's numeric: arbitrary-precision decimals with a display scale, NaN and the infinities.
 //!
-//! A value has two forms. What fits is a 128-bit integer and a decimal scale: arithmetic on it is integer
-//! arithmetic that asks the processor for overflow, and nothing is allocated. What does not fit is a list
-//! of base-10000 digits ([`digits::Digits`]), PostgreSQL's own form, with its schoolbook algorithms.
-//! Results are the same either way, in value and in display scale; the fast form is chosen whenever the
-//! result fits it.
+//! A value has one of two forms. The fast form is a 128-bit integer with a decimal scale; its arithmetic is checked
+//! integer arithmetic without allocation. Larger values are base-10000 digits ([`digits::Digits`]) with schoolbook
+//! algorithms, as in PostgreSQL. Both forms give the same value and display scale, and a result takes the fast form
+//! whenever it fits.
 //!
-//! Equality, order and hash are those of the value: `1.0 = 1.00`, NaN equals itself and is above Infinity.
+//! Equality, order and hash depend only on the value: `1.0 = 1.00`, and NaN equals itself and is above Infinity.
 
 mod arithmetic;
 mod convert;
@@ -26,13 +25,13 @@ pub(crate) use variance::NumericMoments;
 
 use crate::{EvalError, EvalResult};
 
-/// Digits behind the point that a result has at most, unless an operand has more.
+/// The maximum scale of a result, unless an operand has a larger one.
 pub(crate) const DISPLAY_SCALE_MAX: i32 = 1000;
-/// Significant digits that a quotient, root or logarithm has at least.
+/// The minimum number of significant digits of a quotient, root or logarithm.
 pub(crate) const SIGNIFICANT_DIGITS_MIN: i32 = 16;
-/// Digits behind the point that any value can have.
+/// The maximum scale of any value.
 pub(crate) const SCALE_MAX: i32 = 16_383;
-/// Base-10000 digits before the point, less one.
+/// The maximum weight: the number of base-10000 digits before the point, minus one.
 pub(crate) const WEIGHT_MAX: i32 = 32_767;
 
 #[derive(Clone)]
@@ -51,7 +50,7 @@ enum Repr {
     NaN,
 }
 
-/// An i128 in two halves, which may lie at any multiple of eight: it keeps a `Datum` small.
+/// An i128 in two halves. Their alignment of eight bytes keeps `Datum` small.
 #[derive(Clone, Copy)]
 struct Mantissa {
     high: i64,
@@ -92,7 +91,7 @@ impl Numeric {
         }
     }
 
-    /// The fast form where it fits. 22003 where the value is beyond what numeric can hold.
+    /// The fast form where it fits. 22003 if the value is beyond what numeric can hold.
     fn from_digits(digits: Digits) -> EvalResult<Numeric> {
         if digits.weight > WEIGHT_MAX && !digits.is_zero() || digits.scale > SCALE_MAX {
             return Err(overflow());
@@ -136,7 +135,7 @@ impl Numeric {
         }
     }
 
-    /// The number of digits that are shown behind the point; `None` for NaN and the infinities.
+    /// The number of digits that are shown after the point; `None` for NaN and the infinities.
     pub fn scale(&self) -> Option<i32> {
         match &self.0 {
             Repr::Small { scale, .. } => Some(i32::from(*scale)),
@@ -158,7 +157,7 @@ impl Numeric {
         }
     }
 
-    /// Puts together what [`Numeric::with_digits`] took apart; the inverse for valid input, 22003 else.
+    /// The inverse of [`Numeric::with_digits`]. The error is 22003 for a value that is out of range.
     pub(crate) fn from_parts(negative: bool, weight: i32, digits: &[u16], scale: i32) -> EvalResult<Numeric> {
         if digits.iter().any(|digit| *digit >= 10_000)
             || !(0..=SCALE_MAX).contains(&scale)
@@ -172,7 +171,7 @@ impl Numeric {
         Numeric::from_digits(value)
     }
 
-    /// Bytes on the heap, for memory accounting.
+    /// The heap memory in bytes, for memory accounting.
     pub fn heap_bytes(&self) -> usize {
         match &self.0 {
             Repr::Big(digits) => size_of::<Digits>() + digits.digits.capacity() * 2,
@@ -191,7 +190,7 @@ impl Numeric {
     }
 }
 
-/// What PostgreSQL says of a value with too many digits.
+/// The error for a value with too many digits.
 pub(crate) fn overflow() -> EvalError {
     EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value overflows numeric format")
 }

@@ -1,14 +1,14 @@
-//! Rounding, cutting, and the declared precision of a column.
+//! Rounding, truncation, and the declared precision of a column.
 
 use super::arithmetic::power_of_ten;
 use super::{Numeric, Repr, SCALE_MAX};
 use crate::{EvalError, EvalResult};
 
-/// The furthest place before the point that digits can be at.
+/// The most negative scale that rounding can use.
 const ROUND_SCALE_MIN: i32 = -4 * (super::WEIGHT_MAX + 1) - 1;
 
 impl Numeric {
-    /// To `scale` digits behind the point (before it, where negative), half away from zero.
+    /// Rounds half away from zero to `scale` fractional digits. A negative scale rounds before the point.
     pub fn round(&self, scale: i32) -> EvalResult<Numeric> {
         self.cut(scale.clamp(ROUND_SCALE_MIN, SCALE_MAX), true)
     }
@@ -63,7 +63,7 @@ impl Numeric {
         }
     }
 
-    /// The fewest digits behind the point that lose nothing.
+    /// The smallest scale that represents the value exactly.
     pub fn min_scale(&self) -> Option<i32> {
         let last = self.with_digits(|_, weight, digits| {
             let last = *digits.last()?;
@@ -73,7 +73,7 @@ impl Numeric {
         Some(last.unwrap_or(0))
     }
 
-    /// Without zeros at the end of what is shown behind the point.
+    /// Reduces the scale by removing trailing zeros.
     pub fn trim_scale(&self) -> EvalResult<Numeric> {
         match self.min_scale() {
             Some(scale) => self.round(scale),
@@ -108,7 +108,7 @@ impl Numeric {
         Ok(rounded)
     }
 
-    /// The power of ten that the first digit counts; `None` for zero and what is not finite.
+    /// The power of ten of the first digit; `None` for zero, NaN and the infinities.
     pub(crate) fn decimal_weight(&self) -> Option<i32> {
         self.with_digits(|_, weight, digits| {
             let first = *digits.first()?;

@@ -1,7 +1,7 @@
 //! Roots, exponentials, logarithms and powers, to the scale that PostgreSQL gives them.
 //!
 //! Each computes with a few more digits than the result shows and rounds at the end. The rules for the
-//! scale of a result (at least 16 significant digits, never fewer behind the point than the operand shows)
+//! scale of a result (at least 16 significant digits, never fewer after the point than the operand shows)
 //! are those of PostgreSQL's `numeric.c`.
 
 use std::cmp::Ordering;
@@ -13,12 +13,12 @@ use crate::{EvalError, EvalResult};
 
 const LN_10: f64 = std::f64::consts::LN_10;
 const LOG10_E: f64 = std::f64::consts::LOG10_E;
-/// Decimal digits that a result may have on either side of the point, roughly.
+/// An approximate limit on the decimal digits of a result on either side of the point.
 const RESULT_SCALE_MAX: f64 = 2000.0;
 /// Digits carried beyond those that are shown.
 const GUARD: i32 = 8;
 
-/// As many digits behind the point as make 16 significant ones, and no fewer than `shown`.
+/// The scale that gives 16 significant digits, but at least `shown`.
 fn result_scale(decimal_weight: i32, shown: i32) -> i32 {
     (SIGNIFICANT_DIGITS_MIN - decimal_weight).max(shown).clamp(0, DISPLAY_SCALE_MAX)
 }
@@ -131,7 +131,7 @@ impl Numeric {
         }
     }
 
-    /// Where one of both is NaN or infinite: as POSIX has it for `pow`.
+    /// The cases in which an operand is NaN or infinite, as POSIX defines them for `pow`.
     fn power_special(&self, exponent: &Numeric) -> EvalResult<Numeric> {
         if self.is_nan() {
             return Ok(if exponent.is_zero() { Numeric::ONE } else { Numeric::NAN });
@@ -170,7 +170,7 @@ fn complex_result() -> EvalError {
     )
 }
 
-/// Newton's iteration from a double's approximation; the number of right digits doubles each time.
+/// Newton's iteration from a double's approximation. Each step doubles the number of correct digits.
 pub(super) fn sqrt(value: &Digits, scale: i32) -> Digits {
     if value.is_zero() {
         return Digits::zero(scale);
@@ -193,7 +193,7 @@ pub(super) fn sqrt(value: &Digits, scale: i32) -> Digits {
     }
     root.weight += shift;
     let root = rounded(root, scale);
-    // The iteration's own last digit was rounded already: just below a half it has led too high.
+    // The iteration has rounded its last digit already, which rounds a value just below a half too high.
     let Ok(digits) = u16::try_from(scale + 1) else { return root };
     let middle = root.sub(&Digits::from_scaled(5, digits));
     if middle.mul(&middle).cmp_value(value).is_gt() {
@@ -243,7 +243,7 @@ fn ln(value: &Digits, scale: i32) -> Digits {
     let magnitude = (value.weight.abs() * 4 + 4) as f64 * LN_10;
     let working = scale + (magnitude.log10() as i32).max(0) + 2 * GUARD;
     while x.cmp_value(&low) == Ordering::Less || x.cmp_value(&high) == Ordering::Greater {
-        // A root of a tiny number has digits further behind the point than the number of them that counts.
+        // The root of a tiny number needs a scale beyond its significant digits.
         x = sqrt(&x, working + (-x.weight).max(0) * 2 + doublings as i32 / 2);
         doublings += 1;
     }
@@ -263,7 +263,7 @@ fn ln(value: &Digits, scale: i32) -> Digits {
     rounded(sum.mul(&Digits::from_int(2_i128 << doublings)), scale)
 }
 
-/// The power of ten that the first digit of the logarithm counts, roughly.
+/// An estimate of the power of ten of the logarithm's first digit.
 fn ln_decimal_weight(value: &Digits) -> i32 {
     let (low, high) = (Digits::from_scaled(9, 1), Digits::from_scaled(11, 1));
     if value.cmp_value(&low) != Ordering::Less && value.cmp_value(&high) != Ordering::Greater {
@@ -310,7 +310,7 @@ fn power(base: &Digits, exponent: &Digits) -> EvalResult<Digits> {
     Ok(if negative { result.negated() } else { result })
 }
 
-/// Multiplies by the bits of the exponent. The result shows 16 digits behind the point, or as many as the base.
+/// Exponentiation by squaring. The result has a scale of 16, or that of the base if it is larger.
 fn power_of_integer(base: &Digits, exponent: i32) -> EvalResult<Digits> {
     let scale = SIGNIFICANT_DIGITS_MIN.max(base.scale).clamp(0, DISPLAY_SCALE_MAX);
     match exponent {

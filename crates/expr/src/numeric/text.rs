@@ -1,4 +1,4 @@
-//! Numbers as text.
+//! Input and output of numeric.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,7 +10,8 @@ use crate::{EvalError, EvalResult};
 impl FromStr for Numeric {
     type Err = EvalError;
 
-    /// Blanks around it, a sign, digits with a point, an exponent; `NaN`, `inf`, `Infinity`. 22P02 else.
+    /// Parses an optional sign, digits with an optional point, and an optional exponent; or `NaN`, `inf`, `Infinity`.
+    /// Surrounding blanks are ignored. The error is 22P02.
     fn from_str(text: &str) -> EvalResult<Numeric> {
         let trimmed = text.trim_matches(|c: char| c.is_ascii_whitespace() || c == '\x0b');
         let (negative, unsigned) = match trimmed.as_bytes().first() {
@@ -73,12 +74,12 @@ fn long(text: &str, negative: bool) -> EvalResult<Option<Numeric>> {
             if digits.is_empty() || !all_digits(digits) {
                 return Ok(None);
             }
-            // Beyond any limit is beyond every limit.
+            // An exponent that overflows is clamped, since it is out of range either way.
             exponent.parse::<i32>().ok().filter(|e| e.abs() < i32::MAX / 4).ok_or_else(overflow)?
         }
     };
     let scale = (fraction.len() as i32 - exponent).max(0);
-    // The power of ten that the first digit counts, and the base-10000 digit that it falls in.
+    // The power of ten of the first digit, and the base-10000 digit that contains it.
     let first = whole.len() as i32 - 1 + exponent;
     let weight = first.div_euclid(4);
     let lead = 3 - first.rem_euclid(4);
@@ -122,7 +123,7 @@ impl fmt::Display for Numeric {
 }
 
 fn write_scaled(f: &mut fmt::Formatter<'_>, mantissa: i128, scale: usize) -> fmt::Result {
-    // The longest: a sign, 39 digits and a point; with more zeros behind the point the other way is taken.
+    // The buffer holds a sign, 39 digits and a point. Larger scales take the general path.
     let mut buffer = [b'0'; 48];
     if scale > 40 {
         return write_digits(f, &Digits::from_scaled(mantissa, scale as u16));

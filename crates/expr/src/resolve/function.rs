@@ -129,7 +129,7 @@ impl Resolver<'_> {
     }
 }
 
-/// Assigns the arguments of the call to the parameters of `function`, if their number and names allow it.
+/// Assigns the arguments of the call to the parameters of `function`, if their count and names allow it.
 fn overload(function: Function, call: CallShape<'_>) -> Option<Overload> {
     let (given, parameters) = (call.types.len(), function.args());
     let expands = !call.variadic && call.names.is_empty() && given >= parameters.len();

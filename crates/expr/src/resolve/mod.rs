@@ -7,7 +7,6 @@
 mod coercion;
 mod common;
 mod function;
-mod legacy;
 mod operator;
 mod polymorphic;
 mod select;
@@ -15,7 +14,6 @@ mod select;
 pub use coercion::Coercion;
 pub use common::common_typmod;
 pub use function::{ArgSource, CallShape, FunctionMatch};
-pub use legacy::*;
 pub use operator::OperatorMatch;
 pub use polymorphic::is_polymorphic;
 

@@ -13,7 +13,7 @@ const NAMES: [(&str, Collation); 5] = [
     ("default", Collation::DEFAULT),
     ("C", Collation::C),
     ("POSIX", Collation::POSIX),
-    ("ucs_basic", Collation(12_340)),
+    ("ucs_basic", Collation::UCS_BASIC),
     ("C.utf8", Collation(12_341)),
 ];
 
@@ -22,6 +22,7 @@ impl Collation {
     pub const DEFAULT: Collation = Collation(0);
     pub const C: Collation = Collation(950);
     pub const POSIX: Collation = Collation(951);
+    const UCS_BASIC: Collation = Collation(12_340);
 
     /// OID 0, which the catalogs use for "not collatable", gives the default collation.
     pub fn from_oid(oid: Oid) -> Collation {
@@ -46,7 +47,7 @@ impl Collation {
 
     /// Whether only ASCII letters have an upper and a lower case.
     pub fn is_ascii(self) -> bool {
-        matches!(self.name(), Some("C" | "POSIX" | "ucs_basic"))
+        matches!(self, Collation::C | Collation::POSIX | Collation::UCS_BASIC)
     }
 }
 

@@ -1,12 +1,11 @@
-//! Types as SQL writes them.
+//! Formatting and parsing of the SQL names of built-in types.
 
 use super::modifier::{interval_field, interval_precision_only};
 use super::{by_name, by_oid, typmod_in, typmod_out};
 use crate::{Environment, EvalError, EvalResult, Oid, SqlType};
 
-/// As PostgreSQL's function of this name: `character varying(20)`, `integer[]`. `typmod: None` is a
-/// modifier that is not given at all (NULL), which `bpchar` and `bit` tell from -1. "???" for unknown
-/// OIDs, "-" for 0.
+/// PostgreSQL's `format_type` for built-in types: `character varying(20)`, `integer[]`. `typmod: None` is SQL NULL,
+/// which `bpchar` and `bit` distinguish from -1. The result is "???" for an unknown OID, and "-" for 0.
 pub fn format_type(oid: Oid, typmod: Option<i32>) -> String {
     if oid == Oid(0) {
         return "-".to_owned();
@@ -34,8 +33,8 @@ pub fn format_type(oid: Oid, typmod: Option<i32>) -> String {
             format!("{} with time zone", entry.name.trim_end_matches("tz"))
         }
         SqlType::TIMETZ | SqlType::TIMESTAMPTZ => with(entry.name.trim_end_matches("tz")),
-        _ if oid == Oid(1560) && modifier.is_none() && typmod.is_some() => "\"bit\"".to_owned(),
-        _ if oid == Oid(1562) => with("bit varying"),
+        SqlType::BIT if modifier.is_none() && typmod.is_some() => "\"bit\"".to_owned(),
+        SqlType::VARBIT => with("bit varying"),
         _ => with(entry.name),
     }
 }
@@ -51,13 +50,8 @@ pub(crate) fn format_type_under(session: &dyn Environment, oid: Oid, typmod: Opt
     if is_identifier { session.quote_identifier(name) + &written[name.len()..] } else { written }
 }
 
-/// The name without modifier, as messages have it.
-pub fn format_type_be(oid: Oid) -> String {
-    format_type(oid, None)
-}
-
 /// Reads a type as SQL writes it: built-in names, SQL's spellings, modifiers, array brackets, quotes and
-/// the schema `pg_catalog`. 42704 where there is no such type.
+/// the schema `pg_catalog`. 42704 if there is no such type.
 pub fn parse_name(text: &str) -> EvalResult<SqlType> {
     let mut words = Words { rest: text.trim(), text };
     let ty = words.type_name()?;
@@ -181,7 +175,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// The names that SQL's grammar knows itself.
+    /// The type names that are keywords of the SQL grammar.
     fn sql_spelling(&mut self, name: &str) -> EvalResult<Option<SqlType>> {
         let ty = match name {
             "int" | "integer" => SqlType::INT4,
@@ -238,10 +232,10 @@ impl<'a> Words<'a> {
 
     fn bit(&mut self) -> EvalResult<SqlType> {
         if self.accept("varying") {
-            return self.with_numbers(Oid(1562).into());
+            return self.with_numbers(SqlType::VARBIT);
         }
         let numbers = self.numbers()?.unwrap_or(vec![1]);
-        Ok(SqlType::from(Oid(1560)).with_typmod(typmod_in(Oid(1560), &numbers)?))
+        Ok(SqlType::BIT.with_typmod(typmod_in(SqlType::BIT.oid, &numbers)?))
     }
 
     fn time(&mut self, without: SqlType, with: SqlType) -> EvalResult<SqlType> {

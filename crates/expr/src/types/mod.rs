@@ -14,14 +14,14 @@ mod user;
 
 pub use collation::Collation;
 pub(crate) use format::format_type_under;
-pub use format::{format_type, format_type_be, parse_name};
+pub use format::{format_type, parse_name};
 pub use modifier::{numeric_precision_and_scale, typmod_in, typmod_out};
 pub use range::{RANGE_TYPES, RangeEntry};
 pub use record::RecordColumns;
 pub use table::{TypeEntry, TypeKind, all, by_name, by_oid};
 pub use user::{OBJECT_OID_MAX, UserTypeId, UserTypeKind, user_type};
 
-/// A number from PostgreSQL's OID space: built-in below 16384, ours from there on.
+/// An object identifier. Built-in objects have OIDs below 16384.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Oid(pub u32);
 
@@ -51,9 +51,8 @@ pub enum TypeCategory {
     Unknown,
 }
 
-/// A type with its modifier (`numeric(10,2)`, `varchar(20)`): PostgreSQL's `(atttypid, atttypmod)`.
-/// `typmod` is -1 where there is none, and encoded as PostgreSQL encodes it (for varchar n + 4, for
-/// numeric ((p << 16) | s) + 4).
+/// A type with its modifier and its collation: PostgreSQL's `(atttypid, atttypmod, attcollation)`. `typmod` is -1 if
+/// there is no modifier, and is otherwise encoded as in PostgreSQL: n + 4 for varchar, ((p << 16) | s) + 4 for numeric.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct SqlType {
     pub oid: Oid,
@@ -97,7 +96,7 @@ impl SqlType {
         ANYCOMPATIBLENONARRAY = 5079, ANYCOMPATIBLERANGE = 5080, ANYCOMPATIBLEMULTIRANGE = 4538,
         REGCONFIG = 3734, REGDICTIONARY = 3769, REGCOLLATION = 4191, XID = 28, XID8 = 5069, CID = 29, TID = 27,
         XML = 142, MONEY = 790, INET = 869, CIDR = 650, MACADDR = 829, MACADDR8 = 774, BIT = 1560, VARBIT = 1562,
-        TSVECTOR = 3614, TSQUERY = 3615, JSONPATH = 4072, CITEXT = 9800, HSTORE = 9802, VECTOR = 9804,
+        PG_LSN = 3220, TSVECTOR = 3614, TSQUERY = 3615, JSONPATH = 4072, CITEXT = 9800, HSTORE = 9802, VECTOR = 9804,
     }
 
     const fn of(oid: Oid) -> SqlType {
@@ -162,7 +161,7 @@ impl SqlType {
         )
     }
 
-    /// `text`, `varchar`, `bpchar`, `name`, …: what category S holds.
+    /// Whether the type is in the string category: `text`, `varchar`, `bpchar`, `name`, `citext`.
     pub fn is_string(self) -> bool {
         self.category() == TypeCategory::String
     }
@@ -174,7 +173,7 @@ impl From<Oid> for SqlType {
     }
 }
 
-/// As SQL writes it.
+/// The SQL name of a built-in type.
 impl std::fmt::Display for SqlType {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&format_type(self.oid, (self.typmod >= 0).then_some(self.typmod)))

@@ -2,7 +2,7 @@
 
 use crate::{EvalError, EvalResult, Oid, SqlType};
 
-/// What varlena types add to a length in their modifier.
+/// The varlena header size, which PostgreSQL adds to the length in a modifier.
 const HEADER: i32 = 4;
 const LENGTH_MAX: i32 = 10 * 1024 * 1024;
 const PRECISION_MAX: i32 = 1000;
@@ -20,7 +20,7 @@ pub(crate) mod interval_field {
     pub const SECOND: i32 = 1 << 12;
 }
 
-/// The modifier that `oid(args)` stands for. 22023 where the numbers do not fit the type.
+/// The modifier of `type(args)`. The error is 22023 if the arguments are invalid for the type.
 pub fn typmod_in(oid: Oid, args: &[i32]) -> EvalResult<i32> {
     match SqlType::from(oid) {
         SqlType::VARCHAR => length(args, "varchar").map(|n| n + HEADER),
@@ -31,8 +31,9 @@ pub fn typmod_in(oid: Oid, args: &[i32]) -> EvalResult<i32> {
         SqlType::TIMESTAMP => precision(args, "TIMESTAMP", ""),
         SqlType::TIMESTAMPTZ => precision(args, "TIMESTAMP", " WITH TIME ZONE"),
         SqlType::INTERVAL => interval(args),
-        _ if oid == Oid(1560) => length(args, "bit"),
-        _ if oid == Oid(1562) => length(args, "varbit"),
+        SqlType::BIT => length(args, "bit"),
+        SqlType::VARBIT => length(args, "varbit"),
+        SqlType::VECTOR => length(args, "vector"),
         ty => match ty.entry() {
             Some(entry) if entry.is_array() => typmod_in(entry.element, args),
             _ => Err(EvalError::new(
@@ -84,7 +85,7 @@ fn precision(args: &[i32], name: &str, zone: &str) -> EvalResult<i32> {
             sqlstate::INVALID_PARAMETER_VALUE,
             format!("{name}({n}){zone} precision must not be negative"),
         )),
-        // PostgreSQL warns and takes the most it has.
+        // PostgreSQL warns and reduces the precision to the maximum.
         [n] => Ok((*n).min(TIME_PRECISION_MAX)),
         _ => Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier")),
     }
@@ -117,7 +118,7 @@ pub(crate) fn interval_parts(typmod: i32) -> (Option<i32>, Option<i32>) {
     ((range != INTERVAL_FULL_RANGE).then_some(range), (precision != INTERVAL_FULL_PRECISION).then_some(precision))
 }
 
-/// Precision and scale of a numeric's modifier; `None` where it has none.
+/// Precision and scale of a numeric's modifier; `None` if it has none.
 pub fn numeric_precision_and_scale(typmod: i32) -> Option<(i32, i32)> {
     if typmod < HEADER {
         return None;
@@ -131,7 +132,7 @@ pub(crate) fn character_length(typmod: i32) -> Option<usize> {
     typmod.checked_sub(HEADER).filter(|n| (1..=LENGTH_MAX).contains(n)).map(|n| n as usize)
 }
 
-/// The modifier as it stands behind the type's name, with its parentheses.
+/// The modifier as it follows the type's name, with its parentheses.
 pub fn typmod_out(oid: Oid, typmod: i32) -> String {
     if typmod < 0 {
         return String::new();

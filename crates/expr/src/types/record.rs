@@ -1,7 +1,7 @@
-//! The columns of anonymous records: `row_to_json(t)` writes their names.
+//! The columns of anonymous record types.
 //!
-//! As in PostgreSQL the modifier of type record is a number for a list of columns that this process has seen. It means
-//! nothing to others: it is neither stored nor sent.
+//! As in PostgreSQL, the modifier of type record is an index into a process-wide registry of column lists. It has no
+//! meaning in another process, so the stored form of an expression spells the columns out.
 
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 

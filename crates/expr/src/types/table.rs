@@ -12,7 +12,7 @@ use crate::{Oid, TypeCategory};
 pub struct TypeEntry {
     pub oid: Oid,
     pub name: &'static str,
-    /// Bytes of the value in PostgreSQL's own memory, -1 for variable length.
+    /// `typlen`: the size of a value in PostgreSQL, or -1 for variable length.
     pub len: i16,
     pub by_value: bool,
     pub kind: TypeKind,
@@ -77,8 +77,7 @@ impl TypeKind {
 }
 
 impl TypeEntry {
-    /// An array: what `anyarray` matches and what can be subscripted. The vectors of the catalog
-    /// (int2vector, oidvector) are arrays too.
+    /// Whether the type matches `anyarray`. int2vector and oidvector do too.
     pub fn is_array(&self) -> bool {
         self.subscript == "array_subscript_handler" && self.element != Oid(0)
     }

@@ -1,4 +1,4 @@
-//! Values to try: for each type some of every kind that behaves differently.
+//! Sample values of each type, chosen to cover its distinct behaviors.
 
 use expr::SqlType;
 

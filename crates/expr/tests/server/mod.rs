@@ -1,4 +1,4 @@
-//! Expressions computed here and by a real PostgreSQL, which `psql` asks.
+//! Compares expressions evaluated here with the results of a real PostgreSQL, through `psql`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use expr::{Datum, EvalContext, EvalError, EvalResult, Settings, SqlType, TimeZone};
 
-/// One expression: as SQL, and what it gives here.
+/// One expression: its SQL text, and its result here.
 pub struct Case {
     pub name: String,
     pub sql: String,
@@ -19,10 +19,10 @@ pub fn settings() -> Settings {
     Settings { time_zone: TimeZone::named(ZONE).unwrap(), ..Settings::default() }
 }
 
-/// A small generator of numbers: the cases are the same in each run.
-pub struct Dice(pub u64);
+/// A small deterministic random number generator.
+pub struct Random(pub u64);
 
-impl Dice {
+impl Random {
     pub fn below(&mut self, bound: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         ((self.0 >> 33) as usize) % bound
@@ -59,7 +59,7 @@ begin
 exception when others then return '!' || sqlstate || ': ' || sqlerrm;
 end $$;";
 
-/// What the server says, in the order of the cases.
+/// The server's results, in the order of the cases.
 fn ask(connection: &str, cases: &[Case]) -> Vec<String> {
     let mut script = format!(
         "set timezone = '{ZONE}'; set datestyle = 'ISO, MDY'; set extra_float_digits = 1; set client_min_messages = error;{TRY}\n"
@@ -97,7 +97,7 @@ fn escaped(text: &str) -> String {
     text.replace('\\', "\\\\").replace('\n', "\\n")
 }
 
-/// Prints where the answers differ, by the cases' names, and counts; `accepted` are differences that are meant.
+/// Prints the differing results by case name, and counts them. `accepted` identifies intended differences.
 pub fn differences(connection: &str, cases: &[Case], accepted: impl Fn(&Case, &str) -> bool) -> usize {
     let theirs = ask(connection, cases);
     assert_eq!(theirs.len(), cases.len(), "one answer for each case");

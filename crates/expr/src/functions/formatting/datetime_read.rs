@@ -1,8 +1,7 @@
-//! Reading dates and times by a template: from text to the values of its fields.
+//! Parses text into date and time fields according to a template.
 //!
-//! Unless the template says `FX`, blanks are skipped freely and any sign passes for any other, so that what people type
-//! is understood. That a number ends where its pattern does (`YYYYMMDD`) or where its digits do (`YYYY-MM-DD`) depends on
-//! what comes next in the template.
+//! Unless the template has `FX`, blanks are skipped freely and any separator matches any other. Whether a number ends
+//! with its pattern (`YYYYMMDD`) or with its digits (`YYYY-MM-DD`) depends on the next node of the template.
 
 use super::datetime_template::{Field, Node, Pattern, is_separator, parse};
 use super::literal::{is_space, split_first};
@@ -10,20 +9,20 @@ use super::roman;
 use crate::datetime::{DAY_NAMES, MONTH_NAMES};
 use crate::{EvalError, EvalResult};
 
-/// Which calendar a template speaks of; not both.
+/// The calendar that a template uses. It cannot mix the two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Convention {
     Gregorian,
     IsoWeek,
 }
 
-/// The values that were found. 0 is what was not given: no field distinguishes the two.
+/// The parsed fields. As in PostgreSQL, 0 also means absent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Found {
     pub convention: Option<Convention>,
     pub hour: i32,
     pub is_12_hours: bool,
-    /// 1 after noon.
+    /// 1 for PM.
     pub pm: i32,
     pub minute: i32,
     pub second: i32,
@@ -40,7 +39,7 @@ pub(super) struct Found {
     pub year: i32,
     /// Digits of the year's pattern: 1 to 4.
     pub year_digits: u8,
-    /// 1 before Christ.
+    /// 1 for BC.
     pub bc: i32,
     pub century: i32,
     pub week: i32,
@@ -84,7 +83,7 @@ pub(super) fn read(text: &str, template: &str) -> EvalResult<Found> {
     Ok(found)
 }
 
-/// Whether a number before this node ends where its width does: its digits may go on into the next field's.
+/// Whether a number before this node has a fixed width, because the next field's digits may follow directly.
 fn may_begin_with_digit(next: Option<&Node<'_>>) -> bool {
     match next {
         None => false,
@@ -107,7 +106,7 @@ fn may_begin_with_digit(next: Option<&Node<'_>>) -> bool {
 struct Reader<'a> {
     text: &'a str,
     at: usize,
-    /// Blanks and signs that were passed beyond those of the template.
+    /// The number of blanks and separators that were skipped beyond those of the template.
     skipped: i32,
     is_fixed: bool,
 }
@@ -139,7 +138,7 @@ impl<'a> Reader<'a> {
         self.at += split_first(self.rest()).0.len();
     }
 
-    /// Goes past a character of the template that is no pattern; which one it is does not matter.
+    /// Skips one input character for a literal character of the template. They need not be the same.
     fn pass(&mut self, is_separator_wanted: bool) {
         if self.is_fixed {
             self.pass_character();
@@ -150,14 +149,15 @@ impl<'a> Reader<'a> {
                 self.skipped -= 1;
             }
         } else if self.skipped > 0 {
-            // It was passed already.
+            // The character was skipped already.
             self.skipped -= 1;
         } else {
             self.pass_character();
         }
     }
 
-    /// An integer and how many bytes it took. Of exactly `width` digits, or, if `open`, of as many as there are.
+    /// Reads an integer of exactly `width` digits, or of any number of them if `open`. Also returns its length in
+    /// bytes.
     fn integer(&mut self, field: &Field<'_>, width: usize, open: bool) -> EvalResult<(i32, usize)> {
         let (name, start) = (field.written, self.at);
         let blanks = self.rest().bytes().take_while(|byte| is_space(*byte)).count();
@@ -179,7 +179,7 @@ impl<'a> Reader<'a> {
                     .with_hint(not_fixed));
             }
         }
-        // Where nothing but blanks was passed, `FX` takes them for 0.
+        // With `FX`, a field of blanks is 0.
         self.at += if used == 0 && open { 0 } else { blanks + used };
         if self.at == start {
             return Err(
@@ -196,7 +196,7 @@ impl<'a> Reader<'a> {
         Ok((value, self.at - start))
     }
 
-    /// The place of the first of `names` that the text goes on with, in any case.
+    /// The index of the first of `names` with which the text continues, ignoring case.
     fn name<'n>(&mut self, field: &Field<'_>, names: impl IntoIterator<Item = &'n str>) -> EvalResult<i32> {
         let rest = self.rest();
         let fits = |name: &str| rest.get(..name.len()).is_some_and(|head| head.eq_ignore_ascii_case(name));
@@ -209,7 +209,7 @@ impl<'a> Reader<'a> {
             .with_detail("The given value did not match any of the allowed values for this field."))
     }
 
-    /// `12,345`, each part with blanks and a sign in front, as C's `scanf` reads them.
+    /// Reads `12,345`. Each part may have leading blanks and a sign, as with C's `scanf`.
     fn year_with_comma(&mut self) -> EvalResult<i32> {
         let wrong = || invalid("invalid input string for \"Y,YYY\"".to_owned());
         let (thousands, used) = spaced_integer(self.rest(), usize::MAX);
@@ -226,7 +226,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The integer at the start, `None` where it does not fit, and its length: 0 where there is none.
+/// The leading integer, or `None` on overflow, and its length, which is 0 if there is none.
 fn integer_at(text: &str) -> (Option<i32>, usize) {
     let sign = usize::from(text.starts_with(['-', '+']));
     let digits = text[sign..].bytes().take_while(u8::is_ascii_digit).count();
@@ -243,7 +243,7 @@ fn spaced_integer(text: &str, width: usize) -> (Option<i32>, usize) {
     (value, if used == 0 { 0 } else { blanks + used })
 }
 
-/// Keeps a value; a field may be given twice if it says the same.
+/// Sets a field. It may be given twice with the same value.
 fn set(place: &mut i32, value: i32, field: &Field<'_>) -> EvalResult<()> {
     if *place != 0 && *place != value {
         return Err(invalid(format!("conflicting values for \"{}\" field in formatting string", field.written))
@@ -358,11 +358,11 @@ impl Found {
             Pattern::Century => &mut self.century,
             Pattern::JulianDay => &mut self.julian_day,
             Pattern::Year(_) | Pattern::IsoYear(_) => &mut self.year,
-            // A quarter alone is no date, and beside a month it says nothing.
+            // The quarter is parsed and ignored, as in PostgreSQL.
             _ => return Ok(()),
         };
         set(place, value, field)?;
-        // 25 is a quarter of a second, as 250 is; 025 is not.
+        // Both 25 and 250 mean a quarter of a second; 025 does not.
         let scale = |places: usize| 10_i32.pow(places.saturating_sub(used) as u32);
         match field.pattern {
             Pattern::Hour12 => self.is_12_hours = true,
@@ -390,7 +390,7 @@ fn names_of(names: &'static [&'static str], short: bool) -> impl Iterator<Item =
     names.iter().map(move |name| name.split_at(if short { 3 } else { name.len() }).0)
 }
 
-/// Digits that a number has where the template does not say that it ends by itself.
+/// The number of digits of a fixed-width field.
 fn width(field: &Field<'_>) -> usize {
     match field.pattern {
         Pattern::Hour12 | Pattern::Hour24 => 2,
@@ -402,7 +402,7 @@ fn width(field: &Field<'_>) -> usize {
     }
 }
 
-/// A minus may have been passed as a separator of the template.
+/// A minus sign may have been skipped as a separator.
 fn offset_sign(reader: &mut Reader<'_>) -> i32 {
     let next = reader.next_byte();
     if matches!(next, b'+' | b'-' | b' ') {

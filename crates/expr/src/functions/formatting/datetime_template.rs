@@ -1,4 +1,4 @@
-//! Templates of dates and times: patterns with their modifiers, and what stands between them.
+//! Date and time templates: patterns with their modifiers, and the literal text between them.
 
 use super::literal::{self, is_space};
 
@@ -23,7 +23,7 @@ pub(super) enum Pattern {
     DayOfWeek,
     /// `FF1` to `FF6`
     Fraction(u8),
-    /// `FX`: text has exactly the template's widths from here on.
+    /// `FX`: from here on, the input must have exactly the template's widths.
     Fixed,
     Hour24,
     Hour12,
@@ -31,7 +31,7 @@ pub(super) enum Pattern {
     /// 1 is Monday.
     IsoDayOfWeek,
     IsoWeek,
-    /// The last digits of the year, so many.
+    /// This many trailing digits of the year.
     IsoYear(u8),
     JulianDay,
     Minute,
@@ -50,14 +50,14 @@ pub(super) enum Pattern {
     OffsetMinutes,
     ZoneName,
     Microsecond,
-    /// From the first day of the year, of the month: not the calendar's weeks.
+    /// Weeks counted from the first day of the year or the month, not ISO weeks.
     WeekOfYear,
     WeekOfMonth,
     YearWithComma,
     Year(u8),
 }
 
-/// In upper case. Of those with the same first letter the first that fits is taken.
+/// In upper case. The first pattern that matches is taken.
 const PATTERNS: &[(&str, Pattern)] = &[
     ("A.D.", Pattern::Era { points: true }),
     ("A.M.", Pattern::Meridian { points: true }),
@@ -115,7 +115,7 @@ const PATTERNS: &[(&str, Pattern)] = &[
     ("Y", Pattern::Year(1)),
 ];
 
-/// Of the letters of a pattern: names are written in the same.
+/// The case of a pattern's letters, which is also the case of the name that it outputs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Case {
     Upper,
@@ -129,18 +129,18 @@ pub(super) struct Field<'a> {
     pub pattern: Pattern,
     pub written: &'a str,
     pub case: Case,
-    /// `FM`: without padding; where text is read, of any width.
+    /// `FM`: no padding on output, and any width on input.
     pub fill: bool,
     /// `TM`: names in the locale's language, which are not padded.
     pub translated: bool,
-    /// `TH` or `th` behind it; `true` is upper case.
+    /// The suffix `TH` or `th`; `true` is upper case.
     pub ordinal: Option<bool>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Node<'a> {
     Field(Field<'a>),
-    /// A blank or a sign: where text is read, any of these may stand there.
+    /// A blank or a separator. On input it matches any of them.
     Separator(&'a str),
     Character(&'a str),
 }
@@ -186,13 +186,13 @@ fn field(rest: &str) -> Option<(Field<'_>, &str)> {
         ordinal = Some(rest.starts_with('T'));
         rest = &rest[2..];
     } else if let Some(after) = rest.strip_prefix("SP") {
-        // Numbers in words, which PostgreSQL takes and leaves out.
+        // `SP`, which PostgreSQL accepts and ignores.
         rest = after;
     }
     Some((Field { pattern, written, case, fill: false, translated: false, ordinal }, rest))
 }
 
-/// How a pattern is written; `None`: not at all, as in `Hh`.
+/// The case of a pattern; `None` for an invalid mixture such as `Hh`.
 fn case_of(written: &str, name: &str, pattern: Pattern) -> Option<Case> {
     let is_name = matches!(pattern, Pattern::DayName { .. } | Pattern::MonthName { .. });
     if written == name {

@@ -10,9 +10,9 @@ use crate::datetime::{
 };
 use crate::{EvalError, EvalResult, Interval};
 
-/// What there is to be written. An interval's parts may be negative, and its hours more than a day has.
+/// The fields to format. An interval's fields may be negative, and its hours may exceed a day.
 struct Parts {
-    /// Of a timestamp astronomical: 0 is 1 BC.
+    /// Astronomical for a timestamp: 0 is 1 BC.
     year: i64,
     month: i64,
     day: i64,
@@ -54,7 +54,7 @@ pub(super) fn interval(interval: &Interval, template: &str) -> EvalResult<Option
         year: months / 12,
         month: months % 12,
         day: days,
-        // Roughly: all months have 30 days.
+        // An approximation in which all months have 30 days.
         day_of_year: i64::from((months * 30 + days) as i32),
         hour: micros / HOUR,
         minute: micros / MINUTE % 60,
@@ -67,12 +67,12 @@ pub(super) fn interval(interval: &Interval, template: &str) -> EvalResult<Option
     parts.write(template).map(Some)
 }
 
-/// With zeros in front, the sign counted in.
+/// Zero-padded; the sign counts toward the width.
 fn padded(value: i64, width: usize) -> String {
     format!("{value:0width$}")
 }
 
-/// As wide as it is without a sign, and one more with it.
+/// Zero-padded; a sign adds to the width.
 fn signed(value: i64, width: usize, field: &Field<'_>) -> String {
     padded(value, if field.fill { 0 } else { width + usize::from(value < 0) })
 }
@@ -137,12 +137,12 @@ impl Parts {
         days_from_civil(self.year as i32, self.month as i32, self.day as i32)
     }
 
-    /// As people count: 1 BC is 1 again.
+    /// The year within its era: 1 BC is 1.
     fn shown_year(&self, year: i64) -> i64 {
         if self.is_interval || year > 0 { year } else { 1 - year }
     }
 
-    /// `None` for patterns that write no number; those may have no ordinal ending.
+    /// `None` for patterns that do not output a number, and so take no ordinal suffix.
     fn number(&self, field: &Field<'_>) -> Option<String> {
         let width = |width: usize| if field.fill { 0 } else { width };
         Some(match field.pattern {
@@ -231,7 +231,7 @@ impl Parts {
     fn century(&self) -> i64 {
         match self.year {
             year if self.is_interval => year / 100,
-            // The 20th ended with 2000; the 6th before Christ began with 600 BC.
+            // The 20th century ended with 2000, and the 6th century BC began with 600 BC.
             year if year > 0 => (year - 1) / 100 + 1,
             year => year / 100 - 1,
         }

@@ -1,9 +1,9 @@
-//! The characters of a template that are no patterns.
+//! The literal characters of a template.
 
-/// Takes what stands at the start of `rest` and is no pattern: a text in double quotes, or one character. Gives each
-/// character with whether it was quoted, and returns what follows.
+/// Reads the literal at the start of `rest`: a text in double quotes, or one character. Reports each character with
+/// whether it was quoted, and returns the remainder.
 ///
-/// In quotes a backslash makes the next character an ordinary one; outside it does so with a quote alone.
+/// Within quotes a backslash escapes any character; outside, it escapes only a quote.
 pub(super) fn take<'a>(rest: &'a str, mut give: impl FnMut(&'a str, bool)) -> &'a str {
     let Some(mut quoted) = rest.strip_prefix('"') else {
         let rest = if rest.starts_with("\\\"") { &rest[1..] } else { rest };

@@ -1,11 +1,11 @@
-//! `to_char`, `to_date`, `to_timestamp(text, text)` and `to_number`: values and text by a template.
+//! `to_char`, `to_date`, `to_timestamp(text, text)` and `to_number`: conversion between values and text by a template.
 //!
-//! A template is read into its nodes: patterns (`YYYY`, `FMDDth`, `999`) and the characters between them
-//! ([`datetime_template`], [`number_template`]). One file writes a value by the nodes, one reads text by them. Names of
-//! months and days, separators and signs are those of the C locale; `TM`, `L`, `D` and `G` ask for no others.
+//! A template is parsed into nodes: patterns (`YYYY`, `FMDDth`, `999`) and the literals between them
+//! ([`datetime_template`], [`number_template`]). For each kind of template, one file formats values and one parses
+//! text. Names, separators and signs are those of the C locale, also with `TM`, `L`, `D` and `G`.
 //!
-//! What PostgreSQL says to a template that makes little sense (`S` after `V`, digits behind `PR`) has no rule but its own
-//! code's; clients depend on the simple cases, and tests/formatting.rs compares thousands of both with the real server.
+//! PostgreSQL's behavior for odd templates (`S` after `V`, digits after `PR`) is defined only by its source code.
+//! tests/formatting.rs compares thousands of ordinary and odd templates with a real server.
 
 mod datetime_read;
 mod datetime_template;

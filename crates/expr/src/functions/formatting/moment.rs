@@ -1,6 +1,6 @@
-//! `to_date` and `to_timestamp`: from the fields that a template found to one moment.
+//! `to_date` and `to_timestamp`: combines the parsed fields into one timestamp.
 //!
-//! What is not given is the first of its kind: month 1, day 1, midnight; the year 0, which is 1 BC.
+//! Absent fields default to month 1, day 1, midnight, and the year 0, which is 1 BC.
 
 use super::datetime_read::{Convention, Found, read};
 use crate::datetime::arithmetic::round_timestamp;
@@ -10,7 +10,7 @@ use crate::datetime::{
 };
 use crate::{EvalError, EvalResult};
 
-/// Years far enough from what dates can hold that no sum of days overflows.
+/// A bound on years that is beyond the range of dates, yet low enough that no sum of days overflows.
 const YEAR_LIMIT: u32 = 6_000_000;
 
 pub(super) fn date(text: &str, template: &str) -> EvalResult<i32> {
@@ -88,16 +88,16 @@ fn set_time(civil: &mut Civil, found: &Found) -> EvalResult<()> {
         return Err(EvalError::new(sqlstate::INVALID_DATETIME_FORMAT, message)
             .with_hint("Use the 24-hour clock, or give an hour between 1 and 12."));
     }
-    // 12 is the first hour of either half.
+    // On a 12-hour clock, 12 is the first hour.
     civil.hour = civil.hour % 12 + if found.pm != 0 { 12 } else { 0 };
     Ok(())
 }
 
-/// Astronomical; `None` where neither year nor century is given.
+/// Astronomical; `None` if neither year nor century is given.
 fn year(found: &Found) -> Option<i32> {
     let century = if found.bc != 0 { found.century.wrapping_neg() } else { found.century };
     if found.year == 0 {
-        // The first year: 2001 of the 21st, 600 BC (-599) of the 6th before Christ.
+        // The first year of the century: 2001 for the 21st, and 600 BC (-599) for the 6th century BC.
         return match century {
             0 => None,
             1.. => Some((century - 1).wrapping_mul(100).wrapping_add(1)),
@@ -117,7 +117,7 @@ fn year(found: &Found) -> Option<i32> {
     Some(if year < 0 { year + 1 } else { year })
 }
 
-/// Later rules overrule earlier ones: a Julian day, a week, then day and month, and the day of the year for what is left.
+/// Later rules override earlier ones: a Julian day, a week, then day and month. The day of the year fills in the rest.
 fn set_date(civil: &mut Civil, found: &Found) -> EvalResult<Given> {
     let is_iso = found.convention == Some(Convention::IsoWeek);
     let mut given = Given::default();
@@ -174,7 +174,7 @@ fn set_date(civil: &mut Civil, found: &Found) -> EvalResult<Given> {
     Ok(Given { month: true, day: true, ..given })
 }
 
-/// Beyond the year's end is month 13, which is no date.
+/// A day beyond the end of the year gives month 13, which is invalid.
 fn month_and_day(year: i32, day_of_year: i32) -> (i32, i32) {
     let mut day = day_of_year;
     for month in 1..=12 {
@@ -187,7 +187,7 @@ fn month_and_day(year: i32, day_of_year: i32) -> (i32, i32) {
     (13, day)
 }
 
-/// Whether what was given can be; the day within its month only if that is known.
+/// Validates the given fields. The day is checked against the month only if that is known.
 fn is_date(civil: &Civil, given: &Given) -> bool {
     let is_month = !given.month || (1..=12).contains(&civil.month);
     let is_day = !given.day || (1..=31).contains(&civil.day);

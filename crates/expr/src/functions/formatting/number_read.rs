@@ -1,7 +1,7 @@
-//! `to_number`: reading a number by a template.
+//! `to_number`: parses a number according to a template.
 //!
-//! The text need not have the template's shape: digits are taken where the template has digits, wherever they stand; a
-//! character that is no pattern skips one of the text; signs are looked for before the first digit and behind the last.
+//! The input need not have the template's shape. Each digit pattern takes the next digit, a literal skips one input
+//! character, and a sign is recognized before the first digit and after the last.
 
 use super::number_template::{Node, Pattern, Template, parse};
 use crate::{EvalError, EvalResult, Numeric};
@@ -35,7 +35,7 @@ struct Reader<'a> {
     template: &'a Template<'a>,
     text: &'a [u8],
     at: usize,
-    /// A blank until there is one.
+    /// A blank until a sign is found.
     sign: char,
     digits: String,
     /// How many digits there were before the point.
@@ -61,7 +61,7 @@ impl Reader<'_> {
         };
     }
 
-    /// At most so many, and none that may belong to a number.
+    /// Skips at most this many characters, but none that can be part of a number.
     fn skip_others(&mut self, count: usize) {
         for _ in 0..count {
             if self.is_at_end() || b"0123456789.,+-".contains(&self.next()) {
@@ -96,7 +96,7 @@ impl Reader<'_> {
         }
     }
 
-    /// A digit or the point, with the sign before or behind it. Stays on the last byte that it took.
+    /// Reads a digit or the decimal point, with a sign before or after it. The cursor stays on the last byte read.
     fn number(&mut self, pattern: Pattern) {
         if self.next() == b' ' {
             self.at += 1;
@@ -131,7 +131,7 @@ impl Reader<'_> {
         self.at += 1;
     }
 
-    /// Whether there was one; `None` if the template has no place for another digit.
+    /// Whether a digit was read; `None` if the template has no position for another one.
     fn digit_or_point(&mut self) -> Option<bool> {
         let next = self.next();
         if next.is_ascii_digit() {
@@ -149,7 +149,7 @@ impl Reader<'_> {
         Some(is_point)
     }
 
-    /// `5.01-` read by `FM9.999999MI`: where the last digit stands only the text says.
+    /// When `FM9.999999MI` reads `5.01-`, only the input shows where the last digit is.
     fn trailing_sign(&mut self, is_read: bool) {
         if self.template.sign.is_some() {
             let after = self.text.get(self.at + 1);
@@ -163,7 +163,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Within the digits that the template has, divided by its `V`.
+    /// The result is limited to the template's digits, and scaled by its `V`.
     fn value(&self) -> EvalResult<Numeric> {
         let digits = self.digits.strip_suffix('.').unwrap_or(&self.digits);
         let fraction = self.point.map_or(0, |point| self.digits.len() - point - 1);

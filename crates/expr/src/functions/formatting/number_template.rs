@@ -1,4 +1,4 @@
-//! Templates of numbers: patterns, and what they say together about the number's shape.
+//! Number templates: their patterns, and the shape of the number that they describe.
 
 use super::literal;
 use crate::{EvalError, EvalResult};
@@ -33,7 +33,7 @@ pub(super) enum Pattern {
     Exponent,
     Fill,
     Blank,
-    /// `C` and `SP`, which PostgreSQL takes and leaves out.
+    /// `C` and `SP`, which PostgreSQL accepts and ignores.
     Ignored,
 }
 
@@ -77,12 +77,12 @@ pub(super) enum Anchor {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Template<'a> {
     pub nodes: Vec<Node<'a>>,
-    /// Digits before the point and behind it.
+    /// Digits before the point and after it.
     pub whole: usize,
     pub fraction: usize,
-    /// Digits behind `V`.
+    /// Digits after `V`.
     pub shift: usize,
-    /// The first digit that is written as 0 if need be, counted from 1, and the last.
+    /// The first and the last digit position that is zero-padded, counted from 1.
     pub zero_from: Option<usize>,
     pub zero_to: usize,
     pub sign: Option<Anchor>,
@@ -131,7 +131,7 @@ fn pattern(rest: &str) -> Option<(Pattern, &str)> {
 }
 
 impl Template<'_> {
-    /// What the template says with this pattern too. 42601 for those that do not go together.
+    /// Adds a pattern to the shape. The error is 42601 if it conflicts with an earlier one.
     fn add(&mut self, pattern: Pattern) -> EvalResult<()> {
         if self.has_exponent && pattern != Pattern::Exponent {
             return Err(wrong("\"EEEE\" must be the last pattern used"));

@@ -1,4 +1,4 @@
-//! The digits of a number as a template wants them: rounded to its places, multiplied by its `V`.
+//! Prepares the digits of a number for a template: rounded to its scale, and multiplied by its `V`.
 
 use super::number_template::Template;
 use super::roman;
@@ -7,11 +7,11 @@ use crate::{EvalError, EvalResult, Numeric};
 /// A number ready to be laid out.
 #[derive(Debug, Default)]
 pub(super) struct NumberText {
-    /// Without sign, except where the template has an exponent: that text is whole.
+    /// Without the sign, unless the template has an exponent, in which case this is the complete output.
     pub digits: String,
-    /// `None` for numerals, which have no sign.
+    /// `None` for Roman numerals, which have no sign.
     pub is_negative: Option<bool>,
-    /// Places before the point that the number does not fill.
+    /// The number of unused digit positions before the point.
     pub padding: usize,
 }
 
@@ -20,7 +20,7 @@ impl NumberText {
         NumberText { digits: text, ..NumberText::default() }
     }
 
-    /// Fits a number in: with more digits before the point than the template has, `#` stand for all.
+    /// Fits a number to the template. If it has too many digits before the point, all digits become `#`.
     fn fit(text: &str, template: &Template<'_>) -> NumberText {
         let digits = text.strip_prefix('-').unwrap_or(text);
         let whole = digits.find('.').unwrap_or(digits.len());
@@ -46,7 +46,7 @@ fn shift(template: &mut Template<'_>) -> i32 {
     template.shift as i32
 }
 
-/// Integers have nothing but zeros behind the point.
+/// The fraction of an integer is all zeros.
 fn integer(value: i64, template: &Template<'_>) -> NumberText {
     let mut text = value.to_string();
     if template.fraction > 0 {
@@ -62,7 +62,7 @@ pub(super) fn int4(value: i32, template: &mut Template<'_>) -> EvalResult<Number
     if template.has_exponent {
         return Ok(NumberText::whole(with_exponent(value.into(), template.fraction)));
     }
-    // The product wraps around, as it does there.
+    // The product wraps around, as in PostgreSQL.
     let factor = 10_f64.powf(shift(template).into());
     let factor = if factor > f64::from(i32::MAX) { i32::MIN } else { factor as i32 };
     Ok(integer(value.wrapping_mul(factor).into(), template))
@@ -104,7 +104,7 @@ pub(super) fn numeric(value: &Numeric, template: &mut Template<'_>) -> EvalResul
     Ok(NumberText::fit(&value.round(template.fraction as i32)?.to_string(), template))
 }
 
-/// `real` holds 6 decimal digits in any case, `double precision` 15; more are not shown.
+/// At most 6 significant digits of a real are shown, and 15 of a double precision.
 pub(super) fn float4(value: f32, template: &mut Template<'_>) -> NumberText {
     if template.is_roman || template.has_exponent {
         return float8(value.into(), template);

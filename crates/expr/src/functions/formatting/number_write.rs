@@ -24,7 +24,7 @@ pub(super) fn write(
             Node::Pattern(pattern) => writer.pattern(*pattern)?,
         }
     }
-    // A number that has fewer digits than the template (floating point is not shown beyond its precision) ends the text.
+    // The output ends early if the number has fewer digits than the template, as a float beyond its precision does.
     let end = writer.out.find('\0').unwrap_or(writer.out.len());
     writer.out.truncate(end);
     Ok(writer.out)
@@ -37,7 +37,7 @@ struct Writer<'a> {
     sign: Option<Anchor>,
     has_brackets: bool,
     is_sign_written: bool,
-    /// The last digit behind the point that says something; the point itself if none does. With `FM` alone.
+    /// With `FM`: the last significant digit after the point, or the point if there is none.
     last_relevant: Option<usize>,
     /// Digits and the point have a slot each, counted through the template.
     slot: usize,
@@ -45,7 +45,7 @@ struct Writer<'a> {
     slots: usize,
     /// The next digit.
     at: usize,
-    /// The last slot was filled with a digit: a group's comma belongs behind it.
+    /// The last slot was filled with a digit, so a group separator may follow.
     is_inside: bool,
 }
 

@@ -2,7 +2,7 @@
 
 use crate::{EvalError, EvalResult};
 
-/// The ending for a number that is written already. 22P02 if it ends in no digit: `NaN`.
+/// The suffix for a formatted number. The error is 22P02 if it does not end in a digit, like `NaN`.
 pub(super) fn ending(number: &str, is_upper: bool) -> EvalResult<&'static str> {
     let digits = number.as_bytes();
     let last = digits.last().copied().unwrap_or(0);

@@ -1,6 +1,6 @@
 //! Roman numerals: of numbers (`RN`) and of months (`RM`).
 
-/// December first: of two numerals of which one begins with the other, the longer is found.
+/// December comes first, so that a numeral is tried before its prefixes.
 pub(super) const MONTHS: [&str; 12] = ["XII", "XI", "X", "IX", "VIII", "VII", "VI", "V", "IV", "III", "II", "I"];
 
 const NUMERALS: [(i32, &str); 13] = [

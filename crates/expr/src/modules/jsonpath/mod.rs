@@ -1,0 +1,126 @@
+//! SQL/JSON paths: the type jsonpath, and the functions that evaluate a path over jsonb.
+
+mod execute;
+mod lexer;
+mod parse;
+mod syntax;
+
+use execute::Evaluation;
+use syntax::JsonPath;
+
+use super::Module;
+use crate::binary::invalid;
+use crate::custom::CustomType;
+use crate::native::{Call, FromDatum, column};
+use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, Jsonb, SqlType};
+
+pub(super) const MODULE: Module = Module {
+    types: &[CustomType {
+        is: |ty| ty == SqlType::JSONPATH,
+        parse: |text, _, _| parse::parse(text).map(Datum::custom),
+        receive: |input, _, _| match input.u8()? {
+            BINARY_VERSION => parse::parse(input.text()?).map(Datum::custom),
+            _ => Err(invalid("unsupported jsonpath version number")),
+        },
+        load: None,
+        ordered: false,
+    }],
+    functions: &[&[
+        ("jsonb_path_exists", exists),
+        ("jsonb_path_exists_tz", exists),
+        ("jsonb_path_exists_opr", exists),
+        ("jsonb_path_match", matches),
+        ("jsonb_path_match_tz", matches),
+        ("jsonb_path_match_opr", matches),
+        ("jsonb_path_query_array", as_array),
+        ("jsonb_path_query_array_tz", as_array),
+        ("jsonb_path_query_first", first),
+        ("jsonb_path_query_first_tz", first),
+    ]],
+    set_functions: &[("jsonb_path_query", all), ("jsonb_path_query_tz", all)],
+    ..Module::EMPTY
+};
+
+const BINARY_VERSION: u8 = 1;
+
+impl CustomValue for JsonPath {
+    fn ty(&self) -> SqlType {
+        SqlType::JSONPATH
+    }
+
+    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) {
+        out.push_str(&self.to_string());
+    }
+
+    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+        out.push(BINARY_VERSION);
+        self.write_key(out);
+        Ok(())
+    }
+
+    fn write_key(&self, out: &mut Vec<u8>) {
+        out.extend(self.to_string().into_bytes());
+    }
+
+    fn heap_bytes(&self) -> usize {
+        self.text_bytes * 16
+    }
+}
+
+/// The items that the path yields, and whether an error ended the evaluation early.
+struct Outcome {
+    items: Vec<Jsonb>,
+    is_complete: bool,
+}
+
+/// The operators have only the first two arguments, and are always silent.
+fn is_silent(args: &[&Datum]) -> bool {
+    !matches!(args.get(3), Some(Datum::Bool(false)))
+}
+
+/// `target, path [, variables, silent]`
+fn evaluate(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Outcome> {
+    let (root, path) = (<&Jsonb>::from_datum(args[0])?, <&JsonPath>::from_datum(args[1])?);
+    let variables = args.get(2).map(|variables| <&Jsonb>::from_datum(variables)).transpose()?;
+    if variables.is_some_and(|variables| !matches!(variables, Jsonb::Object(_))) {
+        return Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "\"vars\" argument is not an object")
+            .with_detail("Jsonpath parameters should be encoded as key-value pairs of \"vars\" object."));
+    }
+    let mut items = Vec::new();
+    let is_complete = match Evaluation::run(path, root, variables, call.ctx, &mut items) {
+        Err(error) if is_silent(args) && execute::is_suppressible(&error) => false,
+        result => result.map(|()| true)?,
+    };
+    Ok(Outcome { items, is_complete })
+}
+
+fn exists(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    // A lax path is decided by its first item, whatever error follows it.
+    let is_lax = !<&JsonPath>::from_datum(args[1])?.strict;
+    let silently = evaluate(call, &args[..args.len().min(3)])?;
+    if silently.is_complete || is_lax && !silently.items.is_empty() {
+        return Ok(Datum::Bool(!silently.items.is_empty()));
+    }
+    evaluate(call, args).map(|_| Datum::Null)
+}
+
+fn matches(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    match evaluate(call, args)?.items[..] {
+        [Jsonb::Bool(value)] => Ok(Datum::Bool(value)),
+        [Jsonb::Null] => Ok(Datum::Null),
+        _ if is_silent(args) => Ok(Datum::Null),
+        _ => Err(EvalError::new(sqlstate::SINGLETON_SQL_JSON_ITEM_REQUIRED, "single boolean result is expected")),
+    }
+}
+
+fn as_array(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    Ok(Datum::Jsonb(Jsonb::Array(evaluate(call, args)?.items).into()))
+}
+
+fn first(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    Ok(evaluate(call, args)?.items.into_iter().next().map_or(Datum::Null, |item| Datum::Jsonb(item.into())))
+}
+
+fn all(call: &Call<'_>, args: &[&Datum]) -> EvalResult<crate::native::Rows> {
+    Ok(column(evaluate(call, args)?.items.into_iter().map(|item| Datum::Jsonb(item.into())).collect()))
+}

@@ -1,0 +1,130 @@
+//! Text search configurations: how tokens become lexemes.
+
+use std::sync::LazyLock;
+
+use rust_stemmers::{Algorithm, Stemmer};
+
+use super::lexeme;
+use super::parser::{Token, tokenize};
+use super::query::{Node, Operator, Term};
+use super::vector::{Entry, Position, TsVector};
+use crate::builtin::text_search::{self, Configuration};
+use crate::table::{Rows, StaticMap};
+use crate::{EvalContext, EvalError, EvalResult, letter_case};
+
+const STEMMERS: [(&str, Algorithm); 18] = [
+    ("arabic", Algorithm::Arabic),
+    ("danish", Algorithm::Danish),
+    ("dutch", Algorithm::Dutch),
+    ("english", Algorithm::English),
+    ("finnish", Algorithm::Finnish),
+    ("french", Algorithm::French),
+    ("german", Algorithm::German),
+    ("greek", Algorithm::Greek),
+    ("hungarian", Algorithm::Hungarian),
+    ("italian", Algorithm::Italian),
+    ("norwegian", Algorithm::Norwegian),
+    ("portuguese", Algorithm::Portuguese),
+    ("romanian", Algorithm::Romanian),
+    ("russian", Algorithm::Russian),
+    ("spanish", Algorithm::Spanish),
+    ("swedish", Algorithm::Swedish),
+    ("tamil", Algorithm::Tamil),
+    ("turkish", Algorithm::Turkish),
+];
+
+/// PostgreSQL does not stem longer words.
+const STEMMED_BYTES_MAX: usize = 1000;
+
+/// The sorted stop words of each language.
+static STOP_WORDS: LazyLock<StaticMap<&str, Vec<&str>>> = LazyLock::new(|| {
+    let language = |mut row: crate::table::Fields| {
+        let (name, mut words) = (row.text(), row.text().split(' ').collect::<Vec<_>>());
+        words.sort_unstable();
+        (name, words)
+    };
+    Rows::of(include_str!("../../../data/stop_words.tsv")).map(language).collect()
+});
+
+pub(super) struct Config {
+    name: &'static str,
+    /// `None` in the configuration `simple`.
+    stemmer: Option<Stemmer>,
+    stop_words: &'static [&'static str],
+}
+
+/// The value of `default_text_search_config`.
+pub(super) fn current(ctx: &EvalContext<'_>) -> EvalResult<&'static Configuration> {
+    let name = ctx.environment.setting("default_text_search_config");
+    let name = name.as_deref().unwrap_or("english");
+    text_search::configuration_named(name).ok_or_else(|| {
+        EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("text search configuration \"{name}\" does not exist"))
+    })
+}
+
+impl Config {
+    pub fn new(configuration: &Configuration) -> EvalResult<Config> {
+        let name = configuration.name;
+        let stemmer =
+            STEMMERS.iter().find(|(language, _)| *language == name).map(|(_, algorithm)| Stemmer::create(*algorithm));
+        if stemmer.is_none() && name != "simple" {
+            let message = format!("text search configuration \"{name}\" is not supported");
+            return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        Ok(Config { name, stemmer, stop_words: STOP_WORDS.get(name).map_or(&[], |words| words) })
+    }
+
+    /// The dictionary of the configuration. `None` for a stop word.
+    pub fn stem(&self, word: &str) -> Option<String> {
+        let word = letter_case::lower(word);
+        match &self.stemmer {
+            _ if word.is_empty() || self.stop_words.binary_search(&&word[..]).is_ok() => None,
+            Some(stemmer) if word.len() <= STEMMED_BYTES_MAX => Some(stemmer.stem(&word).into_owned()),
+            _ => Some(word),
+        }
+    }
+
+    /// The outer `None` is a token that takes no position; the inner one is a stop word, which does.
+    pub fn lexeme(&self, token: Token<'_>) -> Option<Option<String>> {
+        match token.kind {
+            _ if token.kind.is_ignored() || token.text.len() > lexeme::BYTES_MAX => None,
+            // Russian text uses the English dictionary for words in Latin letters.
+            kind if kind.is_word() && self.name == "russian" && token.text.is_ascii() => {
+                Some(Config::new(text_search::configuration_named("english")?).ok()?.stem(token.text))
+            }
+            kind if kind.is_word() => Some(self.stem(token.text)),
+            _ => Some(Some(letter_case::lower(token.text))),
+        }
+    }
+
+    /// The lexeme at each position of the text.
+    fn lexemes(&self, text: &str) -> impl Iterator<Item = Option<String>> {
+        tokenize(text).into_iter().filter_map(|token| self.lexeme(token))
+    }
+
+    /// One unused position separates the texts, so that no phrase spans two of them.
+    pub fn vector<'a>(&self, texts: impl IntoIterator<Item = &'a str>) -> TsVector {
+        let (mut entries, mut index) = (Vec::new(), 0);
+        for text in texts {
+            let count = entries.len();
+            for lexeme in self.lexemes(text) {
+                index += 1;
+                entries.extend(lexeme.map(|lexeme| Entry { lexeme, positions: vec![Position::new(index, 0)] }));
+            }
+            index += usize::from(entries.len() > count);
+        }
+        TsVector::new(entries)
+    }
+
+    /// The lexemes of the term's text, each with its modifiers, as a phrase or joined by AND.
+    pub fn query(&self, term: &Term, as_phrase: bool) -> EvalResult<Option<Node>> {
+        let (mut query, mut previous) = (None, 0);
+        for (index, lexeme) in self.lexemes(&term.lexeme).enumerate() {
+            let Some(lexeme) = lexeme else { continue };
+            let operator = if as_phrase { Operator::phrase((index - previous) as i64)? } else { Operator::And };
+            query = Node::join(query, operator, Some(Node::Term(Term { lexeme, ..*term })))?;
+            previous = index;
+        }
+        Ok(query)
+    }
+}
