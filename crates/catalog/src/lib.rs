@@ -31,9 +31,9 @@ mod system_column;
 pub mod temporary;
 pub mod testing;
 pub mod tsv;
-pub mod virtual_relations;
 
 pub use bootstrap::{bootstrap, public_schema, superuser};
+pub use builtin::virtual_relations;
 pub use deparse::{Deparser, action_keywords};
 pub use descriptor::min_version::SHARDED_SINCE;
 pub use descriptor::*;

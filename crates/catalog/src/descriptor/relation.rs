@@ -11,6 +11,9 @@ use super::{
     PartitionScheme, StoredExpr, StoredQuery, TriggerDescriptor,
 };
 
+/// The OID of the schema `cairn`. It is below the OIDs that PostgreSQL assigns during `initdb`.
+pub(crate) const CAIRN_SCHEMA: Oid = Oid(9_000);
+
 pub type Table = Arc<TableDescriptor>;
 
 /// Anything with a row in `pg_class` except an index, which is a part of its table.
@@ -298,9 +301,9 @@ impl TableDescriptor {
         }
     }
 
-    /// The OID of the composite type of its rows. A sequence has none.
+    /// The OID of the composite type of its rows. A sequence has none, and neither has a view of the schema `cairn`.
     pub fn row_type(&self) -> Option<Oid> {
-        let has_one = !matches!(self.kind, RelationKind::Sequence(_));
+        let has_one = !matches!(self.kind, RelationKind::Sequence(_)) && self.schema != CAIRN_SCHEMA;
         has_one.then(|| types::user_type(UserTypeKind::Composite, self.oid).oid)
     }
 

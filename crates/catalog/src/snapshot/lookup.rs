@@ -7,7 +7,7 @@ use expr::{Oid, SqlType};
 use keyspace::IndexId;
 
 use super::search_path::TEMPORARY_ALIAS;
-use super::{Catalog, SearchPath};
+use super::{BUILT_IN, Catalog, SearchPath};
 use crate::builtin;
 use crate::descriptor::*;
 use crate::quote::quote_ident;
@@ -158,7 +158,12 @@ impl Catalog {
     /// An index, constraint or trigger by its OID.
     fn part(&self, oid: Oid) -> Option<ObjectId> {
         // The caller goes on to read the descriptor of a part that exists, which records the lookup.
-        self.objects.parts.get(&oid).or_else(|| self.all_objects().parts.get(&oid)).copied()
+        self.objects
+            .parts
+            .get(&oid)
+            .or_else(|| BUILT_IN.parts.get(&oid))
+            .or_else(|| self.all_objects().parts.get(&oid))
+            .copied()
     }
 
     /// The user object that has this OID in its system catalog.

@@ -15,7 +15,7 @@ mod search_path;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use expr::Oid;
 use imbl::{OrdMap, OrdSet};
@@ -28,7 +28,17 @@ use self::objects::{Entry, Objects};
 pub use self::reads::CatalogReads;
 use self::reads::Lookups;
 pub use self::search_path::SearchPath;
+use crate::builtin;
 use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, NameClass};
+
+/// Lookups by OID and name also find these. Listings do not.
+static BUILT_IN: LazyLock<Objects> = LazyLock::new(|| {
+    let mut objects = Objects::default();
+    builtin::descriptors()
+        .iter()
+        .for_each(|descriptor| objects.insert(Entry::new(Timestamp::ZERO, descriptor.clone())));
+    objects
+});
 
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
@@ -68,7 +78,7 @@ impl Catalog {
 
     /// Inserts a committed descriptor, or replaces the one with its OID.
     pub fn put(&mut self, committed: Timestamp, descriptor: Descriptor) {
-        Arc::make_mut(&mut self.objects).insert(Entry { committed, descriptor, defined_type: Arc::default() });
+        Arc::make_mut(&mut self.objects).insert(Entry::new(committed, descriptor));
     }
 
     /// Removes a committed descriptor, if it exists.
@@ -85,6 +95,11 @@ impl Catalog {
 
     fn entry(&self, id: DescriptorId) -> Option<&Entry> {
         let entry = self.objects.descriptors.get(&id);
+        if entry.is_none()
+            && let Some(built_in) = BUILT_IN.descriptors.get(&id)
+        {
+            return Some(built_in);
+        }
         if let Some(recorder) = &self.recorder {
             recorder.lock().descriptors.insert(id, entry.map(|entry| entry.descriptor.clone()));
         }
@@ -92,6 +107,9 @@ impl Catalog {
     }
 
     fn named(&self, class: NameClass, parent: Oid, name: &str) -> &[Oid] {
+        if parent == builtin::INFORMATION_SCHEMA {
+            return BUILT_IN.named(class, parent, name);
+        }
         let oids = self.objects.named(class, parent, name);
         if let Some(recorder) = &self.recorder {
             recorder.lock().names.insert((class, parent, name.to_owned()), oids.into());

@@ -24,6 +24,12 @@ pub(super) struct Entry {
     pub defined_type: Arc<OnceLock<Arc<UserType>>>,
 }
 
+impl Entry {
+    pub fn new(committed: Timestamp, descriptor: Descriptor) -> Entry {
+        Entry { committed, descriptor, defined_type: Arc::default() }
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Objects {
     /// Identifies the contents within this process: every change assigns a new one.

@@ -14,7 +14,8 @@ use catalog::{
 const HEAP: Oid = Oid(2);
 
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    if let Some(oid) = equal.oid("oid") {
+    let of_row_type = || equal.oid("reltype").and_then(|ty| SqlType::from(ty).user_id()).map(|id| id.object);
+    if let Some(oid) = equal.oid("oid").or_else(of_row_type) {
         return one(cx, equal.relation, oid).into_iter().collect();
     }
     let schemas = equal.oid("relnamespace").map(|schema| vec![schema]);

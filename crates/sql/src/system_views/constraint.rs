@@ -38,7 +38,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         );
     }
     if ["conrelid", "confrelid", "conindid"].iter().all(|column| equal.oid(column).is_none_or(|oid| oid == Oid(0))) {
-        for ty in cx.catalog.user_types(cx.database()) {
+        for ty in cx.types() {
             let checks = ty.domain().into_iter().flat_map(|domain| &domain.checks).map(|found| check(None, found));
             rows.extend(checks.map(|constraint| make(cx, equal.relation, ty.schema, None, Some(ty), constraint)));
         }

@@ -28,13 +28,16 @@ mod types;
 mod updatable;
 mod view;
 
+use std::sync::Arc;
+
+use catalog::{RoutineDescriptor, TypeDescriptor};
 use expr::{Datum, Oid, Row};
 
 use self::row::Equal;
 use crate::services::providers::{SequenceView, Views};
 use catalog::SqlError;
 use catalog::SqlResult;
-use catalog::builtin::{CAIRN, INFORMATION_SCHEMA};
+use catalog::builtin::{self, CAIRN, INFORMATION_SCHEMA};
 use catalog::virtual_relations;
 use catalog::{Catalog, ColumnId, DatabaseDescriptor, Deparser, RelationKind, SchemaDescriptor, SearchPath, Table};
 
@@ -107,6 +110,18 @@ impl<'a> VirtualContext<'a> {
             (Some(_), None) => schemas.flat_map(|schema| self.catalog.relations_in(schema.oid)).collect(),
             (None, None) => self.all_relations().collect(),
         }
+    }
+
+    /// The enums, domains and ranges of this database, including those of `information_schema`.
+    fn types(&self) -> Vec<&'a Arc<TypeDescriptor>> {
+        let built_in = builtin::descriptors().iter().filter_map(|descriptor| self.catalog.user_type(descriptor.oid()));
+        built_in.chain(self.catalog.user_types(self.database())).collect()
+    }
+
+    /// The routines of this database, including those of `information_schema`.
+    fn routines(&self) -> Vec<&'a Arc<RoutineDescriptor>> {
+        let built_in = builtin::descriptors().iter().filter_map(|descriptor| self.catalog.routine(descriptor.oid()));
+        built_in.chain(self.catalog.routines(self.database())).collect()
     }
 
     /// True for a built-in schema and for one of this database.

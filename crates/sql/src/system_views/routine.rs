@@ -35,8 +35,8 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 
 fn user_routines<'a>(cx: &VirtualContext<'a>, oid: Option<Oid>) -> Vec<&'a Arc<RoutineDescriptor>> {
     match oid {
-        Some(oid) => cx.catalog.routine(oid).filter(|routine| routine.database == cx.database()).into_iter().collect(),
-        None => cx.catalog.routines(cx.database()),
+        Some(oid) => cx.catalog.routine(oid).filter(|routine| cx.has_schema(routine.schema)).into_iter().collect(),
+        None => cx.routines(),
     }
 }
 

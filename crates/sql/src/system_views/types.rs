@@ -39,7 +39,7 @@ fn user_type_oids(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Oid> {
             .collect();
     }
     let row_types = cx.all_relations().filter_map(|table| table.row_type());
-    let others = cx.catalog.user_types(cx.database()).into_iter();
+    let others = cx.types().into_iter();
     let others = others.flat_map(|ty| [ty.oid].into_iter().chain(ty.multirange().map(|(oid, _)| oid)));
     row_types
         .chain(others)

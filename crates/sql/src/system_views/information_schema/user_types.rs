@@ -11,7 +11,7 @@ use crate::system_views::row::{Equal, row};
 pub(super) fn all_domains<'a>(
     cx: &VirtualContext<'a>,
 ) -> impl Iterator<Item = (&'a TypeDescriptor, &'a DomainDefinition)> {
-    cx.catalog.user_types(cx.database()).into_iter().filter_map(|ty| Some((&**ty, ty.domain()?)))
+    cx.types().into_iter().filter_map(|ty| Some((&**ty, ty.domain()?)))
 }
 
 pub(super) fn domains(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {

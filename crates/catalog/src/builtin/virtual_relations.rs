@@ -54,7 +54,7 @@ fn empty(oid: Oid, schema: Oid, name: &str) -> TableDescriptor {
 
 fn of_postgres() -> Vec<VirtualRelation> {
     let mut columns: Map<u32, Vec<Vec<&str>>> = Map::default();
-    for line in lines(include_str!("../data/columns.tsv")) {
+    for line in lines(include_str!("../../data/columns.tsv")) {
         columns.entry(number(line[0])).or_default().push(line);
     }
     let read = |line: Vec<&str>| {
@@ -68,12 +68,12 @@ fn of_postgres() -> Vec<VirtualRelation> {
         let relkind = if line[3] == "v" { 'v' } else { 'r' };
         VirtualRelation { table: Arc::new(table), relkind, is_shared: line[4] == "1" }
     };
-    lines(include_str!("../data/relations.tsv")).map(read).collect()
+    lines(include_str!("../../data/relations.tsv")).map(read).collect()
 }
 
 fn of_cairn() -> Vec<VirtualRelation> {
     let mut tables: Vec<TableDescriptor> = Vec::new();
-    for line in lines(include_str!("../data/cairn.tsv")) {
+    for line in lines(include_str!("../../data/cairn.tsv")) {
         let oid = Oid(number(line[0]));
         if tables.last().is_none_or(|last| last.oid != oid) {
             tables.push(empty(oid, CAIRN, line[1]));

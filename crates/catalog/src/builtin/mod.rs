@@ -1,17 +1,18 @@
 //! The objects that every database has without stored descriptors: the schemas `pg_catalog`, `information_schema` and
 //! `cairn`, and their relations.
 
+mod information_schema;
+pub mod virtual_relations;
+
 use std::sync::{Arc, LazyLock};
 
 use expr::Oid;
 
-use super::virtual_relations;
-use super::{SchemaDescriptor, Table};
+use crate::descriptor::{CAIRN_SCHEMA, Descriptor, SchemaDescriptor, Table};
 
 pub const PG_CATALOG: Oid = Oid(11);
 pub const INFORMATION_SCHEMA: Oid = Oid(13_207);
-/// It is below the OIDs that PostgreSQL assigns during `initdb`.
-pub const CAIRN: Oid = Oid(9_000);
+pub const CAIRN: Oid = CAIRN_SCHEMA;
 
 /// The bootstrap superuser, with PostgreSQL's OID.
 pub const ROOT: Oid = Oid(10);
@@ -25,6 +26,12 @@ pub fn schemas() -> &'static [Arc<SchemaDescriptor>] {
         names.into_iter().map(make).collect()
     });
     &SCHEMAS
+}
+
+/// The types and routines of the built-in schemas that are defined like a user's.
+pub fn descriptors() -> &'static [Descriptor] {
+    static DESCRIPTORS: LazyLock<Vec<Descriptor>> = LazyLock::new(information_schema::descriptors);
+    &DESCRIPTORS
 }
 
 pub fn is_builtin_schema(oid: Oid) -> bool {
