@@ -86,6 +86,11 @@ impl Binder<'_> {
                 return expr.map(Called::Other);
             }
         }
+        if found.is_err()
+            && let Some(range) = self.range_constructor(name, &args, at)?
+        {
+            return Ok(Called::Other(range));
+        }
         let found = found?;
         match found.function.kind() {
             FunctionKind::Function => self.refuse_aggregate_syntax(call, name.name, at)?,

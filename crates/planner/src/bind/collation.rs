@@ -32,7 +32,7 @@ impl Binder<'_> {
         }
         let Some(collation) = self.input_collation(&expr, at)? else { return Ok(expr) };
         if collation.is_ascii() {
-            expr = self.with_ascii_case(expr, at)?;
+            expr = self.ilike_under(collation, expr, at)?;
         }
         if let Some(ty) = result_type(&mut expr).filter(|ty| ty.is_collatable()) {
             *ty = ty.with_collation(collation);
@@ -41,7 +41,7 @@ impl Binder<'_> {
     }
 
     /// The collation that results from the operands of `expr`, unless that is the default by omission.
-    pub(super) fn input_collation(&self, expr: &Expr, at: ast::At) -> SqlResult<Option<Collation>> {
+    fn input_collation(&self, expr: &Expr, at: ast::At) -> SqlResult<Option<Collation>> {
         let (mut explicit, mut implicit) = (Vec::new(), None);
         expr.for_each_child(&mut |operand| {
             let collation = operand.ty().collation;
@@ -64,22 +64,22 @@ impl Binder<'_> {
         collation.name().or_else(user).unwrap_or_default()
     }
 
-    /// Replaces a call that maps or ignores case by one that does so for ASCII only.
-    fn with_ascii_case(&mut self, call: Expr, at: ast::At) -> SqlResult<Expr> {
+    /// Rewrites ILIKE to LIKE over operands that are folded to lower case under `collation`.
+    fn ilike_under(&mut self, collation: Collation, call: Expr, at: ast::At) -> SqlResult<Expr> {
         let Expr::Call { function, args, .. } = &call else { return Ok(call) };
-        match (functions::by_id(*function).map_or("", |entry| entry.source), &args[..]) {
-            (name @ ("upper" | "lower" | "initcap"), _) => {
-                self.catalog_function(&format!("{name}_ascii"), args.clone(), at)
-            }
-            (name @ ("texticlike" | "nameiclike" | "texticnlike" | "nameicnlike"), [text, pattern]) => {
-                // Relabelling keeps the padding of char(n), which ILIKE sees and a conversion would remove.
-                let text = cast(text.clone(), CastMethod::Relabel, SqlType::TEXT, CastContext::Implicit);
-                let text = self.catalog_function("lower_ascii", vec![text], at)?;
-                let pattern = self.catalog_function("lower_ascii", vec![pattern.clone()], at)?;
-                self.binary(if name.ends_with("nlike") { "!~~" } else { "~~" }, text, pattern, at)
-            }
-            _ => Ok(call),
-        }
+        let symbol = match functions::by_id(*function).map_or("", |entry| entry.source) {
+            "texticlike" | "nameiclike" => "~~",
+            "texticnlike" | "nameicnlike" => "!~~",
+            _ => return Ok(call),
+        };
+        let mut lower = |arg: &Expr| {
+            // Relabelling keeps the padding of char(n), which ILIKE sees and a conversion would remove.
+            let text =
+                cast(arg.clone(), CastMethod::Relabel, SqlType::TEXT.with_collation(collation), CastContext::Implicit);
+            self.catalog_function("lower", vec![text], at)
+        };
+        let (text, pattern) = (lower(&args[0])?, lower(&args[1])?);
+        self.binary(symbol, text, pattern, at)
     }
 }
 

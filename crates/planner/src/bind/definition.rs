@@ -1,6 +1,6 @@
 //! Expressions in definitions: defaults, checks, generated columns, index keys, trigger conditions and partition bounds.
 
-use catalog::{Catalog, ColumnDescriptor, SearchPath, SqlError, SqlResult, StoredQuery, Table, TableDescriptor};
+use catalog::{Catalog, ColumnDescriptor, SearchPath, SqlResult, StoredQuery, Table, TableDescriptor};
 use expr::casts::CastContext;
 use expr::{Datum, Definitions, Expr, SqlType, Volatility};
 use syntax::ast;

@@ -37,7 +37,7 @@ impl Binder<'_> {
             ExprKind::Star(_) | ExprKind::FieldStar(_) => {
                 Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "row expansion via \"*\" is not supported here"))
             }
-            ExprKind::Field(arg, name) => self.field(arg, name, at),
+            ExprKind::Field(arg, name) => self.field(arg, name, arg.start()),
             ExprKind::Subscript(arg, subscripts) => self.subscript(arg, subscripts, at),
             ExprKind::Prefix(operator, arg) => {
                 let arg = self.expr(arg)?;

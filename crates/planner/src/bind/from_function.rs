@@ -96,7 +96,7 @@ impl Binder<'_> {
         }
         let (call, mut value) = self.scanned(called, written.at)?;
         if let Some(defined) = defined {
-            value = self.with_definition(value, defined, written.at)?;
+            value = self.with_definition(value, defined)?;
         }
         let is_scalar = !value.ty().is_row();
         let columns = match self.row_columns_of(value.ty()) {
@@ -167,7 +167,7 @@ impl Binder<'_> {
     }
 
     /// Gives a record the columns of a definition list. The types of its fields must match them.
-    fn with_definition(&mut self, value: Expr, defined: SqlType, at: ast::At) -> SqlResult<Expr> {
+    fn with_definition(&self, value: Expr, defined: SqlType) -> SqlResult<Expr> {
         let (Some(given), Some(wanted)) = (value.ty().record_columns(), defined.record_columns()) else {
             return Ok(cast(value, CastMethod::InOut, defined, CastContext::Implicit));
         };
@@ -183,7 +183,7 @@ impl Binder<'_> {
             return Ok(Expr::Row { fields: fields.collect(), ty: defined });
         };
         let message = "function return row and query-specified return row do not match";
-        Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message).with_detail(detail))
+        Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message).with_detail(detail))
     }
 
     /// Scans the functions side by side. Subqueries in their arguments run first and are passed in as parameters.

@@ -73,7 +73,7 @@ impl Binder<'_> {
         }
         for (slot, arg) in call.args.iter().enumerate() {
             let uses = count_nodes(&body, |node| matches!(node, Expr::Param { index, .. } if *index == slot));
-            if routine.strict && uses == 0 || uses != 1 && !is_cheap(arg) || self.returns_set(arg) {
+            if routine.strict && uses == 0 || uses > 1 && !is_cheap(arg) || uses > 0 && self.returns_set(arg) {
                 return None;
             }
         }

@@ -91,6 +91,13 @@ impl Binder<'_> {
         if is_read_verbatim(ty) {
             return Ok(Some(Datum::Text(text.clone())));
         }
+        // The session's search path may differ from that of the definition, as it does within CREATE SCHEMA.
+        if self.is_definition
+            && ty == SqlType::REGCLASS
+            && let Some(oid) = self.relation_named(text)
+        {
+            return Ok(Some(Datum::Oid(oid.0)));
+        }
         if let Some(session) = &self.environment.session {
             return Ok(Some(Datum::parse(text, ty, session)?));
         }
@@ -100,8 +107,6 @@ impl Binder<'_> {
         let [usual, others @ ..] = &*DATE_ORDERS;
         if means_one_thing(text, ty) {
             Ok(Some(read(usual)?))
-        } else if self.is_definition && ty == SqlType::REGCLASS {
-            Ok(self.relation_named(text).map(|oid| Datum::Oid(oid.0)))
         } else if is_time(ty) {
             // Text that is invalid under every setting is reported here, where its position is known.
             let is_valid = || others.iter().any(|settings| read(settings).is_ok());

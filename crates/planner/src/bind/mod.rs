@@ -24,7 +24,6 @@ mod coerce;
 mod collation;
 mod comparison;
 mod cte;
-mod default;
 mod definition;
 mod environment;
 mod expression;
@@ -44,6 +43,7 @@ mod ordered_set;
 mod pending;
 mod procedure;
 mod query;
+mod range;
 mod row;
 mod scope;
 mod search_cycle;
@@ -69,7 +69,6 @@ use catalog::{Catalog, SqlError, SqlResult, StoredQuery, SystemColumn, Table, Ta
 use expr::{Oid, SqlType};
 use syntax::{ast, position};
 
-pub use self::default::{bind_column_default, bind_over_row, resolve_type};
 pub use self::definition::{Definition, TextConverter, bind_definition, coerce_definition, column_default};
 pub use self::environment::{Environment, NamedRelation};
 pub use self::lift::Lifted;
@@ -81,7 +80,6 @@ pub use self::variables::{Variable, VariableConflict, Variables};
 pub use self::view::{bind_stored_query, bind_view};
 pub use self::write::{ViewUpdatability, load_rows, view_updatability};
 use crate::plan::Plan;
-pub use crate::plan::expression::type_of;
 
 /// A bound query or data-modifying statement.
 #[derive(Clone, Debug)]
@@ -102,23 +100,14 @@ pub struct Bound {
     pub calls_volatile_routine: bool,
 }
 
-/// Binds SELECT, VALUES, INSERT, UPDATE or DELETE.
+/// Binds SELECT, VALUES, INSERT, UPDATE, DELETE or MERGE.
 pub fn bind(statement: &ast::Statement, environment: Environment<'_>) -> SqlResult<Bound> {
-    let (binder, plan) = bind_statement(statement, environment)?;
-    binder.finish(plan)
-}
-
-/// The position of each `*` or `t.*` in a query, and the column list that it expands to.
-pub fn stars(query: &ast::Statement, environment: Environment<'_>) -> SqlResult<Vec<(ast::At, String)>> {
-    bind_statement(query, environment).map(|(binder, _)| binder.stars)
-}
-
-fn bind_statement<'a>(statement: &ast::Statement, environment: Environment<'a>) -> SqlResult<(Binder<'a>, Plan)> {
     let system_time = statement.system_time().filter(|_| environment.allows_system_time);
-    bind_until_stable(environment, |binder| {
+    let (binder, plan) = bind_until_stable(environment, |binder| {
         binder.system_time = system_time.map(|written| written.text.clone());
         binder.statement(statement)
-    })
+    })?;
+    binder.finish(plan)
 }
 
 /// Runs `bind`, and repeats it if it discovers a need that had to be known from the start: a system column, a witness
@@ -184,8 +173,6 @@ struct Binder<'a> {
     /// The number of SQL functions that are being inlined around this binder.
     inline_depth: usize,
     has_explicit_collation: bool,
-    /// The result of [`stars`].
-    stars: Vec<(ast::At, String)>,
     variables_read: BTreeSet<usize>,
     lifted: Vec<Lifted>,
     calls_volatile_routine: bool,
@@ -217,7 +204,6 @@ impl<'a> Binder<'a> {
             is_definition: false,
             inline_depth: 0,
             has_explicit_collation: false,
-            stars: Vec::new(),
             variables_read: BTreeSet::new(),
             lifted: Vec::new(),
             calls_volatile_routine: false,

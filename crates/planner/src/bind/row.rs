@@ -35,7 +35,6 @@ impl Binder<'_> {
             let at = written.at;
             match &written.kind {
                 ExprKind::Star(qualifier) => {
-                    self.note_star(qualifier, at);
                     entries.extend(self.star(qualifier, at)?.into_iter().map(|(_, expr, _)| (expr, at)));
                 }
                 ExprKind::FieldStar(row) => {

@@ -11,7 +11,6 @@ use crate::plan::Field;
 use crate::plan::expression::map_columns;
 use catalog::SqlResult;
 use catalog::SystemColumn;
-use catalog::quote::quote_ident;
 use syntax::ast;
 
 /// The state of one query level.
@@ -136,25 +135,6 @@ impl Column {
 
     pub fn is(&self, other: &Column) -> bool {
         self.index == other.index && self.computed.is_some() == other.computed.is_some()
-    }
-}
-
-impl Scope {
-    /// A list of these columns, each by its name alone where that says which one is meant. `None` if names cannot say it.
-    fn written(&self, columns: &[Column]) -> Option<String> {
-        let written = columns.iter().filter(|column| !column.hidden).map(|column| {
-            let name = quote_ident(&column.name);
-            let mut namesakes = self.visible.iter().filter(|other| !other.hidden && other.name == column.name);
-            if namesakes.next().is_some_and(|one| one.is(column)) && namesakes.next().is_none() {
-                return Some(name);
-            }
-            let has_it = |relation: &&Relation| {
-                let mut same = relation.columns.iter().filter(|other| other.name == column.name);
-                !relation.anonymous && same.next().is_some_and(|one| one.is(column)) && same.next().is_none()
-            };
-            self.relations.iter().find(has_it).map(|relation| format!("{}.{name}", quote_ident(&relation.name)))
-        });
-        written.collect::<Option<Vec<String>>>().map(|names| names.join(", "))
     }
 }
 
@@ -399,22 +379,6 @@ impl Binder<'_> {
         (far <= limit).then(|| {
             if relation.anonymous { column.name.clone() } else { format!("{}.{}", relation.name, column.name) }
         })
-    }
-
-    /// In a list of its own, not as a value.
-    pub(super) fn note_star(&mut self, qualifier: &[ast::Name], at: ast::At) {
-        if !self.views.is_empty() {
-            return;
-        }
-        let scope = &self.level().scope;
-        let written = match qualifier {
-            [] => scope.written(&scope.visible),
-            [.., name] => match scope.relation(None, name.as_str())[..] {
-                [relation] => scope.written(&relation.columns),
-                _ => None,
-            },
-        };
-        self.stars.extend(written.map(|written| (at, written)));
     }
 
     /// The columns that `*` or `t.*` expands to.

@@ -1,4 +1,4 @@
-//! Subscripts of arrays, of jsonb and of names.
+//! Subscripts of arrays, jsonb, hstore and `name`.
 
 use expr::casts::CastContext;
 use expr::resolve::Resolver;
@@ -38,6 +38,16 @@ impl Binder<'_> {
             }
             (SqlType::JSONB, _, None) => {
                 Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, "jsonb subscript does not support slices"))
+            }
+            (SqlType::HSTORE, _, Some([key])) => {
+                let bound = self.expr(key)?;
+                let key = self.try_coerce(bound, SqlType::TEXT, CastContext::Assignment, key.at)?.map_err(|_| {
+                    self.error_at(key.at, sqlstate::DATATYPE_MISMATCH, "hstore subscript must have type text")
+                })?;
+                Ok(Expr::Subscript { array: Box::new(value), indexes: vec![key], ty: SqlType::TEXT })
+            }
+            (SqlType::HSTORE, ..) => {
+                Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "hstore allows only one subscript"))
             }
             (SqlType::NAME, _, Some([index])) => {
                 let index = self.array_index(index)?;

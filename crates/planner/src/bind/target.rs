@@ -29,7 +29,6 @@ impl Binder<'_> {
             let at = target.expr.at;
             match &target.expr.kind {
                 ExprKind::Star(qualifier) => {
-                    self.note_star(qualifier, at);
                     let columns = self.star(qualifier, at)?;
                     out.extend(columns.into_iter().map(|(name, expr, origin)| BoundTarget { name, expr, origin, at }));
                 }

@@ -1,0 +1,48 @@
+//! The constructors of user-defined range and multirange types. They have no catalog entries of their own: the built-in
+//! constructors work for any subtype.
+
+use catalog::{ObjectId, Referent, SqlResult};
+use expr::casts::CastContext;
+use expr::types::UserTypeKind;
+use expr::{Definitions, Expr, FunctionId, SqlType};
+use syntax::ast;
+
+use super::Binder;
+use super::lookup::QualifiedName;
+
+/// `int4range(int4, int4)`, `int4range(int4, int4, text)` and `int4multirange(VARIADIC int4range[])` in `pg_proc`.
+const RANGE: FunctionId = FunctionId(3840);
+const RANGE_WITH_BOUNDS: FunctionId = FunctionId(3841);
+const MULTIRANGE: FunctionId = FunctionId(4282);
+
+impl Binder<'_> {
+    /// Returns `None` unless `name` is such a type and the arguments fit its constructor.
+    pub(super) fn range_constructor(
+        &mut self,
+        name: QualifiedName<'_>,
+        args: &[Expr],
+        at: ast::At,
+    ) -> SqlResult<Option<Expr>> {
+        let Some(ty) = self.find_type(name, at).map(SqlType::from) else { return Ok(None) };
+        let subtype = self.definitions().range_subtype(ty);
+        let (function, wanted) = match (ty.user_id().filter(|id| !id.is_array), subtype, args.len()) {
+            (Some(_), Some(subtype), 2) => (RANGE, vec![subtype; 2]),
+            (Some(_), Some(subtype), 3) => (RANGE_WITH_BOUNDS, vec![subtype, subtype, SqlType::TEXT]),
+            (Some(id), _, count) if id.kind == UserTypeKind::Multirange => {
+                (MULTIRANGE, vec![expr::types::user_type(UserTypeKind::Range, id.object); count])
+            }
+            _ => return Ok(None),
+        };
+        let mut converted = Vec::with_capacity(args.len());
+        for (arg, wanted) in args.iter().zip(wanted) {
+            let Ok(arg) = self.try_coerce(arg.clone(), wanted, CastContext::Implicit, at)? else { return Ok(None) };
+            converted.push(arg);
+        }
+        if let Some(id) = ty.user_id().filter(|_| function == MULTIRANGE) {
+            let array = self.array_type(expr::types::user_type(UserTypeKind::Range, id.object), at)?;
+            converted = vec![Expr::Array { elements: converted, ty: array }];
+        }
+        self.record(at, ObjectId::of_type(ty.oid), || Referent::Type(ty.oid));
+        Ok(Some(Expr::Call { function, args: converted, ty }))
+    }
+}
