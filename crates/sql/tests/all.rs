@@ -4,6 +4,7 @@
 mod check_table;
 mod ddl;
 mod explain;
+mod large_catalog;
 mod large_statements;
 mod loads;
 mod newer_catalog;

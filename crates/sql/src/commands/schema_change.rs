@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, Notice, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN, Table};
+use catalog::{RoutineDescriptor, SearchPath, StandardBody, TriggerTiming};
 use env::BoxFuture;
 use executor::{Context, PlanRef, Profile, Scope};
 use expr::{Datum, EvalContext, Expr, Oid, Row, SqlType};
-use keyspace::{IndexId, Key};
+use keyspace::{IndexId, Key, NodeId};
 use parking_lot::Mutex;
 use planner::plan::Plan;
 use syntax::ast::{Ddl, SettingValue};
@@ -14,10 +15,10 @@ use txn::Isolation;
 
 use super::{constraints, placement_warning, variable};
 use crate::ddl::{self, DdlContext, DdlHost, DdlOutcome};
-use crate::settings;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::snapshot::{self, StatementSnapshot};
 use crate::statement::{Command, StatementContext, locks, transaction};
+use crate::{routines, settings};
 
 #[derive(Clone, Copy)]
 pub enum Change<'a> {
@@ -80,6 +81,11 @@ pub async fn run(
     };
     cx.session().set_catalog(Some(catalog));
     cx.session().block(|block| block.after_commit.extend(outcome.after_commit));
+    for table in &outcome.truncated {
+        // These triggers may write to the table, so they must see its new storage.
+        let ctx = snapshot::begin_statement(cx).await?.executor(cx);
+        cx.guard(executor::write::fire_truncate_triggers(&ctx, table, TriggerTiming::After)).await?;
+    }
     Ok(Changed { tag: outcome.tag, unfinished: outcome.unfinished })
 }
 
@@ -190,6 +196,30 @@ impl DdlHost for Host<'_> {
 
     fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<Context> {
         Ok(self.ctx.with_catalog(catalog.clone()))
+    }
+
+    fn validate_routine(
+        &self,
+        catalog: &Catalog,
+        path: &SearchPath,
+        routine: &RoutineDescriptor,
+        statement: &str,
+    ) -> SqlResult<()> {
+        routines::validate(catalog, path, routine, statement)
+    }
+
+    fn standard_body(
+        &self,
+        catalog: &Catalog,
+        path: &SearchPath,
+        routine: &RoutineDescriptor,
+        text: &str,
+    ) -> SqlResult<StandardBody> {
+        routines::standard_body(catalog, path, routine, text)
+    }
+
+    fn node(&self) -> NodeId {
+        self.cx.server().config.node
     }
 
     fn check_cancellation(&self) -> SqlResult<()> {

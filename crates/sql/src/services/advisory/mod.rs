@@ -29,7 +29,7 @@ use std::time::Duration;
 use env::BoxFuture;
 use keyspace::TxnId;
 use tokio::sync::Mutex;
-use txn::{Isolation, LockMode, LockSpec, LockWait, Savepoint, Transaction, TxnError, TxnOptions, Visible};
+use txn::{Isolation, LockMode, LockSpec, LockWait, Savepoint, Transaction, TxnError, TxnOptions};
 
 pub(crate) use self::record::LockName;
 use super::Server;
@@ -346,7 +346,7 @@ impl Held {
         let mode = if wanted.is_shared { LockMode::Share } else { LockMode::Update };
         let wait = if wanted.wait { LockWait::Block { timeout } } else { LockWait::NoWait };
         let lock = LockSpec { mode, wait, absent_too: true };
-        match owner.get_many(&[wanted.name.queue_key()], Some(lock), Visible::Everything, true).await {
+        match owner.get_latest(owner.snapshot().with_own_writes(), &[wanted.name.queue_key()], Some(lock)).await {
             Ok(_) => {}
             Err(TxnError::LockNotAvailable { timed_out: false, .. }) => return Ok(false),
             Err(error) => return Err(error.into()),

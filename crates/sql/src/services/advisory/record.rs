@@ -9,7 +9,7 @@ use bytes::Bytes;
 use expr::Oid;
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, Key, NodeId, TableId, Timestamp};
-use txn::{Isolation, LockMode, LockSpec, LockWait, TxnOptions, Visible};
+use txn::{Isolation, LockMode, LockSpec, LockWait, TxnOptions};
 
 use crate::services::Server;
 use catalog::Retry;
@@ -117,7 +117,7 @@ async fn try_change<T>(server: &Arc<Server>, key: &Key, change: impl Fn(&mut Vec
     txn.begin_statement().await?;
     let wait = LockWait::Block { timeout: None };
     let lock = LockSpec { mode: LockMode::Update, wait, absent_too: true };
-    let found = txn.get_many(std::slice::from_ref(key), Some(lock), Visible::Everything, true).await?;
+    let found = txn.get_latest(txn.snapshot().with_own_writes(), std::slice::from_ref(key), Some(lock)).await?;
     let before = match found.into_iter().next().flatten() {
         Some(value) => decode(&value)
             .ok_or_else(|| SqlError::new(sqlstate::DATA_CORRUPTED, "an advisory lock's record cannot be read"))?,

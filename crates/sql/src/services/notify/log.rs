@@ -12,7 +12,7 @@ use futures::future::try_join_all;
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, Key, NodeId, Span, TableId, Timestamp, index_span};
 use prost::Message;
-use txn::{Isolation, KeyValue, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult, Visible};
+use txn::{Isolation, KeyValue, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 use crate::services::proto::{GatewayPosition, NotificationBatch, TrimmedPositions};
 
@@ -50,7 +50,7 @@ impl Cursor {
     /// The cursor behind the deleted rows, so that scans do not walk over their tombstones.
     pub async fn after_trimmed(txn: &Transaction) -> TxnResult<Cursor> {
         let key = trimmed_key();
-        let mut values = txn.get_many(std::slice::from_ref(&key), None, Visible::EarlierStatements, false).await?;
+        let mut values = txn.get(txn.snapshot(), std::slice::from_ref(&key), None).await?;
         let value = values.pop().flatten().unwrap_or_default();
         let trimmed = TrimmedPositions::decode(value).map_err(|_| corrupt(&key))?;
         let position = |GatewayPosition { node, epoch, sequence }| (NodeId(node), Position { epoch, sequence });
@@ -132,9 +132,7 @@ pub(crate) async fn trim(client: &TxnClient) -> TxnResult<()> {
 }
 
 async fn scan(txn: &Transaction, span: Span) -> TxnResult<Vec<Entry>> {
-    let visible = Visible::EarlierStatements;
-    let mut scan =
-        txn.scan(ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, visible, untracked: false });
+    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), span));
     let mut entries = Vec::new();
     loop {
         let page = scan.next_page().await?;
