@@ -1,5 +1,5 @@
 //! All integration tests of this crate in one binary: each would link everything below it once more.
-//! `house` sees to it that no file is forgotten here.
+//! An architecture test fails if a file is not declared here.
 
 mod check_table;
 mod ddl;
@@ -7,6 +7,7 @@ mod explain;
 mod large_catalog;
 mod large_statements;
 mod loads;
+mod nested;
 mod newer_catalog;
 mod newer_relations;
 mod notifications;

@@ -1,6 +1,6 @@
 //! SET CONSTRAINTS, and the rule that a table with deferred events pending cannot be altered.
 
-use catalog::{Catalog, SqlError, SqlResult, TableDescriptor};
+use catalog::{Catalog, SqlError, SqlResult, Table, TableDescriptor};
 use expr::Oid;
 use syntax::ast::{Ddl, ObjectName};
 
@@ -55,19 +55,29 @@ fn deferrable_named(
 
 /// OID, name, and whether the constraint is deferrable.
 fn constraints_of(table: &TableDescriptor) -> impl Iterator<Item = (Oid, &str, bool)> {
-    let is_deferrable = move |oid| table.foreign_keys.iter().any(|key| key.oid == oid && key.deferrable);
-    let named = table.constraint_oids().filter_map(move |oid| Some((oid, table.constraint_name(oid)?)));
-    named.map(move |(oid, name)| (oid, name, is_deferrable(oid)))
+    let indexes = table.indexes.iter().filter_map(|index| Some((index.constraint?, &*index.name, index.deferrable)));
+    let triggers = table.triggers.iter().filter_map(|it| Some((it.constraint?, &*it.name, it.deferrable)));
+    let foreign_keys = table.foreign_keys.iter().map(|key| (key.oid, &*key.name, key.deferrable));
+    indexes.chain(triggers).chain(foreign_keys).chain(table.checks.iter().map(|check| (check.oid, &*check.name, false)))
 }
 
-pub fn forbid_pending_events(cx: &StatementContext, statement: &Ddl, catalog: &Catalog) -> SqlResult<()> {
+/// A schema change must not affect a table that an enclosing statement uses, or whose rows have yet to be checked.
+pub fn require_idle_tables(cx: &StatementContext, statement: &Ddl, catalog: &Catalog) -> SqlResult<()> {
     let Some((what, names)) = ddl::forbids_pending_events(statement) else { return Ok(()) };
-    let mut tables = names.into_iter().filter_map(|name| cx.find_table(catalog, name).ok());
-    match tables.find(|table| cx.session().block_is(|block| block.deferred.concern(table.oid))) {
-        None => Ok(()),
-        Some(table) => {
-            let message = format!("cannot {what} \"{}\" because it has pending trigger events", table.name);
-            Err(SqlError::new(sqlstate::OBJECT_IN_USE, message))
+    let busy = |table: &Table, why: &str| {
+        Err(SqlError::new(sqlstate::OBJECT_IN_USE, format!("cannot {what} \"{}\" because {why}", table.name)))
+    };
+    let named: Vec<Table> = names.into_iter().filter_map(|name| cx.find_table(catalog, name).ok()).collect();
+    if cx.is_nested() {
+        let locked = ddl::locks_needed(statement, catalog, &cx.search_path(catalog));
+        if let Some(table) =
+            named.iter().chain(locked.iter().map(|(table, _)| table)).find(|table| cx.is_in_use(table.oid))
+        {
+            return busy(table, "it is being used by active queries in this session");
         }
+    }
+    match named.iter().find(|table| cx.session().block_is(|block| block.deferred.concern(table.oid))) {
+        Some(table) => busy(table, "it has pending trigger events"),
+        None => Ok(()),
     }
 }

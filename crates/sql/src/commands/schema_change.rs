@@ -70,7 +70,7 @@ pub async fn run(
     }
     if let Some(statement) = statement {
         lock_tables(cx, statement, &mut snapshot).await?;
-        constraints::forbid_pending_events(cx, statement, &snapshot.catalog)?;
+        constraints::require_idle_tables(cx, statement, &snapshot.catalog)?;
     }
     let mut attempt = Execute { change, command, analysis, first: Some(snapshot) };
     let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await?;

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use catalog::{Catalog, Notice, SearchPath, SqlError, SqlResult, Table};
 use env::{Budget, Env, Mono};
+use expr::Oid;
 use syntax::ast::ObjectName;
 
-use super::SessionContext;
+use super::{Planned, SessionContext};
 use crate::functions::EvalScope;
 use crate::services::{Server, SessionState};
 
@@ -27,17 +28,20 @@ pub struct StatementContext {
     /// Only procedures and DO blocks enclose the statement, and the client has no transaction block open.
     pub(super) may_commit: bool,
     /// Inherited from the running plan that calls a routine.
-    pub(super) caller: Option<Caller>,
+    pub(super) caller: Option<Arc<Caller>>,
     /// Shared by nested statements, so that a loop of short ones yields too.
     pub(super) pace: Option<Arc<executor::Pace>>,
     /// The rows of a trigger's transition tables, in the order of [`Prepared::with_relations`](super::Prepared::with_relations).
     pub(super) transition_tables: Option<Arc<[Arc<Vec<expr::Row>>]>>,
 }
 
-#[derive(Clone)]
 pub(super) struct Caller {
     pub memory: Budget,
     pub snapshot: txn::Snapshot,
+    /// The running plan, and the table of the trigger that it has fired.
+    pub planned: Option<Arc<Planned>>,
+    pub trigger_table: Option<Oid>,
+    pub outer: Option<Arc<Caller>>,
 }
 
 /// The position of a top-level statement among the client's messages.
@@ -105,6 +109,14 @@ impl StatementContext {
 
     pub fn is_nested(&self) -> bool {
         self.depth > 0
+    }
+
+    /// True if a statement that encloses this one is reading or writing the table.
+    pub fn is_in_use(&self, table: Oid) -> bool {
+        std::iter::successors(self.caller.as_deref(), |caller| caller.outer.as_deref()).any(|caller| {
+            let mut used = caller.planned.iter().flat_map(|planned| &planned.tables);
+            caller.trigger_table == Some(table) || used.any(|(used, _)| used.oid == table)
+        })
     }
 
     pub fn notice(&self, notice: Notice) {

@@ -16,11 +16,16 @@ use crate::system_views::{self, VirtualContext};
 
 struct SessionHost {
     cx: StatementContext,
+    planned: Option<Arc<Planned>>,
     functions: Functions,
 }
 
 /// The context in which the executor runs `planned`, or other work of the statement. Its parameters are left empty.
-pub fn executor_context(cx: &StatementContext, snapshot: &StatementSnapshot, planned: Option<&Planned>) -> Context {
+pub fn executor_context(
+    cx: &StatementContext,
+    snapshot: &StatementSnapshot,
+    planned: Option<&Arc<Planned>>,
+) -> Context {
     let StatementSnapshot { open, catalog, reads } = snapshot;
     let config = &cx.server().config;
     let functions = Functions::new(cx.server().clone(), cx.session.state.clone(), catalog.clone());
@@ -37,7 +42,11 @@ pub fn executor_context(cx: &StatementContext, snapshot: &StatementSnapshot, pla
         catalog: catalog.clone(),
         memory,
         cancel: cx.state().cancel.clone(),
-        host: Arc::new(SessionHost { cx: cx.clone(), functions: functions.within(status, cx.trigger_depth) }),
+        host: Arc::new(SessionHost {
+            cx: cx.clone(),
+            planned: planned.cloned(),
+            functions: functions.within(status, cx.trigger_depth),
+        }),
         statement_time: cx.started_at,
         transaction_time,
         autocommit: cx.placement.is_alone && !explicit && cx.session.transaction().retries.aborted.1 == 0,
@@ -53,10 +62,12 @@ pub fn executor_context(cx: &StatementContext, snapshot: &StatementSnapshot, pla
 
 impl SessionHost {
     /// The context that a routine gets as its caller's.
-    fn caller(&self, ctx: &Context) -> StatementContext {
+    fn caller(&self, ctx: &Context, trigger_table: Option<Oid>) -> StatementContext {
         let mut cx = self.cx.clone();
         cx.may_commit = false;
-        cx.caller = Some(Caller { memory: ctx.shared.memory.clone(), snapshot: ctx.snapshot() });
+        let (memory, planned, outer) = (ctx.shared.memory.clone(), self.planned.clone(), cx.caller.take());
+        cx.caller = Some(Arc::new(Caller { memory, snapshot: ctx.snapshot(), planned, trigger_table, outer }));
+        cx.trigger_depth += u16::from(trigger_table.is_some());
         cx.pace = Some(ctx.shared.pace.clone());
         cx.transition_tables = None;
         cx
@@ -73,7 +84,11 @@ impl Host for SessionHost {
     }
 
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host> {
-        Arc::new(SessionHost { cx: self.cx.clone(), functions: self.functions.with_catalog(catalog) })
+        Arc::new(SessionHost {
+            cx: self.cx.clone(),
+            planned: self.planned.clone(),
+            functions: self.functions.with_catalog(catalog),
+        })
     }
 
     fn call_blocking<'a>(
@@ -98,7 +113,7 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<Datum>> {
         Box::pin(async move {
-            let cx = self.caller(ctx);
+            let cx = self.caller(ctx, None);
             cx.session.dispatch.call(&cx, RoutineCall { routine, args, arg_types, ty }).await
         })
     }
@@ -112,7 +127,7 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> BoxFuture<'a, SqlResult<Vec<Datum>>> {
         Box::pin(async move {
-            let cx = self.caller(ctx);
+            let cx = self.caller(ctx, None);
             cx.session.dispatch.call_set(&cx, RoutineCall { routine, args, arg_types, ty }).await
         })
     }
@@ -123,8 +138,7 @@ impl Host for SessionHost {
         call: &'a TriggerCall<'a>,
     ) -> BoxFuture<'a, SqlResult<Option<Row>>> {
         Box::pin(async move {
-            let mut cx = self.caller(ctx);
-            cx.trigger_depth += 1;
+            let cx = self.caller(ctx, Some(call.table.oid));
             cx.session.dispatch.call_trigger(&cx, call).await
         })
     }

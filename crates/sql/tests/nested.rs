@@ -1,0 +1,80 @@
+//! A conflict in a nested statement restarts the outermost one, which then takes effect exactly once.
+
+use sql::session::Session;
+
+use crate::support::{block_on, connect, run, server};
+
+async fn value(session: &mut Session, text: &str) -> String {
+    let result = run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
+    result.rows.iter().flatten().flatten().cloned().collect::<Vec<_>>().join(" ")
+}
+
+/// Its UPDATE waits for another transaction. Everything before it would fail or show twice if a restart did not undo it.
+const BUMP: &str = "
+    CREATE TABLE counter (id int PRIMARY KEY, n int);
+    INSERT INTO counter VALUES (1, 0);
+    CREATE TABLE log (what text);
+    CREATE SEQUENCE attempts;
+    CREATE FUNCTION bump() RETURNS int LANGUAGE plpgsql AS $$
+    DECLARE
+        result int;
+        rows CURSOR FOR SELECT 1;
+    BEGIN
+        PERFORM nextval('attempts');
+        INSERT INTO log VALUES ('called');
+        CREATE TABLE made (a int);
+        OPEN rows;
+        PERFORM set_config('app.calls', coalesce(current_setting('app.calls', true), '') || 'x', false);
+        RAISE NOTICE 'called';
+        BEGIN
+            UPDATE counter SET n = n + 1 RETURNING n INTO result;
+        EXCEPTION WHEN OTHERS THEN
+            result := -1;
+        END;
+        RETURN result;
+    END $$";
+
+#[test]
+fn a_restart_undoes_all_that_a_function_did() {
+    for begin in ["BEGIN ISOLATION LEVEL READ COMMITTED", "BEGIN ISOLATION LEVEL SERIALIZABLE", "SELECT"] {
+        for call in ["SELECT bump()", "DO $$ BEGIN PERFORM bump(); END $$"] {
+            block_on(async {
+                let server = server(Vec::new()).await;
+                let (mut caller, mut other) = (connect(&server).await, connect(&server).await);
+                value(&mut caller, BUMP).await;
+                value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
+                value(&mut caller, begin).await;
+                let commit = async {
+                    value(&mut other, "SELECT pg_sleep(1)").await;
+                    value(&mut other, "COMMIT").await
+                };
+                let (called, _) = tokio::join!(run(&mut caller, call), commit);
+                let notices = called.unwrap_or_else(|error| panic!("{begin}; {call}: {error}")).notices;
+                assert_eq!(notices.len(), 1, "{begin}; {call}");
+                value(&mut caller, "COMMIT").await;
+                let state =
+                    "SELECT n, (SELECT count(*) FROM log), current_setting('app.calls'), currval('attempts') > 1
+                             FROM counter";
+                assert_eq!(value(&mut caller, state).await, "11 1 x t", "{begin}; {call}");
+            });
+        }
+    }
+}
+
+#[test]
+fn a_procedure_that_has_committed_is_not_run_again() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let (mut caller, mut other) = (connect(&server).await, connect(&server).await);
+        value(&mut caller, BUMP).await;
+        value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
+        let call = "DO $$ BEGIN INSERT INTO log VALUES ('once'); COMMIT; UPDATE counter SET n = n + 1; END $$";
+        let commit = async {
+            value(&mut other, "SELECT pg_sleep(1)").await;
+            value(&mut other, "COMMIT").await
+        };
+        let (called, _) = tokio::join!(run(&mut caller, call), commit);
+        assert_eq!(called.err().map(|error| error.state().to_owned()).as_deref(), Some("40001"));
+        assert_eq!(value(&mut caller, "SELECT n, (SELECT count(*) FROM log) FROM counter").await, "10 1");
+    });
+}
