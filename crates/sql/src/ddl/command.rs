@@ -1,6 +1,6 @@
 //! What the statement runner needs to know about a DDL statement before it runs.
 
-use syntax::ast::{self, Ddl, ObjectKind, ObjectName, ReindexKind};
+use syntax::ast::{self, AlterTableAction, Ddl, ObjectKind, ObjectName, ReindexKind};
 
 /// The statement's command tag. A statement that stores the rows of a query reports `SELECT n` instead when it completes.
 pub fn command_tag(statement: &Ddl) -> String {
@@ -52,6 +52,11 @@ pub fn needs_own_transaction(statement: &Ddl) -> Option<&'static str> {
     match statement {
         Ddl::CreateIndex(create) if create.concurrently => Some("CREATE INDEX CONCURRENTLY"),
         Ddl::Drop(drop) if drop.concurrently => Some("DROP INDEX CONCURRENTLY"),
+        Ddl::AlterTable(alter)
+            if matches!(alter.actions[..], [AlterTableAction::DetachPartition { concurrently: true, .. }]) =>
+        {
+            Some("ALTER TABLE ... DETACH CONCURRENTLY")
+        }
         Ddl::Reindex(reindex) if reindex.concurrently => Some("REINDEX CONCURRENTLY"),
         Ddl::Reindex(reindex) => match reindex.kind {
             ReindexKind::Index | ReindexKind::Table => None,

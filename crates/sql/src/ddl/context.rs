@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Notice, SearchPath, SqlResult, Table, UsedTables};
+use catalog::{Catalog, Notice, RoutineDescriptor, SearchPath, SqlResult, StandardBody, Table, UsedTables};
 use env::BoxFuture;
 use expr::{Datum, Expr, Oid, Row, SqlType};
-use keyspace::{IndexId, Key};
+use keyspace::{IndexId, Key, NodeId};
 use planner::plan::Plan;
 use syntax::ast::SettingValue;
 use txn::Transaction;
@@ -61,6 +61,27 @@ pub trait DdlHost: Send + Sync {
     /// The session's value of a configuration parameter, as SHOW prints it.
     fn current_setting(&self, name: &str) -> SqlResult<String>;
 
+    /// The checks of `check_function_bodies`. `statement` is the text of the CREATE statement, for error positions.
+    fn validate_routine(
+        &self,
+        catalog: &Catalog,
+        path: &SearchPath,
+        routine: &RoutineDescriptor,
+        statement: &str,
+    ) -> SqlResult<()>;
+
+    /// Binds the `RETURN expression` or `BEGIN ATOMIC … END` of a routine.
+    fn standard_body(
+        &self,
+        catalog: &Catalog,
+        path: &SearchPath,
+        routine: &RoutineDescriptor,
+        text: &str,
+    ) -> SqlResult<StandardBody>;
+
+    /// The node that runs the session.
+    fn node(&self) -> NodeId;
+
     /// Sends a notice to the client.
     fn notice(&self, notice: Notice);
 
@@ -80,6 +101,8 @@ pub struct DdlOutcome {
     pub after_commit: Vec<AfterCommit>,
     /// A write-only index that the caller must backfill, and then pass to [`end_index_build`](super::end_index_build).
     pub unfinished: Option<Oid>,
+    /// The tables whose AFTER TRUNCATE triggers the caller must fire, once nested statements see `catalog`.
+    pub truncated: Vec<Table>,
 }
 
 /// Work to do if and when the transaction commits.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::{Descriptor, DescriptorKind, SchemaDescriptor, SqlError, SqlResult};
 use expr::Oid;
-use syntax::ast::{CreateSchema, Ddl, Name, RoleName, Statement};
+use syntax::ast::{self, CreateSchema, CreateSequence, CreateTable, CreateView, Ddl, Name, RoleName, Statement};
 
 use crate::ddl::editor::lookup;
 use crate::ddl::{Editor, role};
@@ -32,6 +32,14 @@ pub fn elements<'a>(create: &'a CreateSchema, schema: &str) -> SqlResult<Vec<&'a
             return Err(SqlError::not_supported("this element of CREATE SCHEMA"));
         };
         let (rank, name) = match &**element {
+            Ddl::CreateSequence(CreateSequence { persistence: ast::Persistence::Temporary, .. })
+            | Ddl::CreateTable(CreateTable { persistence: ast::Persistence::Temporary, .. })
+            | Ddl::CreateView(CreateView { persistence: ast::Persistence::Temporary, .. }) => {
+                return Err(SqlError::new(
+                    sqlstate::INVALID_TABLE_DEFINITION,
+                    "cannot create temporary relation in non-temporary schema",
+                ));
+            }
             Ddl::CreateSequence(create) => (0, Some(&create.name)),
             Ddl::CreateTable(create) => (1, Some(&create.name)),
             Ddl::CreateView(create) => (2, Some(&create.name)),

@@ -8,10 +8,8 @@ use catalog::{
 };
 use expr::{Expr, Oid};
 use planner::bind::Definition;
-use planner::plan::Insert;
 use syntax::ast::{
-    self, CreateTrigger, Delete, Name, ObjectKind, ObjectName, SourceExpr, TriggerEvents, TriggerSelection,
-    TriggerState, Truncate, Update,
+    self, CreateTrigger, Name, ObjectKind, ObjectName, SourceExpr, TriggerEvents, TriggerSelection, TriggerState,
 };
 
 use crate::ddl::editor::lookup;

@@ -27,6 +27,8 @@ pub struct Editor<'a> {
     pub path: SearchPath,
     /// See [`DdlOutcome::unfinished`].
     pub unfinished: Option<Oid>,
+    /// See [`DdlOutcome::truncated`].
+    pub truncated: Vec<Table>,
     /// The number of rows that the statement stored from a query, for its command tag.
     pub selected: Option<u64>,
     /// The earlier descriptors of the tables whose primary key the statement has dropped.
@@ -37,6 +39,8 @@ pub struct Editor<'a> {
     exclusive: BTreeSet<ObjectId>,
     /// The highest cluster version that a saved descriptor needs.
     required_version: Option<u32>,
+    /// The storage ids that temporary relations have claimed (true) or released (false).
+    temporary_storage: BTreeMap<TableId, bool>,
     after_commit: Vec<AfterCommit>,
     /// The descriptors in `writes`.
     changed: BTreeSet<DescriptorId>,
@@ -49,12 +53,14 @@ impl<'a> Editor<'a> {
             path: cx.path.clone(),
             cx,
             unfinished: None,
+            truncated: Vec::new(),
             selected: None,
             lost_primary_key: Vec::new(),
             locks: BTreeMap::new(),
             writes: BTreeMap::new(),
             exclusive: BTreeSet::new(),
             required_version: None,
+            temporary_storage: BTreeMap::new(),
             after_commit: Vec::new(),
             changed: BTreeSet::new(),
         }
@@ -135,7 +141,7 @@ impl<'a> Editor<'a> {
         self.lock(id);
         self.catalog.put_own(descriptor.clone());
         if self.catalog.is_temporary(&descriptor) {
-            return;
+            return self.move_temporary_storage(old.as_ref(), Some(&descriptor));
         }
         let known = old.as_ref().map(referenced_by).unwrap_or_default();
         referenced_by(&descriptor).difference(&known).for_each(|referenced| self.rely_on(*referenced));
@@ -163,12 +169,25 @@ impl<'a> Editor<'a> {
     /// Removes a descriptor and its names, if it exists.
     pub fn delete(&mut self, id: DescriptorId) {
         let Some(old) = self.descriptor(id) else { return };
-        if !self.catalog.is_temporary(&old) {
+        if self.catalog.is_temporary(&old) {
+            self.move_temporary_storage(Some(&old), None);
+        } else {
             self.lock(id);
             self.write_names(Some(&old), None);
             self.write_descriptor(&old, None);
         }
         self.catalog.remove_own(id.0, id.1);
+    }
+
+    fn move_temporary_storage(&mut self, before: Option<&Descriptor>, after: Option<&Descriptor>) {
+        let [before, after] = [before, after].map(|descriptor| match descriptor {
+            Some(Descriptor::Relation(table)) => table.storage(),
+            _ => None,
+        });
+        if before != after {
+            self.temporary_storage.extend(before.map(|storage| (storage, false)));
+            self.temporary_storage.extend(after.map(|storage| (storage, true)));
+        }
     }
 
     fn write_descriptor(&mut self, descriptor: &Descriptor, value: Option<Bytes>) {
@@ -268,6 +287,10 @@ impl<'a> Editor<'a> {
             let is_deleted = value.is_none();
             self.cx.txn.put(key, value, is_deleted)?;
         }
+        for (storage, is_claimed) in std::mem::take(&mut self.temporary_storage) {
+            let record = if is_claimed { catalog::temporary::claim } else { catalog::temporary::release };
+            record(self.cx.txn, self.cx.host.node(), storage)?;
+        }
         if !self.changed.is_empty() {
             catalog::record_changes(self.cx.txn, std::mem::take(&mut self.changed)).await?;
         }
@@ -316,8 +339,8 @@ impl<'a> Editor<'a> {
         // This includes the tables that the statement reached through dependencies.
         self.cx.used.uses().iter().try_for_each(|(table, _)| table.check_supported())?;
         self.flush().await?;
-        let Editor { catalog, after_commit, unfinished, .. } = self;
-        Ok(DdlOutcome { tag, catalog: Arc::new(catalog), after_commit, unfinished })
+        let Editor { catalog, after_commit, unfinished, truncated, .. } = self;
+        Ok(DdlOutcome { tag, catalog: Arc::new(catalog), after_commit, unfinished, truncated })
     }
 }
 

@@ -22,6 +22,10 @@ pub fn drop_objects(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()
     if drop.concurrently && drop.behavior == DropBehavior::Cascade {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "DROP INDEX CONCURRENTLY does not support CASCADE"));
     }
+    if drop.concurrently && editor.find_index(&drop.names[0])?.is_some_and(|(table, _)| !table.stores_rows()) {
+        let message = format!("cannot drop partitioned index \"{}\" concurrently", drop.names[0].name);
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
     let reference = |name: &ObjectName| ObjectReference {
         member: drop.member.clone(),
         ..ObjectReference::new(drop.kind, name.clone())

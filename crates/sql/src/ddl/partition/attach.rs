@@ -1,5 +1,7 @@
 //! PARTITION OF, ATTACH PARTITION and DETACH PARTITION.
 
+use std::collections::BTreeSet;
+
 use catalog::{
     CheckDescriptor, ColumnDescriptor, ColumnId, ObjectId, Partition, PartitionScheme, RelationKind, SqlError,
     SqlResult, Table, TableDescriptor,
@@ -36,7 +38,12 @@ pub async fn copy_columns(
 ) -> SqlResult<()> {
     check_persistence(parent, table, "create")?;
     add_missing_columns(editor, table, parent)?;
+    let mut seen = BTreeSet::new();
     for addition in additions {
+        if !seen.insert(addition.name.as_str()) {
+            let message = format!("column \"{}\" specified more than once", addition.name);
+            return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, message));
+        }
         let Some(column) = table.column_named(addition.name.as_str()) else {
             let message = format!("column \"{}\" does not exist", addition.name);
             return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));

@@ -1,7 +1,6 @@
 //! `FOR VALUES …`: evaluates a partition's bound and checks it against those of its siblings.
 
 use std::cmp::Ordering;
-use std::ops::Range;
 
 use catalog::{
     IndexColumn, Partition, PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, SqlError, SqlResult,

@@ -4,7 +4,7 @@ use catalog::{
     ColumnDescriptor, ColumnId, IndexDescriptor, IndexMethod, Partition, PartitionScheme, PartitionStrategy,
     RelationKind, SqlError, SqlResult, StoredExpr, SystemColumn, Table, TableDescriptor, Volatility,
 };
-use expr::Oid;
+use expr::{Oid, SqlType, TypeCategory};
 use planner::bind::Definition;
 use syntax::ast::{self, IndexExpr, PartitionBy, TableStorage};
 
@@ -66,6 +66,10 @@ pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &Partit
                 sqlstate::INVALID_OBJECT_DEFINITION,
                 "functions in partition key expression must be marked IMMUTABLE",
             ));
+        }
+        if expression.ty().category() == TypeCategory::Pseudo || expression.ty() == SqlType::UNKNOWN {
+            let message = format!("partition key column has pseudo-type {}", editor.type_name(expression.ty().oid));
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         if expression.columns().is_empty() {
             return Err(SqlError::new(

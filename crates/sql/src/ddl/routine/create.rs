@@ -39,7 +39,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateRoutine) -> SqlResul
         }
         Some(RoutineBody::Standard(text)) => {
             routine.standard_body =
-                Some(crate::routines::standard_body(&editor.catalog, &editor.path, &routine, text)?);
+                Some(editor.cx.host.standard_body(&editor.catalog, &editor.path, &routine, text)?);
         }
     }
     // The body is checked with the routine in the catalog, because it can call itself.
@@ -166,5 +166,10 @@ fn check_body(editor: &Editor<'_>, routine: &RoutineDescriptor) -> SqlResult<()>
             value.split(',').filter_map(|schema| split_name(schema.trim()).ok()?.pop()).collect();
         editor.catalog.search_path(editor.database(), user, &schemas)
     });
-    crate::routines::validate(&editor.catalog, own_path.as_ref().unwrap_or(&editor.path), routine, editor.cx.source)
+    editor.cx.host.validate_routine(
+        &editor.catalog,
+        own_path.as_ref().unwrap_or(&editor.path),
+        routine,
+        editor.cx.source,
+    )
 }

@@ -15,10 +15,7 @@ pub async fn add<'t>(
     condition: &SourceExpr,
     no_inherit: bool,
 ) -> SqlResult<&'t mut CheckDescriptor> {
-    if no_inherit && table.partition_scheme().is_some() {
-        let message = format!("cannot add NO INHERIT constraint to partitioned table \"{}\"", table.name);
-        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
-    }
+    check_inheritable(table, no_inherit)?;
     let condition = StoredExpr::of_row(table, editor.bind_expr(&condition.expr, Definition::Check(table))?);
     let name = match name {
         Some(name) => {
@@ -62,6 +59,7 @@ pub async fn copy(
     source: &TableDescriptor,
     target: &TableDescriptor,
 ) -> SqlResult<CheckDescriptor> {
+    check_inheritable(target, check.no_inherit)?;
     check_constraint_name(target, &check.name)?;
     let condition = check.condition.with_columns(columns::by_name(source, target));
     Ok(CheckDescriptor {
@@ -75,6 +73,14 @@ pub fn check_constraint_name(table: &TableDescriptor, name: &str) -> SqlResult<(
     if names::has_constraint(table, name) {
         let message = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
         return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
+    }
+    Ok(())
+}
+
+fn check_inheritable(table: &TableDescriptor, no_inherit: bool) -> SqlResult<()> {
+    if no_inherit && table.partition_scheme().is_some() {
+        let message = format!("cannot add NO INHERIT constraint to partitioned table \"{}\"", table.name);
+        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     Ok(())
 }

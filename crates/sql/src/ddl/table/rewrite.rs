@@ -6,10 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use catalog::{
-    CheckDescriptor, ColumnDescriptor, ColumnId, SqlError, SqlResult, Table, TableDescriptor, TriggerDescriptor,
-    TriggerEvent, TriggerTiming,
-};
+use catalog::{CheckDescriptor, ColumnDescriptor, ColumnId, SqlError, SqlResult, Table, TableDescriptor};
 use expr::{CastMethod, Datum, Expr, Oid, SqlType};
 use keyspace::{IndexId, index_span};
 use planner::bind::{self, Bound};
@@ -143,18 +140,6 @@ pub async fn any_row(editor: &Editor<'_>, table: &Table, mut condition: Expr) ->
     let first =
         Plan::new(Node::Limit { input: Box::new(rows), limit: Some(one), offset: None, with_ties: None }, fields);
     Ok(editor.cx.host.run(&editor.snapshot(), &first, &mut |_| Ok(())).await? > 0)
-}
-
-/// Fires the TRUNCATE triggers of the tables.
-pub async fn fire_truncate_triggers(editor: &mut Editor<'_>, tables: &[Table], timing: TriggerTiming) -> SqlResult<()> {
-    let fires =
-        |trigger: &TriggerDescriptor| trigger.timing == timing && trigger.events.contains(&TriggerEvent::Truncate);
-    for table in tables.iter().filter(|table| table.triggers.iter().any(fires)) {
-        editor.flush().await?;
-        let context = editor.cx.host.executor_context(&editor.snapshot())?;
-        executor::write::fire_truncate_triggers(&context, &editor.table(table.oid), timing).await?;
-    }
-    Ok(())
 }
 
 fn check_violation(editor: &Editor<'_>, table: &Table, constraint: &str) -> SqlError {

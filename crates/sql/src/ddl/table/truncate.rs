@@ -2,18 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{ObjectId, SqlError, SqlResult, Table, TableDescriptor, TriggerTiming};
+use catalog::{ObjectId, SqlError, SqlResult, Table, TableDescriptor, TriggerEvent, TriggerTiming};
 use expr::Oid;
 use syntax::ast::{DropBehavior, ObjectKind, SequenceOption, Truncate};
 
 use crate::ddl::object::address;
 use crate::ddl::partition::scheme;
-use crate::ddl::table::rewrite;
 use crate::ddl::{Editor, sequence};
 
 pub async fn truncate(editor: &mut Editor<'_>, truncate: &Truncate) -> SqlResult<()> {
     let tables = targets(editor, truncate)?;
-    rewrite::fire_truncate_triggers(editor, &tables, TriggerTiming::Before).await?;
+    for table in tables.iter().filter(|table| has_trigger(table, TriggerTiming::Before)) {
+        let context = editor.cx.host.executor_context(&editor.snapshot())?;
+        executor::write::fire_truncate_triggers(&context, table, TriggerTiming::Before).await?;
+    }
     for table in &tables {
         empty(editor, table.oid).await?;
         if truncate.restart_identity {
@@ -22,7 +24,13 @@ pub async fn truncate(editor: &mut Editor<'_>, truncate: &Truncate) -> SqlResult
             }
         }
     }
-    rewrite::fire_truncate_triggers(editor, &tables, TriggerTiming::After).await
+    let with_trigger = tables.iter().filter(|table| has_trigger(table, TriggerTiming::After));
+    editor.truncated = with_trigger.map(|table| editor.table(table.oid)).collect();
+    Ok(())
+}
+
+fn has_trigger(table: &TableDescriptor, timing: TriggerTiming) -> bool {
+    table.triggers.iter().any(|trigger| trigger.timing == timing && trigger.events.contains(&TriggerEvent::Truncate))
 }
 
 pub async fn empty(editor: &mut Editor<'_>, table: Oid) -> SqlResult<()> {

@@ -2,7 +2,7 @@
 //!
 //! Stored values identify their fields by column id, so adding, dropping or renaming an attribute touches no row.
 
-use catalog::{ObjectId, RelationKind, SqlError, SqlResult, TableDescriptor};
+use catalog::{ColumnDescriptor, IndexDescriptor, ObjectId, RelationKind, SqlError, SqlResult, TableDescriptor};
 use syntax::ast::{self, AttributeAction, AttributeChange, ColumnDefinition, ObjectName};
 
 use crate::ddl::Editor;
@@ -33,14 +33,14 @@ pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeCha
         let mut relation = editor.edit_table(old.oid);
         match &change.action {
             AttributeAction::Add(attribute) => {
-                check_not_in_key(editor, &relation)?;
+                check_extensible(editor, &relation)?;
                 columns::check_not_taken(&relation, attribute.name.as_str())?;
                 columns::define(editor, &mut relation, attribute.name.as_str(), type_of(editor, attribute)?)?;
                 editor.save_table(relation);
             }
             AttributeAction::Drop { name, if_exists } => match columns::named(&relation, name.as_str()) {
                 Ok(column) => {
-                    check_not_in_key(editor, &relation)?;
+                    check_reducible(editor, &relation)?;
                     cascade::drop_all(
                         editor,
                         &[ObjectId::Column { table: old.oid, column: column.id }],
@@ -55,6 +55,7 @@ pub fn alter(editor: &mut Editor<'_>, name: &ObjectName, changes: &[AttributeCha
                 columns::check_not_recursive(editor, &relation, ty.declared)?;
                 column_type::check_unused(editor, &relation, &column)?;
                 check_not_stored(editor, &relation)?;
+                check_reducible(editor, &relation)?;
                 ty.assign_to(editor, columns::column_mut(&mut relation, column.id));
                 editor.save_table(relation);
             }
@@ -73,18 +74,48 @@ pub fn check_not_stored(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlR
     uses.first().map_or(Ok(()), |first| Err(first.prevents(&kind_and_name(relation))))
 }
 
-/// Fails if an index key or a stored expression holds values of the relation's row type. Both identify fields by their
-/// position, so they cannot follow a change of the list of attributes.
-pub fn check_not_in_key(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
-    let is_positional = |it: &&super::StoredUse| {
-        let generated = it.table.visible_columns().filter_map(|column| column.generated.as_ref());
-        let mut expressions = it.table.checks.iter().map(|check| &check.condition).chain(generated);
-        it.table.indexes.iter().any(|index| index.used_columns().contains(&it.column))
-            || it.table.column(it.column).is_some_and(|column| column.default.is_some())
-            || expressions.any(|expression| expression.columns().contains(&it.column))
+/// Fails if a field cannot be appended to the relation's row type, because an index key or a default holds a whole value.
+pub fn check_extensible(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
+    check_uses(editor, relation, |table, column| {
+        let is_key = |index: &IndexDescriptor| index.columns.iter().any(|part| part.column == column.id);
+        column.default.is_some() || table.indexes.iter().any(is_key)
+    })
+}
+
+/// Fails if a field of the relation's row type cannot be dropped or retyped. Stored expressions refer to fields by their
+/// position, and are not bound again.
+pub fn check_reducible(editor: &Editor<'_>, relation: &TableDescriptor) -> SqlResult<()> {
+    check_uses(editor, relation, |table, column| {
+        let readers = editor.catalog.dependents(ObjectId::Column { table: table.oid, column: column.id });
+        readers.iter().any(|edge| !matches!(edge.dependent, ObjectId::Relation(_)))
+    })?;
+    let has_expression = |object: &ObjectId| match *object {
+        ObjectId::Type(oid) => {
+            editor.catalog.user_type(oid).and_then(|ty| ty.domain()).is_some_and(|it| !it.checks.is_empty())
+        }
+        ObjectId::Default { .. }
+        | ObjectId::Constraint { .. }
+        | ObjectId::Index { .. }
+        | ObjectId::DomainConstraint { .. } => relation.kind == RelationKind::Composite,
+        _ => false,
     };
+    let dependents = editor.catalog.dependents(ObjectId::Relation(relation.oid));
+    match dependents.into_iter().map(|edge| edge.dependent).find(has_expression) {
+        Some(user) => Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("cannot alter {} because {} uses it", kind_and_name(relation), editor.describe(user)),
+        )),
+        None => Ok(()),
+    }
+}
+
+fn check_uses(
+    editor: &Editor<'_>,
+    relation: &TableDescriptor,
+    prevents: impl Fn(&TableDescriptor, &ColumnDescriptor) -> bool,
+) -> SqlResult<()> {
     let uses = super::stored_uses(editor, ObjectId::Relation(relation.oid));
-    match uses.iter().find(is_positional) {
+    match uses.iter().find(|it| it.table.column(it.column).is_some_and(|column| prevents(&it.table, column))) {
         Some(first) => Err(first
             .prevents(&kind_and_name(relation))
             .with_hint("Drop the default, indexes and constraints of that column first.")),

@@ -52,6 +52,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDomain) -> SqlResult
             }
         }
     }
+    if domain.default.is_none() {
+        domain.default = editor.catalog.domain_chain(base.oid).find_map(|(_, base)| base.default.clone());
+    }
     let ty = super::new_type(editor, &create.name, UserTypeKind::Domain, TypeDefinition::Domain(domain)).await?;
     editor.save(ty);
     Ok(())

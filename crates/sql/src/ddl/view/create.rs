@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::quote::quote_ident;
 use catalog::{ColumnDescriptor, RelationKind, SqlError, SqlResult, StoredQuery, TableDescriptor, TableUse};
-use expr::{Definitions, SqlType};
+use expr::Definitions;
 use planner::bind::{self, Bound};
 use planner::plan::Field;
 use syntax::ast::{self, CreateView, Name, ObjectKind};
@@ -102,14 +102,14 @@ fn set_columns(editor: &Editor<'_>, view: &mut TableDescriptor, fields: &[Field]
         let (name, ty) =
             (names.get(position).map_or(field.name.as_str(), Name::as_str), ColumnType::of_field(editor, field));
         match existing.get(position) {
-            Some(column) => check_unchanged(editor, column, name, ty.declared)?,
+            Some(column) => check_unchanged(editor, column, name, ty)?,
             None => columns::define(editor, view, name, ty).map(drop)?,
         }
     }
     Ok(())
 }
 
-fn check_unchanged(editor: &Editor<'_>, column: &ColumnDescriptor, name: &str, ty: SqlType) -> SqlResult<()> {
+fn check_unchanged(editor: &Editor<'_>, column: &ColumnDescriptor, name: &str, ty: ColumnType) -> SqlResult<()> {
     if column.name != name {
         return Err(SqlError::new(
             sqlstate::INVALID_TABLE_DEFINITION,
@@ -117,9 +117,14 @@ fn check_unchanged(editor: &Editor<'_>, column: &ColumnDescriptor, name: &str, t
         )
         .with_hint("Use ALTER VIEW ... RENAME COLUMN ... to change name of view column instead."));
     }
-    let [from, to] = [column.declared_type(), ty].map(|ty| editor.definitions().format_type(ty.oid, Some(ty.typmod)));
+    let [from, to] =
+        [column.declared_type(), ty.declared].map(|ty| editor.definitions().format_type(ty.oid, Some(ty.typmod)));
     if from != to {
         let message = format!("cannot change data type of view column \"{name}\" from {from} to {to}");
+        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    if column.collation != ty.collation {
+        let message = format!("cannot change collation of view column \"{name}\"");
         return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     Ok(())

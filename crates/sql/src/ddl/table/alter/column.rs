@@ -31,7 +31,7 @@ impl Alteration {
         if column.default.is_some() || column.generated.is_some() {
             composite::check_not_stored(editor, &self.original)?;
         }
-        composite::check_not_in_key(editor, &self.original)?;
+        composite::check_extensible(editor, &self.original)?;
         self.fill_new_column(editor, column)?;
         editor.save_table(table);
         editor.resave_views_on(self.original.oid);
@@ -84,7 +84,8 @@ impl Alteration {
                 return Err(SqlError::new(sqlstate::SYNTAX_ERROR, is("is an identity column")));
             }
             ColumnChange::SetDefault(_) | ColumnChange::DropDefault if column.generated.is_some() => {
-                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, is("is a generated column")));
+                let error = SqlError::new(sqlstate::SYNTAX_ERROR, is("is a generated column"));
+                return Err(error.with_hint("Use ALTER TABLE ... ALTER COLUMN ... DROP EXPRESSION instead."));
             }
             ColumnChange::SetDefault(default) => {
                 columns::set_default(editor, columns::column_mut(&mut table, id), default)?
@@ -155,7 +156,7 @@ pub(super) fn drop(
         Err(error) => return editor.skip_or_fail(if_exists && lookup::is_missing(&error), error),
     };
     scheme::check_not_in_key(table, column, "drop")?;
-    composite::check_not_in_key(editor, table)?;
+    composite::check_reducible(editor, table)?;
     cascade::drop_all(editor, &[ObjectId::Column { table: table.oid, column: column.id }], behavior)
 }
 

@@ -32,6 +32,11 @@ pub(super) fn check_action(table: &TableDescriptor, action: &AlterTableAction, o
             sqlstate::INVALID_TABLE_DEFINITION,
             format!("cannot drop inherited constraint \"{name}\" of relation \"{}\"", table.name),
         )),
+        AlterTableAction::DropConstraint { name, .. }
+            if skips_partitions && table.checks.iter().any(|it| it.name == name.text) =>
+        {
+            Err(needs_recursion())
+        }
         AlterTableAction::AddColumn { .. }
         | AlterTableAction::DropColumn { .. }
         | AlterTableAction::AlterColumn {
@@ -46,13 +51,14 @@ pub(super) fn check_action(table: &TableDescriptor, action: &AlterTableAction, o
         | AlterTableAction::AddConstraint(TableConstraint {
             kind: TableConstraintKind::Check { .. } | TableConstraintKind::ForeignKey { .. },
             ..
-        }) if skips_partitions => Err(SqlError::new(
-            sqlstate::INVALID_TABLE_DEFINITION,
-            "cannot alter only the partitioned table when partitions exist",
-        )
-        .with_hint("Do not specify the ONLY keyword.")),
+        }) if skips_partitions => Err(needs_recursion()),
         _ => Ok(()),
     }
+}
+
+fn needs_recursion() -> SqlError {
+    SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, "cannot alter only the partitioned table when partitions exist")
+        .with_hint("Do not specify the ONLY keyword.")
 }
 
 fn is_inherited(table: &TableDescriptor, constraint: &str) -> bool {

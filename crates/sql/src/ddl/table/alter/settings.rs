@@ -1,5 +1,7 @@
 //! The subcommands of ALTER TABLE that change only properties of the relation as a whole.
 
+use std::sync::Arc;
+
 use catalog::{Persistence, RelationKind, SqlError, SqlResult, TableDescriptor};
 use syntax::ast::{AlterTableAction, ObjectKind};
 
@@ -34,12 +36,35 @@ pub fn apply(editor: &mut Editor<'_>, mut table: TableDescriptor, action: &Alter
             return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         AlterTableAction::SetLogged(is_logged) => {
-            table.persistence = if *is_logged { Persistence::Permanent } else { Persistence::Unlogged };
+            set_logged(editor, &mut table, *is_logged)?;
         }
         _ => return Err(address::is_not(&table.name, ObjectKind::Index)),
     }
     if table != *editor.table(table.oid) {
         editor.save_table(table);
+    }
+    Ok(())
+}
+
+/// A logged table must not reference an unlogged one. A table's sequences follow it.
+fn set_logged(editor: &mut Editor<'_>, table: &mut TableDescriptor, is_logged: bool) -> SqlResult<()> {
+    let (persistence, word, other_word) = match is_logged {
+        true => (Persistence::Permanent, "logged", "unlogged"),
+        false => (Persistence::Unlogged, "unlogged", "logged"),
+    };
+    let related =
+        if is_logged { table.foreign_keys.iter().map(|key| key.target).collect() } else { table.referenced_by.clone() };
+    let mut related = related.into_iter().filter(|oid| *oid != table.oid).map(|oid| editor.table(oid));
+    if let Some(other) = related.find(|other| other.persistence != persistence) {
+        let message = format!(
+            "could not change table \"{}\" to {word} because it references {other_word} table \"{}\"",
+            table.name, other.name
+        );
+        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    table.persistence = persistence;
+    for sequence in editor.owned_sequences(table) {
+        editor.save_table(TableDescriptor { persistence, ..Arc::unwrap_or_clone(sequence) });
     }
     Ok(())
 }
