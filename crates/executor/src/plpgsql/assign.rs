@@ -81,6 +81,9 @@ impl<R: Runtime> Interpreter<'_, R> {
 
     /// Assigns a row to one row variable, or its columns to a list of targets. `None` assigns NULLs.
     pub(super) async fn assign_row(&mut self, targets: &[Target], shape: &RowShape, row: Option<Row>) -> SqlResult<()> {
+        if row.is_some() {
+            self.check_width(targets, shape.columns.len())?;
+        }
         let row = row.unwrap_or_else(|| vec![Datum::Null; shape.columns.len()]);
         if self.is_row_variable(targets) {
             return self.assign(targets[0].variable, Value { datum: Datum::Record(row.into()), ty: shape.ty }).await;
@@ -101,7 +104,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         Ok(())
     }
 
-    fn is_row_variable(&self, targets: &[Target]) -> bool {
+    pub(super) fn is_row_variable(&self, targets: &[Target]) -> bool {
         matches!(targets, [Target { variable, field: None }] if self.frame.types()[*variable].is_row())
     }
 

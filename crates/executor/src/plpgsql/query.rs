@@ -176,19 +176,28 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     async fn select_into(&mut self, query: &mut RunningQuery<R>, into: &IntoClause, is_write: bool) -> SqlResult<()> {
         let shape = RowShape::new(SqlType::record_of(query.rows.columns().ok_or_else(returns_no_data)?));
         let is_single = into.strict || is_write;
-        let rows = self.fetch_up_to(query, if is_single { 2 } else { 1 }).await?;
+        let check = if is_single { None } else { self.extra_check("too_many_rows")? };
+        let rows = self.fetch_up_to(query, if is_single || check.is_some() { 2 } else { 1 }).await?;
         self.row_count = rows.len() as u64;
         if let Origin::Dynamic(_) = query.origin {
             self.drain(query).await?;
         }
-        let error = match rows.len() {
-            0 if into.strict => SqlError::new(sqlstate::NO_DATA_FOUND, "query returned no rows"),
-            2.. if is_single => SqlError::new(sqlstate::TOO_MANY_ROWS, "query returned more than one row"),
-            _ => return self.assign_row(&into.targets, &shape, rows.into_iter().next()).await,
+        if rows.len() > 1 || rows.is_empty() && into.strict {
+            let error = self.wrong_row_count(rows.len(), &query.origin)?;
+            let Some(check) = check else { return Err(error) };
+            self.report(&check, error)?;
+        }
+        self.assign_row(&into.targets, &shape, rows.into_iter().next()).await
+    }
+
+    fn wrong_row_count(&mut self, count: usize, origin: &Origin) -> SqlResult<SqlError> {
+        let error = match count {
+            0 => SqlError::new(sqlstate::NO_DATA_FOUND, "query returned no rows"),
+            _ => SqlError::new(sqlstate::TOO_MANY_ROWS, "query returned more than one row"),
         };
-        let Origin::Fragment(id) = query.origin else { return Err(error) };
-        let error = self.with_parameters(error, id)?;
-        Err(if rows.is_empty() {
+        let Origin::Fragment(id) = origin else { return Ok(error) };
+        let error = self.with_parameters(error, *id)?;
+        Ok(if count == 0 {
             error
         } else {
             error.with_hint("Make sure the query returns a single row, or use LIMIT 1.")
@@ -306,6 +315,6 @@ fn returns_no_data() -> SqlError {
     SqlError::new(sqlstate::SYNTAX_ERROR, "INTO used with a command that cannot return data")
 }
 
-pub(super) fn returns_no_rows() -> SqlError {
+fn returns_no_rows() -> SqlError {
     SqlError::new(sqlstate::INVALID_CURSOR_DEFINITION, "cannot open a statement that returns no rows as cursor")
 }

@@ -9,7 +9,6 @@ use syntax::plpgsql::ast::{FragmentId, Query, VariableId};
 
 use super::call_stack::Position;
 use super::control::Flow;
-use super::query::returns_no_rows;
 use super::{Interpreter, Rows, Runtime, Value};
 use crate::{BATCH_ROWS, datum_bytes};
 
@@ -138,7 +137,8 @@ impl<R: Runtime> Interpreter<'_, R> {
         let statement = self.single_statement(query).await?;
         let origin = statement.origin.clone();
         let mut query = self.start(statement).await?;
-        let columns = query.rows.columns().ok_or_else(returns_no_rows)?;
+        let no_rows = || SqlError::new(sqlstate::SYNTAX_ERROR, "the query of RETURN QUERY does not return tuples");
+        let columns = query.rows.columns().ok_or_else(no_rows)?;
         let checked = self.check_structure(&columns, "structure of query does not match function result type");
         checked.map_err(|error| origin.attribute(self.source(), error))?;
         let (returns_rows, before) = (self.returns_rows()?, self.returned.rows.len());

@@ -12,7 +12,7 @@ use super::cache::RoutineCache;
 use super::header;
 use super::runtime::StatementRuntime;
 use super::signature::{Signature, is_procedure};
-use super::validate::{check_plpgsql, in_body};
+use super::validate::{check_plpgsql, in_body, in_statement, report_shadowing};
 use crate::statement::StatementContext;
 
 type Program = plpgsql::Program<StatementRuntime>;
@@ -51,13 +51,20 @@ pub(super) async fn call(
     .await
 }
 
-/// The session's program for a routine. Each trigger has its own, because its transition tables are its own.
+/// Distinguishes the programs of one trigger function. Plans depend on the names and columns of transition tables.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TriggerKey {
+    pub trigger: Oid,
+    pub transition_tables: Vec<(String, SqlType)>,
+}
+
+/// The session's program for a routine.
 pub(super) fn program(
     cx: &StatementContext,
     routine: &Arc<RoutineDescriptor>,
-    trigger: Option<Oid>,
+    trigger: Option<TriggerKey>,
 ) -> SqlResult<Arc<Program>> {
-    cx.session_cache::<RoutineCache<Option<Oid>, Program>>().get(routine, trigger, || {
+    cx.session_cache::<RoutineCache<Option<TriggerKey>, Program>>().get(routine, trigger, || {
         let program = Program::compile(
             &routine.source,
             &header::of_routine(routine),
@@ -91,15 +98,25 @@ fn variable_conflict(cx: &StatementContext) -> SqlResult<VariableConflict> {
     })
 }
 
-/// Runs a DO block.
 pub async fn run_do(cx: &StatementContext, language: Option<&Name>, body: &str) -> SqlResult<()> {
+    run_do_block(cx, language, body, "").await
+}
+
+/// Runs a DO block. `statement` is the text that contains it, for error positions.
+pub async fn run_do_block(
+    cx: &StatementContext,
+    language: Option<&Name>,
+    body: &str,
+    statement: &str,
+) -> SqlResult<()> {
     check_inline_language(language.map_or("plpgsql", Name::as_str))?;
     let header = header::of_do_block();
     let compiled = Program::compile(body, &header, header.name.clone(), variable_conflict(cx)?).and_then(|program| {
         let catalog = cx.catalog();
         check_plpgsql(&catalog, &cx.search_path(&catalog), program.function(), body).map(|()| program)
     });
-    let program = compiled.map_err(|error| in_body(body, error))?;
+    let program = compiled.map_err(|error| in_statement(statement, body, error))?;
+    report_shadowing(cx, program.function(), body, statement)?;
     let runtime = StatementRuntime::new(cx.nested_procedure()?, Vec::new());
     let result = ResultSpec { kind: ResultKind::Procedure, ty: SqlType::VOID, outputs: Vec::new() };
     GrowStack::new(plpgsql::run(&runtime, &program, Vec::new(), &result)).await.map(drop)

@@ -9,6 +9,7 @@ use expr::types::{UserTypeKind, user_type};
 use expr::{ArrayValue, Datum, Row, SqlType};
 use planner::bind::NamedRelation;
 
+use super::plpgsql::{TriggerKey, program};
 use super::runtime::StatementRuntime;
 use super::{apply_settings, find};
 use crate::statement::StatementContext;
@@ -21,7 +22,7 @@ pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlR
     }
     let cx = cx.nested(routine.volatility)?.with_transition_tables(call.transition_tables);
     let _settings = apply_settings(&cx, &routine)?;
-    let program = super::plpgsql::program(&cx, &routine, Some(call.trigger))?;
+    let program = program(&cx, &routine, Some(key(call)))?;
     let relation = |name: &String| NamedRelation { name: name.clone(), table: call.table.clone() };
     let relations = call.transition_tables.iter().map(|table| relation(&table.name)).collect();
     let variables = variables(&cx, call);
@@ -31,6 +32,13 @@ pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlR
         Some(Datum::Record(row)) => Ok(Some(row.to_vec())),
         _ => Ok(None),
     }
+}
+
+fn key(call: &TriggerCall<'_>) -> TriggerKey {
+    let columns =
+        || SqlType::record_of(call.table.visible_columns().map(|column| (column.name.as_str().into(), column.ty)));
+    let transition_tables = call.transition_tables.iter().map(|table| (table.name.clone(), columns())).collect();
+    TriggerKey { trigger: call.trigger, transition_tables }
 }
 
 fn row_type(call: &TriggerCall<'_>) -> SqlType {

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, Language, RoutineDescriptor, SearchPath, SqlError, SqlResult, StandardBody};
+use catalog::{Catalog, Language, Notice, RoutineDescriptor, SearchPath, SqlError, SqlResult, StandardBody};
+use executor::plpgsql::check_shadowing;
 use expr::{Definitions, SqlType, TypeCategory};
 use planner::bind::{self, Bound, Environment};
 use syntax::ast::{Name, Statement};
@@ -12,6 +13,7 @@ use super::header;
 use super::signature::{Signature, is_polymorphic};
 use super::sql_function::Arguments;
 use super::sql_result::ResultConversion;
+use crate::statement::StatementContext;
 
 /// The checks of `check_function_bodies`. `statement` is the text of the CREATE statement, for error positions.
 pub fn validate(catalog: &Catalog, path: &SearchPath, routine: &RoutineDescriptor, statement: &str) -> SqlResult<()> {
@@ -21,6 +23,35 @@ pub fn validate(catalog: &Catalog, path: &SearchPath, routine: &RoutineDescripto
         Language::Sql | Language::Internal => Ok(()),
     };
     checked.map_err(|error| in_statement(statement, &routine.source, error))
+}
+
+/// The checks of `check_function_bodies`, with those that the session's `plpgsql.extra_*` settings add.
+pub fn check_body(
+    cx: &StatementContext,
+    catalog: &Catalog,
+    path: &SearchPath,
+    routine: &RoutineDescriptor,
+    statement: &str,
+) -> SqlResult<()> {
+    validate(catalog, path, routine, statement)?;
+    if routine.language != Language::PlPgSql {
+        return Ok(());
+    }
+    let function = syntax::plpgsql::parse(&routine.source, &header::of_routine(routine))?;
+    report_shadowing(cx, &function, &routine.source, statement)
+}
+
+pub(super) fn report_shadowing(
+    cx: &StatementContext,
+    function: &Function,
+    body: &str,
+    statement: &str,
+) -> SqlResult<()> {
+    let locate = |error| in_statement(statement, body, error);
+    for warning in check_shadowing(function, body, cx.eval_scope().eval().environment).map_err(locate)? {
+        cx.notice(Notice { error: locate(warning.error), ..warning });
+    }
+    Ok(())
 }
 
 /// Binds `RETURN expression` or `BEGIN ATOMIC … END`, and checks its result type.
@@ -150,7 +181,7 @@ pub(super) fn in_body(body: &str, mut error: SqlError) -> SqlError {
 }
 
 /// Turns a position in a body into one in the statement that contains the body, if it does so verbatim.
-fn in_statement(statement: &str, body: &str, mut error: SqlError) -> SqlError {
+pub(super) fn in_statement(statement: &str, body: &str, mut error: SqlError) -> SqlError {
     let (Some(position), Some(start)) = (error.0.position, statement.find(body)) else { return in_body(body, error) };
     error.0.position = Some(syntax::position(statement, start as u32) + position - 1);
     error

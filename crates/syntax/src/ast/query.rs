@@ -188,6 +188,8 @@ pub struct FunctionsRef {
 #[derive(Clone, Debug)]
 pub struct FunctionRef {
     pub call: Call,
+    /// A call without OVER or FILTER, or a construct that is written like one, such as `CAST(…)`.
+    pub expr: Expr,
     /// `AS (a int, b text)`
     pub columns: Vec<ColumnDefinition>,
     pub at: At,

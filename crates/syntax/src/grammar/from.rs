@@ -85,14 +85,23 @@ impl Parser<'_> {
                 let call = parser.plain_call(name)?;
                 let columns =
                     if parser.take_kw(Kw::As) { parser.parenthesized(Self::attribute_definition)? } else { Vec::new() };
-                Ok(FunctionRef { call, columns, at })
+                Ok(FunctionRef { expr: Expr::new(ExprKind::Call(Box::new(call.clone())), at), call, columns, at })
             })?;
             return self.functions(calls, lateral, at);
         }
         if self.begins_function() {
             let name = self.function_name()?;
             let call = self.plain_call(name)?;
-            return self.functions(vec![FunctionRef { call, columns: Vec::new(), at }], lateral, at);
+            return self.functions(
+                vec![FunctionRef {
+                    expr: Expr::new(ExprKind::Call(Box::new(call.clone())), at),
+                    call,
+                    columns: Vec::new(),
+                    at,
+                }],
+                lateral,
+                at,
+            );
         }
         if lateral {
             return Err(self.unexpected());

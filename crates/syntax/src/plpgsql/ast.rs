@@ -19,6 +19,8 @@ pub struct Function {
     pub namespace: Namespace,
     /// `FOUND`, which follows the variables of the header.
     pub found: VariableId,
+    /// The declarations that hide an outer one.
+    pub shadowing: Vec<Name>,
     pub options: Options,
     /// A [`StatementKind::Block`].
     pub body: Statement,

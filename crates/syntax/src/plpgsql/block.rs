@@ -18,14 +18,8 @@ impl BodyParser<'_> {
         let body = self.block(label)?;
         self.take(";");
         self.sql.expect_end()?;
-        Ok(Function {
-            variables: self.variables,
-            fragments: self.fragments,
-            namespace: self.namespace,
-            found,
-            options,
-            body,
-        })
+        let BodyParser { variables, fragments, namespace, shadowing, .. } = self;
+        Ok(Function { variables, fragments, namespace, found, shadowing, options, body })
     }
 
     fn options(&mut self) -> SyntaxResult<Options> {
@@ -115,6 +109,9 @@ impl BodyParser<'_> {
         if self.namespace.is_declared_in_block(self.scope, name.as_str()) {
             self.sql.back_to(duplicate);
             return Err(self.sql.error_near("duplicate declaration"));
+        }
+        if self.find_variable(std::slice::from_ref(&name)).is_some() {
+            self.shadowing.push(name.clone());
         }
         Ok(name)
     }

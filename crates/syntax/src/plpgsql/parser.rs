@@ -20,6 +20,7 @@ pub(super) struct BodyParser<'a> {
     pub header: &'a Header,
     pub variables: Vec<Variable>,
     pub fragments: Vec<Fragment>,
+    pub shadowing: Vec<Name>,
     pub namespace: Namespace,
     pub scope: ScopeId,
     /// The number of statements that enclose the current one.
@@ -32,8 +33,9 @@ impl<'a> BodyParser<'a> {
     pub fn new(sql: Parser<'a>, header: &'a Header) -> BodyParser<'a> {
         let mut namespace = Namespace::default();
         let scope = namespace.add(None, &header.name, Item::Block);
-        let (variables, fragments) = (Vec::new(), Vec::new());
-        let mut parser = BodyParser { sql, header, variables, fragments, namespace, scope, depth: 0, counted: (0, 1) };
+        let (variables, fragments, shadowing) = Default::default();
+        let mut parser =
+            BodyParser { sql, header, variables, fragments, shadowing, namespace, scope, depth: 0, counted: (0, 1) };
         for names in &header.variables {
             let Some((name, aliases)) = names.split_last() else { continue };
             let id = parser.declare(name, VariableType::Predeclared);
