@@ -18,9 +18,9 @@ use syntax::ast;
 use super::Binder;
 use super::call::FunctionCall;
 use super::lookup::QualifiedName;
-use super::marks::Mark;
 use super::ordered_set::is_ordered_set;
 use super::pending::{aggregate_exprs, same_value};
+use super::placeholder::Placeholder;
 use super::scope::Clause;
 use super::stage::{any_column, children};
 use super::subquery::PendingSubquery;
@@ -61,7 +61,7 @@ impl Binder<'_> {
         let ty = aggregate.ty;
         let level = &mut self.levels[depth];
         let number = level.pending.add_aggregate(aggregate, level.clause);
-        let value = self.marked(Mark::Aggregate(number), ty);
+        let value = Placeholder::Aggregate(number).expr(ty);
         Ok(self.reach(depth, value, at))
     }
 
@@ -182,8 +182,8 @@ impl Binder<'_> {
         let mut depth: Option<usize> = None;
         expr.walk(&mut |part| {
             let here = match part {
-                Expr::Column { index, .. } => match Mark::of(*index) {
-                    Some(Mark::Subquery(number)) => {
+                Expr::Column { index, .. } => match Placeholder::of(*index) {
+                    Some(Placeholder::Subquery(number)) => {
                         self.depth_of_subquery(&self.levels[own].pending.subqueries[number])
                     }
                     _ => Some(own),
@@ -234,7 +234,7 @@ impl Binder<'_> {
         if depth == innermost {
             return Ok(depth);
         }
-        if any_mark(&args, |mark| matches!(mark, Mark::Subquery(_))) {
+        if any_placeholder(&args, |placeholder| matches!(placeholder, Placeholder::Subquery(_))) {
             let message = "a subquery in the arguments of an outer query's aggregate is not supported";
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
@@ -242,7 +242,9 @@ impl Binder<'_> {
         args.iter_mut().for_each(|arg| fill_slots(arg, bindings));
         // The remaining slots served only the arguments.
         bindings.truncate(known_slots[depth]);
-        if any_mark(&args, |mark| matches!(mark, Mark::Aggregate(_) | Mark::Grouping(_))) {
+        if any_placeholder(&args, |placeholder| {
+            matches!(placeholder, Placeholder::Aggregate(_) | Placeholder::Grouping(_))
+        }) {
             return Err(self.error_at(at, sqlstate::GROUPING_ERROR, "aggregate function calls cannot be nested"));
         }
         Ok(depth)
@@ -251,14 +253,14 @@ impl Binder<'_> {
     /// Whether an expression of the innermost level uses that level's aggregates, directly or in a subquery.
     pub(super) fn holds_aggregate(&self, expr: &Expr) -> bool {
         let own = self.levels.len() - 1;
-        any_column(expr, &mut |index| match Mark::of(index) {
-            Some(Mark::Aggregate(_) | Mark::Grouping(_)) => true,
-            Some(Mark::Subquery(number)) => {
+        any_column(expr, &mut |index| match Placeholder::of(index) {
+            Some(Placeholder::Aggregate(_) | Placeholder::Grouping(_)) => true,
+            Some(Placeholder::Subquery(number)) => {
                 let subquery = &self.levels[own].pending.subqueries[number];
                 let bound = subquery.bindings.iter().map(|(_, expr)| expr);
                 bound.chain(subquery.operands()).any(|expr| self.holds_aggregate(expr))
             }
-            Some(Mark::Set(number)) => {
+            Some(Placeholder::Set(number)) => {
                 self.levels[own].pending.sets[number].args.iter().any(|arg| self.holds_aggregate(arg))
             }
             _ => false,
@@ -266,8 +268,8 @@ impl Binder<'_> {
     }
 }
 
-fn any_mark(exprs: &[&mut Expr], wanted: fn(Mark) -> bool) -> bool {
-    exprs.iter().any(|expr| any_column(expr, &mut |index| Mark::of(index).is_some_and(wanted)))
+fn any_placeholder(exprs: &[&mut Expr], wanted: fn(Placeholder) -> bool) -> bool {
+    exprs.iter().any(|expr| any_column(expr, &mut |index| Placeholder::of(index).is_some_and(wanted)))
 }
 
 /// Replaces parameter slots by the columns that fill them.

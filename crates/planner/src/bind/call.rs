@@ -10,7 +10,7 @@ use syntax::ast;
 
 use super::Binder;
 use super::lookup::QualifiedName;
-use super::marks::Mark;
+use super::placeholder::Placeholder;
 use super::row::holds_records;
 use super::scope::Clause;
 use crate::plan::{Callee, SetCall};
@@ -121,6 +121,9 @@ impl Binder<'_> {
             if is_literal || declared.oid != arg.ty().oid {
                 return Ok(Called::Other(Expr::Const { value: Datum::Oid(declared.oid.0), ty: SqlType::REGTYPE }));
             }
+        }
+        if let ("pg_collation_for", [arg]) = (entry.name, &args[..]) {
+            return self.collation_for(arg, at).map(Called::Other);
         }
         if variadic && entry.variadic == Some(SqlType::ANY.oid) {
             if args.last().is_none_or(|array| array.ty().element().is_none()) {
@@ -323,7 +326,7 @@ impl Binder<'_> {
         }
         let ty = call.ty;
         let level = self.level();
-        let mark = Mark::Set(level.pending.add_set(call.into_set_call(), level.clause, at));
-        Ok(self.marked(mark, ty))
+        let placeholder = Placeholder::Set(level.pending.add_set(call.into_set_call(), level.clause, at));
+        Ok(placeholder.expr(ty))
     }
 }

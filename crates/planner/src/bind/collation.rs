@@ -4,8 +4,9 @@
 //! states is explicit and overrides that of a column, and two different explicit collations cannot be combined.
 
 use catalog::SqlResult;
+use catalog::quote::quote_ident;
 use expr::casts::CastContext;
-use expr::{CastMethod, Collation, Expr, SqlType, functions};
+use expr::{CastMethod, Collation, Datum, Expr, SqlType, functions};
 use syntax::ast;
 
 use super::Binder;
@@ -16,13 +17,25 @@ impl Binder<'_> {
     pub(super) fn collate(&mut self, arg: &ast::Expr, name: &[ast::Name], at: ast::At) -> SqlResult<Expr> {
         let bound = self.expr(arg)?;
         let bound = self.settle(bound, arg.at)?;
-        let ty = bound.ty();
-        if !ty.is_collatable() {
-            let message = format!("collations are not supported by type {}", self.type_text(ty));
-            return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
-        }
+        let ty = self.collatable(bound.ty(), at)?;
         self.has_explicit_collation = true;
         Ok(Expr::Collate { ty: ty.with_collation(self.collation(name, at)?), arg: Box::new(bound) })
+    }
+
+    /// `COLLATION FOR (arg)`, which depends only on the type of `arg`.
+    pub(super) fn collation_for(&self, arg: &Expr, at: ast::At) -> SqlResult<Expr> {
+        let value = match arg.ty() {
+            SqlType::UNKNOWN => Datum::Null,
+            ty => Datum::text(quote_ident(self.collation_name(self.collatable(ty, at)?.collation))),
+        };
+        Ok(Expr::Const { value, ty: SqlType::TEXT })
+    }
+
+    fn collatable(&self, ty: SqlType, at: ast::At) -> SqlResult<SqlType> {
+        Some(ty).filter(|ty| ty.is_collatable()).ok_or_else(|| {
+            let message = format!("collations are not supported by type {}", self.type_text(ty));
+            self.error_at(at, sqlstate::DATATYPE_MISMATCH, message)
+        })
     }
 
     /// Gives a newly bound expression the collation of its operands.

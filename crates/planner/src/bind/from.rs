@@ -257,8 +257,8 @@ impl Binder<'_> {
         }
         let schema = match &name.schema {
             _ if alias.is_some() => None,
-            Some(written) if self.stored.is_some() => Some(written.text.clone()),
-            _ => Some(self.catalog().schema_name(table.schema).to_owned()),
+            Some(written) => Some(written.text.clone()),
+            None => Some(self.catalog().schema_name(table.schema).to_owned()),
         };
         let key = table.primary().filter(|_| table.stores_rows()).and_then(|primary| primary.columns.first());
         let witness = key.and_then(|key| table.row_columns().position(|column| column.id == key.column));

@@ -14,7 +14,7 @@ use super::scope::{Clause, Scope};
 use super::stage::{Applied, apply_subqueries, new_field, substitute, substitute_typed};
 use super::subquery::PendingSubquery;
 use super::target::column_name;
-use super::{Binder, marks};
+use super::{Binder, placeholder};
 use crate::plan::{Apply, ApplyKind, Node, Plan, SetCall};
 
 /// One function of a FROM item.
@@ -235,7 +235,7 @@ impl Binder<'_> {
     /// Replaces columns by parameter slots, and adds those to `bindings`. Placeholders stay.
     pub(super) fn columns_to_slots(&mut self, expr: &mut Expr, bindings: &mut Vec<(usize, Expr)>) {
         substitute_typed(expr, &mut |index, ty| {
-            if index >= marks::FIRST {
+            if index >= placeholder::FIRST {
                 return None;
             }
             let is_same = |bound: &Expr| matches!(bound, Expr::Column { index: known, .. } if *known == index);

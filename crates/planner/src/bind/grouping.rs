@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use expr::{Expr, SqlType};
 
-use super::marks::Mark;
 use super::pending::{Pending, same_value};
+use super::placeholder::Placeholder;
 use super::scope::{Clause, Level};
 use super::stage::{any_column, children};
 use super::target::BoundTarget;
@@ -184,8 +184,8 @@ impl Binder<'_> {
             return Err(self.error_at(at, sqlstate::GROUPING_ERROR, message));
         }
         pending.groupings.push((args, place));
-        let mark = Mark::Grouping(pending.groupings.len() - 1);
-        Ok(self.reach(depth, self.marked(mark, SqlType::INT4), at))
+        let placeholder = Placeholder::Grouping(pending.groupings.len() - 1);
+        Ok(self.reach(depth, placeholder.expr(SqlType::INT4), at))
     }
 
     /// The value of `GROUPING(args)`: a bit for each argument, set in the groups of the sets that leave it out. A
@@ -229,21 +229,21 @@ impl Binder<'_> {
         let Expr::Column { index, .. } = *expr else {
             return children(expr).into_iter().try_for_each(|child| self.regroup(child, grouping, pending, start));
         };
-        match Mark::of(index) {
+        match Placeholder::of(index) {
             // Aggregates get their columns once the number of keys is final.
-            Some(Mark::Aggregate(_) | Mark::Window(_)) => {}
-            Some(Mark::Subquery(_) | Mark::Set(_)) if !grouping.regrouped.insert(index) => {}
-            Some(Mark::Subquery(number)) => {
+            Some(Placeholder::Aggregate(_) | Placeholder::Window(_)) => {}
+            Some(Placeholder::Subquery(_) | Placeholder::Set(_)) if !grouping.regrouped.insert(index) => {}
+            Some(Placeholder::Subquery(number)) => {
                 let mut args: Vec<Expr> = pending.subqueries[number].outer_exprs().map(|arg| arg.clone()).collect();
                 args.iter_mut().try_for_each(|arg| self.regroup(arg, grouping, pending, start))?;
                 pending.subqueries[number].outer_exprs().zip(args).for_each(|(old, new)| *old = new);
             }
-            Some(Mark::Set(number)) => {
+            Some(Placeholder::Set(number)) => {
                 let mut args = std::mem::take(&mut pending.sets[number].args);
                 args.iter_mut().try_for_each(|arg| self.regroup(arg, grouping, pending, start))?;
                 pending.sets[number].args = args;
             }
-            Some(Mark::Grouping(number)) => *expr = self.grouping_bits(number, grouping, pending)?,
+            Some(Placeholder::Grouping(number)) => *expr = self.grouping_bits(number, grouping, pending)?,
             None if self.depends_on_keys(index, &grouping.common_keys()) => {
                 *expr = grouping.add_dependent(expr.clone(), None);
             }
@@ -302,12 +302,12 @@ impl Binder<'_> {
 }
 
 fn holds_window(expr: &Expr, pending: &Pending) -> bool {
-    any_column(expr, &mut |index| match Mark::of(index) {
-        Some(Mark::Window(_)) => true,
-        Some(Mark::Subquery(number)) => {
+    any_column(expr, &mut |index| match Placeholder::of(index) {
+        Some(Placeholder::Window(_)) => true,
+        Some(Placeholder::Subquery(number)) => {
             pending.subqueries[number].operands().iter().any(|arg| holds_window(arg, pending))
         }
-        Some(Mark::Set(number)) => pending.sets[number].args.iter().any(|arg| holds_window(arg, pending)),
+        Some(Placeholder::Set(number)) => pending.sets[number].args.iter().any(|arg| holds_window(arg, pending)),
         _ => false,
     })
 }

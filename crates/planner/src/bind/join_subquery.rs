@@ -10,10 +10,10 @@ use expr::Expr;
 use syntax::ast;
 
 use super::from::Item;
-use super::marks::Mark;
+use super::placeholder::Placeholder;
 use super::stage::{Applied, any_column, apply_subqueries, has_subquery, substitute_typed};
 use super::subquery::PendingSubquery;
-use super::{Binder, marks};
+use super::{Binder, placeholder};
 use crate::plan::expression::map_columns;
 use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan};
 
@@ -40,7 +40,7 @@ impl Condition {
         let mut values: Vec<Expr> = parts.iter().map(|part| (**part).clone()).collect();
         // Until the real columns have been renumbered, the new ones count down from the first placeholder.
         for (number, part) in parts.into_iter().enumerate() {
-            *part = Expr::Column { index: marks::FIRST - 1 - number, ty: part.ty() };
+            *part = Expr::Column { index: placeholder::FIRST - 1 - number, ty: part.ty() };
         }
         let mut subqueries = self.subqueries.clone();
         for expr in subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs).chain(&mut values) {
@@ -48,7 +48,7 @@ impl Condition {
         }
         let added = values.len();
         for expr in self.exprs() {
-            map_columns(expr, &mut |index| match (marks::FIRST - 1).checked_sub(index) {
+            map_columns(expr, &mut |index| match (placeholder::FIRST - 1).checked_sub(index) {
                 Some(number) if number < added => side.end + number,
                 Some(_) if index >= side.end => index + added,
                 _ => index,
@@ -78,8 +78,8 @@ fn find_parts<'e>(
 }
 
 fn needs_only(expr: &Expr, side: &Range<usize>, subqueries: &[PendingSubquery]) -> bool {
-    !any_column(expr, &mut |index| match Mark::of(index) {
-        Some(Mark::Subquery(number)) => {
+    !any_column(expr, &mut |index| match Placeholder::of(index) {
+        Some(Placeholder::Subquery(number)) => {
             let subquery = &subqueries[number];
             let mut used = subquery.bindings.iter().map(|(_, column)| column).chain(subquery.operands());
             !used.all(|expr| needs_only(expr, side, subqueries))
@@ -130,7 +130,7 @@ impl Binder<'_> {
         for expr in on.exprs() {
             substitute_typed(expr, &mut |index, ty| {
                 if !preserved_columns.contains(&index) {
-                    return (index < marks::FIRST).then(|| Expr::Column { index: index - nullable_start, ty });
+                    return (index < placeholder::FIRST).then(|| Expr::Column { index: index - nullable_start, ty });
                 }
                 let slot = self.new_slot();
                 bindings.push((slot, Expr::Column { index: index - preserved_columns.start, ty }));

@@ -63,7 +63,7 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<Expr> {
         let own_position = self.literals.get(&Arc::as_ptr(&text).addr()).map(|(_, at)| *at);
-        // The modifier of an interval says what its numbers mean. Other modifiers apply to a value that has been read.
+        // The modifier of an interval affects how its text is parsed. Other modifiers apply to the parsed value.
         let ty = if to.oid == SqlType::INTERVAL.oid { to } else { to.base() };
         let value = match own_position.and_then(|at| self.referent(at)) {
             Some(Referent::Literal(stored)) if stored.ty().oid == ty.oid => stored.value().cloned(),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use catalog::{CatalogDefinitions, ObjectId, Referent, RelationReference, SqlError, SqlResult, StoredQuery, Table};
 use expr::casts::CastEntry;
 use expr::resolve::{CallShape, FunctionMatch, OperatorMatch, Resolver};
-use expr::{BuiltIn, Collation, Definitions, Expr, FunctionId, Oid, SqlType, types};
+use expr::{BuiltIn, Collation, Definitions, FunctionId, Oid, SqlType, types};
 use expr::{Function, Operator, UserType};
 use syntax::ast::{self, ExprKind, OperatorName};
 
@@ -283,11 +283,11 @@ impl<'a> Binder<'a> {
     pub(super) fn use_operator(
         &mut self,
         name: QualifiedName<'_>,
-        left: Option<&Expr>,
+        left: Option<SqlType>,
         right: SqlType,
         at: ast::At,
     ) -> SqlResult<OperatorMatch> {
-        let found = self.find_operator(name, left.map(Expr::ty), right, at)?;
+        let found = self.find_operator(name, left, right, at)?;
         let oid = found.operator.oid;
         if expr::operators::by_oid(oid).is_none_or(|entry| entry.extension.is_some()) {
             self.record(at, ObjectId::of_operator(oid), || Referent::Operator(oid));

@@ -12,7 +12,7 @@
 //!
 //! The expressions of all clauses are first bound over the columns of FROM. A value that a later stage computes (an
 //! aggregate, a window function, a subquery, a set-returning function) is represented by a placeholder column
-//! ([`marks`]). Each stage then adds its operator to the plan and replaces its placeholders, and any grouped
+//! ([`placeholder`]). Each stage then adds its operator to the plan and replaces its placeholders, and any grouped
 //! expressions, by the operator's output columns ([`stage`]).
 //!
 //! A column of an enclosing query becomes a parameter slot, which the `Apply` over that query's rows fills.
@@ -37,10 +37,10 @@ mod lift;
 mod limit;
 mod literal;
 mod lookup;
-mod marks;
 mod operator;
 mod ordered_set;
 mod pending;
+mod placeholder;
 mod procedure;
 mod query;
 mod range;
@@ -73,6 +73,7 @@ pub use self::definition::{Definition, TextConverter, bind_definition, coerce_de
 pub use self::environment::{Environment, NamedRelation};
 pub use self::lift::Lifted;
 pub use self::lookup::{bind_collation, bind_type};
+use self::placeholder as marks;
 pub use self::procedure::{BoundCall, bind_procedure_call};
 use self::slots::Slots;
 pub use self::standalone::{BoundExpr, bind_alone, bind_conversion, bind_expression};

@@ -3,7 +3,7 @@
 use catalog::SqlResult;
 use expr::Function;
 use expr::resolve::OperatorMatch;
-use expr::{Expr, FunctionId, Quantifier, SqlType, functions};
+use expr::{Expr, FunctionId, Quantifier, SqlType, functions, operators};
 use syntax::ast::{self, LikeKind};
 
 use super::Binder;
@@ -44,7 +44,13 @@ impl Binder<'_> {
                 *ty = *known;
             }
         }
-        let found = self.use_operator(name, Some(&left), right.ty(), at)?;
+        // Only a user-defined operator can be declared for a domain.
+        let (erased, declared) = ([left.ty(), right.ty()], [self.declared_type(&left), self.declared_type(&right)]);
+        let is_user_defined = |found: OperatorMatch| operators::by_oid(found.operator.oid).is_none();
+        let sees_domains = declared != erased
+            && self.find_operator(name, Some(declared[0]), declared[1], at).is_ok_and(is_user_defined);
+        let [left_type, right_type] = if sees_domains { declared } else { erased };
+        let found = self.use_operator(name, Some(left_type), right_type, at)?;
         self.align_records(&mut left, &mut right, at)?;
         let left_type = found.left.map_or_else(|| left.ty(), SqlType::from);
         Ok((self.implicit(left, left_type, at)?, self.implicit(right, found.right.into(), at)?, found))
@@ -103,15 +109,21 @@ impl Binder<'_> {
             None if array.ty() == SqlType::UNKNOWN => SqlType::UNKNOWN,
             None => return Err(requires(self, "array on right side")),
         };
-        let found = self.use_operator(name.into(), Some(&left), element, at)?;
+        let name = name.into();
+        let found = self.use_operator(name, Some(left.ty()), element, at)?;
         if found.result != SqlType::BOOL.oid {
             return Err(requires(self, "operator to yield boolean"));
         }
         let wanted = SqlType::from(found.right);
         let array_type = self.array_type(wanted, at)?;
+        let left = self.implicit(left, found.left.map_or(wanted, SqlType::from), at)?;
+        let array = if element == wanted { array } else { self.implicit(array, array_type, at)? };
+        if functions::by_id(found.operator.function).is_none() && self.level().clause.without_subqueries().is_none() {
+            return self.compare_elements(name, left, array, all, at);
+        }
         Ok(Expr::AnyAll {
-            left: Box::new(self.implicit(left, found.left.map_or(wanted, SqlType::from), at)?),
-            array: Box::new(if element == wanted { array } else { self.implicit(array, array_type, at)? }),
+            left: Box::new(left),
+            array: Box::new(array),
             operator: self.builtin_operator(&found, "ANY or ALL", at)?,
             quantifier: if all { Quantifier::All } else { Quantifier::Any },
         })

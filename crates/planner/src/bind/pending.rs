@@ -9,7 +9,7 @@ use std::fmt::Debug;
 
 use expr::{Aggregate, Expr};
 
-use super::marks::Mark;
+use super::placeholder::Placeholder;
 use super::scope::Clause;
 use super::stage::any_column;
 use super::subquery::PendingSubquery;
@@ -44,7 +44,7 @@ impl Pending {
         others.iter().any(|count| *count > 0)
     }
 
-    /// Adds a call that is written in `clause`, and returns its number.
+    /// Adds a call that is written in `clause`, and returns its index.
     pub fn add_aggregate(&mut self, call: Aggregate, clause: Clause) -> usize {
         self.add(call, clause, aggregate_exprs, |pending| &mut pending.aggregates)
     }
@@ -89,14 +89,14 @@ pub(super) fn same_value(a: &Expr, b: &Expr, subqueries: &[PendingSubquery]) -> 
         canonicalize(&mut expr, subqueries);
         expr
     };
-    let has_subquery = || any_column(a, &mut |index| matches!(Mark::of(index), Some(Mark::Subquery(_))));
+    let has_subquery = || any_column(a, &mut |index| matches!(Placeholder::of(index), Some(Placeholder::Subquery(_))));
     a.same_as(b) || !subqueries.is_empty() && has_subquery() && canonical(a).same_as(&canonical(b))
 }
 
 /// Replaces the placeholder of each subquery by that of the first equal one.
 fn canonicalize(expr: &mut Expr, subqueries: &[PendingSubquery]) {
-    map_columns(expr, &mut |index| match Mark::of(index) {
-        Some(Mark::Subquery(number)) => Mark::Subquery(subqueries[number].first_alike).column(),
+    map_columns(expr, &mut |index| match Placeholder::of(index) {
+        Some(Placeholder::Subquery(number)) => Placeholder::Subquery(subqueries[number].first_alike).column(),
         _ => index,
     });
 }

@@ -177,12 +177,6 @@ impl Binder<'_> {
     /// Prepares two records for an operator that compares them as values. The types of their fields must agree; a
     /// literal in a row constructor takes the type of its counterpart.
     pub(super) fn align_records(&mut self, left: &mut Expr, right: &mut Expr, at: ast::At) -> SqlResult<()> {
-        // A literal or a parameter is read as the composite type that it is compared with.
-        if left.ty() == SqlType::UNKNOWN && right.ty().is_composite() {
-            *left = self.implicit(left.clone(), right.ty(), at)?;
-        } else if right.ty() == SqlType::UNKNOWN && left.ty().is_composite() {
-            *right = self.implicit(right.clone(), left.ty(), at)?;
-        }
         let (Some(a), Some(b)) = (self.row_columns_of(left.ty()), self.row_columns_of(right.ty())) else {
             return Ok(());
         };

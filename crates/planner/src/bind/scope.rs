@@ -4,7 +4,6 @@ use expr::{Expr, Oid, SqlType};
 
 use super::Binder;
 pub(super) use super::clause::Clause;
-use super::marks::Mark;
 use super::pending::Pending;
 use super::stage::substitute_typed;
 use crate::plan::Field;
@@ -407,11 +406,6 @@ impl Binder<'_> {
         self.record_star(depth, &shown, at);
         let shown = shown.into_iter();
         Ok(shown.map(|column| (column.name.clone(), self.reach(depth, column.expr(), at), column.origin)).collect())
-    }
-
-    /// A mark of the innermost level.
-    pub(super) fn marked(&self, mark: Mark, ty: SqlType) -> Expr {
-        Expr::Column { index: mark.column(), ty }
     }
 }
 

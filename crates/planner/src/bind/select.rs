@@ -6,8 +6,8 @@ use expr::{Datum, Expr, SortKey};
 
 use super::Binder;
 use super::grouping::Grouping;
-use super::marks::Mark;
 use super::pending::{Pending, aggregate_exprs, same_value, window_exprs};
+use super::placeholder::Placeholder;
 use super::scope::{Clause, Level};
 use super::sets::{needs_sets, project_sets};
 use super::stage::{Applied, apply_subqueries, substitute};
@@ -395,8 +395,8 @@ fn aggregated(plan: Plan, grouping: Grouping, upper: &mut Upper, pending: &mut P
     let first = grouping.keys.len();
     // Without keys and aggregates the groups do not depend on any row, so FROM and WHERE are not evaluated.
     let plan = if first + aggregates.len() == 0 { Plan::one_row() } else { plan };
-    replace_marks(upper, pending, |mark| match mark {
-        Mark::Aggregate(number) => Some(Expr::Column { index: first + number, ty: aggregates[number].ty }),
+    replace_placeholders(upper, pending, |placeholder| match placeholder {
+        Placeholder::Aggregate(number) => Some(Expr::Column { index: first + number, ty: aggregates[number].ty }),
         _ => None,
     });
     let mut fields: Vec<Field> = grouping.keys.iter().map(|key| key_field(&plan, key)).collect();
@@ -406,8 +406,8 @@ fn aggregated(plan: Plan, grouping: Grouping, upper: &mut Upper, pending: &mut P
 }
 
 /// Replaces the placeholders of one stage in the expressions of all later stages.
-fn replace_marks(upper: &mut Upper, pending: &mut Pending, column: impl Fn(Mark) -> Option<Expr>) {
-    let mut replace = |expr: &mut Expr| substitute(expr, &mut |index| column(Mark::of(index)?));
+fn replace_placeholders(upper: &mut Upper, pending: &mut Pending, column: impl Fn(Placeholder) -> Option<Expr>) {
+    let mut replace = |expr: &mut Expr| substitute(expr, &mut |index| column(Placeholder::of(index)?));
     upper.exprs().for_each(&mut replace);
     upper.having.iter_mut().for_each(&mut replace);
     pending.windows.iter_mut().flat_map(window_exprs).for_each(&mut replace);
@@ -423,8 +423,8 @@ fn windows(mut plan: Plan, upper: &mut Upper, pending: &mut Pending, applied: &m
     let mut calls = std::mem::take(&mut pending.windows);
     plan = apply_subqueries(plan, calls.iter_mut().flat_map(window_exprs), &pending.subqueries, applied);
     let width = plan.width();
-    replace_marks(upper, pending, |mark| match mark {
-        Mark::Window(number) => Some(Expr::Column { index: width + number, ty: calls[number].ty }),
+    replace_placeholders(upper, pending, |placeholder| match placeholder {
+        Placeholder::Window(number) => Some(Expr::Column { index: width + number, ty: calls[number].ty }),
         _ => None,
     });
     let mut fields = plan.fields.clone();

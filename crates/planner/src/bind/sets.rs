@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use expr::{Expr, SqlType};
 
-use super::marks::Mark;
+use super::placeholder::Placeholder;
 use super::stage::{Applied, apply_subqueries, substitute_typed};
 use super::subquery::PendingSubquery;
 use crate::plan::expression::columns;
@@ -32,7 +32,7 @@ pub(super) fn project_sets(
         let numbers = layers.iter().filter(|(_, its_layer)| **its_layer == layer).map(|(number, _)| *number);
         let mut layer: Vec<(usize, SetCall)> = numbers.map(|number| (number, calls[number].clone())).collect();
         for (_, call) in &mut layer {
-            call.args.iter_mut().for_each(|arg| replace_marks(arg, &outputs));
+            call.args.iter_mut().for_each(|arg| replace_placeholders(arg, &outputs));
             plan = apply_subqueries(plan, &mut call.args, subqueries, applied);
         }
         let mut fields = plan.fields.clone();
@@ -43,9 +43,12 @@ pub(super) fn project_sets(
             entries.push(SetExpr::Set(call));
         }
         plan = Plan::new(Node::ProjectSet { input: Box::new(plan), exprs: entries }, fields);
-        subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs).for_each(|expr| replace_marks(expr, &outputs));
+        subqueries
+            .iter_mut()
+            .flat_map(PendingSubquery::outer_exprs)
+            .for_each(|expr| replace_placeholders(expr, &outputs));
     }
-    exprs.iter_mut().for_each(|expr| replace_marks(expr, &outputs));
+    exprs.iter_mut().for_each(|expr| replace_placeholders(expr, &outputs));
     plan
 }
 
@@ -65,9 +68,9 @@ fn count_layers(
     let mut count = 0;
     columns(expr, &mut |index| {
         let mut below = |args: &[Expr]| args.iter().map(|arg| count_layers(arg, calls, subqueries, layers)).max();
-        match Mark::of(index) {
-            Some(Mark::Subquery(number)) => count = count.max(below(subqueries[number].operands()).unwrap_or(0)),
-            Some(Mark::Set(number)) => {
+        match Placeholder::of(index) {
+            Some(Placeholder::Subquery(number)) => count = count.max(below(subqueries[number].operands()).unwrap_or(0)),
+            Some(Placeholder::Set(number)) => {
                 let layer = below(&calls[number].args).unwrap_or(0);
                 layers.insert(number, layer);
                 count = count.max(layer + 1);
@@ -78,9 +81,9 @@ fn count_layers(
     count
 }
 
-fn replace_marks(expr: &mut Expr, outputs: &Outputs) {
+fn replace_placeholders(expr: &mut Expr, outputs: &Outputs) {
     substitute_typed(expr, &mut |index, ty| {
-        let Some(Mark::Set(number)) = Mark::of(index) else { return None };
+        let Some(Placeholder::Set(number)) = Placeholder::of(index) else { return None };
         let (first, types) = outputs.get(&number)?;
         let mut fields = types.iter().enumerate().map(|(offset, ty)| Expr::Column { index: first + offset, ty: *ty });
         if types.len() == 1 { fields.next() } else { Some(Expr::Row { fields: fields.collect(), ty }) }

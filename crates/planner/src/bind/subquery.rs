@@ -1,15 +1,17 @@
 //! Subqueries in expressions. Each is a placeholder column until its stage adds an `Apply`.
 
-use expr::{Expr, SqlType};
+use expr::resolve::OperatorMatch;
+use expr::{Expr, SqlType, functions};
 
 use super::comparison::Operand;
 use super::lookup::QualifiedName;
-use super::marks::Mark;
 use super::pending::same_value;
+use super::placeholder::Placeholder;
 use super::row::holds_records;
 use super::stage::has_subquery;
 use super::{Binder, literal};
-use crate::plan::{ApplyKind, Plan};
+use crate::plan::expression::is_volatile;
+use crate::plan::{ApplyKind, Field, Node, Plan};
 use catalog::SqlResult;
 use syntax::ast::{self, OperatorName};
 
@@ -83,7 +85,7 @@ impl Binder<'_> {
         let mut new = PendingSubquery { inner, bindings, kind, ty, first_alike: number, fingerprint };
         new.first_alike = subqueries.iter().position(|other| other.is_like(&new, subqueries)).unwrap_or(number);
         subqueries.push(new);
-        self.marked(Mark::Subquery(number), ty)
+        Placeholder::Subquery(number).expr(ty)
     }
 
     /// Refuses to compare `wanted` values with a subquery of `width` columns.
@@ -165,7 +167,7 @@ impl Binder<'_> {
             return Ok(value);
         }
         if has_subquery(&value) {
-            let message = "a subquery in a row that is compared with another subquery is not supported";
+            let message = "a subquery in the operand of this ANY or ALL comparison is not supported";
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         let (index, ty) = (self.new_slot(), value.ty());
@@ -182,51 +184,33 @@ impl Binder<'_> {
         all: bool,
         at: ast::At,
     ) -> SqlResult<Expr> {
-        let symbol = name.name;
         let left = match self.operand(left)? {
             Operand::Row(fields) => fields,
             Operand::Value(value) => vec![value],
         };
-        let (mut inner, bindings) = self.inner_query(query)?;
+        let (inner, bindings) = self.inner_query(query)?;
         self.check_subquery_width(left.len(), inner.width(), at)?;
-        if left.is_empty() {
-            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "cannot compare rows of zero length"));
+        let mut matches = Vec::with_capacity(left.len());
+        for (operand, field) in left.iter().zip(&inner.fields) {
+            matches.push(self.use_operator(name, Some(operand.ty()), field.ty, at)?);
         }
-        if left.len() > 1 && !matches!((symbol, all), ("=", false) | ("<>", true)) {
-            let mut bindings = bindings;
-            let fields =
-                left.into_iter().map(|field| self.correlated(field, &mut bindings, at)).collect::<SqlResult<_>>()?;
-            // The subquery compares each of its rows itself, and the results are combined as `true = ANY|ALL (…)`.
-            let test = self.compare_rows(name, fields, inner.columns(), at)?;
-            let (always, _, equals) = self.equality(literal::boolean(true), literal::boolean(true), "ANY", at)?;
-            let kind = ApplyKind::Compare { left: vec![always], operators: vec![equals], all };
-            // The row is now part of the subquery, so its text no longer identifies it.
-            let fingerprint = query.fingerprint ^ u64::from(at);
-            return Ok(self.pend(fingerprint, inner.project(vec![test]), bindings, kind, SqlType::BOOL));
+        // `ApplyKind::Compare` evaluates built-in operators, and compares rows only for IN and NOT IN.
+        let is_test = |found: &OperatorMatch| {
+            found.result == SqlType::BOOL.oid && functions::by_id(found.operator.function).is_some()
+        };
+        let is_membership = !left.is_empty() && matches!((name.name, all), ("=", false) | ("<>", true));
+        if !matches.iter().all(is_test) || left.len() != 1 && !is_membership {
+            return self.compare_inside(name, left, inner, bindings, all, at);
         }
-        let mut operands = Vec::with_capacity(left.len());
-        let mut operators = Vec::with_capacity(left.len());
-        let mut columns = Vec::with_capacity(left.len());
-        let mut converted = false;
-        for (position, operand) in left.into_iter().enumerate() {
-            let given = inner.fields[position].ty;
-            let found = self.use_operator(name, Some(&operand), given, at)?;
-            if SqlType::from(found.result) != SqlType::BOOL {
-                let ty = self.type_text(found.result.into());
-                let message = format!("row comparison operator must yield type boolean, not type {ty}");
-                return Err(self.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
-            }
+        let (mut operands, mut columns) = (Vec::with_capacity(left.len()), Vec::with_capacity(left.len()));
+        for ((operand, column), found) in left.into_iter().zip(inner.columns()).zip(&matches) {
             let wanted = found.left.map_or_else(|| operand.ty(), SqlType::from);
             operands.push(self.implicit(operand, wanted, at)?);
-            operators.push(self.builtin_operator(&found, "ANY or ALL", at)?);
-            let column = Expr::Column { index: position, ty: given };
-            let wanted = SqlType::from(found.right);
-            converted |= wanted.oid != given.oid;
-            columns.push(self.implicit(column, wanted, at)?);
+            columns.push(self.implicit(column, found.right.into(), at)?);
         }
-        if converted {
-            inner = inner.project(columns);
-        }
+        let is_converted = columns.iter().any(|column| !matches!(column, Expr::Column { .. }));
+        let inner = if is_converted { inner.project(columns) } else { inner };
+        let operators = matches.iter().map(|found| found.operator.function).collect();
         Ok(self.pend(
             query.fingerprint,
             inner,
@@ -234,5 +218,47 @@ impl Binder<'_> {
             ApplyKind::Compare { left: operands, operators, all },
             SqlType::BOOL,
         ))
+    }
+
+    /// `left op ANY|ALL (array)` as a subquery over the elements, for an operator with a user-defined function.
+    pub(super) fn compare_elements(
+        &mut self,
+        name: QualifiedName<'_>,
+        left: Expr,
+        array: Expr,
+        all: bool,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        if is_volatile(&array) {
+            let message = "a volatile array is not supported with a user-defined operator";
+            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        let mut bindings = Vec::new();
+        let argument = self.correlated(array.clone(), &mut bindings, at)?;
+        let call = self.builtin_call("unnest", vec![argument], at)?.into_set_call();
+        let fields = call.columns.iter().map(|ty| Field::unnamed(*ty)).collect();
+        let elements = Plan::new(Node::FunctionScan { calls: vec![call], ordinality: false }, fields);
+        let test = self.compare_inside(name, vec![left], elements, bindings, all, at)?;
+        let exists = Expr::IsNull { arg: Box::new(array), negated: true };
+        Ok(Expr::Case { whens: vec![(exists, test)], otherwise: None, ty: SqlType::BOOL })
+    }
+
+    /// Lets the subquery compare each of its rows with `left`, and combines the results as `true = ANY|ALL (…)`.
+    fn compare_inside(
+        &mut self,
+        name: QualifiedName<'_>,
+        left: Vec<Expr>,
+        inner: Plan,
+        mut bindings: Vec<(usize, Expr)>,
+        all: bool,
+        at: ast::At,
+    ) -> SqlResult<Expr> {
+        let fields =
+            left.into_iter().map(|field| self.correlated(field, &mut bindings, at)).collect::<SqlResult<_>>()?;
+        let test = self.compare_rows(name, fields, inner.columns(), at)?;
+        let (always, _, equals) = self.equality(literal::boolean(true), literal::boolean(true), "ANY", at)?;
+        let kind = ApplyKind::Compare { left: vec![always], operators: vec![equals], all };
+        // The subquery now includes the left operand, so its position identifies it, not its text.
+        Ok(self.pend(at.into(), inner.project(vec![test]), bindings, kind, SqlType::BOOL))
     }
 }

@@ -3,8 +3,8 @@
 use expr::{Expr, Oid, SortKey};
 
 use super::Binder;
-use super::marks::Mark;
 use super::pending::same_value;
+use super::placeholder::Placeholder;
 use super::scope::Clause;
 use catalog::SqlError;
 use catalog::SqlResult;
@@ -58,7 +58,7 @@ impl Binder<'_> {
     /// The name of a column without an alias. That of a subquery may come from a `*`, so it is taken from the plan.
     fn output_name(&mut self, written: &ExprKind, bound: &Expr) -> String {
         if let (ExprKind::Subquery(_), Expr::Column { index, .. }) = (written, bound)
-            && let Some(Mark::Subquery(number)) = Mark::of(*index)
+            && let Some(Placeholder::Subquery(number)) = Placeholder::of(*index)
         {
             return self.level().pending.subqueries[number].inner.fields[0].name.clone();
         }

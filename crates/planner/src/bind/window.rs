@@ -7,7 +7,7 @@ use expr::{Expr, SortKey, SqlType};
 
 use super::Binder;
 use super::lookup::QualifiedName;
-use super::marks::Mark;
+use super::placeholder::Placeholder;
 use super::scope::Clause;
 use crate::plan::{FrameBound, FrameExclude, FrameUnit, WindowCall, WindowFrame, WindowFunction};
 use catalog::SqlResult;
@@ -51,8 +51,8 @@ impl Binder<'_> {
         };
         let (partition_by, order_by, frame) = self.window(spec, usize::MAX)?;
         let call = WindowCall { function, args, filter: None, partition_by, order_by, frame, ty };
-        let mark = Mark::Window(self.level().pending.add_window(call, clause));
-        Ok(self.marked(mark, ty))
+        let placeholder = Placeholder::Window(self.level().pending.add_window(call, clause));
+        Ok(placeholder.expr(ty))
     }
 
     fn check_window_call(&self, call: &ast::Call, name: &str, clause: Clause, at: ast::At) -> SqlResult<()> {

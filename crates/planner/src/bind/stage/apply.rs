@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use expr::Expr;
 
 use super::{any_column, children};
-use crate::bind::marks::Mark;
+use crate::bind::placeholder::Placeholder;
 use crate::bind::subquery::PendingSubquery;
 use crate::plan::expression::{conjunction, is_volatile, with_slot_filled};
 use crate::plan::{Apply, ApplyKind, Field, Node, Plan};
@@ -59,8 +59,8 @@ impl Planner<'_> {
     fn visit(&mut self, plan: Plan, expr: &mut Expr) -> Plan {
         let depth = self.guard.len();
         let plan = match expr {
-            Expr::Column { index, .. } => match Mark::of(*index) {
-                Some(Mark::Subquery(number)) => self.apply(plan, number, index),
+            Expr::Column { index, .. } => match Placeholder::of(*index) {
+                Some(Placeholder::Subquery(number)) => self.apply(plan, number, index),
                 _ => plan,
             },
             Expr::Case { whens, otherwise, .. } => self.case(plan, whens, otherwise.as_deref_mut()),
@@ -162,7 +162,7 @@ impl Planner<'_> {
 }
 
 pub(in crate::bind) fn has_subquery(expr: &Expr) -> bool {
-    any_column(expr, &mut |index| matches!(Mark::of(index), Some(Mark::Subquery(_))))
+    any_column(expr, &mut |index| matches!(Placeholder::of(index), Some(Placeholder::Subquery(_))))
 }
 
 fn is_not(condition: Expr, value: bool) -> Expr {
