@@ -21,7 +21,7 @@ impl Generator<'_> {
             };
             return self.finish_ddl(drop, table);
         }
-        let actions = if !table.used_by_view && self.random.percent(8) {
+        let actions = if self.random.percent(8) {
             self.rename_column(&mut table, unique)
         } else {
             let first = self.maybe(100, |this| this.action(&mut table, 2 * unique));
@@ -39,13 +39,13 @@ impl Generator<'_> {
         for name in table.indexes.iter_mut().flat_map(|index| &mut index.columns).filter(|name| **name == old) {
             name.clone_from(&new);
         }
+        table.derived.retain(|index| index.column.name != old && index.restricted.name != old);
         sql!("RENAME COLUMN {} TO {}", old, new)
     }
 
     fn action(&mut self, table: &mut Table, unique: usize) -> Sql {
         let position = self.random.below(table.columns.len());
         match self.random.below(10) {
-            _ if table.used_by_view => self.additive_action(table, unique),
             0 | 1 => {
                 let family = Family::random(self.random);
                 sql!("ADD COLUMN {}", self.add_column(table, family, unique))
@@ -55,7 +55,7 @@ impl Generator<'_> {
                 table.indexes.retain(|index| !index.columns.contains(&column.name));
                 sql!("DROP COLUMN {}{}", &column.name, self.maybe(50, |_| sql!(" CASCADE")))
             }
-            3..6 if !table.columns[position].has_untyped_literal => {
+            3..6 => {
                 let column = &mut table.columns[position];
                 column.family = column.family.neighbour(self.random);
                 column.type_name = self.random.pick(column.family.types());
@@ -80,7 +80,7 @@ impl Generator<'_> {
                 sql!("ALTER COLUMN {} {} NOT NULL", &column.name, if column.not_null { "SET" } else { "DROP" })
             }
             2 => {
-                let column = &mut table.columns[position];
+                let column = &table.columns[position];
                 sql!("ALTER COLUMN {} SET DEFAULT {}", &column.name, self.stored_literal(column))
             }
             3 | 4 => {

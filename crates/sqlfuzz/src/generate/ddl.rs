@@ -28,7 +28,7 @@ impl Generator<'_> {
             elements.push(self.add_key(&mut table, "UNIQUE", format!("key{unique}")));
         }
         if self.random.percent(25) {
-            elements.push(self.check(&mut table));
+            elements.push(self.check(&table));
         }
         if self.random.percent(65) {
             elements.extend(self.add_foreign_key(&mut table));
@@ -46,21 +46,20 @@ impl Generator<'_> {
     pub(super) fn add_column(&mut self, table: &mut Table, family: Family, position: usize) -> Sql {
         let type_name = self.random.pick(family.types());
         let (name, not_null) = (family.column_name(position), self.random.percent(20));
-        let mut column = Column { name, family, type_name, not_null, has_untyped_literal: false };
+        let column = Column { name, family, type_name, not_null };
         let not_null = self.maybe(if column.not_null { 100 } else { 0 }, |_| sql!(" NOT NULL"));
-        let default = self.maybe(25, |this| sql!(" DEFAULT {}", this.stored_literal(&mut column)));
+        let default = self.maybe(25, |this| sql!(" DEFAULT {}", this.stored_literal(&column)));
         let definition = sql!("{} {}{}{}", &column.name, type_name, not_null, default);
         table.columns.push(column);
         definition
     }
 
     /// A literal for a default or a check of `column`.
-    pub(super) fn stored_literal(&mut self, column: &mut Column) -> Sql {
+    pub(super) fn stored_literal(&mut self, column: &Column) -> Sql {
         let value = self.random.pick(column.family.common_values());
         if column.family.is_number() {
             return Sql::from(value);
         }
-        column.has_untyped_literal = true;
         sql!("'{}'", value)
     }
 
@@ -85,7 +84,7 @@ impl Generator<'_> {
         definition
     }
 
-    pub(super) fn check(&mut self, table: &mut Table) -> Sql {
+    pub(super) fn check(&mut self, table: &Table) -> Sql {
         let position = self.random.below(table.columns.len());
         let column = table.columns[position].clone();
         let other = self
@@ -94,7 +93,7 @@ impl Generator<'_> {
         match other {
             Some(other) if self.random.percent(40) => sql!("CHECK ({} <> {})", &column.name, &other.name),
             _ if column.family.is_number() && self.random.percent(50) => sql!("CHECK ({} < 7)", &column.name),
-            _ => sql!("CHECK ({} <> {})", &column.name, self.stored_literal(&mut table.columns[position])),
+            _ => sql!("CHECK ({} <> {})", &column.name, self.stored_literal(&column)),
         }
     }
 
@@ -140,9 +139,6 @@ impl Generator<'_> {
         let view = Relation { name: format!("view{unique}"), columns: Output::columns(&outputs), scans: SCANS };
         let create = sql!("CREATE VIEW {} AS {}", &view.name, query);
         let mut schema = self.schema.clone();
-        for table in &mut schema.tables {
-            table.used_by_view |= self.relations_read.contains(&table.name);
-        }
         schema.views.push(view);
         (self.finish(Kind::Utility, create), schema)
     }

@@ -1,10 +1,10 @@
-//! INSERT, UPDATE and DELETE, alone and in common table expressions.
+//! INSERT, UPDATE, DELETE and MERGE, alone and in common table expressions.
 
 use super::query::{Ordering, Output};
 use super::schema::{Column, Relation, Table};
 use super::scope::{Field, Scope};
 use super::types::{Family, holds};
-use super::{Generator, OUT_OF_RANGE, STRING_TOO_LONG, UNIQUE_VIOLATION};
+use super::{CARDINALITY_VIOLATION, Generator, OUT_OF_RANGE, STRING_TOO_LONG, UNIQUE_VIOLATION};
 use crate::sql::{Sql, sql};
 use crate::statement::{Kind, Statement};
 
@@ -36,6 +36,32 @@ impl Generator<'_> {
             sql!("{}{}", write, self.maybe(40, |this| this.returning(&table, &outputs)))
         };
         self.finish(Kind::Write, statement)
+    }
+
+    pub(super) fn merge_statement(mut self) -> Statement {
+        self.latitude.any_violation = true;
+        self.may_raise(CARDINALITY_VIOLATION);
+        let table = self.random.pick(&self.schema.tables);
+        let outputs = self.outputs(&table.columns.iter().map(|column| column.family).collect::<Vec<_>>());
+        let query = self.query(&Scope::default(), &outputs, 1, Ordering::First(3));
+        let source = Field::all_of("source", &Output::columns(&outputs));
+        let mut both = target_scope(&table, &Scope::default());
+        let join = self.equality(&both.local, &source).unwrap_or_else(|| sql!("false"));
+        both.local.extend(source.iter().cloned());
+        // One row that matches twice is an error for UPDATE and DELETE alike, so the outcome is determined.
+        let condition = self.maybe(40, |this| sql!(" AND {}", this.predicate(&both, 0)));
+        let action = match self.random.percent(70) {
+            true => sql!("UPDATE SET {}", self.assignments(&table, &both)),
+            false => sql!("DELETE"),
+        };
+        let names = Sql::commas(table.columns.iter().map(|column| &column.name));
+        let values = table.columns.iter().zip(source).map(|(column, field)| self.assigned(column, field.sql));
+        let insert = sql!(" WHEN NOT MATCHED THEN INSERT ({}) VALUES ({})", names, Sql::commas(values));
+        let clauses = sql!("WHEN MATCHED{} THEN {}{}", condition, action, self.maybe(60, |_| insert));
+        self.finish(
+            Kind::Write,
+            sql!("MERGE INTO {} {} USING ({}) source ON {} {}", &table.name, TARGET, query, join, clauses),
+        )
     }
 
     /// The statement after a data-modifying CTE. It writes only tables that the CTE's cascades cannot reach, since

@@ -18,6 +18,7 @@ fn operations(result: Family) -> &'static [Operation] {
             ("({} / 2)", &[Integer], &[]),
             ("({} % 5 + {} % 5)", &[Integer, Integer], &[]),
             ("({} % nullif({}, 0))", &[Integer, Integer], &[]),
+            ("clamp({})", &[Integer], &[]),
             ("({} & {})", &[Integer, Integer], &[]),
             ("{}::int8", &[Integer], &[]),
             ("{}::int4", &[Boolean], &[]),
@@ -63,6 +64,7 @@ fn operations(result: Family) -> &'static [Operation] {
         ],
         Text => &[
             ("({} || {})", &[Text, Text], &[]),
+            ("same({}::text)", &[Text], &[]),
             ("lower({})", &[Text], &[]),
             ("upper({})", &[Text], &[]),
             ("left({}, 1)", &[Text], &[]),

@@ -126,7 +126,6 @@ impl Generator<'_> {
     pub(super) fn scan(&mut self, relation: &Relation) -> Source {
         self.scans = self.scans.saturating_sub(relation.scans);
         self.latitude.any_representative |= self.schema.views.iter().any(|view| view.name == relation.name);
-        self.relations_read.push(relation.name.clone());
         let alias = self.alias("r");
         Source { sql: sql!("{} {}", &relation.name, &alias), fields: Field::all_of(&alias, &relation.columns) }
     }

@@ -6,6 +6,7 @@
 mod aggregate;
 mod alter;
 mod ddl;
+mod derived;
 mod dml;
 mod expression;
 mod from;
@@ -44,8 +45,6 @@ struct Generator<'a> {
     /// `Some` if constants may become parameters.
     parameters: Option<Vec<Parameter>>,
     latitude: Latitude,
-    /// Names of the relations that the statement reads.
-    relations_read: Vec<String>,
     tags: u32,
     aliases: usize,
 }
@@ -59,7 +58,6 @@ impl<'a> Generator<'a> {
             fallible: false,
             parameters: None,
             latitude: Latitude::default(),
-            relations_read: Vec::new(),
             tags: 0,
             aliases: 0,
         }

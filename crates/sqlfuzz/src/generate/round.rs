@@ -1,6 +1,7 @@
 //! The sequence of statements in one round: tables, rows, and then a mix of queries, writes and schema changes.
 
 use super::Generator;
+use super::derived::{AUDIT, PRELUDE};
 use super::random::Random;
 use super::schema::Schema;
 use crate::sql::sql;
@@ -13,6 +14,7 @@ const INSERTS_PER_TABLE: usize = 4;
 pub struct Round {
     random: Random,
     schema: Schema,
+    prelude: std::array::IntoIter<&'static str, { PRELUDE.len() }>,
     steps: usize,
     in_transaction: bool,
 }
@@ -33,7 +35,13 @@ pub enum Change {
 
 impl Round {
     pub fn new(seed: u64) -> Round {
-        Round { random: Random::new(seed), schema: Schema::default(), steps: 0, in_transaction: false }
+        Round {
+            random: Random::new(seed),
+            schema: Schema::default(),
+            prelude: PRELUDE.into_iter(),
+            steps: 0,
+            in_transaction: false,
+        }
     }
 
     pub fn in_transaction(&self) -> bool {
@@ -41,6 +49,9 @@ impl Round {
     }
 
     pub fn next_step(&mut self) -> Step {
+        if let Some(text) = self.prelude.next() {
+            return Step { statement: Statement::new(Kind::Utility, text), change: Change::None };
+        }
         self.steps += 1;
         let choice = self.random.below(100);
         let mut generator = Generator::new(&mut self.random, &self.schema);
@@ -66,6 +77,9 @@ impl Round {
             12..30 => (generator.with_features().write_statement(), Change::Rows),
             30..34 => (generator.scalar_statement(), Change::None),
             34..50 => (generator.with_features().index_probe(), Change::None),
+            50..56 => ddl(generator.create_derived(unique)),
+            56..63 => (generator.with_features().derived_probe(), Change::None),
+            63..66 => (generator.with_features().merge_statement(), Change::Rows),
             _ => (generator.with_features().query_statement(), Change::None),
         };
         Step { statement, change }
@@ -80,7 +94,8 @@ impl Round {
             Change::Begin => self.in_transaction = true,
             Change::End => self.in_transaction = false,
         }
-        self.schema.tables.iter().map(|table| Statement::new(Kind::Query, sql!("TABLE {}", &table.name))).collect()
+        let tables = self.schema.tables.iter().map(|table| table.name.as_str()).chain([AUDIT]);
+        tables.map(|table| Statement::new(Kind::Query, sql!("TABLE {}", table))).collect()
     }
 }
 

@@ -8,9 +8,6 @@ pub struct Column {
     pub family: Family,
     pub type_name: &'static str,
     pub not_null: bool,
-    /// A default or check has a quoted literal for this column. It is stored as text, so a change of the column's
-    /// type would change its meaning.
-    pub has_untyped_literal: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -20,6 +17,17 @@ pub struct Index {
     pub unique: bool,
     /// The index belongs to a PRIMARY KEY or UNIQUE constraint of the same name.
     pub constraint: bool,
+}
+
+/// A partial or expression index.
+#[derive(Clone, Debug)]
+pub struct DerivedIndex {
+    pub column: Column,
+    /// The key as an expression over `column`, and its family.
+    pub template: &'static str,
+    pub family: Family,
+    /// The column that its predicate tests, if it has one.
+    pub restricted: Column,
 }
 
 #[derive(Clone, Debug)]
@@ -36,8 +44,7 @@ pub struct Table {
     pub indexes: Vec<Index>,
     /// At most one, because the order of the actions of two would matter.
     pub foreign_key: Option<ForeignKey>,
-    /// Views are stored as text and do not survive changes of their tables' columns.
-    pub used_by_view: bool,
+    pub derived: Vec<DerivedIndex>,
 }
 
 impl Table {

@@ -1,0 +1,113 @@
+//! Data that the server derives from rows: partial, expression and inverted indexes, generated columns, and triggers.
+
+use super::Generator;
+use super::schema::{Column, DerivedIndex, Schema};
+use super::scope::{Field, Scope};
+use super::types::Family::{self, Array, Boolean, Float, Integer, Numeric, Text, Time};
+use crate::sql::{Sql, sql};
+use crate::statement::{Kind, Statement};
+
+/// The table to which AFTER triggers write.
+pub const AUDIT: &str = "audit";
+
+/// What each round creates first. The bodies avoid `$`, which marks a statement with parameters.
+pub const PRELUDE: [&str; 4] = [
+    "CREATE TABLE audit (operation text, old text, new text)",
+    "CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS \
+     'BEGIN INSERT INTO audit VALUES (TG_OP, OLD::text, NEW::text); RETURN NULL; END'",
+    "CREATE FUNCTION same(value anyelement) RETURNS anyelement LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN value; END'",
+    "CREATE FUNCTION clamp(value int8) RETURNS int8 LANGUAGE sql IMMUTABLE AS 'SELECT least(value, 3)'",
+];
+
+/// Immutable expressions over a column that cannot fail, with the family of their result.
+fn keys(family: Family) -> &'static [(&'static str, Family)] {
+    match family {
+        Integer => &[("({} % 3)", Integer), ("clamp({})", Integer), ("same({})", Integer), ("nullif({}, 1)", Integer)],
+        Numeric => &[("floor({})", Numeric), ("round({}, 1)", Numeric)],
+        Text => &[("lower({})", Text), ("length({})", Integer), ("coalesce({}, 'a')", Text)],
+        Array => &[("cardinality({})", Integer), ("(({})[1])", Integer)],
+        Boolean | Float | Time => &[("({} IS NULL)", Boolean)],
+    }
+}
+
+/// Conditions of which some imply others, and some nearly do.
+fn conditions(family: Family) -> &'static [&'static str] {
+    match family {
+        Integer | Numeric | Float => &[
+            "{} > 1",
+            "{} > 2",
+            "{} >= 2",
+            "{} > 1.5",
+            "{} = 2",
+            "{} IN (2, 3)",
+            "{} <> 1",
+            "{} < 3",
+            "{} IS NOT NULL",
+        ],
+        Text => &["{} = 'a'", "{} > 'a'", "{} IN ('a', 'b')", "{} <> ''", "{} LIKE 'a%'", "{} IS NOT NULL"],
+        Boolean => &["{}", "NOT {}", "{} = true", "{} IS NOT TRUE", "{} IS NULL"],
+        Time | Array => &["{} IS NULL", "{} IS NOT NULL"],
+    }
+}
+
+impl Generator<'_> {
+    pub(super) fn create_derived(mut self, unique: usize) -> (Statement, Schema) {
+        let mut table = self.random.pick(&self.schema.tables);
+        let (column, other) = (self.random.pick(&table.columns), self.random.pick(&table.columns));
+        let (template, family) = self.random.pick(keys(column.family));
+        self.latitude.any_violation = true;
+        let create = match self.random.below(10) {
+            0 => {
+                let (ty, value) = (family.wide_types()[0], sql!(template, &column.name));
+                sql!("ALTER TABLE {} ADD g{} {} GENERATED ALWAYS AS ({}) STORED", &table.name, unique, ty, value)
+            }
+            1 => self.audit_trigger(&table.name, unique),
+            2 if column.family == Integer => before_trigger(&table.name, &column, unique),
+            _ if column.family == Array && self.random.percent(60) => {
+                sql!("CREATE INDEX ON {} USING gin ({})", &table.name, &column.name)
+            }
+            _ => {
+                let (template, family) =
+                    if self.random.percent(50) { (template, family) } else { ("{}", column.family) };
+                let chance = if template == "{}" { 100 } else { 30 };
+                let predicate = self.maybe(chance, |this| sql!(" WHERE {}", this.condition(&other)));
+                let create = sql!("CREATE INDEX ON {} ({}){}", &table.name, sql!(template, &column.name), predicate);
+                table.derived.push(DerivedIndex { column, template, family, restricted: other });
+                create
+            }
+        };
+        self.finish_ddl(create, table)
+    }
+
+    fn condition(&mut self, column: &Column) -> Sql {
+        sql!(self.random.pick(conditions(column.family)), &column.name)
+    }
+
+    fn audit_trigger(&mut self, table: &str, unique: usize) -> Sql {
+        let events = self.random.pick(&["INSERT", "UPDATE", "DELETE", "INSERT OR UPDATE OR DELETE"]);
+        sql!("CREATE TRIGGER audit{} AFTER {} ON {} FOR EACH ROW EXECUTE FUNCTION audit()", unique, events, table)
+    }
+
+    /// A query that a partial or expression index may or may not be able to serve.
+    pub(super) fn derived_probe(mut self) -> Statement {
+        let Some(table) = self.random.choose_where(&self.schema.tables, |table| !table.derived.is_empty()) else {
+            return self.index_probe();
+        };
+        let index = self.random.pick(&table.derived);
+        let key = Field::computed(sql!(index.template, &index.column.name), index.family);
+        let test = self.test(&Scope::default(), &key, 0);
+        let connective = self.random.pick(&["AND", "AND", "AND", "OR", "AND NOT"]);
+        let rest = self.maybe(85, |this| sql!(" {} ({})", connective, this.condition(&index.restricted)));
+        self.finish(Kind::Query, sql!("SELECT * FROM {} WHERE {}{}", &table.name, test, rest))
+    }
+}
+
+/// A trigger that skips some rows and changes others.
+fn before_trigger(table: &str, column: &Column, unique: usize) -> Sql {
+    let name = &column.name;
+    let body =
+        sql!("BEGIN IF NEW.{} = 5 THEN RETURN NULL; END IF; NEW.{} := NEW.{} % 7; RETURN NEW; END", name, name, name);
+    let function = sql!("CREATE FUNCTION before{}() RETURNS trigger LANGUAGE plpgsql AS '{}'", unique, body);
+    let trigger = sql!("before{} BEFORE INSERT ON {} FOR EACH ROW EXECUTE FUNCTION before{}()", unique, table, unique);
+    sql!("{}; CREATE TRIGGER {}", function, trigger)
+}
