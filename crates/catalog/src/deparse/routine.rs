@@ -49,7 +49,7 @@ impl Deparser<'_> {
         if body.is_return {
             return Some(format!("RETURN {}", self.returned_expression(body.statements.first()?)?));
         }
-        let statements = body.statements.iter().map(|statement| self.query(statement, &[]) + ";\n");
+        let statements = body.statements.iter().map(|statement| self.body_statement(statement) + ";\n");
         Some(format!("BEGIN ATOMIC\n{}END", statements.collect::<String>()))
     }
 

@@ -6,7 +6,7 @@ use expr::{FunctionId, Oid, SqlType, functions, operators};
 use super::{ColumnId, DescriptorId, DescriptorKind, OperatorClass};
 
 /// OIDs below this belong to built-in objects. Dependencies on them are recorded only if they belong to an extension.
-const FIRST_USER_OID: u32 = 16_384;
+pub const FIRST_USER_OID: u32 = 16_384;
 
 /// A node of the dependency graph: a descriptor, or a part of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

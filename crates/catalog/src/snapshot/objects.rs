@@ -41,6 +41,8 @@ pub(super) struct Objects {
     pub parts: OrdMap<Oid, ObjectId>,
     /// Sorted by the referenced object, so that its dependents are adjacent.
     pub dependencies: OrdSet<Dependency>,
+    /// Each role with the objects that it owns.
+    pub owners: OrdSet<(Oid, DescriptorId)>,
 }
 
 impl Objects {
@@ -66,6 +68,7 @@ impl Objects {
         }
         self.parts.extend(parts_of(descriptor).into_iter().map(|part| (part.oid(), part)));
         self.dependencies.extend(edges_of(descriptor));
+        self.owners.extend(descriptor.owner().map(|owner| (owner, descriptor.id())));
         self.descriptors.insert(descriptor.id(), entry);
     }
 
@@ -78,6 +81,9 @@ impl Objects {
         }
         for part in parts_of(&descriptor) {
             self.parts.remove(&part.oid());
+        }
+        if let Some(owner) = descriptor.owner() {
+            self.owners.remove(&(owner, id));
         }
         for edge in edges_of(&descriptor) {
             self.dependencies.remove(&edge);

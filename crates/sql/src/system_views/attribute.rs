@@ -51,10 +51,17 @@ impl Attributes<'_> {
             let numbered = (1..).map(|number| format!("{base}{number}"));
             let name =
                 [base.clone()].into_iter().chain(numbered).find(|name| !names.contains(name)).unwrap_or_default();
+            let key = Key { table, part, expression };
+            let stored = key.stored_type(index.method);
             let column = ColumnDescriptor {
-                domain: source.and_then(|column| column.domain),
-                collation: Some(Key { table, part, expression }.collation()),
-                ..ColumnDescriptor::new(part.column, names.len() as i16 + 1, &name, table.key_type(&part, expression))
+                domain: source.and_then(|column| column.domain).filter(|_| stored.is_none()),
+                collation: Some(key.collation()),
+                ..ColumnDescriptor::new(
+                    part.column,
+                    names.len() as i16 + 1,
+                    &name,
+                    stored.unwrap_or(table.key_type(&part, expression)),
+                )
             };
             self.add(index.oid, &column, false);
             names.push(name);

@@ -126,7 +126,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         let of_range = multirange.map(|oid| (Address::new(class::TYPE, oid), Address::new(class::TYPE, ty.oid), 'i'));
         [ty.oid].into_iter().chain(multirange).filter_map(array_edge).chain(of_range)
     }));
-    if equal.text("deptype").is_none_or(|kind| kind == "e") {
+    if equal.text("deptype").is_none_or(|kind| kind == "e") && equal.oid("objid").is_none_or(is_built_in) {
         edges.extend(extension_members(cx));
     }
     let make = |(dependent, referenced, kind): Edge| {
@@ -151,11 +151,29 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 /// The edges of the graph and the relations from which the wanted rows can come.
 fn candidates<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> (Vec<Dependency>, Vec<&'a Table>) {
     let catalog = cx.catalog;
-    let object = |column| equal.oid(column).and_then(|oid| catalog.object(oid));
-    match object("refobjid").filter(|object| !matches!(object, ObjectId::Extension(_))) {
-        Some(referenced) => (catalog.dependents(referenced), cx.relations_with(Some(referenced.descriptor().1))),
-        None => (catalog.dependencies(), cx.own_relations()),
+    let object =
+        |column| equal.oid(column).and_then(|oid| catalog.object(oid).or_else(|| catalog.object(view_of_rule(oid))));
+    let relation_of = |object: ObjectId| cx.relations_with(Some(object.descriptor().1));
+    match (object("objid"), object("refobjid")) {
+        (Some(dependent), _) => {
+            let columns =
+                relation_of(dependent).into_iter().filter(|table| table.oid == dependent.oid()).flat_map(|table| {
+                    table.visible_columns().map(|column| ObjectId::Column { table: table.oid, column: column.id })
+                });
+            let dependents = [dependent].into_iter().chain(columns);
+            (dependents.flat_map(|object| catalog.dependencies_of(object)).collect(), relation_of(dependent))
+        }
+        (None, Some(ObjectId::Extension(_))) => (Vec::new(), Vec::new()),
+        (None, Some(referenced)) => (catalog.dependents(referenced), relation_of(referenced)),
+        (None, None) if equal.text("deptype") == Some("e") || equal.oid("objid").is_some_and(is_built_in) => {
+            (Vec::new(), Vec::new())
+        }
+        (None, None) => (catalog.dependencies(), cx.own_relations()),
     }
+}
+
+fn is_built_in(oid: Oid) -> bool {
+    oid.0 < FIRST_USER_OID
 }
 
 fn translate(catalog: &Catalog, edge: Dependency) -> Option<Edge> {

@@ -1,5 +1,6 @@
 //! Comments on objects: `pg_description`, `pg_shdescription`, and the functions that read them.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use expr::{Oid, Row, SqlType};
@@ -7,8 +8,11 @@ use expr::{Oid, Row, SqlType};
 use super::depend::{Address, class};
 use super::row::{Equal, row};
 use super::{VirtualContext, fixed};
-use catalog::Map;
 use catalog::{Catalog, CommentDescriptor, ObjectId};
+
+/// The comments on built-in objects by OID, each with its system catalog.
+static BUILT_IN: LazyLock<BTreeMap<Oid, (Oid, &'static str)>> =
+    LazyLock::new(|| fixed::descriptions().map(|(object, class, text)| (object, (class, text))).collect());
 
 /// The system catalog that lists an object of this database.
 fn class_of(catalog: &Catalog, database: Oid, oid: Oid) -> Option<Oid> {
@@ -29,8 +33,6 @@ fn shared_class_of(catalog: &Catalog, object: Oid) -> Option<Oid> {
 
 /// The comment on an object of this database, or on its column `sub`, with the system catalog that lists the object.
 pub(crate) fn description(catalog: &Catalog, database: Oid, object: Oid, sub: i16) -> Option<(Oid, &str)> {
-    static BUILT_IN: LazyLock<Map<Oid, (Oid, &'static str)>> =
-        LazyLock::new(|| fixed::descriptions().map(|(object, class, text)| (object, (class, text))).collect());
     match catalog.comment(object, sub) {
         Some(text) => Some((class_of(catalog, database, object)?, text)),
         None => BUILT_IN.get(&object).copied().filter(|_| sub == 0),
@@ -53,9 +55,9 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |object: Oid, class: Oid, sub: i16, text: &str| {
         row! { equal.relation; objoid: object, classoid: class, objsubid: i32::from(sub), description: text }
     };
-    let wanted = equal.oid("objoid");
-    let builtin = fixed::descriptions().filter(|(object, ..)| wanted.is_none_or(|wanted| wanted == *object));
-    let mut rows: Vec<Row> = builtin.map(|(object, class, text)| make(object, class, 0, text)).collect();
+    let wanted = equal.oid("objoid").map_or(Oid(0)..=Oid(u32::MAX), |oid| oid..=oid);
+    let mut rows: Vec<Row> =
+        BUILT_IN.range(wanted).map(|(object, (class, text))| make(*object, *class, 0, text)).collect();
     for comment in comments(cx, equal) {
         let Some(class) = class_of(cx.catalog, cx.database(), comment.object) else { continue };
         rows.extend(comment.texts.iter().map(|(sub, text)| make(comment.object, class, *sub, text)));

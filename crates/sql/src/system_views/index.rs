@@ -4,7 +4,7 @@ use catalog::virtual_relations::VirtualRelation;
 use catalog::{
     IndexColumn, IndexDescriptor, IndexMethod, IndexState, OperatorClass, StoredExpr, Table, TableDescriptor,
 };
-use expr::{Oid, Row};
+use expr::{Oid, Row, SqlType};
 
 use super::VirtualContext;
 use super::node_tree::NodeTree;
@@ -69,6 +69,14 @@ impl Key<'_> {
             || self.expression.map(StoredExpr::ty).filter(|ty| ty.is_collatable()).map(|ty| ty.collation.oid());
         let of_column = || self.table.column(self.part.column).map(|column| column.collation_oid());
         self.part.collation.or_else(of_expression).or_else(of_column).unwrap_or_default()
+    }
+
+    /// The type of the index entries, if the operator class has one of its own.
+    pub fn stored_type(&self, method: IndexMethod) -> Option<SqlType> {
+        match SqlType::from(OperatorClass::by_oid(self.operator_class(method))?.key_type) {
+            SqlType::ANYELEMENT => self.table.key_type(&self.part, self.expression).element(),
+            ty => Some(ty).filter(|ty| ty.oid != Oid(0)),
+        }
     }
 
     pub fn operator_class(&self, method: IndexMethod) -> Oid {

@@ -388,7 +388,10 @@ ORDER BY a.attnum;
 -- => name|character varying(20)|NULL|f|NULL|||x|NULL
 
 SELECT pg_catalog.pg_get_viewdef('{cheap}'::pg_catalog.oid, true);
--- =>  SELECT id, name FROM public.item WHERE price < 10;
+-- =>  SELECT item.id,
+-- =>     item.name
+-- =>    FROM item
+-- =>   WHERE item.price < 10::numeric;
 
 SELECT r.rulename, trim(trailing ';' from pg_catalog.pg_get_ruledef(r.oid, true))
 FROM pg_catalog.pg_rewrite r

@@ -244,15 +244,28 @@ impl QueryWriter<'_> {
 
     fn column(&mut self, expr: &Expr, names: &[Name]) {
         match (self.referent(expr.at), names) {
-            (Some(Referent::Column(column)), _) if self.is_plain_column(expr) => self.push(self.column_text(column)),
+            (Some(Referent::Column(column)), _) if self.is_plain_column(expr) => {
+                let text = self.column_text(column, names.len() > 1);
+                self.push(text);
+            }
             // A whole row.
             (_, [name]) => self.push(quote_ident(self.naming.range(&name.text))),
             _ => self.push(dotted(names)),
         }
     }
 
-    pub(super) fn column_text(&self, column: &ColumnUse) -> String {
-        let qualifier = column.qualifier.as_ref().map(|range| quote_ident(self.naming.range(range)) + ".");
+    /// A column with its qualifier. One that had none stays so if an inner FROM item may hide the qualifier.
+    pub(super) fn column_text(&mut self, column: &ColumnUse, was_qualified: bool) -> String {
+        let mut namesakes = self.ranges.iter().rev().filter(|(name, _)| Some(name) == column.qualifier.as_ref());
+        let is_innermost =
+            namesakes.next().is_none_or(|(_, relation)| relation.is_some() && *relation == column.relation);
+        let may_be_hidden = !was_qualified && !is_innermost && namesakes.next().is_some();
+        self.naming.matches_columns |= may_be_hidden;
+        let qualifier = column
+            .qualifier
+            .as_ref()
+            .filter(|_| !may_be_hidden)
+            .map(|range| quote_ident(self.naming.range(range)) + ".");
         qualifier.unwrap_or_default() + &quote_ident(&self.naming.column(column.relation, &column.name))
     }
 

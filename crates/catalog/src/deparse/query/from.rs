@@ -23,6 +23,23 @@ impl<'a> QueryWriter<'a> {
         }
     }
 
+    /// Brings the names of a FROM item into scope.
+    pub(super) fn enter(&mut self, item: &TableRef) {
+        let (name, relation) = match item {
+            TableRef::Relation { name, alias, .. } => (
+                Some(alias.as_ref().map_or(&name.name, |alias| &alias.name)),
+                self.bound_relation(name).map(|(table, _)| table.oid),
+            ),
+            TableRef::Query { alias, .. } => (alias.as_ref().map(|alias| &alias.name), None),
+            TableRef::Functions(functions) => (functions.alias.as_ref().map(|alias| &alias.name), None),
+            TableRef::Join(join) => {
+                [&join.left, &join.right].into_iter().for_each(|side| self.enter(side));
+                (join.alias.as_ref().map(|alias| &alias.name), None)
+            }
+        };
+        self.ranges.extend(name.map(|name| (name.text.clone(), relation)));
+    }
+
     fn table_ref(&mut self, item: &TableRef) {
         match item {
             TableRef::Relation { name, only, alias, sampled } => {

@@ -8,6 +8,7 @@ mod naming;
 mod select;
 mod write;
 
+use expr::Oid;
 use syntax::ast::{self, At, Name, QueryBody, Statement};
 
 use self::naming::Naming;
@@ -23,17 +24,28 @@ struct QueryWriter<'a> {
     deparser: Deparser<'a>,
     stored: &'a StoredQuery,
     naming: Naming,
+    /// The FROM items of the enclosing SELECTs, the innermost last: their names, and their relations if they have any.
+    ranges: Vec<(String, Option<Oid>)>,
     indent: isize,
     out: String,
 }
 
 impl Deparser<'_> {
-    /// A stored statement. `columns` are the names for its output columns; if it is empty they keep their own.
+    /// The query of a view. `columns` are the names for its output columns; if it is empty they keep their own.
     pub fn query(self, stored: &StoredQuery, columns: &[&str]) -> String {
         match parse(stored) {
             Some(Statement::Query(query)) => self.print_query(stored, |writer| writer.named_query(&query, columns)),
+            _ => format!(" {}", stored.text),
+        }
+    }
+
+    /// A statement of `BEGIN ATOMIC`, whose later lines are indented by one more space.
+    pub(super) fn body_statement(self, stored: &StoredQuery) -> String {
+        match parse(stored) {
             Some(Statement::Merge(_)) | None => format!(" {}", stored.text),
-            Some(other) => self.print_query(stored, |writer| writer.statement(&other)),
+            Some(statement) => {
+                self.print_query(stored, |writer| writer.indented(1, |writer| writer.statement(&statement)))
+            }
         }
     }
 
@@ -47,8 +59,14 @@ impl Deparser<'_> {
 
     /// The first pass finds out which names can be used. A second one is needed only after relations have changed.
     fn print_query(self, stored: &StoredQuery, print: impl Fn(&mut QueryWriter<'_>)) -> String {
-        let mut writer =
-            QueryWriter { deparser: self, stored, naming: Naming::default(), indent: 0, out: String::new() };
+        let mut writer = QueryWriter {
+            deparser: self,
+            stored,
+            naming: Naming::default(),
+            ranges: Vec::new(),
+            indent: 0,
+            out: String::new(),
+        };
         print(&mut writer);
         if writer.naming.decide() {
             writer.out.clear();

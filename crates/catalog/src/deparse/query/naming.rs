@@ -13,7 +13,7 @@ use crate::descriptor::{RelationReference, TableDescriptor};
 pub(super) struct Naming {
     /// Set by [`Naming::decide`].
     pub uses_aliases: bool,
-    /// The query matches columns by name or position, through NATURAL or a column list.
+    /// The query matches columns by name or position, through NATURAL, a column list or an unqualified name.
     pub matches_columns: bool,
     /// The columns of all USING clauses.
     pub joined_on: BTreeSet<String>,

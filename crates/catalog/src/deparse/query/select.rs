@@ -24,11 +24,12 @@ impl QueryWriter<'_> {
     /// Returns the output columns, or none if they are not known.
     pub(super) fn query(&mut self, query: &Query, columns: &[&str]) -> Vec<Output> {
         stacker::maybe_grow(64 << 10, 1 << 20, || {
-            let indent = self.indent;
+            let (indent, ranges) = (self.indent, self.ranges.len());
             self.with(query.with.as_ref());
             let outputs = self.body(&query.body, columns);
             self.tail(query, &outputs);
             self.indent = indent;
+            self.ranges.truncate(ranges);
             outputs
         })
     }
@@ -130,6 +131,7 @@ impl QueryWriter<'_> {
     fn select(&mut self, select: &Select, columns: &[&str]) -> Vec<Output> {
         self.indent += LEVEL;
         self.push(" SELECT");
+        select.from.iter().for_each(|item| self.enter(item));
         let outputs = self.outputs(&select.targets);
         let known = known(&outputs, &select.targets);
         match &select.distinct {
@@ -172,10 +174,10 @@ impl QueryWriter<'_> {
             let alias = alias.as_ref().map(|alias| alias.text.clone());
             match (&expr.kind, self.referent(expr.at)) {
                 (ExprKind::Star(_), Some(Referent::Star(columns))) => {
-                    outputs.extend(columns.iter().map(|column| self.column_output(column, None)));
+                    outputs.extend(columns.iter().map(|column| self.column_output(column, true, None)));
                 }
-                (ExprKind::Column(_), Some(Referent::Column(column))) if self.is_plain_column(expr) => {
-                    outputs.push(self.column_output(column, alias));
+                (ExprKind::Column(names), Some(Referent::Column(column))) if self.is_plain_column(expr) => {
+                    outputs.push(self.column_output(column, names.len() > 1, alias));
                 }
                 (kind, _) => outputs.push(Output {
                     text: self.captured(|writer| writer.expr(expr)),
@@ -191,9 +193,9 @@ impl QueryWriter<'_> {
         outputs
     }
 
-    fn column_output(&self, column: &ColumnUse, alias: Option<String>) -> Output {
+    fn column_output(&mut self, column: &ColumnUse, was_qualified: bool, alias: Option<String>) -> Output {
         Output {
-            text: self.column_text(column),
+            text: self.column_text(column, was_qualified),
             name: alias.or_else(|| Some(column.name.clone())),
             column: Some(self.naming.column(column.relation, &column.name)),
             needs_position: false,
