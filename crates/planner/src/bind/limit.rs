@@ -1,11 +1,4 @@
 //! LIMIT and OFFSET, which are evaluated before the first row is read.
-//!
-//! Their subqueries run first and produce one row, to which the query's rows are joined:
-//!
-//! ```text
-//! Apply LATERAL ┬ Project limit, offset ─ Apply (SELECT …) ─ one row
-//!               └ Limit by the slots that it fills ─ the query
-//! ```
 
 use expr::casts::CastContext;
 use expr::{Expr, SortKey, SqlType};
@@ -13,9 +6,9 @@ use expr::{Expr, SortKey, SqlType};
 use super::Binder;
 use super::scope::{Clause, Scope};
 use super::select::Around;
-use super::stage::{Applied, apply_subqueries};
 use super::subquery::PendingSubquery;
-use crate::plan::{Apply, ApplyKind, Node, Plan};
+use super::upfront::Upfront;
+use crate::plan::{Node, Plan};
 use catalog::SqlError;
 use catalog::SqlResult;
 use syntax::ast;
@@ -39,29 +32,12 @@ impl Binder<'_> {
             return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "WITH TIES cannot be specified without ORDER BY clause"));
         }
         let with_ties = around.with_ties.then(|| keys.to_vec());
+        let mut upfront = Upfront::default();
+        for (count, subqueries) in [(&mut limit, &of_limit), (&mut offset, &of_offset)] {
+            count.iter_mut().for_each(|count| self.compute_upfront(count, subqueries, &mut upfront));
+        }
         let fields = plan.fields.clone();
-        let input = Box::new(plan);
-        if of_limit.is_empty() && of_offset.is_empty() {
-            return Ok(Plan::new(Node::Limit { input, limit, offset, with_ties }, fields));
-        }
-        let mut counts = Plan::one_row();
-        counts = apply_subqueries(counts, &mut limit, &of_limit, &mut Applied::default());
-        counts = apply_subqueries(counts, &mut offset, &of_offset, &mut Applied::default());
-        let counts = counts.project(limit.iter().chain(&offset).cloned().collect());
-        let mut bindings = Vec::with_capacity(2);
-        for count in limit.iter_mut().chain(&mut offset) {
-            let (slot, ty) = (self.new_slot(), SqlType::INT8);
-            bindings.push((slot, Expr::Column { index: bindings.len(), ty }));
-            *count = Expr::Param { index: slot, ty };
-        }
-        let rows = Plan::new(Node::Limit { input, limit, offset, with_ties }, fields);
-        let before = counts.width();
-        let columns = rows.fields.iter().enumerate();
-        let columns = columns.map(|(at, field)| Expr::Column { index: before + at, ty: field.ty }).collect();
-        let fields = counts.fields.iter().chain(&rows.fields).cloned().collect();
-        let kind = ApplyKind::Lateral { left_join: false, condition: None };
-        let apply = Apply { outer: Box::new(counts), inner: Box::new(rows), bindings, kind, guard: None };
-        Ok(Plan::new(Node::Apply(apply), fields).project(columns))
+        Ok(upfront.around(Plan::new(Node::Limit { input: Box::new(plan), limit, offset, with_ties }, fields)))
     }
 
     /// Binds a count, and returns it with its subqueries.

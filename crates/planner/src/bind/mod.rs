@@ -57,6 +57,7 @@ mod subscript;
 mod target;
 #[cfg(test)]
 mod tests;
+mod upfront;
 mod variables;
 mod view;
 mod window;

@@ -13,8 +13,9 @@ use super::sets::{needs_sets, project_sets};
 use super::stage::{Applied, apply_subqueries, substitute};
 use super::subquery::PendingSubquery;
 use super::target::BoundTarget;
-use crate::plan::expression::{is_volatile, map_columns};
-use crate::plan::{Field, LockTarget, Node, Plan, SetCall};
+use super::upfront::Upfront;
+use crate::plan::expression::{is_row_free, is_volatile, map_columns};
+use crate::plan::{Field, FrameBound, LockTarget, Node, Plan, SetCall};
 use catalog::SqlError;
 use catalog::SqlResult;
 use syntax::ast::{self, Distinctness, OrderItem};
@@ -122,7 +123,7 @@ impl Binder<'_> {
             plan = apply_subqueries(plan, [&mut having], &pending.subqueries, &mut applied);
             plan = plan.filter(having);
         }
-        plan = windows(plan, &mut upper, &mut pending, &mut applied);
+        plan = self.windows(plan, &mut upper, &mut pending, &mut applied);
         plan = self.distinct_before_sets(plan, &mut upper, &pending, &mut applied)?;
         plan = project_sets(plan, upper.exprs().collect(), &pending.sets, &mut pending.subqueries, &mut applied);
         plan = apply_subqueries(plan, upper.exprs(), &pending.subqueries, &mut applied);
@@ -192,6 +193,12 @@ impl Binder<'_> {
             }
         }
         for mut argument in std::mem::take(&mut pending.direct_arguments) {
+            // The aggregate reads its direct arguments from the input rows, where no grouping set makes them NULL.
+            if grouping.sets.is_some() && !is_row_free(&argument) {
+                return Err(SqlError::not_supported(
+                    "a column in the direct arguments of an aggregate over grouping sets",
+                ));
+            }
             let detail = "Direct arguments of an ordered-set aggregate must use only grouped columns.";
             self.regroup(&mut argument, grouping, pending, 0).map_err(|error| error.with_detail(detail))?;
         }
@@ -201,6 +208,29 @@ impl Binder<'_> {
         }
         pending.windows = windows;
         Ok(())
+    }
+
+    /// Adds the window calls, whose results follow the input columns.
+    fn windows(&mut self, mut plan: Plan, upper: &mut Upper, pending: &mut Pending, applied: &mut Applied) -> Plan {
+        if pending.windows.is_empty() {
+            return plan;
+        }
+        let mut calls = std::mem::take(&mut pending.windows);
+        let mut upfront = Upfront::default();
+        for bound in calls.iter_mut().flat_map(|call| [&mut call.frame.start, &mut call.frame.end]) {
+            if let FrameBound::Preceding(offset) | FrameBound::Following(offset) = bound {
+                self.compute_upfront(offset, &pending.subqueries, &mut upfront);
+            }
+        }
+        plan = apply_subqueries(plan, calls.iter_mut().flat_map(window_exprs), &pending.subqueries, applied);
+        let width = plan.width();
+        replace_placeholders(upper, pending, |placeholder| match placeholder {
+            Placeholder::Window(number) => Some(Expr::Column { index: width + number, ty: calls[number].ty }),
+            _ => None,
+        });
+        let mut fields = plan.fields.clone();
+        fields.extend(calls.iter().map(|call| Field::unnamed(call.ty)));
+        upfront.around(Plan::new(Node::Window { input: Box::new(plan), calls }, fields))
     }
 
     /// With ORDER BY, DISTINCT ON chooses its rows before set-returning functions multiply them, unless a key contains
@@ -413,21 +443,4 @@ fn replace_placeholders(upper: &mut Upper, pending: &mut Pending, column: impl F
     pending.windows.iter_mut().flat_map(window_exprs).for_each(&mut replace);
     pending.sets.iter_mut().flat_map(|call| &mut call.args).for_each(&mut replace);
     pending.subqueries.iter_mut().flat_map(PendingSubquery::outer_exprs).for_each(&mut replace);
-}
-
-/// Adds the window calls, whose results follow the input columns.
-fn windows(mut plan: Plan, upper: &mut Upper, pending: &mut Pending, applied: &mut Applied) -> Plan {
-    if pending.windows.is_empty() {
-        return plan;
-    }
-    let mut calls = std::mem::take(&mut pending.windows);
-    plan = apply_subqueries(plan, calls.iter_mut().flat_map(window_exprs), &pending.subqueries, applied);
-    let width = plan.width();
-    replace_placeholders(upper, pending, |placeholder| match placeholder {
-        Placeholder::Window(number) => Some(Expr::Column { index: width + number, ty: calls[number].ty }),
-        _ => None,
-    });
-    let mut fields = plan.fields.clone();
-    fields.extend(calls.iter().map(|call| Field { name: "?column?".to_owned(), ty: call.ty, origin: None }));
-    Plan::new(Node::Window { input: Box::new(plan), calls }, fields)
 }
