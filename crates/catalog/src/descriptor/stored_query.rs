@@ -47,6 +47,11 @@ pub enum Referent {
     /// `*`, `t.*` or the keyword of `TABLE t`, with the columns that it stands for.
     Star(Vec<ColumnUse>),
     Column(ColumnUse),
+    /// The name in `(value).name`: an attribute of a composite type or a column of a row type.
+    Field {
+        relation: Oid,
+        column: ColumnId,
+    },
 }
 
 /// A reference to a column of a FROM item. It is needed only to print the query.

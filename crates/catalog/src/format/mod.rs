@@ -221,6 +221,7 @@ record!(RelationReference { 1 oid, 2 columns });
 variants!(Referent {
     1 Relation { 1 0: relation }, 2 Routine { 1 0: oid }, 3 Type { 1 0: oid }, 4 Operator { 1 0: oid },
     5 Collation { 1 0: oid }, 6 Literal { 1 0: constant }, 7 Star { 1 0: columns }, 8 Column { 1 0: column },
+    9 Field { 1 relation: relation, 2 column: column },
 });
 variants!(ObjectId {
     1 Schema { 1 0: oid }, 2 Extension { 1 0: oid }, 3 Relation { 1 0: oid }, 4 Column { 1 table: table, 2 column: column },

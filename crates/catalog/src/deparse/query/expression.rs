@@ -171,7 +171,7 @@ impl QueryWriter<'_> {
                 names.last().into_iter().for_each(|range| self.push(quote_ident(self.naming.range(&range.text)) + "."));
                 self.push("*");
             }
-            ExprKind::Field(arg, name) => self.list("(", [&**arg], &format!(").{}", quote_ident(&name.text))),
+            ExprKind::Field(arg, name) => self.list("(", [&**arg], &format!(").{}", self.field_name(name))),
             ExprKind::FieldStar(arg) => self.list("(", [&**arg], ").*"),
             ExprKind::Subscript(arg, subscripts) => {
                 self.enclosed_if(!matches!(arg.kind, ExprKind::Column(_)), |writer| writer.expr(arg));
@@ -267,6 +267,16 @@ impl QueryWriter<'_> {
             .filter(|_| !may_be_hidden)
             .map(|range| quote_ident(self.naming.range(range)) + ".");
         qualifier.unwrap_or_default() + &quote_ident(&self.naming.column(column.relation, &column.name))
+    }
+
+    fn field_name(&self, written: &Name) -> String {
+        let current = match self.referent(written.at) {
+            Some(Referent::Field { relation, column }) => {
+                self.deparser.catalog.table(*relation).and_then(|table| table.column(*column))
+            }
+            _ => None,
+        };
+        quote_ident(current.map_or(&written.text, |column| &column.name))
     }
 
     pub(super) fn subscript(&mut self, subscript: &Subscript) {
