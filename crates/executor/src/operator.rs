@@ -79,6 +79,19 @@ impl BufferedInput {
         Ok(self.buffered.next_batch(rows_max))
     }
 
+    /// A copy of all remaining rows, if there are at most `rows_max`. They stay buffered either way.
+    pub async fn peek_all(&mut self, ctx: &Context, rows_max: usize) -> SqlResult<Option<Batch>> {
+        let mut rows: Batch = std::mem::take(&mut self.buffered).collect();
+        while rows.len() <= rows_max
+            && let Some(batch) = self.operator.next(ctx).await?
+        {
+            rows.extend(batch);
+        }
+        let all = (rows.len() <= rows_max).then(|| rows.clone());
+        self.buffered = rows.into_iter();
+        Ok(all)
+    }
+
     pub async fn next_row(&mut self, ctx: &Context) -> SqlResult<Option<Row>> {
         Ok(self.rows(ctx).await?.and_then(Iterator::next))
     }

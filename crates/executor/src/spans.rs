@@ -1,9 +1,9 @@
 //! Evaluates the key ranges of a scan to spans of keys.
 
 mod convert;
+mod entries;
 mod interval;
 mod inverted;
-mod partitions;
 
 use expr::keys::KeyColumn;
 use expr::{Datum, Expr, Row, SqlType};
@@ -11,11 +11,11 @@ use keyspace::{Key, Span};
 use smallvec::{SmallVec, smallvec};
 
 use self::convert::Position;
+pub use self::entries::Entries;
 use self::interval::Interval;
-pub use self::partitions::pruned_partitions;
-use super::row_format::IndexFormat;
-use super::{Batch, Context, Operator, PlanRef};
-use catalog::SqlResult;
+use super::row_format::{IndexFormat, TableFormat};
+use crate::Context;
+use catalog::{SqlError, SqlResult};
 use planner::plan::{KeyBound, KeyMatch, KeyRange, KeyRanges, Scan, like_prefix};
 
 /// The disjoint parts of an index that a scan reads.
@@ -45,12 +45,13 @@ impl Targets {
 
 /// The part of `index` that the ranges of `scan` describe. Their expressions are over the row `outer`.
 pub async fn scan_targets(ctx: &Context, scan: &Scan, index: &IndexFormat, outer: &[Datum]) -> SqlResult<Targets> {
+    let table = || ctx.shared.formats.get(&scan.table, &ctx.shared.catalog);
     match &scan.ranges {
         KeyRanges::All => Ok(Targets::of_index(index)),
         KeyRanges::Some(ranges) => range_targets(ctx, index, ranges, outer).await,
-        KeyRanges::Union(scans) => Box::pin(union(ctx, index, scans)).await,
+        KeyRanges::Union(scans) => Box::pin(union(ctx, &*table()?, scans)).await,
         KeyRanges::Inverted(search) => {
-            let keys = Box::pin(inverted::candidates(ctx, &*ctx.shared.formats.of(&scan.table)?, search)).await?;
+            let keys = Box::pin(inverted::candidates(ctx, &*table()?, search)).await?;
             Ok(keys.map_or_else(|| Targets::of_index(index), |keys| Targets::of(index, keys, Vec::new())))
         }
     }
@@ -91,7 +92,7 @@ async fn range_targets(ctx: &Context, index: &IndexFormat, list: &[KeyRange], ou
 }
 
 /// The values that the range's leading columns may have, in the key encodings of those columns.
-async fn combinations(
+pub async fn combinations(
     ctx: &Context,
     key: &[KeyColumn],
     range: &KeyRange,
@@ -127,7 +128,7 @@ async fn combinations(
 }
 
 /// The values that the range allows in `column`, which follows its equalities; `None` if it has no bounds.
-async fn bounds_of<'k>(
+pub async fn bounds_of<'k>(
     ctx: &Context,
     range: &KeyRange,
     column: Option<&'k KeyColumn>,
@@ -152,28 +153,34 @@ async fn bounds_of<'k>(
     Ok(Some((interval, column)))
 }
 
-/// The keys in `primary` of the rows that the scans find.
-async fn union(ctx: &Context, primary: &IndexFormat, scans: &[Scan]) -> SqlResult<Targets> {
+/// The primary keys of the rows that the scans find.
+async fn union(ctx: &Context, table: &TableFormat, scans: &[Scan]) -> SqlResult<Targets> {
+    let whole_table = Targets::of_index(table.primary());
     for scan in scans {
         if reads_whole_index(ctx, &scan.ranges).await? {
-            return Ok(Targets::of_index(primary));
+            return Ok(whole_table);
         }
     }
-    let mut keys = Vec::new();
-    let mut held = ctx.reservation();
+    let (mut keys, mut held) = (Vec::new(), ctx.reservation());
     for scan in scans {
-        let mut entries = super::scan::Scan::new(PlanRef::new(scan.clone()));
-        while let Some(rows) = entries.next(ctx).await?.map(Batch::into_rows) {
-            // The table is larger than the keys of these rows, but reading it needs no memory.
-            if held.grow(rows.iter().map(super::row_bytes).sum()).is_err() {
-                return Ok(Targets::of_index(primary));
+        let index = table.index(scan.index).ok_or_else(missing_index)?;
+        let locator = table.locator(index)?;
+        let mut entries = Entries::new(targets(ctx, index, &scan.ranges, &[]).await?, false);
+        while let Some(page) = entries.next(ctx).await? {
+            // Reading the whole table takes longer, but needs no memory.
+            if held.grow(page.iter().map(|(key, _)| size_of::<Key>() + key.len()).sum()).is_err() {
+                return Ok(whole_table);
             }
-            for row in rows {
-                keys.extend(primary.point(&row)?);
+            for (entry, value) in page {
+                keys.push(locator.row_key(&entry, &value)?);
             }
         }
     }
-    Ok(Targets::of(primary, keys, Vec::new()))
+    Ok(Targets::of(table.primary(), keys, Vec::new()))
+}
+
+pub fn missing_index() -> SqlError {
+    SqlError::new(sqlstate::INTERNAL_ERROR, "a scan reads an index that does not exist")
 }
 
 /// Whether a range is bounded only by a LIKE pattern that begins with a wildcard.
@@ -190,7 +197,7 @@ async fn reads_whole_index(ctx: &Context, ranges: &KeyRanges) -> SqlResult<bool>
 }
 
 /// Sorts the spans, and merges those that overlap or touch.
-fn disjoint(mut spans: Vec<Span>) -> Vec<Span> {
+pub fn disjoint(mut spans: Vec<Span>) -> Vec<Span> {
     spans.sort_unstable();
     let mut out: Vec<Span> = Vec::with_capacity(spans.len());
     for span in spans {

@@ -1,13 +1,15 @@
 //! Concatenates the rows of several inputs. An input is opened only when its turn comes.
 
+mod pruning;
+
 use std::collections::VecDeque;
 
 use catalog::SqlResult;
 use planner::plan::{Node, Partitioning};
 
+use self::pruning::pruned_partitions;
 use super::open_for;
 use crate::plan_ref::node_part;
-use crate::spans::pruned_partitions;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct Append {

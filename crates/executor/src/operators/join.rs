@@ -7,12 +7,14 @@ use catalog::SqlResult;
 use expr::{Datum, Expr, Row};
 use planner::plan::{self, JoinKind, Node};
 
+use super::key_hint::{HINTED_KEYS_MAX, KeyHint};
+use super::{open_for, virtual_scan};
 use crate::deferred_error::DeferredError;
 use crate::expressions::{Evaluator, Predicate};
 use crate::hash_key::{KeyMap, has_null};
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
-use crate::{Batch, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator, PlanRef};
+use crate::{Batch, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator, PlanRef, Scope};
 
 pub struct Join {
     node: PlanRef<plan::Join>,
@@ -21,6 +23,8 @@ pub struct Join {
     left_keys: Vec<PlanRef<Expr>>,
     right_keys: Vec<PlanRef<Expr>>,
     key_evaluator: Evaluator,
+    left_hint: Option<KeyHint>,
+    right_hint: Option<KeyHint>,
     condition: JoinCondition,
     demand: Demand,
     build: Option<BuildSide>,
@@ -54,12 +58,24 @@ struct Probe {
 }
 
 impl Join {
-    pub fn new(left: BoxOperator, right: BoxOperator, plan: &PlanRef, demand: &Demand) -> Join {
+    pub fn open(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<Join> {
         let node = node_part!(plan, Node::Join(join) => join);
         let keys = node.map(|join| join.equal.as_slice());
-        Join {
-            left: BufferedInput::new(left),
-            right,
+        // An outer join needs all rows of the side that it preserves. A hint for the right side reads ahead on the left.
+        let left_hint = KeyHint::new(&node.left, keys.iter().map(|key| &key.left))
+            .filter(|_| matches!(node.kind, JoinKind::Inner | JoinKind::Right | JoinKind::Semi));
+        let right_hint = KeyHint::new(&node.right, keys.iter().map(|key| &key.right)).filter(|_| {
+            left_hint.is_none() && !matches!(node.kind, JoinKind::Right | JoinKind::Full) && node.left.is_repeatable()
+        });
+        let open_input = |input: PlanRef, hint: &Option<KeyHint>, demand: &Demand| match hint {
+            Some(_) => Ok(scope.measured(&input, virtual_scan::open(&input, hint.clone(), demand))),
+            None => open_for(&input, scope, demand),
+        };
+        Ok(Join {
+            left: BufferedInput::new(open_input(plan.input(0), &left_hint, demand)?),
+            right: open_input(plan.input(1), &right_hint, &Demand::default())?,
+            left_hint,
+            right_hint,
             left_keys: keys.each().map(|key| key.map(|key| &key.left)).collect(),
             right_keys: keys.each().map(|key| key.map(|key| &key.right)).collect(),
             key_evaluator: Evaluator::for_exprs(keys.iter().flat_map(|key| [&key.left, &key.right])),
@@ -69,7 +85,22 @@ impl Join {
             probe: None,
             error: DeferredError::default(),
             node,
+        })
+    }
+
+    /// Reads the right input. If either input is small, the other one gets its keys as a hint.
+    async fn start(&mut self, ctx: &Context) -> SqlResult<BuildSide> {
+        if let Some(hint) = &self.right_hint
+            && let Some(left) = self.left.peek_all(ctx, HINTED_KEYS_MAX).await?
+        {
+            hint.set(self.key_evaluator.batch(ctx, &self.left_keys, &left).await?.iter());
         }
+        let build = self.build(ctx).await?;
+        if let Some(hint) = self.left_hint.as_ref().filter(|_| build.rows.len() <= HINTED_KEYS_MAX) {
+            let right = Batch::from(build.rows.rows().to_vec());
+            hint.set(self.key_evaluator.batch(ctx, &self.right_keys, &right).await?.iter());
+        }
+        Ok(build)
     }
 
     async fn build(&mut self, ctx: &Context) -> SqlResult<BuildSide> {
@@ -175,7 +206,7 @@ impl Operator for Join {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             if self.build.is_none() {
-                self.build = Some(self.build(ctx).await?);
+                self.build = Some(self.start(ctx).await?);
             }
             self.error.raise()?;
             let mut output = Batch::default();

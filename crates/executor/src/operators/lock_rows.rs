@@ -173,7 +173,7 @@ async fn lock_target(
 
 /// The primary key of the target's row in each of `rows`; `None` on the nullable side of an outer join.
 fn row_keys(ctx: &Context, target: &LockTarget, rows: &Batch) -> SqlResult<Vec<Option<Key>>> {
-    let format = ctx.shared.formats.of(&target.table)?;
+    let format = ctx.shared.formats.get(&target.table, &ctx.shared.catalog)?;
     let primary = format.primary();
     let mut sparse = vec![Datum::Null; format.columns.len()];
     let key = |row: &[Datum]| {

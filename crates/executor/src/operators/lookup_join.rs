@@ -5,9 +5,8 @@
 
 use catalog::SqlResult;
 use expr::Row;
-use keyspace::{Key, Span};
+use keyspace::Key;
 use planner::plan::{JoinKind, Node, Scan};
-use txn::ScanSpec;
 
 use super::join::{JoinCondition, left_only};
 use crate::deferred_error::DeferredError;
@@ -15,7 +14,7 @@ use crate::expressions::Predicate;
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
 use crate::scan::{KeyedRow, Reader, lock};
-use crate::spans::{Targets, scan_targets};
+use crate::spans::{Entries, Targets, scan_targets};
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
 /// The most input rows that are looked up together. Each may match many rows.
@@ -83,11 +82,12 @@ impl Lookup {
             found.push(Vec::new());
             match wanted {
                 Targets::Points(keys) => points.extend(keys.into_iter().map(|key| (at, key))),
-                Targets::Spans(spans) => {
-                    for span in spans {
-                        ctx.step().await?;
-                        let entries = read_span(ctx, span, self.scan.reverse).await?;
-                        found[at].extend(reader.rows(ctx, entries, is_locking).await?);
+                spans => {
+                    let mut entries = Entries::new(spans, self.scan.reverse);
+                    while let Some(page) = entries.next(ctx).await? {
+                        if !page.is_empty() {
+                            found[at].extend(reader.rows(ctx, page, is_locking).await?);
+                        }
                     }
                 }
             }
@@ -144,19 +144,6 @@ impl Lookup {
             lock(ctx, &mut kept, mode, wait).await?;
         }
         Ok(kept)
-    }
-}
-
-async fn read_span(ctx: &Context, span: Span, reverse: bool) -> SqlResult<Vec<(Key, bytes::Bytes)>> {
-    let mut scan = ctx.txn().scan(ScanSpec { reverse, ..ScanSpec::new(ctx.snapshot(), span) });
-    let mut entries = Vec::new();
-    loop {
-        let page = scan.next_page().await?;
-        if page.is_empty() {
-            return Ok(entries);
-        }
-        ctx.yield_if_due().await?;
-        entries.extend(page.into_iter().map(|entry| (entry.key, entry.value)));
     }
 }
 

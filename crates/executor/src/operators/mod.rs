@@ -9,6 +9,7 @@ mod filter;
 mod function_scan;
 mod init_plan;
 mod join;
+mod key_hint;
 mod limit;
 mod lock_rows;
 mod lookup_join;
@@ -48,13 +49,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
     Ok(match &plan.node {
         Node::Values { .. } => Box::new(values::Values::new(plan)),
         Node::Scan(_) => open_scan(node_part!(plan, Node::Scan(scan) => scan), demand),
-        Node::VirtualScan { .. } => {
-            let scan = Box::new(virtual_scan::VirtualScan::new(plan));
-            match node_part!(plan, Node::VirtualScan { filter, .. } => filter).transpose() {
-                Some(filter) => Box::new(filter::Filter::new(scan, filter, demand)),
-                None => scan,
-            }
-        }
+        Node::VirtualScan { .. } => virtual_scan::open(plan, None, demand),
         Node::FunctionScan { ordinality, .. } => Box::new(function_scan::FunctionScan::new(plan, *ordinality)),
         Node::Filter { .. } => {
             let condition = node_part!(plan, Node::Filter { condition, .. } => condition);
@@ -62,7 +57,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
         }
         Node::Project { .. } => Box::new(project::Project::new(streamed()?, plan, demand)),
         Node::ProjectSet { .. } => Box::new(project_set::ProjectSet::new(streamed()?, plan, demand)),
-        Node::Join(_) => Box::new(join::Join::new(streamed()?, open(&plan.input(1), scope)?, plan, demand)),
+        Node::Join(_) => Box::new(join::Join::open(plan, scope, demand)?),
         Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(streamed()?, *kind, plan, demand)),
         Node::Apply(_) => apply::open(streamed()?, plan, scope, demand),
         Node::Aggregate { .. } => Box::new(aggregate::HashAggregate::new(whole()?, plan)),

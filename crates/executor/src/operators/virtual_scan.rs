@@ -6,11 +6,23 @@ use catalog::{ColumnId, SqlError, SqlResult, SystemColumn, Table};
 use expr::{Datum, Row};
 use planner::plan::Node;
 
+use super::filter::Filter;
+use super::key_hint::KeyHint;
 use crate::batch::Rows;
-use crate::{BATCH_ROWS, Batch, Context, NextBatch, Operator, PlanRef};
+use crate::plan_ref::node_part;
+use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
-pub struct VirtualScan {
+pub fn open(plan: &PlanRef, hint: Option<KeyHint>, demand: &Demand) -> BoxOperator {
+    let scan = Box::new(VirtualScan { plan: plan.clone(), hint, rows: None });
+    match node_part!(plan, Node::VirtualScan { filter, .. } => filter).transpose() {
+        Some(filter) => Box::new(Filter::new(scan, filter, demand)),
+        None => scan,
+    }
+}
+
+struct VirtualScan {
     plan: PlanRef,
+    hint: Option<KeyHint>,
     rows: Option<Rows>,
 }
 
@@ -21,10 +33,6 @@ enum Source {
 }
 
 impl VirtualScan {
-    pub fn new(plan: &PlanRef) -> VirtualScan {
-        VirtualScan { plan: plan.clone(), rows: None }
-    }
-
     async fn generate(&self, ctx: &Context) -> SqlResult<Batch> {
         let Node::VirtualScan { table, columns, equal, .. } = &self.plan.node else {
             unreachable!("the plan node is a virtual scan")
@@ -33,14 +41,45 @@ impl VirtualScan {
         for (column, value) in equal {
             values.push((*column, ctx.value(value, &[]).await?));
         }
-        let rows = ctx.shared.host.virtual_rows(table.oid, &values).await?;
         let sources = columns.iter().map(|column| source(ctx, table, *column)).collect::<SqlResult<Vec<_>>>()?;
+        let hinted = self.hint.as_ref().and_then(|hint| match sources[hint.column] {
+            Source::Position(position) if values.iter().all(|(column, _)| *column != columns[hint.column]) => {
+                Some((position, hint.oids()?))
+            }
+            _ => None,
+        });
+        let rows = match hinted {
+            Some((position, oids)) => rows_with_oids(ctx, table, values, position, oids).await?,
+            None => ctx.shared.host.virtual_rows(table.oid, &values).await?,
+        };
         let value = |row: &Row, source: &Source| match source {
             Source::Position(position) => row[*position].clone(),
             Source::Constant(value) => value.clone(),
         };
         Ok(rows.into_iter().map(|row| sources.iter().map(|source| value(&row, source)).collect()).collect())
     }
+}
+
+/// At least the rows that have one of `oids` in the column at `position`.
+async fn rows_with_oids(
+    ctx: &Context,
+    table: &Table,
+    mut equal: Vec<(ColumnId, Datum)>,
+    position: usize,
+    oids: &[u32],
+) -> SqlResult<Vec<Row>> {
+    let mut rows = Vec::new();
+    for oid in oids {
+        equal.push((table.columns[position].id, Datum::Oid(*oid)));
+        let generated = ctx.shared.host.virtual_rows(table.oid, &equal).await?;
+        equal.pop();
+        if generated.iter().any(|row| !matches!(row[position], Datum::Oid(own) if own == *oid)) {
+            // The view cannot look rows up by this column.
+            return ctx.shared.host.virtual_rows(table.oid, &equal).await;
+        }
+        rows.extend(generated);
+    }
+    Ok(rows)
 }
 
 fn source(ctx: &Context, table: &Table, id: ColumnId) -> SqlResult<Source> {

@@ -41,7 +41,7 @@ impl Reader {
     pub fn new(ctx: &Context, scan: &Scan) -> SqlResult<Reader> {
         let missing =
             |what| SqlError::new(sqlstate::INTERNAL_ERROR, format!("a scan reads {what} that does not exist"));
-        let format = ctx.shared.formats.of(&scan.table)?;
+        let format = ctx.shared.formats.get(&scan.table, &ctx.shared.catalog)?;
         let index =
             format.indexes.iter().position(|index| index.id == scan.index).ok_or_else(|| missing("an index"))?;
         let system_columns: Vec<_> = scan.columns.iter().filter_map(|id| SystemColumn::of(*id)).collect();

@@ -15,7 +15,7 @@ const OFFSET_MAX: i64 = 26 * 3_600_000_000;
 const BEYOND: i128 = i64::MAX as i128 + 1;
 
 /// A value in the terms of an index column.
-pub(super) enum Position {
+pub enum Position {
     /// It has the column's key encoding.
     At(Datum),
     /// No key below `low` is greater than the value or equal to it, and no key above `high` is less or equal.

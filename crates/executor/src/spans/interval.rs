@@ -10,7 +10,7 @@ use planner::plan::like_prefix;
 
 /// It never contains NULL.
 #[derive(Default)]
-pub(super) struct Interval {
+pub struct Interval {
     /// Each with whether it is inclusive. All of them hold.
     lower: Vec<(Datum, bool)>,
     upper: Vec<(Datum, bool)>,

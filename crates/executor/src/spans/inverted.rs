@@ -4,7 +4,7 @@
 //! which grows until one of them is complete. The complete lists are intersected, and the scan's filter does the rest.
 //! The work is therefore proportional to the shortest list.
 
-use catalog::{SqlError, SqlResult};
+use catalog::SqlResult;
 use env::BoxFuture;
 use expr::Datum;
 use expr::inverted::Query;
@@ -15,6 +15,7 @@ use txn::ScanSpec;
 
 use super::convert::Position;
 use super::interval::Interval;
+use super::missing_index;
 use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat};
 
@@ -72,14 +73,11 @@ impl<'f> Postings<'f> {
         match search {
             InvertedSearch::Intersection(searches) => each(searches).map(Postings::intersection),
             InvertedSearch::Union(searches) => each(searches).map(Postings::union),
-            InvertedSearch::Term(term) => {
-                let missing = || SqlError::new(sqlstate::INTERNAL_ERROR, "a scan reads an index that does not exist");
-                Postings::of_query(
-                    table.index(term.index).ok_or_else(missing)?,
-                    term,
-                    queries.next().unwrap_or(Query::All),
-                )
-            }
+            InvertedSearch::Term(term) => Postings::of_query(
+                table.index(term.index).ok_or_else(missing_index)?,
+                term,
+                queries.next().unwrap_or(Query::All),
+            ),
         }
     }
 

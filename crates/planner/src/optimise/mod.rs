@@ -41,7 +41,7 @@ fn optimise_traced(
     mut trace: impl FnMut(&'static str, &Plan, &mut PassContext<'_>) -> SqlResult<()>,
 ) -> SqlResult<Plan> {
     let fields = plan.fields.clone();
-    let cx = &mut PassContext::new(&plan, planning.slots, planning.cancellation);
+    let cx = &mut PassContext::new(planning.slots, planning.cancellation);
     logical::assign_ids(&mut plan, cx)?;
     for (name, pass) in PASSES {
         pass(&mut plan, cx)?;

@@ -3,10 +3,6 @@
 use expr::Volatility;
 use expr::{Datum, Expr, SortKey, SqlType};
 
-pub fn type_of(expr: &Expr) -> SqlType {
-    expr.ty()
-}
-
 /// The body of a [`Expr::Let`] with `value` substituted for its slot.
 pub fn with_slot_filled(body: &Expr, slot: usize, value: &Expr) -> Expr {
     fn fill(expr: &mut Expr, slot: usize, value: &Expr) {

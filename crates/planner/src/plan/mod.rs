@@ -23,7 +23,7 @@ use std::sync::Arc;
 pub use depth::deeper;
 pub use explain::{ExplainStyle, explain};
 pub use key_range::{Conversion, InvertedSearch, InvertedTerm, KeyBound, KeyMatch, KeyRange, KeyRanges, like_prefix};
-pub use write::{Modify, Modify as Insert};
+pub use write::Modify;
 
 use expr::{Aggregate, Expr, FunctionId, Oid, Routine, SortKey, SqlType};
 use keyspace::IndexId;

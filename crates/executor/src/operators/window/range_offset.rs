@@ -21,7 +21,7 @@ enum Shifted {
     Value(Datum),
     /// Beyond every key, in the direction of the shift.
     Overflow,
-    /// Infinity minus infinity: every key is in range.
+    /// Infinity minus infinity: every key but NaN is in range.
     Indeterminate,
 }
 
@@ -49,13 +49,20 @@ impl RangeKeys {
         let bound = match shift(ctx, &self.values[row], &widened(ctx, offset)?, is_preceding != self.descending)? {
             Shifted::Value(bound) => bound,
             Shifted::Overflow => return Ok(Some(if is_preceding { self.not_null.start } else { self.not_null.end })),
-            Shifted::Indeterminate => return Ok(Some(edge.of(&self.not_null))),
+            Shifted::Indeterminate => return Ok(Some(edge.of(&self.numbers()))),
         };
         let before_edge = self.values[self.not_null.clone()].partition_point(|value| {
             let order = if self.descending { compare(&bound, value, self.ty) } else { compare(value, &bound, self.ty) };
             order.is_lt() || order.is_eq() && edge == Edge::End
         });
         Ok(Some(self.not_null.start + before_edge))
+    }
+
+    /// The rows whose key is neither NULL nor NaN, which sorts above all numbers.
+    fn numbers(&self) -> Range<usize> {
+        let Range { start, end } = self.not_null;
+        let boundary = start + self.values[start..end].partition_point(|value| is_nan(value) == self.descending);
+        if self.descending { boundary..end } else { start..boundary }
     }
 }
 

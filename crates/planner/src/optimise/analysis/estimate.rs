@@ -53,10 +53,7 @@ fn node_rows(plan: &Plan, rows: fn(&Plan) -> f64) -> f64 {
     match &plan.node {
         Node::Values { rows } => rows.len() as f64,
         Node::Scan(scan) => scan_rows(TableScan { scan, ids: &plan.ids }),
-        Node::VirtualScan { equal, filter, .. } => {
-            let filtered = filter.as_ref().map_or(1.0, selectivity);
-            (VIRTUAL_ROWS * EQUALITY.powi(equal.len().min(2) as i32) * filtered).max(1.0)
-        }
+        Node::VirtualScan { filter, .. } => (VIRTUAL_ROWS * filter.as_ref().map_or(1.0, selectivity)).max(1.0),
         Node::FunctionScan { .. } => 1000.0,
         Node::Filter { input, condition } => (rows(input) * selectivity(condition)).max(1.0),
         Node::Project { input, .. } | Node::Window { input, .. } | Node::LockRows { input, .. } => rows(input),

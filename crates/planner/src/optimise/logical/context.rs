@@ -15,16 +15,13 @@ pub struct PassContext<'a> {
     pub columns: usize,
     /// After pruning: the columns that are read outside the scan that defines them.
     pub needed: ColumnSet,
-    /// The statement neither writes nor locks rows.
-    pub is_read_only: bool,
     cancellation: &'a dyn Fn() -> SqlResult<()>,
     steps: u32,
 }
 
 impl<'a> PassContext<'a> {
-    pub fn new(plan: &Plan, slots: usize, cancellation: &'a dyn Fn() -> SqlResult<()>) -> PassContext<'a> {
-        let is_read_only = !plan.has_effects();
-        PassContext { slots, columns: 0, needed: ColumnSet::default(), is_read_only, cancellation, steps: 0 }
+    pub fn new(slots: usize, cancellation: &'a dyn Fn() -> SqlResult<()>) -> PassContext<'a> {
+        PassContext { slots, columns: 0, needed: ColumnSet::default(), cancellation, steps: 0 }
     }
 
     pub fn new_slot(&mut self) -> usize {

@@ -58,7 +58,13 @@ pub fn decorrelate(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
 
 /// Whether running the subquery once is equivalent to running it for each outer row.
 fn may_run_once(apply: &Apply) -> bool {
-    let is_repeatable = || !apply.bindings.iter().any(|(_, expr)| is_volatile(expr)) && apply.inner.is_repeatable();
+    // PostgreSQL, too, calls a function in FROM only once if its arguments do not refer to the outer row.
+    let is_stable = |node: &Node| matches!(node, Node::FunctionScan { .. }) || !node.is_volatile();
+    let is_repeatable = || {
+        !apply.bindings.iter().any(|(_, expr)| is_volatile(expr))
+            && !apply.inner.has_effects()
+            && apply.inner.nodes().all(is_stable)
+    };
     apply.guard.is_none() && (apply.bindings.is_empty() || is_repeatable())
 }
 

@@ -7,6 +7,7 @@ mod inline_ctes;
 mod invariant_subqueries;
 mod join_keys;
 mod join_order;
+mod late_subqueries;
 mod limits;
 mod lookup_join;
 mod min_max;
@@ -30,6 +31,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("init plans", init_plans::hoist_key_subqueries),
     ("decorrelate", decorrelate::decorrelate),
     ("push filters", push_filters::push_filters),
+    ("late subqueries", late_subqueries::postpone_subqueries),
     ("semi joins", semi_joins::invert_semi_joins),
     ("order joins", join_order::order_joins),
     ("join keys", join_keys::find_join_keys),

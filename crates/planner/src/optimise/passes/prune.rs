@@ -111,7 +111,8 @@ pub fn drop_scan_columns(plan: &mut Plan, needed: &ColumnSet) {
 fn remove_forwarding_projection(plan: &mut Plan, consumer: Consumer) {
     if let Node::Project { input, exprs } = &mut plan.node
         && exprs.iter().zip(&plan.ids).all(|(expr, id)| forwards(expr, *id))
-        && (consumer == Consumer::Join && matches!(input.node, Node::Scan(_)) || input.outputs().len() == exprs.len())
+        && (consumer == Consumer::Join && matches!(input.node, Node::Scan(_) | Node::VirtualScan { .. })
+            || input.outputs().len() == exprs.len())
     {
         *plan = input.take();
     }

@@ -87,14 +87,11 @@ impl Search<'_> {
     fn path(&self, ordered: &OrderedIndex<'_>, mut fit: Fit) -> Option<Path> {
         let (scan, index) = (self.table.scan, ordered.candidate.index);
         let mut size = RangeSize::for_costing(scan, index, &fit.ranges);
-        let mut passing = self.selectivity_without(&fit.consumed);
         if let Some(predicate) = &ordered.candidate.predicate {
-            let guaranteed = self.guaranteed_by(predicate, &fit.consumed);
             size.rows = (size.rows * selectivity(predicate).min(PARTIAL_FRACTION_MAX)).max(1.0);
-            passing = self.selectivity_without(&[&fit.consumed[..], &guaranteed].concat());
-            // A row that changes while it is being locked is checked again, by the key ranges and the filter alone.
-            fit.consumed.extend(guaranteed.into_iter().filter(|_| self.cx.is_read_only));
+            fit.consumed.extend(self.guaranteed_by(predicate));
         }
+        let passing = self.remaining(&fit.consumed).map(selectivity).product::<f64>();
         let covering = covers(&scan.table, index, &self.columns_read(&fit.consumed));
         if !covering && matches!(&fit.ranges[..], [range] if may_be_whole(range)) {
             // A union falls back to reading the table when the pattern turns out to have no prefix.
@@ -124,10 +121,9 @@ impl Search<'_> {
         Some(Path { index: index.id, ranges, consumed: fit.consumed, reverse, cost })
     }
 
-    /// The conditions, other than `consumed` ones, that hold for every entry of a partial index.
-    fn guaranteed_by(&self, predicate: &Expr, consumed: &[usize]) -> Vec<usize> {
-        let holds = |number: &usize| implies(std::slice::from_ref(predicate), &self.conditions[*number]);
-        (0..self.conditions.len()).filter(|number| !consumed.contains(number)).filter(holds).collect()
+    /// The conditions that hold for every entry of a partial index.
+    fn guaranteed_by(&self, predicate: &Expr) -> impl Iterator<Item = usize> {
+        (0..self.conditions.len()).filter(|number| implies(std::slice::from_ref(predicate), &self.conditions[*number]))
     }
 
     /// The table columns that the consumer or the remaining filter reads.
@@ -194,10 +190,6 @@ impl Search<'_> {
             .enumerate()
             .filter(|(number, _)| !consumed.contains(number))
             .map(|(_, condition)| condition)
-    }
-
-    fn selectivity_without(&self, consumed: &[usize]) -> f64 {
-        self.remaining(consumed).map(selectivity).product()
     }
 
     /// Whether the index is read backwards to provide the required order; `None` if it cannot provide it.

@@ -8,8 +8,8 @@ use expr::{Collation, Datum, Oid};
 use keyspace::{Key, Span};
 use planner::plan::{KeyMatch, KeyRange, KeyRanges, Partitioning};
 
-use super::{bounds_of, combinations, disjoint};
 use crate::Context;
+use crate::spans::{bounds_of, combinations, disjoint};
 
 /// Every encoded key begins with this, so that the end of the key space can be expressed.
 const PREFIX: u8 = 0;
