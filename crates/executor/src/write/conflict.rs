@@ -11,10 +11,10 @@ use expr::{Datum, Row};
 use keyspace::Key;
 use planner::plan::write::{ConflictAction, OnConflict};
 use smallvec::SmallVec;
-use txn::LockMode;
+use txn::{LockMode, WrittenBy};
 
-use super::after::AfterQueue;
-use super::change::{Change, assign};
+use super::after::SharedQueue;
+use super::change::{Change, assign, differ};
 use super::exclusion::{ExclusionRead, find_conflict};
 use super::index::IndexPlan;
 use super::latest::{CLAIM, row_lock};
@@ -28,6 +28,8 @@ pub(super) struct Upsert<'a> {
     pub clause: PlanRef<OnConflict>,
     pub scope: &'a Scope,
     pub writer: &'a Writer,
+    /// Not locked while a subquery of DO UPDATE runs, because that may read a data-modifying CTE.
+    pub queue: &'a SharedQueue,
     pub is_row_at_a_time: bool,
 }
 
@@ -53,7 +55,7 @@ struct Keys {
     holders: BTreeMap<Key, Key>,
     /// The keys that were free before the batch, sorted.
     absent: Vec<Key>,
-    /// The primary keys of the rows that the batch has inserted or updated.
+    /// The primary keys of rows that the statement has inserted or updated.
     written: BTreeSet<Key>,
 }
 
@@ -70,16 +72,16 @@ impl Keys {
 
 impl Upsert<'_> {
     /// Stores and returns the resulting changes. The `rest` of each is a flag that is true for an update.
-    pub async fn run(&self, ctx: &Context, insertions: Vec<Change>, queue: &mut AfterQueue) -> SqlResult<Vec<Change>> {
+    pub async fn run(&self, ctx: &Context, insertions: Vec<Change>) -> SqlResult<Vec<Change>> {
         // An exclusion constraint is checked against stored rows, so each row must be stored before the next is decided.
         let has_exclusion = |change: &Change| self.arbiters(&change.plan).any(|(_, index)| index.exclusion.is_some());
         if !insertions.iter().any(has_exclusion) {
-            return self.run_together(ctx, insertions, queue).await;
+            return self.run_together(ctx, insertions).await;
         }
         let mut changes = Vec::new();
         for insertion in insertions {
             if !self.is_excluded(ctx, &insertion).await? {
-                changes.extend(self.run_together(ctx, vec![insertion], queue).await?);
+                changes.extend(self.run_together(ctx, vec![insertion]).await?);
             }
         }
         Ok(changes)
@@ -112,8 +114,11 @@ impl Upsert<'_> {
         let decided = self.decide(ctx, proposed, &mut keys, &mut changes).await;
         // A unique violation in an earlier row takes precedence over a row that is affected twice.
         if decided.as_ref().err().is_none_or(|error| error.state() == sqlstate::CARDINALITY_VIOLATION) {
-            // A nested statement may have inserted a key that was absent.
-            let known_absent = if self.is_row_at_a_time { &[][..] } else { &keys.absent };
+            // A nested statement, or a CTE that a subquery reads, may have inserted a key that was absent.
+            let may_be_outdated =
+                self.is_row_at_a_time || matches!(self.clause.action, ConflictAction::UpdateByQuery { .. });
+            let known_absent = if may_be_outdated { &[][..] } else { &keys.absent };
+            let queue = &mut *self.queue.lock().await;
             self.writer.apply(ctx, &changes, StoreOptions { known_absent, ..StoreOptions::default() }, queue).await?;
         }
         decided.map(|()| changes)
@@ -128,6 +133,11 @@ impl Upsert<'_> {
     ) -> SqlResult<()> {
         let updates = !matches!(self.clause.action, ConflictAction::DoNothing);
         let existing = if updates { lock_holders(ctx, &proposed, keys).await? } else { BTreeMap::new() };
+        for row_key in existing.keys() {
+            if ctx.txn().written_since(self.writer.snapshot, row_key)?.is_some() {
+                keys.written.insert(row_key.clone());
+            }
+        }
         let mut queried = self.run_update_query(ctx, &proposed, keys, &existing).await?;
         for (ordinal, proposed) in proposed.into_iter().enumerate() {
             ctx.step().await?;
@@ -143,8 +153,14 @@ impl Upsert<'_> {
             if !updates {
                 continue;
             }
-            if keys.written.contains(&holder) || ctx.txn().written_since(self.writer.snapshot, &holder)?.is_some() {
+            if keys.written.contains(&holder) {
                 return Err(affected_twice());
+            }
+            // A CTE that the subquery has just read may have changed the row. Only that first change counts.
+            if queried.contains_key(&ordinal)
+                && ctx.txn().written_since(self.writer.snapshot, &holder)? == Some(WrittenBy::ThisCommand)
+            {
+                continue;
             }
             let old = existing.get(&holder).ok_or_else(|| malformed(&holder))?;
             let new = match queried.remove(&ordinal) {
@@ -170,7 +186,7 @@ impl Upsert<'_> {
                 .with_detail("The result tuple would appear in a different partition than the original tuple."));
         };
         keys.written.extend(change.old_key.clone());
-        let may_move_key = |index: &IndexPlan| super::change::differ(old, new, &index.columns);
+        let may_move_key = |index: &IndexPlan| differ(old, new, &index.columns);
         if self.arbiters(&change.plan).any(|(_, index)| may_move_key(index)) {
             for (freed, _) in self.arbiter_keys(ctx, &change.plan, Some(old)).await? {
                 keys.holders.remove(&freed);

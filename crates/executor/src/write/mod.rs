@@ -33,6 +33,7 @@ pub(crate) use foreign_key::{ForeignKey, cast};
 pub(crate) use index::IndexPlan;
 pub use modify::{Modification, open};
 pub use named_key::NamedKey;
+pub(crate) use partition::partition_hash;
 pub use partition::supports_hash_partitioning;
 pub(crate) use plan::WritePlan;
 pub use plan::WritePlans;

@@ -8,7 +8,7 @@ use planner::plan::write::{Assignment, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
 use txn::WrittenBy;
 
-use super::after::{AfterQueue, SharedQueue};
+use super::after::SharedQueue;
 use super::backfill::add_to_index;
 use super::change::Change;
 use super::conflict::Upsert;
@@ -146,17 +146,15 @@ impl Modification {
     }
 
     async fn process_together(&mut self, ctx: &Context, rows: Vec<InputRow>, returned: &mut Batch) -> SqlResult<()> {
-        let mut queue = self.queue.lock().await;
         let changes = match &self.node.operation {
             Operation::BuildIndex(index) => {
                 let rows: Vec<Row> = rows.into_iter().map(|row| row.values).collect();
                 self.count += rows.len() as u64;
                 return Box::pin(add_to_index(ctx, &self.writer.root, *index, &rows)).await;
             }
-            Operation::Insert(Some(_)) => Box::pin(self.upsert(ctx, rows, &mut queue)).await?,
-            _ => self.change(ctx, rows, &mut queue).await?,
+            Operation::Insert(Some(_)) => Box::pin(self.upsert(ctx, rows)).await?,
+            _ => self.change(ctx, rows).await?,
         };
-        drop(queue);
         self.count += changes.iter().filter(|change| change.is_reported()).count() as u64;
         if !self.node.view_checks.is_empty() {
             Box::pin(self.check_views(ctx, &changes)).await?;
@@ -165,34 +163,44 @@ impl Modification {
             for Change { plan, old, new, rest, .. } in changes.into_iter().filter(Change::is_reported) {
                 let mut row = plan.to_ancestor(&self.writer.root, new.or(old).unwrap_or_default());
                 row.extend(rest);
+                if let Some(position) = self.node.table_oid_column {
+                    row.resize(row.len().max(position + 1), Datum::Null);
+                    row[position] = Datum::Oid(plan.table.oid.0);
+                }
                 returned.push(ctx.compute(&self.node.returning, &row).await?);
             }
         }
         Ok(())
     }
 
-    async fn change(&self, ctx: &Context, rows: Vec<InputRow>, queue: &mut AfterQueue) -> SqlResult<Vec<Change>> {
+    async fn change(&self, ctx: &Context, rows: Vec<InputRow>) -> SqlResult<Vec<Change>> {
         let mut changes = Vec::with_capacity(rows.len());
         let prepared = self.prepare(ctx, rows, &mut changes).await;
         let allows_swaps = matches!(self.node.operation, Operation::Update(_));
         let options = StoreOptions { allows_swaps, is_last_write: self.is_last_write, ..StoreOptions::default() };
         // A unique violation in an earlier row takes precedence over a constraint violation in a later one.
         if prepared.as_ref().err().is_none_or(|error| is_constraint_violation(error) && !allows_swaps) {
-            self.writer.apply(ctx, &changes, options, queue).await?;
+            self.writer.apply(ctx, &changes, options, &mut *self.queue.lock().await).await?;
         }
         prepared.map(|()| changes)
     }
 
-    async fn upsert(&self, ctx: &Context, rows: Vec<InputRow>, queue: &mut AfterQueue) -> SqlResult<Vec<Change>> {
+    async fn upsert(&self, ctx: &Context, rows: Vec<InputRow>) -> SqlResult<Vec<Change>> {
         let mut proposed = Vec::with_capacity(rows.len());
         self.prepare(ctx, rows, &mut proposed).await?;
         let clause = self.node.map(|node| match &node.operation {
             Operation::Insert(Some(clause)) => clause,
             _ => unreachable!("the statement has ON CONFLICT"),
         });
-        Upsert { clause, scope: &self.scope, writer: &self.writer, is_row_at_a_time: self.is_row_at_a_time }
-            .run(ctx, proposed, queue)
-            .await
+        Upsert {
+            clause,
+            scope: &self.scope,
+            writer: &self.writer,
+            queue: &self.queue,
+            is_row_at_a_time: self.is_row_at_a_time,
+        }
+        .run(ctx, proposed)
+        .await
     }
 
     async fn prepare(&self, ctx: &Context, rows: Vec<InputRow>, changes: &mut Vec<Change>) -> SqlResult<()> {

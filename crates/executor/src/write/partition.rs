@@ -13,6 +13,7 @@ use expr::keys::{self, KeyColumn};
 use expr::{Datum, Expr, Oid, Row};
 use keyspace::IndexId;
 
+pub(crate) use self::hash::partition_hash;
 pub use self::hash::supports_hash_partitioning;
 use super::constraints::shown;
 use super::named_key::part_name;
@@ -98,7 +99,7 @@ impl Partitioning {
                 below.filter(|(_, (upper, _))| key < *upper).map(|(_, (_, table))| *table)
             }
             PartitionStrategy::Hash => {
-                let hash = hash::hash_key(values.iter().zip(self.key.iter().map(Expr::ty)))?;
+                let hash = partition_hash(values.iter().zip(self.key.iter().map(Expr::ty)))?;
                 let mut partitions = self.hashes.iter();
                 let found =
                     partitions.find(|(modulus, remainder, _)| hash % u64::from(*modulus) == u64::from(*remainder));

@@ -25,6 +25,8 @@ pub struct Modify {
     /// Over the new table row (for DELETE, the old one) and the rest of the input row. With ON CONFLICT the rest is one
     /// boolean, true if the row was updated.
     pub returning: Vec<Expr>,
+    /// The position in that row of `tableoid`, which is known only once the row has been routed to its partition.
+    pub table_oid_column: Option<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -151,7 +153,7 @@ impl Operation {
 impl Modify {
     /// A node without RETURNING and view checks.
     pub fn new(table: Table, input: Plan, operation: Operation) -> Modify {
-        Modify { table, input, operation, view_checks: Vec::new(), returning: Vec::new() }
+        Modify { table, input, operation, view_checks: Vec::new(), returning: Vec::new(), table_oid_column: None }
     }
 
     /// The command's name in error messages.

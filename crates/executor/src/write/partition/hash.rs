@@ -17,7 +17,7 @@ pub fn supports_hash_partitioning(ty: SqlType) -> bool {
 }
 
 /// `compute_partition_hash_value`. NULLs do not contribute.
-pub(super) fn hash_key<'a>(parts: impl Iterator<Item = (&'a Datum, SqlType)>) -> SqlResult<u64> {
+pub(crate) fn partition_hash<'a>(parts: impl Iterator<Item = (&'a Datum, SqlType)>) -> SqlResult<u64> {
     parts.filter(|(value, _)| !value.is_null()).try_fold(0, |combined: u64, (value, ty)| {
         let hash = hash_value(value, ty)?.wrapping_add(0x49a0_f4dd_15e5_a8e3);
         Ok(combined ^ hash.wrapping_add(combined << 54).wrapping_add(combined >> 7))

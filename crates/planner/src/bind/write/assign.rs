@@ -145,7 +145,11 @@ impl Binder<'_> {
     ) -> SqlResult<()> {
         if let Some(first) = destination.indirection.first() {
             let part = if matches!(first, Indirection::Field(_)) { "a subfield" } else { "an array element" };
-            return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, format!("cannot set {part} to DEFAULT")));
+            return Err(self.error_at(
+                destination.at,
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                format!("cannot set {part} to DEFAULT"),
+            ));
         }
         self.take_earlier(destination, assignments)?;
         let value = self.default_value(source)?;

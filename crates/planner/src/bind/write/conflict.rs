@@ -10,6 +10,7 @@ use crate::bind::Binder;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, apply_subqueries};
 use crate::bind::subquery::PendingSubquery;
+use crate::optimise::implies;
 use crate::plan::expression::conjuncts;
 use crate::plan::write::{Assignment, ConflictAction, OnConflict, RowQuery};
 use crate::plan::{Field, Node, Plan};
@@ -154,7 +155,7 @@ fn without_collation(expr: &Expr) -> &Expr {
 
 fn has_implied_predicate(table: &Table, index: &IndexDescriptor, known: &[Expr]) -> SqlResult<bool> {
     let Some(predicate) = &index.predicate else { return Ok(true) };
-    Ok(conjuncts(predicate.over_row(table)?).iter().all(|term| known.iter().any(|fact| fact.same_as(term))))
+    Ok(implies(known, &predicate.over_row(table)?))
 }
 
 /// `arbiters` is empty for all indexes.

@@ -8,7 +8,7 @@
 //!   Project ─ Apply (SELECT …) ─ CTE Scan on changed
 //! ```
 
-use catalog::{SqlResult, SystemColumn, Table, TriggerEvent};
+use catalog::{SqlResult, SystemColumn, TriggerEvent};
 use expr::{CastMethod, Datum, Expr, FunctionId, SqlType};
 use syntax::ast;
 
@@ -25,6 +25,7 @@ pub(super) struct Returning {
     /// The output of the `Modify` node.
     exprs: Vec<Expr>,
     fields: Vec<Field>,
+    table_oid_column: Option<usize>,
     above: Option<QueryAbove>,
 }
 
@@ -43,16 +44,17 @@ fn own_xid() -> Expr {
     Expr::Cast { arg: Box::new(id), method: CastMethod::Function, ty: SqlType::XID, explicit: true }
 }
 
-/// A system column of a row that INSERT writes; `None` for `ctid`. `updated` is the position of ON CONFLICT's flag.
-fn inserted_value(table: &Table, column: SystemColumn, updated: Option<usize>) -> Option<Expr> {
+/// A system column of a row that INSERT writes; `None` for `ctid`. The table row has `width` columns. With `may_update`
+/// ON CONFLICT's flag follows it, and then `tableoid`.
+fn inserted_value(column: SystemColumn, width: usize, may_update: bool) -> Option<Expr> {
     let number = |value| Expr::Const { value: Datum::Oid(value), ty: column.ty() };
-    Some(match (column, updated) {
+    Some(match (column, may_update) {
         (SystemColumn::Ctid, _) => return None,
-        (SystemColumn::TableOid, _) => number(table.oid.0),
+        (SystemColumn::TableOid, _) => Expr::Column { index: width + 1, ty: column.ty() },
         (SystemColumn::Xmin, _) => own_xid(),
         // PostgreSQL locks a conflicting row before updating it. Applications test `xmax = 0` to recognise new rows.
-        (SystemColumn::Xmax, Some(index)) => Expr::Case {
-            whens: vec![(Expr::Column { index, ty: SqlType::BOOL }, own_xid())],
+        (SystemColumn::Xmax, true) => Expr::Case {
+            whens: vec![(Expr::Column { index: width, ty: SqlType::BOOL }, own_xid())],
             otherwise: Some(Box::new(number(0))),
             ty: SqlType::XID,
         },
@@ -79,10 +81,13 @@ impl Binder<'_> {
         let scope = self.level().scope.clone();
         let row = &input.fields[..scope.width];
         let mut returning = self.returning(targets, scope, row)?;
-        let xmin = self.system_columns.iter().position(|column| *column == SystemColumn::Xmin);
-        if let Some(at) = xmin.filter(|_| is_update && target.table.has_system_columns()) {
-            // The input has the `xmin` of the old row.
-            let xmin = target.row_fields().len() + at;
+        // The input has the system columns of the old row.
+        let outdated = |column| {
+            let at = self.system_columns.iter().position(|it| *it == column)?;
+            (is_update && target.table.has_system_columns()).then(|| target.table.row_columns().count() + at)
+        };
+        returning.table_oid_column = outdated(SystemColumn::TableOid);
+        if let Some(xmin) = outdated(SystemColumn::Xmin) {
             for expr in &mut returning.exprs {
                 substitute(expr, &mut |index| (index == xmin).then(own_xid));
             }
@@ -105,7 +110,7 @@ impl Binder<'_> {
         let width = row.len();
         let mut system_values = Vec::new();
         for column in &self.system_columns {
-            let Some(value) = inserted_value(&target.table, *column, may_update.then_some(width)) else { continue };
+            let Some(value) = inserted_value(*column, width, may_update) else { continue };
             let field = system_field(&target.table, *column);
             scope.relations[0].columns.push(Column { hidden: true, ..Column::of_field(scope.width, &field) });
             scope.width += 1;
@@ -116,6 +121,7 @@ impl Binder<'_> {
         for expr in &mut returning.exprs {
             substitute(expr, &mut |index: usize| system_values.get(index.checked_sub(width)?).cloned());
         }
+        returning.table_oid_column = self.system_columns.contains(&SystemColumn::TableOid).then_some(width + 1);
         Ok(returning)
     }
 
@@ -132,15 +138,16 @@ impl Binder<'_> {
         })?;
         let subqueries = level.pending.subqueries;
         if subqueries.is_empty() {
-            return Ok(Returning { exprs, fields, above: None });
+            return Ok(Returning { exprs, fields, ..Returning::default() });
         }
         let whole = row.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect();
-        Ok(Returning { exprs: whole, fields: row.to_vec(), above: Some(QueryAbove { exprs, fields, subqueries }) })
+        let above = Some(QueryAbove { exprs, fields, subqueries });
+        Ok(Returning { exprs: whole, fields: row.to_vec(), table_oid_column: None, above })
     }
 
     /// The plan of a whole statement.
     pub(super) fn with_returning(&mut self, node: Modify, returning: Returning) -> Plan {
-        let node = Modify { returning: returning.exprs, ..node };
+        let node = Modify { returning: returning.exprs, table_oid_column: returning.table_oid_column, ..node };
         let changed = Plan::new(Node::Modify(Box::new(node)), returning.fields);
         let Some(QueryAbove { mut exprs, fields, subqueries }) = returning.above else { return changed };
         let id = self.new_cte();
