@@ -98,12 +98,7 @@ impl Upsert<'_> {
         Ok(false)
     }
 
-    async fn run_together(
-        &self,
-        ctx: &Context,
-        insertions: Vec<Change>,
-        queue: &mut AfterQueue,
-    ) -> SqlResult<Vec<Change>> {
+    async fn run_together(&self, ctx: &Context, insertions: Vec<Change>) -> SqlResult<Vec<Change>> {
         let mut proposed = Vec::with_capacity(insertions.len());
         for change in insertions {
             let keys = self.arbiter_keys(ctx, &change.plan, change.new.as_ref()).await?;
