@@ -13,6 +13,7 @@ mod isolation_runner;
 mod logins;
 mod long_transactions;
 mod notifications;
+mod passwords;
 mod pg_dump;
 mod process;
 mod protocol;

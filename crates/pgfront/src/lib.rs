@@ -21,6 +21,7 @@
 // The future of a client's session holds those of everything that it may do.
 #![recursion_limit = "256"]
 
+mod authentication;
 mod backend;
 mod connection;
 mod frontend;

@@ -100,7 +100,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
     }
 }
 
-fn client_gone(_: WireError) -> SqlError {
+pub(crate) fn client_gone(_: WireError) -> SqlError {
     SqlError::new(sqlstate::CONNECTION_FAILURE, "connection to client lost")
 }
 

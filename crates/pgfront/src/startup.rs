@@ -12,6 +12,7 @@ use sql::session::{Session, Startup};
 use sql::{Severity, SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::authentication::authenticate;
 use crate::backend;
 use crate::connection;
 use crate::wire::{Wire, WireError};
@@ -21,11 +22,14 @@ const CANCEL: u32 = 1234 << 16 | 5678;
 const SSL: u32 = 1234 << 16 | 5679;
 const GSSENC: u32 = 1234 << 16 | 5680;
 
+/// The largest message that a client may send before it has logged in.
+const UNAUTHENTICATED_BYTES_MAX: usize = 65_535;
+
 pub(crate) async fn serve<S>(front: &Arc<Front>, stream: S, client_address: Option<std::net::SocketAddr>)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let wire = Wire::new(stream, front.limits.message_bytes);
+    let wire = Wire::new(stream, UNAUTHENTICATED_BYTES_MAX);
     let started = async {
         tokio::select! {
             biased;
@@ -37,6 +41,7 @@ where
         wire.shutdown().await;
         return;
     };
+    wire.set_message_bytes_max(front.limits.message_bytes);
     backend::backend_key_data(&mut greeting, session.id(), session.cancel_key());
     connection::run(front, &wire, session, greeting).await;
     wire.shutdown().await;
@@ -62,7 +67,7 @@ where
         }
         Err(WireError::Gone) => return Err(WireError::Gone),
     };
-    match open(front, packet, client_address, &mut out).await {
+    match open(front, wire, packet, client_address, &mut out).await {
         Ok((session, counted)) => Ok(Some((session, out, counted))),
         Err(error) => {
             out.clear();
@@ -118,8 +123,9 @@ fn violation(message: &str) -> WireError {
 }
 
 /// Opens the session that the startup packet asks for and writes the greeting up to BackendKeyData.
-async fn open<'f>(
+async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
     front: &'f Arc<Front>,
+    wire: &Wire<S>,
     packet: BytesMut,
     client_address: Option<std::net::SocketAddr>,
     out: &mut BytesMut,
@@ -138,14 +144,17 @@ async fn open<'f>(
         SqlError::new(sqlstate::CANNOT_CONNECT_NOW, "the database system is starting up")
             .with_hint("A node accepts sessions once it has reached a quorum of its cluster.")
     })?;
-    let counted = Counted::among_at_most(&front.sessions, front.limits.sessions)
-        .ok_or_else(|| SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, "sorry, too many clients already"))?;
     let user = request.user.ok_or_else(|| {
         SqlError::new(
             sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
             "no PostgreSQL user name specified in startup packet",
         )
     })?;
+    if let Some(credential) = server.credential_of(&user).await? {
+        authenticate(&front.env, wire, out, &user, credential).await?;
+    }
+    let counted = Counted::among_at_most(&front.sessions, front.limits.sessions)
+        .ok_or_else(|| SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, "sorry, too many clients already"))?;
     let database = request.database.filter(|name| !name.is_empty()).unwrap_or_else(|| user.clone());
     let max_connections = Some(front.limits.sessions);
     let startup = Startup { user, database, settings: request.settings, client_address, max_connections };

@@ -56,6 +56,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         Wire(Arc::new(Mutex::new(Shared { stream, input: BytesMut::new(), message_bytes_max })))
     }
 
+    pub fn set_message_bytes_max(&self, bytes: usize) {
+        self.0.lock().message_bytes_max = bytes;
+    }
+
     /// The next message with a type byte.
     pub async fn frame(&self) -> Result<Frame, WireError> {
         poll_fn(|cx| self.0.lock().poll_frame(cx)).await

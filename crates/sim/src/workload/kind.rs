@@ -19,6 +19,7 @@ use super::register::Register;
 use super::sequence::Sequence;
 use super::sequential::Sequential;
 use super::set::Set;
+use super::triggers::Triggers;
 use super::upsert::Upsert;
 use crate::{Random, World};
 
@@ -38,13 +39,15 @@ pub enum Kind {
     Queue,
     Sequence,
     Listen,
+    Triggers,
 }
 
 impl Kind {
-    /// What is watched while it goes on: nothing is written down.
-    pub const WATCHED: [Kind; 5] = [Kind::Families, Kind::Notices, Kind::Queue, Kind::Sequence, Kind::Listen];
+    /// Workloads that check their invariants as they run, and record no history. They are listed in pairs.
+    pub const WATCHED: [Kind; 6] =
+        [Kind::Families, Kind::Notices, Kind::Queue, Kind::Sequence, Kind::Listen, Kind::Triggers];
 
-    /// Those with a history.
+    /// Workloads that record a history.
     pub const ALL: [Kind; 9] = [
         Kind::Append,
         Kind::Register,
@@ -73,11 +76,12 @@ impl Kind {
             Kind::Queue => "queue",
             Kind::Sequence => "sequence",
             Kind::Listen => "listen",
+            Kind::Triggers => "triggers",
         }
     }
 
-    /// Append in every second seed, as it sees most; of the others one, or one more. And one of each pair that is watched,
-    /// and `listen`.
+    /// Chooses one or two workloads with a history, and one of each pair of the others. Append finds the most anomalies,
+    /// so half of all seeds have it.
     pub(crate) fn draw(random: &mut Random) -> Vec<Kind> {
         let mut drawn = Kind::draw_recorded(random);
         drawn.extend(Kind::WATCHED.chunks(2).filter_map(|pair| random.pick(pair)));
@@ -118,6 +122,7 @@ impl Kind {
             Kind::Queue => Queue::boxed(world),
             Kind::Sequence => Sequence::boxed(world),
             Kind::Listen => Listen::boxed(world),
+            Kind::Triggers => Triggers::boxed(world),
         }
     }
 }

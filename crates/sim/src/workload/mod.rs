@@ -1,8 +1,7 @@
-//! What clients do while things go wrong, and what must hold for them.
+//! The clients that run while faults are injected, with their invariants.
 //!
-//! `bank`, `on_call`, `catalog`, `dropped` and `oracle` run in every seed and look all the time whether what they see can be. The others write down a
-//! history, and `checker` judges it at the end ([`Recorder`]); a seed has one or two of them ([`Kind`]), and besides `families` or
-//! `notices` and `queue` or `sequence`, and `listen`, which look all the time, too.
+//! `bank`, `on_call`, `catalog`, `dropped` and `oracle` run in every seed. Each seed adds some of the others ([`Kind`]). Some of
+//! those check their invariants as they run, and the rest record a history that `checker` examines at the end.
 
 mod bank;
 mod catalog;
@@ -29,6 +28,7 @@ mod register;
 mod sequence;
 mod sequential;
 mod set;
+mod triggers;
 mod upsert;
 
 use std::time::Duration;

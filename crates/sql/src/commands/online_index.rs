@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use catalog::{Retry, SqlError, SqlResult, TableUse};
-use executor::write::{Batch, backfill};
+use executor::write::{BackfillBatch, backfill};
 use expr::Oid;
 use keyspace::{Key, TableId};
 use syntax::ast::{Ddl, IsolationLevel, ObjectName};
@@ -147,7 +147,7 @@ impl FillStep {
         snapshot.open.used.record(table, TableUse::Write);
         // After a rewrite of the table the backfill starts again from its first row.
         let from = self.next.clone().filter(|(storage, _)| table.storage() == Some(*storage)).map(|(_, key)| key);
-        let batch = Batch { from, rows: self.rows, locks: self.conflicts > CONFLICTS_MAX };
+        let batch = BackfillBatch { from, rows: self.rows, locks: self.conflicts > CONFLICTS_MAX };
         match cx.guard(backfill(&snapshot.executor(cx), table, index.id, &batch)).await {
             Ok(next) => Ok(table.storage().zip(next)),
             // The other entry may come from a row that has changed since the batch was read.

@@ -231,13 +231,13 @@ impl DdlHost for Host<'_> {
     }
 
     fn borders_at(&self, table: &Table, index: IndexId, values: &[Datum]) -> SqlResult<Vec<Key>> {
-        let format = self.ctx.shared.formats.of(table)?;
+        let format = self.ctx.shared.formats.get(table, &self.ctx.shared.catalog)?;
         let index = format.indexes.iter().find(|format| format.id == index);
-        index.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "the index does not exist"))?.borders_at(values)
+        index.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "the index does not exist"))?.split_keys(values)
     }
 
-    fn password_verifier(&self, _password: &str) -> SqlResult<String> {
-        Err(SqlError::not_supported("a role's password"))
+    fn password_verifier(&self, password: &str) -> SqlResult<String> {
+        crate::services::password::stored_form(password)
     }
 
     fn stored_setting(&self, catalog: &Catalog, name: &str, values: &[SettingValue]) -> SqlResult<(String, String)> {

@@ -5,6 +5,7 @@ mod broadcast;
 mod cluster_version;
 mod modes;
 pub(crate) mod notify;
+pub(crate) mod password;
 pub(crate) mod peers;
 mod proto;
 pub mod providers;
@@ -17,6 +18,7 @@ pub(crate) mod table_locks;
 mod temporary;
 
 pub(crate) use self::modes::Modes;
+pub use self::password::{Credential, Verifier};
 pub(crate) use self::registry::{SessionCounts, Signal};
 pub(crate) use self::server::EPOCH_MS;
 pub use self::server::{Server, ServerConfig};

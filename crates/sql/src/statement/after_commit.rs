@@ -1,6 +1,6 @@
 //! Splits the ranges of new tables and indexes once their transaction has committed. A failure is only logged.
 
-use catalog::{SqlError, SqlResult, Table};
+use catalog::{Catalog, SqlError, SqlResult, Table};
 use keyspace::{IndexId, Key, Timestamp, TxnId};
 
 use crate::ddl::AfterCommit;
@@ -25,8 +25,8 @@ pub async fn run(server: &Server, steps: Vec<AfterCommit>) {
                 let now_ms = server.config.env.wall_ms();
                 let starts = (1..ranges).map(|number| TxnId(Timestamp::new(now_ms + 15 + 5 * u64::from(number), 0).0));
                 let keys = starts.map(|start| {
-                    let format = executor::TableFormat::of(&table)?;
-                    format.primary().borders_at(&[executor::write::row_id(start, 0)])
+                    let format = executor::TableFormat::new(&table, &Catalog::default())?;
+                    format.primary().split_keys(&[executor::write::row_id(start, 0)])
                 });
                 match keys.collect::<SqlResult<Vec<_>>>() {
                     Ok(keys) => split_at(server, keys.concat()).await,
@@ -54,7 +54,7 @@ async fn ranges_for_shards(server: &Server) -> usize {
 
 /// The keys that separate an index from its neighbours and divide its shards evenly among `ranges` ranges.
 fn shard_split_keys(table: &Table, index: IndexId, ranges: usize) -> SqlResult<Vec<Key>> {
-    let format = executor::TableFormat::of(table)?;
+    let format = executor::TableFormat::new(table, &Catalog::default())?;
     let Some(index) = format.indexes.iter().find(|format| format.id == index) else { return Ok(Vec::new()) };
     if ranges < 2 {
         return Ok(Vec::new());
