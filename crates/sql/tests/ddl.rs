@@ -1,8 +1,9 @@
 //! DDL scripts (`tests/ddl/`): statements in several sessions, with their tags, notices, errors and lock waits.
 //!
 //! A line `a:> STATEMENT` runs a statement in the session `a`. A blocked statement prints `(waits)`, and its result
-//! appears under the line that unblocked it. There are three commands besides SQL: `tables` lists the relations that the
-//! session sees, `table NAME` describes one, and `database NAME` connects to another database.
+//! appears under the line that unblocked it. There are four commands besides SQL: `tables` lists the relations that the
+//! session sees, `table NAME` describes one, `database NAME` connects to another database, and `dropped` counts the
+//! storage ids and indexes that await garbage collection.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -10,10 +11,12 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::SqlError;
+use catalog::{SqlError, SqlResult};
+use env::BoxFuture;
+use sql::services::providers::{ClusterView, NodeRow, RangeRow};
 use sql::session::{Server, Session, Startup};
 use tokio::sync::mpsc;
-use txn::fake;
+use txn::{ScanSpec, TxnOptions, fake};
 
 use crate::support;
 
@@ -48,6 +51,49 @@ fn scripts() {
     for script in scripts {
         goldenscript::run(&mut Runner::new(), &script).unwrap_or_else(|error| panic!("{}: {error}", script.display()));
     }
+}
+
+/// A cluster in which some node still runs the previous release.
+struct Upgrading;
+
+impl ClusterView for Upgrading {
+    fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+
+    fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+
+    fn version(&self) -> Option<u32> {
+        Some(3)
+    }
+}
+
+#[test]
+fn what_older_nodes_would_ignore_needs_version_4() {
+    support::block_on(async {
+        let server = support::server(Vec::new()).await;
+        server.register_cluster(Arc::new(Upgrading));
+        let mut session = support::connect(&server).await;
+        let compatible =
+            "CREATE TABLE t (a serial CHECK (a > 0), b jsonb); CREATE VIEW v AS TABLE t; ALTER TABLE t RENAME a TO n";
+        support::run(&mut session, compatible).await.unwrap();
+        for statement in [
+            "CREATE ROLE r PASSWORD 'secret'",
+            "CREATE TYPE e AS ENUM ()",
+            "CREATE FUNCTION f() RETURNS int RETURN 1",
+            "CREATE INDEX ON t (n) WHERE n > 1",
+            "CREATE INDEX ON t USING gin (b)",
+            "ALTER TABLE t ADD UNIQUE NULLS NOT DISTINCT (n)",
+            "ALTER TABLE t ADD g int GENERATED ALWAYS AS (n) STORED",
+            "CREATE MATERIALIZED VIEW m AS TABLE t",
+            "CREATE TABLE p (a int) PARTITION BY LIST (a)",
+        ] {
+            let error = support::run(&mut session, statement).await.err().expect(statement);
+            assert_eq!(error.0.detail.as_deref(), Some("It requires cluster version 4."), "{statement}");
+        }
+    });
 }
 
 struct Runner {
@@ -141,6 +187,12 @@ async fn run_line(server: &Arc<Server>, session: &mut Session, line: &str) -> St
             let startup = Startup { user: "root".into(), database: name.into(), ..Startup::default() };
             *session = server.connect(startup).await.expect("the database exists");
             return String::new();
+        }
+        ("dropped", _) => {
+            let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
+            let page =
+                txn.scan(ScanSpec::new(txn.snapshot(), catalog::rows::dropped_span())).next_page().await.unwrap();
+            return format!("{} dropped\n", page.len());
         }
         _ => line.to_owned(),
     };

@@ -6,6 +6,7 @@ use catalog::{Catalog, Notice, RoutineDescriptor, SearchPath, SqlResult, Standar
 use env::BoxFuture;
 use expr::{Datum, Expr, Oid, Row, SqlType};
 use keyspace::{IndexId, Key, NodeId};
+use planner::bind::Environment;
 use planner::plan::Plan;
 use syntax::ast::SettingValue;
 use txn::Transaction;
@@ -42,6 +43,11 @@ pub trait DdlHost: Send + Sync {
 
     /// The statement's execution context, reading from another catalog.
     fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<executor::Context>;
+
+    /// The binder's environment with the statement's parameters and variables, for a query that runs once.
+    fn query_environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a> {
+        Environment::new(catalog, path, source)
+    }
 
     /// Fails once the statement is cancelled.
     fn check_cancellation(&self) -> SqlResult<()>;

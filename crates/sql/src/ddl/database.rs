@@ -253,7 +253,7 @@ fn drop_database(editor: &mut Editor<'_>, database: Oid) {
 }
 
 /// The objects in the user schemas of a database.
-pub fn contents(catalog: &Catalog, database: Oid) -> Vec<ObjectId> {
+fn contents(catalog: &Catalog, database: Oid) -> Vec<ObjectId> {
     let schemas = catalog.schemas(database).into_iter().filter(|schema| !builtin::is_builtin_schema(schema.oid));
     schemas.flat_map(|schema| catalog.dependents(ObjectId::Schema(schema.oid))).map(|edge| edge.dependent).collect()
 }

@@ -57,10 +57,9 @@ pub fn named(editor: &Editor<'_>, name: &str) -> SqlResult<Arc<ExtensionDescript
 /// The one version of an extension that is built in.
 fn available_version(name: &Name, wanted: Option<&str>) -> SqlResult<&'static str> {
     let Some(extension) = expr::extensions::ALL.iter().find(|extension| extension.name == name.text) else {
-        let names: Vec<&str> = expr::extensions::ALL.iter().map(|extension| extension.name).collect();
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
             .with_detail("PostgreSQL's extensions cannot be loaded; some are built in.")
-            .with_hint(format!("Available: {}.", names.join(", "))));
+            .with_hint("The view pg_available_extensions lists them."));
     };
     match wanted.filter(|wanted| *wanted != extension.version) {
         Some(wanted) => Err(SqlError::new(

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 
 use catalog::{
-    DatabaseDescriptor, Descriptor, DescriptorKind, Membership, ObjectId, RoleDescriptor, SqlError, SqlResult,
+    DatabaseDescriptor, Descriptor, DescriptorId, DescriptorKind, Membership, RoleDescriptor, SqlError, SqlResult,
     StoredSettings, builtin,
 };
-use expr::{Datum, EvalContext, Oid, SqlType};
+use expr::{Datum, Oid, SqlType};
 use syntax::ast::{
     AlterRole, CreateRole, DropObjects, Grant, GrantObjects, Name, ObjectKind, RoleChange, RoleName, RoleOption,
     SetVariable,
@@ -17,6 +17,9 @@ use syntax::ast::{
 use crate::ddl::object::remove;
 use crate::ddl::routine::signature;
 use crate::ddl::{Editor, database};
+
+/// A node of an earlier cluster version would admit a role without asking for its password.
+const PASSWORDS_SINCE: u32 = 4;
 
 type Role = Arc<RoleDescriptor>;
 
@@ -60,7 +63,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateRole) -> SqlResult<(
         member_of: Vec::new(),
         settings: Vec::new(),
     };
-    apply(editor, &mut role, &create.options)?;
+    apply(editor, &mut role, &create.options).await?;
     editor.save(Descriptor::Role(Arc::new(role)));
     Ok(())
 }
@@ -76,7 +79,7 @@ pub fn check_name(name: &str) -> SqlResult<()> {
     Ok(())
 }
 
-fn apply(editor: &mut Editor<'_>, role: &mut RoleDescriptor, options: &[RoleOption]) -> SqlResult<()> {
+async fn apply(editor: &mut Editor<'_>, role: &mut RoleDescriptor, options: &[RoleOption]) -> SqlResult<()> {
     for option in options {
         match option {
             RoleOption::Superuser(yes) => role.superuser = *yes,
@@ -91,16 +94,8 @@ fn apply(editor: &mut Editor<'_>, role: &mut RoleDescriptor, options: &[RoleOpti
                 let invalid = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid connection limit");
                 role.connection_limit = limit.ok_or_else(invalid)?;
             }
-            RoleOption::Password(password) => {
-                role.password = match password {
-                    Some(password) => Some(editor.cx.host.password_verifier(password)?),
-                    None => None,
-                }
-            }
-            RoleOption::ValidUntil(until) => {
-                Datum::parse(until, SqlType::TIMESTAMPTZ, &EvalContext::detached())?;
-                role.valid_until = Some(until.clone());
-            }
+            RoleOption::Password(password) => role.password = verifier(editor, password.as_deref()).await?,
+            RoleOption::ValidUntil(until) => role.valid_until = Some(absolute_time(editor, until)?),
             RoleOption::InRole(groups) => {
                 for group in groups {
                     let group = find(editor, group)?;
@@ -112,6 +107,22 @@ fn apply(editor: &mut Editor<'_>, role: &mut RoleDescriptor, options: &[RoleOpti
         }
     }
     Ok(())
+}
+
+async fn verifier(editor: &Editor<'_>, password: Option<&str>) -> SqlResult<Option<String>> {
+    let Some(password) = password else { return Ok(None) };
+    if password.is_empty() {
+        editor.notice(sqlstate::SUCCESSFUL_COMPLETION, "empty string is not a valid password, clearing password");
+        return Ok(None);
+    }
+    editor.require_version(PASSWORDS_SINCE, "a password").await?;
+    editor.cx.host.password_verifier(password).map(Some)
+}
+
+/// A time as the session reads it, in a form that means the same in every session.
+fn absolute_time(editor: &Editor<'_>, text: &str) -> SqlResult<String> {
+    let session = editor.cx.host.executor_context(&editor.snapshot())?;
+    editor.cx.host.to_text(&Datum::parse(text, SqlType::TIMESTAMPTZ, &session.eval())?, SqlType::TIMESTAMPTZ)
 }
 
 fn add_members(editor: &mut Editor<'_>, group: &RoleDescriptor, members: &[RoleName], admin: bool) -> SqlResult<()> {
@@ -156,7 +167,7 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> 
         _ => RoleDescriptor::clone(&*find(editor, &alter.name)?),
     };
     match &alter.change {
-        RoleChange::Options(options) => apply(editor, &mut role, options)?,
+        RoleChange::Options(options) => apply(editor, &mut role, options).await?,
         RoleChange::Set { variable, .. } => assign(editor, &mut role.settings, variable)?,
     }
     editor.save(Descriptor::Role(Arc::new(role)));
@@ -200,27 +211,25 @@ pub fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> 
 }
 
 fn check_owns_nothing(editor: &Editor<'_>, role: &RoleDescriptor) -> SqlResult<()> {
-    let fail = |detail: String| {
-        let message = format!("role \"{}\" cannot be dropped because some objects depend on it", role.name);
-        Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message).with_detail(detail))
-    };
     if role.oid == builtin::ROOT {
         let message = format!("cannot drop role {} because it is required by the database system", role.name);
         return Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
     }
-    let mut lines = Vec::new();
-    for database in editor.catalog.databases() {
-        if database.owner == role.oid {
-            lines.push(format!("owner of database {}", database.name));
-        }
-        let schemas = editor.catalog.schemas(database.oid).into_iter().filter(|schema| schema.owner == role.oid);
-        lines.extend(schemas.map(|schema| format!("owner of schema {}", schema.name)));
-        let is_owned =
-            |object: &ObjectId| editor.descriptor(object.descriptor()).and_then(|it| it.owner()) == Some(role.oid);
-        let owned = database::contents(&editor.catalog, database.oid).into_iter().filter(is_owned);
-        lines.extend(owned.map(|object| format!("owner of {}", editor.describe(object))));
+    let describe = |(kind, oid): DescriptorId| match editor.descriptor((kind, oid))? {
+        Descriptor::Database(database) => Some(format!("owner of database {}", database.name)),
+        // The session's temporary schema outlives its objects, and does not count.
+        Descriptor::Schema(schema) => (!schema.is_temporary()).then(|| format!("owner of schema {}", schema.name)),
+        _ => Some(format!("owner of {}", editor.describe(editor.catalog.object(oid)?))),
+    };
+    let lines: Vec<String> = editor.catalog.owned_by(role.oid).into_iter().filter_map(describe).collect();
+    if lines.is_empty() {
+        return Ok(());
     }
-    if lines.is_empty() { Ok(()) } else { fail(lines.join("\n")) }
+    Err(SqlError::new(
+        sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+        format!("role \"{}\" cannot be dropped because some objects depend on it", role.name),
+    )
+    .with_detail(lines.join("\n")))
 }
 
 fn forget_member_of(editor: &mut Editor<'_>, group: Oid) {

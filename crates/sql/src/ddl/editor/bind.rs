@@ -106,7 +106,8 @@ impl Editor<'_> {
 
     /// A query that runs once and is not stored.
     pub fn bind_query(&self, query: &Query) -> SqlResult<Bound> {
-        bind::bind(&Statement::Query(Box::new(query.clone())), self.environment())
+        let environment = self.cx.host.query_environment(&self.catalog, &self.path, self.cx.source);
+        bind::bind(&Statement::Query(Box::new(query.clone())), environment)
     }
 
     /// The query of a view, from its own text.

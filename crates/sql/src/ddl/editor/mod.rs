@@ -133,6 +133,10 @@ impl<'a> Editor<'a> {
         self.catalog.get(kind, oid).map(|(_, descriptor)| descriptor)
     }
 
+    pub fn is_temporary(&self, object: ObjectId) -> bool {
+        self.descriptor(object.descriptor()).is_some_and(|descriptor| self.catalog.is_temporary(&descriptor))
+    }
+
     /// Adds or replaces a descriptor, and locks the objects on which it has come to depend.
     pub fn save(&mut self, descriptor: impl Into<Descriptor>) {
         let descriptor = descriptor.into();
@@ -143,10 +147,25 @@ impl<'a> Editor<'a> {
         if self.catalog.is_temporary(&descriptor) {
             return self.move_temporary_storage(old.as_ref(), Some(&descriptor));
         }
-        let known = old.as_ref().map(referenced_by).unwrap_or_default();
-        referenced_by(&descriptor).difference(&known).for_each(|referenced| self.rely_on(*referenced));
+        let known = old.as_ref().map(|old| self.referenced_by(old)).unwrap_or_default();
+        self.referenced_by(&descriptor).difference(&known).for_each(|referenced| self.rely_on(*referenced));
         self.write_names(old.as_ref(), Some(&descriptor));
         self.write_descriptor(&descriptor, Some(self.catalog.encode(&descriptor).into()));
+    }
+
+    /// The other descriptors that must exist as long as this one does.
+    fn referenced_by(&self, descriptor: &Descriptor) -> BTreeSet<DescriptorId> {
+        let holder = |object: ObjectId| match object
+            .extension()
+            .and_then(|name| self.catalog.extension(self.database(), name))
+        {
+            Some(extension) => (DescriptorKind::Extension, extension.oid),
+            None => object.descriptor(),
+        };
+        let owner =
+            descriptor.owner().filter(|owner| *owner != builtin::ROOT).map(|owner| (DescriptorKind::Role, owner));
+        let objects = descriptor.dependencies().into_iter().map(|edge| holder(edge.referenced));
+        objects.chain(owner).filter(|id| *id != descriptor.id()).collect()
     }
 
     pub fn save_table(&mut self, mut table: TableDescriptor) -> Table {
@@ -274,6 +293,7 @@ impl<'a> Editor<'a> {
     /// Takes the locks and writes the changes so far to the transaction's buffer.
     pub async fn flush(&mut self) -> SqlResult<()> {
         self.check_cluster_version().await?;
+        self.check_temporary_dependencies()?;
         let mut modes: BTreeMap<LockMode, Vec<Key>> = BTreeMap::new();
         for (key, mode) in std::mem::take(&mut self.locks) {
             modes.entry(mode).or_default().push(key);
@@ -314,6 +334,20 @@ impl<'a> Editor<'a> {
             .with_hint("Upgrade all nodes, and decommission those that are gone."))
     }
 
+    /// Other sessions could not resolve a reference to a temporary object.
+    fn check_temporary_dependencies(&self) -> SqlResult<()> {
+        if self.catalog.temporary_schema().is_none() {
+            return Ok(());
+        }
+        let mut edges = self.changed.iter().filter_map(|id| self.descriptor(*id)).flat_map(|it| it.dependencies());
+        let Some(edge) = edges.find(|edge| self.is_temporary(edge.referenced)) else { return Ok(()) };
+        let [dependent, referenced] = [edge.dependent, edge.referenced].map(|object| self.describe(object));
+        Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("permanent {dependent} cannot depend on temporary {referenced}"),
+        ))
+    }
+
     async fn check_dependents(&mut self) -> SqlResult<()> {
         let exclusive = std::mem::take(&mut self.exclusive);
         if exclusive.is_empty() {
@@ -342,11 +376,4 @@ impl<'a> Editor<'a> {
         let Editor { catalog, after_commit, unfinished, truncated, .. } = self;
         Ok(DdlOutcome { tag, catalog: Arc::new(catalog), after_commit, unfinished, truncated })
     }
-}
-
-/// The other descriptors that must exist as long as this one does.
-fn referenced_by(descriptor: &Descriptor) -> BTreeSet<DescriptorId> {
-    let owner = descriptor.owner().filter(|owner| *owner != builtin::ROOT).map(|owner| (DescriptorKind::Role, owner));
-    let objects = descriptor.dependencies().into_iter().map(|edge| edge.referenced.descriptor());
-    objects.chain(owner).filter(|id| *id != descriptor.id()).collect()
 }

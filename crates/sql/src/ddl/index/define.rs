@@ -204,6 +204,9 @@ pub async fn install<'t>(
     check_one_primary_key(table, &index)?;
     scheme::check_index(table, &index)?;
     if index.shards.is_some() {
+        if index.deferrable || !index.exclusion.is_empty() {
+            return Err(SqlError::not_supported("hash_shards on a deferrable or exclusion constraint"));
+        }
         editor.require_version(SHARDED_SINCE, options::index::HASH_SHARDS).await?;
     }
     index.name = match name {

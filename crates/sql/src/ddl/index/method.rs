@@ -57,6 +57,10 @@ pub fn operator_class(
 /// Fails unless the key's operator class accepts its type.
 pub fn check_key(editor: &Editor<'_>, method: IndexMethod, part: &IndexColumn, ty: SqlType) -> SqlResult<()> {
     let type_name = editor.type_name(ty.oid);
+    // These two methods are served by an ordered index.
+    if matches!(method, IndexMethod::SpGist | IndexMethod::Brin) && ty.capabilities().key.is_none() {
+        return Err(SqlError::not_supported(format!("a {} index on type {type_name}", method.name())));
+    }
     if let Some(class) = part.operator_class.and_then(OperatorClass::by_oid) {
         if class.accepts(ty) {
             return Ok(());

@@ -1,6 +1,8 @@
 //! Finds the object that a DROP, ALTER or COMMENT names. Databases and roles are not objects in this sense.
 
-use catalog::{ObjectId, RelationKind, SqlError, SqlResult, Table, TableDescriptor};
+use std::sync::Arc;
+
+use catalog::{ObjectId, RelationKind, SqlError, SqlResult, Table, TableDescriptor, TypeDescriptor, builtin};
 use expr::{Oid, SqlType};
 use syntax::ast::{Name, ObjectKind, ObjectName, ObjectReference};
 
@@ -80,18 +82,24 @@ pub fn resolve_for_alter(
     if is_lenient && let Some((table, index)) = editor.find_index(&object.name)? {
         return Ok(Some(ObjectId::Index { table: table.oid, index }));
     }
-    if !is_lenient && !if_exists {
-        return resolve(editor, object).map(Some);
+    if is_lenient || if_exists {
+        let Some(table) = editor.relation_or_skip(&object.name, if_exists)? else { return Ok(None) };
+        if is_lenient {
+            return check_not_composite(&table).map(|()| Some(ObjectId::Relation(table.oid)));
+        }
     }
-    let Some(table) = editor.relation_or_skip(&object.name, if_exists)? else { return Ok(None) };
-    if !is_lenient {
-        return resolve(editor, object).map(Some);
-    }
-    check_not_composite(&table)?;
-    Ok(Some(ObjectId::Relation(table.oid)))
+    resolve(editor, object).map(Some).map_err(in_terms_of_alter)
 }
 
-pub fn check_not_composite(relation: &TableDescriptor) -> SqlResult<()> {
+/// An object that cannot be dropped on its own, because it is built in or a part of another, cannot be altered either.
+pub fn in_terms_of_alter(error: SqlError) -> SqlError {
+    match error.0.message.strip_prefix("cannot drop ") {
+        Some(rest) => SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("cannot alter {rest}")),
+        None => error,
+    }
+}
+
+fn check_not_composite(relation: &TableDescriptor) -> SqlResult<()> {
     if relation.kind == RelationKind::Composite {
         return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is a composite type", relation.name))
             .with_hint("Use ALTER TYPE instead."));
@@ -142,6 +150,11 @@ pub fn type_named(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Oid> {
     })
 }
 
+/// The descriptor of an enum, domain or range that a user created. The domains of `information_schema` are built in.
+pub fn created_type(editor: &Editor<'_>, oid: Oid) -> Option<Arc<TypeDescriptor>> {
+    editor.catalog.user_type(oid).filter(|ty| !builtin::is_builtin_schema(ty.schema)).cloned()
+}
+
 /// A type that CREATE TYPE or CREATE DOMAIN made. Array types and row types belong to another object.
 fn user_type(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlResult<ObjectId> {
     let ty = SqlType::from(type_named(editor, name)?);
@@ -149,7 +162,8 @@ fn user_type(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlRes
         return Err(is_not(&lookup::shown(name), kind));
     }
     let shown = editor.type_name(ty.oid);
-    let Some(object) = ObjectId::of_type(ty.oid) else {
+    let is_created = |object: &ObjectId| !matches!(*object, ObjectId::Type(oid) if created_type(editor, oid).is_none());
+    let Some(object) = ObjectId::of_type(ty.oid).filter(is_created) else {
         let message = format!("cannot drop type {shown} because it is required by the database system");
         return Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
     };

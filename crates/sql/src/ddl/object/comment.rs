@@ -39,7 +39,7 @@ fn resolve(editor: &mut Editor<'_>, object: &ObjectReference) -> SqlResult<Comme
         ObjectKind::Database => return Ok((database::named(editor, name)?.oid, 0)),
         ObjectKind::Role => return Ok((role::named(editor, name)?.oid, 0)),
         ObjectKind::Extension if name == extension::PLPGSQL => return Ok((extension::PLPGSQL_OID, 0)),
-        _ => address::resolve(editor, object)?,
+        _ => address::resolve(editor, object).map_err(address::in_terms_of_alter)?,
     };
     editor.rely_on(id.descriptor());
     Ok(match id {

@@ -1,6 +1,6 @@
 //! DROP.
 
-use catalog::{ObjectId, SqlError, SqlResult, Table, builtin};
+use catalog::{ObjectId, SqlError, SqlResult, builtin};
 use syntax::ast::{DropBehavior, DropObjects, ObjectKind, ObjectName, ObjectReference};
 
 use crate::ddl::editor::lookup;
@@ -47,6 +47,16 @@ pub fn drop_references(
                 let name = editor.schema_name(oid);
                 let message = format!("cannot drop schema {name} because it is required by the database system");
                 return Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
+            }
+            Ok(ObjectId::Routine(oid))
+                if object.kind == ObjectKind::Function
+                    && editor.catalog.routine(oid).is_some_and(|it| it.aggregate().is_some()) =>
+            {
+                return Err(SqlError::new(
+                    sqlstate::WRONG_OBJECT_TYPE,
+                    format!("\"{}\" is an aggregate function", lookup::shown(&object.name)),
+                )
+                .with_hint("Use DROP AGGREGATE to drop aggregate functions."));
             }
             Ok(found) => roots.push(found),
             Err(error) => editor.skip_or_fail(if_exists && lookup::is_missing(&error), error)?,

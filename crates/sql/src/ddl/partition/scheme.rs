@@ -57,7 +57,11 @@ pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &Partit
         }
         let part =
             define::bind_key(editor, table, Definition::PartitionKey(table), method, key, &mut scheme.expressions)?;
-        method::check_key(editor, method, &part, define::key_type(table, &scheme.expressions, &part))?;
+        let ty = define::key_type(table, &scheme.expressions, &part);
+        method::check_key(editor, method, &part, ty)?;
+        if method == IndexMethod::Hash && !executor::write::supports_hash_partitioning(ty) {
+            return Err(SqlError::not_supported(format!("hash partitioning by type {}", editor.type_name(ty.oid))));
+        }
         scheme.columns.push(part);
     }
     for expression in &scheme.expressions {

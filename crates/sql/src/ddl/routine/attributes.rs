@@ -6,11 +6,13 @@ use catalog::{Parallel, RoutineDescriptor, RoutineKind, SqlError, SqlResult, Vol
 use syntax::ast::{self, ObjectReference, RoutineOption};
 
 use crate::ddl::editor::lookup;
+use crate::ddl::object::address;
 use crate::ddl::routine::signature;
 use crate::ddl::{Editor, role};
 
 pub fn alter(editor: &mut Editor<'_>, object: &ObjectReference, options: &[RoutineOption]) -> SqlResult<()> {
-    let mut routine = Arc::unwrap_or_clone(signature::user_routine(editor, object)?);
+    let mut routine =
+        Arc::unwrap_or_clone(signature::user_routine(editor, object).map_err(address::in_terms_of_alter)?);
     if routine.aggregate().is_some() {
         let message = format!("\"{}\" is an aggregate function", lookup::shown(&object.name));
         return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));

@@ -22,7 +22,7 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Oid> 
         Some(oid) if editor.catalog.operator(oid).is_some() => Ok(oid),
         Some(_) => Err(SqlError::new(
             sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
-            format!("cannot drop or alter operator {} because it is required by the database system", shown.trim()),
+            format!("cannot drop operator {} because it is required by the database system", shown.trim()),
         )),
         None => Err(SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("operator does not exist: {}", shown.trim()))),
     }

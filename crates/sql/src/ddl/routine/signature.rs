@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{RoutineDescriptor, SqlError, SqlResult};
+use catalog::{RoutineDescriptor, SqlError, SqlResult, builtin};
 use expr::functions::FunctionKind;
 use expr::{Definitions, Function, Oid};
 use syntax::ast::{ObjectKind, ObjectName, ObjectReference, Signature};
@@ -13,14 +13,16 @@ use crate::ddl::{Editor, command};
 
 /// The routine that a DROP, ALTER or COMMENT names.
 pub fn user_routine(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Arc<RoutineDescriptor>> {
-    let function = resolve(editor, object)?;
-    editor.catalog.routine(Oid(function.id().0)).cloned().ok_or_else(|| {
-        let name = editor.deparser().function_signature(Oid(function.id().0)).unwrap_or_default();
-        SqlError::new(
-            sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
-            format!("cannot drop or alter function {name} because it is required by the database system"),
-        )
-    })
+    let oid = Oid(resolve(editor, object)?.id().0);
+    editor.catalog.routine(oid).filter(|routine| !builtin::is_builtin_schema(routine.schema)).cloned().ok_or_else(
+        || {
+            let name = editor.deparser().function_signature(oid).unwrap_or_default();
+            SqlError::new(
+                sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+                format!("cannot drop function {name} because it is required by the database system"),
+            )
+        },
+    )
 }
 
 /// A built-in or user-defined routine of the kind that the statement names.

@@ -66,7 +66,7 @@ fn not_possible(kind: &str) -> SqlError {
 
 pub fn named(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Arc<TypeDescriptor>> {
     let oid = address::type_named(editor, name)?;
-    let found = editor.catalog.user_type(oid).filter(|ty| ty.domain().is_some()).cloned();
+    let found = address::created_type(editor, oid).filter(|ty| ty.domain().is_some());
     found
         .ok_or_else(|| SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("{} is not a domain", editor.type_name(oid))))
 }

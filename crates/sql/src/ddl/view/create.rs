@@ -67,11 +67,7 @@ pub fn check_read_only(query: &Bound, kinds: &str) -> SqlResult<()> {
 }
 
 pub fn uses_temporary(editor: &Editor<'_>, query: &StoredQuery) -> bool {
-    query
-        .depends_on
-        .iter()
-        .filter_map(|object| editor.descriptor(object.descriptor()))
-        .any(|it| editor.catalog.is_temporary(&it))
+    query.depends_on.iter().any(|object| editor.is_temporary(*object))
 }
 
 /// WITH CHECK OPTION needs an automatically updatable view.

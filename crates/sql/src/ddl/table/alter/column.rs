@@ -83,7 +83,10 @@ impl Alteration {
             {
                 return Err(SqlError::new(sqlstate::SYNTAX_ERROR, is("is an identity column")));
             }
-            ColumnChange::SetDefault(_) | ColumnChange::DropDefault if column.generated.is_some() => {
+            ColumnChange::SetDefault(_) if column.generated.is_some() => {
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, is("is a generated column")));
+            }
+            ColumnChange::DropDefault if column.generated.is_some() => {
                 let error = SqlError::new(sqlstate::SYNTAX_ERROR, is("is a generated column"));
                 return Err(error.with_hint("Use ALTER TABLE ... ALTER COLUMN ... DROP EXPRESSION instead."));
             }

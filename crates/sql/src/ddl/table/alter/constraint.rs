@@ -108,6 +108,9 @@ impl Alteration {
         }
         let Deferral { deferrable, initially_deferred } = constraint.deferral;
         let mut index = table.indexes.remove(position);
+        if deferrable && index.shards.is_some() {
+            return Err(SqlError::not_supported("hash_shards on a deferrable constraint"));
+        }
         (index.name, index.constraint) = (to.to_owned(), Some(editor.oid().await?));
         // The entries of a primary or deferrable index have another format.
         self.must_rewrite |= primary || deferrable;
