@@ -215,6 +215,10 @@ impl Binder<'_> {
             Expr::CheckDomain { domain, each_element: true, .. } => SqlType::from(domain.oid).array(),
             Expr::CheckDomain { domain, .. } => Some(domain.oid.into()),
             Expr::Routine { routine, .. } => self.catalog().routine(routine.oid).map(|routine| routine.result.into()),
+            Expr::Coalesce { args, .. } | Expr::Extreme { args, .. } => {
+                let mut types = args.iter().map(|arg| self.declared_type(arg));
+                types.next().filter(|first| types.all(|other| other.oid == first.oid))
+            }
             Expr::Column { .. } => self.origin_of(expr).and_then(|(oid, attnum)| {
                 let mut columns = self.catalog().table(oid)?.visible_columns();
                 columns.find(|column| column.attnum == attnum)?.domain.map(SqlType::from)

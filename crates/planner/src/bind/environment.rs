@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, SearchPath, StoredQuery, Table};
+use catalog::{Catalog, SearchPath, SqlResult, StoredQuery, Table};
 use expr::{EvalContext, Oid};
 
 use super::variables::Variables;
@@ -20,6 +20,7 @@ pub struct Environment<'a> {
     pub(super) variables: Option<&'a dyn Variables>,
     pub(super) relations: &'a [NamedRelation],
     pub(super) lifts_literals: bool,
+    pub(super) cancellation: &'a dyn Fn() -> SqlResult<()>,
     pub(super) bindings: Option<&'a Arc<StoredQuery>>,
     pub(super) session: Option<EvalContext<'a>>,
 }
@@ -46,6 +47,7 @@ impl<'a> Environment<'a> {
             variables: None,
             relations: &[],
             lifts_literals: false,
+            cancellation: &|| Ok(()),
             bindings: None,
             session: None,
         }
@@ -80,6 +82,11 @@ impl<'a> Environment<'a> {
     /// of `'now'`, of a local time, or of the name in a `regclass`.
     pub fn read_literals_in(self, session: EvalContext<'a>) -> Environment<'a> {
         Environment { session: Some(session), ..self }
+    }
+
+    /// `check` fails once the statement is cancelled or has timed out. The binder calls it for each query and join.
+    pub fn with_cancellation(self, check: &'a dyn Fn() -> SqlResult<()>) -> Environment<'a> {
+        Environment { cancellation: check, ..self }
     }
 
     /// Turns literals into parameters where one plan serves every value. [`super::Bound::lifted`] lists them.

@@ -41,8 +41,7 @@ impl Binder<'_> {
         }
         let is_scalar = matches!(&functions[..], [function] if function.is_scalar) && !written.ordinality;
         let plan = self.function_scan(functions, written.ordinality, &subqueries);
-        let name =
-            written.calls.first().and_then(|function| column_name(&expression(function).kind)).unwrap_or_default();
+        let name = written.calls.first().and_then(|function| column_name(&function.expr.kind)).unwrap_or_default();
         let own_name = || ast::Alias { name: ast::Name::new(name, written.at), columns: Vec::new() };
         let mut scope = self.named_scope(&plan, Some(&written.alias.clone().unwrap_or_else(own_name)), written.at)?;
         scope.relations[0].is_scalar = is_scalar;
@@ -52,8 +51,7 @@ impl Binder<'_> {
     fn table_functions(&mut self, written: &ast::FunctionsRef) -> SqlResult<Vec<TableFunction>> {
         let mut functions = Vec::with_capacity(written.calls.len());
         for function in &written.calls {
-            let expr = expression(function);
-            match &expr.kind {
+            match &function.expr.kind {
                 // unnest(a, b) is ROWS FROM (unnest(a), unnest(b)).
                 ExprKind::Call(call) if is_unnest_of_several(call) && function.columns.is_empty() => {
                     for array in &call.args {
@@ -64,8 +62,8 @@ impl Binder<'_> {
                 }
                 kind => {
                     let called = match kind {
-                        ExprKind::Call(call) => self.called(call, expr.at)?,
-                        _ => Called::Other(self.expr(&expr)?),
+                        ExprKind::Call(call) => self.called(call, function.expr.at)?,
+                        _ => Called::Other(self.expr(&function.expr)?),
                     };
                     // A lone function's scalar result is named after the alias.
                     let alias = written.alias.as_ref().filter(|_| written.calls.len() == 1);
@@ -100,7 +98,7 @@ impl Binder<'_> {
         }
         let is_scalar = !value.ty().is_row();
         let columns = match self.row_columns_of(value.ty()) {
-            Some(_) => self.fields_of(&value, written.at)?,
+            Some(_) => self.expand_row(&value, written.at)?,
             None if is_scalar => vec![(name, value)],
             None => {
                 let message = "a column definition list is required for functions returning \"record\"";
@@ -247,10 +245,6 @@ impl Binder<'_> {
             Some(Expr::Param { index: slot, ty })
         });
     }
-}
-
-fn expression(function: &ast::FunctionRef) -> ast::Expr {
-    ast::Expr::new(ExprKind::Call(Box::new(function.call.clone())), function.at)
 }
 
 fn is_unnest_of_several(call: &ast::Call) -> bool {

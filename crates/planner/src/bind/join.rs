@@ -83,6 +83,7 @@ impl Binder<'_> {
         kind: JoinKind,
         on: Option<&ast::Expr>,
     ) -> SqlResult<Item> {
+        (self.environment.cancellation)()?;
         let scope = left.scope.joined(right.scope.clone());
         let plan = match on.map(|written| self.on_condition(written, &scope)).transpose()? {
             Some(on) if !on.subqueries.is_empty() => self.join_with_subqueries(left.plan, right, kind, on)?,

@@ -6,7 +6,8 @@ use catalog::quote::split_name;
 use catalog::{Referent, SqlResult, StoredExpr};
 use expr::casts::CastContext;
 use expr::{
-    CastMethod, DateOrder, DateStyle, Datum, EvalContext, Expr, Numeric, Oid, Settings, SqlType, WithDefinitions,
+    CastMethod, DateOrder, DateStyle, Datum, EvalContext, Expr, Numeric, Oid, Settings, SqlType, Volatility,
+    WithDefinitions, functions,
 };
 use syntax::ast;
 
@@ -176,27 +177,23 @@ fn is_time(ty: SqlType) -> bool {
 }
 
 /// Whether the text has the same meaning under all settings.
-fn means_one_thing(text: &str, to: SqlType) -> bool {
-    match to.base() {
-        SqlType::BOOL
-        | SqlType::INT2
-        | SqlType::INT4
-        | SqlType::INT8
-        | SqlType::FLOAT4
-        | SqlType::FLOAT8
-        | SqlType::NUMERIC
-        | SqlType::NAME
-        | SqlType::BPCHAR
-        | SqlType::UUID
-        | SqlType::OID
-        | SqlType::BYTEA
-        | SqlType::JSON
-        | SqlType::JSONB => true,
+fn means_one_thing(text: &str, ty: SqlType) -> bool {
+    match (ty.base(), ty.element()) {
         // The year first leaves no doubt about day and month.
-        SqlType::DATE | SqlType::TIMESTAMP => {
+        (SqlType::DATE | SqlType::TIMESTAMP, _) => {
             let bytes = text.trim_start().as_bytes();
             bytes.len() >= 10 && bytes[..4].iter().all(u8::is_ascii_digit) && bytes[4] == b'-' && bytes[7] == b'-'
         }
-        other => other.is_enum(),
+        // The setting `array_nulls` decides what NULL means in an array.
+        (_, Some(element)) => {
+            has_fixed_input(element) && !text.as_bytes().windows(4).any(|word| word.eq_ignore_ascii_case(b"null"))
+        }
+        (ty, None) => has_fixed_input(ty),
     }
+}
+
+/// Whether the input function of a type ignores settings. The labels of an enum are part of the catalog.
+fn has_fixed_input(ty: SqlType) -> bool {
+    let input = ty.entry().and_then(|entry| functions::by_name(entry.input).first());
+    ty.is_enum() || input.is_some_and(|input| input.volatility == Volatility::Immutable)
 }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use catalog::{CatalogDefinitions, ObjectId, Referent, RelationReference, SqlError, SqlResult, StoredQuery, Table};
+use catalog::{CatalogDefinitions, ObjectId, Referent, SqlError, SqlResult, StoredQuery, Table};
 use expr::casts::CastEntry;
 use expr::resolve::{CallShape, FunctionMatch, OperatorMatch, Resolver};
 use expr::{BuiltIn, Collation, Definitions, FunctionId, Oid, SqlType, types};
@@ -148,10 +148,7 @@ impl<'a> Binder<'a> {
             let message = format!("relation \"{written}\" does not exist");
             return Err(self.error_at(name.at(), sqlstate::UNDEFINED_TABLE, message));
         };
-        self.record(name.at(), ObjectId::of_relation(table.oid), || {
-            let columns = table.visible_columns().map(|column| (column.id, column.name.clone())).collect();
-            Referent::Relation(RelationReference { oid: table.oid, columns })
-        });
+        self.record_relation(table, name.at());
         Ok(table.clone())
     }
 

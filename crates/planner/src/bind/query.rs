@@ -26,6 +26,7 @@ impl Binder<'_> {
 
     /// Binds a query and leaves literals in its output of unknown type, for the caller to resolve.
     pub(super) fn open_query(&mut self, query: &ast::Query) -> SqlResult<Plan> {
+        (self.environment.cancellation)()?;
         stacker::maybe_grow(128 << 10, 2 << 20, || self.in_with(query.with.as_ref(), |binder| binder.body(query)))
     }
 

@@ -110,8 +110,8 @@ impl Binder<'_> {
         }
         let row = self.expr(row)?;
         let ty = row.ty();
-        if let Some(field) = self.named_field(&row, name.as_str()) {
-            self.depend_on_attribute(ty, name.as_str());
+        let attribute = self.attribute_name(ty, name);
+        if let Some(field) = self.named_field(&row, &attribute) {
             return Ok(field);
         }
         self.computed_field(row, name)?.ok_or_else(|| {
@@ -138,7 +138,7 @@ impl Binder<'_> {
             return Ok(self.star(relation, at)?.into_iter().map(|(name, expr, _)| (name, expr)).collect());
         }
         let bound = self.expr(row)?;
-        self.fields_of(&bound, row.at)
+        self.expand_row(&bound, row.at)
     }
 
     /// The names and values of the fields of a row value.

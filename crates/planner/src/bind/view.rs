@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use catalog::{
-    ColumnUse, ObjectId, Reference, Referent, SqlError, SqlResult, StoredQuery, Table, TableDescriptor, TableUse,
+    ColumnDescriptor, ColumnUse, ObjectId, Reference, Referent, RelationReference, SqlError, SqlResult, StoredQuery,
+    Table, TableDescriptor, TableUse,
 };
-use expr::SqlType;
+use expr::{Expr, SqlType};
 use syntax::ast::{self, Statement};
 
 use super::scope::Column;
@@ -27,6 +28,10 @@ pub(super) struct Recorder {
 /// `environment.source` must be the text of that statement alone. The positions of errors count from its start.
 pub fn bind_view(environment: Environment<'_>) -> SqlResult<(Bound, StoredQuery)> {
     let statement = parse_one(environment.source)?;
+    // The parser reads SELECT INTO as CREATE TABLE AS.
+    if matches!(statement, Statement::Ddl(_)) {
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "views must not contain SELECT INTO"));
+    }
     let (mut binder, plan) = bind_until_stable(environment, |binder| {
         binder.recorder = Some(Recorder::default());
         binder.is_definition = true;
@@ -53,7 +58,7 @@ fn parse_one(text: &str) -> SqlResult<Statement> {
     }
 }
 
-impl Binder<'_> {
+impl<'a> Binder<'a> {
     /// The rows of a view.
     pub(super) fn view(&mut self, view: &Table) -> SqlResult<Plan> {
         self.uses(view, TableUse::Read);
@@ -78,7 +83,8 @@ impl Binder<'_> {
         let no_query = || SqlError::new(sqlstate::INTERNAL_ERROR, format!("\"{}\" has no query", view.name));
         let stored = view.query().ok_or_else(no_query)?;
         let Statement::Query(query) = parse_one(&stored.text)? else { return Err(no_query()) };
-        let inner = Environment::new(self.catalog(), self.environment.path, "");
+        let inner = Environment::new(self.catalog(), self.environment.path, "")
+            .with_cancellation(self.environment.cancellation);
         let outside = (
             std::mem::replace(&mut self.environment, inner),
             std::mem::replace(&mut self.stored, stored.is_bound.then(|| stored.clone())),
@@ -116,12 +122,48 @@ impl Binder<'_> {
         self.depend_on(found.map(|column| ObjectId::Column { table: oid, column: column.id }));
     }
 
-    pub(super) fn depend_on_attribute(&mut self, composite: SqlType, name: &str) {
-        let relation = self.recorder.as_ref().and_then(|_| self.catalog().relation_of_type(composite.oid));
-        let relation = relation.filter(|relation| ObjectId::of_relation(relation.oid).is_some());
-        self.depend_on(
-            relation.and_then(|it| Some(ObjectId::Column { table: it.oid, column: it.column_named(name)?.id })),
-        );
+    /// The catalog relation behind a composite type, if a stored query is being recorded or expanded.
+    fn tracked_composite(&self, ty: SqlType) -> Option<&'a Table> {
+        let is_tracked = self.recorder.is_some() || self.stored.is_some();
+        self.catalog().relation_of_type(ty.oid).filter(|table| is_tracked && ObjectId::of_relation(table.oid).is_some())
+    }
+
+    /// The current name of the field that `(row).name` selects from a value of type `ty`.
+    pub(super) fn attribute_name(&mut self, ty: SqlType, name: &ast::Name) -> String {
+        let Some(table) = self.tracked_composite(ty) else { return name.text.clone() };
+        let found = match self.referent(name.at) {
+            Some(Referent::Field { column, .. }) => table.column(*column),
+            _ => table.column_named(name.as_str()),
+        };
+        let Some(ColumnDescriptor { id: column, name: current, .. }) = found else { return name.text.clone() };
+        let object = ObjectId::Column { table: table.oid, column: *column };
+        self.record(name.at, Some(object), || Referent::Field { relation: table.oid, column: *column });
+        current.clone()
+    }
+
+    /// Expands a row value into its fields, for `(row).*` or a function in FROM. A stored query sees the attributes that
+    /// existed when it was created, under the names that they had.
+    pub(super) fn expand_row(&mut self, row: &Expr, at: ast::At) -> SqlResult<Vec<(String, Expr)>> {
+        let fields = self.fields_of(row, at)?;
+        let Some(table) = self.tracked_composite(row.ty()) else { return Ok(fields) };
+        // The token at `at` has a binding of its own, so this one is kept under a position that no token has.
+        let key = ast::At::MAX - at;
+        if let Some(Referent::Relation(stored)) = self.referent(key) {
+            let kept = table.visible_columns().zip(fields).filter_map(|(column, (_, value))| {
+                stored.columns.iter().find(|(id, _)| *id == column.id).map(|(_, name)| (name.clone(), value))
+            });
+            return Ok(kept.collect());
+        }
+        self.depend_on(table.visible_columns().map(|column| ObjectId::Column { table: table.oid, column: column.id }));
+        self.record_relation(table, key);
+        Ok(fields)
+    }
+
+    pub(super) fn record_relation(&mut self, table: &TableDescriptor, at: ast::At) {
+        self.record(at, ObjectId::of_relation(table.oid), || {
+            let columns = table.visible_columns().map(|column| (column.id, column.name.clone())).collect();
+            Referent::Relation(RelationReference { oid: table.oid, columns })
+        });
     }
 
     /// Records a reference to a column of level `depth`.
