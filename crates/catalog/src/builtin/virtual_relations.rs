@@ -6,7 +6,7 @@ use expr::{Oid, SqlType, types};
 
 use crate::Map;
 use crate::builtin::{CAIRN, INFORMATION_SCHEMA, PG_CATALOG, ROOT};
-use crate::descriptor::{RelationKind, Table, TableDescriptor};
+use crate::descriptor::{RelationKind, StoredQuery, Table, TableDescriptor};
 use crate::tsv::{lines, number};
 
 /// A relation whose rows are computed.
@@ -16,6 +16,9 @@ pub struct VirtualRelation {
     pub relkind: char,
     pub is_shared: bool,
 }
+
+/// These are ordinary views over the function of the same name.
+const FUNCTION_VIEWS: [&str; 2] = ["pg_timezone_abbrevs", "pg_timezone_names"];
 
 struct Relations {
     all: Vec<VirtualRelation>,
@@ -64,6 +67,10 @@ fn of_postgres() -> Vec<VirtualRelation> {
         for column in columns.get(&oid).into_iter().flatten() {
             let ty = SqlType::from(Oid(number(column[3]))).with_typmod(number(column[4]));
             table.add_column(column[2], ty).not_null = column[5] == "1";
+        }
+        if FUNCTION_VIEWS.contains(&line[2]) {
+            let query = StoredQuery::new(format!("SELECT * FROM pg_catalog.{}()", line[2]), Vec::new(), Vec::new());
+            table.kind = RelationKind::View { query: Arc::new(query) };
         }
         let relkind = if line[3] == "v" { 'v' } else { 'r' };
         VirtualRelation { table: Arc::new(table), relkind, is_shared: line[4] == "1" }

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use expr::casts::CastEntry;
 use expr::functions::FunctionKind;
 use expr::types::{self, UserTypeId, UserTypeKind};
-use expr::{Attribute, Function, Operator, TypeShape, UserFunction, UserType};
-use expr::{BuiltIn, CastMethod, Collation, Definitions, Domain, DomainCheck, FunctionId, Oid, SqlType, operators};
+use expr::{
+    Attribute, BuiltIn, CastMethod, Collation, Definitions, Domain, DomainCheck, Function, FunctionId, Oid, Operator,
+    SqlType, TypeShape, UserFunction, UserType, operators,
+};
 
 use super::{Catalog, SearchPath};
 use crate::builtin::{self, PG_CATALOG};

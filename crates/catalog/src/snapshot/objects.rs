@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use expr::{Oid, UserType};
-
 use imbl::{OrdMap, OrdSet};
 use keyspace::Timestamp;
 use smallvec::SmallVec;

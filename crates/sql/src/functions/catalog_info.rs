@@ -3,6 +3,7 @@
 //! An OID of no object gives NULL, as in PostgreSQL, so that a catalog query does not fail because of a concurrent DROP.
 
 mod definitions;
+mod index_properties;
 mod names;
 mod partitions;
 mod privileges;
@@ -55,6 +56,13 @@ impl Functions {
             "pg_column_is_updatable" => {
                 let events = self.updatable_events(first, Some(integer(args[1])), super::flag(args.get(2), false));
                 Datum::Bool(events & system_views::UPDATE_AND_DELETE == system_views::UPDATE_AND_DELETE)
+            }
+            "pg_indexam_has_property" => present(index_properties::of_method(first, text(args[1])), Datum::Bool),
+            "pg_index_has_property" => {
+                present(index_properties::of_index(&self.catalog, first, text(args[1])), Datum::Bool)
+            }
+            "pg_index_column_has_property" => {
+                present(index_properties::of_column(&self.catalog, first, integer(args[1]), text(args[2])), Datum::Bool)
             }
             "pg_get_replica_identity_index" => present(self.replica_index(first), |index| Datum::Oid(index.0)),
             // There are only the built-in tablespaces.

@@ -1,13 +1,11 @@
 //! The schema `cairn`: the state of the cluster.
 
+use catalog::{SqlError, SqlResult, Table};
 use expr::{Datum, Oid, Row};
 use keyspace::{Key, TableId, encoding};
 
 use super::row::{Equal, row};
 use super::{VirtualContext, locks, stat};
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::Table;
 
 pub(super) async fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     match equal.relation.table.name.as_str() {

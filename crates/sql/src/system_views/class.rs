@@ -1,14 +1,14 @@
 //! `pg_class`, `pg_namespace`, `pg_sequence`.
 
+use catalog::virtual_relations::{self, VirtualRelation};
+use catalog::{
+    IndexDescriptor, Named, Persistence, RelationKind, ReplicaIdentity, SchemaDescriptor, Table, TableDescriptor,
+};
 use expr::{Datum, Oid, Row, SqlType};
 
 use super::node_tree::NodeTree;
 use super::row::{Equal, array, row};
 use super::{VirtualContext, acl_name};
-use catalog::virtual_relations::{self, VirtualRelation};
-use catalog::{
-    IndexDescriptor, Named, Persistence, RelationKind, ReplicaIdentity, SchemaDescriptor, Table, TableDescriptor,
-};
 
 /// The access method of tables.
 const HEAP: Oid = Oid(2);

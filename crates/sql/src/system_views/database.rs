@@ -1,12 +1,12 @@
 //! `pg_database`, `pg_extension`, `pg_available_extensions`.
 
+use catalog::builtin::{PG_CATALOG, ROOT};
+use catalog::{DatabaseDescriptor, ExtensionDescriptor};
 use expr::extensions::{self, Extension};
 use expr::{Oid, Row};
 
 use super::VirtualContext;
 use super::row::{Equal, row};
-use catalog::builtin::{PG_CATALOG, ROOT};
-use catalog::{DatabaseDescriptor, ExtensionDescriptor};
 
 /// `UTF8`, the only server encoding.
 const UTF8: i32 = 6;

@@ -3,9 +3,10 @@
 //! PostgreSQL has separate objects for a view's rule and a relation's row type. The dependency graph does not, so their
 //! rows are derived here.
 
-use catalog::FIRST_USER_OID;
 use catalog::builtin::CAIRN;
-use catalog::{Catalog, Deparser, Dependency, DependencyKind, ObjectId, RelationKind, Table, TableDescriptor};
+use catalog::{
+    Catalog, Deparser, Dependency, DependencyKind, FIRST_USER_OID, ObjectId, RelationKind, Table, TableDescriptor,
+};
 use expr::{Oid, Row, SqlType};
 
 use super::VirtualContext;

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use catalog::{Catalog, CommentDescriptor, ObjectId};
 use expr::{Oid, Row, SqlType};
 
 use super::depend::{Address, class};
 use super::row::{Equal, row};
 use super::{VirtualContext, fixed};
-use catalog::{Catalog, CommentDescriptor, ObjectId};
 
 /// The comments on built-in objects by OID, each with its system catalog.
 static BUILT_IN: LazyLock<BTreeMap<Oid, (Oid, &'static str)>> =

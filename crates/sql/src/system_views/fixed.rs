@@ -13,7 +13,7 @@ use super::row::{Equal, Fixed, row};
 const LANGUAGE: &str = include_str!("data/language.tsv");
 const TABLESPACE: &str = include_str!("data/tablespace.tsv");
 
-/// These list kinds of objects that Cairn does not have.
+/// These list objects, activities and statistics that Cairn does not have.
 const EMPTY: &[&str] = &[
     "pg_conversion",
     "pg_default_acl",
@@ -40,11 +40,16 @@ const EMPTY: &[&str] = &[
     "pg_seclabels",
     "pg_shdepend",
     "pg_shseclabel",
+    "pg_stat_progress_basebackup",
+    "pg_stat_progress_cluster",
+    "pg_stat_progress_vacuum",
     "pg_stat_replication",
     "pg_stat_replication_slots",
     "pg_stat_subscription",
     "pg_stat_subscription_stats",
+    "pg_stat_user_functions",
     "pg_stat_wal_receiver",
+    "pg_stat_xact_user_functions",
     "pg_statistic",
     "pg_statistic_ext",
     "pg_statistic_ext_data",

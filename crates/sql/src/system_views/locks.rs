@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use catalog::SqlResult;
+use catalog::rows::parse_table_lock_key;
+use executor::write::NamedKey;
 use expr::{Datum, EvalContext, Oid, Row};
 use keyspace::{Key, TxnId};
 use txn::LockMode;
@@ -12,9 +15,6 @@ use super::row::{Equal, row};
 use crate::services::advisory::LockName;
 use crate::services::peers;
 use crate::services::providers::{TransactionRow, WaitRow};
-use catalog::SqlResult;
-use catalog::rows::parse_table_lock_key;
-use executor::write::NamedKey;
 
 /// The object that a locked key stands for.
 enum Locked {

@@ -30,16 +30,16 @@ mod view;
 
 use std::sync::Arc;
 
-use catalog::{RoutineDescriptor, TypeDescriptor};
+use catalog::builtin::{self, CAIRN, INFORMATION_SCHEMA};
+use catalog::virtual_relations;
+use catalog::{
+    Catalog, ColumnId, DatabaseDescriptor, Deparser, RelationKind, RoutineDescriptor, SchemaDescriptor, SearchPath,
+    SqlError, SqlResult, Table, TypeDescriptor,
+};
 use expr::{Datum, Oid, Row};
 
 use self::row::Equal;
 use crate::services::providers::{SequenceView, Views};
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::builtin::{self, CAIRN, INFORMATION_SCHEMA};
-use catalog::virtual_relations;
-use catalog::{Catalog, ColumnId, DatabaseDescriptor, Deparser, RelationKind, SchemaDescriptor, SearchPath, Table};
 
 pub(crate) use depend::{Address, view_of_rule};
 pub(crate) use description::{description, shared_description};

@@ -1,10 +1,10 @@
 //! `pg_authid`, `pg_roles` and the other catalogs of roles.
 
+use catalog::RoleDescriptor;
 use expr::{Datum, EvalContext, Oid, Row, SqlType};
 
 use super::VirtualContext;
 use super::row::{Equal, row};
-use catalog::RoleDescriptor;
 
 /// Shown in place of a password.
 const HIDDEN: &str = "********";

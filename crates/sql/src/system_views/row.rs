@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
+use catalog::Map;
+use catalog::virtual_relations::{VirtualRelation, by_name};
 use expr::{ArrayValue, Datum, Oid, Row, SqlType};
 use hashbrown::HashMap;
 use parking_lot::RwLock;
-
-use catalog::Map;
-use catalog::virtual_relations::VirtualRelation;
 
 /// A Rust value that can fill a column of a system catalog.
 pub(crate) trait ToDatum {
@@ -169,6 +168,12 @@ pub(super) struct Equal<'a> {
 }
 
 impl Equal<'_> {
+    /// The same conditions on another relation of the schema that has the same columns.
+    pub fn on(&self, name: &str) -> Self {
+        let relation = by_name(self.relation.table.schema, name).expect("it is a system relation");
+        Equal { relation, pairs: self.pairs }
+    }
+
     fn get(&self, name: &str) -> Option<&Datum> {
         let wanted = |(position, _): &&(usize, Datum)| self.relation.table.columns[*position].name == name;
         self.pairs.iter().find(wanted).map(|(_, datum)| datum)

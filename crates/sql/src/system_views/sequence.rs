@@ -1,11 +1,10 @@
 //! A sequence read as a table of one row.
 
+use catalog::sequence::SequenceState;
+use catalog::{SequenceDescriptor, SqlResult};
 use expr::{Datum, Row};
 
 use super::VirtualContext;
-use catalog::SequenceDescriptor;
-use catalog::SqlResult;
-use catalog::sequence::SequenceState;
 
 pub(super) async fn state(cx: &VirtualContext<'_>, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {
     match cx.sequences {

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use catalog::rows::parse_table_lock_key;
+use catalog::{ColumnDescriptor, DatabaseDescriptor, IndexDescriptor, RelationKind, SqlResult, Table};
 use expr::{Datum, Oid, Row, SqlType};
 use keyspace::Key;
 
@@ -11,9 +13,6 @@ use super::VirtualContext;
 use super::row::{Equal, ToDatum, array, row};
 use crate::services::advisory::LockName;
 use crate::services::providers::{ActivityRow, SettingRow, WaitRow};
-use catalog::SqlResult;
-use catalog::rows::parse_table_lock_key;
-use catalog::{ColumnDescriptor, DatabaseDescriptor, IndexDescriptor, RelationKind, Table};
 
 /// `pg_stat[io|_xact]_{all,user,sys}_{tables,indexes,sequences}`; `None` for any other relation.
 pub(super) fn relations(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Vec<Row>> {

@@ -342,7 +342,7 @@ impl QueryWriter<'_> {
 
     // ---- calls ----
 
-    pub(super) fn call(&mut self, call: &Call, at: At) {
+    fn call(&mut self, call: &Call, at: At) {
         let written = call.name.last().map_or("", Name::as_str);
         match (written, &call.args[..], self.referent(at)) {
             ("extract", [Expr { kind: ExprKind::Text(field), .. }, source], _)

@@ -1,7 +1,8 @@
 //! The items of a FROM clause.
 
 use syntax::ast::{
-    Alias, ColumnDefinition, FunctionRef, FunctionsRef, JoinConstraint, JoinRef, JoinType, ObjectName, TableRef,
+    Alias, ColumnDefinition, ExprKind, FunctionRef, FunctionsRef, JoinConstraint, JoinRef, JoinType, ObjectName,
+    TableRef,
 };
 
 use super::naming::columns_differ;
@@ -119,14 +120,21 @@ impl<'a> QueryWriter<'a> {
         }
         self.push_if(functions.ordinality, " WITH ORDINALITY");
         // The item keeps its name if the function is renamed.
-        let implied = functions.calls.first().and_then(|first| first.call.name.last());
+        let implied = functions.calls.first().and_then(|first| match &first.expr.kind {
+            ExprKind::Call(call) => call.name.last(),
+            _ => None,
+        });
         let implied = implied.map(|name| Alias { name: name.clone(), columns: Vec::new() });
         self.alias(functions.alias.as_ref().or(implied.as_ref()));
         single.into_iter().for_each(|only| self.column_definitions(&only.columns));
     }
 
+    /// The grammar of FROM has no `::`.
     fn function(&mut self, function: &FunctionRef) {
-        self.call(&function.call, function.at);
+        match &function.expr.kind {
+            ExprKind::Cast(arg, ty) => self.list("CAST(", [&**arg], &format!(" AS {})", self.type_name(ty))),
+            _ => self.expr(&function.expr),
+        }
     }
 
     fn column_definitions(&mut self, columns: &[ColumnDefinition]) {

@@ -3,12 +3,12 @@
 //! Privileges on objects are not enforced, so every role has every privilege on every object that exists. As in
 //! PostgreSQL, an unknown name is an error and an unknown OID gives NULL.
 
+use catalog::{RelationKind, SystemColumn};
 use expr::{Datum, EvalContext, EvalError, EvalResult, Oid, SqlType};
 
 use super::present;
 use crate::functions::{Functions, integer, oid, text};
 use crate::system_views;
-use catalog::{RelationKind, SystemColumn};
 
 const GRANT_OPTION: &str = " WITH GRANT OPTION";
 

@@ -1,15 +1,15 @@
 //! Constraints and the columns that they use.
 
+use catalog::quote::quote_ident;
+use catalog::{
+    ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor, action_keywords,
+};
 use expr::Row;
 
 use super::user_types::all_domains;
 use super::{relations, yes_or_no};
 use crate::system_views::VirtualContext;
 use crate::system_views::row::{Equal, row};
-use catalog::quote::quote_ident;
-use catalog::{
-    ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor, action_keywords,
-};
 
 /// The standard treats NOT NULL as a check constraint. PostgreSQL builds its name from OIDs.
 fn not_null_name(table: &TableDescriptor, column: &ColumnDescriptor) -> String {

@@ -11,17 +11,20 @@ mod tables;
 mod usage;
 mod user_types;
 
+use catalog::{SqlError, SqlResult, Table};
 use expr::Row;
 
 use super::VirtualContext;
 use super::class::relkind;
 use super::row::Equal;
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::Table;
 
 /// These list foreign data, transforms and privileges, which Cairn does not have.
 const EMPTY: &[&str] = &[
+    "_pg_foreign_data_wrappers",
+    "_pg_foreign_servers",
+    "_pg_foreign_table_columns",
+    "_pg_foreign_tables",
+    "_pg_user_mappings",
     "column_options",
     "data_type_privileges",
     "foreign_data_wrapper_options",
@@ -71,7 +74,10 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<
         "applicable_roles" => roles::applicable(cx, equal),
         "administrable_role_authorizations" => roles::administrable(cx, equal),
         "table_privileges" => roles::table_privileges(cx, equal),
-        "role_table_grants" => roles::role_table_grants(cx, equal),
+        "role_table_grants" => roles::table_privileges(cx, &equal.on("table_privileges")),
+        "role_column_grants" => roles::column_privileges(cx, &equal.on("column_privileges")),
+        "routine_privileges" => roles::routine_privileges(cx, equal),
+        "role_routine_grants" => roles::routine_privileges(cx, &equal.on("routine_privileges")),
         "column_privileges" => roles::column_privileges(cx, equal),
         name if EMPTY.contains(&name) => Vec::new(),
         name => usage::rows(cx, equal)

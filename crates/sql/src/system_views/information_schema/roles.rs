@@ -1,12 +1,11 @@
 //! Roles and privileges. An owner has all privileges on its objects. No other privileges are stored.
 
+use catalog::{RoleDescriptor, RoutineDescriptor, Table};
 use expr::Row;
 
 use super::relations;
 use crate::system_views::VirtualContext;
 use crate::system_views::row::{Equal, row};
-use catalog::RoleDescriptor;
-use catalog::Table;
 
 const TABLE_PRIVILEGES: [&str; 7] = ["INSERT", "SELECT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER"];
 const COLUMN_PRIVILEGES: [&str; 4] = ["INSERT", "SELECT", "UPDATE", "REFERENCES"];
@@ -51,10 +50,6 @@ pub(super) fn administrable(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<R
     memberships(cx, true).into_iter().map(make).collect()
 }
 
-fn has_privileges(table: &Table) -> bool {
-    !matches!(table.kind, catalog::RelationKind::Sequence(_))
-}
-
 pub(super) fn table_privileges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let of = |table: &Table| {
         let make = |privilege: &&str| {
@@ -71,39 +66,12 @@ pub(super) fn table_privileges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Ve
         };
         TABLE_PRIVILEGES.iter().map(make).collect::<Vec<_>>()
     };
-    relations(cx, equal, "table_schema", "table_name")
-        .into_iter()
-        .filter(|table| has_privileges(table))
-        .flat_map(of)
-        .collect()
-}
-
-pub(super) fn role_table_grants(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let of = |table: &Table| {
-        let make = |privilege: &&str| {
-            row! { equal.relation;
-                grantor: cx.role_name(table.owner),
-                grantee: cx.role_name(table.owner),
-                table_catalog: cx.database_name(),
-                table_schema: cx.schema_name(table.schema),
-                table_name: &table.name,
-                privilege_type: *privilege,
-                is_grantable: "YES",
-                with_hierarchy: yes_or_no(*privilege == "SELECT"),
-            }
-        };
-        TABLE_PRIVILEGES.iter().map(make).collect::<Vec<_>>()
-    };
-    relations(cx, equal, "table_schema", "table_name")
-        .into_iter()
-        .filter(|table| has_privileges(table))
-        .flat_map(of)
-        .collect()
+    relations(cx, equal, "table_schema", "table_name").into_iter().flat_map(of).collect()
 }
 
 pub(super) fn column_privileges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
-    for table in relations(cx, equal, "table_schema", "table_name").into_iter().filter(|table| has_privileges(table)) {
+    for table in relations(cx, equal, "table_schema", "table_name") {
         for column in table.visible_columns() {
             for privilege in COLUMN_PRIVILEGES {
                 rows.push(row! { equal.relation;
@@ -120,4 +88,26 @@ pub(super) fn column_privileges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> V
         }
     }
     rows
+}
+
+/// The owner and PUBLIC may execute a routine.
+pub(super) fn routine_privileges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |routine: &RoutineDescriptor, grantee: Option<&str>| {
+        row! { equal.relation;
+            grantor: cx.role_name(routine.owner),
+            grantee: grantee.unwrap_or("PUBLIC"),
+            specific_catalog: cx.database_name(),
+            specific_schema: cx.schema_name(routine.schema),
+            specific_name: super::routines::specific_name(routine),
+            routine_catalog: cx.database_name(),
+            routine_schema: cx.schema_name(routine.schema),
+            routine_name: &routine.name,
+            privilege_type: "EXECUTE",
+            is_grantable: yes_or_no(grantee.is_some()),
+        }
+    };
+    let routines = cx.catalog.routines(cx.database()).into_iter();
+    routines
+        .flat_map(|routine| [None, Some(cx.role_name(routine.owner))].map(|grantee| make(routine, grantee)))
+        .collect()
 }

@@ -1,5 +1,6 @@
 //! Schemata, tables, views, sequences.
 
+use catalog::{CheckOption, RelationKind, Table, TriggerEvent};
 use expr::Row;
 
 use super::data_type::integer_bits;
@@ -8,7 +9,6 @@ use crate::system_views::class::relkind;
 use crate::system_views::row::{Equal, row};
 use crate::system_views::updatable::{has_instead_trigger, is_updatable};
 use crate::system_views::{VirtualContext, view_definition};
-use catalog::{CheckOption, RelationKind, Table, TriggerEvent};
 
 pub(super) fn catalog_name(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     vec![row! { equal.relation; catalog_name: cx.database_name() }]
