@@ -136,7 +136,7 @@ pub async fn connect(config: &Config) -> Result<Client, Failure> {
 pub async fn connect_and_hear(config: &Config, hear: impl Fn(&str) + Send + 'static) -> Result<Client, Failure> {
     let (client, mut connection) = config.connect(NoTls).await.map_err(|error| unreachable(config, &error))?;
     tokio::spawn(async move {
-        // An error of the connection is told to whoever uses the client.
+        // The client reports a connection error to its caller.
         while let Some(Ok(message)) = poll_fn(|cx| connection.poll_message(cx)).await {
             if let AsyncMessage::Notice(notice) = message {
                 hear(notice.message());

@@ -34,7 +34,7 @@ pub struct Arguments {
 const SAMPLE: &str = include_str!("demo.sql");
 
 /// Time the nodes have to stop by themselves.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the shell waits for three replicas of everything.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -233,7 +233,7 @@ impl Cluster {
         Ok(config)
     }
 
-    /// Asks all to stop, and waits; whoever takes too long is left to [`Cluster::kill`].
+    /// Asks all nodes to stop, and waits. A node that takes too long is left to [`Cluster::kill`].
     async fn stop(&mut self) {
         for pid in self.nodes.iter().filter_map(|node| i32::try_from(node.child.id()?).ok()) {
             // SAFETY: a signal to a child of ours that has not been waited for, so the number is still its own.
@@ -244,7 +244,7 @@ impl Cluster {
                 let _status = node.child.wait().await;
             }
         };
-        let _some_are_left = tokio::time::timeout(PATIENCE, all).await;
+        let _some_are_left = tokio::time::timeout(TIMEOUT, all).await;
     }
 
     /// When it returns no process is left that writes to the folder.

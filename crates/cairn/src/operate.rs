@@ -8,7 +8,7 @@ use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 use crate::connect::{self, Target};
 use crate::{Failure, SECONDS_MAX, table};
 
-/// Look at nodes, take them out of use for a while or for good
+/// Inspect, drain or decommission nodes
 #[derive(clap::Args)]
 pub struct NodeArguments {
     #[command(subcommand)]
@@ -38,7 +38,7 @@ enum NodeVerb {
         #[command(flatten)]
         target: Target,
     },
-    /// Move all replicas of a node elsewhere, for good
+    /// Permanently move all replicas off a node
     ///
     /// Ends when it holds nothing and no range lacks a voter: then it can be stopped and its data removed. If
     /// that is not possible it says why; the node goes on giving away what it can until `cairn node recommission`.
@@ -82,14 +82,14 @@ enum RangeVerb {
     },
     /// Let a range take in the one behind it, whose replicas must be on the same nodes
     ///
-    /// Small neighbours that nobody uses are merged by themselves.
+    /// Small, idle adjacent ranges are also merged automatically.
     Merge {
         /// As in `cairn range ls`
         range: u64,
         #[command(flatten)]
         target: Target,
     },
-    /// Read all of a range on every node that has it, and compare: a replica that differs is made anew
+    /// Compare all replicas of a range, and replace any that differs
     ///
     /// Nodes do this by themselves once a day.
     Check {

@@ -1,5 +1,5 @@
-//! `cairn recover`: what is left to do when a majority of the nodes is gone for good, or a part of a node's log. The
-//! steps are told in docs/operations/operating.md, "When a majority is gone for good" and "Disks".
+//! `cairn recover`: the last resort after the permanent loss of a majority of the nodes, or of part of a node's log.
+//! See docs/operations/operating.md, "When a majority is gone for good" and "Disks".
 
 use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 
 use crate::Failure;
 
-/// Go on without a majority that is gone for good, as the last resort: writes are lost
+/// Continue after the permanent loss of a majority, as a last resort: writes are lost
 ///
 /// Stop all nodes that are left. `look` at each, make one `plan` from what they have, read it, and `apply` it to each.
 /// If one of the others can still be started, start it instead.
@@ -103,7 +103,7 @@ fn apply(data: &Path, file: &Path, yes: bool) -> Result<(), Failure> {
 fn accept_loss(data: &Path, yes: bool) -> Result<(), Failure> {
     if !yes {
         eprintln!(
-            "The last writes that this node acknowledged will be gone for good. If another node has its data, stop \
+            "The last writes that this node acknowledged will be lost permanently. If another node has its data, stop \
              here: remove the folder, and start it with --join."
         );
         confirm(data)?;
@@ -111,7 +111,7 @@ fn accept_loss(data: &Path, yes: bool) -> Result<(), Failure> {
     match recovery::accept_loss(data)? {
         None => println!("Nothing is missing from its log. Nothing has changed."),
         Some(Left { alone, shared }) => {
-            println!("Start the node: {alone} ranges go on with what is left, {shared} replicas wait to be made anew.")
+            println!("Start the node: {alone} ranges go on with what is left, {shared} replicas wait to be replaced.")
         }
     }
     Ok(())
@@ -126,7 +126,7 @@ fn with_store<T>(data: &Path, work: impl FnOnce(&Stopped) -> Result<T, NodeError
 
 fn confirm(data: &Path) -> Result<(), Failure> {
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::new("nobody can be asked here whether the data may be changed: --yes says so"));
+        return Err(Failure::new("cannot ask for confirmation without a terminal: pass --yes to change the data"));
     }
     eprint!("Change {} so? It cannot be undone. [y/N] ", data.display());
     std::io::stderr().flush()?;

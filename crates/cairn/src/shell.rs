@@ -256,7 +256,7 @@ impl Shell {
         }
     }
 
-    /// The server may have gone while nobody looked; another one can go on, unless it lacks a transaction.
+    /// Reconnects if the server went away while the shell was idle, unless a transaction was open.
     fn replace_lost_session(&mut self) {
         if self.mark.is_empty() && self.runtime.block_on(self.session.is_over()) {
             self.connect_again();

@@ -57,7 +57,7 @@ pub struct Arguments {
     /// judge`
     #[arg(long, value_name = "DIR", requires = "seed")]
     histories: Option<PathBuf>,
-    /// With --seed: of the faults of the seed only these, by their numbers
+    /// With --seed: inject only these faults of the seed, by index
     #[arg(long, value_name = "NUMBER", value_delimiter = ',', requires = "seed")]
     faults: Option<Vec<u64>>,
     /// Leave the points of `buggify!` switched off
@@ -270,7 +270,7 @@ fn many(arguments: &Arguments) -> Result<(), Failure> {
     if let Some(failure) = bad.into_values().next() {
         return Err(failure);
     }
-    // Whoever took a seed has finished it.
+    // Every seed that was started has finished.
     let left = arguments.seeds - totals.seeds();
     if left > 0 {
         let first = arguments.first.wrapping_add(totals.seeds());
@@ -280,13 +280,13 @@ fn many(arguments: &Arguments) -> Result<(), Failure> {
 }
 
 /// Real time that a seed may take for each simulated minute: about a hundred times what is usual.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Ends the process unless what it returns is dropped in time. A task that never waits stops simulated time, so nothing inside
 /// of the simulation can notice it, and its thread cannot be ended alone.
 fn watchdog(arguments: &Arguments, seed: u64) -> mpsc::Sender<()> {
     let (running, ended) = mpsc::channel();
-    let (limit, again) = (PATIENCE.mul_f64(arguments.minutes.max(1.0)), arguments.again(seed));
+    let (limit, again) = (TIMEOUT.mul_f64(arguments.minutes.max(1.0)), arguments.again(seed));
     thread::spawn(move || {
         if ended.recv_timeout(limit) == Err(mpsc::RecvTimeoutError::Timeout) {
             let seconds = limit.as_secs();

@@ -35,7 +35,7 @@ async fn serve(settings: Settings, arguments: Arguments, file: File) -> Result<(
     let listeners = Listeners::bind(&listeners).await?;
     if !listeners.is_loopback() && !insecure {
         return Err(Failure::new(
-            "an address can be reached from other machines, and this version knows no passwords yet: give loopback addresses, or --insecure to let everyone in",
+            "an address is reachable from other machines, and this version has no TLS or privileges: use loopback addresses, or pass --insecure",
         ));
     }
     let sql_address = listeners.addresses().sql.clone();

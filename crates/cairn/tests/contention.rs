@@ -1,4 +1,5 @@
-//! Who waits for whom can be seen from every node, deadlocks over all kinds of locks end, and a 40001 says where.
+//! Lock waits are visible from every node, deadlocks over all kinds of locks are broken, and a 40001 names the
+//! conflicting key.
 
 use std::time::{Duration, Instant};
 
@@ -184,7 +185,7 @@ fn a_conflict_says_key_table_and_transaction() {
     ask(&mut one, "begin isolation level serializable; select * from account where id = 1");
     ask(&mut two, "update account set balance = 91 where id = 1");
     ask(&mut one, "update account set balance = 92 where id = 2");
-    // Somebody has seen the one change without the other.
+    // A reader has seen one change without the other.
     ask(&mut two, "select sum(balance) from account");
     is_conflict(&mut one, "commit", &row);
 
@@ -209,7 +210,7 @@ fn a_conflict_says_key_table_and_transaction() {
     begin(&mut one, "insert into account values (9, 'eve', 1)");
     let said = one.until_ready();
     if said.errors.is_empty() {
-        // Whoever has seen the table as it is now forbids a number from before.
+        // A read of the current table pushes older commit timestamps.
         ask(&mut two, "select * from account");
         is_conflict(&mut one, "commit", &["account", "was changed by a concurrent transaction"]);
     } else {

@@ -667,7 +667,7 @@ fn a_folder_of_another_node_is_refused() {
     assert_eq!(other.stop(), Some(0));
     std::fs::remove_file(place("other").join("STORE")).expect("it is there");
     says(refused(&place("other"), &any), &["its STORE file is missing"]);
-    std::fs::write(place("other").join("STORE"), "somebody else's\n").expect("it can be written");
+    std::fs::write(place("other").join("STORE"), "another's\n").expect("it can be written");
     says(refused(&place("other"), &any), &["the STORE file is damaged"]);
     std::fs::create_dir(place("photos")).expect("a folder can be made");
     std::fs::write(place("photos").join("cat.jpg"), "meow").expect("it can be written");

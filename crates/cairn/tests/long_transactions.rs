@@ -51,14 +51,14 @@ fn what_an_open_transaction_reads_is_not_collected() {
         assert_eq!(ask(reader, "select v from t where a = 50").as_deref(), Some("0"));
         ask(reader, "commit");
     }
-    // Nobody holds it any more: what they read is garbage soon.
+    // No session holds the GC threshold any more, so the old versions are collected soon.
     let begun = Instant::now();
     loop {
         let said = writer.query(&format!("select count(*) from t as of system time {opened}"));
         if said.state() == "72000" {
             break;
         }
-        assert!(begun.elapsed() < Duration::from_secs(30), "old versions are kept for ever: {said:?}");
+        assert!(begun.elapsed() < Duration::from_secs(30), "old versions are never collected: {said:?}");
         std::thread::sleep(Duration::from_millis(100));
     }
     assert_eq!(ask(&mut writer, "select count(*) from t").as_deref(), Some("100"));

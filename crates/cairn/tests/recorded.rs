@@ -49,7 +49,7 @@ fn a_violation_is_told_and_is_exit_code_1() {
     let again = cairn(&["workload", "judge", &history]);
     assert!(again.status.success(), "{again:?}");
     let text = std::fs::read_to_string(&history).expect("the history is there");
-    assert!(text.contains("[2 1 0]"), "somebody read a whole key");
+    assert!(text.contains("[2 1 0]"), "a reader saw a whole key");
     std::fs::write(&history, text.replacen("[2 1 0]", "[2 1]", 1)).expect("it can be written");
     let wrong = cairn(&["workload", "judge", &history]);
     assert_eq!(wrong.status.code(), Some(1));

@@ -1,5 +1,5 @@
-//! Two of three nodes are gone for good, and with them the quorum of the system range: `cairn recover` lets the third
-//! go on.
+//! Two of three nodes are permanently lost, and with them the quorum of the system range. `cairn recover` lets the
+//! third continue.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -66,7 +66,7 @@ fn one_node_of_three_goes_on() {
     std::fs::write(&report, says(&["recover", "look", "--data", &two])).expect("it can be written");
     let (code, planned, notes) = run(&["recover", "plan", &report]);
     assert!(
-        code == Some(0) && notes.contains("Given up for good: n1, n3.") && notes.contains("start n2 first"),
+        code == Some(0) && notes.contains("Permanently excluded: n1, n3.") && notes.contains("start n2 first"),
         "{notes}"
     );
     std::fs::write(&plan, planned).expect("it can be written");

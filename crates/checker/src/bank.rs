@@ -56,7 +56,7 @@ impl Checked for BankOp {
             _ => None,
         });
         let Some((accounts, each)) = opened else {
-            verdict.unknown = Some("nobody says how much money there is".to_owned());
+            verdict.unknown = Some("the history does not state the total".to_owned());
             return;
         };
         let total = i64::from(accounts) * each;

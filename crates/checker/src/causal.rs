@@ -1,5 +1,5 @@
-//! Blind inserts, and reads of all of a group: who sees an insert sees every one that was acknowledged before that one
-//! began. Serializable alone allows it otherwise ("causal reverse"): an order in which the later comes first.
+//! Blind inserts, and reads of a whole group: a read that sees an insert sees every insert that was acknowledged before
+//! that one began. Serializability alone allows the opposite order ("causal reverse").
 
 use crate::judge::Checked;
 use crate::text::{Words, write_list};

@@ -32,7 +32,7 @@ pub enum Outcome {
     Ok,
     /// Surely without effect, now and later.
     Fail,
-    /// Nobody knows, and perhaps it still goes on.
+    /// The outcome is unknown, and the operation may still be running.
     Info,
 }
 
@@ -94,7 +94,7 @@ pub struct Call<'a, O> {
     pub process: Process,
     /// Index of the event.
     pub invoked: u32,
-    /// Index of the event; `None` if nobody knows when it ends (`Info`).
+    /// The index of the event, or `None` if the end is unknown (`Info`).
     pub completed: Option<u32>,
     pub outcome: Outcome,
     /// What was asked for, and if `outcome` is `Ok` what was answered.

@@ -15,8 +15,8 @@
 //! Every operation is *invoked*, and later it is one of
 //! * `ok`: acknowledged; its effects are there and what it read was so;
 //! * `fail`: surely nothing of it happened, and nothing will;
-//! * `info`: nobody knows. It may take effect at any time from its begin on, or never. Its process is never heard of again:
-//!   who goes on does so under a new number.
+//! * `info`: the outcome is unknown. The operation may take effect at any time after its start, or never. Its process
+//!   id is not used again.
 //!
 //! To call an `info` a `fail` accuses the innocent; to call a `fail` an `info` only sees less.
 //!

@@ -1,7 +1,7 @@
 //! What clients ask for: operations that make the most of a checker. Things are used for a while and then replaced by fresh
 //! ones, so that what has to be read stays small, and begins are seen often.
 //!
-//! Whoever runs them says where they lie and how they are carried out: see `sim` and `cairn workload`.
+//! The caller decides where the keys are stored and how operations are executed: see `sim` and `cairn workload`.
 
 use crate::causal::CausalOp;
 use crate::g2::G2Op;

@@ -128,7 +128,7 @@ fn check_real_time(calls: &[Call<'_, MonotonicOp>], verdict: &mut Verdict) {
             }
         }
         let (Some((known, by)), Some(found)) = (best, proven(call.op)) else { continue };
-        // Who inserts goes above what it found.
+        // An insert is above the maximum that its transaction read.
         let least = known + u32::from(matches!(call.op, MonotonicOp::Add(_)));
         if found < least {
             let why = || format!("{known} was there before this began\n  {by}\n  {call}");

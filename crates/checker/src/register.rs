@@ -4,10 +4,10 @@
 //! and its end. Whether there are such moments for all operations of a key is found by search, key by key (a history is
 //! linearizable if each of its objects is): Wing and Gong's algorithm with Lowe's memory of what was tried.
 //!
-//! The search walks over the key's begins and ends in the order of time. At a begin it tries to let the operation happen now.
-//! At the end of an operation that has not happened yet it has gone wrong, and takes the last choice back. What has
-//! been tried is remembered as the set of operations that have happened, and the value: the same set with the same value
-//! leads to the same end. An operation whose outcome nobody knows ends never; it may happen at the very end, which nobody sees.
+//! The search walks over the key's invocations and completions in time order. At an invocation it tries to linearize
+//! the operation now. At the completion of an operation that is not linearized yet, it backtracks. Visited states are
+//! memoized as the set of linearized operations and the value. An operation with an unknown outcome never completes, so
+//! it may be linearized at the very end.
 //!
 //! A few hundred operations per key and a dozen processes are no problem. The problem as such is NP-complete: the search
 //! gives up after a number of steps, and then the verdict is "unknown".
@@ -77,7 +77,7 @@ impl Checked for RegisterOp {
     fn judge(calls: &[Call<'_, RegisterOp>], verdict: &mut Verdict) {
         let mut keys: BTreeMap<u32, Vec<&Call<'_, RegisterOp>>> = BTreeMap::new();
         for call in calls {
-            // A read that nobody was answered says nothing.
+            // A read without a response constrains nothing.
             let says = match call.outcome {
                 Outcome::Ok => true,
                 Outcome::Fail => false,

@@ -1,5 +1,5 @@
-//! One client writes the parts of a key, one transaction after the other; others read them in the opposite order, each in a
-//! transaction of its own. Who finds a part finds, later, every earlier one.
+//! One client writes the parts of a key in consecutive transactions. Others read them in the opposite order, each in
+//! its own transaction. A reader that finds a part then finds every earlier one.
 
 use crate::judge::Checked;
 use crate::text::{Words, write_list};

@@ -1,5 +1,5 @@
-//! Numbers are inserted into sets, and whole sets are read, all the time. From when an insert was acknowledged, or its number seen by anybody,
-//! every read that begins later must have it.
+//! Integers are inserted into sets while whole sets are read. Once an insert is acknowledged or seen by any read, every
+//! later read must contain it.
 //!
 //! * `lost`: no read sees it ever again;
 //! * `stale`: a later read does;

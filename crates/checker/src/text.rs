@@ -21,7 +21,7 @@ const FIRST_LINE: &str = "# cairn history 1: ";
 pub enum BadText {
     #[error("the first line is not \"{FIRST_LINE}WORKLOAD\"")]
     NoHistory,
-    #[error("it is a history of the workload {found:?}, which nobody knows")]
+    #[error("it is a history of the workload {found:?}, which is unknown")]
     UnknownWorkload { found: String },
     #[error("it is a history of the workload {found:?}, not of {wanted:?}")]
     OtherWorkload { found: String, wanted: &'static str },

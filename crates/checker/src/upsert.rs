@@ -1,6 +1,5 @@
-//! Many insert a row for one unique key, or count up in the one that is there. There is never more than one, only one of
-//! them created it, and its count is the number of those who were acknowledged (and perhaps of some whose outcome
-//! nobody knows).
+//! Many clients insert a row for one unique key, or increment the existing one. There is never more than one row, only
+//! one client created it, and its count equals the acknowledged operations plus possibly some with an unknown outcome.
 
 use crate::judge::Checked;
 use crate::text::{Words, maybe, write_list};

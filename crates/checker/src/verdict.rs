@@ -37,7 +37,7 @@ pub struct Anomaly {
     pub name: &'static str,
     /// The weakest level that forbids it.
     pub level: Level,
-    /// For a human: who did what, and why it cannot be.
+    /// A readable explanation of the anomaly.
     pub why: String,
 }
 

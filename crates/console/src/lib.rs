@@ -7,9 +7,9 @@
 //! | `/metrics` | Prometheus' text format |
 //! | `/status.json` | a sentence, the nodes and the ranges, as this node knows them |
 //!
-//! Everything is answered from what the node holds in memory, without needing another node: these pages
-//! must work best when the cluster does not. Readiness and the status check which nodes respond, and wait for that a moment at most. The web console will live here too.
-//! At most [`CONNECTIONS`] are open: the next one closes the oldest, so that a crowd that says nothing keeps nobody out.
+//! Every page is served from the node's memory, because these pages matter most when the cluster is down. Readiness and
+//! the status check which nodes respond, with a short timeout. At most [`CONNECTIONS`] are open, and a new one closes
+//! the oldest, so that idle connections cannot lock out clients.
 
 use std::future::Future;
 use std::io;

@@ -23,8 +23,8 @@ pub fn take_uint(input: &mut &[u8]) -> Option<u64> {
     Some(bytes.iter().fold(0, |value, byte| value << 8 | u64::from(*byte)))
 }
 
-/// Zero is `0x80`; `0x80 + n` precedes the `n` bytes of a positive number, `0x80 - n` those of a negative
-/// one (two's complement without leading `0xff`). First bytes lie in `0x78..=0x88`.
+/// Zero is `0x80`. `0x80 + n` precedes the `n` bytes of a positive integer, and `0x80 - n` those of a negative one
+/// (two's complement without leading `0xff`). The first byte is in `0x78..=0x88`.
 pub fn put_int(out: &mut Vec<u8>, value: i64) {
     if value >= 0 {
         let zeros = (value.leading_zeros() / 8) as usize;

@@ -1,7 +1,7 @@
 //! A way around a link that is broken.
 //!
-//! Two nodes can lose each other while a third one hears both. A range that is led from one of them keeps its quorum, so nobody
-//! else is elected, and the other node's clients would wait until the network is mended. Their requests travel over the third node
+//! In a partial partition, two nodes cannot reach each other while a third reaches both. A range that one of them leads
+//! keeps its quorum, so no election helps the other node's clients. Their requests are relayed through the third node
 //! instead.
 //!
 //! ```text
@@ -9,9 +9,9 @@
 //!   n1 ──► n3 ──────► n2      PassOn { from: n1, to: n2, request }
 //! ```
 //!
-//! * **When**: a node that was asked something and has answered nothing between two looks is greeted. If it does not answer, others
-//!   are asked to greet it; over the first who can the requests go, until the node answers directly again. Who waits for an
-//!   answer is told that none will come, as when a connection ends, and asks again.
+//! * **When**: a node with outstanding requests and no response between two checks is pinged. If it does not respond,
+//!   other nodes are asked to ping it. Requests are relayed through the first that succeeds, until the node responds
+//!   directly again. Waiting callers fail as if the connection had ended, and retry.
 //! * **What it costs** where all is well: some counting for each request to another node, and no message.
 //! * Raft messages are not passed on: a leader that is not heard by a majority has to be replaced.
 
@@ -108,7 +108,7 @@ impl Detours {
         self.peers.read().get(&node).cloned()
     }
 
-    /// `false`: nobody reaches it.
+    /// Returns false if no node reaches it.
     async fn look_for_a_way(&self, peer: &Peer) -> bool {
         let before = peer.via();
         if let Some(Ok(_)) = self.env.timeout(GREETING, self.transport.call(peer.node, greeting())).await {

@@ -11,7 +11,7 @@ pub enum NodeError {
     Config(String),
     #[error("cannot listen on {address}: {why}; choose another address (--sql-addr, --rpc-addr, --http-addr)")]
     Listen { address: String, why: String },
-    /// Nobody let us in. `tried` says what each address answered.
+    /// No node admitted us. `tried` has the response of each address.
     #[error("could not join a cluster within {seconds} s: {tried}; is a node running at each address of --join?")]
     NotJoined { seconds: u64, tried: String },
     #[error("could not make the first ranges: {0}")]

@@ -5,11 +5,11 @@
 //! * **Alone**: it makes a cluster of one. Nothing else is needed, ever: the cluster can grow later.
 //! * **Join**: it asks the addresses in turn until one lets it in. Its token, drawn once and written down
 //!   first, makes a repeated question harmless.
-//! * **Together**: several processes are started at once with the same list of addresses. The one with the
-//!   first address makes the cluster, but only after *every* other has answered that it belongs to none;
-//!   the others wait until somebody in the list belongs to a cluster and join that. So the command can be
-//!   repeated: a node whose disk was replaced finds the cluster the others are in, also when its address
-//!   comes first. While somebody in the list is not there, no new cluster is made.
+//! * **Together**: several processes start at once with the same list of addresses. The one with the first address
+//!   creates the cluster, but only after *every* other has responded that it belongs to none. The others wait until a
+//!   listed node belongs to a cluster, and join that. So the command can be repeated: a node whose disk was replaced
+//!   finds the existing cluster, even if its address comes first. No cluster is created while a listed node is
+//!   unreachable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +49,7 @@ impl Waiting<'_> {
 pub struct Place {
     pub cluster: u64,
     pub node: NodeId,
-    /// Whom we know from joining; nobody when the directory had a place already.
+    /// The peers learned by joining. Empty if the directory already belonged to a cluster.
     pub nodes: Vec<NodeInfo>,
     /// We are to make the first ranges. Our place is written down after that, so that it is done once: a
     /// founder that has given its ranges away does not make them again.
@@ -82,9 +82,9 @@ pub async fn find_place(
     })
 }
 
-/// Refuses the directory of another node: one that belongs to another cluster than the addresses to join, and a copy of one whose
-/// node runs already; and that of a node without which the cluster was recovered. `known`: the nodes that the directory remembers.
-/// Who does not answer at once proves nothing.
+/// Rejects a directory that belongs to another cluster than the addresses to join, that is a copy of a running node's,
+/// or whose node an offline recovery has excluded. `known` are the nodes that the directory remembers. A node that does
+/// not respond at once is ignored.
 ///
 /// Two processes that are the same node would vote twice, so this is looked at before anything starts; it is a help against
 /// mistakes, not a proof.
@@ -149,7 +149,7 @@ struct Seeker<'a> {
     token: u64,
 }
 
-/// What somebody answered to `Hello`.
+/// A response to `Hello`.
 enum Neighbour {
     Member,
     /// Belongs to no cluster yet.
@@ -181,7 +181,7 @@ impl Seeker<'_> {
                 }
             }
             let tried = tried.join("; ");
-            waiting.tell("nobody lets us in yet", &tried);
+            waiting.tell("no node admits us yet", &tried);
             if self.env.now() >= deadline {
                 return Err(NodeError::NotJoined { seconds: self.config.join_timeout.as_secs(), tried });
             }
@@ -276,7 +276,7 @@ impl Seeker<'_> {
         }
     }
 
-    /// The cluster and the node at an address, if somebody says so.
+    /// The cluster and the node at an address, if it responds.
     async fn who_is(&self, address: &str) -> Option<(u64, Option<NodeId>)> {
         let request = ClusterRequest::Hello {
             cluster: None,

@@ -1,4 +1,4 @@
-//! What a node has beside its store: who it is, and room for what outgrows memory.
+//! A node's files besides its store: its identity, and scratch space for spilling.
 
 mod scratch;
 

@@ -1,5 +1,5 @@
 //! The sockets of a process, and everything that needs one.
-#![expect(clippy::disallowed_types, reason = "sockets enter the house here")]
+#![expect(clippy::disallowed_types, reason = "the node opens its sockets here")]
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};

@@ -30,7 +30,7 @@ const VERSION: u32 = 2;
 
 /// Age of an attempt from which on others end it: before those who wait for the right range give up
 /// (`Knobs::range_unavailable`).
-const PATIENCE: Duration = Duration::from_secs(7);
+const TIMEOUT: Duration = Duration::from_secs(7);
 const LOOK_FOR_ATTEMPTS: Duration = Duration::from_secs(1);
 /// How long the replicas of a range may take to get to the point at which it was frozen, and to make that durable.
 const SETTLING: Duration = Duration::from_secs(5);
@@ -134,7 +134,7 @@ impl Merges {
         }
         match self.merge(&status.descriptor.span.start, Some(after)).await {
             Ok((_, right)) => {
-                let why = format!("both are small, and nobody has used them for {} s", after.as_secs());
+                let why = format!("both are small, and have been idle for {} s", after.as_secs());
                 self.placement.note(left, format!("took in {}", right.id), why);
                 // It may have another neighbour like that.
                 tried.remove(&left);
@@ -282,7 +282,7 @@ impl Merges {
         seen.retain(|key, _| attempts.iter().any(|(range, attempt)| (*range, attempt.number) == *key));
         let is_old = |(range, attempt): &(RangeId, Attempt)| {
             let since = seen.entry((*range, attempt.number)).or_insert(now);
-            let is_old = now.since(*since) >= PATIENCE || buggify!(&self.env, "a_merge_is_ended_early", 0.5);
+            let is_old = now.since(*since) >= TIMEOUT || buggify!(&self.env, "a_merge_is_ended_early", 0.5);
             *since = if is_old { now } else { *since };
             is_old
         };

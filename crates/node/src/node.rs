@@ -395,7 +395,7 @@ impl Node {
         self.0.stopping.send_replace(true);
         let left = self.0.store.transfer_leaders(HAND_OVER).await;
         if left > 0 {
-            tracing::info!(ranges = left, "nobody could take over some of the leaders");
+            tracing::info!(ranges = left, "some leaders could not be transferred");
         }
         self.0.placement.stop();
         self.0.store.stop().await;

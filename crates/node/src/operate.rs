@@ -92,7 +92,7 @@ impl ClusterSight {
             _ => format!("{range} is the same on {}", nodes(&agree)),
         };
         if !differ.is_empty() {
-            found += &format!("; it differs on {}: out of use there, and made anew", nodes(&differ));
+            found += &format!("; it differs on {}: quarantined there, and being replaced", nodes(&differ));
             let why = "its data differs from that of the majority".to_owned();
             self.placement.note(range, format!("the replica on {} is out of use", nodes(&differ)), why);
         }

@@ -165,7 +165,7 @@ async fn what_cannot_start_says_why() {
 
     let join = Formation::Join(vec!["127.0.0.1:1".into()]);
     let config = NodeConfig { formation: join, join_timeout: Duration::from_millis(100), ..NodeConfig::default() };
-    let Err(error) = sockets.start(folder.path(), config, env()).await else { panic!("nobody is there") };
+    let Err(error) = sockets.start(folder.path(), config, env()).await else { panic!("no node listens") };
     assert_eq!(
         error.to_string(),
         "could not join a cluster within 0 s: no response from 127.0.0.1:1: Connection refused (os error 111); is a node running at each address of --join?"

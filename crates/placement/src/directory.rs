@@ -255,7 +255,7 @@ mod tests {
         assert!(directory.observe_descriptor(&lost) && directory.observe_descriptor(&emptied));
         assert_eq!((at(&directory, "b"), directory.entries().count()), (Some(90), 1));
         assert_eq!(directory.take_gone(), [RangeId(2)]);
-        assert!(!directory.observe_descriptor(&lost), "somebody has it after all");
+        assert!(!directory.observe_descriptor(&lost), "a replica exists after all");
         assert_eq!(at(&directory, "b"), Some(90));
     }
 

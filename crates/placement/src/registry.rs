@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_given_up_stays_so() {
+    fn an_excluded_node_stays_excluded() {
         let expiry = Duration::from_secs(5);
         let mut registry = Registry::load(None, expiry, Mono(0)).unwrap();
         registry.join(NodeId(1), &request(1), Mono(0));

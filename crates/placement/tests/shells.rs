@@ -221,7 +221,7 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn numbers_rise_in_real_time_while_leaders_change() {
+async fn timestamps_increase_in_real_time_while_leaders_change() {
     let cluster = Arc::new(Cluster::start(3));
     cluster.elect(1).await;
     // The highest timestamp issued so far. A request that begins later must get a higher one.
@@ -232,7 +232,7 @@ async fn numbers_rise_in_real_time_while_leaders_change() {
         clients.push(tokio::spawn(async move {
             for _ in 0..300 {
                 let before = highest.load(Ordering::SeqCst);
-                let reply = cluster.placements[client % 3].timestamps().fresh().await.expect("somebody leads");
+                let reply = cluster.placements[client % 3].timestamps().fresh().await.expect("a leader exists");
                 assert!(reply.first.0 > before, "{} was given out after {before}", reply.first.0);
                 highest.fetch_max(reply.first.0, Ordering::SeqCst);
             }
@@ -248,7 +248,7 @@ async fn numbers_rise_in_real_time_while_leaders_change() {
 }
 
 #[tokio::test]
-async fn a_sole_voter_gives_numbers_without_a_wait() {
+async fn a_sole_voter_issues_timestamps_without_waiting() {
     let cluster = Cluster::start(1);
     cluster.elect(1).await;
     let clock = cluster.placements[0].timestamps();
@@ -362,7 +362,7 @@ async fn localities_and_rules_survive_a_leader() {
 }
 
 #[tokio::test]
-async fn the_founder_is_a_member_also_when_somebody_joins_before_its_first_heartbeat() {
+async fn the_founder_is_a_member_even_if_a_node_joins_before_its_first_heartbeat() {
     let cluster = Cluster::start(2);
     cluster.elect(1).await;
     let leader = cluster.placements[0].leader();
@@ -439,7 +439,7 @@ async fn a_catalog_change_is_unsettled_until_it_shows() {
     clock.announce_catalog_change(TxnId(5)).await.unwrap();
     let number = clock.fresh().await.unwrap();
     assert!(number.unsettled);
-    assert!(number.first > cluster.group.catalog.lock().1, "it may commit at its number");
+    assert!(number.first > cluster.group.catalog.lock().1, "it may commit at its timestamp");
     cluster.group.catalog.lock().0 = CatalogKey { newest: number.first, writer: TxnId(5), pending: None };
     let after = clock.fresh().await.unwrap();
     assert_eq!((after.unsettled, after.catalog), (false, number.first));
@@ -452,7 +452,7 @@ fn join() -> ClusterRequest {
 }
 
 #[tokio::test]
-async fn who_is_let_in_at_the_second_try_is_known_to_the_next_leader() {
+async fn a_retried_join_is_known_to_the_next_leader() {
     let cluster = Cluster::start(2);
     cluster.elect(1).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
@@ -484,7 +484,7 @@ fn impatient() -> Env {
 }
 
 #[tokio::test]
-async fn a_dead_node_that_takes_a_number_dies_again() {
+async fn a_dead_node_that_fetches_a_timestamp_dies_again() {
     let cluster = Cluster::new(&impatient(), &[VERSIONS; 2]);
     cluster.elect(1).await;
     let leader = cluster.placements[0].leader();
@@ -500,7 +500,7 @@ async fn a_dead_node_that_takes_a_number_dies_again() {
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        panic!("what began at {began} would keep its locks for ever");
+        panic!("what began at {began} would never lose its locks");
     };
     until_over(Timestamp::ZERO).await;
     until_over(cluster.placements[1].timestamps().fresh().await.unwrap().first).await;

@@ -150,7 +150,7 @@ mod tests {
         let small = |free_mib: u64| storage::FreeSpace { free_bytes: free_mib * MIB, total_bytes: 160 * MIB };
         assert_eq!(disks.note(small(11), 256 * MIB), None);
         assert_eq!(disks.note(small(9), 256 * MIB), Some(true));
-        assert_eq!(disks.note(small(0), 0), Some(false), "nobody minds");
+        assert_eq!(disks.note(small(0), 0), Some(false), "the check is disabled");
     }
 
     #[test]
@@ -158,7 +158,7 @@ mod tests {
         let disks = DiskSpace::new(NodeId(1));
         let (three, alone) = (range(2, &[1, 2, 3]), range(3, &[1]));
         has(&disks, 200);
-        assert_eq!(disks.refusal(&three), None, "until somebody else leads it");
+        assert_eq!(disks.refusal(&three), None, "until its leader has moved");
         assert_eq!(disks.refusal(&alone).unwrap(), "n1 has 200 MiB left on its disk.");
         assert_eq!(disks.refusal(&range(1, &[1])), None, "the system range goes on");
         disks.learn(low(&[1, 3]));
@@ -178,7 +178,7 @@ mod tests {
         let disks = DiskSpace::new(NodeId(1));
         let three = range(2, &[1, 2, 3]);
         has(&disks, 100);
-        assert!(!disks.holds_back(&three), "nobody has said who else is low");
+        assert!(!disks.holds_back(&three), "the other disks are not reported yet");
         disks.learn(low(&[1]));
         assert!(disks.holds_back(&three) && !disks.holds_back(&range(1, &[1, 2, 3])));
         disks.learn(low(&[1, 2]));

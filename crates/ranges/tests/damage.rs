@@ -112,7 +112,7 @@ async fn two_that_differ_do_not_take_the_quorum_with_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_removal_of_who_differs_that_fails_is_an_error() {
+async fn a_failed_removal_of_divergent_replicas_is_an_error() {
     let cluster = Cluster::new(312, 5, |_| {});
     cluster.bootstrap(5).await;
     cluster.client().put("k", "right").await.unwrap();

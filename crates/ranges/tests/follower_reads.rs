@@ -53,7 +53,7 @@ fn others(leader: u64) -> impl Iterator<Item = u64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_commits_in_a_past_that_was_read() {
+async fn nothing_commits_below_a_closed_timestamp() {
     let (cluster, client) = three_nodes(60).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;

@@ -76,7 +76,7 @@ async fn without_leases_nothing_is_answered_without_a_quorum() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_lasts_while_somebody_reads() {
+async fn a_lease_is_renewed_while_it_is_used() {
     let (cluster, client, leader) = three_nodes(12).await;
     client.get("a").await.unwrap();
     for _ in 0..100 {
@@ -84,7 +84,7 @@ async fn it_lasts_while_somebody_reads() {
         assert!(cluster.ask_node(leader, "a").await.is_some(), "no read waits for a quorum");
     }
     sleep(Duration::from_millis(1_100)).await;
-    assert_eq!(cluster.leased(leader, RANGE), None, "nobody reads, so nobody asks");
+    assert_eq!(cluster.leased(leader, RANGE), None, "an idle range requests no lease");
     assert_eq!(client.get("a").await.unwrap().as_deref(), Some("1"));
     assert!(cluster.leased(leader, RANGE).is_some());
 }
@@ -110,7 +110,7 @@ async fn it_is_given_up_before_the_leader_moves() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_whose_hand_over_failed_has_no_lease_until_it_has_a_new_term() {
+async fn a_failed_transfer_leaves_no_lease_until_a_new_term() {
     let (cluster, client, leader) = three_nodes(31).await;
     client.get("a").await.unwrap();
     let term = cluster.leased(leader, RANGE).unwrap();
@@ -129,7 +129,7 @@ async fn a_leader_whose_hand_over_failed_has_no_lease_until_it_has_a_new_term() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_voter_that_restarts_votes_for_nobody_at_first() {
+async fn a_restarted_voter_does_not_vote_at_first() {
     for seed in 40..45 {
         let (mut cluster, client, leader) = three_nodes(seed).await;
         let term = cluster.elected(leader, RANGE);

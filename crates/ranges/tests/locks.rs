@@ -109,7 +109,7 @@ async fn more_locks_than_fit_into_an_entry_are_handed_over() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn locks_are_handed_over_to_who_has_to_catch_up_first() {
+async fn locks_are_transferred_to_a_lagging_follower() {
     let (cluster, client, leader) = three_nodes(4).await;
     let (deleter, to) = (client.0.txn(), other(leader));
     let table = update_lock(&client, deleter).await;
@@ -124,7 +124,7 @@ async fn locks_are_handed_over_to_who_has_to_catch_up_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hand_over_that_fails_leaves_the_locks_where_they_are() {
+async fn a_failed_transfer_keeps_the_locks() {
     let (cluster, client, leader) = three_nodes(3).await;
     let deleter = client.0.txn();
     let table = update_lock(&client, deleter).await;
@@ -140,11 +140,11 @@ async fn a_hand_over_that_fails_leaves_the_locks_where_they_are() {
     // The next leader must not adopt the stale lock table.
     let next = NodeId(other(now));
     client.admin("parent", AdminRequest::TransferLeader { to: next }).await.unwrap();
-    timeout(Duration::from_secs(3), adopt(&client)).await.expect("nobody holds it").unwrap();
+    timeout(Duration::from_secs(3), adopt(&client)).await.expect("the lock is free").unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_locks_one_of_many_keys_that_are_about_to_be_announced_is_waited_for() {
+async fn a_bulk_write_waits_for_a_concurrent_lock() {
     let cluster = Cluster::new(5, 1, |_| {});
     cluster.bootstrap(1).await;
     let client = cluster.client();

@@ -204,7 +204,7 @@ async fn a_replica_that_sleeps_through_its_removal_is_told() {
 /// The replaced replica is gone, and the others lose power before the change is durable. In their state it is still a
 /// voter.
 #[tokio::test(start_paused = true)]
-async fn who_is_replaced_stays_until_the_others_know_it_for_good() {
+async fn a_replaced_voter_stays_until_its_removal_is_durable() {
     for seed in 0..8 {
         let mut cluster = Cluster::new(70 + seed, 4, |_| {});
         cluster.bootstrap(3).await;
@@ -235,7 +235,7 @@ async fn who_is_replaced_stays_until_the_others_know_it_for_good() {
 
 /// The range would answer nothing until the hand-over is given up, after an election timeout.
 #[tokio::test(start_paused = true)]
-async fn nobody_hands_over_to_a_node_that_has_just_stopped() {
+async fn leadership_is_not_transferred_to_a_stopped_node() {
     hand_over_to_who_has_stopped(1_000).await;
 }
 

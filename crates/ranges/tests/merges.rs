@@ -190,7 +190,7 @@ async fn a_range_with_locked_rows_is_not_frozen() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_ends_an_attempt_finds_out_whether_it_has_succeeded() {
+async fn ending_an_attempt_reports_whether_it_succeeded() {
     for seed in 30..34 {
         let (mut cluster, client) = two_ranges(seed, 3).await;
         let merge = Merge::of(&client, "k", "k10").await;
@@ -296,7 +296,7 @@ async fn merged_without_one(keep: u64) -> (Cluster, Client, u64) {
 
 /// What it has of the range that is gone must not keep the new one away.
 #[tokio::test(start_paused = true)]
-async fn who_sleeps_through_a_merge_and_a_split_gets_both_sides() {
+async fn a_node_that_misses_a_merge_and_a_split_gets_both_sides() {
     for keep in [1_u64 << 20, 500] {
         let (mut cluster, client, away) = merged_without_one(keep).await;
         let right_replicas = (1..=3).map(|node| ReplicaId(600 + node)).collect();
@@ -314,7 +314,7 @@ async fn who_sleeps_through_a_merge_and_a_split_gets_both_sides() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_sleeps_through_a_merge_learns_of_it_by_log_or_snapshot() {
+async fn a_node_that_misses_a_merge_learns_of_it_by_log_or_snapshot() {
     for keep in [1_u64 << 20, 500] {
         let (mut cluster, client, away) = merged_without_one(keep).await;
         for n in 0..100 {

@@ -52,7 +52,7 @@ async fn a_log_that_was_cut_does_not_forget() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn numbers_are_refused_for_reads_and_newer_versions() {
+async fn reads_and_newer_versions_reject_a_commit_timestamp() {
     let (_cluster, client) = one_node(3).await;
     let early = client.0.txn();
     let first = client.put("a", "1").await.unwrap();
@@ -262,7 +262,7 @@ async fn a_lost_lock_fails_the_commit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn garbage_goes_below_the_floor_and_nothing_that_is_seen() {
+async fn gc_removes_only_invisible_versions() {
     let (mut cluster, client) = one_node(11).await;
     let mut versions = Vec::new();
     for n in 0..50 {

@@ -66,7 +66,7 @@ async fn one_of_three_goes_on_with_all_that_it_had() {
         let before = cluster.store(left).leader_view(RANGE).unwrap();
         tokio::time::sleep(Duration::from_secs(20)).await;
         assert!(others.iter().any(|other| cluster.elected(*other, RANGE.0).is_some()), "they are a range of their own");
-        assert_eq!(cluster.store(left).leader_view(RANGE), Some(before), "nobody has disturbed it");
+        assert_eq!(cluster.store(left).leader_view(RANGE), Some(before), "its leadership is undisturbed");
         client.put("k51", "later").await.unwrap();
         assert_eq!(client.scan("k", "l").await.unwrap().len(), 52);
         let (descriptor, leader) = cluster.store(left).lookup(&Key::from("k")).unwrap();
@@ -84,7 +84,7 @@ async fn what_no_quorum_had_counts_too() {
     let leader = cluster.leader("k").await;
     cluster.isolate(leader, true);
     let put = tokio::time::timeout(Duration::from_millis(300), client.put("k07", "on its way"));
-    assert!(put.await.is_err(), "nobody acknowledges it");
+    assert!(put.await.is_err(), "no quorum acknowledges it");
     (1..=3).for_each(|node| cluster.crash(node));
     settle().await;
     go_on_alone(&cluster, leader, &[]);
@@ -141,7 +141,7 @@ async fn replicas_come_again_and_those_that_left_do_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn keys_of_others_are_given_up_and_lost_ones_begin_anew() {
+async fn spans_of_other_ranges_are_released_and_lost_spans_start_empty() {
     let (mut cluster, client) = filled(430, 1).await;
     cluster.crash(1);
     settle().await;

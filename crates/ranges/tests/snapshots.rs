@@ -137,7 +137,7 @@ async fn parts_of_a_snapshot_that_comes_to_nothing_go() {
     cluster.cut(1, 2, true);
     cluster.sync(2);
     cluster.restart(2).await;
-    assert!(!cluster.has_parts(2, LEFT), "nobody sends the rest of it");
+    assert!(!cluster.has_parts(2, LEFT), "the rest is never sent");
 
     cluster.cut(1, 2, false);
     until("putting it in place", || cluster.replica(2, LEFT).is_some_and(|(_, applied)| applied > 0)).await;
@@ -148,7 +148,7 @@ async fn parts_of_a_snapshot_that_comes_to_nothing_go() {
 /// Node 3 misses a split and gets the left side as it is afterwards. Before anybody tells it of the right side, the leader
 /// of that is lost.
 #[tokio::test(start_paused = true)]
-async fn who_has_missed_a_split_is_asked_for_its_vote() {
+async fn a_node_that_missed_a_split_is_asked_for_its_vote() {
     let mut cluster = Cluster::new(5, 3, |knobs| (knobs.log_keep_bytes, knobs.flush_bytes) = (0, 1));
     cluster.bootstrap(3).await;
     let client = cluster.client();

@@ -269,7 +269,7 @@ async fn a_voter_is_replaced_through_a_joint_configuration() {
                 break;
             }
         }
-        assert!(done, "seed {seed}: the change was refused for good");
+        assert!(done, "seed {seed}: the change was rejected permanently");
         // Any of the new voters may die, also in the middle of it.
         cluster.restart(4).await;
         for n in 0..50 {
@@ -299,7 +299,7 @@ async fn a_node_that_goes_hands_over_first() {
 
 /// After a restart a replica gives no vote for a while, and does not hear that it is to lead.
 #[tokio::test(start_paused = true)]
-async fn nobody_hands_over_to_who_has_just_come_back() {
+async fn leadership_is_not_transferred_to_a_node_that_just_restarted() {
     let (mut cluster, client) = three_nodes(41).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
@@ -321,7 +321,7 @@ async fn nobody_hands_over_to_who_has_just_come_back() {
 
 /// An idle range sends nothing. It wakes when it is used, and when its leader's node dies.
 #[tokio::test(start_paused = true)]
-async fn a_range_that_nobody_uses_sleeps() {
+async fn an_idle_range_sleeps() {
     for seed in 0..4 {
         let mut cluster = Cluster::new(40 + seed, 3, |knobs| knobs.sleep_ticks = 20);
         cluster.bootstrap(3).await;

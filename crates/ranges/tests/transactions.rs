@@ -99,7 +99,7 @@ async fn scans_read_a_large_commit_without_resolving_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_is_said_to_wait_for_what_is_committed() {
+async fn a_committed_intent_adds_no_wait_edge() {
     let (cluster, client) = two_ranges(3, 1).await;
     cluster.delay_answers(Duration::from_millis(50));
     for is_committed in [true, false] {
@@ -243,7 +243,7 @@ async fn recovery_does_not_take_an_older_attempt_for_the_one_that_was_staged() {
 
 /// Rule 11. Readers with timestamps above the writer's fresh one arrive before it.
 #[tokio::test(start_paused = true)]
-async fn who_waits_for_a_refused_writer_does_not_refuse_it_again() {
+async fn a_waiting_reader_does_not_push_the_writer_again() {
     let (_cluster, client) = two_ranges(56, 1).await;
     let (writer, refresher) = (client.0.txn(), client.0.txn());
     client.get("a").await.unwrap();
@@ -264,7 +264,7 @@ async fn who_waits_for_a_refused_writer_does_not_refuse_it_again() {
 
 /// A two-round commit keeps its intents when its timestamp advances, also after a first attempt in one round.
 #[tokio::test(start_paused = true)]
-async fn intents_become_versions_at_a_later_number() {
+async fn intents_become_versions_at_a_later_timestamp() {
     let (_cluster, client) = two_ranges(57, 1).await;
     let txn = client.0.txn();
     client.prewrite(writes(txn, txn.start(), &[("a", Some("1"))]), "a", Some(&["a", "z"])).await.unwrap();
@@ -303,7 +303,7 @@ async fn a_refresh_does_not_wait_long_for_a_younger_commit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_gives_up_after_a_refusal_is_in_nobodys_way() {
+async fn a_pushed_writer_that_aborts_blocks_no_reader() {
     let (_cluster, client) = two_ranges(62, 1).await;
     let (writer, at) = (client.0.txn(), client.0.now());
     client.get("a").await.unwrap();
@@ -317,7 +317,7 @@ async fn who_gives_up_after_a_refusal_is_in_nobodys_way() {
 
 /// Its client has been told, and may have told others.
 #[tokio::test(start_paused = true)]
-async fn nobody_gives_way_to_who_is_committed() {
+async fn a_committed_holder_fails_no_younger_writer() {
     let (_cluster, client) = two_ranges(61, 1).await;
     let (older, younger) = (client.0.txn(), client.0.txn());
     let at = client.0.now();
@@ -329,7 +329,7 @@ async fn nobody_gives_way_to_who_is_committed() {
 
 /// The same in one round: its client is told while the record still says Staging.
 #[tokio::test(start_paused = true)]
-async fn nobody_gives_way_to_who_is_staged() {
+async fn a_staged_holder_fails_no_younger_writer() {
     let (_cluster, client) = two_ranges(63, 1).await;
     let (older, younger) = (client.0.txn(), client.0.txn());
     let at = client.0.now();
@@ -380,7 +380,7 @@ async fn a_deadlock_within_a_node_is_found_at_once_across_ranges() {
 
 /// A delayed lock request of an ended transaction leaves an orphaned lock.
 #[tokio::test(start_paused = true)]
-async fn a_lock_of_a_transaction_that_is_gone_keeps_nobody_waiting() {
+async fn a_waiter_releases_an_orphaned_lock() {
     let (_cluster, client) = two_ranges(90, 1).await;
     let (gone, alive, waiter) = (client.0.txn(), client.0.txn(), client.0.txn());
     client.lock(gone, "a", LockMode::Update, LockWait::NoWait).await.unwrap();
@@ -394,7 +394,7 @@ async fn a_lock_of_a_transaction_that_is_gone_keeps_nobody_waiting() {
 
 /// The lock has no waiter. A request that fails or skips it triggers a check the second time, a second after the first.
 #[tokio::test(start_paused = true)]
-async fn who_does_not_wait_clears_what_is_left_over() {
+async fn a_non_blocking_request_releases_an_orphaned_lock() {
     let (_cluster, client) = two_ranges(91, 1).await;
     let (gone, alive) = (client.0.txn(), client.0.txn());
     for key in ["x", "y", "z"] {

@@ -124,19 +124,19 @@ impl Fault {
         Fault::StrayRow,
     ];
 
-    /// Does it take something for good?
+    /// True if the fault destroys data permanently.
     fn is_a_loss(self) -> bool {
         matches!(self, Fault::LostDisk | Fault::BadBlock | Fault::StrayRow)
     }
 
-    /// How long nobody rests from its begin on.
+    /// How long clients work without pauses after the fault begins.
     fn rush(self) -> Duration {
         // What it is about comes late, and is seen only by those who ask then.
         if self == Fault::DeafLeader { 8 * RUSH } else { RUSH }
     }
 }
 
-/// Somebody who breaks things until the shift is over. Cheap to clone.
+/// The nemesis, which injects faults until the run ends. Cheap to clone.
 #[derive(Clone)]
 pub struct Saboteur {
     world: World,
@@ -151,7 +151,7 @@ pub struct Saboteur {
     may_lose: Arc<AtomicBool>,
 }
 
-/// How long nobody rests from a little before a fault on, and from its end on.
+/// How long clients work without pauses from just before a fault, and again from its end.
 const RUSH: Duration = Duration::from_millis(400);
 
 /// The place of a fault in the story of its seed, from 1 on.
@@ -414,7 +414,8 @@ impl Saboteur {
             let third = (node + 2) % self.cluster.len();
             self.cluster.network().partition(&[self.cluster.address(other)], &[self.cluster.address(third)]);
         }
-        // Who has just come back gives no vote for a while: shorter turns catch everybody in it, longer ones do not.
+        // A restarted replica does not vote for a while. Short intervals catch all nodes in that state, and long ones
+        // do not.
         let rest_ms = if random.chance(0.5) { 250 } else { 1_500 };
         for turn in 0..random.between(4, 16) {
             let voter = (node + if turn == 0 { 0 } else { random.below(self.cluster.len() as u64) as usize })
@@ -454,7 +455,7 @@ impl Saboteur {
         self.cluster.network().set_faults(LinkFaults::default());
     }
 
-    /// Tells some leader on `node` to hand over to somebody else.
+    /// Tells a leader on `node` to transfer its leadership.
     async fn move_leader(&self, node: usize, random: &mut Random) {
         let Some(running) = self.cluster.node(node) else { return };
         let led: Vec<_> = running.store().statuses().into_iter().filter(|status| status.is_leader).collect();

@@ -56,7 +56,7 @@ impl Gateway {
             .map(|(value, _)| value)
     }
 
-    /// One transaction from begin to commit, its statements begun by `body` itself. Answers with the commit number too.
+    /// Runs one transaction from begin to commit. `body` begins its own statements. Also returns the commit timestamp.
     pub async fn work<T, F>(
         &self,
         options: TxnOptions,

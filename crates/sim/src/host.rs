@@ -69,7 +69,7 @@ struct State {
     ambush: Option<Ambush>,
 }
 
-/// Somebody waits for this process to reach a moment ([`env::moment!`]).
+/// A fault that waits for this process to reach a moment ([`env::moment!`]).
 pub struct Ambush {
     pub moment: &'static str,
     /// So many times it gets away.
@@ -126,7 +126,7 @@ impl SimHost {
         Mono((self.elapsed().as_nanos() as f64 * rate) as u64 + 1_000_000_000)
     }
 
-    /// Lies in wait, or with `None` gives up doing so.
+    /// Sets or clears the waiting fault.
     pub fn set_ambush(&self, ambush: Option<Ambush>) {
         self.state.lock().ambush = ambush;
     }
@@ -286,7 +286,7 @@ impl Host for Handle {
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         let rate = self.0.state.lock().clocks.rate;
-        // Longer than a run is for ever, and beyond what the timer can hold.
+        // A sleep that is longer than the run never ends, and would overflow the timer.
         let duration = duration.min(Duration::from_secs(1 << 30));
         Box::pin(sleep(duration.div_f64(rate)))
     }

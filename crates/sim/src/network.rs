@@ -95,7 +95,7 @@ enum Delivery {
         bytes: Bytes,
         answer: AnswerTo,
     },
-    /// Whoever waits for this answer waits no longer.
+    /// The caller stops waiting for this response.
     Silence(AnswerTo),
 }
 
@@ -105,7 +105,7 @@ struct Parcel {
     label: Label,
     from_node: NodeId,
     cluster: u64,
-    /// The node that is meant; `None` asks whoever listens.
+    /// The intended node, or `None` for any listener.
     expected: Option<NodeId>,
     content: Content,
 }
@@ -132,7 +132,7 @@ type AnswerTo = Arc<Mutex<Option<oneshot::Sender<Result<Response, Lost>>>>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Lost {
-    /// Nobody is there, or the connection closed.
+    /// No node listens, or the connection closed.
     Refused,
     Silent,
 }
@@ -478,7 +478,7 @@ fn deliver(wires: &Arc<Wires>, parcel: Parcel, answer: Option<AnswerTo>) {
     }
 }
 
-/// Who is there to take the parcel, if it is the node that was meant.
+/// The receiver of the message, if it is the intended node.
 fn receiver(wires: &Wires, parcel: &Parcel) -> Option<(Arc<SimEndpoint>, Arc<dyn Service>)> {
     let endpoint = wires.at(&parcel.label.to)?;
     let is_meant = match parcel.expected {

@@ -1,5 +1,5 @@
-//! The generator behind a seed: SplitMix64, the same on every machine and for ever. Each part of the
-//! simulation takes one of its own ([`Random::split`]), so that a draw more in one does not change the others.
+//! The seeded generator, SplitMix64, which is stable across machines and releases. Each part of the simulation has its
+//! own ([`Random::split`]), so that an extra random value in one does not change the others.
 
 #[derive(Clone, Debug)]
 pub struct Random {

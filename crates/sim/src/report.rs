@@ -52,7 +52,7 @@ pub struct Counts {
     pub turns: u64,
     /// Changes of the catalog.
     pub catalog_changes: u64,
-    /// Numbers of the oracle.
+    /// The timestamps fetched from the oracle.
     pub numbers: u64,
     /// Commits of one range, in one round of messages.
     pub commits_one_range: u64,
@@ -60,7 +60,7 @@ pub struct Counts {
     pub commits_over_ranges: u64,
     /// Commits that moved to another number and looked whether their reads still hold.
     pub refreshes: u64,
-    /// Commit numbers refused because of a read or a newer version.
+    /// The commit timestamps rejected because of a read or a newer version.
     pub pushes: u64,
 }
 
@@ -93,7 +93,7 @@ impl SimReport {
         self.options.duration >= BROKEN_MIN && self.too_thin().is_some()
     }
 
-    /// Transactions whose result somebody compared with what it must be.
+    /// The transactions whose results were checked.
     pub fn judged(&self) -> u64 {
         self.counts.judged() + self.recorded.values().map(|(_, judged)| judged).sum::<u64>()
     }

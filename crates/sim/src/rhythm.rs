@@ -1,6 +1,6 @@
-//! Clients work in bursts: what finds faults is many of them at the same keys at once, and what costs time is all they
-//! do. Everybody is at work around the begin and the end of each fault, and again and again in between; in seeds in
-//! which little gets done they do not rest.
+//! Clients work in bursts, because concurrency on the same keys finds bugs and total work costs time. All clients are
+//! active around the start and the end of each fault, and periodically in between. In seeds with little progress they
+//! never pause.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub struct Rhythm {
 struct Inner {
     world: World,
     shift: Shift,
-    /// Nobody rests before.
+    /// No client pauses before this time.
     until: Mutex<Duration>,
     awake: Notify,
 }
@@ -58,7 +58,7 @@ impl Rhythm {
         });
     }
 
-    /// Nobody rests for so long.
+    /// Suspends the clients' pauses for this long.
     pub fn rush(&self, at_least: Duration) {
         self.inner.burst(at_least);
         self.inner.awake.notify_one();

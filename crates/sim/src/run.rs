@@ -347,7 +347,7 @@ impl Run {
             }
             self.world.sleep(Duration::from_secs(1)).await;
         }
-        self.world.violation("healing", "nobody can read everything");
+        self.world.violation("healing", "no client can read everything");
     }
 
     /// What was dropped is cleared, where garbage is collected soon enough to wait for it.

@@ -10,7 +10,7 @@ use foldhash::fast::FixedState;
 /// Events kept for the report of a failure.
 const KEPT: usize = 300;
 
-/// One number for everything that has happened in a run.
+/// A hash of everything that has happened in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TraceHash(pub u64);
 

@@ -23,7 +23,7 @@ async fn begin(cluster: &SimCluster, node: usize, name: &'static str) -> Arc<Tra
         lock(&txn, name).await?;
         TxnResult::Ok(Arc::new(txn))
     });
-    begun.await.expect("the node runs").expect("nobody else has the key")
+    begun.await.expect("the node runs").expect("the key is free")
 }
 
 /// One half of the circle was reported to the node that looks for circles, and that node dies. The other half comes
@@ -53,7 +53,7 @@ fn a_deadlock_is_found_by_who_comes_next() {
         let (first, second) = tokio::select! {
             biased;
             outcomes = both => outcomes,
-            () = world.sleep(MINUTE) => panic!("nobody finds the deadlock: {}", cluster.describe()),
+            () = world.sleep(MINUTE) => panic!("the deadlock is not detected: {}", cluster.describe()),
         };
         assert!(matches!(second, Some(Err(TxnError::Deadlock { .. }))), "{second:?}");
         assert_eq!(first, Some(Ok(())), "the older one goes on");

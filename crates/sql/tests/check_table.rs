@@ -4,7 +4,7 @@ use bytes::Bytes;
 use expr::{Datum, rows};
 use keyspace::{FIRST_USER_TABLE, Key, NodeId, Span, encoding};
 use sql::SqlError;
-use txn::{KeyValue, ScanSpec, TxnOptions, Visible};
+use txn::{KeyValue, ScanSpec, TxnOptions};
 
 use crate::support::{block_on, cluster, connect, run};
 
@@ -51,10 +51,8 @@ fn check_after(damage: impl FnOnce(&[KeyValue]) -> Writes) -> (SqlError, bool) {
             Key::from(key)
         };
         let span = Span::new(prefix(FIRST_USER_TABLE.0), prefix(u64::from(u32::MAX)));
-        let visible = Visible::Everything;
-        let spec = ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, visible, untracked: false };
         let txn = below.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
-        let entries = txn.scan(spec).next_page().await.unwrap();
+        let entries = txn.scan(ScanSpec::new(txn.snapshot(), span)).next_page().await.unwrap();
         assert_eq!(entries.len(), 6);
         for (key, value) in damage(&entries) {
             txn.put(key, value, true).unwrap();

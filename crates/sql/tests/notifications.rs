@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use keyspace::{IndexId, NodeId, TableId, Timestamp, index_span};
 use sql::session::{Session, Startup};
-use txn::{ScanSpec, TxnOptions, Visible};
+use txn::{ScanSpec, TxnOptions};
 
 use crate::pair::pair;
 use crate::support::{block_on, cluster, connect, run};
@@ -104,9 +104,7 @@ fn the_log_is_trimmed_and_goes_on() {
         let (server, below) = cluster(Vec::new()).await;
         let rows = async || {
             let txn = below.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
-            let (span, visible) = (index_span(TableId(9), IndexId::PRIMARY), Visible::EarlierStatements);
-            let spec =
-                ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, visible, untracked: false };
+            let spec = ScanSpec::new(txn.snapshot(), index_span(TableId(9), IndexId::PRIMARY));
             txn.scan(spec).next_page().await.unwrap().len()
         };
         let mut session = connect(&server).await;

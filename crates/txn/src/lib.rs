@@ -81,4 +81,4 @@ pub use scan::{Scan, ScanSpec};
 pub use scratch::{MemoryScratch, Scratch, ScratchFile};
 pub use skip_locked::Untracked;
 pub use snapshot::{CommandId, RegisteredSnapshot, Snapshot, WrittenBy};
-pub use transaction::{ReadsNow, Savepoint, Transaction, Visible};
+pub use transaction::{ReadsNow, Savepoint, Transaction};

@@ -16,7 +16,7 @@ use rpc::range::{KeyValue, LockSpec, Newer, RangeReply, ReadOp, ReadReply, ScanO
 use crate::read::{CHECK_TRIES_MAX, unexpected};
 use crate::read_ahead::{ReadAhead, Reply};
 use crate::route::{Route, Sent};
-use crate::transaction::{Core, Visible};
+use crate::transaction::Core;
 use crate::{Conflict, Isolation, RegisteredSnapshot, Snapshot, TxnError, TxnResult};
 
 #[derive(Clone, Debug)]
@@ -28,7 +28,7 @@ pub struct ScanSpec {
     /// A push-down program. It must be `None` if the snapshot [has own writes](crate::Transaction::has_own_writes) in the span.
     pub program: Option<Bytes>,
     pub lock: Option<LockSpec>,
-    pub visible: Visible,
+    pub snapshot: Snapshot,
     /// True for a constraint check, which reads like [`Transaction::get_latest`](crate::Transaction::get_latest).
     pub untracked: bool,
 }
@@ -36,8 +36,7 @@ pub struct ScanSpec {
 impl ScanSpec {
     /// A forward scan of all rows in `span`, without locks.
     pub fn new(snapshot: Snapshot, span: Span) -> ScanSpec {
-        let visible = Visible::Snapshot(snapshot);
-        ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, visible, untracked: false }
+        ScanSpec { span, reverse: false, rows_max: 0, program: None, lock: None, snapshot, untracked: false }
     }
 
     fn comes_before(&self, a: &Key, b: &Key) -> bool {
@@ -74,12 +73,9 @@ const OWN_ROWS_MAX: usize = 4096;
 
 impl Scan {
     pub(crate) fn new(core: Arc<Core>, spec: ScanSpec) -> Scan {
-        let (snapshot, reads_candidates) = {
-            let state = core.state.lock();
-            (state.resolve(spec.visible), state.reads.is_untracked(&spec.span))
-        };
+        let reads_candidates = core.state.lock().reads.is_untracked(&spec.span);
         Scan {
-            snapshot: RegisteredSnapshot::new(core.clone(), snapshot),
+            snapshot: RegisteredSnapshot::new(core.clone(), spec.snapshot),
             left: (!spec.span.is_empty()).then(|| spec.span.clone()),
             rows_left: if spec.rows_max == 0 { u64::MAX } else { spec.rows_max },
             page_rows: if reads_candidates { FIRST_PAGE_CANDIDATES } else { FIRST_PAGE_ROWS },
@@ -131,7 +127,7 @@ impl Scan {
                 assert!(!lock.absent_too, "a scan locks the rows it returns");
                 self.core.ask_for_locks_in(piece.clone());
             }
-            let at = self.number().await?;
+            let at = self.timestamp().await?;
             let Some(reply) = self.page(route, &piece, &left, at, lock, &mut backoff).await? else { continue };
             self.core.note_waits(reply.waits);
             let newer = self.note_locks(&reply, at, lock, &piece)?;
@@ -204,7 +200,7 @@ impl Scan {
     }
 
     /// The timestamp for the next page. A constraint check fetches a fresh one.
-    async fn number(&mut self) -> TxnResult<Timestamp> {
+    async fn timestamp(&mut self) -> TxnResult<Timestamp> {
         if self.is_check() {
             return match self.check_timestamp {
                 Some(at) => Ok(at),

@@ -31,16 +31,6 @@ impl Transaction {
         Untracked { core, depth: core.state.lock().reads.begin_untracked(spans) }
     }
 
-    /// Superseded by [`Transaction::scan_skip_locked`].
-    pub async fn scan_available(&self, scan: &ScanOp, mode: LockMode) -> TxnResult<ReadResult> {
-        self.scan_skip_locked(self.snapshot(), scan, mode).await
-    }
-
-    /// Superseded by [`Transaction::lock_skip_locked`].
-    pub async fn lock_available(&self, keys: &[Key], mode: LockMode, rows_max: usize) -> TxnResult<Vec<bool>> {
-        self.lock_skip_locked(self.snapshot(), keys, mode, rows_max).await
-    }
-
     /// Locks and returns the first available rows of `scan` in one range. The result's `resume` is the rest of the whole
     /// span. The transaction must not have written in the span.
     pub async fn scan_skip_locked(&self, snapshot: Snapshot, scan: &ScanOp, mode: LockMode) -> TxnResult<ReadResult> {

@@ -21,16 +21,6 @@ use crate::{CommandId, Conflict, Isolation, SchemaGuard, Snapshot, Stamp, TxnErr
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Savepoint(pub CommandId);
 
-/// Superseded by [`Snapshot`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Visible {
-    /// [`Transaction::snapshot`] at the time of the read.
-    EarlierStatements,
-    /// The same [with own writes](Snapshot::with_own_writes).
-    Everything,
-    Snapshot(Snapshot),
-}
-
 /// An open transaction. All methods take `&self`, because the operators of a statement share it. Dropping it without a
 /// commit rolls it back in the background.
 pub struct Transaction {
@@ -133,14 +123,6 @@ impl State {
 
     pub fn snapshot(&self) -> Snapshot {
         Snapshot { timestamp: self.stamp.at, command: self.command }
-    }
-
-    pub fn resolve(&self, visible: Visible) -> Snapshot {
-        match visible {
-            Visible::EarlierStatements => self.snapshot(),
-            Visible::Everything => self.snapshot().with_own_writes(),
-            Visible::Snapshot(snapshot) => snapshot,
-        }
     }
 
     pub fn next_command(&mut self) -> CommandId {
@@ -265,11 +247,6 @@ impl Transaction {
         self.core.keeps_snapshot()
     }
 
-    /// Superseded by [`Transaction::is_fresh`].
-    pub fn has_fresh_snapshot(&self) -> bool {
-        self.is_fresh(self.snapshot())
-    }
-
     pub fn isolation(&self) -> Isolation {
         self.core.isolation
     }
@@ -368,26 +345,9 @@ impl Transaction {
         self.core.get_many(snapshot, keys, lock, true).await
     }
 
-    /// Superseded by [`Transaction::get`] and [`Transaction::get_latest`].
-    pub async fn get_many(
-        &self,
-        keys: &[Key],
-        lock: Option<LockSpec>,
-        visible: Visible,
-        untracked: bool,
-    ) -> TxnResult<Vec<Option<Bytes>>> {
-        let snapshot = self.core.state.lock().resolve(visible);
-        self.core.get_many(snapshot, keys, lock, untracked).await
-    }
-
     /// The transaction that wrote each row, or `None` where `snapshot` sees no row.
     pub async fn row_writers(&self, snapshot: Snapshot, keys: &[Key]) -> TxnResult<Vec<Option<TxnId>>> {
         self.core.writers(snapshot, keys).await
-    }
-
-    /// Superseded by [`Transaction::row_writers`].
-    pub async fn writers(&self, keys: &[Key]) -> TxnResult<Vec<Option<TxnId>>> {
-        self.row_writers(self.snapshot(), keys).await
     }
 
     /// Opens a scan, which merges the transaction's own writes into the rows of the ranges.
@@ -398,11 +358,6 @@ impl Transaction {
     /// True if `snapshot` may see own writes in `span`. False positives are possible.
     pub fn has_own_writes(&self, snapshot: Snapshot, span: &Span) -> bool {
         self.core.state.lock().buffer.may_show(span, snapshot.command)
-    }
-
-    /// Superseded by [`Transaction::has_own_writes`].
-    pub fn has_buffered_writes_in(&self, span: &Span) -> bool {
-        self.has_own_writes(self.snapshot(), span)
     }
 
     /// Makes the commit fail, at every isolation level, if another transaction writes to `span` above the top-level

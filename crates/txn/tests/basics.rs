@@ -170,7 +170,7 @@ async fn a_snapshot_is_shared() {
         let fresh = elsewhere.begin(options).await.unwrap();
         fresh.adopt_snapshot(snapshot).unwrap();
         let start = fresh.id().start();
-        put(&fresh, "c", "where nobody was");
+        put(&fresh, "c", "a new row");
         assert!(fresh.commit().await.unwrap() > start, "at a number of its own");
     }
 }
@@ -221,7 +221,7 @@ async fn a_lost_lock_fails_the_commit_if_the_row_changed() {
     put(&txn, "k", "2, made from 1");
     fake.move_leader(&key("k"), NodeId(2), false);
     let other = client.begin(TxnOptions::default()).await.unwrap();
-    put(&other, "k", "somebody else's");
+    put(&other, "k", "another's");
     other.commit().await.unwrap();
     txn.begin_statement().await.unwrap();
     let outcome = txn.commit().await;

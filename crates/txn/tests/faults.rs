@@ -130,9 +130,9 @@ async fn transfers(env: Env, client: TxnClient, number: u64, ledger: Ledger) {
             let receipt = [&beside[..], format!("/receipt/{number}/{round:03}/{attempt:03}").as_bytes()].concat();
             let receipt = Key::from(receipt);
             // Some clients cancel at random moments. Their transfers are decided in the background.
-            let patience = if env.random_below(8) == 0 { env.random_below(20) } else { 3_600_000 };
+            let limit = if env.random_below(8) == 0 { env.random_below(20) } else { 3_600_000 };
             let transfer = transfer(&env, &client, receipt.clone());
-            let told = match env.timeout(Duration::from_millis(patience), transfer).await.unwrap_or(Ok(false)) {
+            let told = match env.timeout(Duration::from_millis(limit), transfer).await.unwrap_or(Ok(false)) {
                 Ok(true) => Told::Committed,
                 Ok(false) => Told::Unknown,
                 Err(

@@ -112,7 +112,7 @@ async fn a_commit_that_fails_leaves_a_note_and_no_claim() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_clears_up_first_stops_the_commit() {
+async fn cleanup_that_claims_first_stops_the_commit() {
     let (_fake, client) = two_ranges();
     let txn = owner(&client, Isolation::ReadCommitted).await;
     let cleaner = client.begin(TxnOptions::default()).await.unwrap();

@@ -30,7 +30,7 @@ pub async fn send(session: &mut Session, input: &mut Input, is_binary: bool, int
         if block.len() < BLOCK && !is_last {
             continue;
         }
-        // Whoever wrote to us may have ended by the same Ctrl-C: this is not all of the data then.
+        // The same Ctrl-C may have killed the writer of our input, so the data may be incomplete.
         if is_interrupted(interrupt).await {
             break Err("canceled by user".to_owned());
         }

@@ -50,10 +50,10 @@ impl Totals {
             ("reads of all accounts", counts.reads),
             ("turns on call", counts.turns),
             ("changes of the catalog", counts.catalog_changes),
-            ("numbers of the oracle", counts.numbers),
+            ("oracle timestamps", counts.numbers),
             ("commits in one range", counts.commits_one_range),
             ("commits over several ranges", counts.commits_over_ranges),
-            ("commit numbers refused", counts.pushes),
+            ("commit timestamps rejected", counts.pushes),
             ("refreshes", counts.refreshes),
             ("events", report.events),
         ];

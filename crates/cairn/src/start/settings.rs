@@ -51,7 +51,7 @@ pub struct Arguments {
     /// How others reach --http-addr, where that differs
     #[arg(long, env = "CAIRN_ADVERTISE_HTTP", value_name = "HOST:PORT")]
     advertise_http: Option<String>,
-    /// Let clients in without a password although an address is not loopback
+    /// Listen on non-loopback addresses although there is no TLS, and admit roles that have no password
     #[arg(long, env = "CAIRN_INSECURE")]
     insecure: bool,
     /// May leaders answer reads without asking the others each time? That assumes that clocks run at about the same rate; off

@@ -1,9 +1,9 @@
 //! Money moves between accounts; none is made or lost.
 //!
-//! Each transfer takes from one account, gives to another and writes a ledger row under an id that the client drew, in
-//! one transaction. A client reconnects when its connection breaks. Every attempt ends in one of three ways, and is logged
-//! so: `ok` (COMMIT was acknowledged), `fail` (the server said that nothing happened, or COMMIT was never sent), `info`
-//! (COMMIT was sent and no answer came: nobody knows). While it runs and at the end this must hold:
+//! Each transfer debits one account, credits another and writes a ledger row with a client-generated id, in one
+//! transaction. A client reconnects when its connection breaks. Every attempt is logged as `ok` (COMMIT was
+//! acknowledged), `fail` (the server reported a failure, or COMMIT was never sent) or `info` (COMMIT was sent and the
+//! outcome is unknown). These invariants are checked during the run and at its end:
 //!
 //! * the sum of all balances is what it was at the start, in every read;
 //! * every `ok` transfer is in the ledger, no `fail` transfer is;

@@ -87,7 +87,7 @@ enum Run {
     /// Single writes, reads of groups: all readers see the writes in one order
     #[command(after_help = recorded::HELP)]
     Longfork(recorded::RunArguments),
-    /// Blind inserts into several tables: who sees one sees all that were acknowledged before it began
+    /// Blind inserts into several tables: a read that sees one sees all that were acknowledged before it began
     #[command(after_help = recorded::HELP)]
     Causal(recorded::RunArguments),
     /// Two transactions look for rows of a key and insert one if there is none: one of them at most
@@ -99,7 +99,7 @@ enum Run {
     /// Parts written one after the other, read in the opposite order: no later one without the earlier
     #[command(after_help = recorded::HELP)]
     Sequential(recorded::RunArguments),
-    /// INSERT … ON CONFLICT and INSERT where nothing was found, under one unique key: one row, which counts everybody
+    /// INSERT … ON CONFLICT and read-then-INSERT on one unique key: there is one row, which counts every client
     #[command(after_help = recorded::HELP)]
     Upsert(recorded::RunArguments),
 }

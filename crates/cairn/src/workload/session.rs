@@ -9,14 +9,14 @@ use tokio_postgres::{Client, Error, SimpleQueryMessage};
 use crate::connect;
 
 /// An answer that takes longer never comes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How an operation ended that was not acknowledged.
 #[derive(Debug)]
 pub enum Ended {
     /// Surely nothing of it happened.
     Failed(String),
-    /// Nobody knows.
+    /// The outcome is unknown.
     Unknown(String),
 }
 
@@ -94,7 +94,7 @@ impl Session {
             self.query(begin).await?;
             body(self).await
         };
-        let value = match tokio::time::timeout(PATIENCE, work).await {
+        let value = match tokio::time::timeout(TIMEOUT, work).await {
             Ok(Ok(value)) => value,
             Ok(Err(stop)) => {
                 self.roll_back().await;
@@ -115,7 +115,7 @@ impl Session {
 
     /// After this was sent, only the server knows; unless it says that it failed.
     async fn decide(&self, statement: &str) -> Result<Answer, Ended> {
-        match tokio::time::timeout(PATIENCE, self.query(statement)).await {
+        match tokio::time::timeout(TIMEOUT, self.query(statement)).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(stop)) if is_definite(&stop) => Err(Ended::Failed(stop.to_string())),
             Ok(Err(stop)) => {
@@ -131,7 +131,7 @@ impl Session {
 
     /// If this does not work either, the connection goes, and its transaction with it.
     async fn roll_back(&self) {
-        let rolled_back = tokio::time::timeout(PATIENCE, self.client.batch_execute("ROLLBACK")).await;
+        let rolled_back = tokio::time::timeout(TIMEOUT, self.client.batch_execute("ROLLBACK")).await;
         if !matches!(rolled_back, Ok(Ok(()))) {
             self.broken.set(true);
         }

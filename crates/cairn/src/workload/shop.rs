@@ -1,8 +1,8 @@
 //! A flash sale: many want the same few things at once.
 //!
-//! Customers place orders, which take from an item's stock; orders are paid out of a customer's credit, sometimes by two clients
-//! at the same moment, or cancelled, which gives the stock back. Items, customers, orders and payments lie in several
-//! ranges, and half of all orders are for one item. While it runs and at the end this must hold:
+//! Customers place orders, which reduce an item's stock. An order is paid from the customer's credit, sometimes by two
+//! clients at once, or cancelled, which restores the stock. Items, customers, orders and payments are in several
+//! ranges, and half of all orders are for one item. These invariants are checked during the run and at its end:
 //!
 //! * no item is sold more often than there were pieces, and what is ordered and what is left is what there was;
 //! * an order that is paid has one payment, of its total, and no other order has any;
@@ -243,7 +243,7 @@ impl Shop {
 
     async fn place(&self, session: &Session, rng: &mut StdRng) {
         let id = rng.random_range(0..IDS);
-        // What is on sale is what everybody wants.
+        // The item on sale is the hot row.
         let item = if rng.random_bool(0.5) { 0 } else { rng.random_range(0..self.items) };
         let (customer, quantity) = (rng.random_range(0..self.customers), rng.random_range(1..=3));
         let placed = session
@@ -268,7 +268,7 @@ impl Shop {
         }
     }
 
-    /// An order that somebody may be about to pay or cancel at the same moment.
+    /// An order that another client may be paying or cancelling at the same time.
     fn open_order(&self, rng: &mut StdRng) -> Option<i64> {
         let mut open = self.open_orders.borrow_mut();
         if open.is_empty() {
@@ -413,7 +413,7 @@ impl Shop {
                 return everything.check(&self.told.borrow());
             }
             if Instant::now() > give_up {
-                return Err(Failure::new("nobody answered the last read: nothing is checked"));
+                return Err(Failure::new("the final read got no response, so nothing was checked"));
             }
         }
     }
@@ -476,7 +476,7 @@ impl Everything {
         let mut spent: BTreeMap<i32, i64> = BTreeMap::new();
         for (id, (order, amount)) in &self.payments {
             let Some(what) = self.orders.get(order) else {
-                return Err(violation(format!("payment {id} is for order {order}, which is not there")));
+                return Err(violation(format!("payment {id} is for order {order}, which does not exist")));
             };
             paid.entry(*order).or_default().push(*amount);
             *spent.entry(what.customer).or_default() += amount;

@@ -33,7 +33,7 @@ pub struct Run {
 /// Sessions look for the end of a step this often; between two looks the server is asked whether it is blocked.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// Locks are given up just behind the answer to COMMIT: who was blocked is asked for so many times more.
+/// Locks are released just after the response to COMMIT, so a blocked session is polled this many more times.
 const DOUBTS: u32 = 4;
 
 /// What PostgreSQL's own tests set for every session.

@@ -32,7 +32,7 @@ impl Terminal {
             // SAFETY: a flag of a file of ours. Without it the process would keep its own terminal open.
             unsafe { libc::fcntl(side, libc::F_SETFD, libc::FD_CLOEXEC) };
         }
-        // SAFETY: both were opened just now, and nobody else has them.
+        // SAFETY: both descriptors were just opened, and have no other owner.
         let (keyboard, slave) = unsafe { (File::from_raw_fd(master), File::from_raw_fd(slave)) };
         let other = || slave.try_clone().expect("it can be shared");
         command.stdin(other()).stdout(other()).stderr(other()).env("TERM", "xterm");
@@ -56,7 +56,7 @@ impl Terminal {
                     continue;
                 }
                 let Ok(length @ 1..) = output.read(&mut block) else { return };
-                // The last words are for nobody.
+                // Discard the remaining output.
                 let _unheard = show.send(block[..length].to_vec());
             }
         });
@@ -73,19 +73,19 @@ impl Terminal {
     }
 
     pub fn type_in(&mut self, keys: &str) {
-        self.keyboard.write_all(keys.as_bytes()).expect("somebody listens");
+        self.keyboard.write_all(keys.as_bytes()).expect("the terminal is open");
     }
 
     /// Waits until `text` is shown; all that was shown up to it.
     #[track_caller]
     pub fn wait_for(&mut self, text: &str) -> String {
-        let patience = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + Duration::from_secs(60);
         loop {
             if let Some(at) = self.shown.find(text) {
                 let rest = self.shown.split_off(at + text.len());
                 return std::mem::replace(&mut self.shown, rest);
             }
-            let left = patience.saturating_duration_since(Instant::now());
+            let left = deadline.saturating_duration_since(Instant::now());
             let Ok(block) = self.screen.recv_timeout(left) else { panic!("no {text:?} in {:?}", self.shown) };
             self.shown.push_str(&String::from_utf8_lossy(&block));
         }

@@ -7,7 +7,7 @@ use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 /// Longer than anything here may take, debug builds on a busy machine included.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 pub struct Wire {
     stream: TcpStream,
@@ -37,8 +37,8 @@ impl Wire {
     /// A connection on which nothing has been said.
     pub fn connect(address: &str) -> Wire {
         let stream = TcpStream::connect(address).expect("the port is open");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a time-out can be set");
-        stream.set_write_timeout(Some(PATIENCE)).expect("a time-out can be set");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a time-out can be set");
+        stream.set_write_timeout(Some(TIMEOUT)).expect("a time-out can be set");
         Wire { stream, input: Vec::new(), backend_key: Vec::new() }
     }
 
@@ -57,10 +57,10 @@ impl Wire {
     }
 
     /// As [`Wire::send`]; false when the other side takes no more for now, or is gone.
-    pub fn offer(&mut self, bytes: &[u8], patience: Duration) -> bool {
-        self.stream.set_write_timeout(Some(patience)).expect("a time-out can be set");
+    pub fn offer(&mut self, bytes: &[u8], limit: Duration) -> bool {
+        self.stream.set_write_timeout(Some(limit)).expect("a time-out can be set");
         let sent = self.stream.write_all(bytes).is_ok();
-        self.stream.set_write_timeout(Some(PATIENCE)).expect("a time-out can be set");
+        self.stream.set_write_timeout(Some(TIMEOUT)).expect("a time-out can be set");
         sent
     }
 
@@ -149,22 +149,22 @@ impl Wire {
         }
     }
 
-    /// Has the server begun to answer, or does it within `patience`?
-    pub fn has_answer(&mut self, patience: Duration) -> bool {
+    /// True if the server has begun to respond, or does so within `limit`.
+    pub fn has_answer(&mut self, limit: Duration) -> bool {
         if !self.input.is_empty() {
             return true;
         }
-        self.stream.set_read_timeout(Some(patience)).expect("a time-out can be set");
+        self.stream.set_read_timeout(Some(limit)).expect("a time-out can be set");
         let mut buffer = [0; 4096];
         let read = self.stream.read(&mut buffer).unwrap_or(0);
         self.input.extend_from_slice(&buffer[..read]);
-        self.stream.set_read_timeout(Some(PATIENCE)).expect("a time-out can be set");
+        self.stream.set_read_timeout(Some(TIMEOUT)).expect("a time-out can be set");
         read > 0
     }
 
-    /// Waits until the server closes; false if it does not within `patience`.
-    pub fn is_closed_within(&mut self, patience: Duration) -> bool {
-        self.stream.set_read_timeout(Some(patience.max(Duration::from_millis(1)))).expect("a time-out can be set");
+    /// True if the server closes the connection within `limit`.
+    pub fn is_closed_within(&mut self, limit: Duration) -> bool {
+        self.stream.set_read_timeout(Some(limit.max(Duration::from_millis(1)))).expect("a time-out can be set");
         loop {
             match self.stream.read(&mut [0; 4096]) {
                 Ok(0) => return true,
@@ -181,7 +181,7 @@ impl Wire {
                 Ok(0) => return None,
                 Ok(read) => self.input.extend_from_slice(&buffer[..read]),
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                    panic!("the server does not answer within {PATIENCE:?}")
+                    panic!("the server does not answer within {TIMEOUT:?}")
                 }
                 Err(_) => return None,
             }

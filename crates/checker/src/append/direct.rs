@@ -2,13 +2,13 @@
 //!
 //! * `internal`: a transaction contradicts itself;
 //! * `future-read`: it reads what it appends only later;
-//! * `G1a`: somebody read what a failed transaction appended;
-//! * `G1b`: somebody read another transaction's state between two of its appends to one key;
+//! * `G1a`: a transaction read an element that a failed transaction appended;
+//! * `G1b`: a transaction read another's state between two of its appends to one key;
 //! * `duplicate-elements`: an element is there twice;
 //! * `incompatible-order`: two reads of a key of which neither begins with the other;
 //! * `dirty-update`: an acknowledged append went on top of a failed one;
 //! * `lost-update`: two transactions read the same version of a key, and both appended to it;
-//! * `garbage-read`: an element that nobody appended;
+//! * `garbage-read`: an element that no transaction appended;
 //! * `lost-append`: acknowledged, and not in the longest list that anybody read, by a read that began later. (The cycles that
 //!   follow from it are reported too, and say less.)
 

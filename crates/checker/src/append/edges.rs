@@ -1,4 +1,4 @@
-//! Who must come before whom.
+//! The dependency edges between transactions.
 
 use super::versions::{KeyVersions, Versions};
 use crate::graph::{Edge, Graph, Kinds};
@@ -35,7 +35,7 @@ fn add_dependencies(versions: &Versions, key: &KeyVersions, edges: &mut Edges) {
         if let Some(writer) = before {
             now.iter().for_each(|(_, reader)| edges.add(writer, *reader, Kinds::WR));
         }
-        // Who appended next; at the end of what is known, all whose appends nobody saw.
+        // The next appender. After the last known version, these are all transactions whose appends were never read.
         let next = key.order.get(version as usize).map(|value| versions.writer(key.key, *value));
         let next_writer = next.flatten();
         let followers = match next {
@@ -64,9 +64,9 @@ fn add_process_order(versions: &Versions, edges: &mut Edges) {
     }
 }
 
-/// A transitive reduction: an edge from each acknowledged transaction to those that begin after it, but for those that
-/// are reached over another one. The *frontier* is what has been acknowledged and has no such successor yet
-/// that was acknowledged too. Who fails or never ends changes nothing for others.
+/// Adds the transitive reduction of the real-time order, from each acknowledged transaction to those that begin after
+/// it. The *frontier* is the set of acknowledged transactions without an acknowledged successor. Failed and unfinished
+/// transactions do not affect it.
 fn add_real_time(versions: &Versions, edges: &mut Edges) {
     let mut ends: Vec<(u32, u32)> = (0_u32..)
         .zip(&versions.txns)

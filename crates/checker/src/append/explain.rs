@@ -56,7 +56,7 @@ fn write_write(versions: &Versions, from: u32, to: u32) -> Option<String> {
         }
         let last = key.order.last().filter(|last| by(last) == Some(from) && key.unseen.contains(&to))?;
         let (_, unseen) = appends.iter().find(|(other, value)| *other == key.key && !key.order.contains(value))?;
-        Some(format!("key {}: its {last} is the last that anybody read, and nobody read the other's {unseen}", key.key))
+        Some(format!("key {}: its {last} is the last that was read, and no read has the other's {unseen}", key.key))
     })
 }
 

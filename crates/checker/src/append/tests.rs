@@ -62,7 +62,7 @@ fn assert_found(verdict: &Verdict, names: &[&str], holds: Option<Level>) {
 fn what_is_right_is_valid() {
     assert!(at_once(&["append 1 1; read 2 []", "append 2 1; read 1 [1]", "read 1 [1]; read 2 [1]"]).is_valid());
     assert!(in_order(&["append 1 1", "append 1 2; read 1 [1 2]", "read 1 [1 2]"], false).is_valid());
-    // Nobody knows whether the first happened; it did, late.
+    // The outcome of the first is unknown. It took effect late.
     let late = [
         "0 invoke append 1 1",
         "0 info append 1 1",
@@ -116,7 +116,7 @@ fn g_nonadjacent_a_long_fork() {
 fn g2_item_write_skew() {
     let verdict = at_once(&["read 1 []; append 2 1", "read 2 []; append 1 1", "read 1 [1]; read 2 [1]"]);
     assert_found(&verdict, &["G2-item"], Some(Level::SnapshotIsolation));
-    // Nobody needs to see the appends for it.
+    // This needs no read of the appends.
     let verdict = at_once(&["read 1 []; append 2 1", "read 2 []; append 1 1"]);
     assert_found(&verdict, &["G2-item"], Some(Level::SnapshotIsolation));
 }

@@ -40,7 +40,7 @@ pub(super) struct KeyVersions {
     pub readers: Vec<(u32, u32)>,
     /// Reads that are none: (transaction, step).
     pub strangers: Vec<(u32, u32)>,
-    /// Transactions with appends that nobody read.
+    /// Transactions with appends that were never read.
     pub unseen: Vec<u32>,
 }
 
@@ -67,7 +67,7 @@ impl<'a> Versions<'a> {
         }
     }
 
-    /// What an acknowledged transaction did; nothing of one whose answers nobody has.
+    /// The reads of an acknowledged transaction. The results of other transactions are unknown.
     pub fn reads(&self, txn: u32) -> impl Iterator<Item = (u32, u32, &'a [u32])> + use<'a> {
         let call: &'a Call<'a, Txn> = self.txns[txn as usize];
         let steps = if call.is_ok() { &call.op.0[..] } else { &[] };
@@ -88,7 +88,7 @@ impl<'a> Versions<'a> {
                     !later.iter().any(|other| matches!(other, Step::Append { key: again, .. } if again == key));
                 let write = Write { writer, is_last, seen: false };
                 if self.writes.insert((*key, *value), write).is_some() {
-                    return Err(format!("{value} is appended to key {key} twice: nobody can tell who wrote what"));
+                    return Err(format!("{value} is appended to key {key} twice: its writer is ambiguous"));
                 }
             }
         }

@@ -1,8 +1,7 @@
 //! A strictly serializable store of lists in memory, and what takes that from it, one switch each.
 //!
-//! Transactions run step by step, many at a time, in an order drawn from a seed. Each reads at the number of its
-//! begin, keeps its appends to itself, and commits only if nobody has committed into what it read or
-//! appended to since: optimistic concurrency control.
+//! Transactions are interleaved step by step in a seeded order, under optimistic concurrency control. Each reads at its
+//! start timestamp, buffers its appends, and commits only if no key that it read or appended to has changed since.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +12,7 @@ use checker::{History, Load, Outcome, Process};
 pub enum Switch {
     /// As it should be.
     Off,
-    /// Now and then a read-only transaction reads at an old number.
+    /// Occasionally a read-only transaction reads at an old timestamp.
     StaleRead,
     /// Now and then one append of an acknowledged transaction is forgotten.
     LostAppend,

@@ -351,7 +351,7 @@ fn explain(reports: &[Report], plan: &Plan, more: Vec<String>) -> Vec<String> {
     let mut notes = vec![format!("These nodes go on: {}.", list("n", plan.nodes.iter().copied()))];
     if !plan.given_up.is_empty() {
         notes.push(format!(
-            "Given up for good: {}. Whoever of them still has its disk may have what the others lack: look at it \
+            "Permanently excluded: {}. One of them that still has its disk may have what the others lack: look at it \
              first, and plan with it.",
             list("n", plan.given_up.iter().copied())
         ));

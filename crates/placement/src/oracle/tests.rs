@@ -95,7 +95,7 @@ impl World {
 }
 
 #[test]
-fn numbers_follow_the_wall_clock_and_never_fall() {
+fn timestamps_follow_the_wall_clock_and_never_decrease() {
     let mut world = World::leading();
     let first = world.timestamps(1).first;
     assert_eq!(first.unix_ms(), 1_000_000);
@@ -173,7 +173,7 @@ fn wall_clocks_that_jump_do_no_harm() {
 }
 
 #[test]
-fn settled_numbers_need_one_look_for_many() {
+fn settled_timestamps_share_one_lookup() {
     let mut world = World::leading();
     for _ in 0..1000 {
         assert!(!world.timestamps(1).unsettled);
@@ -214,7 +214,7 @@ fn a_change_that_comes_too_late_is_refused() {
 }
 
 #[test]
-fn numbers_are_unsettled_while_a_change_is_staged_however_long() {
+fn timestamps_are_unsettled_while_a_change_is_staged() {
     let mut world = World::leading();
     world.key.borrow_mut().pending = Some(TxnId(5));
     assert!(world.timestamps(1).unsettled);
@@ -228,7 +228,7 @@ fn numbers_are_unsettled_while_a_change_is_staged_however_long() {
 }
 
 #[test]
-fn a_new_leader_looks_before_its_first_number() {
+fn a_new_leader_reads_the_version_key_first() {
     let mut world = World::leading();
     *world.key.borrow_mut() = CatalogKey { newest: Timestamp(9), writer: TxnId(3), pending: Some(TxnId(5)) };
     world.elect();

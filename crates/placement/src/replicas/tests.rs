@@ -316,7 +316,7 @@ fn three_nodes_get_three_voters_in_one_step() {
     ];
     assert_eq!(cluster.settle(), expected);
     cluster.silence(3, Duration::from_secs(60));
-    assert!(cluster.settle().is_empty(), "nobody is replaced in a hurry, and nobody can be");
+    assert!(cluster.settle().is_empty(), "no replica is replaced early, and none can be");
 }
 
 #[test]
@@ -342,7 +342,7 @@ fn a_damaged_replica_is_made_again_on_its_node() {
     assert!(cluster.directory.note_damaged(RangeId(1), damaged));
     assert!(!cluster.directory.note_damaged(RangeId(1), damaged));
     cluster.silence(2, Duration::from_secs(1));
-    assert!(cluster.settle().is_empty(), "while another one is away nobody can be spared");
+    assert!(cluster.settle().is_empty(), "no voter is removed while another is down");
     cluster.nodes[1].live = true;
     assert_eq!(
         cluster.settle(),
@@ -390,7 +390,10 @@ fn the_system_range_has_five_replicas_where_there_are_five_nodes() {
     let done = cluster.settle();
     assert_eq!(cluster.ranges.iter().map(Range::voters).collect::<Vec<_>>(), [5, 3], "{done:?}");
     cluster.silence(5, REPAIR);
-    assert!(!cluster.settle().iter().any(|done| done.starts_with("r1:")), "nobody else can take it: it may come back");
+    assert!(
+        !cluster.settle().iter().any(|done| done.starts_with("r1:")),
+        "no other node can take it, and it may return"
+    );
     // After decommissioning, the range goes back to three voters in one step.
     cluster.modes.insert(NodeId(5), NodeMode::Decommissioning);
     let done = cluster.settle();
@@ -442,7 +445,7 @@ fn a_node_that_joins_gets_its_share_and_one_that_leaves_gives_it_back() {
     cluster.settle();
     assert!(
         cluster.ranges.iter().all(|range| range.voters() == 3),
-        "three replicas are kept while nobody can take one"
+        "three replicas are kept while no node can take one"
     );
     let why = why_it_stays(&cluster.situation(), NodeId(3)).unwrap();
     assert_eq!(why, "no other live node can take a replica of r1: start one more");
@@ -538,7 +541,7 @@ fn what_an_operator_moves_is_moved_and_stays() {
 
 /// It could be part of a bare majority.
 #[test]
-fn nobody_is_replaced_for_balance_while_another_voter_lags() {
+fn no_voter_is_replaced_for_balance_while_another_lags() {
     let mut replaced = 0;
     for id in (2..=12).map(RangeId) {
         let mut cluster = Cluster::new(3, 12);
@@ -585,7 +588,7 @@ fn all_holders_of_a_range_may_leave() {
 }
 
 #[test]
-fn nothing_is_balanced_before_everybody_has_reported() {
+fn nothing_is_balanced_before_all_nodes_have_reported() {
     let mut cluster = Cluster::new(3, 12);
     cluster.settle();
     cluster.grow(1);
@@ -704,7 +707,7 @@ fn a_better_place_that_takes_nothing_just_now_is_waited_for() {
     cluster.unheard.insert(NodeId(4));
     let decided: Vec<Action> = cluster.plan().into_iter().map(|decision| decision.action).collect();
     let learner_on = |node| Action::AddLearner { node: NodeId(node) };
-    assert_eq!(decided, [learner_on(2), learner_on(3)], "nobody knows yet where n4 is");
+    assert_eq!(decided, [learner_on(2), learner_on(3)], "the locality of n4 is still unknown");
 }
 
 #[test]

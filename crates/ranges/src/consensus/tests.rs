@@ -319,7 +319,7 @@ fn a_backlog_is_applied_before_an_election() {
 }
 
 #[test]
-fn nobody_stands_for_election_two_changes_of_members_behind() {
+fn no_replica_campaigns_two_membership_changes_behind() {
     for (changes, is_told_to) in [(1, false), (2, false), (1, true), (2, true)] {
         let Member { mut consensus, now, .. } =
             Member::open(2, &[1, 2, 3], MemoryDisk::new(), Mono::default()).unwrap();

@@ -212,7 +212,7 @@ mod tests {
         assert_eq!(classify(&[Some(1), Some(2), Some(1)], Some(3)), Some((vec![1, 3], vec![2, 9], vec![])));
         assert_eq!(classify(&[Some(1), None, Some(1)], None), Some((vec![1, 3], vec![], vec![2, 9])));
         assert_eq!(classify(&[Some(1), None, None], None), Some((vec![1], vec![], vec![2, 3, 9])));
-        assert_eq!(classify(&[Some(1), None, Some(2)], None), None, "nobody knows who is right");
+        assert_eq!(classify(&[Some(1), None, Some(2)], None), None, "there is no majority");
         assert_eq!(classify(&[Some(1), None, None], Some(2)), None);
     }
 }

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_in_order_and_not_for_ever() {
+    fn messages_wait_in_order_and_expire() {
         let mut early = EarlyMessages::default();
         let message = |term| RaftMessage { term, ..RaftMessage::default() };
         for (tick, range) in [(1, 7), (2, 8), (3, 7)] {

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_asks_where_nobody_reads() {
+    fn an_idle_range_requests_no_lease() {
         let mut lease_renewal = LeaseRenewal::new(Some(LEASE));
         assert_eq!(lease_renewal.ask(Mono(10)), None);
         lease_renewal.renew(6);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn who_handed_over_has_no_lease_in_that_term() {
+    fn a_transfer_forfeits_the_lease_for_the_term() {
         let mut lease_renewal = LeaseRenewal::new(Some(LEASE));
         let (before, _) = asked_by_somebody(&mut lease_renewal, 10);
         lease_renewal.forfeit(6);

@@ -430,7 +430,7 @@ mod tests {
     const NOW: fn() -> Mono = || Mono(100);
 
     #[test]
-    fn readers_wait_for_writers_at_or_below_their_number() {
+    fn readers_wait_for_writers_at_or_below_their_timestamp() {
         let home = Arc::new(InFlightWrites::default());
         let writer = home.register_write(TxnId(1), Timestamp(10), keys(&["a", "c"]), usize::MAX).unwrap();
         let key = Key::from("a");
@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_a_refused_writer_that_has_given_up() {
+    fn an_ended_transaction_loses_its_reservations() {
         let home = Arc::new(InFlightWrites::default());
         let refused = home.register_write(TxnId(1), Timestamp(10), keys(&["a"]), usize::MAX).unwrap();
         refused.refuse(Timestamp(20), Mono(200));
@@ -464,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn active_writers_exclude_each_other_and_announce_all_or_nothing() {
+    fn active_writers_exclude_each_other_and_register_atomically() {
         let home = Arc::new(InFlightWrites::default());
         let first = home.register_write(TxnId(1), Timestamp(10), keys(&["b"]), usize::MAX).unwrap();
         let mut wait = home.register_write(TxnId(2), Timestamp(11), keys(&["a", "b"]), usize::MAX).unwrap_err();

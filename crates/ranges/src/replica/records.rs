@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn latches_pass_in_order_and_over_those_who_left() {
+    async fn latches_pass_in_order_and_skip_cancelled_waiters() {
         let records = Arc::new(Records::default());
         let first = records.latch(TxnId(1)).await;
         let other = records.latch(TxnId(2)).await;

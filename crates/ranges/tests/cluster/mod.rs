@@ -447,7 +447,7 @@ impl Cluster {
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        panic!("nobody leads the range of {key}");
+        panic!("the range of {key} has no leader");
     }
 
     pub fn store(&self, node: u64) -> Store {

@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_talk_to_us() {
+    fn only_compatible_peers_are_accepted() {
         let greeting = Identity { cluster: 0xab, node: NodeId(2) }.greeting(NodeId(1));
         assert_eq!(check((0xab, 1), greeting), format!("n2 in version {}", codec::VERSION));
         assert_eq!(check((0xab, 3), greeting), "it looks for n1, this is n3");

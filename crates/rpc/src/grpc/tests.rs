@@ -173,7 +173,7 @@ async fn strangers_may_ask_by_address() {
 }
 
 #[tokio::test]
-async fn garbage_on_the_port_harms_nobody() {
+async fn garbage_on_the_port_is_harmless() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let (one, two) = (start(7, 1).await, start(7, 2).await);
     introduce(&[&one, &two]);

@@ -16,9 +16,9 @@ use crate::{Random, SimHost};
 const VOTE_WAIT: Duration = Duration::from_secs(4);
 
 impl Saboteur {
-    /// `node` leads, hands over, and does not hear whether anybody took it: raft's messages to it are lost. Requests get through
-    /// both ways, and it may believe for an election timeout or two that it leads. The oracle is elsewhere, so that whoever asks
-    /// it can come with a number from after the change.
+    /// `node` starts a leader transfer and loses all incoming raft messages, so it may believe for an election timeout
+    /// or two that it still leads. Requests get through. The oracle is on another node, so that clients can arrive with
+    /// timestamps from after the change.
     pub(super) async fn deaf_leader(&self, node: usize, random: &mut Random) {
         if random.chance(0.5) {
             self.gather_leaders(node).await;
@@ -39,7 +39,7 @@ impl Saboteur {
                 self.hand_over(node, &running, status, random).await;
             }
         }
-        // Whom it hands over to has to have been told, and to tell nobody here.
+        // The target must have received TimeoutNow, and must not be heard here.
         self.last(random, 0, 4).await;
         let (network, address) = (self.cluster.network(), self.cluster.address(node));
         network.deafen(address, lasts);
@@ -57,7 +57,7 @@ impl Saboteur {
         }
     }
 
-    /// Whatever `node` has forgotten, nobody is there to tell it: it must know by itself that it may not lead.
+    /// Restarts `node` in isolation, so that it must know by itself that it may not lead.
     pub(super) async fn lonely_reboot(&self, node: usize, random: &mut Random) {
         // The first node's log goes back to when it was alone.
         let node = if random.chance(0.5) { 0 } else { node };
@@ -70,8 +70,8 @@ impl Saboteur {
         self.cluster.network().heal();
     }
 
-    /// Nobody leads, and two of three do not hear each other. Right after the third has voted for one of them it loses power,
-    /// and does not hear from that one again for a while, but from the other.
+    /// There is no leader, and two of three nodes are partitioned from each other. The third votes for one of them and
+    /// loses power. Afterwards it hears only the other for a while.
     pub(super) async fn forgotten_vote(&self, node: usize, random: &mut Random) {
         let network = self.cluster.network();
         if let [one, other] = self.others(node)[..] {

@@ -1,5 +1,5 @@
-//! What must hold at every instant, seen from outside by somebody who sees all nodes at once. One file per
-//! invariant; what clients can see for themselves is checked by the workloads.
+//! Invariants that must hold at every instant, checked with a global view of all nodes. There is one file per
+//! invariant. The workloads check what clients can observe.
 
 mod log_matching;
 mod one_leader;

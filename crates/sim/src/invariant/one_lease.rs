@@ -1,6 +1,6 @@
-//! While a replica has a lease that is valid on its own clock nobody leads its range in a later term, let alone with a lease:
-//! this is what makes reads without a quorum, and numbers of the oracle, right. A process that stands still has its
-//! lease, too: it may read its clock just before.
+//! While a replica's lease is valid on its own clock, its range has no leader in a later term. Reads without a quorum
+//! and the oracle's timestamps rely on that. A paused process counts too, since it may have read its clock just before
+//! the pause.
 
 use std::collections::BTreeMap;
 

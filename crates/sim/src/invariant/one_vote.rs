@@ -1,5 +1,5 @@
-//! In one term of a range a replica votes for one candidate, in all its lives (raft's vote is for ever). Looked up in the messages as
-//! they are sent: what is said counts, and it is said only when it is on disk.
+//! In one term a replica votes for one candidate, also across restarts. This is checked on the messages as they are
+//! sent, which must happen only after the vote is durable.
 
 use std::collections::BTreeMap;
 

@@ -255,7 +255,7 @@ impl Bank {
         let state = self.state.lock();
         let receipts: BTreeSet<Receipt> = journal.iter().map(|transfer| transfer.receipt).collect();
         for lost in state.acknowledged.difference(&receipts) {
-            self.world.violation("bank_audit", format!("{lost:?} was acknowledged and is not there"));
+            self.world.violation("bank_audit", format!("{lost:?} was acknowledged and is missing"));
         }
         for ghost in state.failed.intersection(&receipts) {
             self.world.violation("bank_audit", format!("{ghost:?} failed and is there"));

@@ -1,6 +1,5 @@
-//! The catalog that each number names (rules 31 and 32): a number comes with the commit number of the last change
-//! of the catalog at or below it, so that nobody has to look. Some clients change the catalog; others begin
-//! transactions and look whether what their number said is what the version key says at that number.
+//! Checks the catalog version that comes with each timestamp (rules 31 and 32). Some clients change the catalog. Others
+//! begin transactions, and compare the version from the oracle with the version key at that timestamp.
 //!
 //! That changes get through at all while numbers are asked for all the time is a promise, too: when all faults are
 //! over one has to.
@@ -19,7 +18,7 @@ use crate::World;
 use crate::gateway::{Gateway, Gateways, Outcome};
 use crate::world::spawn;
 
-/// Where the descriptors of this workload are: nobody reads them.
+/// The location of this workload's descriptors, which are never read.
 const DESCRIPTORS: TableId = TableId(1003);
 
 /// Cheap to clone.
@@ -66,7 +65,7 @@ impl Catalog {
         }
     }
 
-    /// Changes a descriptor, which lies in another range than the version.
+    /// Changes a descriptor, which is in another range than the version key.
     async fn change(&self, gateway: &Gateway, descriptor: i64) -> bool {
         let outcome = gateway.transact(TxnOptions::default(), move |txn| async move {
             txn.put(row_key(DESCRIPTORS, &[descriptor]), Some(Bytes::from_static(b"columns")), false)?;

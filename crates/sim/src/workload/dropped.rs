@@ -1,7 +1,7 @@
-//! Tables that are dropped while somebody still writes to them (rule 35): clients fill one after the other, begin one more write,
-//! note that the table is dropped, and only then commit that write. Once the note is gone nothing may be left, or come back.
+//! Tables that are dropped during a write (rule 35). Clients fill one table after another, begin one more write, note
+//! the table as dropped, and only then commit that write. Once the note is gone, no row may remain or return.
 //!
-//! (Sessions would not commit into a dropped table. Below them it is the garbage floor alone that keeps late writers out.)
+//! SQL sessions would not commit into a dropped table. Below them, only the GC threshold stops late writers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ impl Dropped {
         }
     }
 
-    /// How many tables are still to be cleared; `None` if nobody can say. Those that are not must be empty.
+    /// The count of tables still to be cleared, or `None` without a response. All others must be empty.
     pub async fn audit(&self, gateway: &Gateway) -> Option<usize> {
         let (client, tables) = (gateway.txn.clone(), self.tables.lock().clone());
         let (left, remains) = gateway.run(async move { look(&client, tables).await }).await?.ok()?;
@@ -82,7 +82,7 @@ impl Dropped {
 }
 
 async fn make_and_drop(client: &TxnClient, table: TableId, rows: i64) -> TxnResult<()> {
-    let value = Bytes::from_static(b"a row that nobody will miss");
+    let value = Bytes::from_static(b"a row of a dropped table");
     let filling = client.begin(TxnOptions::default()).await?;
     for row in 0..rows {
         filling.put(row_key(table, &[row]), Some(value.clone()), false)?;

@@ -187,7 +187,7 @@ impl Families {
             self.world.violation("families", format!("at the end {orphan:?} has no parent"));
         }
         for lost in self.state.lock().adopted.difference(&children) {
-            self.world.violation("families", format!("{lost:?} was acknowledged and is not there"));
+            self.world.violation("families", format!("{lost:?} was acknowledged and is missing"));
         }
         true
     }

@@ -108,7 +108,7 @@ impl Notices {
         let found: BTreeSet<Note> = rows.iter().filter_map(|row| note_of(&row.key)).collect();
         let state = self.state.lock();
         for lost in state.written.difference(&found) {
-            self.world.violation("notices", format!("{lost:?} was acknowledged and is not there"));
+            self.world.violation("notices", format!("{lost:?} was acknowledged and is missing"));
         }
         for ghost in state.failed.intersection(&found) {
             self.world.violation("notices", format!("{ghost:?} failed and is there"));

@@ -195,7 +195,7 @@ impl OnCall {
     /// Checks what was read at one timestamp.
     fn check(&self, pair: i64, seen: [Doctor; 2]) {
         if seen.iter().all(|doctor| !doctor.is_on) {
-            self.world.violation("on_call", format!("nobody of pair {pair} is on call"));
+            self.world.violation("on_call", format!("no doctor of pair {pair} is on call"));
         }
         self.check_turns(&seen);
     }

@@ -50,7 +50,7 @@ pub trait Recorded: Send + Sync {
     fn split_keys(&self) -> Vec<Key>;
     fn more_split_keys(&self) -> Vec<Key>;
     fn start_client(&self, gateways: &Gateways, shift: &Shift);
-    /// Reads everything. `false`: ask again, nobody answered.
+    /// Reads everything. Returns false if there was no response, and it must be retried.
     fn read_all<'a>(&'a self, gateway: &'a Gateway) -> BoxFuture<'a, bool>;
     /// Operations that were acknowledged so far.
     fn acknowledged(&self) -> u64;
@@ -92,7 +92,7 @@ impl<W: Workload> Inner<W> {
         u64::try_from(self.world.elapsed().as_nanos()).expect("a run ends within centuries")
     }
 
-    /// One operation of `process`, which is another one afterwards if nobody knows what became of it.
+    /// Runs one operation of `process`, which gets a new id if the outcome is unknown.
     async fn run(&self, process: &mut Process, nodes: &[Gateway], op: W::Op, random: &mut Random) -> bool {
         let name = W::Op::WORKLOAD;
         self.history.lock().invoke(*process, self.now(), op.clone());

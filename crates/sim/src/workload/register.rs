@@ -1,5 +1,5 @@
-//! Single numbers that are read, written, and swapped where they are what somebody expects. Each register is replaced by a fresh
-//! one after some operations: to judge one takes time that grows fast with their number.
+//! Registers with read, write and compare-and-set. Each is replaced by a fresh one after some operations, because the
+//! cost of checking grows quickly with their count.
 
 use checker::load::Registers;
 use checker::register::RegisterOp;

@@ -19,7 +19,7 @@ pub(super) fn rows_span(table: TableId, columns: &[i64]) -> Span {
     Span::prefix(row_key(table, columns))
 }
 
-/// Two tables in which numbered things are spread over ranges, however their numbers grow.
+/// Two tables that spread increasing ids over ranges.
 pub(super) struct Spread {
     pub tables: [TableId; 2],
 }

@@ -11,7 +11,7 @@ use super::rows::{encode, get, row_key};
 use crate::Random;
 use crate::gateway::{Gateway, Outcome};
 
-/// Part `n` lies in table `n`.
+/// Part `n` is in table `n`.
 const TABLES: [TableId; Parts::PARTS as usize] = [TableId(1030), TableId(1031), TableId(1032)];
 
 pub(super) struct Sequential;

@@ -30,7 +30,7 @@ impl Shift {
         self.inner.is_over.load(Ordering::SeqCst)
     }
 
-    /// Whoever is done with something waits before it begins something new.
+    /// Pauses a client between two operations.
     pub fn rest(&self) {
         self.inner.is_resting.store(!self.is_over(), Ordering::SeqCst);
     }

@@ -1,4 +1,5 @@
-//! Rows under a unique key that lies in another range than the row: who finds none inserts one, who finds one counts it up.
+//! Rows with a unique key that is in another range than the row. A client inserts a row if it finds none, and otherwise
+//! increments it.
 
 use checker::load::Upserts;
 use checker::upsert::{Row, UpsertOp};

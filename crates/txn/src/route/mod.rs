@@ -389,7 +389,7 @@ mod tests {
 
     impl Directory for Nowhere {
         fn locate(&self, _: &Key) -> BoxFuture<'_, TxnResult<(RangeDescriptor, Option<NodeId>)>> {
-            let why = "nobody is there".to_owned();
+            let why = "no node listens".to_owned();
             Box::pin(std::future::ready(Err(TxnError::Unavailable { why, range: None })))
         }
     }
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_stands_still_is_left_when_another_leads() {
+    async fn a_stalled_node_is_abandoned_for_the_new_leader() {
         let env = crate::fake::env();
         let metrics = Arc::new(Metrics::new(env.metrics()));
         let router = Router::new(env.clone(), NodeId(3), Arc::new(OneStandsStill), Arc::new(OneStandsStill), metrics);
@@ -452,7 +452,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_is_behind_is_left_although_it_tells_of_a_neighbour() {
+    async fn a_deposed_leader_is_abandoned_although_it_returns_descriptors() {
         let env = crate::fake::env();
         let metrics = Arc::new(Metrics::new(env.metrics()));
         let router = Router::new(env, NodeId(1), Arc::new(OneIsDeposed), Arc::new(Nowhere), metrics);

@@ -87,7 +87,7 @@ impl Lists {
         session.transact(&begin, body).await
     }
 
-    /// Table and id: neighbours in number lie in different ranges.
+    /// The table and id of a key. Consecutive keys are in different ranges.
     fn place(&self, key: u32) -> (String, u32) {
         (format!("{}_{}", self.0, key % 2), key / 2 % 3 * 1_000_000 + key)
     }

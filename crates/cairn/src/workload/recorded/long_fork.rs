@@ -1,4 +1,4 @@
-//! Groups whose keys lie in several ranges.
+//! Groups whose keys are in several ranges.
 
 use checker::load::Forks;
 use checker::long_fork::ForkOp;

@@ -213,6 +213,6 @@ pub fn judge(arguments: &JudgeArguments) -> Result<(), Failure> {
     println!("{verdict}");
     match verdict.is_valid() {
         true => Ok(()),
-        false => Err(Failure::new(format!("{file} breaks strict serializability, or nobody can say"))),
+        false => Err(Failure::new(format!("{file} breaks strict serializability, or the check was inconclusive"))),
     }
 }

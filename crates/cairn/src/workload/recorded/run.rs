@@ -82,7 +82,7 @@ fn configs(urls: &[String]) -> Result<Vec<Config>, Failure> {
     urls.iter().map(|url| Target { url: Some(url.clone()) }.config()).collect()
 }
 
-/// Keys and values begin anew with each run.
+/// Each run starts with fresh keys and values.
 async fn must_be_empty<W: Workload>(config: &Config) -> Result<(), Failure> {
     let (name, table) = (W::NAME, W::TABLE);
     let client = connect::connect(config).await?;
@@ -118,7 +118,7 @@ fn conclude(verdict: &Verdict, promise: checker::Level, file: &Path) -> Result<(
         println!("{promise} holds");
         return Ok(());
     }
-    let what = if verdict.breaks.is_some() { "VIOLATION of" } else { "nobody can say whether it keeps" };
+    let what = if verdict.breaks.is_some() { "VIOLATION of" } else { "the check is inconclusive for" };
     Err(Failure::new(format!("{what} {promise}; `cairn workload judge {}` tells again", file.display())))
 }
 
@@ -208,7 +208,7 @@ impl<W: Workload> Run<W> {
         }
     }
 
-    /// Looks at what is left, as soon as somebody answers.
+    /// Inspects the final state, as soon as a node responds.
     async fn inspect(&self) -> Result<(), Failure> {
         let give_up = Instant::now() + LAST_READS_MAX;
         let mut node = 0;
@@ -230,7 +230,7 @@ impl<W: Workload> Run<W> {
         }
     }
 
-    /// Everything once more, as soon as somebody answers.
+    /// Reads everything once more, as soon as a node responds.
     async fn read_all(&self, seed: u64) -> Result<(), Failure> {
         let give_up = Instant::now() + LAST_READS_MAX;
         let mut rng = StdRng::seed_from_u64(seed);

@@ -1,4 +1,4 @@
-//! Sets whose elements lie in several ranges.
+//! Sets whose elements are in several ranges.
 
 use checker::load::Sets;
 use checker::set::SetOp;

@@ -147,7 +147,7 @@ async fn a_dropped_wait_leaves_its_queue() {
     }
     assert_eq!(deadlocks.edges().len(), 0);
     locks.end(TxnId(1));
-    assert!(!lock(3).await.unwrap(), "nobody is left in the way");
+    assert!(!lock(3).await.unwrap(), "no holder is left");
     assert_eq!(lock(1).await, Err(KvError::TxnAborted), "a late request of a transaction that ended");
 }
 
