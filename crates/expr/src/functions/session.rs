@@ -30,7 +30,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("PG_char_to_encoding", |name: &str| Encoding::named(name).map_or(-1, Encoding::number)),
     scalar!("PG_encoding_to_char", |number: i32| Encoding::from_number(number).map_or("", Encoding::name)),
     scalar!("getdatabaseencoding", || "UTF8"),
-    scalar!("pg_client_encoding", || "UTF8"),
+    scalar!("pg_client_encoding", |call; | call.ctx.environment.setting("client_encoding").unwrap_or_else(|| "UTF8".to_owned())),
 ]];
 
 /// The staleness of CockroachDB's function of this name. It slightly exceeds the age at which a follower can serve a

@@ -119,9 +119,8 @@ fn best_run(pattern: &[Trigram], text: &str, whole_words: bool, progress: &mut P
             continue;
         }
         progress.advance(8 * (end - start))?;
-        let mut shorter = run;
-        let first = start;
-        for index in first..=end {
+        let (mut shorter, candidates) = (run, start..=end);
+        for index in candidates {
             if can_start(index) && shorter.similarity(pattern.len()) > run.similarity(pattern.len()) {
                 (run, start) = (shorter, index);
             }

@@ -73,3 +73,32 @@ impl Resolver<'_> {
                 })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn contexts_limit_casts() {
+        use CastContext::*;
+        let way = |from: SqlType, to: SqlType, context| match Resolver::new(&crate::BuiltIn)
+            .coercion(from.oid, to.oid, context)
+        {
+            Some(Coercion::Cast(method)) => Some(method),
+            _ => None,
+        };
+        assert_eq!(way(SqlType::INT4, SqlType::INT8, Implicit), Some(CastMethod::Function));
+        assert_eq!(way(SqlType::INT8, SqlType::INT4, Implicit), None);
+        assert_eq!(way(SqlType::INT8, SqlType::INT4, Assignment), Some(CastMethod::Function));
+        assert_eq!(way(SqlType::INT4, SqlType::BOOL, Assignment), None);
+        assert_eq!(way(SqlType::INT4, SqlType::BOOL, Explicit), Some(CastMethod::Function));
+        assert_eq!(way(SqlType::VARCHAR, SqlType::TEXT, Implicit), Some(CastMethod::Relabel));
+        assert_eq!(way(SqlType::INT4, SqlType::TEXT, Implicit), None);
+        assert_eq!(way(SqlType::INT4, SqlType::TEXT, Assignment), Some(CastMethod::InOut));
+        assert_eq!(way(SqlType::TEXT, SqlType::INT4, Assignment), None);
+        assert_eq!(way(SqlType::TEXT, SqlType::INT4, Explicit), Some(CastMethod::InOut));
+        assert_eq!(way(SqlType::INT4_ARRAY, SqlType::INT8_ARRAY, Implicit), Some(CastMethod::Array));
+        assert_eq!(way(SqlType::VARCHAR_ARRAY, SqlType::TEXT_ARRAY, Implicit), Some(CastMethod::Relabel));
+        assert_eq!(way(SqlType::BOOL, SqlType::DATE, Explicit), None);
+    }
+}

@@ -7,6 +7,7 @@ use super::query::{Node, Operator, Term, TsQuery};
 use super::vector::{Entry, TsVector};
 use super::{parser, query_text};
 use crate::builtin::text_search::{self, Configuration};
+use crate::json::NodeKind;
 use crate::native::{Call, FromDatum, OidArg, SetTable, Table, rows, scalar};
 use crate::{ArrayValue, Datum, EvalError, EvalResult, Jsonb, SqlType};
 
@@ -82,6 +83,14 @@ pub(super) const CONVERSIONS: Table = &[
     ("ts_headline_opt", text_headline),
     ("ts_headline_byid", text_headline),
     ("ts_headline_byid_opt", text_headline),
+    ("ts_headline_json", json_headline),
+    ("ts_headline_json_opt", json_headline),
+    ("ts_headline_json_byid", json_headline),
+    ("ts_headline_json_byid_opt", json_headline),
+    ("ts_headline_jsonb", json_headline),
+    ("ts_headline_jsonb_opt", json_headline),
+    ("ts_headline_jsonb_byid", json_headline),
+    ("ts_headline_jsonb_byid_opt", json_headline),
     scalar!("get_current_ts_config", |call; | OidArg(config::current(call.ctx)?.oid.0)),
     scalar!("ts_lexize", |dictionary: OidArg, word: &str| {
         let config = config_where("dictionary", dictionary, |entry| entry.dictionary_oid.0)?;
@@ -152,6 +161,32 @@ fn text_headline(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
         .map(Datum::text)
 }
 
+/// Replaces each string of a json or jsonb document by its headline.
+fn json_headline(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    let (config, args) = configured(call, args)?;
+    let options = Options::parse(args.get(2).map_or(Ok(""), |options| FromDatum::from_datum(options))?, call.ctx)?;
+    let (query, source) = (FromDatum::from_datum(args[1])?, args[0].text_form(SqlType::JSON, call.ctx));
+    let text = map_strings(&crate::json::parse(&source)?, &|text| headline(&config, text, query, &options, call.ctx))?;
+    Datum::parse(&text, call.result, call.ctx)
+}
+
+/// The compact JSON text of a node, with `map` applied to its string values.
+fn map_strings(node: &crate::json::Node<'_>, map: &dyn Fn(&str) -> EvalResult<String>) -> EvalResult<String> {
+    let quoted = |text: &str| Jsonb::String(text.into()).to_string();
+    let joined = |parts: EvalResult<Vec<String>>| parts.map(|parts| parts.join(","));
+    Ok(match &node.kind {
+        NodeKind::String(text) => quoted(&map(text)?),
+        NodeKind::Array(elements) => {
+            format!("[{}]", joined(elements.iter().map(|element| map_strings(element, map)).collect())?)
+        }
+        NodeKind::Object(pairs) => {
+            let members = pairs.iter().map(|(key, value)| Ok(format!("{}:{}", quoted(key), map_strings(value, map)?)));
+            format!("{{{}}}", joined(members.collect())?)
+        }
+        _ => node.text.to_owned(),
+    })
+}
+
 /// Indexes the parts of a json or jsonb document that the optional filter names; by default its strings.
 fn json_to_vector(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     let (config, args) = configured(call, args)?;
@@ -176,7 +211,6 @@ fn json_flag(flag: &Jsonb) -> EvalResult<String> {
 }
 
 fn collect_texts<'a>(node: &'a crate::json::Node<'_>, is_wanted: &dyn Fn(&str) -> bool, texts: &mut Vec<&'a str>) {
-    use crate::json::NodeKind;
     match &node.kind {
         NodeKind::String(text) if is_wanted("string") => texts.push(text),
         NodeKind::Number if is_wanted("numeric") => texts.push(node.text),

@@ -89,20 +89,28 @@ impl Kind {
 pub(super) fn tokenize(text: &str) -> Vec<Token<'_>> {
     let mut tokens = Vec::new();
     let mut rest = text;
+    // If a run of labels does not begin an address, no later part of it does. Each run is therefore scanned only once.
+    let mut scanned_to = 0;
     while !rest.is_empty() {
         let follows_compound =
             tokens.last().is_some_and(|last: &Token| matches!(last.kind, Kind::NumPart | Kind::Part | Kind::AsciiPart));
-        let (kind, length) = match recognize(&rest[..rest.floor_char_boundary(LOOKAHEAD_BYTES)]) {
+        let (window, offset) = (&rest[..rest.floor_char_boundary(LOOKAHEAD_BYTES)], text.len() - rest.len());
+        let mut found = protocol(window);
+        if found.is_none() && offset >= scanned_to {
+            found = address(window);
+            scanned_to = offset + found.map_or_else(|| labels(window), |(_, length)| length);
+        }
+        let (kind, length) = match found.or_else(|| recognize(window)) {
             // The hyphen in `a-b-1` is not a sign.
             Some(_) if follows_compound && rest.starts_with('-') => (Kind::Blank, 1),
             Some(found) => found,
             None => (Kind::Blank, blank(rest)),
         };
-        let text;
-        (text, rest) = rest.split_at(length);
-        tokens.push(Token { kind, text });
+        let token = Token { kind, text: &rest[..length] };
+        rest = &rest[length..];
+        tokens.push(token);
         if kind.has_parts() {
-            push_parts(&mut tokens, Token { kind, text });
+            push_parts(&mut tokens, token);
         }
     }
     tokens
@@ -119,7 +127,7 @@ fn push_parts<'a>(tokens: &mut Vec<Token<'a>>, whole: Token<'a>) {
     }
 }
 
-/// The kind and the length of the token at the start of `text`; `None` for a blank.
+/// The kind and the length of the token at the start of `text`, which is not an address; `None` for a blank.
 fn recognize(text: &str) -> Option<(Kind, usize)> {
     let kinded = |kind, length: Option<usize>| length.map(|length| (kind, length));
     match text.chars().next()? {
@@ -127,7 +135,7 @@ fn recognize(text: &str) -> Option<(Kind, usize)> {
         '&' => kinded(Kind::Entity, entity(text)),
         '/' | '~' | '.' => kinded(Kind::File, path(text, usize::from(text.starts_with('~')))),
         '+' | '-' => number(text).filter(|(kind, _)| *kind != Kind::Version),
-        c if is_word_char(c) => address(text).or_else(|| word_or_number(text)),
+        c if is_word_char(c) => word_or_number(text),
         _ => None,
     }
 }
@@ -232,11 +240,13 @@ fn labels(text: &str) -> usize {
     Some(label(text)).filter(|first| *first > 0).map_or(0, |first| extend(text, first, &['.', '-', '_'], label))
 }
 
-fn address(text: &str) -> Option<(Kind, usize)> {
+fn protocol(text: &str) -> Option<(Kind, usize)> {
     let scheme = run(text, |c| c.is_ascii_alphabetic());
-    if scheme > 0 && text[scheme..].starts_with("://") {
-        return Some((Kind::Protocol, scheme + 3));
-    }
+    (scheme > 0 && text[scheme..].starts_with("://")).then_some((Kind::Protocol, scheme + 3))
+}
+
+/// An email address, a URL or a host.
+fn address(text: &str) -> Option<(Kind, usize)> {
     let local = labels(text);
     if let Some(domain) = text[local..].strip_prefix('@').and_then(host).filter(|_| local > 0) {
         return Some((Kind::Email, local + 1 + domain));
