@@ -132,10 +132,10 @@ fn every_dependency_is_used() {
     for name in members() {
         let mut code = String::new();
         walk(&top().join("crates").join(&name).join("src"), &mut |_, text| code.push_str(text));
-        // The code that is generated from .proto files names these.
+        // Only generated code names prost, and the package md-5 is the crate md5.
         let is_used = |crate_name: &str| {
             code.contains(&format!("{}::", crate_name.replace('-', "_")))
-                || matches!(crate_name, "prost" | "tonic-prost")
+                || matches!(crate_name, "prost" | "tonic-prost" | "md-5")
         };
         let names = dependencies(&name).into_iter().filter(|dependency| !dependency.starts_with('#'));
         unused

@@ -57,10 +57,6 @@ impl Context {
         self.shared.pace.yield_if_due(&self.shared.env, &self.shared.cancel).await
     }
 
-    pub async fn breathe(&self) -> SqlResult<()> {
-        self.yield_if_due().await
-    }
-
     /// The same for a unit of work that may be tiny.
     #[inline]
     pub async fn step(&self) -> SqlResult<()> {

@@ -1,6 +1,7 @@
 //! All integration tests of this crate in one binary: each would link everything below it once more.
 //! An architecture test fails if a file is not declared here.
 
+mod builtins_page;
 mod check_table;
 mod ddl;
 mod explain;

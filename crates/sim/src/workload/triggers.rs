@@ -55,7 +55,8 @@ fn next_statement(random: &mut Random) -> String {
     let isolation = if random.chance(0.5) { "READ COMMITTED" } else { "SERIALIZABLE" };
     let write = match random.below(20) {
         0 => {
-            return "CREATE INDEX CONCURRENTLY IF NOT EXISTS items_extra ON items (class) WHERE tags <> '{}'".to_owned();
+            return "CREATE INDEX CONCURRENTLY IF NOT EXISTS items_extra ON items (class) WHERE tags <> '{}'"
+                .to_owned();
         }
         1 => return "CREATE INDEX IF NOT EXISTS items_extra ON items USING gin ((tags || amount))".to_owned(),
         2 | 3 => return "DROP INDEX IF EXISTS items_extra".to_owned(),

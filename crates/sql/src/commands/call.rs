@@ -10,9 +10,9 @@ use super::cluster;
 use crate::routines;
 use crate::statement::{Command, Execution, Prepared, StatementContext, named, snapshot};
 
-pub async fn run_do(cx: &StatementContext, language: Option<&Name>, body: &str) -> SqlResult<Execution> {
+pub async fn run_do(cx: &StatementContext, language: Option<&Name>, body: &str, source: &str) -> SqlResult<Execution> {
     snapshot::begin_statement(cx).await?;
-    routines::run_do(cx, language, body).await?;
+    routines::run_do_block(cx, language, body, source).await?;
     Ok(Execution::done("DO"))
 }
 

@@ -115,7 +115,7 @@ async fn run_utility(
             Utility::Discard(what) => discard::run(cx, *what).await,
             Utility::Copy(statement) => copy::run(cx, statement, command.prepared, client).await,
             Utility::Call(statement) => call::call(cx, statement, command).await,
-            Utility::Do { language, body } => call::run_do(cx, language.as_ref(), body).await,
+            Utility::Do { language, body } => call::run_do(cx, language.as_ref(), body, &command.prepared.source).await,
             Utility::LockTable { tables, mode, nowait } => lock_table::run(cx, tables, *mode, *nowait).await,
             _ => maintenance::run(cx, utility).await.map(Execution::done),
         }

@@ -9,6 +9,7 @@ use executor::{Context, PlanRef, Profile, Scope};
 use expr::{Datum, EvalContext, Expr, Oid, Row, SqlType};
 use keyspace::{IndexId, Key, NodeId};
 use parking_lot::Mutex;
+use planner::bind::Environment;
 use planner::plan::Plan;
 use syntax::ast::{Ddl, SettingValue};
 use txn::Isolation;
@@ -17,7 +18,7 @@ use super::{constraints, placement_warning, variable};
 use crate::ddl::{self, DdlContext, DdlHost, DdlOutcome};
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::snapshot::{self, StatementSnapshot};
-use crate::statement::{Command, StatementContext, locks, transaction};
+use crate::statement::{Command, Prepared, StatementContext, locks, transaction};
 use crate::{routines, settings};
 
 #[derive(Clone, Copy)]
@@ -148,7 +149,7 @@ impl Attempt for Execute<'_> {
             user: cx.state().role().oid,
             ids: &cx.server().ids,
             used: &open.used,
-            host: &Host { cx, ctx, analysis: self.analysis },
+            host: &Host { cx, ctx, prepared: self.command.map(|command| &**command.prepared), analysis: self.analysis },
         };
         let outcome = match self.change {
             Change::Statement(statement) => cx.guard(ddl::execute(context, statement)).await?,
@@ -165,6 +166,7 @@ impl Attempt for Execute<'_> {
 struct Host<'a> {
     cx: &'a StatementContext,
     ctx: Context,
+    prepared: Option<&'a Prepared>,
     analysis: Option<&'a Analysis>,
 }
 
@@ -198,6 +200,13 @@ impl DdlHost for Host<'_> {
         Ok(self.ctx.with_catalog(catalog.clone()))
     }
 
+    fn query_environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a> {
+        match self.prepared {
+            Some(prepared) => prepared.environment(catalog, path),
+            None => Environment::new(catalog, path, source),
+        }
+    }
+
     fn validate_routine(
         &self,
         catalog: &Catalog,
@@ -205,7 +214,7 @@ impl DdlHost for Host<'_> {
         routine: &RoutineDescriptor,
         statement: &str,
     ) -> SqlResult<()> {
-        routines::validate(catalog, path, routine, statement)
+        routines::check_body(self.cx, catalog, path, routine, statement)
     }
 
     fn standard_body(

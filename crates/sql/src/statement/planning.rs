@@ -95,11 +95,12 @@ pub fn plan(cx: &StatementContext, prepared: &Prepared, catalog: &Arc<Catalog>) 
     };
     let catalog = &catalog.recording();
     let path = cx.search_path(catalog);
-    let environment = prepared.environment(catalog, &path);
+    let cancellation = &|| cx.state().cancel.check();
+    let environment = prepared.environment(catalog, &path).with_cancellation(cancellation);
     let environment = if cx.is_nested() { environment } else { environment.allow_system_time() };
     let mut bound = bind::bind(statement, environment)?;
     if settings.optimizer {
-        let mut planning = optimise::Planning { slots: bound.slots, cancellation: &|| cx.state().cancel.check() };
+        let mut planning = optimise::Planning { slots: bound.slots, cancellation };
         bound.plan = optimise::optimise(bound.plan, &mut planning)?;
         bound.slots = planning.slots;
     }
