@@ -9,7 +9,7 @@ use expr::{Datum, Expr, Row};
 use keyspace::Key;
 
 use super::row_format::{Formats, TableFormat, malformed};
-use catalog::SqlResult;
+use catalog::{Catalog, SqlResult};
 use planner::plan::{Conversion, KeyMatch, KeyRange, KeyRanges, Node, Plan, Scan};
 
 pub struct PointRead {
@@ -39,7 +39,7 @@ impl PointRead {
             },
             _ => return None,
         };
-        let format = formats.of(&scan.table).ok()?;
+        let format = formats.get(&scan.table, &Catalog::default()).ok().filter(|format| !format.depends_on_types())?;
         let key = key_parts(scan, &format)?;
         let positions = scan.columns.iter().map(|id| format.position(*id)).collect::<Option<Vec<_>>>()?;
         let layout = format.primary().layout(&scan.table, &scan.columns, &positions).ok()?;

@@ -1,6 +1,6 @@
 //! Partition pruning. It happens when a scan starts, so that it also works with parameters.
 //!
-//! The wanted values and the bounds of the partitions are encoded as spans of keys, and tested for overlap.
+//! The wanted values and the bounds of range and list partitions are encoded as spans of keys, and tested for overlap.
 
 use catalog::{PartitionBound, PartitionScheme, PartitionStrategy, RangeDatum, SqlResult, StoredExpr, TableDescriptor};
 use expr::keys::{self, KeyColumn};
@@ -10,6 +10,7 @@ use planner::plan::{KeyMatch, KeyRange, KeyRanges, Partitioning};
 
 use crate::Context;
 use crate::spans::{bounds_of, combinations, disjoint};
+use crate::write::partition_hash;
 
 /// Every encoded key begins with this, so that the end of the key space can be expressed.
 const PREFIX: u8 = 0;
@@ -20,13 +21,67 @@ pub async fn pruned_partitions(ctx: &Context, partitioning: &Partitioning) -> Sq
     let (KeyRanges::Some(ranges), Some(scheme)) = (&partitioning.ranges, table.partition_scheme()) else {
         return Ok(Vec::new());
     };
-    let Some(key) = key_columns(table, scheme).filter(|_| scheme.strategy != PartitionStrategy::Hash) else {
-        return Ok(Vec::new());
+    let Some(key) = key_columns(table, scheme) else { return Ok(Vec::new()) };
+    let mut pruned = match scheme.strategy {
+        PartitionStrategy::Hash => pruned_by_hash(ctx, scheme, &key, ranges).await?,
+        PartitionStrategy::List | PartitionStrategy::Range => pruned_by_bounds(ctx, scheme, &key, ranges).await?,
     };
-    let wanted = wanted_spans(ctx, &key, ranges).await?;
+    pruned.sort_unstable();
+    Ok(pruned)
+}
+
+async fn pruned_by_hash(
+    ctx: &Context,
+    scheme: &PartitionScheme,
+    key: &[KeyColumn],
+    ranges: &[KeyRange],
+) -> SqlResult<Vec<Oid>> {
+    let mut hashes = Vec::new();
+    for range in ranges {
+        if range.equal.len() < key.len() {
+            return Ok(Vec::new());
+        }
+        for values in combinations(ctx, key, range, &[]).await? {
+            // A value that was converted to a key may not be represented as the column's own values are.
+            let Some(values) =
+                key.iter().zip(&values).map(|(column, value)| as_stored(value, column)).collect::<Option<Vec<_>>>()
+            else {
+                return Ok(Vec::new());
+            };
+            hashes.push(partition_hash(values.iter().zip(key.iter().map(|column| column.ty)))?);
+        }
+    }
+    let is_wanted = |bound: &PartitionBound| match bound {
+        PartitionBound::Hash { modulus, remainder } => {
+            hashes.iter().any(|hash| hash % u64::from(*modulus) == u64::from(*remainder))
+        }
+        _ => true,
+    };
+    Ok(scheme
+        .partitions
+        .iter()
+        .filter(|partition| !is_wanted(&partition.bound))
+        .map(|partition| partition.table)
+        .collect())
+}
+
+/// The value of the column's type that has the same key.
+fn as_stored(value: &Datum, column: &KeyColumn) -> Option<Datum> {
+    let mut encoded = Vec::new();
+    keys::put(&mut encoded, value, column).ok().filter(|()| keys::restores(column.ty))?;
+    keys::take(&mut &encoded[..], column)
+}
+
+async fn pruned_by_bounds(
+    ctx: &Context,
+    scheme: &PartitionScheme,
+    key: &[KeyColumn],
+    ranges: &[KeyRange],
+) -> SqlResult<Vec<Oid>> {
+    let wanted = wanted_spans(ctx, key, ranges).await?;
     let (mut pruned, mut covered) = (Vec::new(), Vec::new());
     for partition in scheme.partitions.iter().filter(|partition| partition.bound != PartitionBound::Default) {
-        let spans = bound_spans(&key, &partition.bound)?;
+        let spans = bound_spans(key, &partition.bound)?;
         if !spans.iter().any(|span| overlaps(&wanted, span)) {
             pruned.push(partition.table);
         }
@@ -40,7 +95,6 @@ pub async fn pruned_partitions(ctx: &Context, partitioning: &Partitioning) -> Sq
     {
         pruned.extend(scheme.default_partition());
     }
-    pruned.sort_unstable();
     Ok(pruned)
 }
 
