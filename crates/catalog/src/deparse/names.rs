@@ -85,8 +85,13 @@ impl<'a> Deparser<'a> {
 
     /// An operator as an expression has it: its symbol, or `OPERATOR(schema.symbol)`.
     pub fn operator_symbol(self, oid: Oid) -> Option<String> {
-        let name = self.operator_name(oid)?;
-        Some(if self.is_operator_visible(oid)? { name } else { format!("OPERATOR({name})") })
+        self.symbol_beside(oid, self.operator(oid)?.name)
+    }
+
+    /// Like [`Deparser::operator_symbol`], for the operator `symbol` that has the schema and operand types of `oid`.
+    pub(super) fn symbol_beside(self, oid: Oid, symbol: &str) -> Option<String> {
+        let schema = quote_ident(self.catalog.schema_name(self.operator(oid)?.schema));
+        Some(if self.is_operator_visible(oid)? { symbol.to_owned() } else { format!("OPERATOR({schema}.{symbol})") })
     }
 
     fn operator_name(self, oid: Oid) -> Option<String> {

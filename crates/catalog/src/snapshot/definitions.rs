@@ -98,7 +98,7 @@ impl CatalogDefinitions<'_> {
         }
         Domain {
             oid: ty.oid,
-            name: ty.name.clone(),
+            name: self.describe_type(ty.oid),
             base,
             not_null: chain.iter().any(|domain| domain.not_null),
             checks,

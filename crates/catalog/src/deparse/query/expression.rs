@@ -2,8 +2,8 @@
 
 use expr::{SqlType, types};
 use syntax::ast::{
-    At, Between, Bound, Call, Case, Expr, ExprKind, Frame, FrameExclude, FrameUnit, Like, LikeKind, Name, OperatorName,
-    Subscript, TypeName, WindowSpec,
+    At, Between, Bound, Call, Case, Expr, ExprKind, Frame, FrameExclude, FrameUnit, Like, LikeKind, Name, Subscript,
+    TypeName, WindowSpec,
 };
 
 use super::{QueryWriter, dotted};
@@ -24,7 +24,7 @@ impl QueryWriter<'_> {
 
     fn operand(&mut self, expr: &Expr, parent: Parent<'_>) {
         let is_simple = match &expr.kind {
-            ExprKind::Binary(binary) => parent.admits_operator(&self.operator(&binary.operator, expr.at)),
+            ExprKind::Binary(binary) => parent.admits_operator(&self.operator(&binary.operator.symbol, expr.at)),
             ExprKind::And(_) | ExprKind::Not(_) | ExprKind::Between(_) => matches!(parent, Parent::And | Parent::Or),
             ExprKind::Or(_) => parent == Parent::Or,
             ExprKind::InList { .. }
@@ -49,11 +49,11 @@ impl QueryWriter<'_> {
         let quantifier = |all: bool| if all { "ALL" } else { "ANY" };
         match &expr.kind {
             ExprKind::Prefix(operator, arg) => {
-                self.push(self.operator(operator, expr.at) + " ");
+                self.push(self.operator(&operator.symbol, expr.at) + " ");
                 self.operand(arg, Parent::Other);
             }
             ExprKind::Binary(binary) => {
-                self.binary(&binary.left, &self.operator(&binary.operator, expr.at), &binary.right)
+                self.binary(&binary.left, &self.operator(&binary.operator.symbol, expr.at), &binary.right)
             }
             ExprKind::And(list) => self.separated(list, " AND ", |writer, arg| writer.operand(arg, Parent::And)),
             ExprKind::Or(list) => self.separated(list, " OR ", |writer, arg| writer.operand(arg, Parent::Or)),
@@ -68,22 +68,23 @@ impl QueryWriter<'_> {
             ExprKind::IsDistinct { left, right, negated } => {
                 self.binary(left, &format!("IS {}DISTINCT FROM", not(*negated)), right)
             }
-            ExprKind::Between(between) => self.between(between),
+            ExprKind::Between(between) => self.between(between, expr.at),
             ExprKind::Like(like) => self.like(like, expr.at),
-            ExprKind::InList { arg, list, negated } => self.in_list(arg, list, *negated),
+            ExprKind::InList { arg, list, negated } => self.in_list(arg, list, *negated, expr.at),
             ExprKind::InQuery { arg, query, negated } => {
                 self.push(not(*negated));
                 self.enclosed_if(*negated, |writer| {
-                    writer.postfix(arg, " IN ");
+                    let equals = writer.operator("=", expr.at);
+                    writer.postfix(arg, &if equals == "=" { " IN ".to_owned() } else { format!(" {equals} ANY ") });
                     writer.subquery(query);
                 });
             }
             ExprKind::AnyArray { left, operator, array, all } => {
-                self.postfix(left, &format!(" {} {} ", self.operator(operator, expr.at), quantifier(*all)));
+                self.postfix(left, &format!(" {} {} ", self.operator(&operator.symbol, expr.at), quantifier(*all)));
                 self.list("(", [&**array], ")");
             }
             ExprKind::AnyQuery { left, operator, query, all } => {
-                self.postfix(left, &format!(" {} {} ", self.operator(operator, expr.at), quantifier(*all)));
+                self.postfix(left, &format!(" {} {} ", self.operator(&operator.symbol, expr.at), quantifier(*all)));
                 self.subquery(query);
             }
             ExprKind::Collate(arg, names) => self.postfix(arg, &format!(" COLLATE {}", self.collation(names))),
@@ -102,15 +103,16 @@ impl QueryWriter<'_> {
         self.operand(right, Parent::Operator { symbol, is_left: false });
     }
 
-    fn operator(&self, written: &OperatorName, at: At) -> String {
+    /// The operator `symbol` of the construct at `at`. BETWEEN and IN have one binding for all their operators.
+    fn operator(&self, symbol: &str, at: At) -> String {
         let bound = match self.referent(at) {
-            Some(Referent::Operator(oid)) => self.deparser.operator_symbol(*oid),
+            Some(Referent::Operator(oid)) => self.deparser.symbol_beside(*oid, symbol),
             _ => None,
         };
-        bound.unwrap_or_else(|| written.symbol.clone())
+        bound.unwrap_or_else(|| symbol.to_owned())
     }
 
-    fn between(&mut self, between: &Between) {
+    fn between(&mut self, between: &Between, at: At) {
         let Between { arg, low, high, negated, symmetric } = between;
         if *negated || *symmetric || !matches!(arg.kind, ExprKind::Column(_)) {
             self.postfix(arg, if *negated { " NOT BETWEEN " } else { " BETWEEN " });
@@ -118,7 +120,8 @@ impl QueryWriter<'_> {
             return self.binary(low, "AND", high);
         }
         self.separated([(">=", low), ("<=", high)], " AND ", |writer, (symbol, limit)| {
-            writer.enclosed_if(!writer.deparser.pretty, |writer| writer.binary(arg, symbol, limit));
+            writer
+                .enclosed_if(!writer.deparser.pretty, |writer| writer.binary(arg, &writer.operator(symbol, at), limit));
         });
     }
 
@@ -129,9 +132,7 @@ impl QueryWriter<'_> {
             LikeKind::SimilarTo => ("SIMILAR TO", None),
         };
         let infix = match symbol.filter(|_| like.escape.is_none()) {
-            Some(symbol) => {
-                self.operator(&OperatorName::plain(&format!("{}{symbol}", if like.negated { "!" } else { "" })), at)
-            }
+            Some(symbol) => self.operator(&format!("{}{symbol}", if like.negated { "!" } else { "" }), at),
             None => format!("{}{keywords}", if like.negated { "NOT " } else { "" }),
         };
         self.binary(&like.arg, &infix, &like.pattern);
@@ -142,19 +143,18 @@ impl QueryWriter<'_> {
     }
 
     /// PostgreSQL turns a list of constants into an array.
-    fn in_list(&mut self, arg: &Expr, list: &[Expr], negated: bool) {
+    fn in_list(&mut self, arg: &Expr, list: &[Expr], negated: bool, at: At) {
         let is_typed = |item: &Expr| match item.kind {
             ExprKind::Text(_) => self.referent(item.at).is_some(),
             _ => matches!(item.kind, ExprKind::Number(_)),
         };
-        let (open, close) = match (list.len() > 1 && list.iter().all(is_typed), negated) {
-            (true, false) => (" = ANY (ARRAY[", "])"),
-            (true, true) => (" <> ALL (ARRAY[", "])"),
-            (false, false) => (" IN (", ")"),
-            (false, true) => (" NOT IN (", ")"),
-        };
-        self.operand(arg, Parent::Other);
-        self.list(open, list, close);
+        if list.len() > 1 && list.iter().all(is_typed) {
+            let (symbol, quantifier) = if negated { ("<>", "ALL") } else { ("=", "ANY") };
+            self.postfix(arg, &format!(" {} {quantifier} ", self.operator(symbol, at)));
+            return self.list("(ARRAY[", list, "])");
+        }
+        self.postfix(arg, if negated { " NOT IN " } else { " IN " });
+        self.list("(", list, ")");
     }
 
     // ---- primary expressions ----
