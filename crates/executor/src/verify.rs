@@ -1,7 +1,7 @@
 //! Verification of stored rows at the statement's snapshot: CHECK TABLE, and the validation of new constraints.
 //!
 //! Rows are read in batches, and each batch looks up its index entries and its parents. An index that has all entries of
-//! all rows has no other entry if their numbers agree. Memory is therefore bounded by one page of a scan.
+//! all rows has no other entry if the counts agree. Memory is therefore bounded by one page of a scan.
 
 mod values;
 

@@ -74,26 +74,37 @@ struct RowEvent {
     triggers: TriggerNumbers,
     old: Option<Row>,
     new: Option<Row>,
+    /// Set once the transition tables that its triggers read are closed.
+    tables: Option<Transition>,
 }
 
-/// One kind of write to one table. All commands of a statement share it until its AFTER triggers fire.
+/// The rows of the transition tables; `None` for one that no trigger references.
+#[derive(Clone)]
+struct Transition {
+    old: Option<Arc<Vec<Row>>>,
+    new: Option<Arc<Vec<Row>>>,
+}
+
+/// One kind of write to one table. All commands of a statement share it until it is closed or its triggers fire.
 struct StatementEvent {
     plan: Arc<WritePlan>,
     event: TriggerEvent,
     triggers: TriggerNumbers,
-    /// The transition tables; `None` if no trigger references them.
-    old: Option<Arc<Vec<Row>>>,
-    new: Option<Arc<Vec<Row>>>,
+    tables: Transition,
+    /// A row trigger has read the transition tables, so later commands start another event.
+    is_closed: bool,
     /// A command has joined it in the current round, which postpones its triggers to the next one.
     is_postponed: bool,
 }
 
 impl StatementEvent {
-    fn is_for(&self, table: Oid, event: TriggerEvent) -> bool {
-        self.plan.table.oid == table && self.event == event
+    fn is_open_for(&self, table: Oid, event: TriggerEvent) -> bool {
+        !self.is_closed && self.plan.table.oid == table && self.event == event
     }
+}
 
-    fn transition_tables(&self, trigger: &TriggerDescriptor) -> Vec<TransitionTable> {
+impl Transition {
+    fn named_by(&self, trigger: &TriggerDescriptor) -> Vec<TransitionTable> {
         let table = |(name, rows): (&Option<String>, &Option<Arc<Vec<Row>>>)| {
             Some(TransitionTable { name: name.clone()?, rows: rows.clone()? })
         };
@@ -120,7 +131,7 @@ impl AfterQueue {
     async fn begin_event(&mut self, ctx: &Context, writer: &Writer, event: TriggerEvent) -> SqlResult<()> {
         let plan = &writer.root;
         let firing = Firing::for_statement(plan, event);
-        if let Some(joined) = self.statements.iter_mut().find(|it| it.is_for(plan.table.oid, event)) {
+        if let Some(joined) = self.statements.iter_mut().find(|it| it.is_open_for(plan.table.oid, event)) {
             joined.triggers = firing.select(ctx, TriggerTiming::After, &writer.assigned).await?;
             joined.is_postponed = true;
             return Ok(());
@@ -133,8 +144,11 @@ impl AfterQueue {
             plan: plan.clone(),
             event,
             triggers: firing.select(ctx, TriggerTiming::After, &writer.assigned).await?,
-            old: capture(|trigger| &trigger.old_table),
-            new: capture(|trigger| &trigger.new_table),
+            tables: Transition {
+                old: capture(|trigger| &trigger.old_table),
+                new: capture(|trigger| &trigger.new_table),
+            },
+            is_closed: false,
             is_postponed: true,
         });
         Ok(())
@@ -154,7 +168,7 @@ impl AfterQueue {
                     size_of::<RowEvent>() + change.old.iter().chain(&change.new).map(row_bytes).sum::<usize>(),
                 )?;
                 let (old, new) = (change.old.clone(), change.new.clone());
-                self.rows.push(RowEvent { plan: plan.clone(), event, triggers, old, new });
+                self.rows.push(RowEvent { plan: plan.clone(), event, triggers, old, new, tables: None });
             }
         }
         Ok(())
@@ -163,11 +177,11 @@ impl AfterQueue {
     /// Adds the rows of a change to the transition tables of the table that the command names.
     fn capture(&mut self, ctx: &Context, root: &WritePlan, change: &Change) -> SqlResult<()> {
         let event = if change.is_move { TriggerEvent::Update } else { change.event() };
-        let Some(statement) = self.statements.iter_mut().find(|it| it.is_for(root.table.oid, event)) else {
+        let Some(statement) = self.statements.iter_mut().find(|it| it.is_open_for(root.table.oid, event)) else {
             return Ok(());
         };
         let mut bytes = 0;
-        for (table, row) in [(&mut statement.old, &change.old), (&mut statement.new, &change.new)] {
+        for (table, row) in [(&mut statement.tables.old, &change.old), (&mut statement.tables.new, &change.new)] {
             if let (Some(table), Some(row)) = (table, row) {
                 let mut row = change.plan.to_ancestor(root, row.clone());
                 row.truncate(root.visible);
@@ -205,16 +219,8 @@ impl AfterQueue {
     }
 
     async fn run_round(&mut self, ctx: &Context) -> SqlResult<()> {
-        let rows = std::mem::take(&mut self.rows);
+        let mut rows = std::mem::take(&mut self.rows);
         self.statements.iter_mut().for_each(|statement| statement.is_postponed = false);
-        // A transition table is complete once a row trigger is about to read it.
-        let is_read = |statement: &mut StatementEvent| {
-            (statement.old.is_some() || statement.new.is_some())
-                && rows
-                    .iter()
-                    .any(|row| statement.is_for(row.plan.table.oid, row.event) && row.reads_transition_table())
-        };
-        let mut statements: Vec<StatementEvent> = self.statements.extract_if(.., is_read).collect();
         // Checks wait for the last action, unless a trigger would otherwise see rows that violate them.
         let has_triggers = !rows.is_empty() || !self.statements.is_empty();
         let mut references = if has_triggers { self.foreign_keys.take_references() } else { Vec::new() };
@@ -224,17 +230,35 @@ impl AfterQueue {
         }
         self.run_rechecks(ctx).await?;
         self.foreign_keys.check_references(ctx, references).await?;
+        self.close_transition_tables(&mut rows);
         for row in rows {
-            row.fire(ctx, &statements).await?;
+            row.fire(ctx).await?;
         }
-        statements.extend(self.statements.extract_if(.., |statement| !statement.is_postponed));
+        let statements: Vec<_> = self.statements.extract_if(.., |statement| !statement.is_postponed).collect();
         for statement in statements {
             for number in &statement.triggers {
-                let tables = statement.transition_tables(&statement.plan.table.triggers[*number]);
+                let tables = statement.tables.named_by(&statement.plan.table.triggers[*number]);
                 Firing::for_statement(&statement.plan, statement.event).call(ctx, *number, &tables).await?;
             }
         }
         Ok(())
+    }
+
+    /// Closes the transition tables that one of the events `due` reads, and gives them to all their row events.
+    fn close_transition_tables(&mut self, due: &mut [RowEvent]) {
+        for statement in &mut self.statements {
+            let reads_it = |row: &RowEvent| {
+                row.tables.is_none()
+                    && statement.is_open_for(row.plan.table.oid, row.event)
+                    && row.reads_transition_table()
+            };
+            if due.iter().any(reads_it) {
+                for row in due.iter_mut().chain(&mut self.rows).filter(|row| reads_it(row)) {
+                    row.tables = Some(statement.tables.clone());
+                }
+                statement.is_closed = true;
+            }
+        }
     }
 
     async fn run_rechecks(&mut self, ctx: &Context) -> SqlResult<()> {
@@ -257,9 +281,8 @@ impl RowEvent {
     }
 
     /// Calls its triggers, or hands those that are deferred to the transaction.
-    async fn fire(self, ctx: &Context, statements: &[StatementEvent]) -> SqlResult<()> {
-        let RowEvent { plan, event, triggers, old, new } = self;
-        let statement = statements.iter().find(|statement| statement.is_for(plan.table.oid, event));
+    async fn fire(self, ctx: &Context) -> SqlResult<()> {
+        let RowEvent { plan, event, triggers, old, new, tables } = self;
         for number in triggers {
             let trigger = &plan.table.triggers[number];
             let constraint = Constraint::of_trigger(&plan.table, trigger);
@@ -267,7 +290,7 @@ impl RowEvent {
                 deferred.add(ctx, constraint, Work::Trigger { event, old: old.clone(), new: new.clone() })?;
                 continue;
             }
-            let tables = statement.map(|statement| statement.transition_tables(trigger)).unwrap_or_default();
+            let tables = tables.as_ref().map(|tables| tables.named_by(trigger)).unwrap_or_default();
             Firing { plan: &plan, event, old: old.as_ref(), new: new.as_ref() }.call(ctx, number, &tables).await?;
         }
         Ok(())

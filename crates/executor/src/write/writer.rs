@@ -138,8 +138,9 @@ impl Writer {
             let Some(returned) = firing.call(ctx, number, &[]).await? else { return Ok(false) };
             let Some(new) = &mut change.new else { continue };
             new.splice(..plan.visible, returned);
-            let was_routed = event == TriggerEvent::Insert && plan.table.oid != self.root.table.oid;
-            if was_routed && !plan.is_within_bounds(ctx, new).await? {
+            // A trigger that the partitioned table defines runs after routing, and may not invalidate it.
+            let is_inherited = event == TriggerEvent::Insert && plan.table.triggers[number].parent.is_some();
+            if is_inherited && !plan.is_within_bounds(ctx, new).await? {
                 return Err(moved_by_trigger(ctx, &plan, number));
             }
         }

@@ -1,5 +1,6 @@
 //! Selecting and calling the triggers of a table.
 
+mod builtin;
 mod call;
 
 pub use call::{TransitionTable, TriggerCall};
@@ -103,7 +104,7 @@ impl<'a> Firing<'a> {
             transition_tables: tables,
         };
         ctx.step().await?;
-        ctx.shared.host.call_trigger(ctx, &call).await
+        builtin::call_function(ctx, &call).await
     }
 
     /// Calls the statement-level triggers of one timing that need no transition table.

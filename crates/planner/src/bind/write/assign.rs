@@ -8,6 +8,7 @@ use syntax::ast::{self, ExprKind, Indirection};
 use super::target::{Target, TargetColumn};
 use crate::bind::Binder;
 use crate::bind::row::is_star;
+use crate::bind::scope::{Clause, Scope};
 use crate::plan::write::Assignment;
 
 /// The values that a statement gives to the columns of one row.
@@ -213,8 +214,26 @@ impl Binder<'_> {
         assignments.0.into_iter().map(finish).collect()
     }
 
+    /// The type of the column, element or field that is assigned to.
+    pub(super) fn destination_type(&mut self, destination: Destination<'_, '_>) -> SqlResult<SqlType> {
+        let Destination { column: TargetColumn { descriptor, .. }, indirection, at, .. } = destination;
+        if indirection.is_empty() {
+            return Ok(descriptor.ty);
+        }
+        let (mut assigned, _) = self.in_level(Scope::default(), Clause::Values, |binder| {
+            binder.assign_part(null_of(descriptor.ty), &descriptor.name, indirection, null_of(SqlType::UNKNOWN), at)
+        })?;
+        loop {
+            assigned = match assigned {
+                Expr::SetElement { value, .. } | Expr::SetSlice { value, .. } | Expr::SetField { value, .. } => *value,
+                Expr::CheckDomain { arg, .. } => *arg,
+                value => return Ok(value.ty()),
+            };
+        }
+    }
+
     /// Converts a value to the type of a column.
-    pub(in crate::bind) fn assign(&mut self, value: Expr, column: &ColumnDescriptor, at: ast::At) -> SqlResult<Expr> {
+    fn assign(&mut self, value: Expr, column: &ColumnDescriptor, at: ast::At) -> SqlResult<Expr> {
         let subject = || format!("column \"{}\" is of type", column.name);
         self.convert_for_assignment(value, column.declared_type(), subject, at)
     }

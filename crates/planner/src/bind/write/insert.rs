@@ -6,6 +6,7 @@ use syntax::ast::{self, ExprKind, Overriding, QueryBody};
 
 use super::assign::{Assignments, Destination};
 use super::target::{Target, field_of};
+use super::view::UpdatableView;
 use crate::bind::Binder;
 use crate::bind::row::is_star;
 use crate::bind::scope::{Clause, Scope};
@@ -59,6 +60,7 @@ impl Binder<'_> {
 
     fn insert_body(&mut self, insert: &ast::Insert) -> SqlResult<Plan> {
         let target = self.write_target(&insert.table, TriggerEvent::Insert)?;
+        target.views.iter().try_for_each(UpdatableView::check_defaults)?;
         let columns = self.insert_columns(&target, &insert.columns, insert.overriding)?;
         let input = match &insert.source {
             None => {
@@ -161,11 +163,10 @@ impl Binder<'_> {
             (0..plan.width()).map(|number| columns.destination(number)).collect::<SqlResult<Vec<_>>>()?;
         // An untyped parameter or literal in the select list takes the type of its column.
         let resolved = |(field, destination): (&Field, &Destination<'_, '_>)| match field.ty {
-            SqlType::UNKNOWN if destination.indirection.is_empty() => destination.column.descriptor.ty.base(),
-            SqlType::UNKNOWN => SqlType::TEXT,
-            ty => ty,
+            SqlType::UNKNOWN => self.destination_type(*destination).map(SqlType::base),
+            ty => Ok(ty),
         };
-        let types: Vec<SqlType> = plan.fields.iter().zip(&destinations).map(resolved).collect();
+        let types = plan.fields.iter().zip(&destinations).map(resolved).collect::<SqlResult<Vec<_>>>()?;
         let plan = self.convert(plan, &types, source.at)?;
         let (mut row, level) = self.in_level(Scope::default(), Clause::Values, |binder| {
             let mut assignments = Assignments::default();

@@ -108,7 +108,7 @@ impl Binder<'_> {
         }))
     }
 
-    /// The rows that have an action, with the results of its subqueries and, last, its number.
+    /// The rows that have an action, followed by the results of its subqueries and the action's index.
     fn merge_input(&mut self, plan: Plan, mut choice: Expr, actions: &mut [MergeAction]) -> SqlResult<Plan> {
         let subqueries = std::mem::take(&mut self.level().pending.subqueries);
         let mut applied = Applied::default();

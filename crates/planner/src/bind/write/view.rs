@@ -36,6 +36,15 @@ pub fn view_updatability(view: &Table, environment: Environment<'_>) -> SqlResul
 const NOT_ONE_RELATION: &str = "Views that do not select from a single table or view are not automatically updatable.";
 
 impl UpdatableView {
+    /// Every INSERT assigns the defaults of a view's columns, so a computed column with a default rules it out.
+    pub fn check_defaults(&self) -> SqlResult<()> {
+        let mut columns = self.view.visible_columns().zip(&self.base_columns);
+        match columns.position(|(column, base)| column.default.is_some() && base.is_none()) {
+            Some(ordinal) => Err(self.read_only_column(ordinal, TriggerEvent::Insert)),
+            None => Ok(()),
+        }
+    }
+
     pub fn read_only_column(&self, ordinal: usize, event: TriggerEvent) -> SqlError {
         let column = self.view.visible_columns().nth(ordinal).map_or("", |column| &column.name);
         let message = format!("cannot {} column \"{column}\" of view \"{}\"", verb(event), self.view.name);

@@ -1,0 +1,88 @@
+//! The trigger functions that PostgreSQL has built in.
+
+use catalog::{ColumnDescriptor, SqlError, SqlResult, TriggerEvent, TriggerTiming};
+use expr::{CastMethod, Datum, Expr, FunctionId, Oid, Row, SqlType};
+
+use super::TriggerCall;
+use crate::Context;
+
+/// OIDs in `pg_proc`.
+const SUPPRESS_REDUNDANT_UPDATES: Oid = Oid(1291);
+const TSVECTOR_UPDATE: Oid = Oid(3752);
+const TSVECTOR_UPDATE_COLUMN: Oid = Oid(3753);
+const TO_TSVECTOR: FunctionId = FunctionId(3745);
+
+/// Calls a trigger function, built in or not.
+pub(super) async fn call_function(ctx: &Context, call: &TriggerCall<'_>) -> SqlResult<Option<Row>> {
+    match call.function {
+        SUPPRESS_REDUNDANT_UPDATES => suppress_redundant_update(call),
+        TSVECTOR_UPDATE | TSVECTOR_UPDATE_COLUMN => Box::pin(update_tsvector(ctx, call)).await.map(Some),
+        _ => ctx.shared.host.call_trigger(ctx, call).await,
+    }
+}
+
+fn suppress_redundant_update(call: &TriggerCall<'_>) -> SqlResult<Option<Row>> {
+    let name = "suppress_redundant_updates_trigger";
+    if call.operation != TriggerEvent::Update.sql() {
+        return Err(misused(name, "must be called on update"));
+    }
+    let (new, old) = (new_row(call, name)?, call.old.unwrap_or_default());
+    Ok(old.iter().zip(new).any(|(old, new)| !old.is_identical(new)).then(|| new.to_vec()))
+}
+
+/// The arguments are the `tsvector` column, the configuration or the column that has it, and the text columns.
+async fn update_tsvector(ctx: &Context, call: &TriggerCall<'_>) -> SqlResult<Row> {
+    let name = "tsvector_update_trigger";
+    let mut row = new_row(call, name)?.to_vec();
+    let [target, configuration, sources @ ..] = call.arguments else { return Err(misused(name, ARGUMENTS)) };
+    if sources.is_empty() {
+        return Err(misused(name, ARGUMENTS));
+    }
+    let target = column(call, target, "tsvector", &[SqlType::TSVECTOR])?;
+    let configuration = if call.function == TSVECTOR_UPDATE_COLUMN {
+        let index = column(call, configuration, "regconfig", &[SqlType::REGCONFIG])?;
+        if row[index].is_null() {
+            let message = format!("configuration column \"{configuration}\" must not be null");
+            return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
+        }
+        Expr::Column { index, ty: SqlType::REGCONFIG }
+    } else {
+        let arg = Box::new(text(configuration));
+        Expr::Cast { arg, method: CastMethod::InOut, ty: SqlType::REGCONFIG, explicit: true }
+    };
+    let mut parts = Vec::with_capacity(sources.len());
+    for source in sources {
+        let position = column(call, source, "a character", &[SqlType::TEXT, SqlType::VARCHAR, SqlType::BPCHAR])?;
+        if let Datum::Text(part) = &row[position] {
+            parts.push(&**part);
+        }
+    }
+    let args = vec![configuration, text(&parts.join(" "))];
+    row[target] = ctx.value(&Expr::Call { function: TO_TSVECTOR, args, ty: SqlType::TSVECTOR }, &row).await?;
+    Ok(row)
+}
+
+const ARGUMENTS: &str = "arguments must be tsvector_field, ts_config, text_field1, ...";
+
+fn text(value: &str) -> Expr {
+    Expr::Const { value: Datum::text(value), ty: SqlType::TEXT }
+}
+
+/// The position of a column that must have one of `types`, which the error calls `kind`.
+fn column(call: &TriggerCall<'_>, name: &str, kind: &str, types: &[SqlType]) -> SqlResult<usize> {
+    let is_it = |(_, column): &(usize, &ColumnDescriptor)| column.name == name;
+    match call.table.visible_columns().enumerate().find(is_it) {
+        Some((position, column)) if types.contains(&column.ty.base()) => Ok(position),
+        Some(_) => Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, format!("column \"{name}\" is not of {kind} type"))),
+        None => Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"))),
+    }
+}
+
+fn new_row<'a>(call: &TriggerCall<'a>, function: &str) -> SqlResult<&'a [Datum]> {
+    let new = call.new.filter(|_| call.timing == TriggerTiming::Before.sql());
+    new.ok_or_else(|| misused(function, "must be called for each row, before it is written"))
+}
+
+fn misused(function: &str, problem: &str) -> SqlError {
+    SqlError::new(sqlstate::TRIGGER_PROTOCOL_VIOLATED, format!("{function}: {problem}"))
+}
