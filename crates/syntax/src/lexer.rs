@@ -231,6 +231,8 @@ impl<'a> Lexer<'a> {
             b'"' => self.quoted_name(start, 0, TokenKind::Quoted)?,
             b'e' | b'E' if self.peek(1) == Some(b'\'') => self.quoted(start, 1, TokenKind::EscapeText)?,
             b'b' | b'B' if self.peek(1) == Some(b'\'') => self.quoted(start, 1, TokenKind::Bits)?,
+            // `N'text'` is `NCHAR 'text'`.
+            b'n' | b'N' if self.peek(1) == Some(b'\'') => self.punctuation(TokenKind::Keyword(Kw::Nchar), 1),
             b'x' | b'X' if self.peek(1) == Some(b'\'') => self.quoted(start, 1, TokenKind::Hex)?,
             b'u' | b'U' if self.peek(1) == Some(b'&') && self.peek(2) == Some(b'\'') => {
                 self.quoted(start, 2, TokenKind::UnicodeText)?;

@@ -48,7 +48,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         let value = if declared == SqlType::RECORD {
             self.as_record(value)?
         } else {
-            Value { datum: self.evaluator.convert(value, declared).await?, ty: self.frame.types()[id] }
+            Value { datum: self.evaluator.convert(value, declared).await?, ty: self.frame.base(id) }
         };
         let variable = &self.program.function().variables[id];
         if variable.not_null && value.datum.is_null() {
@@ -63,8 +63,12 @@ impl<R: Runtime> Interpreter<'_, R> {
     fn as_record(&mut self, value: Value) -> SqlResult<Value> {
         match value.datum {
             Datum::Null if !value.ty.is_row() => Ok(Value { ty: SqlType::RECORD, ..value }),
-            Datum::Record(_) if value.ty == SqlType::RECORD => {
-                Ok(Value { ty: SqlType::record_of(self.evaluator.fields(&value)?.0.iter().cloned()), ..value })
+            Datum::Record(ref fields) if value.ty == SqlType::RECORD => {
+                let ty = match self.runtime.call_stack().returned_type(fields) {
+                    Some(ty) => ty,
+                    None => SqlType::record_of(self.evaluator.fields(&value)?.0.iter().cloned()),
+                };
+                Ok(Value { ty, ..value })
             }
             _ if value.ty.is_row() => Ok(value),
             _ => Err(SqlError::new(

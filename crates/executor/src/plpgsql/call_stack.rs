@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use catalog::SqlError;
+use expr::{Datum, SqlType};
 use parking_lot::Mutex;
 use syntax::plpgsql::ast::{Fragment, FragmentId, FragmentKind, Statement};
 
+use super::Value;
 use super::program::Source;
 
 /// What a call is doing.
@@ -38,7 +40,11 @@ impl Position {
 
 /// The calls that are waiting for an SQL statement, outermost first. The running call is not among them.
 #[derive(Default)]
-pub struct CallStack(Mutex<Vec<Caller>>);
+pub struct CallStack {
+    callers: Mutex<Vec<Caller>>,
+    /// The result of the last function that returned plain `record`. The caller's plan does not know its columns.
+    returned_record: Mutex<Option<Value>>,
+}
 
 struct Caller {
     source: Arc<Source>,
@@ -56,13 +62,25 @@ impl CallStack {
         position: Position,
         fragment: Option<FragmentId>,
     ) -> CallerGuard<'_> {
-        self.0.lock().push(Caller { source: source.clone(), position, fragment });
+        self.callers.lock().push(Caller { source: source.clone(), position, fragment });
         CallerGuard(self)
+    }
+
+    pub(super) fn return_record(&self, record: &Value) {
+        *self.returned_record.lock() = Some(record.clone());
+    }
+
+    /// The type with which a function has just returned these fields.
+    pub(super) fn returned_type(&self, fields: &Arc<[Datum]>) -> Option<SqlType> {
+        match &*self.returned_record.lock() {
+            Some(Value { datum: Datum::Record(returned), ty }) if Arc::ptr_eq(returned, fields) => Some(*ty),
+            _ => None,
+        }
     }
 
     /// Appends the lines of all callers to `context`, innermost first.
     pub(super) fn describe(&self, mut context: String) -> String {
-        for caller in self.0.lock().iter().rev() {
+        for caller in self.callers.lock().iter().rev() {
             if let Some(id) = caller.fragment {
                 context.extend(["\n", &SqlText::of(&caller.source.function.fragments[id]).describe()]);
             }
@@ -74,7 +92,7 @@ impl CallStack {
 
 impl Drop for CallerGuard<'_> {
     fn drop(&mut self) {
-        self.0.0.lock().pop();
+        self.0.callers.lock().pop();
     }
 }
 

@@ -13,6 +13,13 @@ use super::control::Flow;
 use super::query::ReadyStatement;
 use super::{Interpreter, Runtime, Value};
 
+/// The source of the rows of a loop over a cursor.
+pub(super) enum LoopCursor {
+    Open(Arc<str>),
+    /// The cursor was read to its end and closed, because the transaction may end.
+    Materialized(SqlType, std::vec::IntoIter<Row>),
+}
+
 impl<'a, R: Runtime> Interpreter<'a, R> {
     pub(super) async fn open(&mut self, cursor: VariableId, source: &CursorSource) -> SqlResult<()> {
         let (statement, scroll) = match source {
@@ -122,18 +129,39 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let previous = self.frame.get(cursor);
         let (statement, scroll) = self.bound_statement(cursor, arguments).await?;
         let name = self.open_statement(cursor, statement, scroll).await?;
-        let flow = self.iterate_over_cursor(the_loop, record, &name).await;
-        let closed = self.runtime.close_cursor(&name);
+        self.loop_cursors.push(LoopCursor::Open(name));
+        let flow = self.iterate_over_cursor(the_loop, record).await;
+        let closed = match self.loop_cursors.pop() {
+            Some(LoopCursor::Open(name)) => self.runtime.close_cursor(&name),
+            _ => Ok(()),
+        };
         self.frame.set(cursor, previous);
         flow.and_then(|flow| closed.map(|()| flow))
     }
 
+    pub(super) async fn materialize_loop_cursors(&mut self) -> SqlResult<()> {
+        for cursor in &mut self.loop_cursors {
+            if let LoopCursor::Open(name) = cursor {
+                let (ty, rows) = self.runtime.fetch_cursor(name, FetchDirection::Forward(i64::MAX)).await?;
+                self.runtime.close_cursor(name)?;
+                *cursor = LoopCursor::Materialized(ty, rows.into_iter());
+            }
+        }
+        Ok(())
+    }
+
     /// Fetches one row at a time, because the body may use the cursor's position.
-    async fn iterate_over_cursor(&mut self, the_loop: &'a Loop, record: VariableId, name: &str) -> SqlResult<Flow> {
+    async fn iterate_over_cursor(&mut self, the_loop: &'a Loop, record: VariableId) -> SqlResult<Flow> {
         let mut has_iterated = false;
         loop {
-            let (ty, mut rows) = self.fetch_rows(name, FetchDirection::Forward(1)).await?;
-            let Some(row) = rows.pop() else { return Ok(self.end_loop(Break(Flow::Next), has_iterated)) };
+            let (ty, row) = match self.loop_cursors.last_mut().expect("the loop has added its cursor") {
+                LoopCursor::Materialized(ty, rows) => (*ty, rows.next()),
+                LoopCursor::Open(name) => {
+                    let name = name.clone();
+                    self.fetch_rows(&name, FetchDirection::Forward(1)).await.map(|(ty, mut rows)| (ty, rows.pop()))?
+                }
+            };
+            let Some(row) = row else { return Ok(self.end_loop(Break(Flow::Next), has_iterated)) };
             has_iterated = true;
             self.frame.set(record, Value { datum: Datum::Record(row.into()), ty });
             if let outcome @ Break(_) = self.iterate(the_loop).await? {

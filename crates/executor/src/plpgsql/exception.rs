@@ -39,6 +39,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         self.loop_queries.truncate(enclosing_loops);
         self.invalidate();
         self.runtime.roll_back_subtransaction(subtransaction).await?;
+        self.frame.follow(self.runtime.catalog());
 
         self.frame.set(exceptions.sqlstate, Value::text(error.state()));
         self.frame.set(exceptions.sqlerrm, Value::text(error.0.message.as_str()));

@@ -1,6 +1,8 @@
 //! The variables of one call.
 
-use catalog::SqlResult;
+use std::sync::Arc;
+
+use catalog::{Catalog, SqlResult};
 use expr::{Datum, SqlType};
 use syntax::plpgsql::ast::{VariableId, VariableType};
 
@@ -13,6 +15,10 @@ pub(super) struct Frame {
     /// The type of each value. It differs from the declared type for a domain and for a `record`.
     types: Vec<SqlType>,
     declared: Vec<SqlType>,
+    /// The declared types with domains erased.
+    base: Vec<SqlType>,
+    /// The catalog that defines the fields of the composite values.
+    catalog: Arc<Catalog>,
     /// Changes whenever bound expressions may have become invalid.
     epoch: u64,
 }
@@ -41,8 +47,8 @@ impl Frame {
                 _ => {}
             }
         }
-        let types = declared.iter().map(|&ty| definitions.erase_domain(ty)).collect();
-        Ok(Frame { values, types, declared, epoch: 1 })
+        let base: Vec<_> = declared.iter().map(|&ty| definitions.erase_domain(ty)).collect();
+        Ok(Frame { values, types: base.clone(), declared, base, catalog: ctx.shared.catalog.clone(), epoch: 1 })
     }
 
     pub fn get(&self, id: VariableId) -> Value {
@@ -68,6 +74,28 @@ impl Frame {
 
     pub fn declared(&self, id: VariableId) -> SqlType {
         self.declared[id]
+    }
+
+    pub fn base(&self, id: VariableId) -> SqlType {
+        self.base[id]
+    }
+
+    /// Moves to the catalog that a statement has left. A row whose type was altered becomes a `record` of its former
+    /// columns, so that its fields keep their meaning.
+    pub fn follow(&mut self, catalog: Arc<Catalog>) {
+        if Arc::ptr_eq(&catalog, &self.catalog) {
+            return;
+        }
+        let columns = |catalog: &Catalog, ty: SqlType| {
+            let columns = catalog.relation_of_type(ty.oid)?.visible_columns();
+            Some(SqlType::record_of(columns.map(|column| (column.name.as_str().into(), column.ty))))
+        };
+        for (ty, _) in
+            self.types.iter_mut().zip(&self.values).filter(|(ty, value)| ty.is_composite() && !value.is_null())
+        {
+            *ty = columns(&self.catalog, *ty).filter(|former| Some(*former) != columns(&catalog, *ty)).unwrap_or(*ty);
+        }
+        self.catalog = catalog;
     }
 
     pub fn values<'a>(&'a self, ids: &'a [VariableId]) -> impl Iterator<Item = Datum> {

@@ -29,6 +29,7 @@ pub use self::call_stack::CallStack;
 use self::call_stack::Position;
 use self::control::Flow;
 use self::convert::Evaluator;
+use self::cursor::LoopCursor;
 use self::exception::HandledError;
 use self::expression::CheckedExpression;
 pub use self::extra_checks::check_shadowing;
@@ -61,6 +62,8 @@ struct Interpreter<'a, R: Runtime> {
     position: Position,
     /// The queries of the enclosing FOR loops, innermost last.
     loop_queries: Vec<RunningQuery<R>>,
+    /// The cursors of the enclosing FOR loops, innermost last.
+    loop_cursors: Vec<LoopCursor>,
     /// The error whose handler is running.
     handled_error: Option<HandledError>,
     /// `ROW_COUNT`
@@ -89,6 +92,7 @@ pub async fn run<R: Runtime>(
         params: Vec::new(),
         position: Position::ENTRY,
         loop_queries: Vec::new(),
+        loop_cursors: Vec::new(),
         handled_error: None,
         row_count: 0,
         returned: ResultRows::default(),

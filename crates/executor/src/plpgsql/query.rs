@@ -107,6 +107,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         let ReadyStatement { statement, params, origin, .. } = ready;
         let _caller = self.runtime.call_stack().push(self.source(), self.position, origin.fragment());
         let rows = self.runtime.start(&statement, &params).await;
+        self.frame.follow(self.runtime.catalog());
         Ok(RunningQuery { rows: rows.map_err(|error| origin.attribute(self.source(), error))?, origin })
     }
 
@@ -118,6 +119,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         self.invalidate();
         let _caller = self.runtime.call_stack().push(self.source(), self.position, query.origin.fragment());
         let rows = query.rows.next(rows_max).await;
+        self.frame.follow(self.runtime.catalog());
         rows.map_err(|error| query.origin.attribute(self.source(), error))
     }
 
@@ -251,7 +253,9 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
 
     pub(super) async fn end_transaction(&mut self, commit: bool, chain: bool) -> SqlResult<()> {
         self.materialize_loop_queries().await?;
-        self.runtime.end_transaction(commit, chain).await
+        self.runtime.end_transaction(commit, chain).await?;
+        self.frame.follow(self.runtime.catalog());
+        Ok(())
     }
 
     async fn materialize_loop_queries(&mut self) -> SqlResult<()> {
@@ -259,7 +263,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         for query in &mut self.loop_queries {
             query.rows.materialize().await?;
         }
-        Ok(())
+        self.materialize_loop_cursors().await
     }
 
     pub(super) async fn query_loop(

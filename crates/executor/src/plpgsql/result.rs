@@ -49,6 +49,11 @@ impl<R: Runtime> Interpreter<'_, R> {
 
     /// The result of the call, given the value of its RETURN statement.
     pub(super) async fn finish(&mut self, returned: Option<Value>) -> SqlResult<Vec<Datum>> {
+        if let Some(record) =
+            returned.as_ref().filter(|value| self.result.ty == SqlType::RECORD && value.ty != SqlType::RECORD)
+        {
+            self.runtime.call_stack().return_record(record);
+        }
         let is_trigger = self.result.kind == ResultKind::Trigger;
         self.position = match is_trigger {
             true => Position::during(0, "during function exit"),

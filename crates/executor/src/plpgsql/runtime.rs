@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Notice, SqlResult};
+use catalog::{Catalog, Notice, SqlResult};
 use env::BoxFuture;
 use expr::{Datum, Expr, Row, SqlType};
 use planner::bind::Variables;
@@ -29,6 +29,8 @@ pub trait Runtime: Send + Sync {
     /// A context for evaluating expressions under the current catalog and settings. It must be dropped before a
     /// statement starts or the transaction ends.
     fn evaluator(&self) -> SqlResult<Context>;
+
+    fn catalog(&self) -> Arc<Catalog>;
 
     /// Resolves a type name or `table.column%TYPE`. A domain is not erased.
     fn resolve_type(&self, name: &ast::TypeName) -> SqlResult<SqlType>;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use catalog::{Notice, SqlError, SqlResult};
+use catalog::{Catalog, Notice, SqlError, SqlResult};
 use env::BoxFuture;
 use executor::plpgsql::{CallStack, Parameters, Rows, Runtime};
 use executor::{Context, PlanRef};
@@ -56,6 +56,10 @@ impl Runtime for StatementRuntime {
 
     fn evaluator(&self) -> SqlResult<Context> {
         self.cx.evaluator()
+    }
+
+    fn catalog(&self) -> Arc<Catalog> {
+        self.cx.catalog()
     }
 
     fn resolve_type(&self, name: &ast::TypeName) -> SqlResult<SqlType> {
