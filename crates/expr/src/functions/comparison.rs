@@ -95,7 +95,7 @@ pub(super) const FUNCTIONS: &[Table] = &[
     six!("array", "_", "_", &ArrayValue, &ArrayValue, |a, b| compare_arrays(a, b)),
     six!("oidvector", "", "", &ArrayValue, &ArrayValue, |a, b| compare_arrays(a, b)),
     six!("record", "_", "_", &[Datum], &[Datum], |a, b| compare_fields(a, b)),
-    six!("record_image", "_", "_", &[Datum], &[Datum], |a, b| compare_fields(a, b)),
+    six!("record_image", "_", "_", &Datum, &Datum, |a, b| compare_images(a, b)),
     six_zoned!("date", "timestamp", Date, Timestamp, |_call, a, b| date_timestamp(a, b.0)),
     six_zoned!("timestamp", "date", Timestamp, Date, |_call, a, b| date_timestamp(b, a.0).reverse()),
     six_zoned!("date", "timestamptz", Date, TimestampTz, |call, a, b| date_timestamptz(
@@ -125,6 +125,16 @@ pub(super) const FUNCTIONS: &[Table] = &[
     THREE_WAY,
     EXTREMES,
 ];
+
+/// The order of `*<` and its relatives, under which only identical rows are equal.
+fn compare_images(a: &Datum, b: &Datum) -> Ordering {
+    let image = |value| {
+        let mut bytes = Vec::new();
+        crate::stored::put(&mut bytes, value);
+        bytes
+    };
+    compare(a, b, crate::SqlType::RECORD).then_with(|| image(a).cmp(&image(b)))
+}
 
 fn bytes(a: &str, b: &str) -> Ordering {
     a.as_bytes().cmp(b.as_bytes())

@@ -89,10 +89,11 @@ fn array(node: &Node<'_>, element: SqlType, ctx: &EvalContext<'_>) -> EvalResult
         return Err(EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "expected JSON array"));
     };
     if nodes.first().is_some_and(|first| matches!(first.kind, NodeKind::Array(_))) {
-        return nest_arrays(
-            element.base(),
-            nodes.iter().map(|node| array(node, element, ctx)).collect::<EvalResult<_>>()?,
-        );
+        let inner = nodes.iter().map(|node| array(node, element, ctx)).collect::<EvalResult<_>>()?;
+        return nest_arrays(element.base(), inner).map_err(|_| {
+            EvalError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "malformed JSON array")
+                .with_detail("Multidimensional arrays must have sub-arrays with matching dimensions.")
+        });
     }
     Ok(Datum::array(
         element.base(),

@@ -1,4 +1,6 @@
-//! Password hashing and raw encryption of the extension pgcrypto. Its digests are in `hash.rs`.
+//! Password hashing and encryption of the extension pgcrypto. Its digests are in `hash.rs`.
+
+mod pgp;
 
 use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
 use aes::{Aes128, Aes192, Aes256, Block};
@@ -8,17 +10,20 @@ use super::hash::random_bytes;
 use crate::native::{Table, scalar};
 use crate::{EvalContext, EvalError, EvalResult};
 
-pub(super) const FUNCTIONS: &[Table] = &[&[
-    scalar!("pg_crypt", |password: &str, salt: &str| crypt(password.as_bytes(), salt)),
-    scalar!("pg_gen_salt", |call; algorithm: &str| generate_salt(algorithm, 0, call.ctx)),
-    scalar!("pg_gen_salt_rounds", |call; algorithm: &str, rounds: i32| generate_salt(algorithm, rounds, call.ctx)),
-    scalar!("pg_encrypt", |data: &[u8], key: &[u8], cipher: &str| Cipher::new(cipher, key)?.encrypt(data, &[])),
-    scalar!("pg_decrypt", |data: &[u8], key: &[u8], cipher: &str| Cipher::new(cipher, key)?.decrypt(data, &[])),
-    scalar!("pg_encrypt_iv", |data: &[u8], key: &[u8], iv: &[u8], cipher: &str| Cipher::new(cipher, key)?
-        .encrypt(data, iv)),
-    scalar!("pg_decrypt_iv", |data: &[u8], key: &[u8], iv: &[u8], cipher: &str| Cipher::new(cipher, key)?
-        .decrypt(data, iv)),
-]];
+pub(super) const FUNCTIONS: &[Table] = &[
+    pgp::FUNCTIONS,
+    &[
+        scalar!("pg_crypt", |password: &str, salt: &str| crypt(password.as_bytes(), salt)),
+        scalar!("pg_gen_salt", |call; algorithm: &str| generate_salt(algorithm, 0, call.ctx)),
+        scalar!("pg_gen_salt_rounds", |call; algorithm: &str, rounds: i32| generate_salt(algorithm, rounds, call.ctx)),
+        scalar!("pg_encrypt", |data: &[u8], key: &[u8], cipher: &str| Cipher::new(cipher, key)?.encrypt(data, &[])),
+        scalar!("pg_decrypt", |data: &[u8], key: &[u8], cipher: &str| Cipher::new(cipher, key)?.decrypt(data, &[])),
+        scalar!("pg_encrypt_iv", |data: &[u8], key: &[u8], iv: &[u8], cipher: &str| Cipher::new(cipher, key)?
+            .encrypt(data, iv)),
+        scalar!("pg_decrypt_iv", |data: &[u8], key: &[u8], iv: &[u8], cipher: &str| Cipher::new(cipher, key)?
+            .decrypt(data, iv)),
+    ],
+];
 
 const BCRYPT_ALPHABET: &[u8; 64] = b"./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 const CRYPT_ALPHABET: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
