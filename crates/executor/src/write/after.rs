@@ -287,7 +287,8 @@ impl RowEvent {
             let trigger = &plan.table.triggers[number];
             let constraint = Constraint::of_trigger(&plan.table, trigger);
             if let Some(deferred) = constraint.deferred_in(ctx) {
-                deferred.add(ctx, constraint, Work::Trigger { event, old: old.clone(), new: new.clone() })?;
+                let work = Work::Trigger { table: plan.table.clone(), event, old: old.clone(), new: new.clone() };
+                deferred.add(ctx, constraint, work)?;
                 continue;
             }
             let tables = tables.as_ref().map(|tables| tables.named_by(trigger)).unwrap_or_default();

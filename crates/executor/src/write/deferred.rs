@@ -7,7 +7,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{ForeignKeyDescriptor, IndexDescriptor, SqlResult, Table, TriggerDescriptor, TriggerEvent};
+use catalog::{
+    ColumnDescriptor, ForeignKeyDescriptor, IndexDescriptor, SqlError, SqlResult, Table, TriggerDescriptor,
+    TriggerEvent,
+};
 use env::Reservation;
 use expr::{Oid, Row};
 use imbl::Vector;
@@ -58,6 +61,8 @@ pub(super) struct Constraint {
 struct Event {
     constraint: Constraint,
     work: Work,
+    /// The partitioned tables above the changed one.
+    ancestors: Vec<Oid>,
     _memory: Reservation,
 }
 
@@ -68,11 +73,8 @@ pub(super) enum Work {
     Parents(Vec<Row>),
     /// The primary keys of rows that were written, for a unique or exclusion constraint.
     Exclusion(Vec<Key>),
-    Trigger {
-        event: TriggerEvent,
-        old: Option<Row>,
-        new: Option<Row>,
-    },
+    /// The rows have the columns of `table`.
+    Trigger { table: Table, event: TriggerEvent, old: Option<Row>, new: Option<Row> },
 }
 
 impl Constraint {
@@ -121,7 +123,9 @@ impl DeferredChecks {
     pub(super) fn add(&self, ctx: &Context, constraint: Constraint, work: Work) -> SqlResult<()> {
         let mut memory = ctx.reservation();
         memory.grow(size_of::<Event>() + work.bytes())?;
-        self.0.lock().current.events.push_back(Arc::new(Event { constraint, work, _memory: memory }));
+        let parent_of = |table: &Oid| ctx.shared.catalog.table(*table)?.partition_of;
+        let ancestors = std::iter::successors(parent_of(&constraint.changed), parent_of).collect();
+        self.0.lock().current.events.push_back(Arc::new(Event { constraint, work, ancestors, _memory: memory }));
         Ok(())
     }
 
@@ -160,9 +164,14 @@ impl DeferredChecks {
         }
     }
 
-    /// Whether a change to this table has a pending event.
+    /// Whether a change to this table, or to one of its partitions, has a pending event.
     pub fn concern(&self, table: Oid) -> bool {
-        self.0.lock().current.events.iter().any(|event| event.constraint.changed == table)
+        self.0
+            .lock()
+            .current
+            .events
+            .iter()
+            .any(|event| event.constraint.changed == table || event.ancestors.contains(&table))
     }
 
     /// Whether a check of this constraint is pending, so that rows may violate it for now.
@@ -215,9 +224,10 @@ async fn run(ctx: &Context, events: Vector<Arc<Event>>) -> SqlResult<()> {
                 checks.of(event.constraint).row_keys.extend_from_slice(keys)
             }
             Work::Parents(keys) => checks.of(event.constraint).parent_keys.extend_from_slice(keys),
-            Work::Trigger { event: trigger_event, old, new } => {
+            Work::Trigger { table, event: trigger_event, old, new } => {
                 checks.run(ctx).await?;
                 let Some(plan) = plan_of(ctx, &event.constraint)? else { continue };
+                check_same_columns(table, &plan.table)?;
                 let mut triggers = plan.table.triggers.iter();
                 if let Some(number) = triggers.position(|it| it.constraint == Some(event.constraint.oid)) {
                     let firing = Firing { plan: &plan, event: *trigger_event, old: old.as_ref(), new: new.as_ref() };
@@ -227,6 +237,16 @@ async fn run(ctx: &Context, events: Vector<Arc<Event>>) -> SqlResult<()> {
         }
     }
     checks.run(ctx).await
+}
+
+/// ALTER TABLE refuses a table with pending events, but a cascading DROP of another object can still remove a column.
+fn check_same_columns(then: &Table, now: &Table) -> SqlResult<()> {
+    let layout = |column: &ColumnDescriptor| (column.id, column.ty);
+    if Arc::ptr_eq(then, now) || then.row_columns().map(layout).eq(now.row_columns().map(layout)) {
+        return Ok(());
+    }
+    let message = format!("table \"{}\" was altered while it had pending trigger events", now.name);
+    Err(SqlError::new(sqlstate::OBJECT_IN_USE, message))
 }
 
 /// `None` if the transaction has dropped the table since.

@@ -1,8 +1,8 @@
 //! Exclusion constraints, and deferrable unique constraints, which are exclusion constraints with `=` for every column.
 //!
 //! Their indexes allow equal keys, and have the parts that are compared with `=` first. Only rows that agree in that
-//! prefix can conflict. A writer locks the prefix, as if it were a key, and then reads the latest entries below it. It also
-//! writes a tombstone there, so that a lock that is lost with its leader fails the commit.
+//! prefix can conflict. A writer locks the prefix's *guard key* and then reads the latest entries with the prefix. It also
+//! writes a tombstone to the guard key, so that a lock that is lost with its leader fails the commit.
 
 use catalog::{IndexDescriptor, SqlError, SqlResult};
 use expr::{Datum, Expr, Row};
@@ -14,6 +14,9 @@ use super::latest::{self, CLAIM};
 use super::plan::missing;
 use crate::row_format::{IndexFormat, decode_row};
 use crate::{BATCH_ROWS, Context};
+
+/// Ends a guard key. No key part begins with this byte, so stored keys remain prefix-free.
+const GUARD: u8 = 0xff;
 
 pub(super) struct Exclusion {
     /// The operators other than `=`, over two index rows side by side. Two rows conflict if all of them hold.
@@ -112,8 +115,9 @@ pub(super) async fn find_conflict(
     let entry = format.key_of(&index_row)?;
     // If the prefix includes the whole primary key it is the entry itself, and the primary index rules out a second row.
     if read != ExclusionRead::Snapshot && prefix != entry {
-        latest::get(ctx, std::slice::from_ref(&prefix), Some(CLAIM)).await?;
-        ctx.txn().put(prefix.clone(), None, false)?;
+        let guard = Key::from([&prefix[..], &[GUARD]].concat());
+        latest::get(ctx, std::slice::from_ref(&guard), Some(CLAIM)).await?;
+        ctx.txn().put(guard, None, false)?;
     }
     let candidates = exclusion.candidates(ctx, index, &prefix, &entry, read).await?;
     for row_keys in candidates.chunks(BATCH_ROWS) {
@@ -124,7 +128,10 @@ pub(super) async fn find_conflict(
         for (key, value) in row_keys.iter().zip(values) {
             let Some(value) = value else { continue };
             let other = decode_row(index.table().row_layout()?, key, &value)?;
+            // The row may have changed since its entry was read.
             if let Some(other_index_row) = index.index_row(ctx, &other).await?
+                && !format.has_distinct_null(&other_index_row)
+                && format.key_of(&other_index_row)?.starts_with(&prefix)
                 && exclusion.conflict(ctx, &index_row, &other_index_row).await?
             {
                 return Ok(Some(other));
