@@ -119,7 +119,11 @@ impl Binder<'_> {
         }
     }
 
+    /// The relation that a `regclass` literal names. Earlier releases stored sequences in defaults by their OID.
     fn relation_named(&self, text: &str) -> Option<Oid> {
+        if let Ok(oid) = text.parse() {
+            return Some(Oid(oid));
+        }
         let parts = split_name(text).ok()?;
         let (name, qualifiers) = parts.split_last()?;
         let schema = qualifiers.last().map(String::as_str);
