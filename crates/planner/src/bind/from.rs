@@ -296,7 +296,8 @@ impl Binder<'_> {
 
     /// The scope of a table's row, for definitions and RETURNING.
     pub(super) fn table_scope(table: &TableDescriptor, alias: Option<&str>) -> Scope {
-        let columns: Vec<Column> = row_columns(table)
+        let columns: Vec<Column> = table
+            .row_columns()
             .enumerate()
             .map(|(index, column)| Column {
                 name: column.name.clone(),
@@ -336,12 +337,6 @@ impl Binder<'_> {
         let level = self.levels.pop().expect("it was pushed above");
         Ok((result?, level))
     }
-}
-
-/// A table's row as plans have it: its live columns in their order, the hidden row id last.
-pub(super) fn row_columns(table: &TableDescriptor) -> impl Iterator<Item = &catalog::ColumnDescriptor> {
-    let shown = table.columns.iter().filter(|column| !column.dropped && !column.hidden);
-    shown.chain(table.columns.iter().filter(|column| !column.dropped && column.hidden))
 }
 
 /// The columns that a scan of a table produces: [`TableDescriptor::row_columns`], then the system columns.
