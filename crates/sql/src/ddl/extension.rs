@@ -7,6 +7,7 @@ use expr::Oid;
 use syntax::ast::Name;
 
 use crate::ddl::Editor;
+use crate::ddl::object::comment;
 
 /// The extension that every database has from the start.
 pub const PLPGSQL: &str = "plpgsql";
@@ -25,19 +26,26 @@ pub async fn create(
             SqlError::new(sqlstate::DUPLICATE_OBJECT, format!("extension \"{name}\" already exists")),
         );
     }
-    let version = available_version(name, version)?.to_owned();
+    let extension = available(name, version)?;
     let schema = match schema {
         Some(schema) => editor.schema_named(schema.as_str())?,
         None => editor.default_schema()?,
     };
     let (oid, database) = (editor.oid().await?, editor.database());
-    editor.save(ExtensionDescriptor { oid, database, name: name.text.clone(), schema, version });
+    editor.save(ExtensionDescriptor {
+        oid,
+        database,
+        name: name.text.clone(),
+        schema,
+        version: extension.version.to_owned(),
+    });
+    comment::put(editor, (oid, 0), Some(extension.comment));
     Ok(())
 }
 
 /// ALTER EXTENSION … UPDATE.
 pub fn update(editor: &mut Editor<'_>, name: &Name, version: Option<&str>) -> SqlResult<()> {
-    let (old, version) = (named(editor, name.as_str())?, available_version(name, version)?);
+    let (old, version) = (named(editor, name.as_str())?, available(name, version)?.version);
     if old.version == version {
         editor.notice(
             sqlstate::SUCCESSFUL_COMPLETION,
@@ -54,8 +62,8 @@ pub fn named(editor: &Editor<'_>, name: &str) -> SqlResult<Arc<ExtensionDescript
     found.ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist")))
 }
 
-/// The one version of an extension that is built in.
-fn available_version(name: &Name, wanted: Option<&str>) -> SqlResult<&'static str> {
+/// A built-in extension. Each has only one version.
+fn available(name: &Name, wanted: Option<&str>) -> SqlResult<&'static expr::extensions::Extension> {
     let Some(extension) = expr::extensions::ALL.iter().find(|extension| extension.name == name.text) else {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
             .with_detail("PostgreSQL's extensions cannot be loaded; some are built in.")
@@ -66,6 +74,6 @@ fn available_version(name: &Name, wanted: Option<&str>) -> SqlResult<&'static st
             sqlstate::INVALID_PARAMETER_VALUE,
             format!("extension \"{name}\" has no installation script nor update path for version \"{wanted}\""),
         )),
-        None => Ok(extension.version),
+        None => Ok(extension),
     }
 }

@@ -3,7 +3,10 @@
 //! They wait for open writers and block new ones. Unlike in PostgreSQL they do not block readers, which read the schema
 //! and the rows at their own snapshot.
 
+use std::collections::BTreeSet;
+
 use catalog::{Catalog, SearchPath, Table};
+use expr::Oid;
 use syntax::ast::{
     AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, Ddl, DropBehavior, ObjectKind, ObjectName,
     ReindexKind, TableConstraint, TableConstraintKind, TableElement,
@@ -12,14 +15,14 @@ use txn::LockMode;
 
 use crate::ddl::table::foreign_keys;
 
-/// The mode that stands for PostgreSQL's ACCESS EXCLUSIVE.
-const CHANGE: LockMode = LockMode::Exclusive;
+/// Readers are never blocked, so EXCLUSIVE is the strongest mode that DDL needs.
+const ACCESS_EXCLUSIVE: LockMode = LockMode::Exclusive;
 
 /// The tables to lock, in order. A caller that had to wait for one must reload the catalog and call this again.
 pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Vec<(Table, LockMode)> {
     let mut named = Vec::new();
     tables_of(statement, &mut |name, mode| named.extend(table_behind(catalog, path, name).map(|table| (table, mode))));
-    let reached = reached_by_cascade(statement, catalog, path).into_iter().map(|table| (table, CHANGE));
+    let reached = reached_by_cascade(statement, catalog, path).into_iter().map(|table| (table, ACCESS_EXCLUSIVE));
     let mut locks = Vec::new();
     for (table, mode) in named.into_iter().chain(reached).filter(|(table, _)| !table.is_temporary()) {
         // A change of the list of partitions affects the default partition, but not the others.
@@ -50,13 +53,11 @@ fn reached_by_cascade(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> 
             let mut tables: Vec<Table> =
                 truncate.tables.iter().filter_map(|name| table_behind(catalog, path, name)).collect();
             let named = tables.len();
+            let mut known: BTreeSet<Oid> = tables.iter().map(|table| table.oid).collect();
             let mut next = 0;
             while let Some(parent) = tables.get(next).cloned() {
-                for child in parent.referenced_by.iter().filter_map(|child| catalog.table(*child)) {
-                    if tables.iter().all(|known| known.oid != child.oid) {
-                        tables.push(child.clone());
-                    }
-                }
+                let children = parent.referenced_by.iter().filter(|child| known.insert(**child));
+                tables.extend(children.filter_map(|child| catalog.table(*child)).cloned());
                 next += 1;
             }
             tables.split_off(named)
@@ -114,7 +115,7 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
     };
     match statement {
         Ddl::CreateTable(create) => {
-            create.partition_of.iter().for_each(|clause| found(&clause.parent, CHANGE));
+            create.partition_of.iter().for_each(|clause| found(&clause.parent, ACCESS_EXCLUSIVE));
             for element in &create.elements {
                 match element {
                     TableElement::Column(column) => of_column(column, found),
@@ -124,31 +125,31 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
             }
         }
         Ddl::CreateTrigger(create) => found(&create.table, LockMode::ShareRowExclusive),
-        Ddl::RefreshMaterializedView { name, .. } => found(name, CHANGE),
+        Ddl::RefreshMaterializedView { name, .. } => found(name, ACCESS_EXCLUSIVE),
         Ddl::CreateIndex(create) if create.concurrently => found(&create.table, LockMode::ShareUpdateExclusive),
         Ddl::CreateIndex(create) => found(&create.table, LockMode::TableShare),
         Ddl::AlterTable(alter) if is_of_table(alter.kind) => {
             let modes = alter.actions.iter().map(mode_of);
-            found(&alter.name, modes.reduce(LockMode::with).unwrap_or(CHANGE));
+            found(&alter.name, modes.reduce(LockMode::with).unwrap_or(ACCESS_EXCLUSIVE));
             for action in &alter.actions {
                 match action {
                     AlterTableAction::AddColumn { column, .. } => of_column(column, found),
                     AlterTableAction::AddConstraint(constraint) => of_constraint(constraint, found),
                     AlterTableAction::AttachPartition { partition, .. }
-                    | AlterTableAction::DetachPartition { partition, .. } => found(partition, CHANGE),
+                    | AlterTableAction::DetachPartition { partition, .. } => found(partition, ACCESS_EXCLUSIVE),
                     _ => {}
                 }
             }
         }
-        Ddl::Rename(rename) if is_of_table(rename.object.kind) => found(&rename.object.name, CHANGE),
+        Ddl::Rename(rename) if is_of_table(rename.object.kind) => found(&rename.object.name, ACCESS_EXCLUSIVE),
         Ddl::SetSchema { object, .. } | Ddl::OwnerTo { object, .. } if is_of_table(object.kind) => {
-            found(&object.name, CHANGE);
+            found(&object.name, ACCESS_EXCLUSIVE);
         }
-        Ddl::Drop(drop) if is_of_table(drop.kind) => drop.names.iter().for_each(|name| found(name, CHANGE)),
+        Ddl::Drop(drop) if is_of_table(drop.kind) => drop.names.iter().for_each(|name| found(name, ACCESS_EXCLUSIVE)),
         Ddl::Reindex(reindex) if matches!(reindex.kind, ReindexKind::Index | ReindexKind::Table) => {
             found(&reindex.name, LockMode::TableShare);
         }
-        Ddl::Truncate(truncate) => truncate.tables.iter().for_each(|name| found(name, CHANGE)),
+        Ddl::Truncate(truncate) => truncate.tables.iter().for_each(|name| found(name, ACCESS_EXCLUSIVE)),
         _ => {}
     }
 }
@@ -163,7 +164,7 @@ fn mode_of(action: &AlterTableAction) -> LockMode {
         | AlterTableAction::AddConstraint(TableConstraint { kind: TableConstraintKind::ForeignKey { .. }, .. }) => {
             LockMode::ShareRowExclusive
         }
-        _ => CHANGE,
+        _ => ACCESS_EXCLUSIVE,
     }
 }
 

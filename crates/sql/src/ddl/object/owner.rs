@@ -13,13 +13,14 @@ use crate::ddl::object::address;
 use crate::ddl::{Editor, database, index, role};
 
 pub fn set_owner(editor: &mut Editor<'_>, object: &ObjectReference, owner: &RoleName) -> SqlResult<()> {
-    let owner = role::find(editor, owner)?.oid;
     if object.kind == ObjectKind::Database {
         let old = database::named(editor, object.name.name.as_str())?;
+        let owner = role::find(editor, owner)?.oid;
         editor.save(DatabaseDescriptor { owner, ..DatabaseDescriptor::clone(&old) });
         return Ok(());
     }
     let Some(id) = address::resolve_for_alter(editor, object, false)? else { return Ok(()) };
+    let owner = role::find(editor, owner)?.oid;
     if let ObjectId::Index { .. } = id {
         index::alter::warn_of_owner(editor, &object.name.name);
         return Ok(());

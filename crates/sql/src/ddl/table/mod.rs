@@ -12,3 +12,4 @@ pub mod rewrite;
 mod split;
 pub mod temporary;
 pub mod truncate;
+mod whole_row;

@@ -11,8 +11,8 @@ use super::Alteration;
 use crate::ddl::editor::lookup;
 use crate::ddl::object::cascade;
 use crate::ddl::partition::scheme;
-use crate::ddl::table::columns;
 use crate::ddl::table::columns::ColumnType;
+use crate::ddl::table::{columns, whole_row};
 use crate::ddl::user_type::composite;
 use crate::ddl::{Editor, options, sequence};
 
@@ -33,6 +33,7 @@ impl Alteration {
         }
         composite::check_extensible(editor, &self.original)?;
         self.fill_new_column(editor, column)?;
+        whole_row::add_column(&mut table, id);
         editor.save_table(table);
         editor.resave_views_on(self.original.oid);
         Ok(())
@@ -160,6 +161,9 @@ pub(super) fn drop(
     };
     scheme::check_not_in_key(table, column, "drop")?;
     composite::check_reducible(editor, table)?;
+    let mut narrowed = TableDescriptor::clone(table);
+    whole_row::remove_column(&mut narrowed, column.id);
+    editor.save_table(narrowed);
     cascade::drop_all(editor, &[ObjectId::Column { table: table.oid, column: column.id }], behavior)
 }
 

@@ -1,9 +1,12 @@
 //! ALTER COLUMN … TYPE.
 
 use catalog::quote::quote_ident;
-use catalog::{ColumnDescriptor, ColumnId, DependencyKind, ObjectId, SqlError, SqlResult, StoredExpr, TableDescriptor};
+use catalog::{
+    ColumnDescriptor, ColumnId, DependencyKind, ObjectId, SqlError, SqlResult, StoredExpr, TableDescriptor,
+    TriggerDescriptor,
+};
 use expr::casts::CastContext;
-use expr::{Definitions, Expr, SqlType};
+use expr::{Definitions, Expr, Oid, SqlType};
 use planner::bind::Definition;
 use syntax::ast::SourceExpr;
 
@@ -11,8 +14,8 @@ use super::Alteration;
 use crate::ddl::Editor;
 use crate::ddl::index::define;
 use crate::ddl::partition::scheme;
-use crate::ddl::table::columns;
 use crate::ddl::table::columns::ColumnType;
+use crate::ddl::table::{columns, whole_row};
 use crate::ddl::user_type::composite;
 
 impl Alteration {
@@ -60,6 +63,7 @@ impl Alteration {
             changed.missing = None;
             self.rewrite_column(id, value);
         }
+        whole_row::retype_column(table, id);
         self.rebind(editor, &before, table, id)
     }
 
@@ -104,7 +108,9 @@ pub fn check_unused(editor: &Editor<'_>, table: &TableDescriptor, column: &Colum
             ObjectId::Relation(_) if edge.kind == DependencyKind::Normal => {
                 ("by a view or rule", depends("rule _RETURN on "))
             }
-            ObjectId::Trigger { .. } => ("in a trigger definition", depends("")),
+            ObjectId::Trigger { trigger, .. } if names_column(table, trigger, column.id) => {
+                ("in a trigger definition", depends(""))
+            }
             ObjectId::Routine(_) => ("by a function or procedure", depends("")),
             ObjectId::Column { column: generated, .. } => {
                 let generated = table.column(generated).map_or("", |generated| &generated.name);
@@ -122,6 +128,16 @@ pub fn check_unused(editor: &Editor<'_>, table: &TableDescriptor, column: &Colum
         .with_detail(detail));
     }
     Ok(())
+}
+
+/// False if the trigger uses the column only as a part of the whole row.
+fn names_column(table: &TableDescriptor, trigger: Oid, column: ColumnId) -> bool {
+    let mut narrowed = table.clone();
+    whole_row::remove_column(&mut narrowed, column);
+    let uses = |it: &TriggerDescriptor| {
+        it.columns.contains(&column) || it.condition.iter().any(|when| when.columns().contains(&column))
+    };
+    narrowed.triggers.iter().any(|it| it.oid == trigger && uses(it))
 }
 
 /// Converts the default or generation expression to the column's new type.

@@ -8,7 +8,7 @@ use syntax::ast::{AlterTableAction, ColumnChange, TableConstraint, TableConstrai
 use super::Alteration;
 use crate::ddl::index::define;
 use crate::ddl::partition::{attach, scheme};
-use crate::ddl::table::{checks, columns, foreign_keys};
+use crate::ddl::table::{checks, columns, foreign_keys, whole_row};
 use crate::ddl::{Editor, names, trigger};
 
 /// Rejects a subcommand that would make a partition differ from its partitioned table.
@@ -101,6 +101,7 @@ impl Alteration {
         let parent = editor.table(table.partition_of.expect("only a partition inherits"));
         for id in attach::add_missing_columns(editor, &mut table, &parent)? {
             self.fill_new_column(editor, columns::column_mut(&mut table, id))?;
+            whole_row::add_column(&mut table, id);
         }
         inherit_checks(editor, &parent, &mut table).await?;
         self.inherit_indexes(editor, &parent, &mut table).await?;

@@ -1,0 +1,78 @@
+//! Keeps whole-row references in a table's stored expressions in step with its columns.
+//!
+//! `OLD.*` is stored as a row constructor that lists the columns. Without these adjustments,
+//! `WHEN (OLD.* IS DISTINCT FROM NEW.*)` would ignore a column that is added later.
+
+use std::collections::BTreeSet;
+
+use catalog::{ColumnId, StoredExpr, TableDescriptor};
+use expr::Expr;
+
+/// Appends a column, which the descriptor already has as its last, to each whole row.
+pub fn add_column(table: &mut TableDescriptor, id: ColumnId) {
+    let Some(ty) = table.column(id).map(|column| column.ty) else { return };
+    let earlier = table.visible_columns().map(|column| column.id).take_while(|other| *other != id).collect();
+    edit(table, &earlier, |fields, offset| fields.push(Expr::Column { index: offset + id.0 as usize, ty }));
+}
+
+/// Removes a column that is about to be dropped from each whole row.
+pub fn remove_column(table: &mut TableDescriptor, id: ColumnId) {
+    edit(table, &visible_ids(table), |fields, offset| {
+        fields.retain(|field| index_of(field) != Some(offset + id.0 as usize))
+    });
+}
+
+/// Records a column's new type in each whole row.
+pub fn retype_column(table: &mut TableDescriptor, id: ColumnId) {
+    let Some(ty) = table.column(id).map(|column| column.ty) else { return };
+    edit(table, &visible_ids(table), |fields, offset| {
+        let index = offset + id.0 as usize;
+        fields
+            .iter_mut()
+            .filter(|field| index_of(field) == Some(index))
+            .for_each(|field| *field = Expr::Column { index, ty });
+    });
+}
+
+fn visible_ids(table: &TableDescriptor) -> BTreeSet<ColumnId> {
+    table.visible_columns().map(|column| column.id).collect()
+}
+
+fn index_of(field: &Expr) -> Option<usize> {
+    if let Expr::Column { index, .. } = field { Some(*index) } else { None }
+}
+
+/// Calls `change` with the fields of each row that consists of exactly `columns`, and with the offset of their stored
+/// indexes from the column ids, which distinguishes NEW from OLD.
+fn edit(table: &mut TableDescriptor, columns: &BTreeSet<ColumnId>, change: impl Fn(&mut Vec<Expr>, usize)) {
+    let conditions = table.triggers.iter_mut().filter_map(|trigger| trigger.condition.as_mut());
+    let checks = table.checks.iter_mut().map(|check| &mut check.condition);
+    let of_indexes =
+        table.indexes.iter_mut().flat_map(|index| index.expressions.iter_mut().chain(&mut index.predicate));
+    for stored in conditions.chain(checks).chain(of_indexes) {
+        let Ok(mut expr) = stored.to_expr() else { continue };
+        let mut is_changed = false;
+        expr.walk_mut(&mut |node| {
+            if let Expr::Row { fields, ty } = node
+                && let Some(offset) = offset_of(fields, columns).filter(|_| ty.is_composite())
+            {
+                change(fields, offset);
+                is_changed = true;
+            }
+        });
+        if is_changed {
+            *stored = StoredExpr::new(expr);
+        }
+    }
+    for check in table.checks.iter_mut().filter(|check| check.condition.to_expr().is_ok()) {
+        check.columns = check.condition.columns();
+    }
+}
+
+/// `None` unless the fields are exactly these columns of one row.
+fn offset_of(fields: &[Expr], columns: &BTreeSet<ColumnId>) -> Option<usize> {
+    let mut indexes: Vec<usize> = fields.iter().map(index_of).collect::<Option<_>>()?;
+    indexes.sort_unstable();
+    let offset = indexes.first()?.checked_sub(columns.first()?.0 as usize)?;
+    columns.iter().map(|id| offset + id.0 as usize).eq(indexes).then_some(offset)
+}
