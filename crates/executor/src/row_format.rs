@@ -36,10 +36,6 @@ pub struct TableFormat {
 }
 
 impl TableFormat {
-    pub fn of(table: &Table) -> SqlResult<TableFormat> {
-        TableFormat::new(table, &Catalog::default())
-    }
-
     pub fn new(table: &Table, catalog: &Catalog) -> SqlResult<TableFormat> {
         table.check_supported()?;
         let path = SearchPath::empty(table.database);
@@ -66,10 +62,6 @@ impl TableFormat {
     /// The position of a column in a table row.
     pub fn position(&self, column: ColumnId) -> Option<usize> {
         self.columns.iter().position(|id| *id == column)
-    }
-
-    pub fn place(&self, column: ColumnId) -> Option<usize> {
-        self.position(column)
     }
 
     /// How to read a whole table row from its entry in the primary index.
@@ -129,10 +121,6 @@ pub fn malformed(key: &Key) -> SqlError {
 pub struct Formats(parking_lot::Mutex<Vec<Arc<TableFormat>>>);
 
 impl Formats {
-    pub fn of(&self, table: &Table) -> SqlResult<Arc<TableFormat>> {
-        self.get(table, &Catalog::default())
-    }
-
     pub fn get(&self, table: &Table, catalog: &Catalog) -> SqlResult<Arc<TableFormat>> {
         let mut known = self.0.lock();
         if let Some(format) = known.iter().find(|format| Arc::ptr_eq(&format.table, table)) {

@@ -178,10 +178,6 @@ impl IndexFormat {
         Ok(self.shard_prefixes().map(|shard| Key::from([shard, columns.clone()].concat())).collect())
     }
 
-    pub fn borders_at(&self, values: &[Datum]) -> SqlResult<Vec<Key>> {
-        self.split_keys(values)
-    }
-
     /// Divides spans by shard, and omits the shards that they do not touch.
     pub fn by_shard(&self, spans: &[Span]) -> Vec<Vec<Span>> {
         let parts = |shard: Vec<u8>| {

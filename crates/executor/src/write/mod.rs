@@ -25,7 +25,7 @@ mod trigger;
 mod writer;
 
 pub use after::{StatementWrites, fire_truncate_triggers};
-pub use backfill::{BackfillBatch, BackfillBatch as Batch, backfill};
+pub use backfill::{BackfillBatch, backfill};
 pub(crate) use constraints::is_constraint_violation;
 pub use deferred::{DeferredAtSavepoint, DeferredChecks, Due};
 pub(crate) use exclusion::{ExclusionRead, check_exclusion};

@@ -10,7 +10,7 @@ use super::target::Target;
 use crate::bind::from::Item;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, any_column, apply_subqueries};
-use crate::bind::{Binder, literal, marks};
+use crate::bind::{Binder, literal, placeholder};
 use crate::plan::write::{MergeAction, Operation};
 use crate::plan::{JoinKind, Plan};
 
@@ -121,7 +121,8 @@ impl Binder<'_> {
                 MergeAction::Update(assignments) => assignments.iter_mut().map(|it| &mut it.value).collect(),
                 MergeAction::Delete => Vec::new(),
             };
-            for value in values.into_iter().filter(|value| any_column(value, &mut |index| index >= marks::FIRST)) {
+            for value in values.into_iter().filter(|value| any_column(value, &mut |index| index >= placeholder::FIRST))
+            {
                 // The subquery runs only for rows that take this action.
                 let is_chosen = self.binary("=", chosen.clone(), literal::integer(number as i32), 0)?;
                 *value = guarded(is_chosen, value.clone());

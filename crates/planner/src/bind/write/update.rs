@@ -7,7 +7,7 @@ use super::target::Target;
 use crate::bind::from::Item;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, any_column, apply_subqueries};
-use crate::bind::{Binder, marks};
+use crate::bind::{Binder, placeholder};
 use crate::plan::Plan;
 use crate::plan::write::Operation;
 
@@ -22,7 +22,7 @@ impl Binder<'_> {
             let subqueries = std::mem::take(&mut binder.level().pending.subqueries);
             let values = assignments.iter_mut().map(|assignment| &mut assignment.value);
             let plan = apply_subqueries(plan, values, &subqueries, &mut Applied::default());
-            if assignments.iter().any(|it| any_column(&it.value, &mut |index| index >= marks::FIRST)) {
+            if assignments.iter().any(|it| any_column(&it.value, &mut |index| index >= placeholder::FIRST)) {
                 let message = "set-returning functions are not allowed in UPDATE";
                 return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
