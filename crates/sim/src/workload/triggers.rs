@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use keyspace::Key;
 use parking_lot::Mutex;
 use sql::session::Server;
+use txn::IdKind;
 
 use super::Shift;
 use super::recorder::Recorded;
@@ -16,6 +17,9 @@ use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
 use crate::world::spawn;
 use crate::{Random, World};
+
+/// The key-value workloads use the first storage ids without allocating them.
+const RAW_TABLE_IDS: u32 = 100;
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS items (id int PRIMARY KEY, amount int, tags int[], class int GENERATED ALWAYS AS (amount % 3) STORED);
@@ -96,11 +100,20 @@ impl Triggers {
         gateway.run(self.clone().run(server, text)).await == Some(true)
     }
 
+    async fn create_schema(&self, gateways: &Gateways, node: usize) -> bool {
+        let Some((gateway, _)) = gateways.get_sql(node) else { return false };
+        let client = gateway.txn.clone();
+        let reserved = gateway.run(async move { client.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await });
+        matches!(reserved.await, Some(Ok(_))) && self.run_on(gateways, node, SCHEMA.to_owned()).await
+    }
+
     async fn keep_writing(self, gateways: Gateways, shift: Shift, mut random: Random) {
         while !shift.is_over() {
             let has_schema = self.state.lock().has_schema;
-            let text = if has_schema { next_statement(&mut random) } else { SCHEMA.to_owned() };
-            if self.run_on(&gateways, random.below(gateways.len() as u64) as usize, text).await {
+            let node = random.below(gateways.len() as u64) as usize;
+            if has_schema {
+                self.run_on(&gateways, node, next_statement(&mut random)).await;
+            } else if self.create_schema(&gateways, node).await {
                 self.state.lock().has_schema = true;
             }
             shift.turn().await;

@@ -230,6 +230,10 @@ impl Execution {
         self.count
     }
 
+    fn changes_rows(&self) -> bool {
+        self.planned().is_some_and(|planned| planned.changes_rows)
+    }
+
     /// True while it needs its transaction.
     pub fn is_running(&self) -> bool {
         self.running.is_some()
@@ -244,7 +248,7 @@ impl Execution {
             true => std::mem::take(&mut self.ready).into(),
             false => self.ready.drain(..rows_max).collect(),
         };
-        if !self.planned().is_some_and(|planned| planned.changes_rows) {
+        if !self.changes_rows() {
             self.count += rows.len() as u64;
         }
         Ok(Some(rows).filter(|rows| !rows.is_empty()))
@@ -283,6 +287,7 @@ impl Execution {
             return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "portal cannot be run")
                 .with_detail("It has failed before."));
         }
+        let changes_rows = self.changes_rows();
         let Some(Running { root, ctx, demand }) = &mut self.running else { return Ok(None) };
         if let Some(demand) = demand {
             demand.set(wanted);
@@ -290,9 +295,14 @@ impl Execution {
         self.has_failed = true;
         let batch = root.next(ctx).await?;
         self.has_failed = false;
-        if batch.is_none() {
-            self.count = root.changed().unwrap_or(self.count);
-            self.running = None;
+        match &batch {
+            // The root does not count changed rows if it only projects the RETURNING list of a nested write.
+            Some(batch) if changes_rows => self.count += batch.len() as u64,
+            Some(_) => {}
+            None => {
+                self.count = root.changed().unwrap_or(self.count);
+                self.running = None;
+            }
         }
         Ok(batch.map(|batch| batch.into_rows()))
     }
