@@ -294,6 +294,11 @@ impl<'a> Editor<'a> {
     pub async fn flush(&mut self) -> SqlResult<()> {
         self.check_cluster_version().await?;
         self.check_temporary_dependencies()?;
+        // This includes the relations that the statement reached through dependencies.
+        self.changed
+            .iter()
+            .filter_map(|(_, oid)| self.cx.catalog.table(*oid))
+            .try_for_each(|table| table.check_supported())?;
         let mut modes: BTreeMap<LockMode, Vec<Key>> = BTreeMap::new();
         for (key, mode) in std::mem::take(&mut self.locks) {
             modes.entry(mode).or_default().push(key);
@@ -370,8 +375,6 @@ impl<'a> Editor<'a> {
     }
 
     pub async fn finish(mut self, tag: String) -> SqlResult<DdlOutcome> {
-        // This includes the tables that the statement reached through dependencies.
-        self.cx.used.uses().iter().try_for_each(|(table, _)| table.check_supported())?;
         self.flush().await?;
         let Editor { catalog, after_commit, unfinished, truncated, .. } = self;
         Ok(DdlOutcome { tag, catalog: Arc::new(catalog), after_commit, unfinished, truncated })
