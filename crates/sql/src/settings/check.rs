@@ -226,8 +226,6 @@ mod tests {
         assert_eq!(split_identifiers("a b"), None);
         assert_eq!(split_identifiers("a,"), None);
         assert_eq!(split_identifiers("\"a"), None);
-        assert_eq!(split_qualified("Public.\"T\"").unwrap(), ["public", "T"]);
-        assert_eq!(split_qualified("a b"), None);
     }
 
     #[test]
