@@ -305,6 +305,8 @@ fn statements_end_at_their_own_semicolon() {
         "create aggregate a (basetype = int, sfunc = f, stype = int[], initcond = '{}')",
         "create table p partition of t (a not null) for values from (minvalue) to (1) partition by hash (a)",
         "drop operator if exists s.=== (none, int), + (a, b)",
+        "create rule r as on insert to t do instead (notify a; notify b)",
+        "select n'a' from current_date d, cast(1 as int), lateral coalesce(d, d)",
         "alter publication p add table t",
     ] {
         assert_eq!(parse(&format!("{source}; select 1")).map(|list| list.len()).ok(), Some(2), "{source}");

@@ -1,6 +1,6 @@
 //! Queries: SELECT, VALUES, set operations, FROM.
 
-use super::{At, Call, ColumnDefinition, Expr, Name, ObjectName, OperatorName, SourceExpr, Statement, WindowSpec};
+use super::{At, ColumnDefinition, Expr, Name, ObjectName, OperatorName, SourceExpr, Statement, WindowSpec};
 
 #[derive(Clone, Debug)]
 pub struct Query {
@@ -187,7 +187,6 @@ pub struct FunctionsRef {
 
 #[derive(Clone, Debug)]
 pub struct FunctionRef {
-    pub call: Call,
     /// A call without OVER or FILTER, or a construct that is written like one, such as `CAST(…)`.
     pub expr: Expr,
     /// `AS (a int, b text)`

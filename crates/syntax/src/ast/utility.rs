@@ -5,7 +5,6 @@ use super::{
 };
 
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "only one is allocated per statement")]
 pub enum Utility {
     /// `is_start`: START TRANSACTION, which has a different command tag.
     Begin {

@@ -81,32 +81,45 @@ impl Parser<'_> {
         if self.is(Kw::Rows) && self.is_at(1, Kw::From) && self.peek_at(2) == TokenKind::LeftParen {
             self.expect_kws(&[Kw::Rows, Kw::From])?;
             let calls = self.parenthesized(|parser| {
-                let (at, name) = (parser.at(), parser.function_name()?);
-                let call = parser.plain_call(name)?;
-                let columns =
-                    if parser.take_kw(Kw::As) { parser.parenthesized(Self::attribute_definition)? } else { Vec::new() };
-                Ok(FunctionRef { expr: Expr::new(ExprKind::Call(Box::new(call.clone())), at), call, columns, at })
+                let function = parser.table_function()?;
+                let has_columns = parser.take_kw(Kw::As);
+                let columns = if has_columns { parser.parenthesized(Self::attribute_definition)? } else { Vec::new() };
+                Ok(FunctionRef { columns, ..function })
             })?;
             return self.functions(calls, lateral, at);
         }
-        if self.begins_function() {
-            let name = self.function_name()?;
-            let call = self.plain_call(name)?;
-            return self.functions(
-                vec![FunctionRef {
-                    expr: Expr::new(ExprKind::Call(Box::new(call.clone())), at),
-                    call,
-                    columns: Vec::new(),
-                    at,
-                }],
-                lateral,
-                at,
-            );
+        if self.begins_function() || self.begins_keyword_function() {
+            let function = self.table_function()?;
+            return self.functions(vec![function], lateral, at);
         }
         if lateral {
             return Err(self.unexpected());
         }
         self.relation(true)
+    }
+
+    /// `func_expr_windowless`
+    fn table_function(&mut self) -> SyntaxResult<FunctionRef> {
+        let at = self.at();
+        let expr = if self.begins_keyword_function() {
+            self.primary()?
+        } else {
+            let name = self.function_name()?;
+            Expr::new(ExprKind::Call(Box::new(self.plain_call(name)?)), at)
+        };
+        Ok(FunctionRef { expr, columns: Vec::new(), at })
+    }
+
+    /// `func_expr_common_subexpr`: `CAST(…)`, `COALESCE(…)`, `CURRENT_DATE` and the like.
+    fn begins_keyword_function(&self) -> bool {
+        use Kw::*;
+        let calls = [Cast, Coalesce, Greatest, Least, Nullif, Extract, Overlay, Position, Substring, Trim, Normalize];
+        let times = [CurrentDate, CurrentTime, CurrentTimestamp, Localtime, Localtimestamp];
+        let names = [CurrentUser, CurrentRole, SessionUser, User, CurrentCatalog, CurrentSchema];
+        self.is_one_of(&calls) && self.peek_at(1) == TokenKind::LeftParen
+            || self.is_one_of(&times)
+            || self.is_one_of(&names)
+            || self.is(Collation) && self.is_at(1, For)
     }
 
     fn begins_function(&self) -> bool {

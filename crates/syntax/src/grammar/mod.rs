@@ -205,7 +205,8 @@ impl<'a> Parser<'a> {
         let mut open = 0;
         loop {
             match self.peek() {
-                TokenKind::Semicolon | TokenKind::End => return,
+                TokenKind::End => return,
+                TokenKind::Semicolon if open == 0 => return,
                 TokenKind::LeftParen => open += 1,
                 TokenKind::RightParen if open == 0 => return,
                 TokenKind::RightParen => open -= 1,
