@@ -18,10 +18,10 @@ use catalog::{Language, RoutineDescriptor, SqlError, SqlResult};
 use executor::plpgsql::GrowStack;
 use expr::{Datum, Oid, Row, SqlType};
 
-pub use self::plpgsql::{run_do, run_do_block};
+pub use self::plpgsql::run_do_block;
 use self::signature::Signature;
 pub use self::trigger::call_trigger;
-pub use self::validate::{check_body, standard_body, validate};
+pub use self::validate::{check_body, standard_body};
 use crate::statement::{SettingsGuard, StatementContext};
 
 /// Calls a function that returns one value of type `ty`.

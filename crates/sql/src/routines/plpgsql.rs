@@ -12,7 +12,7 @@ use super::cache::RoutineCache;
 use super::header;
 use super::runtime::StatementRuntime;
 use super::signature::{Signature, is_procedure};
-use super::validate::{check_plpgsql, in_body, in_statement, report_shadowing};
+use super::validate::{check_plpgsql, in_body, in_statement};
 use crate::statement::StatementContext;
 
 type Program = plpgsql::Program<StatementRuntime>;
@@ -98,10 +98,6 @@ fn variable_conflict(cx: &StatementContext) -> SqlResult<VariableConflict> {
     })
 }
 
-pub async fn run_do(cx: &StatementContext, language: Option<&Name>, body: &str) -> SqlResult<()> {
-    run_do_block(cx, language, body, "").await
-}
-
 /// Runs a DO block. `statement` is the text that contains it, for error positions.
 pub async fn run_do_block(
     cx: &StatementContext,
@@ -116,7 +112,6 @@ pub async fn run_do_block(
         check_plpgsql(&catalog, &cx.search_path(&catalog), program.function(), body).map(|()| program)
     });
     let program = compiled.map_err(|error| in_statement(statement, body, error))?;
-    report_shadowing(cx, program.function(), body, statement)?;
     let runtime = StatementRuntime::new(cx.nested_procedure()?, Vec::new());
     let result = ResultSpec { kind: ResultKind::Procedure, ty: SqlType::VOID, outputs: Vec::new() };
     GrowStack::new(plpgsql::run(&runtime, &program, Vec::new(), &result)).await.map(drop)

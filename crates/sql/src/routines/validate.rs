@@ -16,16 +16,6 @@ use super::sql_result::ResultConversion;
 use crate::statement::StatementContext;
 
 /// The checks of `check_function_bodies`. `statement` is the text of the CREATE statement, for error positions.
-pub fn validate(catalog: &Catalog, path: &SearchPath, routine: &RoutineDescriptor, statement: &str) -> SqlResult<()> {
-    let checked = match routine.language {
-        Language::PlPgSql => check_plpgsql_routine(catalog, path, routine),
-        Language::Sql if routine.standard_body.is_none() => check_sql(catalog, path, routine),
-        Language::Sql | Language::Internal => Ok(()),
-    };
-    checked.map_err(|error| in_statement(statement, &routine.source, error))
-}
-
-/// The checks of `check_function_bodies`, with those that the session's `plpgsql.extra_*` settings add.
 pub fn check_body(
     cx: &StatementContext,
     catalog: &Catalog,
@@ -33,20 +23,18 @@ pub fn check_body(
     routine: &RoutineDescriptor,
     statement: &str,
 ) -> SqlResult<()> {
-    validate(catalog, path, routine, statement)?;
-    if routine.language != Language::PlPgSql {
-        return Ok(());
+    let locate = |error| in_statement(statement, &routine.source, error);
+    match routine.language {
+        Language::PlPgSql => {
+            let function = check_plpgsql_routine(catalog, path, routine).map_err(locate)?;
+            report_shadowing(cx, &function, &routine.source, statement)
+        }
+        Language::Sql if routine.standard_body.is_none() => check_sql(catalog, path, routine).map_err(locate),
+        Language::Sql | Language::Internal => Ok(()),
     }
-    let function = syntax::plpgsql::parse(&routine.source, &header::of_routine(routine))?;
-    report_shadowing(cx, &function, &routine.source, statement)
 }
 
-pub(super) fn report_shadowing(
-    cx: &StatementContext,
-    function: &Function,
-    body: &str,
-    statement: &str,
-) -> SqlResult<()> {
+fn report_shadowing(cx: &StatementContext, function: &Function, body: &str, statement: &str) -> SqlResult<()> {
     let locate = |error| in_statement(statement, body, error);
     for warning in check_shadowing(function, body, cx.eval_scope().eval().environment).map_err(locate)? {
         cx.notice(Notice { error: locate(warning.error), ..warning });
@@ -129,7 +117,7 @@ fn check_result(
     conversion.map(drop).map_err(|error| error.in_context(format!("SQL function \"{}\"", routine.name)))
 }
 
-fn check_plpgsql_routine(catalog: &Catalog, path: &SearchPath, routine: &RoutineDescriptor) -> SqlResult<()> {
+fn check_plpgsql_routine(catalog: &Catalog, path: &SearchPath, routine: &RoutineDescriptor) -> SqlResult<Function> {
     if routine.result == header::TRIGGER && !routine.parameters.is_empty() {
         return Err(SqlError::new(
             sqlstate::INVALID_FUNCTION_DEFINITION,
@@ -137,8 +125,8 @@ fn check_plpgsql_routine(catalog: &Catalog, path: &SearchPath, routine: &Routine
         )
         .with_hint("The arguments of the trigger can be accessed through TG_NARGS and TG_ARGV instead."));
     }
-    let header = header::of_routine(routine);
-    check_plpgsql(catalog, path, &syntax::plpgsql::parse(&routine.source, &header)?, &routine.source)
+    let function = syntax::plpgsql::parse(&routine.source, &header::of_routine(routine))?;
+    check_plpgsql(catalog, path, &function, &routine.source).map(|()| function)
 }
 
 /// Checks the types of a function's variables and the syntax of its SQL.
