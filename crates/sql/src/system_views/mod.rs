@@ -23,6 +23,7 @@ mod routine;
 mod row;
 mod sequence;
 mod stat;
+mod text_search;
 mod trigger;
 mod types;
 mod updatable;
@@ -194,6 +195,11 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_opfamily" => operator::families(cx, equal),
         "pg_collation" => operator::collations(cx, equal),
         "pg_trigger" => trigger::rows(cx, equal),
+        "pg_ts_config" => text_search::configurations(equal),
+        "pg_ts_config_map" => text_search::mappings(equal),
+        "pg_ts_dict" => text_search::dictionaries(equal),
+        "pg_ts_parser" => text_search::parsers(equal),
+        "pg_ts_template" => text_search::templates(equal),
         "pg_partitioned_table" => partition::partitioned_tables(cx, equal),
         "pg_inherits" => partition::inherits(cx, equal),
         "pg_matviews" => view::materialized_views(cx, equal),

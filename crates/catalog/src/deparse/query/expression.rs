@@ -1,6 +1,6 @@
 //! The expressions of a stored query, from their syntax trees.
 
-use expr::{SqlType, types};
+use expr::{SqlType, operators, types};
 use syntax::ast::{
     At, Between, Bound, Call, Case, Expr, ExprKind, Frame, FrameExclude, FrameUnit, Like, LikeKind, Name, Subscript,
     TypeName, WindowSpec,
@@ -70,7 +70,7 @@ impl QueryWriter<'_> {
             }
             ExprKind::Between(between) => self.between(between, expr.at),
             ExprKind::Like(like) => self.like(like, expr.at),
-            ExprKind::InList { arg, list, negated } => self.in_list(arg, list, *negated, expr.at),
+            ExprKind::InList { arg, list, negated } => self.in_list(arg, list, *negated),
             ExprKind::InQuery { arg, query, negated } => {
                 self.push(not(*negated));
                 self.enclosed_if(*negated, |writer| {
@@ -103,7 +103,7 @@ impl QueryWriter<'_> {
         self.operand(right, Parent::Operator { symbol, is_left: false });
     }
 
-    /// The operator `symbol` of the construct at `at`. BETWEEN and IN have one binding for all their operators.
+    /// The operator `symbol` of the construct at `at`. BETWEEN has one binding for both of its operators.
     fn operator(&self, symbol: &str, at: At) -> String {
         let bound = match self.referent(at) {
             Some(Referent::Operator(oid)) => self.deparser.symbol_beside(*oid, symbol),
@@ -143,18 +143,27 @@ impl QueryWriter<'_> {
     }
 
     /// PostgreSQL turns a list of constants into an array.
-    fn in_list(&mut self, arg: &Expr, list: &[Expr], negated: bool, at: At) {
+    fn in_list(&mut self, arg: &Expr, list: &[Expr], negated: bool) {
         let is_typed = |item: &Expr| match item.kind {
             ExprKind::Text(_) => self.referent(item.at).is_some(),
             _ => matches!(item.kind, ExprKind::Number(_)),
         };
         if list.len() > 1 && list.iter().all(is_typed) {
             let (symbol, quantifier) = if negated { ("<>", "ALL") } else { ("=", "ANY") };
-            self.postfix(arg, &format!(" {} {quantifier} ", self.operator(symbol, at)));
+            let operator = self.operator_of_literal(symbol, &list[0]).unwrap_or_else(|| symbol.to_owned());
+            self.postfix(arg, &format!(" {operator} {quantifier} "));
             return self.list("(ARRAY[", list, "])");
         }
         self.postfix(arg, if negated { " NOT IN " } else { " IN " });
         self.list("(", list, ")");
+    }
+
+    /// The built-in operator between two values of a literal's type. That of an extension may need its schema.
+    fn operator_of_literal(&self, symbol: &str, literal: &Expr) -> Option<String> {
+        let Referent::Literal(constant) = self.referent(literal.at)? else { return None };
+        let ty = constant.ty().oid;
+        let found = operators::by_name(symbol).iter().find(|entry| (entry.left, entry.right) == (Some(ty), ty))?;
+        self.deparser.operator_symbol(found.oid)
     }
 
     // ---- primary expressions ----
