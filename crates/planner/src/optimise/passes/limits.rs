@@ -1,22 +1,17 @@
 //! Pushes limits down: a sort becomes a top-n, and a scan fetches no more rows than are needed.
 
 use catalog::SqlResult;
-use expr::{Datum, Expr, SqlType};
+use expr::{Datum, Expr, SortKey, SqlType};
 
 use crate::optimise::analysis::estimate::number;
-use crate::optimise::logical::PassContext;
+use crate::optimise::analysis::sargs::plain_column;
+use crate::optimise::logical::{Column, Definitions, PassContext};
 use crate::plan::expression::is_volatile;
-use crate::plan::{JoinKind, Node, Plan};
+use crate::plan::{Append, JoinKind, Node, Plan};
 
 pub fn push_limits(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    if let Node::Limit { input, limit: Some(limit), offset, with_ties: None } = &mut plan.node {
-        let rows_max = match offset {
-            None => Some(limit.clone()).filter(|limit| !is_volatile(limit)),
-            Some(offset) => together(limit, offset),
-        };
-        if let Some(rows_max) = rows_max {
-            push(input, &rows_max);
-        }
+    if let Some((input, rows_max)) = limited_input(plan) {
+        push(input, &rows_max);
     }
     if let Node::Apply(apply) = &mut plan.node
         && let Some(rows) = apply.kind.rows_needed()
@@ -24,6 +19,56 @@ pub fn push_limits(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
         push(&mut apply.inner, &count(rows.cast_signed()));
     }
     cx.each_input(plan, push_limits)
+}
+
+/// Repeats `ORDER BY … LIMIT` in each partition of a table, so that an index can provide the first rows of each.
+pub fn limit_each_partition(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    if let Some((mut input, rows_max)) = limited_input(plan) {
+        while matches!(input.node, Node::Project { .. }) {
+            input = input.node.inputs_mut().swap_remove(0);
+        }
+        if let Node::Sort { input, keys, .. } = &mut input.node {
+            limit_partitions(input, keys, &rows_max);
+        }
+    }
+    cx.each_input(plan, limit_each_partition)
+}
+
+fn limit_partitions(plan: &mut Plan, keys: &[SortKey], rows_max: &Expr) {
+    let over = |exprs: &[Expr]| {
+        let (mut keys, definitions) = (keys.to_vec(), Definitions::new(&plan.ids, exprs));
+        keys.iter_mut().for_each(|key| definitions.substitute(&mut key.expr));
+        keys
+    };
+    match &mut plan.node {
+        _ if keys.iter().any(|key| plain_column(&key.expr).is_none()) => {}
+        Node::Project { input, exprs } if !exprs.iter().any(is_volatile) => {
+            limit_partitions(input, &over(exprs), rows_max)
+        }
+        Node::Append(Append { inputs, partitioning: Some(_) }) => {
+            for input in inputs {
+                let keys = over(&input.outputs().into_iter().map(Column::expr).collect::<Vec<_>>());
+                let sorted = Box::new(Plan::passing(Node::Sort { input: Box::new(input.take()), keys, limit: None }));
+                *input = Plan::passing(Node::Limit {
+                    input: sorted,
+                    limit: Some(rows_max.clone()),
+                    offset: None,
+                    with_ties: None,
+                });
+            }
+        }
+        _ => {}
+    }
+}
+
+/// The input of a LIMIT, and the most rows that are read of it.
+fn limited_input(plan: &mut Plan) -> Option<(&mut Plan, Expr)> {
+    let Node::Limit { input, limit: Some(limit), offset, with_ties: None } = &mut plan.node else { return None };
+    let rows_max = match offset {
+        None => Some(limit.clone()).filter(|limit| !is_volatile(limit)),
+        Some(offset) => together(limit, offset),
+    };
+    Some((&mut **input, rows_max?))
 }
 
 fn count(count: i64) -> Expr {

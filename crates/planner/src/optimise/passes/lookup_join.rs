@@ -4,22 +4,28 @@
 //! table. Otherwise the smaller side of an inner join goes to the right, where the hash table is built.
 
 use catalog::SqlResult;
+use expr::Expr;
 use keyspace::IndexId;
 
 use super::access::best_cost;
+use super::push_filters::push_filters;
 use crate::optimise::analysis::estimate::{self, EQUALITY, LOOKUP_COST};
 use crate::optimise::analysis::indexes::{Candidate, TableScan, is_unique};
 use crate::optimise::analysis::sides::key_condition;
+use crate::optimise::analysis::slots::has_slot;
 use crate::optimise::logical::PassContext;
 use crate::plan::expression::{conjunction, conjuncts};
 use crate::plan::index::{covers, shards_with};
-use crate::plan::{Join, JoinKey, JoinKind, KeyMatch, KeyRange, KeyRanges, Node, Plan};
+use crate::plan::{Apply, ApplyKind, Join, JoinKey, JoinKind, KeyMatch, KeyRange, KeyRanges, Node, Plan};
 
 /// The rows that are expected for one value of a join key that is not unique.
 const FAN_OUT: f64 = 10.0;
 
 /// A list of values counts as no longer than this: the table's size is a guess, and a long list is a sign of a large one.
 const VALUES_COSTED_MAX: f64 = 100.0;
+
+/// Lookups in a partitioned table are not batched, so they pay off only for this many outer rows.
+const PARTITION_LOOKUPS_MAX: f64 = 100.0;
 
 pub fn choose_join_methods(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     if plan.nodes().any(|node| matches!(node, Node::Join(_))) { choose(plan, cx) } else { Ok(()) }
@@ -33,7 +39,10 @@ fn choose(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     {
         match cheapest_lookup(join, cx) {
             Some(lookup) => *plan = lookup.into_plan(join),
-            None => build_on_smaller(join),
+            None => match partition_lookup(join, cx)? {
+                Some(lookup) => *plan = lookup,
+                None => build_on_smaller(join),
+            },
         }
     }
     plan.rows = estimate::rows_from_inputs(plan);
@@ -69,6 +78,38 @@ fn cheapest_lookup(join: &Join, cx: &PassContext<'_>) -> Option<Lookup> {
     });
     let (cost, lookup) = lookups.min_by(|a, b| a.0.total_cmp(&b.0))?;
     (cost < best_cost(&join.right, cx) + outer * 0.5).then_some(lookup)
+}
+
+/// Joins a few outer rows with a partitioned table by scanning it for each of them, if indexes serve the join keys.
+fn partition_lookup(join: &mut Join, cx: &mut PassContext<'_>) -> SqlResult<Option<Plan>> {
+    let is_partitioned = matches!(&join.right.node, Node::Append(append) if append.partitioning.is_some());
+    let is_candidate = is_partitioned
+        && matches!(join.kind, JoinKind::Inner | JoinKind::Left)
+        && join.left.rows <= PARTITION_LOOKUPS_MAX;
+    if !is_candidate || !join.right.is_repeatable() {
+        return Ok(None);
+    }
+    let bindings: Vec<(usize, Expr)> = join.equal.iter().map(|key| (cx.new_slot(), key.left.clone())).collect();
+    let with_slot = |(key, (slot, _)): (&JoinKey, &(usize, Expr))| {
+        key_condition(JoinKey { left: Expr::Param { index: *slot, ty: key.left.ty() }, ..key.clone() })
+    };
+    let mut inner = (*join.right).clone().filtered(join.equal.iter().zip(&bindings).map(with_slot));
+    push_filters(&mut inner, cx)?;
+    let slots: Vec<usize> = bindings.iter().map(|(slot, _)| *slot).collect();
+    if !all_scans_find_by(&inner, &slots) {
+        return Ok(None);
+    }
+    inner.rows = 1.0;
+    let kind = ApplyKind::Lateral { left_join: join.kind == JoinKind::Left, condition: join.condition.take() };
+    let (outer, inner) = (Box::new(join.left.take()), Box::new(inner));
+    Ok(Some(Plan::passing(Node::Apply(Apply { outer, inner, bindings, kind, guard: None }))))
+}
+
+fn all_scans_find_by(plan: &Plan, slots: &[usize]) -> bool {
+    match TableScan::of(plan) {
+        Some(table) => table.finds_by(&|value| has_slot(value, slots)),
+        None => plan.node.input_list().into_iter().all(|input| all_scans_find_by(input, slots)),
+    }
 }
 
 /// Whether the rows come from the statement itself, by VALUES or by a function such as `unnest`.

@@ -38,6 +38,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("prune", prune::prune),
     ("min max", min_max::min_max),
     ("lookup joins", lookup_join::choose_join_methods),
+    ("top-n per partition", limits::limit_each_partition),
     ("choose indexes", access::choose_indexes),
     ("order filters", order_filters::order_filters),
     ("limits", limits::push_limits),
