@@ -193,6 +193,7 @@ fn explain_and_declare_take_parameters() {
             "EXPLAIN UPDATE item SET n = n + $1",
             "EXPLAIN ANALYZE UPDATE item SET n = n + $1",
             "DECLARE c CURSOR FOR SELECT n * $1 FROM item",
+            "CREATE TABLE twin AS SELECT n + $1 AS n FROM item",
         ];
         for text in texts {
             one.parse("", text, &[]).await.unwrap();
@@ -201,8 +202,7 @@ fn explain_and_declare_take_parameters() {
             one.execute("", 0, &mut Answer::default()).await.unwrap();
         }
         assert_eq!(ask(&mut one, "FETCH c").await, ["9"]);
-        let refused = one.parse("", "CREATE TABLE twin AS SELECT * FROM item WHERE id = $1", &[]).await;
-        assert_eq!(refused.unwrap_err().state(), "0A000");
+        assert_eq!(ask(&mut one, "SELECT n FROM twin").await, ["6"]);
     });
 }
 

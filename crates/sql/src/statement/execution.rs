@@ -241,7 +241,7 @@ impl Execution {
 
     /// The next rows, at least one and at most `rows_max`; `None` at the end.
     pub async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
-        if self.ready.is_empty() {
+        if self.ready.is_empty() || self.has_failed {
             self.ready = self.pull(rows_max).await?.unwrap_or_default().into();
         }
         let rows: Vec<Row> = match self.ready.len() <= rows_max {
