@@ -76,6 +76,10 @@ impl Binder<'_> {
             return self.aggregate(call, name, &overloads, at).map(Called::Other);
         }
         let mut args = self.exprs(&call.args)?;
+        // JDBC passes a parameter of type void for each OUT argument, which PostgreSQL ignores.
+        if call.arg_names.is_empty() {
+            args.retain(|arg| !matches!(arg, Expr::Param { ty: SqlType::VOID, .. }));
+        }
         let found = self.resolve_call(call, name, &overloads, &args, at);
         let is_exact =
             |found: &FunctionMatch| args.iter().map(|arg| arg.ty().oid).eq(found.function.args().iter().copied());

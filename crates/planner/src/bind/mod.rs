@@ -74,7 +74,6 @@ pub use self::definition::{Definition, TextConverter, bind_definition, coerce_de
 pub use self::environment::{Environment, NamedRelation};
 pub use self::lift::Lifted;
 pub use self::lookup::{bind_collation, bind_type};
-use self::placeholder as marks;
 pub use self::procedure::{BoundCall, bind_procedure_call};
 use self::slots::Slots;
 pub use self::standalone::{BoundExpr, bind_alone, bind_conversion, bind_expression};

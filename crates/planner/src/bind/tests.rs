@@ -106,3 +106,10 @@ fn a_lifted_literal_rejects_values_that_need_another_plan() {
     assert!(matches!(value(1, "7"), Some(Datum::Int4(7))));
     assert!(value(0, "2147483649").is_none() && value(0, "1.5").is_none() && value(1, "x").is_none());
 }
+
+#[test]
+fn void_parameters_are_not_arguments() {
+    const TYPES: [Oid; 2] = [SqlType::VOID.oid, SqlType::INT4.oid];
+    let bound = bound_with("select * from abs($1, $2)", |environment| environment.with_param_types(&TYPES)).unwrap();
+    assert_eq!(bound.params, [SqlType::VOID, SqlType::INT4]);
+}
