@@ -45,9 +45,7 @@ pub trait DdlHost: Send + Sync {
     fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<executor::Context>;
 
     /// The binder's environment with the statement's parameters and variables, for a query that runs once.
-    fn query_environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a> {
-        Environment::new(catalog, path, source)
-    }
+    fn query_environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a>;
 
     /// Fails once the statement is cancelled.
     fn check_cancellation(&self) -> SqlResult<()>;

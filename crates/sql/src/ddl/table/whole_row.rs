@@ -34,6 +34,13 @@ pub fn retype_column(table: &mut TableDescriptor, id: ColumnId) {
     });
 }
 
+/// True if the expression reads the column other than as a part of a whole row.
+pub fn names_column(table: &TableDescriptor, stored: &StoredExpr, id: ColumnId) -> bool {
+    let Ok(mut expr) = stored.to_expr() else { return true };
+    for_each_row(&mut expr, &visible_ids(table), |fields, _| fields.clear());
+    StoredExpr::new(expr).columns().contains(&id)
+}
+
 fn visible_ids(table: &TableDescriptor) -> BTreeSet<ColumnId> {
     table.visible_columns().map(|column| column.id).collect()
 }
@@ -42,8 +49,7 @@ fn index_of(field: &Expr) -> Option<usize> {
     if let Expr::Column { index, .. } = field { Some(*index) } else { None }
 }
 
-/// Calls `change` with the fields of each row that consists of exactly `columns`, and with the offset of their stored
-/// indexes from the column ids, which distinguishes NEW from OLD.
+/// Applies [`for_each_row`] to the stored expressions of a table.
 fn edit(table: &mut TableDescriptor, columns: &BTreeSet<ColumnId>, change: impl Fn(&mut Vec<Expr>, usize)) {
     let conditions = table.triggers.iter_mut().filter_map(|trigger| trigger.condition.as_mut());
     let checks = table.checks.iter_mut().map(|check| &mut check.condition);
@@ -51,22 +57,28 @@ fn edit(table: &mut TableDescriptor, columns: &BTreeSet<ColumnId>, change: impl 
         table.indexes.iter_mut().flat_map(|index| index.expressions.iter_mut().chain(&mut index.predicate));
     for stored in conditions.chain(checks).chain(of_indexes) {
         let Ok(mut expr) = stored.to_expr() else { continue };
-        let mut is_changed = false;
-        expr.walk_mut(&mut |node| {
-            if let Expr::Row { fields, ty } = node
-                && let Some(offset) = offset_of(fields, columns).filter(|_| ty.is_composite())
-            {
-                change(fields, offset);
-                is_changed = true;
-            }
-        });
-        if is_changed {
+        if for_each_row(&mut expr, columns, &change) {
             *stored = StoredExpr::new(expr);
         }
     }
     for check in table.checks.iter_mut().filter(|check| check.condition.to_expr().is_ok()) {
         check.columns = check.condition.columns();
     }
+}
+
+/// Calls `change` with the fields of each row that consists of exactly `columns`, and with the offset of their stored
+/// indexes from the column ids, which distinguishes NEW from OLD. Returns true if there was such a row.
+fn for_each_row(expr: &mut Expr, columns: &BTreeSet<ColumnId>, change: impl Fn(&mut Vec<Expr>, usize)) -> bool {
+    let mut is_found = false;
+    expr.walk_mut(&mut |node| {
+        if let Expr::Row { fields, ty } = node
+            && let Some(offset) = offset_of(fields, columns).filter(|_| ty.is_composite())
+        {
+            change(fields, offset);
+            is_found = true;
+        }
+    });
+    is_found
 }
 
 /// `None` unless the fields are exactly these columns of one row.

@@ -1,10 +1,7 @@
 //! ALTER COLUMN … TYPE.
 
 use catalog::quote::quote_ident;
-use catalog::{
-    ColumnDescriptor, ColumnId, DependencyKind, ObjectId, SqlError, SqlResult, StoredExpr, TableDescriptor,
-    TriggerDescriptor,
-};
+use catalog::{ColumnDescriptor, ColumnId, DependencyKind, ObjectId, SqlError, SqlResult, StoredExpr, TableDescriptor};
 use expr::casts::CastContext;
 use expr::{Definitions, Expr, Oid, SqlType};
 use planner::bind::Definition;
@@ -77,7 +74,7 @@ impl Alteration {
     ) -> SqlResult<()> {
         let after = table.clone();
         let rebind = |usage, expr: &mut StoredExpr| -> SqlResult<bool> {
-            let uses_column = expr.columns().contains(&id);
+            let uses_column = whole_row::names_column(&after, expr, id);
             if uses_column {
                 *expr = StoredExpr::of_row(&after, editor.rebind(expr, before, usage)?);
             }
@@ -132,12 +129,9 @@ pub fn check_unused(editor: &Editor<'_>, table: &TableDescriptor, column: &Colum
 
 /// False if the trigger uses the column only as a part of the whole row.
 fn names_column(table: &TableDescriptor, trigger: Oid, column: ColumnId) -> bool {
-    let mut narrowed = table.clone();
-    whole_row::remove_column(&mut narrowed, column);
-    let uses = |it: &TriggerDescriptor| {
-        it.columns.contains(&column) || it.condition.iter().any(|when| when.columns().contains(&column))
-    };
-    narrowed.triggers.iter().any(|it| it.oid == trigger && uses(it))
+    table.triggers.iter().filter(|it| it.oid == trigger).any(|it| {
+        it.columns.contains(&column) || it.condition.iter().any(|when| whole_row::names_column(table, when, column))
+    })
 }
 
 /// Converts the default or generation expression to the column's new type.
