@@ -186,10 +186,6 @@ pub fn setting_key(name: &str) -> Key {
     key.into()
 }
 
-pub fn setting_span() -> Span {
-    index_span(SETTING, IndexId::PRIMARY)
-}
-
 pub fn setting_value(text: &str) -> Bytes {
     let mut value = vec![FORMAT];
     value.extend_from_slice(text.as_bytes());
