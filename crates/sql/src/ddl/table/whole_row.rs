@@ -41,6 +41,14 @@ pub fn names_column(table: &TableDescriptor, stored: &StoredExpr, id: ColumnId) 
     StoredExpr::new(expr).columns().contains(&id)
 }
 
+/// True if a check or an index reads the whole row.
+pub fn is_checked_or_indexed(table: &TableDescriptor) -> bool {
+    let of_indexes = table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate));
+    let mut expressions = table.checks.iter().map(|check| &check.condition).chain(of_indexes);
+    let columns = visible_ids(table);
+    expressions.any(|stored| stored.to_expr().is_ok_and(|mut expr| for_each_row(&mut expr, &columns, |_, _| {})))
+}
+
 fn visible_ids(table: &TableDescriptor) -> BTreeSet<ColumnId> {
     table.visible_columns().map(|column| column.id).collect()
 }

@@ -54,6 +54,10 @@ impl Alteration {
         }
         check_unused(editor, &before, column)?;
         composite::check_not_stored(editor, &before)?;
+        // The functions that they call would still see the old row type while the rows are rewritten.
+        if whole_row::is_checked_or_indexed(&before) {
+            return Err(SqlError::not_supported("changing a column's type while a check or index uses the whole row"));
+        }
         convert_expressions(editor, changed)?;
         self.retyped.insert(id);
         if using.is_some() || !keeps_values(column, changed) {
@@ -74,7 +78,7 @@ impl Alteration {
     ) -> SqlResult<()> {
         let after = table.clone();
         let rebind = |usage, expr: &mut StoredExpr| -> SqlResult<bool> {
-            let uses_column = whole_row::names_column(&after, expr, id);
+            let uses_column = expr.columns().contains(&id);
             if uses_column {
                 *expr = StoredExpr::of_row(&after, editor.rebind(expr, before, usage)?);
             }
