@@ -38,7 +38,6 @@ struct Modify {
     state: State,
 }
 
-#[expect(clippy::large_enum_variant, reason = "a statement has one of these")]
 enum State {
     NotStarted,
     Running(Modification),
