@@ -82,6 +82,7 @@ pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection)
         let message = format!("portal \"{name}\" cannot be fetched from by SQL");
         return Err(SqlError::new(sqlstate::INVALID_CURSOR_STATE, message));
     };
+    execution.check_not_failed()?;
     let rows = Position { cursor, execution, cx }.fetch(direction).await?;
     Ok((cursor.fields.clone(), rows))
 }

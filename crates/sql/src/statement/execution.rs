@@ -241,7 +241,8 @@ impl Execution {
 
     /// The next rows, at least one and at most `rows_max`; `None` at the end.
     pub async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
-        if self.ready.is_empty() || self.has_failed {
+        self.check_not_failed()?;
+        if self.ready.is_empty() {
             self.ready = self.pull(rows_max).await?.unwrap_or_default().into();
         }
         let rows: Vec<Row> = match self.ready.len() <= rows_max {
@@ -269,6 +270,7 @@ impl Execution {
     }
 
     async fn prefetch(&mut self, rows: usize) -> SqlResult<()> {
+        self.check_not_failed()?;
         let Some(running) = &self.running else { return Ok(()) };
         let mut charge = self.charge.take().unwrap_or_else(|| HeldRows::new(&running.ctx));
         while self.ready.len() < rows {
@@ -281,12 +283,16 @@ impl Execution {
         Ok(())
     }
 
-    async fn pull(&mut self, wanted: usize) -> SqlResult<Option<Vec<Row>>> {
-        // After ROLLBACK TO, a client may fetch from a portal that has failed. It must not appear to be at its end.
+    /// After ROLLBACK TO, a client may fetch from a portal that has failed. It must not appear to be at its end.
+    pub fn check_not_failed(&self) -> SqlResult<()> {
         if self.has_failed {
             return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "portal cannot be run")
                 .with_detail("It has failed before."));
         }
+        Ok(())
+    }
+
+    async fn pull(&mut self, wanted: usize) -> SqlResult<Option<Vec<Row>>> {
         let changes_rows = self.changes_rows();
         let Some(Running { root, ctx, demand }) = &mut self.running else { return Ok(None) };
         if let Some(demand) = demand {

@@ -330,9 +330,13 @@ impl Fake {
                     if let Some(cycle) = self.store.lock().locks.cycle(txn) {
                         return Err(KvError::Deadlock { cycle });
                     }
-                    let until = *waits_until
-                        .get_or_insert_with(|| lock_timeout(&request.body).map(|limit| self.env.now() + limit));
+                    let gives_way = is_blind_insert(&request.body, &key);
+                    let limit = if gives_way { Some(BLIND_INSERT_WAIT) } else { lock_timeout(&request.body) };
+                    let until = *waits_until.get_or_insert_with(|| limit.map(|limit| self.env.now() + limit));
                     let left = until.map_or(Duration::from_secs(3600), |until| until.since(self.env.now()));
+                    if left.is_zero() && gives_way {
+                        return Err(KvError::GaveWay { key, holder });
+                    }
                     if left.is_zero() {
                         return Err(KvError::LockNotAvailable { key, holder, timed_out: true });
                     }
@@ -483,6 +487,18 @@ fn txn_of(body: &RangeBody) -> Option<TxnId> {
         RangeBody::Prewrite(prewrite) => Some(prewrite.writes.txn),
         _ => None,
     }
+}
+
+/// As in a real range, an insert that has not locked its key waits only this long at commit.
+const BLIND_INSERT_WAIT: Duration = Duration::from_millis(200);
+
+fn is_blind_insert(body: &RangeBody, key: &Key) -> bool {
+    let writes = match body {
+        RangeBody::CommitOneRange(commit) => &commit.writes,
+        RangeBody::Prewrite(prewrite) => &prewrite.writes,
+        _ => return false,
+    };
+    writes.mutations.iter().any(|mutation| mutation.key == *key && mutation.must_be_absent && mutation.seen.is_none())
 }
 
 fn lock_timeout(body: &RangeBody) -> Option<Duration> {
