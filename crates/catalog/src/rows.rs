@@ -162,7 +162,7 @@ pub fn ahead_rows(storage: TableId, index: Option<IndexId>) -> AheadRows {
 
 fn temporary_prefix(node: NodeId) -> Vec<u8> {
     let mut key = prefix(TEMPORARY);
-    put_uint(&mut key, node.0.into());
+    put_uint(&mut key, node.0);
     key
 }
 

@@ -142,6 +142,10 @@ impl HeldRows {
     pub fn len(&self) -> usize {
         self.rows.len()
     }
+
+    pub fn is_empty(&self) -> bool {
+        self.rows.is_empty()
+    }
 }
 
 /// An estimate of a row's size in memory.

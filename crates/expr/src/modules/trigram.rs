@@ -111,7 +111,8 @@ fn best_run(pattern: &[Trigram], text: &str, whole_words: bool, progress: &mut P
     let Some(mut start) = (0..sequence.len()).find(|index| whole_words || is_shared(*index)) else { return Ok(0.0) };
     let mut last_seen = crate::table::StaticMap::<Trigram, usize>::default();
     let (mut run, mut best) = (Overlap::default(), 0.0_f32);
-    for end in start..sequence.len() {
+    let ends = start..sequence.len();
+    for end in ends {
         if last_seen.insert(sequence[end], end).is_none_or(|previous| previous < start) {
             run = Overlap { shared: run.shared + usize::from(is_shared(end)), distinct: run.distinct + 1 };
         }

@@ -12,7 +12,7 @@ use crate::descriptor::{Referent, RelationReference, Table};
 use crate::quote::quote_ident;
 
 impl<'a> QueryWriter<'a> {
-    pub(super) fn from_list(&mut self, keyword: &str, items: &[TableRef]) {
+    pub(super) fn table_list(&mut self, keyword: &str, items: &[TableRef]) {
         for (position, item) in items.iter().enumerate() {
             self.push_if(position > 0, ",");
             if position == 0 {

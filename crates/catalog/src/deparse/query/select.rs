@@ -144,7 +144,7 @@ impl QueryWriter<'_> {
             }
         }
         self.select_list(&outputs, if known == columns.len() { columns } else { &[] });
-        self.from_list(" FROM ", &select.from);
+        self.table_list(" FROM ", &select.from);
         self.condition(1, " WHERE ", select.filter.as_ref());
         if !select.group_by.is_empty() {
             self.clause(1, if select.group_distinct { " GROUP BY DISTINCT " } else { " GROUP BY " });

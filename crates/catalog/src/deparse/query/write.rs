@@ -25,7 +25,7 @@ impl QueryWriter<'_> {
                         update.alias.as_ref(),
                     );
                     writer.assignments(&update.table, &update.assignments);
-                    writer.from_list(" FROM ", &update.from);
+                    writer.table_list(" FROM ", &update.from);
                     writer.condition(1, " WHERE ", update.filter.as_ref());
                     writer.returning(&update.returning);
                 });
@@ -38,7 +38,7 @@ impl QueryWriter<'_> {
                         &delete.table,
                         delete.alias.as_ref(),
                     );
-                    writer.from_list(" USING ", &delete.using);
+                    writer.table_list(" USING ", &delete.using);
                     writer.condition(1, " WHERE ", delete.filter.as_ref());
                     writer.returning(&delete.returning);
                 });

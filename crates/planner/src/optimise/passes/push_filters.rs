@@ -57,9 +57,9 @@ fn push_into_node(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'
         }
         Node::ProjectSet { input, exprs } => {
             let each_column = exprs.iter().flat_map(|expr| std::iter::repeat_n(expr, expr.width())).zip(ids);
-            let scalar =
-                |(expr, id): (_, &usize)| if let &SetExpr::Scalar(ref expr) = expr { Some((*id, expr)) } else { None };
-            let scalars: Definitions<'_> = each_column.filter_map(scalar).collect();
+            let scalars: Definitions<'_> = each_column
+                .filter_map(|(expr, id)| if let SetExpr::Scalar(expr) = expr { Some((*id, expr)) } else { None })
+                .collect();
             push_through(input, conditions, &scalars, |id| scalars.get(id).is_some(), cx)
         }
         // Without keys there is a row even for an empty input. Grouping sets replace keys by NULL.

@@ -303,11 +303,8 @@ impl Viewer {
     fn scan(&self, scan: &Scan, outer: &[String], details: &mut Vec<Detail>) -> Title {
         let names = self.table_columns(&scan.table, &scan.columns);
         let index = scan.table.index(scan.index);
-        match (&scan.ranges, index) {
-            (KeyRanges::Some(_) | KeyRanges::Union(_) | KeyRanges::Inverted(_), Some(_)) => {
-                details.push(("Index Cond", one(key_ranges::condition(scan, outer))));
-            }
-            _ => {}
+        if index.is_some() && matches!(scan.ranges, KeyRanges::Some(_) | KeyRanges::Union(_) | KeyRanges::Inverted(_)) {
+            details.push(("Index Cond", one(key_ranges::condition(scan, outer))));
         }
         details.extend(scan.filter.iter().map(|filter| ("Filter", one(expression(filter, &names)))));
         if let Some(limit) = scan.limit_hint {

@@ -94,7 +94,7 @@ pub fn forget_reference(editor: &mut Editor<'_>, target: Oid, referencing: Oid) 
 }
 
 /// The foreign keys that have this column on either side, each with its referencing table.
-pub fn on_column<'c>(catalog: &'c Catalog, table: Oid, column: ColumnId) -> Vec<(&'c Table, &'c ForeignKeyDescriptor)> {
+pub fn on_column(catalog: &Catalog, table: Oid, column: ColumnId) -> Vec<(&Table, &ForeignKeyDescriptor)> {
     let key_of = |edge: Dependency| {
         let ObjectId::Constraint { table, constraint } = edge.dependent else { return None };
         let table = catalog.table(table)?;
