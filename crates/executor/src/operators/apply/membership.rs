@@ -34,7 +34,7 @@ impl Membership {
                     if seen.insert(&row)? {
                         partial.push(row)?;
                     }
-                } else if complete.insert(&row)? && (types.len() > 1 || rows.len() == 0) {
+                } else if complete.insert(&row)? && (types.len() > 1 || rows.is_empty()) {
                     rows.push(row)?;
                 }
             }
