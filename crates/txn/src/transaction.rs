@@ -364,7 +364,10 @@ impl Transaction {
     /// statement's timestamp. For schema changes that read rows, such as an index backfill.
     pub fn pin(&self, span: Span) {
         let state = &mut *self.core.state.lock();
-        state.pins.push((state.boundaries.statement, state.stamp.at, span));
+        // The only other writers of an owned span are the transactions that write it ahead for this commit.
+        if !state.owned.contains_span(&span) {
+            state.pins.push((state.boundaries.statement, state.stamp.at, span));
+        }
     }
 
     /// Declares that no other transaction can know of `span` before this one commits, as for a new table or index. Reads
