@@ -191,7 +191,7 @@ impl From<env::BudgetExceeded> for SqlError {
 
 /// The hint of 57P03 for an unavailable range.
 pub const NO_QUORUM: &str = "A quorum of replicas must be up: cairn status says which nodes are missing. \
-    If they are gone for good, read \"When a majority is gone for good\" in docs/operations/operating.md.";
+    If they are permanently lost, read \"Recovering from the loss of a majority\" in docs/operations/operating.md.";
 
 /// PostgreSQL's hint for 40001.
 pub const TRY_AGAIN: &str = "The transaction might succeed if retried.";
