@@ -1,0 +1,1 @@
+//! The backup format, destinations, backup and restore.

@@ -1,0 +1,1 @@
+//! Certificates, TLS, host rules and join tokens.
