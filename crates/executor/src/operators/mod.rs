@@ -55,6 +55,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
             let condition = node_part!(plan, Node::Filter { condition, .. } => condition);
             Box::new(filter::Filter::new(streamed()?, condition, demand))
         }
+        Node::Barrier { .. } => streamed()?,
         Node::Project { .. } => Box::new(project::Project::new(streamed()?, plan, demand)),
         Node::ProjectSet { .. } => Box::new(project_set::ProjectSet::new(streamed()?, plan, demand)),
         Node::Join(_) => Box::new(join::Join::open(plan, scope, demand)?),

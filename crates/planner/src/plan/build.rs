@@ -25,6 +25,11 @@ impl Plan {
         self.below(|input| Node::Filter { input, condition })
     }
 
+    /// Hides the rows that this plan filters out from the expressions of the nodes above it.
+    pub fn barrier(self) -> Plan {
+        self.below(|input| Node::Barrier { input })
+    }
+
     pub fn sort(self, keys: Vec<SortKey>) -> Plan {
         if keys.is_empty() { self } else { self.below(|input| Node::Sort { input, keys, limit: None }) }
     }

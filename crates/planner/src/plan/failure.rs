@@ -6,6 +6,8 @@
 use expr::functions::{self, Volatility};
 use expr::{Aggregate, CastMethod, Collation, Expr, FunctionId, SqlType, operators};
 
+use super::expression::is_row_free;
+
 /// False only if evaluation is known to succeed for every row, or to fail for all rows alike.
 pub fn can_fail(expr: &Expr) -> bool {
     let is_total = match expr {
@@ -36,7 +38,41 @@ pub fn can_fail(expr: &Expr) -> bool {
     fails
 }
 
-/// The same for the aggregate function itself, apart from its arguments.
+/// Whether a condition passes the values of a row only to operations that cannot fail or record them. As in PostgreSQL,
+/// a part that reads no column may do anything.
+pub fn is_leakproof(expr: &Expr) -> bool {
+    let is_safe = match expr {
+        Expr::Column { .. } => return true,
+        _ if is_row_free(expr) => return true,
+        Expr::Cast { .. } => keeps_value(expr),
+        Expr::Call { function, .. }
+        | Expr::AnyAll { operator: function, .. }
+        | Expr::InList { equals: function, .. }
+        | Expr::IsDistinct { equals: function, .. }
+        | Expr::NullIf { equals: function, .. } => is_leakproof_function(*function),
+        Expr::And(_)
+        | Expr::Or(_)
+        | Expr::Not(_)
+        | Expr::Collate { .. }
+        | Expr::IsNull { .. }
+        | Expr::IsBool { .. } => true,
+        _ => false,
+    };
+    is_safe && expr.children().into_iter().all(is_leakproof)
+}
+
+/// PostgreSQL does not mark the comparisons of numerics and enums as leakproof, but here they cannot fail.
+fn is_leakproof_function(function: FunctionId) -> bool {
+    functions::by_id(function)
+        .is_some_and(|entry| entry.leakproof || is_comparison_of(entry.name, ["numeric_", "enum_"]))
+}
+
+fn is_comparison_of(name: &str, prefixes: [&str; 2]) -> bool {
+    let mut suffixes = prefixes.into_iter().filter_map(|prefix| name.strip_prefix(prefix));
+    suffixes.any(|suffix| matches!(suffix, "eq" | "ne" | "lt" | "le" | "gt" | "ge"))
+}
+
+/// Like [`can_fail`], for the aggregate function itself, apart from its arguments.
 pub fn aggregate_can_fail(aggregate: &Aggregate) -> bool {
     let Some(entry) = expr::aggregates::by_kind(aggregate.function) else { return true };
     let argument = aggregate.args.first().map_or(SqlType::VOID, |arg| arg.ty().base());

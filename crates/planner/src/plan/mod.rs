@@ -75,6 +75,11 @@ pub enum Node {
         input: Box<Plan>,
         condition: Expr,
     },
+    /// A security barrier: a row that `input` does not return reaches no expression from above unless that is
+    /// [leakproof](failure::is_leakproof).
+    Barrier {
+        input: Box<Plan>,
+    },
     /// TABLESAMPLE, directly above a scan.
     Sample {
         input: Box<Plan>,

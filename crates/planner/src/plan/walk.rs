@@ -17,6 +17,7 @@ macro_rules! inputs {
             | Node::WorkingTable { .. }
             | Node::CteScan { .. } => smallvec![],
             Node::Filter { input, .. }
+            | Node::Barrier { input }
             | Node::Sample { input, .. }
             | Node::Project { input, .. }
             | Node::ProjectSet { input, .. }
@@ -150,7 +151,8 @@ macro_rules! node_exprs {
                 }
             }
             Node::Modify(modify) => modify.$exprs($visit),
-            Node::SetOperation { .. }
+            Node::Barrier { .. }
+            | Node::SetOperation { .. }
             | Node::Recursive { .. }
             | Node::WorkingTable { .. }
             | Node::With { .. }

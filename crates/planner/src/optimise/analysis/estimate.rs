@@ -56,7 +56,10 @@ fn node_rows(plan: &Plan, rows: fn(&Plan) -> f64) -> f64 {
         Node::VirtualScan { filter, .. } => (VIRTUAL_ROWS * filter.as_ref().map_or(1.0, selectivity)).max(1.0),
         Node::FunctionScan { .. } => 1000.0,
         Node::Filter { input, condition } => (rows(input) * selectivity(condition)).max(1.0),
-        Node::Project { input, .. } | Node::Window { input, .. } | Node::LockRows { input, .. } => rows(input),
+        Node::Project { input, .. }
+        | Node::Barrier { input }
+        | Node::Window { input, .. }
+        | Node::LockRows { input, .. } => rows(input),
         Node::ProjectSet { input, .. } => rows(input) * 10.0,
         Node::Join(join) => join_rows(join, rows(&join.left), rows(&join.right)),
         Node::LookupJoin { input, kind, scan, condition } => {

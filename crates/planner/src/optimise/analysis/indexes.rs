@@ -101,9 +101,10 @@ pub fn is_indexed(plan: &Plan, id: usize) -> bool {
                     || index.expressions.iter().flat_map(StoredExpr::columns).any(|read| read == column)
             })
         }),
-        Node::Filter { input, .. } | Node::Sort { input, limit: None, .. } | Node::InitPlan { body: input, .. } => {
-            is_indexed(input, id)
-        }
+        Node::Filter { input, .. }
+        | Node::Barrier { input }
+        | Node::Sort { input, limit: None, .. }
+        | Node::InitPlan { body: input, .. } => is_indexed(input, id),
         Node::Project { input, exprs } => {
             own.and_then(|position| plain_column(&exprs[position])).is_some_and(|id| is_indexed(input, id))
         }

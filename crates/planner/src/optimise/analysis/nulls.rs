@@ -64,6 +64,7 @@ pub fn is_not_null(plan: &Plan, id: usize) -> bool {
         }
         (
             Node::Sort { input, .. }
+            | Node::Barrier { input }
             | Node::Limit { input, .. }
             | Node::Distinct { input, .. }
             | Node::InitPlan { body: input, .. }

@@ -45,7 +45,7 @@ impl Lowering {
         }
         plan.ids.clear();
         plan.fields = fields;
-        remove_identity_projection(plan);
+        remove_identity(plan);
         Ok(row)
     }
 
@@ -67,11 +67,17 @@ impl Lowering {
     }
 }
 
-fn remove_identity_projection(plan: &mut Plan) {
-    if let Node::Project { input, exprs } = &mut plan.node
-        && exprs.len() == input.width()
-        && exprs.iter().enumerate().all(|(position, expr)| forwards(expr, position))
-    {
-        *plan = Plan { fields: std::mem::take(&mut plan.fields), ..input.take() };
-    }
+/// Removes a node that returns its input as it is.
+fn remove_identity(plan: &mut Plan) {
+    let input = match &mut plan.node {
+        Node::Barrier { input } => input,
+        Node::Project { input, exprs }
+            if exprs.len() == input.width()
+                && exprs.iter().enumerate().all(|(position, expr)| forwards(expr, position)) =>
+        {
+            input
+        }
+        _ => return,
+    };
+    *plan = Plan { fields: std::mem::take(&mut plan.fields), ..input.take() };
 }

@@ -76,7 +76,7 @@ fn choose_in(plan: &mut Plan, required: &Required, cx: &mut PassContext<'_>) -> 
             }
         }
         Node::Filter { input, .. } => choose(input, &Required::order(&required.order), cx),
-        Node::LockRows { input, .. } => choose(input, required, cx),
+        Node::LockRows { input, .. } | Node::Barrier { input } => choose(input, required, cx),
         // Right and full joins return the unmatched rows of the right side last.
         Node::Join(join) if !matches!(join.kind, JoinKind::Right | JoinKind::Full) => {
             choose_indexes(&mut join.right, cx)?;

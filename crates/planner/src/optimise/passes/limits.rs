@@ -84,7 +84,9 @@ fn together(limit: &Expr, offset: &Expr) -> Option<Expr> {
 /// No more than `rows_max` rows of the plan will be read.
 fn push(plan: &mut Plan, rows_max: &Expr) {
     match &mut plan.node {
-        Node::Project { input, .. } | Node::InitPlan { body: input, .. } => push(input, rows_max),
+        Node::Project { input, .. } | Node::Barrier { input } | Node::InitPlan { body: input, .. } => {
+            push(input, rows_max)
+        }
         Node::Append(append) => append.inputs.iter_mut().for_each(|input| push(input, rows_max)),
         // These may discard input rows, so the limit goes no further.
         Node::Sort { limit, .. } | Node::LockRows { limit, .. } if limit.is_none() => *limit = Some(rows_max.clone()),

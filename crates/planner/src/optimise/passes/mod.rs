@@ -1,6 +1,7 @@
 //! The passes, in the order in which they run. Each rewrites a logical plan to an equivalent one in polynomial time.
 
 mod access;
+mod barriers;
 mod decorrelate;
 mod init_plans;
 mod inline_ctes;
@@ -31,6 +32,7 @@ pub const PASSES: &[(&str, Pass)] = &[
     ("init plans", init_plans::hoist_key_subqueries),
     ("decorrelate", decorrelate::decorrelate),
     ("push filters", push_filters::push_filters),
+    ("security barriers", barriers::remove_scan_barriers),
     ("late subqueries", late_subqueries::postpone_subqueries),
     ("semi joins", semi_joins::invert_semi_joins),
     ("order joins", join_order::order_joins),

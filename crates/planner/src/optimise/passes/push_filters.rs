@@ -12,6 +12,7 @@ use crate::optimise::analysis::sargs::Keys;
 use crate::optimise::analysis::sides::{Side, side_of};
 use crate::optimise::logical::{ColumnSet, Definitions, PassContext, forwards, refers_to};
 use crate::plan::expression::{boolean, columns, conjunction, conjuncts, is_volatile, node_count};
+use crate::plan::failure::is_leakproof;
 use crate::plan::{
     Append, Apply, ApplyKind, Join, JoinKind, KeyRanges, Node, Partitioning, Plan, Scan, SetExpr, SetKind,
 };
@@ -73,6 +74,10 @@ fn push_into_node(plan: &mut Plan, conditions: Vec<Expr>, cx: &mut PassContext<'
         }
         Node::Sort { input, limit: None, .. } | Node::Distinct { input, on: None } => {
             push_through(input, conditions, &Definitions::new(&[], []), |_| true, cx)
+        }
+        Node::Barrier { input } => {
+            let (pushed, remaining) = split(conditions, is_leakproof);
+            push(input, pushed, cx).map(|()| remaining)
         }
         Node::Join(join) => push_into_join(join, conditions, cx),
         Node::Apply(apply) => push_into_apply(apply, ids, conditions, cx),

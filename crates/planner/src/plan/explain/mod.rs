@@ -143,6 +143,7 @@ impl Viewer {
                 above.push(("Filter", one(expression(condition, &self.names(input)))));
                 self.node(input, above)
             }
+            Node::Barrier { input } => self.node(input, above),
             _ => self.own(plan, above),
         })
     }
@@ -294,7 +295,9 @@ impl Viewer {
                 let tables: Vec<&str> = targets.iter().map(|target| target.table.name.as_str()).collect();
                 Title::of("LockRows").written(format!("LockRows of {}", tables.join(", ")))
             }
-            Node::Project { .. } | Node::Filter { .. } => unreachable!("they have no lines of their own"),
+            Node::Project { .. } | Node::Filter { .. } | Node::Barrier { .. } => {
+                unreachable!("they have no lines of their own")
+            }
         };
         (title, details)
     }
@@ -380,6 +383,7 @@ impl Viewer {
             Node::Scan(scan) => self.table_columns(&scan.table, &scan.columns),
             Node::VirtualScan { table, columns, .. } => self.table_columns(table, columns),
             Node::Filter { input, .. }
+            | Node::Barrier { input }
             | Node::Sort { input, .. }
             | Node::Sample { input, .. }
             | Node::Limit { input, .. }

@@ -26,7 +26,7 @@ pub fn pull_conditions(plan: &mut Plan, slots: &[usize]) -> Option<Vec<Expr>> {
 /// Whether a filter on input number `index` of a node commutes with the node.
 fn commutes(node: &Node, index: usize) -> bool {
     match node {
-        Node::Filter { .. } | Node::Project { .. } | Node::Sort { limit: None, .. } => true,
+        Node::Filter { .. } | Node::Barrier { .. } | Node::Project { .. } | Node::Sort { limit: None, .. } => true,
         Node::Join(join) if index == 0 => !matches!(join.kind, JoinKind::Right | JoinKind::Full),
         Node::Join(join) => matches!(join.kind, JoinKind::Inner | JoinKind::Right),
         Node::Apply(_) => index == 0,
