@@ -1,5 +1,7 @@
 //! Reading and writing the parts of PostgreSQL's binary value formats.
 
+use std::borrow::Cow;
+
 use crate::{Datum, EvalContext, EvalError, EvalResult, SqlType};
 
 /// The bytes that remain to be read.
@@ -49,8 +51,9 @@ impl<'a> Input<'a> {
         std::mem::take(&mut self.0)
     }
 
-    pub fn text(&mut self) -> EvalResult<&'a str> {
-        crate::encoding::utf8_text(self.rest())
+    /// The remaining bytes, which are text in the client's encoding.
+    pub fn text(&mut self, ctx: &EvalContext<'_>) -> EvalResult<Cow<'a, str>> {
+        ctx.environment.client_encoding().text(self.rest())
     }
 
     /// A value preceded by its length; length -1 is NULL.
@@ -60,6 +63,13 @@ impl<'a> Input<'a> {
             length => Datum::from_binary(self.bytes(usize::try_from(length).map_err(|_| insufficient())?)?, ty, ctx),
         }
     }
+}
+
+/// The counterpart of [`Input::text`].
+pub(crate) fn write_text(out: &mut Vec<u8>, text: &str, ctx: &EvalContext<'_>) -> EvalResult<()> {
+    let start = out.len();
+    out.extend_from_slice(text.as_bytes());
+    ctx.environment.client_encoding().encode(out, start)
 }
 
 /// The counterpart of [`Input::sized`].

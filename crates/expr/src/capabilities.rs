@@ -36,6 +36,7 @@ impl SqlType {
         let plain = |key, exact| Capabilities { key: Some(key), exact, needs_catalog: false, in_version_3: true };
         let opaque = plain(Opaque, false);
         match self.base() {
+            _ if self.collation.is_linguistic() => Capabilities { in_version_3: false, ..opaque },
             SqlType::BOOL => plain(Bool, true),
             SqlType::INT2 | SqlType::INT4 | SqlType::INT8 | SqlType::OID | SqlType::XID8 | SqlType::TID => {
                 plain(Int, true)

@@ -1,22 +1,22 @@
 //! The order of values.
 //!
 //! The order is that of PostgreSQL's default operator classes: NaN is above all numbers, -0 equals 0, text compares by
-//! bytes, char(n) ignores trailing blanks, and a month has 30 days. NULL sorts last and equals itself, as sorting and
+//! its collation, char(n) ignores trailing blanks, and a month has 30 days. NULL sorts last and equals itself, as sorting and
 //! grouping require.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use crate::{ArrayValue, Datum, SqlType};
+use crate::{ArrayValue, Collation, Datum, SqlType};
 
 /// The order of two values of one type (or of two integer or floating-point types).
 pub fn compare(a: &Datum, b: &Datum, ty: SqlType) -> Ordering {
     match (a, b) {
-        (Datum::Text(a), Datum::Text(b)) if ty.oid == SqlType::BPCHAR.oid => compare_bpchar(a, b),
-        (Datum::Text(a), Datum::Text(b)) if ty.oid == SqlType::CITEXT.oid => {
-            comparable_text(a, ty).cmp(&comparable_text(b, ty))
+        (Datum::Text(a), Datum::Text(b)) if matches!(ty.base(), SqlType::BPCHAR | SqlType::CITEXT) => {
+            ty.collation.compare(&comparable_text(a, ty), &comparable_text(b, ty))
         }
-        (Datum::Array(a), Datum::Array(b)) => compare_arrays(a, b),
+        (Datum::Text(a), Datum::Text(b)) => ty.collation.compare(a, b),
+        (Datum::Array(a), Datum::Array(b)) => compare_arrays(a, b, ty.collation),
         _ => compare_natural(a, b),
     }
 }
@@ -28,10 +28,6 @@ pub(crate) fn comparable_text(text: &str, ty: SqlType) -> Cow<'_, str> {
         SqlType::CITEXT => crate::letter_case::lower(text).into(),
         _ => text.into(),
     }
-}
-
-pub(crate) fn compare_bpchar(a: &str, b: &str) -> Ordering {
-    a.trim_end_matches(' ').as_bytes().cmp(b.trim_end_matches(' ').as_bytes())
 }
 
 pub(crate) fn compare_floats(a: f64, b: f64) -> Ordering {
@@ -59,7 +55,7 @@ fn compare_natural(a: &Datum, b: &Datum) -> Ordering {
         (D::Uuid(a), D::Uuid(b)) => a.cmp(b),
         (D::Oid(a), D::Oid(b)) => a.cmp(b),
         (D::Jsonb(a), D::Jsonb(b)) => a.cmp(b),
-        (D::Array(a), D::Array(b)) => compare_arrays(a, b),
+        (D::Array(a), D::Array(b)) => compare_arrays(a, b, Collation::DEFAULT),
         (D::Record(a), D::Record(b)) => compare_fields(a, b),
         (D::Enum(a), D::Enum(b)) => a.key().cmp(b.key()),
         (D::Custom(a), D::Custom(b)) => a.compare(&**b),
@@ -101,10 +97,10 @@ pub(crate) fn compare_timetz((a, a_zone): (i64, i32), (b, b_zone): (i64, i32)) -
 }
 
 /// Element by element, then by the number of elements, then by shape.
-pub(crate) fn compare_arrays(a: &ArrayValue, b: &ArrayValue) -> Ordering {
-    let elements = a.elements.iter().zip(&b.elements).map(|(x, y)| compare(x, y, a.element));
-    elements
-        .into_iter()
+pub(crate) fn compare_arrays(a: &ArrayValue, b: &ArrayValue, collation: Collation) -> Ordering {
+    let element = a.element.with_collation(collation);
+    (a.elements.iter().zip(&b.elements))
+        .map(|(x, y)| compare(x, y, element))
         .find(|order| order.is_ne())
         .unwrap_or(Ordering::Equal)
         .then_with(|| a.elements.len().cmp(&b.elements.len()))
@@ -119,7 +115,7 @@ pub(crate) fn compare_fields(a: &[Datum], b: &[Datum]) -> Ordering {
 
 /// Whether two values group together: equal, or both NULL.
 pub fn same_group(a: &Datum, b: &Datum, ty: SqlType) -> bool {
-    compare(a, b, ty) == Ordering::Equal
+    compare(a, b, ty.for_equality()) == Ordering::Equal
 }
 
 impl Datum {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::builtin::procs;
 use crate::datetime::{DateStyle, IntervalStyle, TimeZone};
+use crate::encoding::Converter;
 use crate::types::RecordColumns;
 use crate::{BuiltIn, Datum, Definitions, EvalError, EvalResult, FunctionId, SqlType, UserType, identifier};
 
@@ -87,6 +88,11 @@ pub trait Environment: Send + Sync {
     /// The setting `array_nulls`: an unquoted NULL in an array's text is a null element.
     fn array_nulls(&self) -> bool {
         true
+    }
+
+    /// The setting `client_encoding`. The binary forms of strings are in it.
+    fn client_encoding(&self) -> Converter {
+        Converter::default()
     }
 
     /// The setting `quote_all_identifiers`.

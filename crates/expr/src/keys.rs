@@ -13,7 +13,7 @@
 use keyspace::encoding::{self, invert};
 
 use crate::compare::comparable_text;
-use crate::{Datum, EnumValue, EvalError, EvalResult, Jsonb, KeyForm, Numeric, SqlType};
+use crate::{Collation, Datum, EnumValue, EvalError, EvalResult, Jsonb, KeyForm, Numeric, SqlType};
 
 /// One column of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,11 +57,11 @@ pub fn put(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<(
         // The extra framing lets a reader skip the value without knowing the types within it.
         Datum::Array(_) | Datum::Record(_) | Datum::Jsonb(_) => {
             let mut inner = Vec::new();
-            put_grouping(&mut inner, value, column.ty);
+            put_ordered(&mut inner, value, column.ty);
             out.push(VALUE);
             encoding::put_bytes(out, &inner);
         }
-        _ => put_grouping(out, value, column.ty),
+        _ => put_ordered(out, value, column.ty),
     }
     if column.descending {
         let marker = usize::from(out[start] == VALUE);
@@ -70,9 +70,14 @@ pub fn put(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> EvalResult<(
     Ok(())
 }
 
-/// Appends self-delimiting bytes that are equal exactly if the values group together, and that sort as the values do with
-/// NULLs last. Integers of all widths agree, and so do both floating-point types.
+/// Appends self-delimiting bytes that are equal exactly if the values group together: the key of a hash table. Integers of
+/// all widths agree, and so do both floating-point types and all deterministic collations.
 pub fn put_grouping(out: &mut Vec<u8>, value: &Datum, ty: SqlType) {
+    put_ordered(out, value, ty.for_equality());
+}
+
+/// As [`put_grouping`], and the bytes also sort as the values do, with NULLs last.
+pub fn put_ordered(out: &mut Vec<u8>, value: &Datum, ty: SqlType) {
     let mut marked = |write: &dyn Fn(&mut Vec<u8>)| {
         out.push(VALUE);
         write(out);
@@ -88,6 +93,9 @@ pub fn put_grouping(out: &mut Vec<u8>, value: &Datum, ty: SqlType) {
         Datum::Oid(value) => encoding::put_int(out, i64::from(*value)),
         Datum::Float4(value) => marked(&|out| encoding::put_f64(out, f64::from(*value))),
         Datum::Float8(value) => marked(&|out| encoding::put_f64(out, *value)),
+        Datum::Text(text) if ty.collation.is_linguistic() => {
+            marked(&|out| encoding::put_bytes(out, &ty.collation.sort_key(&comparable_text(text, ty))))
+        }
         Datum::Text(text) => marked(&|out| encoding::put_bytes(out, comparable_text(text, ty).as_bytes())),
         Datum::Bytea(bytes) => marked(&|out| encoding::put_bytes(out, bytes)),
         Datum::Enum(value) => marked(&|out| encoding::put_bytes(out, value.key())),
@@ -106,13 +114,14 @@ pub fn put_grouping(out: &mut Vec<u8>, value: &Datum, ty: SqlType) {
             marked(&|out| out.push(0))
         }
         Datum::Jsonb(document) => marked(&|out| put_jsonb(out, document)),
-        Datum::Array(array) => marked(&|out| put_array(out, array)),
+        Datum::Array(array) => marked(&|out| put_array(out, array, ty.collation)),
         Datum::Record(fields) => marked(&|out| put_row(out, fields)),
     }
 }
 
-fn put_array(out: &mut Vec<u8>, array: &crate::ArrayValue) {
-    array.elements.iter().for_each(|element| put_grouping(out, element, array.element));
+fn put_array(out: &mut Vec<u8>, array: &crate::ArrayValue, collation: Collation) {
+    let ty = array.element.with_collation(collation);
+    array.elements.iter().for_each(|element| put_ordered(out, element, ty));
     out.extend([ARRAY_END, array.dimensions.len() as u8]);
     for (length, lower) in &array.dimensions {
         encoding::put_int(out, i64::from(*length));
@@ -122,7 +131,7 @@ fn put_array(out: &mut Vec<u8>, array: &crate::ArrayValue) {
 
 fn put_row(out: &mut Vec<u8>, fields: &[Datum]) {
     let length = fields.iter().rposition(|field| !field.is_null()).map_or(0, |last| last + 1);
-    fields[..length].iter().for_each(|field| put_grouping(out, field, SqlType::UNKNOWN));
+    fields[..length].iter().for_each(|field| put_ordered(out, field, SqlType::UNKNOWN));
     out.push(ROW_END);
 }
 
@@ -359,6 +368,8 @@ mod tests {
         check_order(SqlType::FLOAT8, &floats.map(Datum::Float8));
         check_order(SqlType::TEXT, &["", "\0", "a", "a\0", "ab", "b", "ü"].map(Datum::text));
         check_order(SqlType::BPCHAR, &["", "a  ", "ab"].map(Datum::text));
+        let swedish = SqlType::TEXT.with_collation(Collation::by_name("sv-x-icu").unwrap());
+        check_order(swedish, &["", "a", "A", "ab", "B", "z", "a\u{308}", "ä"].map(Datum::text));
         let numbers = [
             "-Infinity",
             "-10000",

@@ -1,4 +1,6 @@
-//! Upper and lower case. As in PostgreSQL, one character maps to one character, whatever surrounds it.
+//! Upper and lower case. As in PostgreSQL, one character maps to one character, except under an ICU collation.
+
+use crate::Collation;
 
 pub(crate) fn lower_char(c: char) -> char {
     // Only İ has a longer mapping, and its first character is the simple one.
@@ -23,6 +25,26 @@ pub(crate) fn lower(text: &str) -> String {
 
 pub(crate) fn upper(text: &str) -> String {
     if text.is_ascii() { text.to_ascii_uppercase() } else { text.chars().map(upper_char).collect() }
+}
+
+pub(crate) fn lower_under(collation: Collation, text: &str) -> String {
+    let map = |text: &str| if collation.is_icu() { text.to_lowercase() } else { lower(text) };
+    match collation {
+        Collation::DEFAULT => lower(text),
+        _ if collation.is_ascii() => text.to_ascii_lowercase(),
+        _ if collation.is_turkic() => map(&text.replace('I', "ı").replace('İ', "i")),
+        _ => map(text),
+    }
+}
+
+pub(crate) fn upper_under(collation: Collation, text: &str) -> String {
+    let map = |text: &str| if collation.is_icu() { text.to_uppercase() } else { upper(text) };
+    match collation {
+        Collation::DEFAULT => upper(text),
+        _ if collation.is_ascii() => text.to_ascii_uppercase(),
+        _ if collation.is_turkic() => map(&text.replace('i', "İ")),
+        _ => map(text),
+    }
 }
 
 /// Capitalises each run of letters and digits. With `ascii_only`, as in the collation "C", other characters are neither.

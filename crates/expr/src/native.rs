@@ -10,7 +10,8 @@
 use std::sync::Arc;
 
 use crate::{
-    ArrayValue, CustomValue, Datum, EvalContext, EvalError, EvalResult, Expr, Interval, Jsonb, Numeric, Row, SqlType,
+    ArrayValue, Collation, CustomValue, Datum, EvalContext, EvalError, EvalResult, Expr, Interval, Jsonb, Numeric, Row,
+    SqlType,
 };
 
 /// The context of a call: the evaluation context, and the types of the arguments and the result.
@@ -35,7 +36,16 @@ impl<'a> Call<'a> {
 
     /// The order of the two arguments of a comparison.
     pub(crate) fn order(&self, args: &[&Datum]) -> std::cmp::Ordering {
-        crate::compare(args[0], args[1], self.arg_type(0))
+        crate::compare(args[0], args[1], self.arg_type(0).with_collation(self.collation()))
+    }
+
+    /// The collation of an operation on the first two arguments. The binder has resolved any conflict between them.
+    #[inline]
+    pub(crate) fn collation(&self) -> Collation {
+        match self.arg_type(0).collation {
+            Collation::DEFAULT => self.arg_type(1).collation,
+            collation => collation,
+        }
     }
 
     pub fn arg_type(&self, at: usize) -> SqlType {

@@ -17,7 +17,9 @@ use crate::{
 /// The format of cluster version 3. A program uses it whenever it can, so that older nodes can run it.
 const ORIGINAL: u8 = 1;
 /// Adds composite layouts, collations, further types and further kinds of expression.
-const VERSION: u8 = 2;
+const WITH_USER_TYPES: u8 = 2;
+/// Has the same layout. Nodes that know it compare by linguistic collations.
+const VERSION: u8 = 3;
 
 /// Filters rows and sends some of their columns, as a tuple ([`rows::take_tuple`]).
 #[derive(Clone, Debug)]
@@ -120,7 +122,12 @@ impl Program {
             && self.layout.key.iter().all(|(column, _)| is_original_type(column.ty.base()))
             && self.params.iter().all(|param| is_original_type(param.natural_type()))
             && !self.filter.as_ref().is_some_and(|filter| filter.any(&mut |node| !is_original_node(node)));
-        if is_original { ORIGINAL } else { VERSION }
+        let mut is_linguistic = |node: &Expr| node.ty().collation.is_linguistic();
+        match &self.filter {
+            _ if is_original => ORIGINAL,
+            Some(filter) if filter.any(&mut is_linguistic) => VERSION,
+            _ => WITH_USER_TYPES,
+        }
     }
 
     pub fn encode(&self) -> Vec<u8> {
@@ -187,7 +194,8 @@ fn put_layout(out: &mut Vec<u8>, layout: &Layout) {
     stored::put_uint(out, layout.width as u64);
     stored::put_uint(out, layout.key.len() as u64);
     for (column, position) in &layout.key {
-        stored::put_type(out, column.ty);
+        // The format has no collations. A sort key is never decoded, and is skipped like a bytea.
+        stored::put_type(out, if column.ty.collation.is_linguistic() { SqlType::BYTEA } else { column.ty });
         out.push(u8::from(column.descending) | u8::from(column.nulls_first) << 1);
         stored::put_uint(out, position.map_or(0, |position| position as u64 + 1));
     }
@@ -320,7 +328,7 @@ mod tests {
         assert_eq!(program.encode()[0], ORIGINAL);
         let arg = Box::new(Expr::Column { index: 1, ty: SqlType::TEXT.with_collation(Collation::C) });
         program.filter = Some(Expr::IsNull { arg, negated: false });
-        assert_eq!(program.encode()[0], VERSION);
+        assert_eq!(program.encode()[0], WITH_USER_TYPES);
         assert!(Program::decode(&program.encode()).unwrap().is_some());
     }
 

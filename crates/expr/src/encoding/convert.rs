@@ -1,18 +1,37 @@
 //! Conversion between UTF-8 and other encodings, with PostgreSQL's errors.
 
+use std::borrow::Cow;
+
 use encoding_rs::{self as charsets, DecoderResult, EncoderResult};
 
 use super::{Conversion, Encoding};
 use crate::{EvalError, EvalResult};
 
 /// Converts between UTF-8 and a supported encoding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Converter(pub(super) Encoding);
 
+impl Default for Converter {
+    fn default() -> Converter {
+        Converter(Encoding::UTF8)
+    }
+}
+
 impl Converter {
+    pub fn encoding(&self) -> Encoding {
+        self.0
+    }
+
+    /// Whether the encoding's bytes are UTF-8 already.
+    #[inline]
+    pub fn is_identity(&self) -> bool {
+        matches!(self.0.conversion(), Conversion::None)
+    }
+
     /// Appends `bytes` as UTF-8 and returns how many were consumed. Unless `is_last`, an incomplete character at the end is
     /// left for the next call. On an error, the text before the offending character has been appended.
     pub fn decode(&self, bytes: &[u8], is_last: bool, out: &mut Vec<u8>) -> EvalResult<usize> {
-        let is_utf8 = self.charset().is_none();
+        let is_utf8 = self.is_identity();
         let mut rest = bytes;
         loop {
             let unchanged = match is_utf8 {
@@ -21,8 +40,7 @@ impl Converter {
             };
             out.extend_from_slice(&rest[..unchanged]);
             rest = &rest[unchanged..];
-            let Some(length) = rest.first().map(|lead| self.length(*lead)).filter(|n| is_last || *n <= rest.len())
-            else {
+            let Some(length) = self.length(rest).filter(|n| is_last || *n <= rest.len()) else {
                 return Ok(bytes.len() - rest.len());
             };
             if is_utf8 {
@@ -38,30 +56,57 @@ impl Converter {
         }
     }
 
-    /// Converts the UTF-8 text in `buffer[start..]` to the encoding, in place.
-    pub fn encode(&self, buffer: &mut Vec<u8>, start: usize) -> EvalResult<()> {
-        let Some(charset) = self.charset().filter(|_| !buffer[start..].is_ascii()) else { return Ok(()) };
-        let text = buffer.split_off(start);
-        for c in utf8_text(&text)?.chars() {
-            if c.is_ascii() || c.is_control() && matches!(self.0.conversion(), Conversion::Iso(_)) {
-                buffer.push(c as u8);
-                continue;
-            }
-            let (mut source, mut target) = ([0; 4], [0; 8]);
-            let source = &*c.encode_utf8(&mut source);
-            let (result, _, length) =
-                charset.new_encoder().encode_from_utf8_without_replacement(source, &mut target, true);
-            let encoded = &target[..length];
-            // Browsers substitute similar characters, and know some that PostgreSQL does not.
-            if result != EncoderResult::InputEmpty
-                || !self.is_well_formed(encoded)
-                || self.decode_char(encoded) != Some(c)
-            {
-                return Err(untranslatable(source.as_bytes(), Encoding::UTF8, self.0));
-            }
-            buffer.extend_from_slice(encoded);
+    /// The whole of `bytes` as text.
+    pub fn text<'a>(&self, bytes: &'a [u8]) -> EvalResult<Cow<'a, str>> {
+        if self.is_identity() {
+            return utf8_text(bytes).map(Cow::Borrowed);
         }
-        Ok(())
+        let mut out = Vec::with_capacity(bytes.len());
+        self.decode(bytes, true, &mut out)?;
+        Ok(utf8_text(&out)?.to_owned().into())
+    }
+
+    /// Converts the UTF-8 text in `buffer[start..]` to the encoding, in place.
+    #[inline]
+    pub fn encode(&self, buffer: &mut Vec<u8>, start: usize) -> EvalResult<()> {
+        if self.is_identity() || buffer[start..].is_ascii() {
+            return Ok(());
+        }
+        let text = buffer.split_off(start);
+        match utf8_text(&text)?.chars().find(|c| !self.encode_char(*c, buffer)) {
+            Some(c) => Err(untranslatable(c.to_string().as_bytes(), Encoding::UTF8, self.0)),
+            None => Ok(()),
+        }
+    }
+
+    /// Appends `text` in the encoding, with a question mark for each character that the encoding lacks.
+    pub fn encode_lossy(&self, text: &str, out: &mut Vec<u8>) {
+        for c in text.chars() {
+            if !self.encode_char(c, out) {
+                out.push(b'?');
+            }
+        }
+    }
+
+    /// Appends a character, or returns false if the encoding lacks it.
+    fn encode_char(&self, c: char, out: &mut Vec<u8>) -> bool {
+        let (mut source, mut target) = ([0; 4], [0; 8]);
+        let source = &*c.encode_utf8(&mut source);
+        let Some(charset) = self.charset().filter(|_| !c.is_ascii()) else {
+            out.extend_from_slice(source.as_bytes());
+            return true;
+        };
+        if c.is_control() && matches!(self.0.conversion(), Conversion::Iso(_)) {
+            out.push(c as u8);
+            return true;
+        }
+        let (result, _, length) = charset.new_encoder().encode_from_utf8_without_replacement(source, &mut target, true);
+        let encoded = &target[..length];
+        // Browsers substitute similar characters, and know some that PostgreSQL does not.
+        let exists =
+            result == EncoderResult::InputEmpty && self.is_well_formed(encoded) && self.decode_char(encoded) == Some(c);
+        out.extend_from_slice(if exists { encoded } else { &[] });
+        exists
     }
 
     /// `None` if the bytes are UTF-8 already.
@@ -75,16 +120,22 @@ impl Converter {
         }
     }
 
-    /// The length of the character that begins with this byte.
-    fn length(&self, lead: u8) -> usize {
-        match (self.0.conversion(), lead) {
+    /// The length of the character that `bytes` begin with; `None` if there are none.
+    fn length(&self, bytes: &[u8]) -> Option<usize> {
+        let lead = *bytes.first()?;
+        Some(match (self.0.conversion(), lead) {
+            (Conversion::DoubleByte(charset), 0x80..)
+                if charset == charsets::GB18030 && bytes.get(1).is_some_and(u8::is_ascii_digit) =>
+            {
+                4
+            }
             (Conversion::None, _) => utf8_length(lead),
             (Conversion::Euc(charset), 0x8f) if charset == charsets::EUC_JP => 3,
             // Half-width katakana.
             (Conversion::DoubleByte(charset), 0xa1..=0xdf) if charset == charsets::SHIFT_JIS => 1,
             (Conversion::Euc(_) | Conversion::DoubleByte(_), 0x80..) => 2,
             _ => 1,
-        }
+        })
     }
 
     fn is_well_formed(&self, character: &[u8]) -> bool {
@@ -96,7 +147,7 @@ impl Converter {
             }
             _ => !character.contains(&0),
         };
-        in_range && character.len() == self.length(*lead)
+        in_range && Some(character.len()) == self.length(character)
     }
 
     fn decode_char(&self, character: &[u8]) -> Option<char> {

@@ -1,4 +1,4 @@
-//! Character encodings. Text is stored as UTF-8; COPY and `convert` read and write it in others.
+//! Character encodings. Text is stored as UTF-8; clients, COPY and `convert` read and write it in others.
 
 mod convert;
 
@@ -9,7 +9,7 @@ pub use convert::{Converter, utf8_text};
 use crate::{EvalError, EvalResult};
 
 /// One of PostgreSQL's encodings.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Encoding(usize);
 
 /// How an encoding relates to Unicode. `encoding_rs` has the tables of web browsers, which define more than PostgreSQL's.
@@ -23,7 +23,7 @@ enum Conversion {
     CodePage(&'static charsets::Encoding, &'static [u8]),
     /// Characters of one to three bytes, all beyond ASCII unless they are ASCII.
     Euc(&'static charsets::Encoding),
-    /// Characters of one or two bytes, the second of which may look like ASCII.
+    /// Characters of one or two bytes, the second of which may look like ASCII. GB18030 also has four.
     DoubleByte(&'static charsets::Encoding),
     Unsupported,
 }
@@ -68,10 +68,10 @@ static ENCODINGS: [(&str, &str, Conversion); 42] = [
     ("WIN1257", "windows1257", CodePage(&charsets::WINDOWS_1257_INIT, &[])),
     ("KOI8U", "", CodePage(&charsets::KOI8_U_INIT, &[0xae, 0xbe])),
     ("SJIS", "mskanji shiftjis win932 windows932", DoubleByte(&charsets::SHIFT_JIS_INIT)),
-    ("BIG5", "win950 windows950", Unsupported),
+    ("BIG5", "win950 windows950", DoubleByte(&charsets::BIG5_INIT)),
     ("GBK", "win936 windows936", DoubleByte(&charsets::GBK_INIT)),
     ("UHC", "win949 windows949", DoubleByte(&charsets::EUC_KR_INIT)),
-    ("GB18030", "", Unsupported),
+    ("GB18030", "", DoubleByte(&charsets::GB18030_INIT)),
     ("JOHAB", "", Unsupported),
     ("SHIFT_JIS_2004", "", Unsupported),
 ];
@@ -100,6 +100,17 @@ impl Encoding {
         ENCODINGS[self.0].0
     }
 
+    /// The most bytes that a character takes, as PostgreSQL counts them.
+    pub(crate) fn max_length(self) -> i32 {
+        match (self.name(), self.conversion()) {
+            ("UTF8" | "EUC_TW" | "MULE_INTERNAL" | "GB18030", _) => 4,
+            ("EUC_JIS_2004" | "JOHAB", _) | (_, Euc(_)) => 3,
+            (_, DoubleByte(_) | Unsupported) => 2,
+            _ => 1,
+        }
+    }
+
+    #[inline]
     fn conversion(self) -> Conversion {
         ENCODINGS[self.0].2
     }

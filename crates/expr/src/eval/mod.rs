@@ -280,7 +280,7 @@ fn any_all(
     if quantifier == Quantifier::AnyOfSorted {
         return Ok(search(value.get(), elements));
     }
-    let types = [left.ty(), elements.element];
+    let types = [left.ty(), elements.element.with_collation(array.ty().collation)];
     let info = Call::new(ctx, &types, SqlType::BOOL);
     quantified(
         elements.elements.iter().map(|element| truth(&functions::call(operator, &info, &[value.get(), element])?)),

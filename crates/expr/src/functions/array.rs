@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::compare::compare;
+use crate::compare::{compare, same_group};
 use crate::io::{DIMENSIONS_MAX, ELEMENTS_MAX, check_dimensions, too_large, too_many_dimensions};
 use crate::native::{Call, Table, scalar};
 use crate::{ArrayValue, Datum, EvalError, EvalResult, SqlType};
@@ -29,9 +29,9 @@ const SHAPE: Table = &[
     }),
 ];
 
-/// Equal, or both NULL.
-fn same(a: &Datum, b: &Datum, element: SqlType) -> bool {
-    compare(a, b, element).is_eq()
+/// The type under which a call tests the elements of an array for equality.
+fn equality_type(call: &Call<'_>, array: &ArrayValue) -> SqlType {
+    array.element.with_collation(call.collation()).for_equality()
 }
 
 fn one_dimension(array: &ArrayValue, doing: &str) -> EvalResult<()> {
@@ -48,20 +48,26 @@ fn one_dimension(array: &ArrayValue, doing: &str) -> EvalResult<()> {
 }
 
 /// The subscripts at which an element is found, from `start` on.
-fn positions<'a>(array: &'a ArrayValue, wanted: &'a Datum, start: Option<i32>) -> impl Iterator<Item = i32> + 'a {
+fn positions<'a>(
+    call: &Call<'_>,
+    array: &'a ArrayValue,
+    wanted: &'a Datum,
+    start: Option<i32>,
+) -> impl Iterator<Item = i32> + use<'a> {
+    let ty = equality_type(call, array);
     let lower = array.dimensions.first().map_or(1, |(_, lower)| *lower);
     let numbered = array.elements.iter().zip(lower..);
     let from_start = numbered.filter(move |(_, at)| start.is_none_or(|start| *at >= start));
-    from_start.filter(|(element, _)| same(element, wanted, array.element)).map(|(_, at)| at)
+    from_start.filter(move |(element, _)| same_group(element, wanted, ty)).map(|(_, at)| at)
 }
 
 const ELEMENTS: Table = &[
-    scalar!("array_position", |array: Option<&ArrayValue>, wanted: &Datum| {
+    scalar!("array_position", |call; array: Option<&ArrayValue>, wanted: &Datum| {
         let Some(array) = array else { return Ok(Datum::Null) };
         one_dimension(array, "searching for")?;
-        positions(array, wanted, None).next()
+        positions(call, array, wanted, None).next()
     }),
-    scalar!("array_position_start", |array: Option<&ArrayValue>, wanted: &Datum, start: Option<i32>| {
+    scalar!("array_position_start", |call; array: Option<&ArrayValue>, wanted: &Datum, start: Option<i32>| {
         let Some(array) = array.filter(|array| !array.elements.is_empty()) else { return Ok(Datum::Null) };
         one_dimension(array, "searching for")?;
         if wanted.is_null() && !array.elements.iter().any(Datum::is_null) {
@@ -69,22 +75,24 @@ const ELEMENTS: Table = &[
         }
         let start = start
             .ok_or_else(|| EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "initial position must not be null"))?;
-        positions(array, wanted, Some(start)).next()
+        positions(call, array, wanted, Some(start)).next()
     }),
-    scalar!("array_positions", |array: Option<&ArrayValue>, wanted: &Datum| {
+    scalar!("array_positions", |call; array: Option<&ArrayValue>, wanted: &Datum| {
         let Some(array) = array else { return Ok(Datum::Null) };
         one_dimension(array, "searching for")?;
-        Datum::array(SqlType::INT4, positions(array, wanted, None).map(Datum::Int4).collect())
+        Datum::array(SqlType::INT4, positions(call, array, wanted, None).map(Datum::Int4).collect())
     }),
-    scalar!("array_remove", |array: Option<&ArrayValue>, unwanted: &Datum| {
+    scalar!("array_remove", |call; array: Option<&ArrayValue>, unwanted: &Datum| {
         let Some(array) = array else { return Ok(Datum::Null) };
         one_dimension(array, "removing")?;
-        let kept: Vec<Datum> = array.elements.iter().filter(|e| !same(e, unwanted, array.element)).cloned().collect();
+        let ty = equality_type(call, array);
+        let kept: Vec<Datum> = array.elements.iter().filter(|e| !same_group(e, unwanted, ty)).cloned().collect();
         with_lower(array.element, kept, array.dimensions.first().map_or(1, |(_, lower)| *lower))
     }),
-    scalar!("array_replace", |array: Option<&ArrayValue>, from: &Datum, to: &Datum| {
+    scalar!("array_replace", |call; array: Option<&ArrayValue>, from: &Datum, to: &Datum| {
         let Some(array) = array else { return Ok(Datum::Null) };
-        let replaced = |e: &Datum| if same(e, from, array.element) { to.clone() } else { e.clone() };
+        let ty = equality_type(call, array);
+        let replaced = |e: &Datum| if same_group(e, from, ty) { to.clone() } else { e.clone() };
         shaped(array.element, array.dimensions.clone(), array.elements.iter().map(replaced).collect())
     }),
     scalar!("trim_array", |array: &ArrayValue, count: i32| {
@@ -104,14 +112,15 @@ const ELEMENTS: Table = &[
         dimensions[0].0 = kept;
         shaped(array.element, dimensions, array.elements[..width * kept as usize].to_vec())
     }),
-    scalar!("width_bucket_array", |operand: &Datum, thresholds: &ArrayValue| {
+    scalar!("width_bucket_array", |call; operand: &Datum, thresholds: &ArrayValue| {
         if thresholds.dimensions.len() > 1 {
             return Err(EvalError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "thresholds must be one-dimensional array"));
         }
         if thresholds.elements.iter().any(Datum::is_null) {
             return Err(EvalError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "thresholds array must not contain NULLs"));
         }
-        thresholds.elements.partition_point(|t| compare(t, operand, thresholds.element).is_le()) as i32
+        let ty = thresholds.element.with_collation(call.collation());
+        thresholds.elements.partition_point(|t| compare(t, operand, ty).is_le()) as i32
     }),
 ];
 
@@ -241,10 +250,15 @@ fn fill(
 }
 
 /// For each element of `wanted`, whether `array` has it. NULL is an element of no array.
-fn memberships<'a>(array: &'a ArrayValue, wanted: &'a ArrayValue) -> impl Iterator<Item = bool> + 'a {
+fn memberships<'a>(
+    call: &Call<'_>,
+    array: &'a ArrayValue,
+    wanted: &'a ArrayValue,
+) -> impl Iterator<Item = bool> + use<'a> {
     /// Up to this many searches, scanning the array is cheaper than sorting it.
     const SCANS_MAX: usize = 16;
-    let order = |a: &Datum, b: &Datum| compare(a, b, array.element);
+    let ty = equality_type(call, array);
+    let order = move |a: &Datum, b: &Datum| compare(a, b, ty);
     let sorted = (wanted.elements.len() > SCANS_MAX).then(|| {
         let mut sorted: Vec<&Datum> = array.elements.iter().filter(|element| !element.is_null()).collect();
         sorted.sort_unstable_by(|a, b| order(a, b));
@@ -258,9 +272,9 @@ fn memberships<'a>(array: &'a ArrayValue, wanted: &'a ArrayValue) -> impl Iterat
 }
 
 const CONTAINMENT: Table = &[
-    scalar!("arraycontains", |a: &ArrayValue, b: &ArrayValue| memberships(a, b).all(|found| found)),
-    scalar!("arraycontained", |a: &ArrayValue, b: &ArrayValue| memberships(b, a).all(|found| found)),
-    scalar!("arrayoverlap", |a: &ArrayValue, b: &ArrayValue| memberships(a, b).any(|found| found)),
+    scalar!("arraycontains", |call; a: &ArrayValue, b: &ArrayValue| memberships(call, a, b).all(|found| found)),
+    scalar!("arraycontained", |call; a: &ArrayValue, b: &ArrayValue| memberships(call, b, a).all(|found| found)),
+    scalar!("arrayoverlap", |call; a: &ArrayValue, b: &ArrayValue| memberships(call, a, b).any(|found| found)),
 ];
 
 const TEXT: Table = &[

@@ -8,8 +8,6 @@ pub(super) const FUNCTIONS: &[Table] = &[
     comparisons!("citext_"),
     comparisons!("citext_pattern_"),
     &[
-        ("citext_smaller", |call, args| Ok(args[usize::from(call.order(args).is_ge())].clone())),
-        ("citext_larger", |call, args| Ok(args[usize::from(call.order(args).is_le())].clone())),
         ("citext_regexp_match", |call, args| of_text("regexp_match", call, &ignoring_case(args, 2))),
         ("citext_regexp_replace", |call, args| of_text("regexp_replace", call, &ignoring_case(args, 3))),
         ("citext_regexp_split_to_array", |call, args| of_text("regexp_split_to_array", call, &ignoring_case(args, 2))),

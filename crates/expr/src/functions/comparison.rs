@@ -1,11 +1,12 @@
 //! The comparison operators, three-way comparisons and larger/smaller functions of the basic types.
 
 use std::cmp::Ordering;
+use std::convert::identity;
 
-use crate::compare::{compare, compare_arrays, compare_bpchar, compare_fields, compare_floats, compare_timetz};
+use crate::compare::{compare, compare_arrays, compare_fields, compare_floats, compare_timetz};
 use crate::datetime::TimeZone;
-use crate::native::{Date, OidArg, Table, Time, TimeTz, Timestamp, TimestampTz, scalar};
-use crate::{ArrayValue, Datum, EvalResult, Interval, Jsonb, Numeric};
+use crate::native::{Call, Date, OidArg, Table, Time, TimeTz, Timestamp, TimestampTz, comparisons, scalar};
+use crate::{ArrayValue, Collation, Datum, Interval, Jsonb, Numeric};
 
 /// The six comparisons, named `{prefix}eq` … with `$gap` before the four that order.
 macro_rules! six {
@@ -26,6 +27,29 @@ macro_rules! six_generic {
     ($prefix:literal, $gap:literal) => {
         six!($prefix, $gap, $gap, &Datum, &Datum, |a, b| compare(a, b, a.natural_type()))
     };
+}
+
+/// The six for strings under the collation of the call. `$seen` gives the part of a string that is compared.
+macro_rules! six_collated {
+    ($prefix:literal, $gap:literal, $suffix:literal, $seen:path) => {
+        &[
+            scalar!(concat!($prefix, "eq", $suffix), |call; a: &str, b: &str| call.collation().equal($seen(a), $seen(b))),
+            scalar!(concat!($prefix, "ne", $suffix), |call; a: &str, b: &str| !call.collation().equal($seen(a), $seen(b))),
+            scalar!(concat!($prefix, $gap, "lt", $suffix), |call; a: &str, b: &str| collated(call, $seen(a), $seen(b)).is_lt()),
+            scalar!(concat!($prefix, $gap, "le", $suffix), |call; a: &str, b: &str| collated(call, $seen(a), $seen(b)).is_le()),
+            scalar!(concat!($prefix, $gap, "gt", $suffix), |call; a: &str, b: &str| collated(call, $seen(a), $seen(b)).is_gt()),
+            scalar!(concat!($prefix, $gap, "ge", $suffix), |call; a: &str, b: &str| collated(call, $seen(a), $seen(b)).is_ge()),
+        ]
+    };
+}
+
+#[inline]
+fn collated(call: &Call<'_>, a: &str, b: &str) -> Ordering {
+    call.collation().compare(a, b)
+}
+
+fn unpadded(text: &str) -> &str {
+    text.trim_end_matches(' ')
 }
 
 /// Compares a date with a timestamp, also if the date is beyond the range of timestamps.
@@ -78,10 +102,12 @@ pub(super) const FUNCTIONS: &[Table] = &[
     six!("float84", "", "", f64, f64, |a, b| compare_floats(a, b)),
     six!("numeric", "_", "_", &Numeric, &Numeric, |a, b| a.cmp(b)),
     six!("bool", "", "", bool, bool, |a, b| a.cmp(&b)),
-    six!("text", "_", "", &str, &str, |a, b| a.as_bytes().cmp(b.as_bytes())),
-    six!("name", "", "", &str, &str, |a, b| a.as_bytes().cmp(b.as_bytes())),
+    six_collated!("text", "_", "", identity),
+    six_collated!("name", "", "", identity),
+    six_collated!("name", "", "text", identity),
+    six_collated!("text", "", "name", identity),
+    six_collated!("bpchar", "", "", unpadded),
     six!("char", "", "", &str, &str, |a, b| a.as_bytes().cmp(b.as_bytes())),
-    six!("bpchar", "", "", &str, &str, |a, b| compare_bpchar(a, b)),
     six!("bytea", "", "", &[u8], &[u8], |a, b| a.cmp(b)),
     six!("oid", "", "", OidArg, OidArg, |a, b| a.0.cmp(&b.0)),
     six!("date", "_", "_", Date, Date, |a, b| a.0.cmp(&b.0)),
@@ -92,8 +118,8 @@ pub(super) const FUNCTIONS: &[Table] = &[
     six!("interval", "_", "_", &Interval, &Interval, |a, b| a.comparison_micros().cmp(&b.comparison_micros())),
     six!("uuid", "_", "_", [u8; 16], [u8; 16], |a, b| a.cmp(&b)),
     six!("jsonb", "_", "_", &Jsonb, &Jsonb, |a, b| a.cmp(b)),
-    six!("array", "_", "_", &ArrayValue, &ArrayValue, |a, b| compare_arrays(a, b)),
-    six!("oidvector", "", "", &ArrayValue, &ArrayValue, |a, b| compare_arrays(a, b)),
+    comparisons!("array_"),
+    six!("oidvector", "", "", &ArrayValue, &ArrayValue, |a, b| compare_arrays(a, b, Collation::DEFAULT)),
     six!("record", "_", "_", &[Datum], &[Datum], |a, b| compare_fields(a, b)),
     six!("record_image", "_", "_", &Datum, &Datum, |a, b| compare_images(a, b)),
     six_zoned!("date", "timestamp", Date, Timestamp, |_call, a, b| date_timestamp(a, b.0)),
@@ -120,7 +146,7 @@ pub(super) const FUNCTIONS: &[Table] = &[
         &call.ctx.settings.time_zone
     )
     .reverse()),
-    NAMES_AND_TEXTS,
+    EQUALITY_ONLY,
     PATTERN_ORDER,
     THREE_WAY,
     EXTREMES,
@@ -136,10 +162,6 @@ fn compare_images(a: &Datum, b: &Datum) -> Ordering {
     compare(a, b, crate::SqlType::RECORD).then_with(|| image(a).cmp(&image(b)))
 }
 
-fn bytes(a: &str, b: &str) -> Ordering {
-    a.as_bytes().cmp(b.as_bytes())
-}
-
 /// An integer is compared with an xid as unsigned.
 fn xid_bits(value: &Datum) -> Option<u32> {
     match value {
@@ -149,19 +171,7 @@ fn xid_bits(value: &Datum) -> Option<u32> {
     }
 }
 
-const NAMES_AND_TEXTS: Table = &[
-    scalar!("nameeqtext", |a: &str, b: &str| a == b),
-    scalar!("namenetext", |a: &str, b: &str| a != b),
-    scalar!("namelttext", |a: &str, b: &str| bytes(a, b).is_lt()),
-    scalar!("nameletext", |a: &str, b: &str| bytes(a, b).is_le()),
-    scalar!("namegttext", |a: &str, b: &str| bytes(a, b).is_gt()),
-    scalar!("namegetext", |a: &str, b: &str| bytes(a, b).is_ge()),
-    scalar!("texteqname", |a: &str, b: &str| a == b),
-    scalar!("textnename", |a: &str, b: &str| a != b),
-    scalar!("textltname", |a: &str, b: &str| bytes(a, b).is_lt()),
-    scalar!("textlename", |a: &str, b: &str| bytes(a, b).is_le()),
-    scalar!("textgtname", |a: &str, b: &str| bytes(a, b).is_gt()),
-    scalar!("textgename", |a: &str, b: &str| bytes(a, b).is_ge()),
+const EQUALITY_ONLY: Table = &[
     scalar!("xideq", |a: &Datum, b: &Datum| xid_bits(a) == xid_bits(b)),
     scalar!("xidneq", |a: &Datum, b: &Datum| xid_bits(a) != xid_bits(b)),
     scalar!("cideq", |a: OidArg, b: OidArg| a.0 == b.0),
@@ -169,14 +179,14 @@ const NAMES_AND_TEXTS: Table = &[
 ];
 
 const PATTERN_ORDER: Table = &[
-    scalar!("text_pattern_lt", |a: &str, b: &str| bytes(a, b).is_lt()),
-    scalar!("text_pattern_le", |a: &str, b: &str| bytes(a, b).is_le()),
-    scalar!("text_pattern_gt", |a: &str, b: &str| bytes(a, b).is_gt()),
-    scalar!("text_pattern_ge", |a: &str, b: &str| bytes(a, b).is_ge()),
-    scalar!("bpchar_pattern_lt", |a: &str, b: &str| compare_bpchar(a, b).is_lt()),
-    scalar!("bpchar_pattern_le", |a: &str, b: &str| compare_bpchar(a, b).is_le()),
-    scalar!("bpchar_pattern_gt", |a: &str, b: &str| compare_bpchar(a, b).is_gt()),
-    scalar!("bpchar_pattern_ge", |a: &str, b: &str| compare_bpchar(a, b).is_ge()),
+    scalar!("text_pattern_lt", |a: &str, b: &str| a.cmp(b).is_lt()),
+    scalar!("text_pattern_le", |a: &str, b: &str| a.cmp(b).is_le()),
+    scalar!("text_pattern_gt", |a: &str, b: &str| a.cmp(b).is_gt()),
+    scalar!("text_pattern_ge", |a: &str, b: &str| a.cmp(b).is_ge()),
+    scalar!("bpchar_pattern_lt", |a: &str, b: &str| unpadded(a).cmp(unpadded(b)).is_lt()),
+    scalar!("bpchar_pattern_le", |a: &str, b: &str| unpadded(a).cmp(unpadded(b)).is_le()),
+    scalar!("bpchar_pattern_gt", |a: &str, b: &str| unpadded(a).cmp(unpadded(b)).is_gt()),
+    scalar!("bpchar_pattern_ge", |a: &str, b: &str| unpadded(a).cmp(unpadded(b)).is_ge()),
 ];
 
 /// The three-way comparisons, which return -1, 0 or 1.
@@ -190,10 +200,12 @@ const THREE_WAY: Table = &[
     scalar!("btfloat8cmp", |a: f64, b: f64| compare_floats(a, b) as i32),
     scalar!("btboolcmp", |a: bool, b: bool| a.cmp(&b) as i32),
     scalar!("btoidcmp", |a: OidArg, b: OidArg| a.0.cmp(&b.0) as i32),
-    scalar!("bttextcmp", |a: &str, b: &str| bytes(a, b) as i32),
-    scalar!("btnamecmp", |a: &str, b: &str| bytes(a, b) as i32),
-    scalar!("btcharcmp", |a: &str, b: &str| bytes(a, b) as i32),
-    scalar!("bpcharcmp", |a: &str, b: &str| compare_bpchar(a, b) as i32),
+    ("bttextcmp", three_way),
+    ("btnamecmp", three_way),
+    ("btnametextcmp", three_way),
+    ("bttextnamecmp", three_way),
+    scalar!("btcharcmp", |a: &str, b: &str| a.cmp(b) as i32),
+    scalar!("bpcharcmp", |call; a: &str, b: &str| collated(call, unpadded(a), unpadded(b)) as i32),
     scalar!("byteacmp", |a: &[u8], b: &[u8]| a.cmp(b) as i32),
     scalar!("numeric_cmp", |a: &Numeric, b: &Numeric| a.cmp(b) as i32),
     scalar!("date_cmp", |a: Date, b: Date| a.0.cmp(&b.0) as i32),
@@ -203,20 +215,19 @@ const THREE_WAY: Table = &[
     scalar!("interval_cmp", |a: &Interval, b: &Interval| a.comparison_micros().cmp(&b.comparison_micros()) as i32),
     scalar!("uuid_cmp", |a: [u8; 16], b: [u8; 16]| a.cmp(&b) as i32),
     scalar!("jsonb_cmp", |a: &Jsonb, b: &Jsonb| a.cmp(b) as i32),
-    scalar!("btarraycmp", |a: &ArrayValue, b: &ArrayValue| compare_arrays(a, b) as i32),
+    ("btarraycmp", three_way),
     scalar!("btrecordcmp", |a: &[Datum], b: &[Datum]| compare_fields(a, b) as i32),
 ];
 
-/// The larger (smaller) of two values of a type that [`compare`] orders.
-fn extreme(a: &Datum, b: &Datum, wanted: Ordering) -> EvalResult<Datum> {
-    Ok(if compare(a, b, a.natural_type()) == wanted { a.clone() } else { b.clone() })
+fn three_way(call: &Call<'_>, args: &[&Datum]) -> crate::EvalResult<Datum> {
+    Ok(Datum::Int4(call.order(args) as i32))
 }
 
 macro_rules! extremes {
     ($($larger:literal, $smaller:literal;)*) => {
         &[$(
-            scalar!($larger, |a: &Datum, b: &Datum| extreme(a, b, Ordering::Greater)),
-            scalar!($smaller, |a: &Datum, b: &Datum| extreme(a, b, Ordering::Less)),
+            ($larger, |call, args| Ok(args[usize::from(call.order(args).is_le())].clone())),
+            ($smaller, |call, args| Ok(args[usize::from(call.order(args).is_ge())].clone())),
         )*]
     };
 }
@@ -235,4 +246,6 @@ const EXTREMES: Table = extremes! {
     "oidlarger", "oidsmaller";
     "tidlarger", "tidsmaller";
     "array_larger", "array_smaller";
+    "bpchar_larger", "bpchar_smaller";
+    "citext_larger", "citext_smaller";
 };

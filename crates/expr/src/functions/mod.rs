@@ -10,6 +10,7 @@ mod boolean;
 mod bytes;
 mod cast;
 mod citext;
+mod collation;
 mod comparison;
 mod compose;
 mod crypto;
@@ -40,6 +41,7 @@ pub use array::nest_arrays;
 pub(crate) use array::split as split_text;
 pub use cast::apply_typmod;
 pub(crate) use cast::cast;
+pub use collation::check_collation;
 pub(crate) use json::elements_of;
 pub(crate) use json_build::{jsonb_of, key_of, write_json};
 pub(crate) use registry::call_environment;
@@ -70,6 +72,7 @@ static TABLES: &[&[crate::native::Table]] = &[
     uuid::FUNCTIONS,
     variadic::FUNCTIONS,
     citext::FUNCTIONS,
+    collation::FUNCTIONS,
     crypto::FUNCTIONS,
     hash_index::FUNCTIONS,
     json_record::FUNCTIONS,

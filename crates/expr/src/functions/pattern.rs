@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use crate::cancel::Progress;
-use crate::letter_case::lower;
+use crate::letter_case::lower_under;
 use crate::native::{Call, Table, scalar};
 use crate::{EvalContext, EvalError, EvalResult};
 
@@ -37,7 +37,8 @@ fn text_like(call: &Call<'_>, text: &str, pattern: &str) -> EvalResult<bool> {
 }
 
 fn ilike(call: &Call<'_>, text: &str, pattern: &str) -> EvalResult<bool> {
-    text_like(call, &lower(text), &lower(pattern))
+    let collation = call.collation();
+    text_like(call, &lower_under(collation, text), &lower_under(collation, pattern))
 }
 
 /// `%` matches any text, `_` any character, and `\` escapes the next one. On a mismatch, only the last `%` needs to

@@ -11,7 +11,6 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("clock_timestamp", |call; | TimestampTz(call.ctx.environment.clock_time(call.ctx))),
     scalar!("drandom", |call; | (call.ctx.environment.random_u64()? >> 11) as f64 / (1_u64 << 53) as f64),
     ("pg_typeof", |call, _| Ok(Datum::Oid(call.arg_type(0).oid.0))),
-    ("pg_collation_for", |call, _| collation_for(call)),
     scalar!("oidvectortypes", |call; oids: &crate::ArrayValue| {
         let name = |oid: &Datum| format_type(call, &[oid]).text_form(SqlType::TEXT, call.ctx);
         oids.elements.iter().map(name).collect::<Vec<_>>().join(", ")
@@ -30,7 +29,8 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("PG_char_to_encoding", |name: &str| Encoding::named(name).map_or(-1, Encoding::number)),
     scalar!("PG_encoding_to_char", |number: i32| Encoding::from_number(number).map_or("", Encoding::name)),
     scalar!("getdatabaseencoding", || "UTF8"),
-    scalar!("pg_client_encoding", |call; | call.ctx.environment.setting("client_encoding").unwrap_or_else(|| "UTF8".to_owned())),
+    scalar!("pg_client_encoding", |call; | call.ctx.environment.client_encoding().encoding().name()),
+    scalar!("pg_encoding_max_length_sql", |number: i32| Encoding::from_number(number).map(Encoding::max_length)),
 ]];
 
 /// The staleness of CockroachDB's function of this name. It slightly exceeds the age at which a follower can serve a
@@ -44,19 +44,6 @@ fn format_type(call: &super::Call<'_>, args: &[&Datum]) -> Datum {
         _ => None,
     };
     Datum::text(crate::types::format_type_under(call.ctx.environment, crate::Oid(*oid), typmod))
-}
-
-fn collation_for(call: &super::Call<'_>) -> EvalResult<Datum> {
-    match call.arg_type(0) {
-        SqlType::UNKNOWN => Ok(Datum::Null),
-        ty if ty.is_collatable() => {
-            Ok(Datum::text(Datum::Oid(ty.collation.oid().0).text_form(SqlType::REGCOLLATION, call.ctx)))
-        }
-        ty => {
-            let message = format!("collations are not supported by type {}", call.ctx.describe_type(ty));
-            Err(EvalError::new(sqlstate::DATATYPE_MISMATCH, message))
-        }
-    }
 }
 
 /// The length of a fixed-length type, and for other types the bytes that the value takes in a row here.

@@ -1,7 +1,7 @@
 //! String functions: length, substrings, case and padding. Positions count characters, from 1.
 
 use crate::io::{char_count, char_end, char_of_byte};
-use crate::letter_case::{initcap, lower, upper};
+use crate::letter_case::{initcap, lower_under, upper_under};
 use crate::native::{Table, scalar};
 use crate::table::StaticMap;
 use crate::{Datum, EvalError, EvalResult};
@@ -47,9 +47,9 @@ const PARTS: Table = &[
 ];
 
 const CASE: Table = &[
-    scalar!("lower", |call; text: &str| if call.arg_type(0).collation.is_ascii() { text.to_ascii_lowercase() } else { lower(text) }),
-    scalar!("upper", |call; text: &str| if call.arg_type(0).collation.is_ascii() { text.to_ascii_uppercase() } else { upper(text) }),
-    scalar!("initcap", |call; text: &str| initcap(text, call.arg_type(0).collation.is_ascii())),
+    scalar!("lower", |call; text: &str| lower_under(call.collation(), text)),
+    scalar!("upper", |call; text: &str| upper_under(call.collation(), text)),
+    scalar!("initcap", |call; text: &str| initcap(text, call.collation().is_ascii())),
     // The same under the collation "C".
     scalar!("lower_ascii", |text: &str| text.to_ascii_lowercase()),
     scalar!("upper_ascii", |text: &str| text.to_ascii_uppercase()),

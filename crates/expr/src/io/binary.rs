@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::array::{DIMENSIONS_MAX, too_many_dimensions};
 use super::unsupported_type;
-use crate::binary::{Input, insufficient, invalid, write_sized};
+use crate::binary::{Input, insufficient, invalid, write_sized, write_text};
 use crate::datetime::{DAY, check_date, check_timestamp};
 use crate::{ArrayValue, Datum, EvalContext, EvalError, EvalResult, Interval, Jsonb, Numeric, Oid, SqlType};
 
@@ -27,7 +27,7 @@ impl Datum {
             Datum::Float8(value) => out.extend_from_slice(&value.to_be_bytes()),
             Datum::Numeric(value) => write_numeric(out, value),
             Datum::Text(text) if ty.oid == SqlType::CHAR.oid => out.push(super::byte_of_char(text)),
-            Datum::Text(text) => out.extend_from_slice(text.as_bytes()),
+            Datum::Text(text) => write_text(out, text, ctx)?,
             Datum::Bytea(bytes) => out.extend_from_slice(bytes),
             Datum::Date(date) => out.extend_from_slice(&date.to_be_bytes()),
             Datum::Time(time) => out.extend_from_slice(&time.to_be_bytes()),
@@ -45,11 +45,11 @@ impl Datum {
             Datum::Oid(oid) => out.extend_from_slice(&oid.to_be_bytes()),
             Datum::Jsonb(document) => {
                 out.push(1);
-                out.extend_from_slice(document.to_string().as_bytes());
+                write_text(out, &document.to_string(), ctx)?;
             }
             Datum::Array(array) => write_array(out, array, ctx)?,
             Datum::Record(fields) => super::record::send(out, fields, ty, ctx)?,
-            Datum::Enum(_) => self.to_text_bytes(ty, ctx, out),
+            Datum::Enum(_) => write_text(out, &self.text_form(ty, ctx), ctx)?,
             Datum::Custom(value) => value.write_binary(ctx, out)?,
         }
         Ok(())
@@ -138,9 +138,8 @@ fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult
             if input.take::<1>()? != [1] {
                 return Err(invalid("unsupported jsonb version number"));
             }
-            Datum::Jsonb(Jsonb::parse(input.text()?)?.into())
+            Datum::Jsonb(Jsonb::parse(&input.text(ctx)?)?.into())
         }
-
         SqlType::VOID => Datum::text(""),
         base if base.is_row() => super::record::receive(input, ty, ctx)?,
         base if let Some(erased) = ctx.erase_domain(base) => ctx.check_domain(read(input, erased, ctx)?, ty)?,
@@ -150,7 +149,7 @@ fn read(input: &mut Input<'_>, ty: SqlType, ctx: &EvalContext<'_>) -> EvalResult
         base if base.is_reg() => Datum::Oid(u32::from_be_bytes(input.take()?)),
         base if base.element().is_some() => read_array(input, ty, ctx)?,
         // Types whose binary form is their text.
-        base if base.is_string() || base.is_enum() || is_text(base) => return Datum::parse(input.text()?, ty, ctx),
+        base if base.is_string() || base.is_enum() || is_text(base) => return Datum::parse(&input.text(ctx)?, ty, ctx),
         base => return Err(unsupported_type(base)),
     })
 }

@@ -5,6 +5,7 @@
 //! user-defined type encodes its kind ([`user_type`]); all else about it comes from [`Definitions`](crate::Definitions).
 
 mod collation;
+mod collation_rules;
 mod format;
 pub(crate) mod modifier;
 mod range;
@@ -13,6 +14,7 @@ mod table;
 mod user;
 
 pub use collation::Collation;
+pub use collation_rules::CollationRules;
 pub(crate) use format::format_type_under;
 pub use format::{format_type, parse_name};
 pub use modifier::{numeric_precision_and_scale, typmod_in, typmod_out};

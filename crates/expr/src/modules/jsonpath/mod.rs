@@ -9,7 +9,7 @@ use execute::Evaluation;
 use syntax::JsonPath;
 
 use super::Module;
-use crate::binary::invalid;
+use crate::binary::{invalid, write_text};
 use crate::custom::CustomType;
 use crate::native::{Call, FromDatum, column};
 use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, Jsonb, SqlType};
@@ -18,8 +18,8 @@ pub(super) const MODULE: Module = Module {
     types: &[CustomType {
         is: |ty| ty == SqlType::JSONPATH,
         parse: |text, _, _| parse::parse(text).map(Datum::custom),
-        receive: |input, _, _| match input.u8()? {
-            BINARY_VERSION => parse::parse(input.text()?).map(Datum::custom),
+        receive: |input, _, ctx| match input.u8()? {
+            BINARY_VERSION => parse::parse(&input.text(ctx)?).map(Datum::custom),
             _ => Err(invalid("unsupported jsonpath version number")),
         },
         load: None,
@@ -52,10 +52,9 @@ impl CustomValue for JsonPath {
         out.push_str(&self.to_string());
     }
 
-    fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
+    fn write_binary(&self, ctx: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
         out.push(BINARY_VERSION);
-        self.write_key(out);
-        Ok(())
+        write_text(out, &self.to_string(), ctx)
     }
 
     fn write_key(&self, out: &mut Vec<u8>) {

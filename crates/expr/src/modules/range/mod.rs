@@ -191,7 +191,7 @@ impl CustomValue for Ranges {
     fn write_key(&self, out: &mut Vec<u8>) {
         for edge in self.edges() {
             // The key of a value begins above `Start` and below `End`.
-            edge.value().inspect(|value| keys::put_grouping(out, value, SqlType::UNKNOWN));
+            edge.value().inspect(|value| keys::put_ordered(out, value, SqlType::UNKNOWN));
             out.push(if matches!(edge, Edge::End) { u8::MAX } else { edge.rank() });
         }
     }

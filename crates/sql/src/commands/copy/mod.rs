@@ -32,7 +32,7 @@ pub async fn run(
     }
     let client = client
         .ok_or_else(|| SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot COPY to/from client in a function"))?;
-    let options = options::Options::check(copy)?;
+    let options = options::Options::check(copy, cx.eval_scope().eval().environment.client_encoding().encoding())?;
     let count = match copy.from {
         true => Box::pin(from::run(cx, copy, &options, within, client)).await?,
         false => Box::pin(to::run(cx, copy, &options, within, client)).await?,

@@ -62,7 +62,7 @@ impl Columns {
 }
 
 impl Options {
-    pub fn check(copy: &CopyStatement) -> SqlResult<Options> {
+    pub fn check(copy: &CopyStatement, client_encoding: Encoding) -> SqlResult<Options> {
         let given = &copy.options;
         let is_csv = given.format == CopyFormat::Csv;
         let only_csv = |what: &str| {
@@ -138,7 +138,7 @@ impl Options {
         if given.freeze && !copy.from {
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "COPY freeze only available using COPY FROM"));
         }
-        let encoding = given.encoding.as_deref().map_or(Some(Encoding::UTF8), Encoding::named);
+        let encoding = given.encoding.as_deref().map_or(Some(client_encoding), Encoding::named);
         let encoding =
             encoding.ok_or_else(|| invalid("argument to option \"encoding\" must be a valid encoding name"))?;
         let converter = encoding.converter()?;

@@ -1,0 +1,125 @@
+//! Converts the strings in messages between UTF-8 and the session's `client_encoding`.
+//!
+//! Values in rows, parameters and COPY data are converted by their own readers and writers, because an untranslatable
+//! character there must fail the statement. In names and messages it becomes a question mark.
+
+use bytes::{BufMut, BytesMut};
+use expr::encoding::{Converter, Encoding};
+use sql::SqlResult;
+
+use crate::frontend::{self, Frame, Message};
+
+/// The type byte and the length of a message.
+const HEADER_BYTES: usize = 5;
+
+/// What follows the name of a column in RowDescription.
+const COLUMN_ATTRIBUTE_BYTES: usize = 18;
+
+#[derive(Default)]
+pub(crate) struct Transcoder {
+    converter: Converter,
+    /// Converted messages that wait to be written.
+    converted: BytesMut,
+}
+
+impl Transcoder {
+    /// Follows a reported setting. The messages in `buffer` precede the change, so they keep the old encoding.
+    pub fn observe(&mut self, name: &str, value: &str, buffer: &mut BytesMut) {
+        if name != "client_encoding" {
+            return;
+        }
+        let converter = Encoding::named(value).and_then(|encoding| encoding.converter().ok()).unwrap_or_default();
+        if converter != self.converter {
+            self.convert(buffer);
+            self.converter = converter;
+        }
+    }
+
+    /// The bytes to write for the messages in `buffer`.
+    pub fn outgoing<'a>(&'a mut self, buffer: &'a mut BytesMut) -> &'a mut BytesMut {
+        if self.converter.is_identity() && self.converted.is_empty() {
+            return buffer;
+        }
+        self.convert(buffer);
+        &mut self.converted
+    }
+
+    fn convert(&mut self, buffer: &mut BytesMut) {
+        while !self.converter.is_identity()
+            && let Some(&[kind, a, b, c, d]) = buffer.first_chunk::<HEADER_BYTES>()
+        {
+            let message = buffer.split_to(1 + u32::from_be_bytes([a, b, c, d]) as usize);
+            let body = &message[HEADER_BYTES..];
+            let body = match kind {
+                b'E' | b'N' | b'S' => self.encode_strings(body, 0, 0),
+                b'A' => self.encode_strings(body, size_of::<u32>(), 0),
+                b'T' => self.encode_strings(body, size_of::<u16>(), COLUMN_ATTRIBUTE_BYTES),
+                _ => {
+                    self.converted.put_slice(&message);
+                    continue;
+                }
+            };
+            self.converted.put_u8(kind);
+            self.converted.put_u32((size_of::<u32>() + body.len()) as u32);
+            self.converted.put_slice(&body);
+        }
+        self.converted.put_slice(&buffer.split());
+    }
+
+    /// Converts a body of `prefix` bytes and then strings, each followed by its terminator and `suffix` bytes.
+    fn encode_strings(&self, body: &[u8], prefix: usize, suffix: usize) -> Vec<u8> {
+        let (mut out, mut rest) = (body[..prefix].to_vec(), &body[prefix..]);
+        while let Some(end) = rest.iter().position(|byte| *byte == 0) {
+            self.converter.encode_lossy(&String::from_utf8_lossy(&rest[..end]), &mut out);
+            out.extend_from_slice(&rest[end..=end + suffix]);
+            rest = &rest[end + suffix + 1..];
+        }
+        out
+    }
+
+    /// Decodes a client's message. Its strings come first, after one byte in Describe and Close.
+    pub fn decode(&self, frame: Frame) -> SqlResult<Message> {
+        let (prefix, strings) = match frame.kind {
+            _ if self.converter.is_identity() => return Ok(frontend::decode(frame)?),
+            b'Q' | b'E' | b'f' => (0, 1),
+            b'P' | b'B' => (0, 2),
+            b'D' | b'C' => (frame.body.len().min(1), 1),
+            _ => return Ok(frontend::decode(frame)?),
+        };
+        let (mut body, mut rest) = (frame.body[..prefix].to_vec(), &frame.body[prefix..]);
+        for _ in 0..strings {
+            let Some(end) = rest.iter().position(|byte| *byte == 0) else { break };
+            self.converter.decode(&rest[..end], true, &mut body)?;
+            body.push(0);
+            rest = &rest[end + 1..];
+        }
+        body.extend_from_slice(rest);
+        Ok(frontend::decode(Frame { kind: frame.kind, body: body.into() })?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backend;
+
+    #[test]
+    fn messages_take_the_encoding_of_their_time() {
+        let (mut transcoder, mut buffer) = (Transcoder::default(), BytesMut::new());
+        backend::parameter_status(&mut buffer, "a", "é");
+        transcoder.observe("client_encoding", "LATIN1", &mut buffer);
+        backend::parameter_status(&mut buffer, "a", "é€");
+        assert_eq!(&transcoder.outgoing(&mut buffer)[..], b"S\0\0\0\x09a\0\xc3\xa9\0S\0\0\0\x09a\0\xe9?\0");
+    }
+
+    #[test]
+    fn only_the_strings_of_a_request_are_converted() {
+        let mut transcoder = Transcoder::default();
+        transcoder.observe("client_encoding", "WIN1252", &mut BytesMut::new());
+        let decode = |kind, body: &'static [u8]| transcoder.decode(Frame { kind, body: body.into() });
+        let parse = Message::Parse { name: "é".into(), text: "€".into(), types: vec![0xe9] };
+        assert_eq!(decode(b'P', b"\xe9\0\x80\0\0\x01\0\0\0\xe9").unwrap(), parse);
+        assert_eq!(decode(b'Q', b"\x81\0").unwrap_err().state(), sqlstate::UNTRANSLATABLE_CHARACTER);
+        assert_eq!(decode(b'D', b"").unwrap_err().state(), sqlstate::PROTOCOL_VIOLATION);
+    }
+}
