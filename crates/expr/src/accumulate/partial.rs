@@ -1,0 +1,1 @@
+//! Partial aggregation: states that are computed apart and merged later.

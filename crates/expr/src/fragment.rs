@@ -1,0 +1,1 @@
+//! Plan fragments: work that a range does on a whole page of a scan.

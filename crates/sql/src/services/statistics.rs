@@ -1,0 +1,1 @@
+//! Stores and loads table statistics, and refreshes them in the background.
