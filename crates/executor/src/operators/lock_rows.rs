@@ -4,7 +4,7 @@ mod candidates;
 mod skip_locked;
 
 use catalog::{SqlError, SqlResult};
-use expr::{Datum, Expr};
+use expr::{Datum, Expr, Row};
 use keyspace::Key;
 use planner::plan::{ApplyKind, JoinKind, LockTarget, Node, Plan};
 use txn::{LockMode, LockSpec};
@@ -15,6 +15,7 @@ use super::limit::limit_count;
 use super::open_for;
 use crate::plan_ref::node_part;
 use crate::row_locks::{Locked, RowLocks};
+use crate::write::WritePlan;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 /// Chooses how rows are locked when the first ones are requested, and locks no more than are demanded.
@@ -160,7 +161,10 @@ async fn lock_target(
     rows: Batch,
     wants_all: bool,
 ) -> SqlResult<Batch> {
-    let row_keys = row_keys(ctx, target, &rows)?;
+    let row_keys = match target.table.stores_rows() {
+        true => row_keys(ctx, target, &rows)?,
+        false => Box::pin(keys_in_partitions(ctx, target, &rows)).await?,
+    };
     let keys: Vec<Key> = row_keys.iter().flatten().cloned().collect();
     let lock = LockSpec { mode: target.mode, wait: target.wait, absent_too: false };
     let mut locked = locks.lock(ctx, &keys, lock, wants_all).await?.into_iter();
@@ -187,4 +191,16 @@ fn row_keys(ctx: &Context, target: &LockTarget, rows: &Batch) -> SqlResult<Vec<O
         primary.key_of(&sparse).map(Some)
     };
     rows.iter().map(key).collect()
+}
+
+/// Like [`row_keys`], for a partitioned table. The target's key is then the whole table row.
+async fn keys_in_partitions(ctx: &Context, target: &LockTarget, rows: &Batch) -> SqlResult<Vec<Option<Key>>> {
+    let plan = WritePlan::of(ctx, &target.table)?;
+    let table_rows: Vec<Row> = rows.iter().map(|row| target.key.iter().map(|at| row[*at].clone()).collect()).collect();
+    let mut keys = Vec::with_capacity(table_rows.len());
+    for row in table_rows {
+        let exists = !row.iter().all(Datum::is_null);
+        keys.push(if exists { Some(plan.key_in_partition(ctx, row).await?) } else { None });
+    }
+    Ok(keys)
 }

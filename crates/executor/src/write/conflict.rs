@@ -20,13 +20,14 @@ use super::index::IndexPlan;
 use super::latest::{CLAIM, row_lock};
 use super::plan::WritePlan;
 use super::store::StoreOptions;
+use super::subplans::Subplans;
 use super::writer::Writer;
 use crate::row_format::{decode_row, malformed};
-use crate::{Context, PlanRef, Scope};
+use crate::{Context, PlanRef};
 
 pub(super) struct Upsert<'a> {
     pub clause: PlanRef<OnConflict>,
-    pub scope: &'a Scope,
+    pub subplans: &'a Subplans,
     pub writer: &'a Writer,
     /// Not locked while a subquery of DO UPDATE runs, because that may read a data-modifying CTE.
     pub queue: &'a SharedQueue,
@@ -250,7 +251,7 @@ impl Upsert<'_> {
         existing: &BTreeMap<Key, Row>,
     ) -> SqlResult<BTreeMap<usize, Row>> {
         let mut updated = BTreeMap::new();
-        let ConflictAction::UpdateByQuery { columns, query } = &self.clause.action else { return Ok(updated) };
+        let ConflictAction::UpdateByQuery { columns, .. } = &self.clause.action else { return Ok(updated) };
         let (mut input, mut positions) = (Vec::new(), BTreeMap::new());
         for (ordinal, proposed) in proposed.iter().enumerate() {
             if let Some(old) = keys.holder(&proposed.keys).and_then(|holder| existing.get(holder)) {
@@ -260,18 +261,15 @@ impl Upsert<'_> {
                 input.push(row);
             }
         }
-        let plan = self.clause.map(|clause| match &clause.action {
-            ConflictAction::UpdateByQuery { query, .. } => &*query.plan,
+        let query = self.clause.map(|clause| match &clause.action {
+            ConflictAction::UpdateByQuery { query, .. } => query,
             _ => unreachable!("the action was matched above"),
         });
         let input = Arc::new(input);
-        let mut operator = crate::open(&plan, &self.scope.with_rows(query.id, input.clone()))?;
-        while let Some(batch) = operator.next(ctx).await? {
-            for mut values in batch {
-                let Datum::Int8(ordinal) = values.remove(0) else { unreachable!("the ordinal comes first") };
-                let old = &input[positions[&(ordinal as usize)]][..self.writer.root.width];
-                updated.insert(ordinal as usize, assign(old, columns.iter().copied(), values));
-            }
+        for mut values in self.subplans.run(ctx, &query, input.clone()).await? {
+            let Datum::Int8(ordinal) = values.remove(0) else { unreachable!("the ordinal comes first") };
+            let old = &input[positions[&(ordinal as usize)]][..self.writer.root.width];
+            updated.insert(ordinal as usize, assign(old, columns.iter().copied(), values));
         }
         Ok(updated)
     }

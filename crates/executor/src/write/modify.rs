@@ -15,24 +15,29 @@ use super::conflict::Upsert;
 use super::constraints::is_constraint_violation;
 use super::plan::{WritePlan, may_run_statements};
 use super::store::StoreOptions;
+use super::subplans::Subplans;
 use super::target::{Input, InputRow, chosen};
 use super::writer::Writer;
 use crate::plan_ref::node_part;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
-/// Opens the operator of a `Modify` node.
 pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<BoxOperator> {
+    open_modify(plan, Subplans::new(scope, crate::open_for))
+}
+
+/// Opens the operator of a `Modify` node.
+pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator> {
     let node = node_part!(plan, Node::Modify(node) => &**node);
     // A volatile function in the input must see the rows that were written before it is called.
     let input_runs_statements = node.input.any_expr(may_run_statements);
     let demand = if input_runs_statements { Demand::at_most(1) } else { Demand::default() };
-    let input = Input::open(&node, scope, &demand)?;
-    Ok(Box::new(Modify { node, scope: scope.clone(), input, input_runs_statements, state: State::NotStarted }))
+    let input = Input::open(&node, &subplans, &demand)?;
+    Ok(Box::new(Modify { node, subplans, input, input_runs_statements, state: State::NotStarted }))
 }
 
 struct Modify {
     node: PlanRef<plan::Modify>,
-    scope: Scope,
+    subplans: Subplans,
     input: Input,
     input_runs_statements: bool,
     state: State,
@@ -48,7 +53,7 @@ impl Operator for Modify {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             if matches!(self.state, State::NotStarted) {
-                let mut modification = Modification::start(ctx, self.node.clone(), &self.scope).await?;
+                let mut modification = Modification::begin(ctx, self.node.clone(), self.subplans.clone()).await?;
                 modification.may_repeat_rows = self.input.may_repeat_rows();
                 modification.is_last_write = !self.input_runs_statements && modification.is_whole_transaction(ctx);
                 self.state = State::Running(modification);
@@ -76,7 +81,7 @@ impl Operator for Modify {
 /// One execution of a `Modify` node. COPY FROM pushes its rows into it directly.
 pub struct Modification {
     node: PlanRef<plan::Modify>,
-    scope: Scope,
+    subplans: Subplans,
     writer: Writer,
     queue: SharedQueue,
     is_row_at_a_time: bool,
@@ -86,20 +91,24 @@ pub struct Modification {
 }
 
 impl Modification {
-    /// Fires the BEFORE STATEMENT triggers.
     pub async fn start(ctx: &Context, node: PlanRef<plan::Modify>, scope: &Scope) -> SqlResult<Modification> {
+        Modification::begin(ctx, node, Subplans::new(scope, crate::open_for)).await
+    }
+
+    /// Fires the BEFORE STATEMENT triggers.
+    pub async fn begin(ctx: &Context, node: PlanRef<plan::Modify>, subplans: Subplans) -> SqlResult<Modification> {
         let root = WritePlan::of(ctx, &node.table)?;
         let mut is_row_at_a_time = root.is_row_at_a_time;
         node.exprs(&mut |expr| is_row_at_a_time |= may_run_statements(expr));
         let is_load = matches!(node.operation, Operation::Load | Operation::BuildIndex(_));
         let writer = Writer { is_load, ..Writer::new(root, ctx.snapshot(), &node.operation.assigned_columns()) };
-        let queue = scope.writes.0.clone().unwrap_or_default();
+        let queue = subplans.scope.writes.0.clone().unwrap_or_default();
         if !writer.root.triggers.is_empty() {
             Box::pin(queue.lock().await.begin(ctx, &writer, &node.operation.events())).await?;
         }
-        let (scope, is_row_at_a_time) = (scope.clone(), is_row_at_a_time && !is_load);
+        is_row_at_a_time &= !is_load;
         let (may_repeat_rows, is_last_write) = (false, false);
-        Ok(Modification { node, scope, writer, queue, is_row_at_a_time, may_repeat_rows, is_last_write, count: 0 })
+        Ok(Modification { node, subplans, writer, queue, is_row_at_a_time, may_repeat_rows, is_last_write, count: 0 })
     }
 
     /// Inserts rows that have the layout of the node's input.
@@ -110,7 +119,7 @@ impl Modification {
     /// Runs the AFTER events, unless other parts of the statement share them. Returns the number of changed rows.
     pub async fn finish(&mut self, ctx: &Context) -> SqlResult<u64> {
         let mut queue = self.queue.lock().await;
-        if !self.scope.writes.is_shared() && !queue.is_empty() {
+        if !self.subplans.scope.writes.is_shared() && !queue.is_empty() {
             Box::pin(queue.run(ctx)).await?;
         }
         Ok(self.count)
@@ -123,7 +132,7 @@ impl Modification {
             && matches!(node.operation, Operation::Insert(None))
             && matches!(&node.input.node, Node::Values { rows } if rows.len() == 1)
             && node.view_checks.is_empty()
-            && !self.scope.writes.is_shared()
+            && !self.subplans.scope.writes.is_shared()
             && !self.is_row_at_a_time
             && root.stores_rows()
             && root.triggers.is_empty()
@@ -193,7 +202,7 @@ impl Modification {
         });
         Upsert {
             clause,
-            scope: &self.scope,
+            subplans: &self.subplans,
             writer: &self.writer,
             queue: &self.queue,
             is_row_at_a_time: self.is_row_at_a_time,
@@ -269,10 +278,9 @@ impl Modification {
 
     /// The name of the first view that does not show all of `rows`.
     async fn violated_view(&self, ctx: &Context, rows: &[Row]) -> SqlResult<Option<&str>> {
-        for (number, ViewCheck { view, visible }) in self.node.view_checks.iter().enumerate() {
-            let plan = self.node.map(|node| &*node.view_checks[number].visible.plan);
-            let mut query = crate::open(&plan, &self.scope.with_rows(visible.id, rows.to_vec()))?;
-            if crate::collect(&mut *query, ctx).await?.len() < rows.len() {
+        for (number, ViewCheck { view, .. }) in self.node.view_checks.iter().enumerate() {
+            let query = self.node.map(|node| &node.view_checks[number].visible);
+            if self.subplans.run(ctx, &query, rows.to_vec()).await?.len() < rows.len() {
                 return Ok(Some(view));
             }
         }

@@ -11,7 +11,7 @@ use catalog::{
 };
 use expr::keys::{self, KeyColumn};
 use expr::{Datum, Expr, Oid, Row};
-use keyspace::IndexId;
+use keyspace::{IndexId, Key};
 
 pub(crate) use self::hash::partition_hash;
 pub use self::hash::supports_hash_partitioning;
@@ -165,6 +165,12 @@ impl WritePlan {
             row = plan.parent.as_ref().ok_or_else(|| missing("partitioned table"))?.to_partition(row);
         }
         Ok((plan, row))
+    }
+
+    /// The primary key that a row of this partitioned table has in its partition.
+    pub async fn key_in_partition(self: &Arc<Self>, ctx: &Context, row: Row) -> SqlResult<Key> {
+        let (partition, row) = self.route(ctx, row).await?;
+        partition.row_key(&row)
     }
 
     /// Converts a row to the layout of `ancestor`, which is this table or one that it is a partition of.

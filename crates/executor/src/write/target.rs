@@ -11,10 +11,11 @@ use txn::LockMode;
 
 use super::latest::row_lock;
 use super::plan::WritePlan;
+use super::subplans::Subplans;
 use crate::plan_ref::node_part;
 use crate::row_locks::{OnNewer, RowLocks};
 use crate::scan::Scan;
-use crate::{BoxOperator, Context, Demand, PlanRef, Scope, open_for};
+use crate::{BoxOperator, Context, Demand, PlanRef};
 
 /// A row of a `Modify` node's input.
 pub(super) struct InputRow {
@@ -39,7 +40,8 @@ pub(super) struct Input {
 }
 
 impl Input {
-    pub fn open(node: &PlanRef<plan::Modify>, scope: &Scope, demand: &Demand) -> SqlResult<Input> {
+    pub fn open(node: &PlanRef<plan::Modify>, subplans: &Subplans, demand: &Demand) -> SqlResult<Input> {
+        let scope = &subplans.scope;
         let plan = node.map(|node| &node.input);
         let mode = lock_mode(node);
         let (operator, locks) = match (&plan.node, mode) {
@@ -50,9 +52,7 @@ impl Input {
                 let scan = Scan::locking(node_part!(plan, Node::Scan(scan) => scan), mode);
                 (scope.measured(&plan, Box::new(scan)), None)
             }
-            _ => {
-                (open_for(&plan, scope, demand)?, mode.map(|mode| (RowLocks::new(plan.clone(), scope.on_newer), mode)))
-            }
+            _ => (subplans.open(&plan, demand)?, mode.map(|mode| (RowLocks::new(plan.clone(), scope.on_newer), mode))),
         };
         let may_repeat_rows = mode.is_some() && (scope.writes.is_shared() || may_repeat_rows(&plan));
         Ok(Input { node: node.clone(), operator, locks, may_repeat_rows })
@@ -69,7 +69,7 @@ impl Input {
             for row in rows.iter_mut().filter(|row| has_existing_row(&self.node.operation, &row.values)) {
                 row.key = Some(match root.partitioning {
                     None => root.row_key(&row.values)?,
-                    Some(_) => Box::pin(key_in_partition(ctx, root, &row.values)).await?,
+                    Some(_) => Box::pin(root.key_in_partition(ctx, row.values[..root.width].to_vec())).await?,
                 });
             }
         }
@@ -89,11 +89,6 @@ impl Input {
     pub fn may_repeat_rows(&self) -> bool {
         self.may_repeat_rows
     }
-}
-
-async fn key_in_partition(ctx: &Context, root: &Arc<WritePlan>, input: &Row) -> SqlResult<Key> {
-    let (partition, row) = root.route(ctx, input[..root.width].to_vec()).await?;
-    partition.row_key(&row)
 }
 
 /// The action that MERGE takes for an input row.

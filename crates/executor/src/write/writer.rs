@@ -108,7 +108,8 @@ impl Writer {
         Box::pin(async move {
             let Change { plan, old, new, old_key, rest, .. } = update;
             let count = prepared.len();
-            self.prepare(ctx, Change { old_key, is_move: true, ..Change::new(&plan, old, None) }, prepared).await?;
+            let deletion = Change { old_key, is_move: true, moved_to: new.clone(), ..Change::new(&plan, old, None) };
+            self.prepare(ctx, deletion, prepared).await?;
             if prepared.len() == count {
                 return Ok(());
             }

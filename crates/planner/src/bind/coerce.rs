@@ -208,25 +208,6 @@ impl Binder<'_> {
     pub(super) fn settle(&mut self, expr: Expr, at: ast::At) -> SqlResult<Expr> {
         if expr.ty() == SqlType::UNKNOWN { self.implicit(expr, SqlType::TEXT, at) } else { Ok(expr) }
     }
-
-    /// The type of an expression of the current level before domains were erased, as far as that is known.
-    pub(super) fn declared_type(&self, expr: &Expr) -> SqlType {
-        let domain = match expr {
-            Expr::CheckDomain { domain, each_element: true, .. } => SqlType::from(domain.oid).array(),
-            Expr::CheckDomain { domain, .. } => Some(domain.oid.into()),
-            Expr::Routine { routine, .. } => self.catalog().routine(routine.oid).map(|routine| routine.result.into()),
-            Expr::Coalesce { args, .. } | Expr::Extreme { args, .. } => {
-                let mut types = args.iter().map(|arg| self.declared_type(arg));
-                types.next().filter(|first| types.all(|other| other.oid == first.oid))
-            }
-            Expr::Column { .. } => self.origin_of(expr).and_then(|(oid, attnum)| {
-                let mut columns = self.catalog().table(oid)?.visible_columns();
-                columns.find(|column| column.attnum == attnum)?.domain.map(SqlType::from)
-            }),
-            _ => None,
-        };
-        domain.filter(|ty| ty.element().unwrap_or(*ty).is_domain()).unwrap_or_else(|| expr.ty())
-    }
 }
 
 /// Applies the modifier of `to` to an expression that already has that type.

@@ -129,8 +129,8 @@ impl Binder<'_> {
             return Err(self.error_at(cte.name.at, sqlstate::SYNTAX_ERROR, "WITH query is not recursive"));
         }
         let returns_rows = matches!(cte.statement, Statement::Query(_)) || plan.width() > 0;
-        self.bound_ctes += 1;
-        Ok(State::Bound { plan: Box::new(plan), order: self.bound_ctes - 1, returns_rows })
+        self.finished_ctes += 1;
+        Ok(State::Bound { plan: Box::new(plan), order: self.finished_ctes - 1, returns_rows })
     }
 
     /// Applies a CTE's column name list.
@@ -182,6 +182,14 @@ impl Binder<'_> {
             State::Binding(Part::Subquery) => (sqlstate::INVALID_RECURSION, misplaced(name, "within a subquery")),
         };
         Err(self.error_at(name.at, code, message))
+    }
+
+    /// The ids and plans of the CTEs in scope that have been bound.
+    pub(super) fn bound_ctes(&self) -> impl Iterator<Item = (usize, &Plan)> {
+        self.ctes.iter().filter_map(|cte| match &cte.state {
+            State::Bound { plan, .. } => Some((cte.id, &**plan)),
+            _ => None,
+        })
     }
 
     /// The number of trailing columns of the CTE `name` that `*` leaves out.

@@ -20,6 +20,7 @@ pub struct Environment<'a> {
     pub(super) variables: Option<&'a dyn Variables>,
     pub(super) relations: &'a [NamedRelation],
     pub(super) lifts_literals: bool,
+    pub(super) is_cursor: bool,
     pub(super) cancellation: &'a dyn Fn() -> SqlResult<()>,
     pub(super) bindings: Option<&'a Arc<StoredQuery>>,
     pub(super) session: Option<EvalContext<'a>>,
@@ -47,6 +48,7 @@ impl<'a> Environment<'a> {
             variables: None,
             relations: &[],
             lifts_literals: false,
+            is_cursor: false,
             cancellation: &|| Ok(()),
             bindings: None,
             session: None,
@@ -87,6 +89,11 @@ impl<'a> Environment<'a> {
     /// `check` fails once the statement is cancelled or has timed out. The binder calls it for each query and join.
     pub fn with_cancellation(self, check: &'a dyn Fn() -> SqlResult<()>) -> Environment<'a> {
         Environment { cancellation: check, ..self }
+    }
+
+    /// Makes a query return the keys that WHERE CURRENT OF needs. [`super::Bound::cursor_keys`] lists them.
+    pub fn for_cursor(self) -> Environment<'a> {
+        Environment { is_cursor: true, ..self }
     }
 
     /// Turns literals into parameters where one plan serves every value. [`super::Bound::lifted`] lists them.

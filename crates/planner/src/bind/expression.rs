@@ -97,7 +97,7 @@ impl Binder<'_> {
                 Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "DEFAULT is not allowed in this context"))
             }
             ExprKind::CurrentOf(_) => {
-                Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "WHERE CURRENT OF is not supported"))
+                Err(self.error_at(at, sqlstate::SYNTAX_ERROR, "CURRENT OF is not allowed in this context"))
             }
         }
     }

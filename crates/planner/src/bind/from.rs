@@ -1,14 +1,15 @@
 //! The FROM clause: tables, views, CTEs and subqueries. Joins are in `join.rs`, functions in `from_function.rs`.
 
 use catalog::{
-    ColumnId, PartitionScheme, Referent, RelationKind, SqlError, SqlResult, SystemColumn, Table, TableDescriptor,
-    TableUse,
+    ColumnDescriptor, ColumnId, PartitionScheme, Referent, RelationKind, SqlError, SqlResult, SystemColumn, Table,
+    TableDescriptor, TableUse,
 };
 use expr::casts::CastContext;
 use expr::{Datum, Expr, SqlType};
 use syntax::DEPTH_MAX;
 use syntax::ast::{self, TableRef};
 
+use super::join::cross_join;
 use super::lookup::{QualifiedName, dotted};
 use super::scope::{Clause, Column, Level, Relation, Scope};
 use super::{Binder, literal};
@@ -25,40 +26,33 @@ impl Binder<'_> {
     /// Binds FROM and makes its names the scope of the level. `target` is the table of an UPDATE or DELETE, which comes
     /// first.
     pub(super) fn from(&mut self, target: Option<Item>, items: &[TableRef]) -> SqlResult<Plan> {
-        // Each item costs time in proportion to those before it.
+        // Looking up a name costs time in proportion to the number of items.
         if items.len() > DEPTH_MAX as usize {
             return Err(SqlError::new(
                 sqlstate::STATEMENT_TOO_COMPLEX,
                 format!("too many entries in FROM (maximum {DEPTH_MAX})"),
             ));
         }
-        let target_width = target.as_ref().map_or(0, |target| target.scope.width);
-        let mut together = target;
-        for item in items {
-            let left = together.as_ref().map(|item| item.scope.clone()).unwrap_or_default();
-            let right = self.table_ref(item, &left)?;
-            if right
-                .bindings
-                .iter()
-                .any(|(_, expr)| matches!(expr, Expr::Column { index, .. } if *index < target_width))
-            {
+        let (mut plans, mut scope) = target.map(|target| (vec![target.plan], target.scope)).unwrap_or_default();
+        let target_width = scope.width;
+        let is_of_target = |expr: &Expr| matches!(expr, Expr::Column { index, .. } if *index < target_width);
+        for written in items {
+            let mut item = self.table_ref(written, &scope)?;
+            if item.bindings.iter().any(|(_, expr)| is_of_target(expr)) {
                 let message =
-                    format!("invalid reference to FROM-clause entry for table \"{}\"", left.relations[0].name);
+                    format!("invalid reference to FROM-clause entry for table \"{}\"", scope.relations[0].name);
                 return Err(SqlError::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
             }
-            together = Some(match together {
-                None => right,
-                Some(left) => {
-                    self.refuse_same_names(&left.scope, &right.scope)?;
-                    self.joined(left, right, JoinKind::Inner, None)?
-                }
-            });
+            self.refuse_same_names(&scope, &item.scope)?;
+            scope = scope.joined(std::mem::take(&mut item.scope));
+            if item.bindings.is_empty() {
+                plans.push(item.plan);
+            } else {
+                plans = vec![self.join_plans(cross_join(plans), item, JoinKind::Inner, None)?];
+            }
         }
-        let Some(item) = together else {
-            return Ok(Plan::one_row());
-        };
-        self.level().scope = item.scope;
-        Ok(item.plan)
+        self.level().scope = scope;
+        Ok(cross_join(plans))
     }
 
     /// Only tables of different schemas, both without an alias, may share a name.
@@ -78,12 +72,12 @@ impl Binder<'_> {
 
     /// `left` is the scope that lateral references can see.
     pub(super) fn table_ref(&mut self, item: &TableRef, left: &Scope) -> SqlResult<Item> {
+        (self.environment.cancellation)()?;
         match item {
             TableRef::Relation { name, alias, sampled, only } => {
                 let mut item = self.relation(name, alias.as_ref())?;
-                // ONLY leaves nothing of a partitioned table, which stores no rows itself.
-                if *only && matches!(&item.plan.node, Node::Append(Append { partitioning: Some(_), .. })) {
-                    item.plan = item.plan.filter(literal::boolean(false));
+                if *only {
+                    item.plan = without_partitions(item.plan);
                 }
                 match sampled {
                     Some(sample) => self.sampled(item, name, sample),
@@ -269,6 +263,7 @@ impl Binder<'_> {
     /// The names of a subquery's columns under its alias.
     pub(super) fn named_scope(&self, plan: &Plan, alias: Option<&ast::Alias>, at: ast::At) -> SqlResult<Scope> {
         let mut columns = columns_of(&plan.fields);
+        columns.iter_mut().for_each(|column| column.domain = self.output_domain(plan, column.index));
         let Some(alias) = alias else {
             return Err(self
                 .error_at(at, sqlstate::SYNTAX_ERROR, "subquery in FROM must have an alias")
@@ -300,13 +295,8 @@ impl Binder<'_> {
             .row_columns()
             .enumerate()
             .map(|(index, column)| Column {
-                name: column.name.clone(),
-                ty: column.ty,
-                index,
-                origin: Some((table.oid, column.attnum)),
                 hidden: column.hidden,
-                unexpanded: false,
-                computed: None,
+                ..Column::of_field(index, &stored_field(table, column))
             })
             .collect();
         let width = columns.len();
@@ -339,11 +329,17 @@ impl Binder<'_> {
     }
 }
 
+/// Applies ONLY. It leaves nothing of a partitioned table, which stores no rows itself.
+pub(super) fn without_partitions(rows: Plan) -> Plan {
+    match &rows.node {
+        Node::Append(Append { partitioning: Some(_), .. }) => rows.filter(literal::boolean(false)),
+        _ => rows,
+    }
+}
+
 /// The columns that a scan of a table produces: [`TableDescriptor::row_columns`], then the system columns.
 fn scanned_columns(table: &Table, system_columns: &[SystemColumn]) -> (Vec<ColumnId>, Vec<Field>) {
-    let own = table.row_columns().map(|column| {
-        (column.id, Field { name: column.name.clone(), ty: column.ty, origin: Some((table.oid, column.attnum)) })
-    });
+    let own = table.row_columns().map(|column| (column.id, stored_field(table, column)));
     let system = system_columns.iter().filter(|_| table.has_system_columns());
     own.chain(system.map(|column| (column.id(), system_field(table, *column)))).unzip()
 }
@@ -358,6 +354,10 @@ fn scan(table: &Table, system_columns: &[SystemColumn]) -> Plan {
         _ => Node::Scan(Scan::new(table.clone(), columns)),
     };
     Plan::new(node, fields)
+}
+
+fn stored_field(table: &TableDescriptor, column: &ColumnDescriptor) -> Field {
+    Field { name: column.name.clone(), ty: column.ty, origin: Some((table.oid, column.attnum)) }
 }
 
 pub(super) fn system_field(table: &Table, column: SystemColumn) -> Field {

@@ -10,13 +10,13 @@ use crate::plan::expression::conjunction;
 use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan};
 use catalog::SqlError;
 use catalog::SqlResult;
-use syntax::ast::{self, JoinConstraint, JoinType};
+use syntax::ast::{self, JoinConstraint, JoinType, TableRef};
 
 impl Binder<'_> {
     pub(super) fn join(&mut self, join: &ast::JoinRef, outer: &Scope) -> SqlResult<Item> {
         let left = stacker::maybe_grow(128 << 10, 2 << 20, || self.table_ref(&join.left, outer))?;
-        let beside = outer.clone().joined(left.scope.clone());
-        let right = self.table_ref(&join.right, &beside)?;
+        let beside = may_be_lateral(&join.right).then(|| outer.clone().joined(left.scope.clone()));
+        let right = self.table_ref(&join.right, &beside.unwrap_or_default())?;
         self.refuse_same_names(&left.scope, &right.scope)?;
         let kind = match join.join {
             JoinType::Inner | JoinType::Cross => JoinKind::Inner,
@@ -79,24 +79,26 @@ impl Binder<'_> {
     pub(super) fn joined(
         &mut self,
         left: Item,
-        right: Item,
+        mut right: Item,
         kind: JoinKind,
         on: Option<&ast::Expr>,
     ) -> SqlResult<Item> {
         (self.environment.cancellation)()?;
-        let scope = left.scope.joined(right.scope.clone());
-        let plan = match on.map(|written| self.on_condition(written, &scope)).transpose()? {
+        let mut scope = left.scope.joined(std::mem::take(&mut right.scope));
+        let plan = match on.map(|written| self.on_condition(written, &mut scope)).transpose()? {
             Some(on) if !on.subqueries.is_empty() => self.join_with_subqueries(left.plan, right, kind, on)?,
             on => self.join_plans(left.plan, right, kind, on.map(|on| on.expr))?,
         };
         Ok(Item { plan, scope, bindings: left.bindings })
     }
 
-    fn on_condition(&mut self, written: &ast::Expr, scope: &Scope) -> SqlResult<Condition> {
-        let (condition, _) = self.beside(scope.clone(), |binder| {
+    /// `scope` is lent to the level, because a copy for each join would be quadratic.
+    fn on_condition(&mut self, written: &ast::Expr, scope: &mut Scope) -> SqlResult<Condition> {
+        let (condition, _) = self.beside(std::mem::take(scope), |binder| {
             let outside = std::mem::take(&mut binder.level().pending.subqueries);
             let bound = binder.in_clause(Clause::JoinCondition, |binder| binder.expr(written));
             let subqueries = std::mem::replace(&mut binder.level().pending.subqueries, outside);
+            *scope = std::mem::take(&mut binder.level().scope);
             Ok(Condition { expr: binder.condition(bound?, "JOIN/ON", written.at)?, subqueries, at: written.at })
         })?;
         Ok(condition)
@@ -109,23 +111,15 @@ impl Binder<'_> {
         kind: JoinKind,
         condition: Option<Expr>,
     ) -> SqlResult<Plan> {
-        let mut fields = left.fields.clone();
-        fields.extend(right.plan.fields.iter().cloned());
         if right.bindings.is_empty() {
-            let node = Node::Join(Join {
-                kind,
-                left: Box::new(left),
-                right: Box::new(right.plan),
-                equal: Vec::new(),
-                condition,
-            });
-            return Ok(Plan::new(node, fields));
+            return Ok(plain_join(left, right.plan, kind, condition));
         }
         if !matches!(kind, JoinKind::Inner | JoinKind::Left) {
             let error =
                 SqlError::new(sqlstate::INVALID_COLUMN_REFERENCE, "invalid reference to FROM-clause entry in LATERAL");
             return Err(error.with_detail("The combining JOIN type must be INNER or LEFT for a LATERAL reference."));
         }
+        let fields = [&left.fields[..], &right.plan.fields].concat();
         let kind = ApplyKind::Lateral { left_join: kind == JoinKind::Left, condition };
         let node = Node::Apply(Apply {
             outer: Box::new(left),
@@ -141,13 +135,14 @@ impl Binder<'_> {
     fn merged(
         &mut self,
         left: Item,
-        right: Item,
+        mut right: Item,
         kind: JoinKind,
         names: &[(String, ast::At)],
         join: &ast::JoinRef,
     ) -> SqlResult<Item> {
-        let mut scope = left.scope.clone().joined(right.scope.clone());
-        let (left_visible, right_visible) = scope.visible.split_at(left.scope.visible.len());
+        let left_count = left.scope.visible.len();
+        let mut scope = left.scope.joined(std::mem::take(&mut right.scope));
+        let (left_visible, right_visible) = scope.visible.split_at(left_count);
         let mut conditions = Vec::with_capacity(names.len());
         let mut visible: Vec<Column> = Vec::with_capacity(scope.visible.len());
         for (name, at) in names {
@@ -184,7 +179,7 @@ impl Binder<'_> {
             _ if source.ty.oid == ty.oid => return Ok(Column { ty, ..source.clone() }),
             _ => values.swap_remove(usize::from(takes_right)),
         };
-        Ok(Column { ty, origin: None, computed: Some(value), ..source.clone() })
+        Ok(Column { ty, origin: None, domain: None, computed: Some(value), ..source.clone() })
     }
 
     fn one_named(&self, columns: &[Column], name: &str, side: &str, at: ast::At) -> SqlResult<Column> {
@@ -202,6 +197,31 @@ impl Binder<'_> {
                 format!("column \"{name}\" specified in USING clause does not exist in {side} table"),
             )),
         }
+    }
+}
+
+fn plain_join(left: Plan, right: Plan, kind: JoinKind, condition: Option<Expr>) -> Plan {
+    let fields = [&left.fields[..], &right.fields].concat();
+    let (left, right) = (Box::new(left), Box::new(right));
+    Plan::new(Node::Join(Join { kind, left, right, equal: Vec::new(), condition }), fields)
+}
+
+/// The product of `plans`. Each join lists all columns below it, so the tree is balanced to keep its size near linear.
+pub(super) fn cross_join(mut plans: Vec<Plan>) -> Plan {
+    if plans.len() < 2 {
+        return plans.pop().unwrap_or_else(Plan::one_row);
+    }
+    let right = plans.split_off(plans.len().div_ceil(2));
+    plain_join(cross_join(plans), cross_join(right), JoinKind::Inner, None)
+}
+
+/// Whether the item can refer to the items before it.
+fn may_be_lateral(item: &TableRef) -> bool {
+    match item {
+        TableRef::Relation { .. } => false,
+        TableRef::Query { lateral, .. } => *lateral,
+        TableRef::Functions(_) => true,
+        TableRef::Join(join) => may_be_lateral(&join.right) || may_be_lateral(&join.left),
     }
 }
 

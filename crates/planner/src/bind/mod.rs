@@ -24,7 +24,9 @@ mod coerce;
 mod collation;
 mod comparison;
 mod cte;
+mod cursor;
 mod definition;
+mod domain;
 mod environment;
 mod expression;
 mod from;
@@ -63,14 +65,16 @@ mod view;
 mod window;
 mod write;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::{Catalog, SqlError, SqlResult, StoredQuery, SystemColumn, Table, TableUse};
 use expr::{Oid, SqlType};
 use syntax::{ast, position};
 
+pub use self::cursor::{CurrentOf, CursorKey};
 pub use self::definition::{Definition, TextConverter, bind_definition, coerce_definition, column_default};
+pub use self::domain::declared_output_type;
 pub use self::environment::{Environment, NamedRelation};
 pub use self::lift::Lifted;
 pub use self::lookup::{bind_collation, bind_type};
@@ -99,6 +103,10 @@ pub struct Bound {
     pub lifted: Vec<Lifted>,
     /// Whether it calls a volatile user-defined function, which may write.
     pub calls_volatile_routine: bool,
+    /// The keys that the query of a cursor returns after its result columns.
+    pub cursor_keys: Vec<CursorKey>,
+    /// The caller must fill the slots of these clauses.
+    pub current_of: Vec<CurrentOf>,
 }
 
 /// Binds SELECT, VALUES, INSERT, UPDATE, DELETE or MERGE.
@@ -147,7 +155,7 @@ struct Binder<'a> {
     ctes: Vec<cte::CteInScope>,
     next_cte: usize,
     /// The number of CTEs that have been bound completely.
-    bound_ctes: usize,
+    finished_ctes: usize,
     /// The number of queries and data-modifying statements around the current position.
     nesting: usize,
     /// The views being expanded, to detect recursion.
@@ -174,9 +182,12 @@ struct Binder<'a> {
     /// The number of SQL functions that are being inlined around this binder.
     inline_depth: usize,
     has_explicit_collation: bool,
-    variables_read: BTreeSet<usize>,
+    /// The declared types of the variables that the statement reads, by slot.
+    variables_read: BTreeMap<usize, SqlType>,
     lifted: Vec<Lifted>,
     calls_volatile_routine: bool,
+    cursor_keys: Vec<CursorKey>,
+    current_of: Vec<CurrentOf>,
 }
 
 impl<'a> Binder<'a> {
@@ -190,7 +201,7 @@ impl<'a> Binder<'a> {
             levels: Vec::new(),
             ctes: Vec::new(),
             next_cte: environment.relations.len(),
-            bound_ctes: 0,
+            finished_ctes: 0,
             nesting: 0,
             views: Vec::new(),
             tables: Vec::new(),
@@ -205,9 +216,11 @@ impl<'a> Binder<'a> {
             is_definition: false,
             inline_depth: 0,
             has_explicit_collation: false,
-            variables_read: BTreeSet::new(),
+            variables_read: BTreeMap::new(),
             lifted: Vec::new(),
             calls_volatile_routine: false,
+            cursor_keys: Vec::new(),
+            current_of: Vec::new(),
         }
     }
 
@@ -230,9 +243,11 @@ impl<'a> Binder<'a> {
             params: self.param_types()?,
             slots: self.slots.count(),
             tables: self.tables,
-            variables: self.variables_read.into_iter().collect(),
+            variables: self.variables_read.into_keys().collect(),
             lifted: self.lifted,
             calls_volatile_routine: self.calls_volatile_routine,
+            cursor_keys: self.cursor_keys,
+            current_of: self.current_of,
         })
     }
 

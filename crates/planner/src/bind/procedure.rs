@@ -30,7 +30,7 @@ pub fn bind_procedure_call(call: &ast::Call, environment: Environment<'_>) -> Sq
     let (binder, (bound, _)) = bind_until_stable(environment, |binder| {
         binder.in_level(Scope::default(), Clause::CallArguments, |binder| binder.procedure_call(call))
     })?;
-    Ok(BoundCall { params: binder.param_types()?, variables: binder.variables_read.into_iter().collect(), ..bound })
+    Ok(BoundCall { params: binder.param_types()?, variables: binder.variables_read.into_keys().collect(), ..bound })
 }
 
 impl Binder<'_> {

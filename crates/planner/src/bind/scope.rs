@@ -76,6 +76,8 @@ pub(super) struct Column {
     pub ty: SqlType,
     pub index: usize,
     pub origin: Option<(Oid, i16)>,
+    /// The declared type of a subquery's column, if that is a domain or an array of one.
+    pub domain: Option<SqlType>,
     /// Left out of `*` and of ordinary name lookup: the hidden row id and system columns.
     pub hidden: bool,
     /// Can be named, but `*` leaves it out: the columns that SEARCH and CYCLE add, within the recursive term.
@@ -109,6 +111,11 @@ impl Scope {
         self
     }
 
+    /// The column at a position of the underlying row.
+    pub fn column_at(&self, index: usize) -> Option<&Column> {
+        self.relations.iter().flat_map(|relation| &relation.columns).find(|column| column.index == index)
+    }
+
     fn relation(&self, schema: Option<&str>, name: &str) -> Vec<&Relation> {
         let named = self.relations.iter().filter(|relation| !relation.anonymous && relation.name == name);
         named.filter(|relation| schema.is_none() || relation.schema.as_deref() == schema).collect()
@@ -122,6 +129,7 @@ impl Column {
             ty: field.ty,
             index,
             origin: field.origin,
+            domain: None,
             hidden: false,
             unexpanded: false,
             computed: None,

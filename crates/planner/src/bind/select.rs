@@ -5,6 +5,7 @@ mod locking;
 use expr::{Datum, Expr, SortKey};
 
 use super::Binder;
+use super::cursor::TableKey;
 use super::grouping::Grouping;
 use super::pending::{Pending, aggregate_exprs, same_value, window_exprs};
 use super::placeholder::Placeholder;
@@ -111,6 +112,12 @@ impl Binder<'_> {
         let has_aggregates = !pending.aggregates.is_empty() || !pending.groupings.is_empty();
         let grouped = !select.group_by.is_empty() || has_aggregates || upper.having.is_some();
         locking::check(select, around.locking, grouped, &pending)?;
+        let is_plain = !grouped && pending.windows.is_empty() && pending.sets.is_empty();
+        let cursor_keys = match (self.is_cursor_query(), &select.distinct) {
+            (true, _) if !locks.is_empty() => locks.iter().map(TableKey::of_lock).collect(),
+            (true, Distinctness::All) if is_plain => Vec::from_iter(self.key_of_only_table(&select.from)),
+            _ => Vec::new(),
+        };
         if grouped {
             // Subqueries and set-returning calls in keys and aggregates run below the aggregation, as they were bound.
             let (subqueries, sets) = (pending.subqueries.clone(), pending.sets.clone());
@@ -127,7 +134,7 @@ impl Binder<'_> {
         plan = self.distinct_before_sets(plan, &mut upper, &pending, &mut applied)?;
         plan = project_sets(plan, upper.exprs().collect(), &pending.sets, &mut pending.subqueries, &mut applied);
         plan = apply_subqueries(plan, upper.exprs(), &pending.subqueries, &mut applied);
-        self.output(plan, select, around, upper, locks)
+        self.output(plan, select, around, upper, locks, cursor_keys)
     }
 
     /// Adds a WHERE clause to the plan. Its subqueries are evaluated below the filter.
@@ -272,6 +279,7 @@ impl Binder<'_> {
         around: &Around<'_>,
         upper: Upper,
         mut locks: Vec<LockTarget>,
+        mut cursor_keys: Vec<TableKey>,
     ) -> SqlResult<Plan> {
         let width = upper.targets.len();
         let mut exprs: Vec<Expr> = upper.targets.iter().map(|target| target.expr.clone()).collect();
@@ -291,7 +299,8 @@ impl Binder<'_> {
             let ty = expr.ty();
             on.push(Expr::Column { index: place(&mut exprs, expr, position), ty });
         }
-        for column in locks.iter_mut().flat_map(|target| &mut target.key) {
+        let locked = locks.iter_mut().flat_map(|target| &mut target.key);
+        for column in locked.chain(cursor_keys.iter_mut().flat_map(|key| &mut key.columns)) {
             let ty = plan.fields[*column].ty;
             *column = place(&mut exprs, Expr::Column { index: *column, ty }, None);
         }
@@ -326,7 +335,7 @@ impl Binder<'_> {
             plan = Plan::new(Node::LockRows { input: Box::new(plan), targets: locks, limit: None }, fields);
         }
         plan = self.limited(plan, around, &keys, true)?;
-        Ok(plan.keep(width))
+        Ok(self.with_cursor_keys(plan, width, cursor_keys))
     }
 
     /// DISTINCT ON. Rows must be sorted by all of `on` before they are sorted by anything else.

@@ -38,7 +38,7 @@ pub fn bind_expression(
         })?;
         Ok(level.pending.is_empty().then_some(expr))
     })?;
-    Ok(expr.map(|expr| BoundExpr { expr, variables: binder.variables_read.into_iter().collect() }))
+    Ok(expr.map(|expr| BoundExpr { expr, variables: binder.variables_read.into_keys().collect() }))
 }
 
 /// An expression that converts column 0 from `from` to `to` by PL/pgSQL's rules: with an assignment cast if there is

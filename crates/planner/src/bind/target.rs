@@ -68,8 +68,7 @@ impl Binder<'_> {
     /// The table column that an expression of the current level is, if it is one.
     pub(super) fn origin_of(&self, expr: &Expr) -> Option<(Oid, i16)> {
         let Expr::Column { index, .. } = expr else { return None };
-        let relations = &self.levels.last()?.scope.relations;
-        relations.iter().flat_map(|relation| &relation.columns).find(|column| column.index == *index)?.origin
+        self.levels.last()?.scope.column_at(*index)?.origin
     }
 
     /// Binds an item of ORDER BY, DISTINCT ON or GROUP BY, and finds the select list entry that it refers to or

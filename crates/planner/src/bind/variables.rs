@@ -114,7 +114,7 @@ impl Binder<'_> {
         Ok(variables.named(&parts)?.map(|(variable, used)| (variable, &names[used..])))
     }
 
-    fn variable(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Option<Expr>> {
+    pub(super) fn variable(&mut self, names: &[ast::Name], at: ast::At) -> SqlResult<Option<Expr>> {
         match self.find_variable(names).map_err(self.placed(at))? {
             Some((variable, [])) => Ok(Some(self.read_variable(variable))),
             Some((variable, [field])) if self.row_columns_of(variable.ty).is_some() => {
@@ -130,7 +130,7 @@ impl Binder<'_> {
     }
 
     fn read_variable(&mut self, variable: Variable) -> Expr {
-        self.variables_read.insert(variable.slot);
+        self.variables_read.insert(variable.slot, variable.ty);
         Expr::Param { index: variable.slot, ty: self.erase_domain(variable.ty) }
     }
 }

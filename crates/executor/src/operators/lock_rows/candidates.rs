@@ -5,7 +5,7 @@ use txn::{Conflict, Isolation, LockWait, TxnError};
 
 use crate::operator::BufferedInput;
 use crate::{Batch, BoxOperator, Context};
-use catalog::SqlResult;
+use catalog::{SqlResult, Table};
 use planner::plan::{LockTarget, Node, Plan};
 
 /// An input whose reads of the tables under `SKIP LOCKED` stay out of the transaction's read set. Otherwise every consumer of
@@ -19,10 +19,11 @@ pub(super) struct Candidates {
 impl Candidates {
     /// `input` runs `plan`.
     pub fn new(ctx: &Context, input: BoxOperator, plan: &Plan, targets: &[LockTarget]) -> Candidates {
+        let skipping = targets.iter().filter(|target| target.wait == LockWait::SkipLocked);
+        let tables = skipping.flat_map(|target| ctx.shared.catalog.partition_tree(&target.table));
         // A second use of the table, in a subquery or a self-join, is an ordinary read.
-        let is_untracked = |target: &&LockTarget| target.wait == LockWait::SkipLocked && is_only_read(plan, target);
         let untracked =
-            targets.iter().filter(is_untracked).filter_map(|target| target.table.storage()).map(table_span).collect();
+            tables.filter(|it| is_only_read(plan, it)).filter_map(|it| it.storage()).map(table_span).collect();
         Candidates { input: BufferedInput::new(input), untracked, read_at: ctx.txn().stamp().at }
     }
 
@@ -43,10 +44,10 @@ impl Candidates {
     }
 }
 
-/// Whether exactly one operator in `plan` can read the target's table. A CTE or a user-defined function may read any.
-fn is_only_read(plan: &Plan, target: &LockTarget) -> bool {
+/// Whether exactly one operator in `plan` can read the table. A CTE or a user-defined function may read any.
+fn is_only_read(plan: &Plan, table: &Table) -> bool {
     let may_read = |node: &&Node| {
-        matches!(node, Node::CteScan { .. }) || node.scan().is_some_and(|scan| scan.table.oid == target.table.oid)
+        matches!(node, Node::CteScan { .. }) || node.scan().is_some_and(|scan| scan.table.oid == table.oid)
     };
     plan.nodes().filter(may_read).count() == 1 && !plan.calls_routine()
 }

@@ -8,10 +8,8 @@ use expr::Expr;
 use super::{Pending, pass_on};
 use crate::bind::Binder;
 use crate::plan::expression::map_columns;
-use crate::plan::{Apply, ApplyKind, Join, LockTarget, Node, Plan, Scan};
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::TableUse;
+use crate::plan::{Append, Apply, ApplyKind, Join, LockTarget, Node, Plan, Scan};
+use catalog::{SqlError, SqlResult, Table, TableUse};
 use syntax::ast::{self, Distinctness, LockStrength, Locking};
 
 /// Which columns of a plan belong to the relation that OF names. `None` means every table below the plan.
@@ -28,7 +26,7 @@ pub(super) fn check(select: &ast::Select, locking: &[Locking], grouped: bool, pe
         (!pending.windows.is_empty(), "window functions"),
         (!pending.sets.is_empty(), "set-returning functions in the target list"),
     ];
-    match refused.into_iter().find(|(is_there, _)| *is_there) {
+    match refused.into_iter().find(|(is_present, _)| *is_present) {
         Some((_, what)) => Err(not_allowed(locking, what)),
         None => Ok(()),
     }
@@ -89,12 +87,17 @@ impl Binder<'_> {
             None => None,
         };
         match &mut plan.node {
-            Node::Scan(scan) => self.lock_target(scan, locking),
+            Node::Scan(scan) => Ok(vec![self.lock_target(&scan.table, key_of_scan(scan)?, locking)]),
+            Node::Append(Append { partitioning: Some(partitioning), .. }) => {
+                let row = (0..partitioning.table.row_columns().count()).collect();
+                Ok(vec![self.lock_target(&partitioning.table, row, locking)])
+            }
             Node::VirtualScan { table, .. } => {
                 let what = format!("{} of \"{}\", which is not a table,", locking.strength.sql(), table.name);
                 Err(SqlError::not_supported(what))
             }
             Node::Filter { input, .. }
+            | Node::Sample { input, .. }
             | Node::Sort { input, .. }
             | Node::LockRows { input, .. }
             | Node::With { body: input, .. } => {
@@ -169,26 +172,31 @@ impl Binder<'_> {
         }
     }
 
-    fn lock_target(&mut self, scan: &Scan, locking: &Locking) -> SqlResult<Vec<LockTarget>> {
-        let Some(primary) = scan.table.primary() else { return Ok(Vec::new()) };
-        let places = primary.columns.iter().map(|part| scan.columns.iter().position(|column| *column == part.column));
-        let Some(key) = places.collect::<Option<Vec<usize>>>() else {
-            return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a table's key is not among its columns"));
-        };
+    /// `key` is the primary key, or the whole row of a partitioned table, from which the executor finds the partition.
+    fn lock_target(&mut self, table: &Table, key: Vec<usize>, locking: &Locking) -> LockTarget {
         let mode = match locking.strength {
             LockStrength::KeyShare => txn::LockMode::KeyShare,
             LockStrength::Share => txn::LockMode::Share,
             LockStrength::NoKeyUpdate => txn::LockMode::NoKeyUpdate,
             LockStrength::Update => txn::LockMode::Update,
         };
-        self.uses(&scan.table, TableUse::Lock);
+        for partition in self.catalog().partition_tree(table) {
+            self.uses(partition, TableUse::Lock);
+        }
         let wait = match locking.wait {
             ast::LockWait::Block => txn::LockWait::Block { timeout: None },
             ast::LockWait::NoWait => txn::LockWait::NoWait,
             ast::LockWait::SkipLocked => txn::LockWait::SkipLocked,
         };
-        Ok(vec![LockTarget { table: scan.table.clone(), key, mode, wait }])
+        LockTarget { table: table.clone(), key, mode, wait }
     }
+}
+
+/// The positions of the primary key in the output of a scan.
+fn key_of_scan(scan: &Scan) -> SqlResult<Vec<usize>> {
+    let parts = scan.table.primary().into_iter().flat_map(|primary| &primary.columns);
+    let key = parts.map(|part| scan.columns.iter().position(|column| *column == part.column)).collect::<Option<_>>();
+    key.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a table's key is not among its columns"))
 }
 
 /// OF may name a table, a view or a subquery.
@@ -221,7 +229,7 @@ fn put_back(plan: &mut Plan, new: std::ops::Range<usize>, width: usize, targets:
     let order = (0..new.start).chain(new.end..behind).chain(new.clone()).chain(behind..plan.width());
     let order: Vec<usize> = order.collect();
     for column in targets.iter_mut().flat_map(|target| &mut target.key) {
-        *column = order.iter().position(|place| place == column).expect("each column has a place");
+        *column = order.iter().position(|old| old == column).expect("the order is a permutation");
     }
     let exprs = order.iter().map(|index| Expr::Column { index: *index, ty: plan.fields[*index].ty }).collect();
     *plan = std::mem::replace(plan, Plan::one_row()).project(exprs);

@@ -64,7 +64,7 @@ impl Binder<'_> {
     }
 
     fn merge_join(&mut self, merge: &ast::Merge, target: &Target) -> SqlResult<Joined> {
-        let mut rows = self.target_rows(target, &merge.table, merge.alias.as_ref())?;
+        let mut rows = self.target_rows(target, &merge.table, merge.alias.as_ref(), merge.only)?;
         let source = self.table_ref(&merge.source, &Scope::default())?;
         if self.refuse_same_names(&rows.scope, &source.scope).is_err() {
             let message = format!("name \"{}\" specified more than once", rows.scope.relations[0].name);

@@ -6,7 +6,7 @@ use syntax::ast;
 
 use super::view::{UpdatableView, has_instead_of_trigger};
 use crate::bind::Binder;
-use crate::bind::from::Item;
+use crate::bind::from::{Item, without_partitions};
 use crate::bind::scope::Scope;
 use crate::plan::write::Operation;
 use crate::plan::{Field, Modify, Node, Plan};
@@ -107,10 +107,12 @@ impl Binder<'_> {
         target: &Target,
         name: &ast::ObjectName,
         alias: Option<&ast::Name>,
+        only: bool,
     ) -> SqlResult<Item> {
         if target.views.is_empty() {
             let alias = alias.map(|name| ast::Alias { name: name.clone(), columns: Vec::new() });
-            return self.catalog_relation(name, alias.as_ref());
+            let item = self.catalog_relation(name, alias.as_ref())?;
+            return Ok(if only { Item { plan: without_partitions(item.plan), ..item } } else { item });
         }
         let rows = self.rows_below_views(target)?;
         let (plan, columns) = self.through_views(&target.views, rows, &|_| true)?;

@@ -1,7 +1,7 @@
 //! UPDATE and DELETE. Their input is the target's rows, joined with FROM or USING and filtered.
 
 use catalog::{SqlError, SqlResult, TriggerEvent};
-use syntax::ast::{self, TableRef};
+use syntax::ast::{self, ExprKind, TableRef};
 
 use super::target::Target;
 use crate::bind::from::Item;
@@ -15,8 +15,8 @@ impl Binder<'_> {
     pub(in crate::bind) fn update(&mut self, update: &ast::Update) -> SqlResult<Plan> {
         self.in_statement(update.with.as_ref(), |binder| {
             let target = binder.write_target(&update.table, TriggerEvent::Update)?;
-            let rows = binder.target_rows(&target, &update.table, update.alias.as_ref())?;
-            let plan = binder.qualifying_rows(rows, &update.from, update.filter.as_ref())?;
+            let rows = binder.target_rows(&target, &update.table, update.alias.as_ref(), update.only)?;
+            let plan = binder.qualifying_rows(&target, rows, &update.from, update.filter.as_ref())?;
             binder.level().clause = Clause::Update;
             let mut assignments = binder.set_list(&target, &update.assignments)?;
             let subqueries = std::mem::take(&mut binder.level().pending.subqueries);
@@ -33,8 +33,8 @@ impl Binder<'_> {
     pub(in crate::bind) fn delete(&mut self, delete: &ast::Delete) -> SqlResult<Plan> {
         self.in_statement(delete.with.as_ref(), |binder| {
             let target = binder.write_target(&delete.table, TriggerEvent::Delete)?;
-            let rows = binder.target_rows(&target, &delete.table, delete.alias.as_ref())?;
-            let plan = binder.qualifying_rows(rows, &delete.using, delete.filter.as_ref())?;
+            let rows = binder.target_rows(&target, &delete.table, delete.alias.as_ref(), delete.only)?;
+            let plan = binder.qualifying_rows(&target, rows, &delete.using, delete.filter.as_ref())?;
             binder.change_rows(&target, plan, Operation::Delete, &delete.returning)
         })
     }
@@ -48,9 +48,18 @@ impl Binder<'_> {
         self.in_with(with, |binder| Ok(binder.in_level(Scope::default(), Clause::default(), bind)?.0))
     }
 
-    fn qualifying_rows(&mut self, target: Item, others: &[TableRef], filter: Option<&ast::Expr>) -> SqlResult<Plan> {
-        let plan = self.from(Some(target), others)?;
+    fn qualifying_rows(
+        &mut self,
+        target: &Target,
+        rows: Item,
+        others: &[TableRef],
+        filter: Option<&ast::Expr>,
+    ) -> SqlResult<Plan> {
+        let plan = self.from(Some(rows), others)?;
         match filter {
+            Some(ast::Expr { kind: ExprKind::CurrentOf(cursor), .. }) => {
+                self.current_of(plan, target.relation(), cursor)
+            }
             Some(filter) => self.filtered(plan, filter, Clause::Where),
             None => Ok(plan),
         }

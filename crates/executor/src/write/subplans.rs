@@ -1,0 +1,44 @@
+//! Runs the plans below a `Modify` node. The caller supplies the means, so that writes do not depend on operators.
+
+use std::sync::Arc;
+
+use catalog::SqlResult;
+use expr::Row;
+use planner::plan::write::RowQuery;
+
+use crate::{BoxOperator, Context, Demand, PlanRef, Scope};
+
+/// Opens the operators of a plan.
+pub type Opener = fn(&PlanRef, &Scope, &Demand) -> SqlResult<BoxOperator>;
+
+#[derive(Clone)]
+pub struct Subplans {
+    pub(super) scope: Scope,
+    opener: Opener,
+}
+
+impl Subplans {
+    pub fn new(scope: &Scope, opener: Opener) -> Subplans {
+        Subplans { scope: scope.clone(), opener }
+    }
+
+    pub(super) fn open(&self, plan: &PlanRef, demand: &Demand) -> SqlResult<BoxOperator> {
+        (self.opener)(plan, &self.scope, demand)
+    }
+
+    /// The result of `query` for these rows.
+    pub(super) async fn run(
+        &self,
+        ctx: &Context,
+        query: &PlanRef<RowQuery>,
+        rows: impl Into<Arc<Vec<Row>>>,
+    ) -> SqlResult<Vec<Row>> {
+        let scope = self.scope.with_rows(query.id, rows);
+        let mut operator = (self.opener)(&query.map(|query| &*query.plan), &scope, &Demand::default())?;
+        let mut result = Vec::new();
+        while let Some(batch) = operator.next(ctx).await? {
+            result.extend(batch);
+        }
+        Ok(result)
+    }
+}

@@ -1,0 +1,116 @@
+//! WHERE CURRENT OF.
+//!
+//! The query of a cursor returns the primary keys of its tables after its result columns. A statement with WHERE CURRENT
+//! OF compares the primary key of its target with parameter slots, which the caller fills from the cursor's current row.
+
+use std::ops::Range;
+
+use catalog::{SqlError, SqlResult, Table};
+use expr::{Datum, Expr, Oid, SqlType};
+use syntax::ast;
+
+use super::Binder;
+use crate::plan::expression::conjunction;
+use crate::plan::{LockTarget, Plan};
+
+const REFCURSOR: Oid = Oid(1790);
+
+/// Where the rows of a cursor have the key of a table.
+#[derive(Clone, Debug)]
+pub struct CursorKey {
+    pub table: Oid,
+    /// Positions in a row. The columns of all keys follow the result columns, in order.
+    pub columns: Range<usize>,
+}
+
+/// A WHERE CURRENT OF clause.
+#[derive(Clone, Debug)]
+pub struct CurrentOf {
+    /// The cursor's name: a constant, or the parameter of a PL/pgSQL variable.
+    pub cursor: Expr,
+    pub table: Table,
+    /// The slots for the columns of the key.
+    pub slots: Vec<usize>,
+}
+
+/// A table, and the positions of its key in a row.
+pub(super) struct TableKey {
+    pub table: Oid,
+    pub columns: Vec<usize>,
+}
+
+impl TableKey {
+    pub fn of_lock(target: &LockTarget) -> TableKey {
+        let columns = match target.table.stores_rows() {
+            true => target.key.clone(),
+            false => key_positions(&target.table).into_iter().map(|position| target.key[position]).collect(),
+        };
+        TableKey { table: target.table.oid, columns }
+    }
+}
+
+/// The positions of the primary key or of the hidden row id in a table row.
+fn key_positions(table: &Table) -> Vec<usize> {
+    let key = match table.primary().filter(|index| index.primary) {
+        Some(primary) => primary.columns.iter().map(|part| part.column).collect(),
+        None => Vec::from_iter(table.row_id().map(|column| column.id)),
+    };
+    key.into_iter().filter_map(|id| table.row_columns().position(|column| column.id == id)).collect()
+}
+
+impl Binder<'_> {
+    /// Whether the SELECT being bound is the whole query of a cursor.
+    pub(super) fn is_cursor_query(&self) -> bool {
+        self.environment.is_cursor && self.nesting == 1
+    }
+
+    /// The key of the only item of FROM, if that is a table.
+    pub(super) fn key_of_only_table(&self, from: &[ast::TableRef]) -> Option<TableKey> {
+        let ([ast::TableRef::Relation { .. }], [relation]) = (from, &self.levels.last()?.scope.relations[..]) else {
+            return None;
+        };
+        let table = self.catalog().table(relation.table?).filter(|table| table.is_table())?;
+        Some(TableKey { table: table.oid, columns: key_positions(table) })
+    }
+
+    /// Keeps the first `width` columns of a query, followed by `keys`.
+    pub(super) fn with_cursor_keys(&mut self, plan: Plan, width: usize, keys: Vec<TableKey>) -> Plan {
+        if keys.is_empty() {
+            return plan.keep(width);
+        }
+        let columns = plan.columns();
+        let mut kept = columns[..width].to_vec();
+        for key in keys {
+            let first = kept.len();
+            kept.extend(key.columns.iter().map(|index| columns[*index].clone()));
+            self.cursor_keys.push(CursorKey { table: key.table, columns: first..kept.len() });
+        }
+        plan.project(kept)
+    }
+
+    /// Keeps the rows of `plan` that begin with the row of `table` on which the cursor is positioned.
+    pub(super) fn current_of(&mut self, plan: Plan, table: &Table, cursor: &ast::Name) -> SqlResult<Plan> {
+        if !table.is_table() {
+            return Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "WHERE CURRENT OF on a view is not implemented",
+            ));
+        }
+        let (mut slots, mut conditions) = (Vec::new(), Vec::new());
+        for index in key_positions(table) {
+            let (slot, ty) = (self.new_slot(), plan.fields[index].ty);
+            conditions.push(self.binary(
+                "=",
+                Expr::Column { index, ty },
+                Expr::Param { index: slot, ty },
+                cursor.at,
+            )?);
+            slots.push(slot);
+        }
+        let variable = self.variable(std::slice::from_ref(cursor), cursor.at)?.filter(|it| it.ty().oid == REFCURSOR);
+        let cursor = variable.unwrap_or_else(|| Expr::Const { value: Datum::text(cursor.as_str()), ty: SqlType::TEXT });
+        self.current_of.push(CurrentOf { cursor, table: table.clone(), slots });
+        let no_key = || SqlError::not_supported(format!("WHERE CURRENT OF on \"{}\", which has no key,", table.name));
+        Ok(plan.filter(conjunction(conditions).ok_or_else(no_key)?))
+    }
+}
