@@ -1,0 +1,1 @@
+//! The kinds of jobs, and the start of their runner.

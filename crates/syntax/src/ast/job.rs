@@ -1,0 +1,40 @@
+//! Cairn's own statements for backups, restores and jobs.
+
+use super::{Expr, Name, ObjectName, Setting, SourceExpr};
+
+/// Any string literal in these statements may be a secret.
+#[derive(Clone, Debug)]
+pub enum JobStatement {
+    /// `BACKUP TO 'url' [AS OF SYSTEM TIME …] [WITH (…)]`
+    Backup { url: String, system_time: Option<SourceExpr>, options: Vec<Setting> },
+    /// `RESTORE [scope] FROM 'url' [AS OF SYSTEM TIME …] [WITH (…)]`
+    Restore { scope: RestoreScope, url: String, system_time: Option<SourceExpr>, options: Vec<Setting> },
+    /// `LIST BACKUPS IN 'url' [WITH (…)]`, or the same with VERIFY.
+    ListBackups { url: String, verify: bool, options: Vec<Setting> },
+    /// `BACKUP PROTOCOL request [AS OF SYSTEM TIME …]`: one step of a client that keeps the files on its own machine.
+    BackupProtocol { request: Box<Expr>, system_time: Option<SourceExpr> },
+    /// `PAUSE JOB id`, `RESUME JOB id` or `CANCEL JOB id`
+    Control { action: JobAction, job: i64 },
+}
+
+#[derive(Clone, Debug)]
+pub enum RestoreScope {
+    Cluster,
+    /// `DATABASE name [AS new_name]`
+    Database {
+        name: Name,
+        new_name: Option<Name>,
+    },
+    /// `TABLE name [AS new_name]`
+    Table {
+        name: ObjectName,
+        new_name: Option<ObjectName>,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JobAction {
+    Pause,
+    Resume,
+    Cancel,
+}

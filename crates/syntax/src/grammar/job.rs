@@ -1,0 +1,61 @@
+//! Grammar of backups, restores and job control. None of their words is a keyword.
+
+use crate::SyntaxResult;
+use crate::ast::*;
+use crate::grammar::Parser;
+use crate::keyword::Kw;
+
+const ACTIONS: [(&str, JobAction); 3] =
+    [("pause", JobAction::Pause), ("resume", JobAction::Resume), ("cancel", JobAction::Cancel)];
+
+impl Parser<'_> {
+    /// A statement whose first word is not one of PostgreSQL's keywords.
+    pub(crate) fn job_statement(&mut self) -> SyntaxResult<JobStatement> {
+        if self.take_words(&["backup", "protocol"]) {
+            let request = Box::new(self.expression()?);
+            return Ok(JobStatement::BackupProtocol { request, system_time: self.system_time()? });
+        }
+        if self.take_words(&["backup", "to"]) {
+            let (url, system_time) = (self.string()?, self.system_time()?);
+            return Ok(JobStatement::Backup { url, system_time, options: self.with_options()? });
+        }
+        if self.take_words(&["restore"]) {
+            let scope = self.restore_scope()?;
+            self.expect_kw(Kw::From)?;
+            let (url, system_time) = (self.string()?, self.system_time()?);
+            return Ok(JobStatement::Restore { scope, url, system_time, options: self.with_options()? });
+        }
+        let verify = self.take_words(&["verify", "backups"]);
+        if verify || self.take_words(&["list", "backups"]) {
+            self.expect_kw(Kw::In)?;
+            return Ok(JobStatement::ListBackups { url: self.string()?, verify, options: self.with_options()? });
+        }
+        match ACTIONS.into_iter().find(|(word, _)| self.take_words(&[*word, "job"])) {
+            Some((_, action)) => Ok(JobStatement::Control { action, job: self.signed_integer()? }),
+            None => Err(self.unexpected()),
+        }
+    }
+
+    fn restore_scope(&mut self) -> SyntaxResult<RestoreScope> {
+        if self.take_kw(Kw::Database) {
+            let name = self.name()?;
+            let new_name = if self.take_kw(Kw::As) { Some(self.name()?) } else { None };
+            return Ok(RestoreScope::Database { name, new_name });
+        }
+        if self.take_kw(Kw::Table) {
+            let name = self.object_name()?;
+            let new_name = if self.take_kw(Kw::As) { Some(self.object_name()?) } else { None };
+            return Ok(RestoreScope::Table { name, new_name });
+        }
+        Ok(RestoreScope::Cluster)
+    }
+
+    /// Consumes all of these unquoted words in a row, or none.
+    fn take_words(&mut self, words: &[&str]) -> bool {
+        let found = words.iter().enumerate().all(|(ahead, word)| self.text_at(ahead).eq_ignore_ascii_case(word));
+        if found {
+            self.back_to(self.mark() + words.len());
+        }
+        found
+    }
+}
