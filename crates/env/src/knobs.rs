@@ -83,6 +83,8 @@ pub struct Knobs {
     pub write_buffer_bytes: usize,
     /// Memory one statement may hold before it fails with 53200, in sessions that do not set `statement_memory`.
     pub statement_bytes: usize,
+    /// The disk space that the temporary files of all queries on a node may take.
+    pub spill_bytes_max: usize,
     /// The time after which a request to another node is sent again.
     pub rpc_timeout: Duration,
     /// The time after which an unresponsive range is reported to the client.
@@ -158,6 +160,7 @@ impl Default for Knobs {
             txn_heartbeat: Duration::from_secs(1),
             write_buffer_bytes: 64 << 20,
             statement_bytes: 256 << 20,
+            spill_bytes_max: 32 << 30,
             rpc_timeout: Duration::from_secs(2),
             range_unavailable: Duration::from_secs(15),
             follower_read_age: Duration::from_secs(3),

@@ -75,6 +75,10 @@ pub trait Host: Send + Sync + 'static {
     /// Runs blocking `work` (an fsync, a flush) off the async threads. The simulator runs it in place,
     /// after a simulated delay.
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
+    /// The time that an average worker thread of the runtime has spent running tasks, as opposed to parked. Zero if unknown.
+    fn busy_time(&self) -> Duration {
+        Duration::ZERO
+    }
     /// True if a [`buggify!`] point takes its rare branch, which only happens in simulations.
     fn buggify(&self, _name: &'static str, _probability: f64) -> bool {
         false
@@ -131,6 +135,11 @@ impl Env {
 
     pub fn wall_micros(&self) -> u64 {
         self.host.wall_micros()
+    }
+
+    /// See [`Host::busy_time`].
+    pub fn busy_time(&self) -> Duration {
+        self.host.busy_time()
     }
 
     pub fn random_u64(&self) -> u64 {

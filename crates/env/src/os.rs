@@ -68,6 +68,12 @@ impl Host for Os {
         std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("the system starts a thread for us");
     }
 
+    fn busy_time(&self) -> Duration {
+        let metrics = self.runtime.metrics();
+        let workers = metrics.num_workers();
+        (0..workers).map(|worker| metrics.worker_total_busy_duration(worker)).sum::<Duration>() / workers as u32
+    }
+
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         let job = self.runtime.spawn_blocking(work);
         Box::pin(async move {

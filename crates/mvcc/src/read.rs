@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp, TxnId};
-use storage::{Engine, Family, SUFFIX_LEN, Snapshot};
+use storage::{Family, SUFFIX_LEN, Snapshot};
 
 use crate::bounds::{after_entries, entries_end};
 use crate::version::{HEADER_LEN, data_key, decode_head, split_data_key, suffix, suffix_timestamp};
@@ -11,11 +11,6 @@ use crate::{Result, Version, VersionHead};
 /// The value of `key` as of `at`; `None` where there is none or it is deleted. One seek.
 pub fn get(snapshot: &dyn Snapshot, key: &[u8], at: Timestamp) -> Result<Option<Version>> {
     version_at(snapshot.seek_suffix(key, suffix(at))?)
-}
-
-/// Like [`get`] on the engine's current state, which for one lookup is cheaper than a snapshot.
-pub fn get_now(engine: &dyn Engine, key: &[u8], at: Timestamp) -> Result<Option<Version>> {
-    version_at(engine.seek_suffix(key, suffix(at))?)
 }
 
 /// The newest version of `key`, deletions included. One seek.

@@ -68,6 +68,16 @@ pub fn written_rows(batch: &Batch) -> Vec<Key> {
     batch.operations().iter().filter_map(row).collect()
 }
 
+/// The versions that `batch` writes, deletions included.
+pub fn written_versions(batch: &Batch) -> impl Iterator<Item = Result<(&[u8], VersionHead)>> {
+    batch.operations().iter().filter_map(|operation| match operation {
+        Operation::Put { family: Family::Data, key, value } => {
+            Some(split_data_key(key).and_then(|(key, at)| Ok((key, decode_head(at, value)?))))
+        }
+        _ => None,
+    })
+}
+
 pub fn data_key(key: &[u8], at: Timestamp) -> Vec<u8> {
     let mut data_key = Vec::with_capacity(key.len() + SUFFIX_LEN);
     data_key.extend_from_slice(key);

@@ -129,7 +129,7 @@ impl Detours {
         while let Some(answer) = answers.next().await {
             if let Some(via) = answer {
                 tracing::warn!(node = %peer.node, %via, "it does not answer directly: requests take another way");
-                probe!("requests_took_a_detour");
+                probe!("request_relayed");
                 peer.set_via(Some(via));
                 peer.found_a_way.notify_waiters();
                 return true;

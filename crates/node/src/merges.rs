@@ -207,11 +207,11 @@ impl Merges {
         };
         let frozen = self.ask_for(right.id, &attempt.right_start, freeze).await?;
         moment!(&self.env, "frozen");
-        if !env::sabotage("take_in_before_all_have_frozen") {
+        if !env::sabotage("subsume_before_all_have_frozen") {
             self.settle(&frozen).await?;
         }
         let low_water = self.placement.timestamps().fresh().await?.first;
-        hesitate!(&self.env, "hesitated_before_taking_in", 0.3);
+        hesitate!(&self.env, "hesitated_before_subsuming", 0.3);
         self.ask(&attempt.left_start, MergeStep::Subsume { right: frozen, low_water, attempt: number }).await?;
         Ok(())
     }
@@ -289,7 +289,7 @@ impl Merges {
         let old: Vec<(RangeId, Attempt)> = attempts.into_iter().filter(is_old).collect();
         let end = |(range, attempt): (RangeId, Attempt)| async move {
             match self.end(&attempt).await {
-                Ok(()) => probe!("a_merge_was_ended_by_others"),
+                Ok(()) => probe!("merge_ended_by_another_node"),
                 Err(error) => tracing::info!(%range, %error, "a merge that was left behind cannot be ended yet"),
             }
         };

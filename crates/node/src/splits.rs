@@ -154,7 +154,7 @@ impl Splits {
         let Some(key) = halving_key(&samples) else { return Ok(()) };
         // Where keys grow, all that comes from now on would be on the right.
         if !halves(&last, &key) {
-            probe!("load_moves_on");
+            probe!("load_split_skipped_for_sequential_keys");
             return Ok(());
         }
         // What was asked for need not be a row; where the next one begins nothing is cut in two.

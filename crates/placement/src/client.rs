@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::{Env, Mono};
-use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
+use keyspace::{NodeId, RangeId, SYSTEM_RANGE, Timestamp};
 use parking_lot::{Mutex, RwLock};
-use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo};
+use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, Protection};
 use rpc::leader::{Backoff, Failure, LeaderSearch, Next, call_leader, call_once};
 use rpc::{KvError, KvResult, Network, Request, Response};
 
@@ -93,6 +93,22 @@ impl LeaderClient {
         let mut backoff = Backoff::until(env.now() + limit);
         let reply = call_leader(env, &**network, &mut SystemSearch { shared: &self.0, request }, &mut backoff).await?;
         Ok(reply.expect("requests to the system range are never rerouted"))
+    }
+
+    /// See [`ClusterRequest::Protect`].
+    pub async fn protect(&self, owner: &str, at: Timestamp, ttl: Duration) -> KvResult<()> {
+        self.ask(|| ClusterRequest::Protect { owner: owner.to_owned(), at, ttl }).await.map(drop)
+    }
+
+    pub async fn unprotect(&self, owner: &str) -> KvResult<()> {
+        self.ask(|| ClusterRequest::Unprotect { owner: owner.to_owned() }).await.map(drop)
+    }
+
+    pub async fn protections(&self) -> KvResult<Vec<Protection>> {
+        match self.ask(|| ClusterRequest::Protections).await? {
+            ClusterReply::Protections { protections } => Ok(protections),
+            _ => Err(KvError::NotSupported { what: "unexpected kind of response".into() }),
+        }
     }
 
     /// Sends a request once and ignores the result. A leader of an older release may reject it.

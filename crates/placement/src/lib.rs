@@ -26,6 +26,7 @@ mod ids;
 mod loads;
 mod oracle;
 mod placement;
+mod protections;
 pub mod recovery;
 mod registry;
 mod replicas;

@@ -201,6 +201,9 @@ impl Shared {
             }
             ClusterRequest::Locality { node, locality } => self.must_lead()?.set_locality(self, node, locality).await,
             ClusterRequest::Disk { node, free_bytes } => self.must_lead()?.note_disk(self, node, free_bytes),
+            ClusterRequest::Protect { owner, at, ttl } => self.must_lead()?.protect(self, owner, at, ttl).await,
+            ClusterRequest::Unprotect { owner } => self.must_lead()?.unprotect(self, &owner).await,
+            ClusterRequest::Protections => self.must_lead()?.protections(self).await,
             ClusterRequest::Violations => Ok(ClusterReply::Violations { ranges: self.must_lead()?.violations(self) }),
             ClusterRequest::LackingVoters => {
                 Ok(ClusterReply::LackingVoters { ranges: self.must_lead()?.lacking_voters(self) })
@@ -318,6 +321,7 @@ impl Shared {
         leading.settle_version(self).await?;
         leading.settle_given_up(self).await?;
         self.oracle.lead(term).await?;
+        leading.inherit_gc_threshold(self);
         *self.leading.lock() = Some(leading.clone());
         let (shared, watched) = (self.clone(), leading.clone());
         self.env.spawn("placement leader", async move { shared.lead(leading).await });

@@ -66,12 +66,12 @@ impl LocalOracle {
         loop {
             match self.take(count)? {
                 Taken::Timestamps { term, reply, .. } => {
-                    moment!(&self.env, "numbers_taken");
-                    hesitate!(&self.env, "hesitated_before_the_proof_of_numbers", 0.01);
-                    if !env::sabotage("numbers_without_quorum")
+                    moment!(&self.env, "timestamps_taken");
+                    hesitate!(&self.env, "hesitated_before_oracle_confirmation", 0.01);
+                    if !env::sabotage("timestamps_without_quorum")
                         && let Err(error) = self.range.confirm(term).await
                     {
-                        probe!("a_number_of_an_old_leader_was_withheld");
+                        probe!("deposed_oracle_withheld_timestamps");
                         return Err(error);
                     }
                     return Ok(reply);

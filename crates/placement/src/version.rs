@@ -16,7 +16,11 @@ use rpc::cluster::Versions;
 /// | 3 | range requests for sequences and `SKIP LOCKED` |
 /// | 3 | the notification log, and broadcasts between SQL layers (`proto/sessions.proto`) |
 /// | 4 | catalog descriptors for routines, user types, triggers and the newer kinds of indexes and relations |
-pub const VERSIONS: Versions = Versions { min: 1, max: 4 };
+/// | 5 | privileges, statistics and jobs in the catalog; `Export`, protected timestamps and shorter election timeouts |
+pub const VERSIONS: Versions = Versions { min: 1, max: 5 };
+
+/// The version from which on protected timestamps are honoured by every possible leader of the system range.
+pub(crate) const PROTECTED_TIMESTAMPS: u32 = 5;
 
 /// The metadata key of the cluster version.
 pub const VERSION: &str = "version";

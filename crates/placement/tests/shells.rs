@@ -478,6 +478,30 @@ async fn a_deposed_leader_does_not_agree_to_what_it_takes_for_settled() {
     assert!(matches!(serve().await, Err(KvError::NotLeader { .. })));
 }
 
+#[tokio::test]
+async fn a_protected_timestamp_holds_the_gc_threshold_under_the_next_leader() {
+    let knobs = Knobs { gc_ttl: Duration::ZERO, ..Knobs::default() };
+    let cluster = Cluster::new(&Env::new(Arc::new(Os::new()), knobs), &[VERSIONS; 2]);
+    cluster.elect(1).await;
+    let leader = cluster.placements[0].leader();
+    let (replicas, life, oldest_read) = (vec![], Timestamp::ZERO, None);
+    let status = NodeStatus { node: NodeId(1), info: info(1), replicas, life, oldest_read, versions: VERSIONS };
+    let gc_threshold = async || match leader.ask(|| ClusterRequest::Heartbeat(status.clone())).await {
+        Ok(ClusterReply::Heartbeat { gc_threshold, .. }) => gc_threshold,
+        other => panic!("{other:?}"),
+    };
+    let (at, hour) = (Timestamp(gc_threshold().await.0 + 1), Duration::from_secs(3600));
+    leader.protect("backup", at, hour).await.unwrap();
+
+    cluster.elect(2).await;
+    assert_eq!(gc_threshold().await, at.before());
+    leader.protect("backup", at, hour).await.unwrap();
+    assert_eq!(leader.protections().await.unwrap().iter().map(|hold| hold.at).collect::<Vec<_>>(), [at]);
+    leader.unprotect("backup").await.unwrap();
+    assert!(gc_threshold().await > at);
+    assert!(matches!(leader.protect("late", at, hour).await, Err(KvError::BelowGcThreshold { .. })));
+}
+
 fn impatient() -> Env {
     let (node_heartbeat, node_expiry) = (Duration::from_millis(10), Duration::from_millis(200));
     Env::new(Arc::new(Os::new()), Knobs { node_heartbeat, node_expiry, ..Knobs::default() })

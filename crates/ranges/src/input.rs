@@ -1,6 +1,6 @@
 //! The events that the log loop receives from the request path, the network and its own background tasks.
 
-use keyspace::{NodeId, RangeId, ReplicaId};
+use keyspace::{NodeId, RangeId, ReplicaId, Timestamp};
 use rpc::{KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::oneshot;
 
@@ -41,6 +41,7 @@ pub enum Input {
     LowWaterSet {
         range: RangeId,
         term: u64,
+        low_water: Timestamp,
     },
     /// Creates one of a cluster's first ranges, or a replica that waits for its first snapshot.
     Create {

@@ -1,10 +1,11 @@
 //! All integration tests of this crate in one binary: each would link everything below it once more.
-//! `house` sees to it that no file is forgotten here.
+//! The architecture test checks that no file is missing here.
 #![expect(clippy::disallowed_methods, reason = "a test is its own host")]
 
 mod clearing;
 mod cluster;
 mod damage;
+mod export;
 mod follower_reads;
 mod leases;
 mod locks;

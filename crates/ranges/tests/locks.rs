@@ -149,7 +149,7 @@ async fn a_bulk_write_waits_for_a_concurrent_lock() {
     cluster.bootstrap(1).await;
     let client = cluster.client();
     let (writer, locker) = (client.0.txn(), client.0.txn());
-    cluster.always(1, &["few_keys_are_many", "hesitated_before_announcing"]);
+    cluster.always(1, &["few_keys_are_many", "hesitated_before_registering"]);
     let write = {
         let client = client.clone();
         tokio::spawn(async move { client.commit(writer, writer.start(), &[("a", Some("1")), ("b", Some("1"))]).await })

@@ -55,7 +55,7 @@ async fn until_both_are_there(cluster: &Cluster) {
 async fn what_is_put_in_place_again_leaves_other_ranges_alone() {
     let done_again = || {
         let hits = env::probe_hits();
-        hits.into_iter().find(|(name, _)| *name == "snapshot_put_in_place_again_after_a_crash").map(|(_, hits)| hits)
+        hits.into_iter().find(|(name, _)| *name == "snapshot_reinstalled_after_crash").map(|(_, hits)| hits)
     };
     let (mut cluster, client) = begin(1).await;
     split(&client).await;

@@ -151,7 +151,7 @@ async fn a_follower_that_slept_through_splits_catches_up_by_log_or_snapshot() {
 async fn a_right_hand_side_without_its_state_asks_for_one() {
     let asked = || {
         let hits = env::probe_hits();
-        hits.into_iter().find(|(name, _)| *name == "asked_for_a_state_that_was_lost").map_or(0, |(_, hits)| hits)
+        hits.into_iter().find(|(name, _)| *name == "snapshot_requested_for_lost_state").map_or(0, |(_, hits)| hits)
     };
     let before = asked();
     for seed in 0..6 {

@@ -1,5 +1,7 @@
 //! Requests to the leader of the system range (the oracle, the registry, the directory), and to any node.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use keyspace::{Key, Locality, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 
@@ -52,6 +54,13 @@ pub enum ClusterRequest {
     Loads { counted: Vec<(RangeId, u64)> },
     /// Reports a node's locality. The response has those of all nodes.
     Locality { node: NodeId, locality: Locality },
+    /// Keeps the GC threshold below `at` for `ttl` (rule 42). It replaces an earlier protection of `owner`, and fails with
+    /// [`KvError::BelowGcThreshold`](crate::KvError::BelowGcThreshold) if it comes too late. Requires cluster version 5.
+    Protect { owner: String, at: Timestamp, ttl: Duration },
+    /// Releases the protected timestamp of `owner`, if there is one.
+    Unprotect { owner: String },
+    /// Lists the protected timestamps that have not expired.
+    Protections,
     /// Lists the ranges that violate their table's placement rules.
     Violations,
     /// Ranges that have fewer voters than they should.
@@ -146,6 +155,18 @@ pub enum ClusterReply {
     WaitBroken {
         stood: bool,
     },
+    Protections {
+        protections: Vec<Protection>,
+    },
+}
+
+/// A protected timestamp: a durable hold on the GC threshold.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Protection {
+    pub owner: String,
+    pub at: Timestamp,
+    /// The hold ends when the oracle reaches this timestamp.
+    pub expires: Timestamp,
 }
 
 /// A batch of timestamps, with the catalog version at them.

@@ -1,5 +1,6 @@
 //! Requests to the leader of one range.
 
+mod export;
 mod sequence;
 
 use std::time::Duration;
@@ -7,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 
+pub use self::export::{ExportReply, ExportRequest, ExportedVersion};
 pub use self::sequence::{Allocation, SequenceOptions, SequenceRequest, SequenceState};
 use crate::KvResult;
 
@@ -59,6 +61,7 @@ pub enum RangeBody {
     Close(CloseRequest),
     SkipLocked(SkipLockedRequest),
     Sequence(SequenceRequest),
+    Export(ExportRequest),
 }
 
 #[derive(Clone, Debug)]
@@ -81,6 +84,7 @@ pub enum RangeReply {
         index: u64,
     },
     Allocated(Allocation),
+    Exported(ExportReply),
 }
 
 // ---- reading and locking ----

@@ -55,6 +55,8 @@ impl Default for DiskDelay {
 pub struct SimHost {
     name: Box<str>,
     world: World,
+    /// True if the workers appear to be always busy, which makes load control queue transactions.
+    is_saturated: bool,
     state: Mutex<State>,
 }
 
@@ -88,7 +90,7 @@ enum Life {
 impl SimHost {
     pub fn start(world: &World, name: &str, clocks: ClockFaults) -> Arc<SimHost> {
         world.record(Happening::Started { host: name.into() });
-        let state = State {
+        let mut state = State {
             random: world.split_random(),
             clocks,
             disk: DiskDelay::default(),
@@ -97,7 +99,8 @@ impl SimHost {
             parked: Vec::new(),
             ambush: None,
         };
-        Arc::new(SimHost { name: name.into(), world: world.clone(), state: Mutex::new(state) })
+        let is_saturated = state.random.chance(0.3);
+        Arc::new(SimHost { name: name.into(), world: world.clone(), is_saturated, state: Mutex::new(state) })
     }
 
     pub fn name(&self) -> &str {
@@ -317,6 +320,10 @@ impl Host for Handle {
                 sleep(after).await;
             }
         })
+    }
+
+    fn busy_time(&self) -> Duration {
+        if self.0.is_saturated { self.0.elapsed() } else { Duration::ZERO }
     }
 
     fn buggify(&self, name: &'static str, probability: f64) -> bool {

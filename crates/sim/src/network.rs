@@ -439,6 +439,7 @@ fn name_of(request: &Request) -> &'static str {
             RangeBody::Close(_) => "Close",
             RangeBody::SkipLocked(_) => "SkipLocked",
             RangeBody::Sequence(_) => "Sequence",
+            RangeBody::Export(_) => "Export",
             _ => "Admin",
         },
     }

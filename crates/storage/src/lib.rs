@@ -24,6 +24,7 @@
 mod batch;
 mod engine;
 mod error;
+mod latest;
 pub mod memory;
 pub mod raftlog;
 pub mod rocks;
@@ -32,6 +33,7 @@ mod row_cache;
 pub use batch::{Batch, Operation};
 pub use engine::{DiskUsage, Durability, Engine, Family, FreeSpace, Iter, SUFFIX_LEN, Snapshot};
 pub use error::{Error, Result};
+pub use latest::Latest;
 pub use memory::{MemoryDisk, MemoryEngine};
 pub use raftlog::{LogEntry, RaftLog};
 pub use rocks::{Identity, Member, RocksEngine, RocksOptions, StoreDirectory};

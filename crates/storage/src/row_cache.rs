@@ -3,21 +3,23 @@
 //! A seek costs RocksDB several microseconds even with all blocks in memory, because it searches the filters, indexes
 //! and blocks of every level. A cached row costs a hash and a copy, and takes far less memory than its block.
 //!
-//! Only the newest version is cached, so the cache serves only [`Engine::seek_suffix`]. A lookup of an older version
-//! goes to the engine.
+//! The cache serves only [`Engine::seek_suffix`]. It knows the newest version of a key, or that the key has none, and a lookup of
+//! an older version goes to the engine. A write updates the rows that are cached and adds no others, so a row that is read,
+//! locked, validated and written again costs one seek in all.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use foldhash::fast::FixedState;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use quick_cache::unsync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
 use crate::{Batch, DiskUsage, Durability, Engine, Family, FreeSpace, Operation, Result, SUFFIX_LEN, Snapshot};
 
-/// As many bits as [`Open`] has.
+/// The top six bits of a hash select the shard.
 const SHARDS: usize = 64;
 /// Longer rows are not cached, because copying them costs as much as it saves.
 const ROW_BYTES_MAX: usize = 4096;
@@ -32,43 +34,59 @@ pub struct RowCache {
 }
 
 /// A write can make a lookup's result stale before it is cached. So a result is cached only if no write was in progress
-/// when the lookup began and none has begun since. A row is evicted before it is written, so that a reader that has
-/// seen another part of the batch cannot find the old row.
+/// when the lookup began and none has begun since. A row is taken out while it is written, so that a reader that has seen
+/// another part of the batch cannot find the old row.
 struct Shard {
     rows: Cache<u64, Row, ByBytes, FixedState>,
     writes_open: u32,
     writes_begun: u64,
 }
 
-/// `suffix`, length of the prefix, prefix, value: one allocation.
+type Found = Option<([u8; SUFFIX_LEN], Bytes)>;
+
+/// One allocation: the suffix, the length of the prefix, whether a version exists, the prefix, and the value.
 struct Row(Box<[u8]>);
 
-const PREFIX_AT: usize = SUFFIX_LEN + 2;
+const EXISTS_AT: usize = SUFFIX_LEN + 2;
+const PREFIX_AT: usize = EXISTS_AT + 1;
 
 impl Row {
-    fn new(suffix: [u8; SUFFIX_LEN], prefix: &[u8], value: &[u8]) -> Option<Row> {
-        let bytes = PREFIX_AT + prefix.len() + value.len();
-        if bytes > ROW_BYTES_MAX {
+    /// `None` if the row is too large.
+    fn new(prefix: &[u8], newest: Option<([u8; SUFFIX_LEN], &[u8])>) -> Option<Row> {
+        let (suffix, value) = newest.unwrap_or_default();
+        if PREFIX_AT + prefix.len() + value.len() > ROW_BYTES_MAX {
             return None;
         }
-        let prefix_len = u16::try_from(prefix.len()).ok()?;
-        let mut row = Vec::with_capacity(bytes);
-        row.extend_from_slice(&suffix);
-        row.extend_from_slice(&prefix_len.to_ne_bytes());
-        row.extend_from_slice(prefix);
-        row.extend_from_slice(value);
-        Some(Row(row.into_boxed_slice()))
+        let prefix_len = u16::try_from(prefix.len()).ok()?.to_ne_bytes();
+        Some(Row([&suffix[..], &prefix_len, &[u8::from(newest.is_some())], prefix, value].concat().into()))
     }
 
-    fn suffix(&self) -> [u8; SUFFIX_LEN] {
-        *self.0.first_chunk().expect("a row begins with its suffix")
+    fn prefix(&self) -> &[u8] {
+        let len = u16::from_ne_bytes([self.0[SUFFIX_LEN], self.0[SUFFIX_LEN + 1]]);
+        &self.0[PREFIX_AT..][..usize::from(len)]
     }
 
-    /// The value, if the row is that of `prefix` and not of another with the same hash.
-    fn value_of(&self, prefix: &[u8]) -> Option<&[u8]> {
-        let prefix_len = u16::from_ne_bytes([self.0[SUFFIX_LEN], self.0[SUFFIX_LEN + 1]]);
-        let (found, value) = self.0[PREFIX_AT..].split_at(usize::from(prefix_len));
-        (found == prefix).then_some(value)
+    /// The suffix of the newest version.
+    fn suffix(&self) -> Option<[u8; SUFFIX_LEN]> {
+        self.0.first_chunk().copied().filter(|_| self.0[EXISTS_AT] != 0)
+    }
+
+    fn value(&self) -> &[u8] {
+        &self.0[PREFIX_AT + self.prefix().len()..]
+    }
+
+    /// The row after a put, or a delete if `value` is `None`, of one version. `None` if it is no longer known.
+    fn after_write(self, prefix: &[u8], suffix: [u8; SUFFIX_LEN], value: Option<&[u8]>) -> Option<Row> {
+        if self.prefix() != prefix || self.suffix().is_some_and(|newest| newest < suffix) {
+            return Some(self);
+        }
+        Row::new(prefix, Some((suffix, value?)))
+    }
+
+    /// True if a version of the row may be in `start..end`.
+    fn overlaps(&self, start: &[u8], end: &[u8]) -> bool {
+        let prefix = self.prefix();
+        prefix < end && (prefix >= start || start.starts_with(prefix))
     }
 }
 
@@ -81,17 +99,26 @@ impl Weighter<u64, Row> for ByBytes {
     }
 }
 
-/// The shards that a batch is being written to. They cache nothing until this is dropped.
+/// A batch that is being written. Its shards cache nothing until this is dropped.
 struct Open<'a> {
     cache: &'a RowCache,
-    shards: u64,
+    /// Each shard of the batch, with its count of begun writes if no other write was open there.
+    shards: BTreeMap<usize, Option<u64>>,
+    /// The rows that were taken out of the cache, as the batch leaves them.
+    rows: BTreeMap<u64, Row>,
 }
 
 impl Drop for Open<'_> {
     fn drop(&mut self) {
-        for (at, shard) in self.cache.shards.iter().enumerate() {
-            if self.shards & (1 << at) != 0 {
-                shard.lock().writes_open -= 1;
+        let mut rows = std::mem::take(&mut self.rows).into_iter().peekable();
+        for (at, writes_begun) in &self.shards {
+            let mut shard = self.cache.shards[*at].lock();
+            shard.writes_open -= 1;
+            // Shards are in the order of their hashes.
+            while let Some((hash, row)) = rows.next_if(|(hash, _)| RowCache::shard_of(*hash) == *at) {
+                if *writes_begun == Some(shard.writes_begun) {
+                    shard.rows.insert(hash, row);
+                }
             }
         }
     }
@@ -122,27 +149,30 @@ impl RowCache {
         (hash >> 58) as usize // the table within a shard goes by other bits
     }
 
-    /// Evicts the rows that `batch` writes, and blocks insertions until the result is dropped.
+    /// Takes out the rows that `batch` writes, and blocks insertions until the result is dropped.
     fn open(&self, batch: &Batch) -> Open<'_> {
-        let mut open = Open { cache: self, shards: 0 };
+        let mut open = Open { cache: self, shards: BTreeMap::new(), rows: BTreeMap::new() };
         for operation in batch.operations() {
             match operation {
-                Operation::Put { family: Family::Data, key, .. } | Operation::Delete { family: Family::Data, key } => {
-                    let Some((prefix, _)) = key.split_last_chunk::<SUFFIX_LEN>() else { continue };
-                    let hash = RowCache::hash(prefix);
-                    open.shard(RowCache::shard_of(hash), |rows| {
-                        rows.remove(&hash);
-                    });
-                }
-                Operation::DeleteRange { family: Family::Data, .. } => {
-                    for at in 0..SHARDS {
-                        open.shard(at, Cache::clear);
-                    }
-                }
+                Operation::Put { family: Family::Data, key, value } => open.write(key, Some(value)),
+                Operation::Delete { family: Family::Data, key } => open.write(key, None),
+                Operation::DeleteRange { family: Family::Data, start, end } => open.delete_range(start, end),
                 _ => {}
             }
         }
         open
+    }
+
+    /// Looks up the newest version, and caches it unless a write has begun in the shard meanwhile.
+    fn fill(&self, prefix: &[u8], hash: u64, writes_begun: u64) -> Result<Found> {
+        let newest = self.engine.seek_suffix(prefix, [0; SUFFIX_LEN])?;
+        if let Some(row) = Row::new(prefix, newest.as_ref().map(|(suffix, value)| (*suffix, &value[..]))) {
+            let mut shard = self.shards[RowCache::shard_of(hash)].lock();
+            if shard.writes_begun == writes_begun {
+                shard.rows.insert(hash, row);
+            }
+        }
+        Ok(newest)
     }
 
     fn watch<T>(&self, result: Result<T>) -> Result<T> {
@@ -153,15 +183,32 @@ impl RowCache {
     }
 }
 
-impl Open<'_> {
-    fn shard(&mut self, at: usize, forget: impl FnOnce(&mut Cache<u64, Row, ByBytes, FixedState>)) {
+impl<'a> Open<'a> {
+    fn shard(&mut self, at: usize) -> MutexGuard<'a, Shard> {
         let mut shard = self.cache.shards[at].lock();
-        if self.shards & (1 << at) == 0 {
-            self.shards |= 1 << at;
+        self.shards.entry(at).or_insert_with(|| {
             shard.writes_open += 1;
             shard.writes_begun += 1;
+            (shard.writes_open == 1).then_some(shard.writes_begun)
+        });
+        shard
+    }
+
+    fn write(&mut self, key: &[u8], value: Option<&[u8]>) {
+        let Some((prefix, suffix)) = key.split_last_chunk::<SUFFIX_LEN>() else { return };
+        let hash = RowCache::hash(prefix);
+        let cached = self.shard(RowCache::shard_of(hash)).rows.remove(&hash).map(|(_, row)| row);
+        let before = self.rows.remove(&hash).or(cached);
+        if let Some(row) = before.and_then(|row| row.after_write(prefix, *suffix, value)) {
+            self.rows.insert(hash, row);
         }
-        forget(&mut shard.rows);
+    }
+
+    fn delete_range(&mut self, start: &[u8], end: &[u8]) {
+        self.rows.retain(|_, row| !row.overlaps(start, end));
+        for at in 0..SHARDS {
+            self.shard(at).rows.retain(|_, row| !row.overlaps(start, end));
+        }
     }
 }
 
@@ -170,34 +217,29 @@ impl Engine for RowCache {
         self.engine.get(family, key)
     }
 
-    fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>> {
+    fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Found> {
         if self.failed.load(Ordering::Acquire) {
             return self.engine.seek_suffix(prefix, suffix);
         }
         let hash = RowCache::hash(prefix);
-        let shard = &self.shards[RowCache::shard_of(hash)];
         let writes_begun = {
-            let shard = shard.lock();
-            if let Some(row) = shard.rows.get(&hash)
-                && let Some(value) = row.value_of(prefix)
-                && row.suffix() >= suffix
-            {
-                return Ok(Some((row.suffix(), Bytes::copy_from_slice(value))));
+            let shard = self.shards[RowCache::shard_of(hash)].lock();
+            match shard.rows.get(&hash).filter(|row| row.prefix() == prefix).map(|row| (row.suffix(), row)) {
+                Some((None, _)) => return Ok(None),
+                Some((Some(newest), row)) if newest >= suffix => {
+                    return Ok(Some((newest, Bytes::copy_from_slice(row.value()))));
+                }
+                Some(_too_new) => None,
+                None => (shard.writes_open == 0).then_some(shard.writes_begun),
             }
-            (shard.writes_open == 0).then_some(shard.writes_begun)
         };
-        let Some(writes_begun) = writes_begun else { return self.engine.seek_suffix(prefix, suffix) };
-        let Some((newest, value)) = self.engine.seek_suffix(prefix, [0; SUFFIX_LEN])? else { return Ok(None) };
-        if let Some(row) = Row::new(newest, prefix, &value) {
-            let mut shard = shard.lock();
-            if shard.writes_begun == writes_begun {
-                shard.rows.insert(hash, row);
+        if let Some(writes_begun) = writes_begun {
+            let newest = self.fill(prefix, hash, writes_begun)?;
+            if newest.as_ref().is_none_or(|(newest, _)| *newest >= suffix) {
+                return Ok(newest);
             }
         }
-        match newest >= suffix {
-            true => Ok(Some((newest, value))),
-            false => self.engine.seek_suffix(prefix, suffix),
-        }
+        self.engine.seek_suffix(prefix, suffix)
     }
 
     fn let_go(&self) {
@@ -209,8 +251,8 @@ impl Engine for RowCache {
     }
 
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()> {
-        let _open = self.open(batch);
-        self.watch(self.engine.write(batch, durability))
+        let mut open = self.open(batch);
+        self.watch(self.engine.write(batch, durability)).inspect_err(|_| open.rows.clear())
     }
 
     fn sync(&self) -> Result<()> {
@@ -297,6 +339,23 @@ mod tests {
         batch.delete_range(Family::Data, "r", "s");
         write(&batch);
         assert_eq!(seek(&cache, "row", 0), None);
+    }
+
+    #[test]
+    fn a_cached_row_follows_its_writes_without_another_lookup() {
+        let disk = MemoryDisk::new();
+        let cache = RowCache::new(Arc::new(MemoryEngine::open(&disk)), 1 << 20);
+        let write = |batch: &Batch| cache.write(batch, Durability::Unlogged).unwrap();
+        assert_eq!(seek(&cache, "row", 0), None);
+        assert_eq!(seek(&cache, "row", 0), None);
+        let mut batch = put("row", 50, "inserted");
+        batch.append(put("row", 40, "updated"));
+        batch.append(put("row", 45, "older"));
+        batch.delete(Family::Data, key("row", 50));
+        batch.delete_range(Family::Data, "a", "b");
+        write(&batch);
+        assert_eq!(seek(&cache, "row", 0), Some((40, "updated".into())));
+        assert_eq!(disk.reads(), 1);
     }
 
     #[test]

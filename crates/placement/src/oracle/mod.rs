@@ -201,8 +201,8 @@ impl Serving {
         let is_pending = seen.pending.is_some() && !env::sabotage("settle_over_an_intent");
         if is_pending || !self.announced.is_empty() {
             match is_pending {
-                true => probe!("numbers_unsettled_by_an_intent"),
-                false => probe!("numbers_unsettled_by_an_announcement"),
+                true => probe!("timestamps_unsettled_by_intent"),
+                false => probe!("timestamps_unsettled_by_announcement"),
             }
             return Ok(false);
         }

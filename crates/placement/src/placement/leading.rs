@@ -8,8 +8,8 @@ use env::{Env, Mono};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp};
 use parking_lot::Mutex;
 use rpc::cluster::{
-    ClusterReply, ClusterResponse, IdKind, JoinRequest, NodeMode, NodeModeStatus, NodeStatus, Survey, Versions,
-    WaitEdge, Wish,
+    ClusterReply, ClusterResponse, IdKind, JoinRequest, NodeMode, NodeModeStatus, NodeStatus, Protection, Survey,
+    Versions, WaitEdge, Wish,
 };
 use rpc::codec::{self, Wire};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -19,6 +19,7 @@ use super::Shared;
 use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
 use crate::loads::Loads;
+use crate::protections::{PROTECTIONS, Protections};
 use crate::registry::{GIVEN_UP, LOCALITIES, LastTimestamps, NODE_MODES, NODES};
 use crate::replicas::{lacking_voters, rules_for, violations, why_it_stays};
 use crate::version::{self, VERSION};
@@ -54,6 +55,7 @@ struct State {
     directory: Directory,
     loads: Loads,
     deadlocks: Deadlocks,
+    protections: Protections,
     /// The replica moves that operators have requested, each with its start time. They are not persisted.
     wishes: BTreeMap<RangeId, (NodeId, NodeId, Mono)>,
     /// The ranges that an operator has placed, each with the time.
@@ -127,7 +129,7 @@ impl State {
 impl Leading {
     pub fn load(term: u64, range: &dyn SystemRange, env: &Env, build: Versions) -> KvResult<Leading> {
         let corrupt =
-            |error: codec::DecodeError| KvError::Corrupt { what: format!("the system range's registers: {error}") };
+            |error: codec::DecodeError| KvError::Corrupt { what: format!("the system range's metadata: {error}") };
         let ids = Ids::load(|kind| range.number(Ids::metadata(kind)))?;
         let mut registry =
             Registry::load(range.metadata(NODES)?, env.knobs().node_expiry, env.now()).map_err(corrupt)?;
@@ -143,6 +145,7 @@ impl Leading {
         registry.give_up(range.given_up());
         let rules: Option<Vec<(Span, PlacementRules)>> =
             range.metadata(RULES)?.map(codec::decode_record).transpose().map_err(corrupt)?;
+        let protections = range.metadata(PROTECTIONS)?.map(codec::decode_record).transpose().map_err(corrupt)?;
         let mut directory = Directory::default();
         for (_, descriptor) in range.metadata_entries(RANGES)? {
             directory.load(descriptor).map_err(corrupt)?;
@@ -161,6 +164,7 @@ impl Leading {
             directory,
             loads: Loads::default(),
             deadlocks: Deadlocks::default(),
+            protections: Protections::new(protections.unwrap_or_default()),
             wishes: BTreeMap::new(),
             pinned: BTreeMap::new(),
             rules: rules.unwrap_or_default(),
@@ -271,9 +275,7 @@ impl Leading {
             self.settle_members(shared).await?;
         }
         let mut changed = Vec::new();
-        // This is about `gc_ttl` ago, as closely as timestamps follow real time.
-        let ttl_ms = u64::try_from(shared.env.knobs().gc_ttl.as_millis()).unwrap_or(u64::MAX);
-        let wanted = shared.oracle.next().0.saturating_sub(ttl_ms.saturating_mul(1 << Timestamp::COUNTER_BITS));
+        let next = shared.oracle.next();
         let version = u32::try_from(shared.range.number(VERSION)?).unwrap_or(u32::MAX);
         let reply = {
             let mut state = self.state.lock();
@@ -282,10 +284,11 @@ impl Leading {
                     changed.push(replica.descriptor.clone());
                 }
             }
+            let unread = state.registry.gc_threshold(expired_at(shared, next));
             ClusterReply::Heartbeat {
                 nodes: state.registry.list(now),
                 sessions_over: state.registry.sessions_over(),
-                gc_threshold: state.registry.gc_threshold(Timestamp(wanted)),
+                gc_threshold: state.protections.publish(unread, next),
                 version,
             }
         };
@@ -295,6 +298,44 @@ impl Leading {
         self.persist_descriptors(shared, changed).await?;
         self.persist_gone(shared).await?;
         Ok(reply)
+    }
+
+    /// Assumes that earlier leaders have published the highest GC threshold that they could. The oracle must be serving.
+    pub fn inherit_gc_threshold(&self, shared: &Shared) {
+        let next = shared.oracle.next();
+        self.state.lock().protections.publish(expired_at(shared, next), next);
+    }
+
+    pub async fn protect(&self, shared: &Shared, owner: String, at: Timestamp, ttl: Duration) -> ClusterResponse {
+        let now = shared.oracle.timestamps(1).await?.first;
+        let expires = Timestamp(now.0.saturating_add(timestamps_in(ttl)));
+        self.change_protections(shared, |protections| protections.begin_hold(Protection { owner, at, expires })).await
+    }
+
+    pub async fn unprotect(&self, shared: &Shared, owner: &str) -> ClusterResponse {
+        self.change_protections(shared, |protections| Ok(protections.without(owner))).await
+    }
+
+    pub async fn protections(&self, shared: &Shared) -> ClusterResponse {
+        let now = shared.oracle.timestamps(1).await?.first;
+        Ok(ClusterReply::Protections { protections: self.state.lock().protections.list(now) })
+    }
+
+    /// Persists the list that `change` returns, and then adopts it.
+    async fn change_protections(
+        &self,
+        shared: &Shared,
+        change: impl FnOnce(&mut Protections) -> KvResult<Vec<Protection>>,
+    ) -> ClusterResponse {
+        let cluster_version = shared.cluster_version()?;
+        if cluster_version < version::PROTECTED_TIMESTAMPS {
+            return Err(KvError::NotSupported { what: "protected timestamps before all nodes are upgraded".into() });
+        }
+        let _one_at_a_time = self.changing.lock().await;
+        let list = change(&mut self.state.lock().protections)?;
+        shared.range.put(self.term, PROTECTIONS.into(), codec::encode_record(&list, cluster_version)).await?;
+        self.state.lock().protections.replace(list);
+        Ok(ClusterReply::Done)
     }
 
     /// Records a node's locality, and returns those of all nodes.
@@ -607,6 +648,16 @@ impl Leading {
         // All in one round, because a heartbeat that waited for thousands of sequential writes would time out.
         futures::future::join_all(newest.map(put)).await.into_iter().collect()
     }
+}
+
+/// The timestamp `gc_ttl` before `now`.
+fn expired_at(shared: &Shared, now: Timestamp) -> Timestamp {
+    Timestamp(now.0.saturating_sub(timestamps_in(shared.env.knobs().gc_ttl)))
+}
+
+/// How far timestamps advance in this time, as closely as they follow real time.
+fn timestamps_in(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX).saturating_mul(1 << Timestamp::COUNTER_BITS)
 }
 
 fn not_a_member(node: NodeId) -> KvError {

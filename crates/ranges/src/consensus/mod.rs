@@ -352,7 +352,7 @@ impl Consensus {
                 raft.pending_request_snapshot = raft::INVALID_INDEX;
             }
             if raft.request_snapshot().is_ok() {
-                probe!("asked_for_a_state_that_was_lost");
+                probe!("snapshot_requested_for_lost_state");
             }
         })
     }
@@ -361,7 +361,7 @@ impl Consensus {
     /// after the backlog is gone.
     pub fn campaign(&mut self, now: Mono) -> Result<(), Defect> {
         if !self.may_campaign(now) {
-            probe!("did_not_campaign_for_a_lease");
+            probe!("campaign_delayed_by_lease");
             return Ok(());
         }
         if self.has_backlog() {
@@ -576,7 +576,7 @@ impl Consensus {
         let is_leader_transfer = |message: &&Message| message.msg_type() == MessageType::MsgTimeoutNow;
         output.transfers_in =
             output.messages.iter().chain(&output.after_sync).find(is_leader_transfer).map(|message| message.term);
-        if env::sabotage("answer_before_sync") {
+        if env::sabotage("respond_before_sync") {
             output.messages.append(&mut output.after_sync);
         }
         output.reads = ready.take_read_states().iter().filter_map(|read| read_context(&read.request_ctx)).collect();

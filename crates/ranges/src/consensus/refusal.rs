@@ -68,7 +68,7 @@ impl Refusal {
             _ => false,
         };
         if forbidden {
-            probe!("a_vote_was_refused_for_a_lease");
+            probe!("vote_refused_during_lease");
         }
         forbidden
     }

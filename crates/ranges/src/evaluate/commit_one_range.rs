@@ -39,7 +39,7 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
             Err(KvError::LockLost { .. }) if !request.replica.leadership.holds(&ticket) => continue,
             outcome => outcome?,
         };
-        hesitate!(&request.shared.env, "hesitated_before_announcing", 0.004);
+        hesitate!(&request.shared.env, "hesitated_before_registering", 0.004);
         let in_flight_write = match request.register_write(&writes, cleared).await {
             Ok(Some(in_flight_write)) => in_flight_write,
             Ok(None) => continue,
@@ -49,8 +49,7 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
         if !request.replica.leadership.holds(&ticket) {
             continue;
         }
-        let snapshot = request.shared.engine.snapshot();
-        match request.check_writes(&*snapshot, &writes, |_| false, &mut own) {
+        match request.check_writes(&writes, |_| false, &mut own) {
             Ok(()) => {}
             Err(KvError::TxnCommitted { at }) => {
                 probe!("repeated_one_range_commit");
@@ -58,7 +57,6 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
             }
             Err(error) => return Err(request.refuse(in_flight_write, error)),
         }
-        drop(snapshot);
         let mut batch = Batch::new();
         for mutation in &writes.mutations {
             mvcc::put_version(

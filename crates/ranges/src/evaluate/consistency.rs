@@ -178,7 +178,7 @@ fn classify(responses: &[(ReplicaDescriptor, Option<u64>)]) -> Option<Comparison
     for (replica, hash) in responses {
         let list = match hash {
             None => &mut comparison.silent,
-            Some(_) if majority.is_none() || *hash == majority || env::sabotage("keep_who_differs") => {
+            Some(_) if majority.is_none() || *hash == majority || env::sabotage("keep_divergent_replicas") => {
                 &mut comparison.agree
             }
             Some(_) => &mut comparison.differ,

@@ -7,7 +7,7 @@ use env::{buggify, hesitate, moment, probe};
 use keyspace::{Epoch, Key, NodeId, RangeId, Span, Timestamp, TxnId};
 use rpc::range::{Mutation, RangeDescriptor};
 use rpc::{KvError, KvResult};
-use storage::Batch;
+use storage::{Batch, Latest};
 use tokio::sync::oneshot;
 
 use crate::format::command::Body;
@@ -59,6 +59,12 @@ impl<'a> Evaluation<'a> {
         Ok(Evaluation { shared, replica, from: shared.node, epoch })
     }
 
+    /// The engine's current state, through the row cache. Only garbage collection can change what a request reads once it has
+    /// waited for writers, so the GC threshold must be checked after reading.
+    pub fn latest(&self) -> Latest<'a> {
+        Latest::new(&*self.shared.engine)
+    }
+
     // ---- admission ----
 
     /// Returns a ticket if this replica may serve the request. Waits briefly for a new leader to become ready.
@@ -95,7 +101,7 @@ impl<'a> Evaluation<'a> {
         if ticket.epoch == self.epoch {
             return Ok(ticket);
         }
-        probe!("asked_under_an_old_epoch");
+        probe!("request_with_stale_epoch");
         Err(self.stale_epoch())
     }
 
@@ -121,7 +127,7 @@ impl<'a> Evaluation<'a> {
         let leadership = &self.replica.leadership;
         if !ticket.sole_voter && !env::sabotage("read_without_quorum") {
             // The process may be paused between the read and the lease check.
-            if buggify!(&self.shared.env, "hesitated_before_the_look_at_the_lease", 0.002) {
+            if buggify!(&self.shared.env, "hesitated_before_lease_check", 0.002) {
                 moment!(&self.shared.env, "read_and_not_confirmed");
                 self.shared.env.hesitate().await;
             }
@@ -193,7 +199,7 @@ impl<'a> Evaluation<'a> {
                 let _changed = changed.await;
             }
             Some(until) => {
-                probe!("a_refused_writer_held_readers");
+                probe!("reader_waited_for_reservation");
                 let _changed = self.shared.env.timeout(until.since(self.shared.env.now()), changed).await;
             }
         }

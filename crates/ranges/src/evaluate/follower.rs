@@ -38,7 +38,7 @@ pub async fn read(request: &Evaluation<'_>, follower_read: FollowerReadRequest) 
     if !is_closed(replica, read.at, epoch) {
         let closed = request.shared.env.timeout(TIMEOUT, close(request, epoch, read.at, further)).await;
         if !matches!(closed, Some(Ok(()))) {
-            probe!("a_follower_could_not_answer");
+            probe!("follower_read_redirected");
             return Err(replica.not_leader());
         }
     }
@@ -46,7 +46,7 @@ pub async fn read(request: &Evaluation<'_>, follower_read: FollowerReadRequest) 
     check_state(replica, &read, &*snapshot)?;
     let reply = read::read_final(request, &read, &*snapshot)?;
     replica.check_gc_threshold(read.at)?;
-    probe!("a_follower_answered");
+    probe!("follower_read_served");
     request.shared.metrics.follower_reads.inc();
     Ok(reply)
 }

@@ -48,7 +48,7 @@ impl Evaluation<'_> {
             if let Some(intent) = self.foreign_intent(key, txn, mode) {
                 match recovery::settle(self, key, &key.successor(), intent, Some(txn), WaitPolicy::Wait).await {
                     Err(deadlock @ KvError::Deadlock { .. }) => return deadlock,
-                    Ok(()) => probe!("a_waiter_settled_what_the_holder_wrote"),
+                    Ok(()) => probe!("waiter_resolved_holders_intent"),
                     // The record's range is unreachable. The next round tries again.
                     Err(_) => {}
                 }
@@ -130,7 +130,7 @@ impl Evaluation<'_> {
         let Some(cluster) = self.shared.cluster.get() else { return };
         for (holder, node) in holders {
             if matches!(cluster.may_hold_locks(node, holder).await, Ok(false)) {
-                probe!("released_a_lock_of_a_transaction_that_is_gone");
+                probe!("orphaned_lock_released");
                 self.replica.locks.release(holder, std::slice::from_ref(key));
             }
         }

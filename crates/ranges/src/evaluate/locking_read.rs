@@ -79,7 +79,7 @@ impl<'l> Locking<'l> {
         // client left, or its node was declared dead) whose commit is already in the log. We must see that write.
         let only_if_key_changes = self.lock.mode == LockMode::KeyShare;
         while let Some(late) = self.request.replica.in_flight.active_of_others(key, self.txn, only_if_key_changes) {
-            probe!("locked_what_is_being_written");
+            probe!("lock_met_in_flight_write");
             self.request.await_writer(late).await;
         }
         if !self.await_foreign_intent(key).await? {
@@ -128,10 +128,10 @@ impl<'l> Locking<'l> {
     }
 
     fn note_newer(&mut self, key: &Key) -> KvResult<()> {
-        let snapshot = self.request.shared.engine.snapshot();
+        let latest = self.request.latest();
         let newest = match self.lock.mode {
-            LockMode::KeyShare => mvcc::key_changed_since(&*snapshot, key, self.read.at),
-            _ => mvcc::newest(&*snapshot, key),
+            LockMode::KeyShare => mvcc::key_changed_since(&latest, key, self.read.at),
+            _ => mvcc::newest(&latest, key),
         };
         if let Some(newest) = newest.map_err(engine_error)?.filter(|newest| newest.at > self.read.at) {
             probe!("a_statement_met_a_newer_version");

@@ -17,6 +17,7 @@ mod close;
 mod commit_one_range;
 pub mod consistency;
 mod context;
+mod export;
 mod follower;
 pub mod garbage;
 mod lock;
@@ -128,5 +129,6 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
         RangeBody::Close(close) => close::close(&request, close).await,
         RangeBody::SkipLocked(wanted) => skip_locked::lock_available(&request, wanted).await.map(RangeReply::Read),
         RangeBody::Sequence(wanted) => sequence::allocate(&request, wanted).await.map(RangeReply::Allocated),
+        RangeBody::Export(export) => export::export(&request, export).await.map(RangeReply::Exported),
     }
 }

@@ -32,7 +32,7 @@ fn pieces(mutations: Vec<Mutation>, bytes_max: usize) -> Vec<Vec<Mutation>> {
     let mut bytes = usize::MAX;
     for mutation in mutations {
         let size = mutation.key.len() + mutation.value.as_ref().map_or(0, |value| value.len()) + INTENT_OVERHEAD;
-        if bytes.saturating_add(size) > bytes_max {
+        if bytes.saturating_add(size) > bytes_max || pieces.last().is_some_and(|piece| piece.len() == PIECE_KEYS_MAX) {
             pieces.push(Vec::new());
             bytes = 0;
         }
@@ -41,6 +41,9 @@ fn pieces(mutations: Vec<Mutation>, bytes_max: usize) -> Vec<Vec<Mutation>> {
     }
     pieces
 }
+
+/// A piece is evaluated without yielding, so this bounds how long it occupies a worker thread.
+const PIECE_KEYS_MAX: usize = 1000;
 
 /// The size of an intent besides its key and value: ids, timestamp and anchor.
 const INTENT_OVERHEAD: usize = 96;
@@ -83,7 +86,7 @@ impl Piece<'_> {
                 Err(KvError::LockLost { .. }) if !request.replica.leadership.holds(&ticket) => continue,
                 outcome => outcome?,
             };
-            hesitate!(&request.shared.env, "hesitated_before_announcing", 0.01);
+            hesitate!(&request.shared.env, "hesitated_before_registering", 0.01);
             let latch = match is_anchored_here {
                 true => Some(request.replica.records.latch(writes.txn).await),
                 false => None,
@@ -165,8 +168,7 @@ impl Piece<'_> {
                 return Err(KvError::Pushed { key: mutation.key.clone(), above });
             }
         }
-        let snapshot = self.request.shared.engine.snapshot();
-        self.request.check_writes(&*snapshot, &self.writes, |key| matches!(self.before(key), Before::Done), own)?;
+        self.request.check_writes(&self.writes, |key| matches!(self.before(key), Before::Done), own)?;
         for mutation in mutations {
             if matches!(self.before(&mutation.key), Before::Done) {
                 continue;

@@ -1,7 +1,7 @@
 //! Gets and scans at one timestamp, with or without locks (rules 12, 17, 20 and 23).
 //!
 //! Correctness depends on the order: raise the timestamp cache over the spans, check for in-flight writes and intents,
-//! take the engine's snapshot, read, check the GC threshold, and confirm the ticket.
+//! read, check the GC threshold, and confirm the ticket.
 //!
 //! An additional check for writers comes first, only for liveness. A reader that raised the cache and then waited would
 //! push the next timestamp of the writer that it waits for (rule 11).
@@ -55,7 +55,7 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> Option<KvResult<
         return None;
     }
     // Read after the check for in-flight writes and intents, so it includes their results.
-    let version = match mvcc::get_now(&*request.shared.engine, key, read.at) {
+    let version = match mvcc::get(&request.latest(), key, read.at) {
         Ok(version) => version,
         Err(error) => return Some(Err(engine_error(error))),
     };
@@ -106,7 +106,7 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
                 if finish(request, &ticket, read.at).await? {
                     return Ok(ReadReply { results, newer, waited, waits, lock_table });
                 }
-                probe!("a_read_was_evaluated_again");
+                probe!("read_reevaluated");
             }
         }
     }
@@ -248,8 +248,8 @@ fn attempt(
     };
     let scans = reads.iter().any(|read| matches!(read.op, ReadOp::Scan(_)));
     let empty = if scans { request.replica.empty_spans.view(ticket) } else { View::default() };
-    let snapshot = request.shared.engine.snapshot();
-    let page = Page::new(request, read, &*snapshot, empty, intents);
+    let latest = request.latest();
+    let page = Page::new(request, read, &latest, empty, intents);
     Ok(Attempt::Done(page.fill(reads, programs)?))
 }
 

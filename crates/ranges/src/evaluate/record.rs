@@ -137,7 +137,7 @@ async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duratio
         }
         if record.is_none() && request.replica.check_gc_threshold(txn.start()).is_err() {
             if is_lost(request, &ticket, txn, anchor).await? {
-                probe!("an_intent_older_than_the_garbage_floor");
+                probe!("intent_below_gc_threshold");
                 return Ok(TxnRecord { state: TxnState::Aborted });
             }
             continue;
@@ -200,8 +200,7 @@ fn committed_without_a_record(request: &Evaluation<'_>, txn: TxnId, anchor: &Key
 }
 
 pub fn read(request: &Evaluation<'_>, txn: TxnId, anchor: &Key) -> Result<Option<Record>, KvError> {
-    let snapshot = request.shared.engine.snapshot();
-    mvcc::get_record(&*snapshot, anchor, txn).map_err(engine_error)
+    mvcc::get_record(&request.latest(), anchor, txn).map_err(engine_error)
 }
 
 fn to_rpc(record: Option<Record>) -> TxnRecord {

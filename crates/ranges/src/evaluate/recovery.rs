@@ -84,7 +84,7 @@ pub fn settle<'r>(
                 Fate::Committed(at) => return clean(request, key, until, intent.txn, Some(at)).await,
                 Fate::Aborted => return clean(request, key, until, intent.txn, None).await,
                 Fate::Undecided if gives_way => {
-                    probe!("wait_die_gave_way");
+                    probe!("wait_die_aborted");
                     return Err(KvError::GaveWay { key: key.clone(), holder: intent.txn });
                 }
                 Fate::Undecided => {}
@@ -157,7 +157,7 @@ async fn all_present(request: &Evaluation<'_>, txn: TxnId, at: Timestamp, keys: 
             // the record says Committed (rule 2), and then our verdict has no effect, since it requires a Staging
             // record. A delayed write cannot land below the threshold either.
             Err(KvError::BelowGcThreshold { .. }) => {
-                probe!("recovered_below_the_garbage_floor");
+                probe!("recovered_below_gc_threshold");
                 Ok(false)
             }
             Ok(other) => Err(unexpected(&other)),

@@ -32,7 +32,7 @@ pub async fn refresh(request: &Evaluation<'_>, refresh: RefreshRequest) -> KvRes
             obstacle = look();
         }
         if let Some(obstacle) = obstacle {
-            probe!("a_refresh_met_an_obstacle");
+            probe!("refresh_met_writer");
             wait_or_die(request, obstacle, txn).await?;
             continue;
         }
@@ -52,7 +52,7 @@ pub async fn refresh(request: &Evaluation<'_>, refresh: RefreshRequest) -> KvRes
     }
 }
 
-/// A span that has been empty since `from` has not changed.
+/// Asks the engine only if the recent writes do not reach back to `from`. A span that has been empty since `from` has not changed.
 fn find_change(
     request: &Evaluation<'_>,
     ticket: &Ticket,
@@ -60,10 +60,14 @@ fn find_change(
     from: Timestamp,
     to: Timestamp,
 ) -> KvResult<Option<(Key, mvcc::VersionHead)>> {
+    if let Some(changed) = request.replica.recent_writes.changed_in(spans, from, to) {
+        probe!("refreshed_from_recent_writes");
+        return Ok(changed);
+    }
     let empty = request.replica.empty_spans.view(ticket);
-    let snapshot = request.shared.engine.snapshot();
+    let latest = request.latest();
     let mut parts = spans.iter().flat_map(|span| empty.occupied_parts(span, from));
-    parts.find_map(|part| mvcc::changed_in(&*snapshot, &part, from, to).transpose()).transpose().map_err(engine_error)
+    parts.find_map(|part| mvcc::changed_in(&latest, &part, from, to).transpose()).transpose().map_err(engine_error)
 }
 
 /// Waits briefly, and only for younger transactions, because the refresher may have intents that others wait for (rule

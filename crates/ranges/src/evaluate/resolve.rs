@@ -7,7 +7,7 @@ use env::{hesitate, moment};
 use keyspace::{Key, Timestamp, TxnId};
 use rpc::KvResult;
 use rpc::range::{ResolveKeys, ResolveRequest};
-use storage::Batch;
+use storage::{Batch, Snapshot};
 
 use super::{Evaluation, engine_error};
 use crate::proposal::Held;
@@ -16,11 +16,13 @@ use crate::replica::leadership::Ticket;
 /// The time within which the intent index catches up with the engine.
 const INDEX_FOLLOWS: Duration = Duration::from_millis(1);
 
-/// How long readers leave the intents of a committed transaction to its coordinator.
+/// How long the coordinator of a committed transaction may make no progress before a leader resolves its intents.
 const COORDINATOR_GRACE: Duration = Duration::from_secs(2);
 
 /// Keys resolved with one log entry at most.
-const KEYS_MAX: usize = 4000;
+const KEYS_MAX: usize = 1000;
+/// More intents than this are read on another thread, so that they do not hold up other requests.
+const INLINE_KEYS_MAX: usize = 32;
 
 pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest) -> KvResult<()> {
     let ResolveRequest { txn, commit_at, keys } = resolve;
@@ -57,12 +59,19 @@ pub fn resolve_in_background(request: &Evaluation<'_>, txn: TxnId, commit_at: Ti
         return;
     }
     let (shared, replica) = (Arc::downgrade(request.shared), request.replica.clone());
-    let grace = request.shared.env.sleep(COORDINATOR_GRACE);
+    let env = request.shared.env.clone();
     request.shared.env.spawn("resolve leftover intents", async move {
-        grace.await;
         let span = replica.descriptor().span.clone();
+        let mut first = replica.intents.of_txn(&span, txn, 1);
+        while !first.is_empty() {
+            env.sleep(COORDINATOR_GRACE).await;
+            let before = std::mem::replace(&mut first, replica.intents.of_txn(&span, txn, 1));
+            if first == before {
+                break;
+            }
+        }
         if let Some(shared) = shared.upgrade()
-            && !replica.intents.of_txn(&span, txn, 1).is_empty()
+            && !first.is_empty()
             && let Ok(request) = Evaluation::local(&shared, replica.range)
         {
             let all = ResolveRequest { txn, commit_at: Some(commit_at), keys: ResolveKeys::Within(span) };
@@ -104,8 +113,8 @@ async fn resolve_some(
     commit_at: Option<Timestamp>,
     keys: Vec<Key>,
 ) -> KvResult<()> {
-    let keys = keys.into_iter().map(|key| (key, true)).collect();
-    let in_flight_write = match request.replica.in_flight.register_write(txn, Timestamp::MAX, keys, usize::MAX) {
+    let written = keys.iter().map(|key| (key.clone(), true)).collect();
+    let in_flight_write = match request.replica.in_flight.register_write(txn, Timestamp::MAX, written, usize::MAX) {
         Ok(in_flight_write) => in_flight_write,
         Err(waiting) => {
             request.await_writer(waiting).await;
@@ -113,15 +122,13 @@ async fn resolve_some(
         }
     };
     let bytes_max = request.shared.env.knobs().entry_bytes_max;
-    let snapshot = request.shared.engine.snapshot();
-    let mut batch = Batch::new();
-    for key in in_flight_write.keys() {
-        if batch.bytes() >= bytes_max {
-            break;
-        }
-        mvcc::resolve_intent(&*snapshot, &mut batch, key, txn, commit_at).map_err(engine_error)?;
-    }
-    drop(snapshot);
+    let batch = if keys.len() <= INLINE_KEYS_MAX {
+        resolution(&request.latest(), &keys, txn, commit_at, bytes_max)
+    } else {
+        let snapshot = request.shared.engine.snapshot();
+        request.shared.env.blocking(move || resolution(&*snapshot, &keys, txn, commit_at, bytes_max)).await
+    };
+    let batch = batch.map_err(engine_error)?;
     if batch.is_empty() {
         // The index lags behind the engine, where these intents are already gone.
         drop(in_flight_write);
@@ -132,4 +139,22 @@ async fn resolve_some(
     let ends = Some((request.replica.clone(), txn));
     let held = Held { in_flight_write: Some(in_flight_write), ends, ..Held::default() };
     request.propose(ticket, batch, held).await
+}
+
+/// The writes that resolve the intents at `keys`, up to about `bytes_max`.
+fn resolution(
+    snapshot: &dyn Snapshot,
+    keys: &[Key],
+    txn: TxnId,
+    commit_at: Option<Timestamp>,
+    bytes_max: usize,
+) -> storage::Result<Batch> {
+    let mut batch = Batch::new();
+    for key in keys {
+        if batch.bytes() >= bytes_max {
+            break;
+        }
+        mvcc::resolve_intent(snapshot, &mut batch, key, txn, commit_at)?;
+    }
+    Ok(batch)
 }

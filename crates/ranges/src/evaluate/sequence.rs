@@ -117,7 +117,7 @@ async fn write_back(shared: &Arc<Shared>, replica: &Arc<Replica>, key: &Key, cou
 
 /// The stored state and the timestamp of its version.
 fn newest_state(request: &Evaluation<'_>, sequence: &SequenceRequest) -> KvResult<(Timestamp, SequenceState)> {
-    let stored = mvcc::get_now(&*request.shared.engine, &sequence.key, Timestamp::MAX).map_err(engine_error)?;
+    let stored = mvcc::get(&request.latest(), &sequence.key, Timestamp::MAX).map_err(engine_error)?;
     let state = SequenceState::load(stored.as_ref().map(|version| &version.value[..]), &sequence.options)?;
     Ok((stored.map_or(Timestamp::ZERO, |version| version.at), state))
 }

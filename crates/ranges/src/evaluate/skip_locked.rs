@@ -145,7 +145,7 @@ impl Locker<'_> {
 
     /// The timestamp of the row's newest version, unless that is a deletion.
     fn newest_version(&self, key: &Key) -> KvResult<Option<Timestamp>> {
-        let newest = mvcc::get_now(&*self.request.shared.engine, key, Timestamp::MAX).map_err(engine_error)?;
+        let newest = mvcc::get(&self.request.latest(), key, Timestamp::MAX).map_err(engine_error)?;
         Ok(newest.map(|version| version.at))
     }
 }

@@ -229,7 +229,7 @@ impl Evaluation<'_> {
             return Ok(None);
         }
         if cleared.is_unlocked && !self.is_unlocked(writes) && !env::sabotage("write_what_others_have_locked") {
-            probe!("locked_while_many_keys_were_announced");
+            probe!("locked_during_bulk_write");
             return Ok(None);
         }
         // Conversely, a previous holder of such a lock may have a write in flight.
@@ -237,7 +237,7 @@ impl Evaluation<'_> {
             self.replica.in_flight.active_of_others(&locked.key, writes.txn, locked.mode == LockMode::KeyShare)
         });
         if let Some(waiting) = late {
-            probe!("a_write_under_a_lost_lock_was_under_way");
+            probe!("in_flight_write_under_lost_lock");
             drop(in_flight_write);
             self.await_writer(waiting).await;
             return Ok(None);
@@ -266,19 +266,26 @@ impl Evaluation<'_> {
     /// # Errors
     /// `TxnCommitted` if the transaction's own version is found, or a conflict. Lost locks that are reacquired are
     /// recorded in `own`.
-    pub fn check_writes(
+    pub fn check_writes(&self, writes: &Writes, skip: impl Fn(&Key) -> bool, own: &mut OwnLocks<'_>) -> KvResult<()> {
+        let latest = self.latest();
+        let outcome = self.find_conflict(&latest, writes, skip, own);
+        match (self.replica.check_gc_threshold(writes.txn.start()), &outcome) {
+            (Ok(()), _) | (_, Err(KvError::TxnCommitted { .. } | KvError::Corrupt { .. })) => outcome,
+            // A version from an earlier copy of the request is reliable. Its absence is not, below the GC threshold
+            // (rule 7).
+            (Err(below), _) => {
+                Err(self.committed_before(&latest, writes)?.map_or(below, |at| KvError::TxnCommitted { at }))
+            }
+        }
+    }
+
+    fn find_conflict(
         &self,
         snapshot: &dyn Snapshot,
         writes: &Writes,
         skip: impl Fn(&Key) -> bool,
         own: &mut OwnLocks<'_>,
     ) -> KvResult<()> {
-        if let Err(below) = self.replica.check_gc_threshold(writes.txn.start()) {
-            // A version from an earlier copy of the request is reliable. Its absence is not, below the GC threshold
-            // (rule 7).
-            let committed = self.committed_before(snapshot, writes)?;
-            return Err(committed.map_or(below, |at| KvError::TxnCommitted { at }));
-        }
         let mut pushed: Option<(Key, Timestamp)> = None;
         let mut push = |key: &Key, above: Timestamp| {
             if pushed.as_ref().is_none_or(|(_, known)| *known < above) {
@@ -306,7 +313,7 @@ impl Evaluation<'_> {
                 }
             }
             if let Some(above) = self.replica.cache.obstacle(key, writes.at, writes.txn) {
-                probe!("a_number_was_refused_by_a_read");
+                probe!("commit_pushed_by_read");
                 push(key, above);
             }
         }

@@ -61,7 +61,7 @@ impl LogLoop {
                     if !env::sabotage("forget_reads_of_earlier_leaders") {
                         replica.cache.raise_low_water(fresh);
                     }
-                    let _stopped = shared.inbox.send(Input::LowWaterSet { range, term });
+                    let _stopped = shared.inbox.send(Input::LowWaterSet { range, term, low_water: fresh });
                     return;
                 }
                 shared.env.sleep(FRESH_RETRY).await;

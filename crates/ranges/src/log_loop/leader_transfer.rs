@@ -76,7 +76,7 @@ impl Peer {
         }
         if !self.may_take_over(to) {
             // Raft would block writes until it abandons the transfer, after an election timeout.
-            probe!("did_not_hand_over_to_who_would_not_hear");
+            probe!("transfer_to_unready_replica_refused");
             return;
         }
         self.leader_transfer = Some(LeaderTransfer::Waiting { to, since_tick: self.ticks() });
@@ -113,7 +113,7 @@ impl Peer {
             LeaderTransfer::Transferring { since_tick, logged }
                 if now > since_tick + TRANSFER_TICKS && !self.consensus.is_transferring() =>
             {
-                probe!("a_leader_was_not_taken_over_from");
+                probe!("leader_transfer_failed");
                 if is_drained && self.should_renew_term() {
                     // The range stays paused until the change of the term ends this hand-over.
                     return self.consensus.renew_term();
@@ -203,7 +203,7 @@ impl Peer {
     pub fn adopt_locks(&mut self, index: u64) {
         let Some(parts) = self.locks_left_before(index) else { return };
         match self.replica.locks.adopt(parts) {
-            Ok(true) => probe!("locks_were_handed_over"),
+            Ok(true) => probe!("locks_transferred"),
             Ok(false) => tracing::debug!(range = %self.replica.range, "a crash has cut a hand-over of locks short"),
             // Another release wrote them in an unknown format. They are lost, which their holders detect at commit.
             Err(error) => {

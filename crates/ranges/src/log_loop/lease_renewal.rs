@@ -93,10 +93,10 @@ impl LeaseRenewal {
             }
             asked = (question.context > self.forgotten).then_some(question.asked);
         }
-        if self.forfeited_in == Some(term) && !env::sabotage("lease_after_a_hand_over") {
+        if self.forfeited_in == Some(term) && !env::sabotage("lease_after_a_transfer") {
             return None;
         }
-        let from = if env::sabotage("lease_from_the_answer") { asked.map(|_| now) } else { asked };
+        let from = if env::sabotage("lease_from_the_response") { asked.map(|_| now) } else { asked };
         Some(from? + self.lease?)
     }
 

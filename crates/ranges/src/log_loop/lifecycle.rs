@@ -39,7 +39,7 @@ impl LogLoop {
                     identity
                 }
                 Some(installing) => {
-                    probe!("snapshot_put_in_place_again_after_a_crash");
+                    probe!("snapshot_reinstalled_after_crash");
                     // The span in an uninitialized replica's descriptor may belong to other ranges by now.
                     let old_span = identity.has_state().then_some(&identity.descriptor.span);
                     super::snapshot::install_chunks(&*self.shared.engine, &installing, old_span)?;
@@ -303,7 +303,7 @@ impl LogLoop {
             self.quarantine(range, &defect);
         }
         for (from, message) in self.early.take(range) {
-            probe!("a_message_waited_for_the_split");
+            probe!("message_buffered_until_split");
             self.step(range, from, message, now);
         }
         Ok(())
@@ -352,7 +352,7 @@ impl LogLoop {
         if !is_current || is_in || is_needed || env::sabotage("stay_when_removed") {
             return;
         }
-        probe!("removed_replica_learnt_it_from_a_peer");
+        probe!("removal_learned_from_peer");
         self.mark_active(range);
         if self.peers.get_mut(&range).is_none_or(|peer| peer.release(from, descriptor)) {
             self.destroy(range);

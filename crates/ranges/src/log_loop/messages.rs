@@ -69,7 +69,7 @@ impl LogLoop {
             && !message.entries.is_empty()
             && self.shared.disk_space.holds_back(peer.descriptor())
         {
-            probe!("a_full_disk_took_no_entries");
+            probe!("append_dropped_on_full_disk");
             return;
         }
         match message {
@@ -164,7 +164,7 @@ impl LogLoop {
         let mut outgoing = outgoing;
         for mut message in messages {
             let to = ReplicaId(message.to);
-            if buggify!(&self.shared.env, "the_commit_is_told_late", 0.7) {
+            if buggify!(&self.shared.env, "commit_index_withheld", 0.7) {
                 withhold_commit(&mut message);
             }
             if message.snapshot.is_some() {

@@ -271,11 +271,12 @@ impl LogLoop {
                     peer.begin_transfer(to);
                 }
             }
-            Input::LowWaterSet { range, term } => {
+            Input::LowWaterSet { range, term, low_water } => {
                 if let Some(peer) = self.touch(range)
                     && peer.consensus.is_leader()
                     && peer.consensus.term() == term
                 {
+                    peer.replica.recent_writes.begin(low_water);
                     peer.may_serve = Some(term);
                     peer.serve_if_possible();
                 }

@@ -253,7 +253,7 @@ impl Peer {
             let Proposal { term, epoch, mut encoded, completion, .. } = proposal;
             if let Some(error) = self.obstacle(term, epoch) {
                 match error {
-                    KvError::StaleEpoch { .. } => probe!("proposed_under_an_old_epoch"),
+                    KvError::StaleEpoch { .. } => probe!("proposal_with_stale_epoch"),
                     _ => probe!("proposed_when_no_longer_leading"),
                 }
                 completion.failed(error);
@@ -398,7 +398,7 @@ impl Peer {
     /// Fails all waiting requests, because another replica is or may be the leader.
     pub fn lose_leadership(&mut self) {
         if !self.in_flight.is_empty() {
-            probe!("leadership_lost_with_proposals_under_way");
+            probe!("leadership_lost_with_pending_proposals");
         }
         if !self.replica.locks.is_empty() {
             probe!("locks_lost_with_leadership");
@@ -460,7 +460,7 @@ impl Peer {
         // A leader that stepped down in this turn has already failed its requests.
         let leads = self.consensus.is_leader() && self.replica.leadership.view().leads;
         if let Some(until) = self.lease_renewal.answered(context, term, now).filter(|_| leads) {
-            probe!("a_lease_was_renewed");
+            probe!("lease_renewed");
             self.replica.leadership.renew_lease(term, until);
         }
     }
@@ -486,7 +486,7 @@ impl Peer {
     /// Gives up leases for the term, because a TimeoutNow overrides the followers' promises.
     pub fn forfeit_lease(&mut self, term: u64) {
         self.lease_renewal.forfeit(term);
-        if !env::sabotage("lease_after_a_hand_over") {
+        if !env::sabotage("lease_after_a_transfer") {
             self.replica.leadership.void_lease();
         }
     }

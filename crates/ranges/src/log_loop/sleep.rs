@@ -135,6 +135,7 @@ impl LogLoop {
             peer.sleep.round = None;
             peer.sleep.is_asleep = true;
             peer.replica.cache.collapse();
+            peer.replica.recent_writes.collapse();
             self.awake.remove(&range);
             for node in peer.consensus.peers().into_keys().filter_map(|id| peer.node_of(id)) {
                 self.heartbeats.expect(node, self.ticks);

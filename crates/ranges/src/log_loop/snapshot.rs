@@ -88,7 +88,7 @@ impl LogLoop {
         self.mark_active(range);
         let Some(peer) = self.peers.get_mut(&range) else { return };
         if range != SYSTEM_RANGE && self.shared.disk_space.low().is_some() {
-            probe!("no_room_for_a_snapshot");
+            probe!("snapshot_declined_on_low_disk");
             return self.decline(range, from, id);
         }
         // A snapshot that raft has accepted is needed at the next poll, so an older leader's must not replace it.
@@ -344,7 +344,7 @@ pub fn install_chunks(
     let mut batch = Batch::new();
     state::put_identity(&mut batch, &installing.identity);
     state::put_applied(&mut batch, range, &installing.applied);
-    if !env::sabotage("leave_registers_out_of_snapshots") {
+    if !env::sabotage("leave_metadata_out_of_snapshots") {
         state::replace_metadata(&mut batch, range, &installing.metadata_entries);
     }
     state::clear_installing(&mut batch, range);

@@ -141,7 +141,7 @@ impl Transfer {
             let env = self.shared.env.clone();
             match env.timeout(timeout, self.acknowledgement(wanted)).await {
                 Some(arrived) => return arrived,
-                None => probe!("part_of_a_snapshot_sent_again"),
+                None => probe!("snapshot_chunk_resent"),
             }
         }
         false

@@ -50,7 +50,7 @@ impl LogLoop {
             let through = truncation_index(peer, self.shared.env.knobs(), &self.shared.disk_space);
             if through >= peer.consensus.first_index() {
                 assert!(through <= peer.applied.index, "only applied entries are truncated");
-                probe!("log_cut_by_a_flush");
+                probe!("log_truncated");
                 peer.consensus.truncate_log(through, batch)?;
                 peer.log_size.cut(through);
             }
@@ -62,7 +62,7 @@ impl LogLoop {
 /// The last entry that may be removed.
 fn truncation_index(peer: &Peer, knobs: &Knobs, disks: &DiskSpace) -> u64 {
     let mut durable = peer.durable.min(peer.applied.index);
-    if env::sabotage("cut_the_unflushed_log") {
+    if env::sabotage("truncate_the_unflushed_log") {
         durable = peer.applied.index;
     }
     // This includes unresponsive followers, which may return.
@@ -79,7 +79,7 @@ fn truncation_index(peer: &Peer, knobs: &Knobs, disks: &DiskSpace) -> u64 {
     };
     let through = needed.map_or(durable, |needed| needed.min(durable));
     if slowest.is_some_and(|slowest| slowest < through) {
-        probe!("log_cut_below_a_slow_follower");
+        probe!("log_truncated_past_slow_follower");
     }
     through
 }

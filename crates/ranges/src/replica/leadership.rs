@@ -190,7 +190,7 @@ impl Leadership {
     /// Drops the lease.
     pub(crate) fn void_lease(&self) {
         if self.lease_until.swap(0, Ordering::SeqCst) != 0 {
-            probe!("a_lease_was_given_up");
+            probe!("lease_voided");
         }
         fence(Ordering::SeqCst);
     }

@@ -8,6 +8,7 @@ pub mod intents;
 pub mod leadership;
 pub mod load;
 pub mod locks;
+pub mod recent_writes;
 pub mod records;
 pub mod sequences;
 pub mod stale_flag;
@@ -34,6 +35,7 @@ use self::intents::IntentIndex;
 use self::leadership::{LeaderView, Leadership};
 use self::load::Load;
 use self::locks::{Deadlocks, Locks};
+use self::recent_writes::RecentWrites;
 use self::records::Records;
 use self::sequences::Sequences;
 use self::stale_flag::StaleFlag;
@@ -66,6 +68,7 @@ pub struct Replica {
     pub locks: Locks,
     pub records: Arc<Records>,
     pub empty_spans: Arc<EmptySpans>,
+    pub recent_writes: RecentWrites,
     pub sequences: Sequences,
     pub load: Load,
     pub checksum: LastChecksum,
@@ -104,6 +107,7 @@ impl Replica {
             locks: Locks::new(env.clone(), range, deadlocks),
             records: Arc::default(),
             empty_spans: Arc::default(),
+            recent_writes: RecentWrites::default(),
             sequences: Sequences::default(),
             load: Load::default(),
             checksum: LastChecksum::default(),
@@ -138,10 +142,10 @@ impl Replica {
     /// Fails if `at` is at or below the GC threshold (rule 16). Call it after reading.
     pub fn check_gc_threshold(&self, at: Timestamp) -> Result<(), KvError> {
         let threshold = self.gc_threshold();
-        if at > threshold || env::sabotage("read_below_the_floor") {
+        if at > threshold || env::sabotage("read_below_gc_threshold") {
             return Ok(());
         }
-        env::probe!("asked_below_the_garbage_floor");
+        env::probe!("request_below_gc_threshold");
         Err(KvError::BelowGcThreshold { at, threshold })
     }
 
@@ -274,6 +278,7 @@ impl Replica {
         self.locks.clear();
         self.records.clear();
         self.empty_spans.clear();
+        self.recent_writes.clear();
         self.cache.collapse();
         self.load.forget_quiet();
     }

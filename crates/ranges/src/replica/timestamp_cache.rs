@@ -162,7 +162,7 @@ impl<E: Entries> Generations<E> {
         insert(&mut self.young);
         self.young_max = self.young_max.merge(read);
         if self.young.len() >= self.entries_max {
-            env::probe!("read_cache_forgot_a_generation");
+            env::probe!("timestamp_cache_evicted");
             if !env::sabotage("forget_evicted_reads") {
                 self.low_water = self.low_water.merge(self.old_max);
             }

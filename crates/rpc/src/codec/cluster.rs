@@ -31,6 +31,9 @@ wire_enum!(ClusterRequest {
     25 => PassOn { from, to, request },
     26 => Loads { counted },
     27 => LackingVoters,
+    28 => Protect { owner, at, ttl },
+    29 => Unprotect { owner },
+    30 => Protections,
 });
 wire_enum!(ClusterReply {
     1 => Timestamps(reply),
@@ -53,6 +56,7 @@ wire_enum!(ClusterReply {
     18 => LowDisks { nodes },
     19 => PassedOn { response },
     20 => LackingVoters { ranges },
+    21 => Protections { protections },
 });
 
 wire_struct!(TimestampReply { first, count, catalog, unsettled });
@@ -64,6 +68,7 @@ wire_enum!(IdKind {
     5 => Oid,
 });
 wire_struct!(JoinRequest { token, rpc_address, sql_address, http_address, versions });
+wire_struct!(Protection { owner, at, expires });
 wire_struct!(Versions { min, max });
 wire_struct!(NodeInfo { node, rpc_address, sql_address, http_address, silent_ms, live });
 wire_struct!(NodeStatus { node, info, replicas, life, oldest_read, versions });

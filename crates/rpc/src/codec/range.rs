@@ -26,6 +26,7 @@ wire_enum!(RangeBody {
     12 => Close(request),
     13 => SkipLocked(request),
     14 => Sequence(request),
+    15 => Export(request),
 });
 wire_enum!(RangeReply {
     1 => Read(reply),
@@ -39,6 +40,7 @@ wire_enum!(RangeReply {
     9 => Admin(reply),
     10 => Closed { at, index },
     11 => Allocated(allocation),
+    12 => Exported(reply),
 });
 
 wire_struct!(ReadRequest { at, txn, reads, lock, bytes_max });
@@ -84,6 +86,10 @@ wire_struct!(SequenceRequest { key, options, count });
 wire_struct!(SequenceOptions { start, increment, min, max, cycle });
 wire_struct!(SequenceState { last_value, is_called });
 wire_struct!(Allocation { state, count });
+
+wire_struct!(ExportRequest { span, after, at, first_key_at });
+wire_struct!(ExportReply { versions, resume });
+wire_struct!(ExportedVersion { key, at, value });
 
 wire_struct!(FollowerReadRequest { read, further });
 wire_struct!(CloseRequest { at, further });

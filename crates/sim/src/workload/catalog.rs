@@ -98,7 +98,7 @@ impl Catalog {
             && stamp.catalog != found
         {
             let what = format!("{} came with the catalog of {}, and it is that of {found}", stamp.at, stamp.catalog);
-            self.world.violation("catalog_of_a_number", what);
+            self.world.violation("catalog_at_timestamp", what);
         }
     }
 

@@ -119,6 +119,7 @@ impl LogLoop {
         if !env::sabotage("forget_reads_of_the_right_range") {
             peer.replica.cache.raise_low_water(low_water);
         }
+        peer.replica.recent_writes.raise_horizon(low_water);
         probe!("ranges_were_merged");
         tracing::info!(%left, right = %right.id, "a range was taken in");
         Ok(())
@@ -157,7 +158,7 @@ impl LogLoop {
     pub(in crate::log_loop) fn remove_subsumed(&mut self, ranges: Vec<RangeId>, version: u64, log: &mut Batch) {
         for range in ranges {
             let Some(identity) = self.identity(range).cloned() else { continue };
-            probe!("a_snapshot_took_ranges_in");
+            probe!("snapshot_subsumed_ranges");
             self.let_go(range);
             let gone = state::gone_descriptor(&identity.descriptor, version);
             state::subsume(log, identity.replica, &gone);

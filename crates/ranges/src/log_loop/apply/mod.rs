@@ -344,6 +344,12 @@ fn apply_writes(peer: &mut Peer, writes: Batch, changes: &mut Changes) -> Result
             }
         }
     }
+    if peer.consensus.is_leader() {
+        for version in mvcc::written_versions(&writes) {
+            let (key, head) = version.map_err(|error| Defect::Unreadable(error.to_string()))?;
+            peer.replica.recent_writes.note(key, head);
+        }
+    }
     changes.batch.append(writes);
     Ok(())
 }
