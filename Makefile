@@ -50,5 +50,5 @@ sim: ## the whole cluster simulated: SEEDS=1000 seeds
 soak: ## kill -9 loops on real processes: ROUNDS=20
 	@$(PREPARE) cargo build --release --bin cairn && scripts/soak
 
-nemesis: ## workloads that judge themselves on three nodes in network namespaces, under all faults: SECONDS_EACH=120 TOGETHER=1 (root)
+nemesis: ## self-checking workloads on three nodes in network namespaces, under all faults: SECONDS_EACH=120 TOGETHER=1 (root)
 	@$(PREPARE) cargo build --release --bin cairn && scripts/nemesis

@@ -13,9 +13,9 @@ apt_install() {
         "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$@" >&2
 }
 
-# need_program NAME: installs the package of the same name.
+# need_program NAME [PACKAGE]: installs the package, by default the one of the same name.
 need_program() {
-    command -v "$1" >/dev/null || apt_install "$1"
+    command -v "$1" >/dev/null || apt_install "${2:-$1}"
 }
 
 # Sets PG_BIN, the directory of PostgreSQL's programs, and puts it on the PATH.
