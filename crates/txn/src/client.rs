@@ -13,6 +13,7 @@ use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeRepl
 use rpc::{KvError, KvResult, Network};
 
 use crate::buffer::Buffer;
+use crate::load_control::LoadControl;
 use crate::lockers::Lockers;
 use crate::metrics::Metrics;
 use crate::oracle::{Oracle, Stamp};
@@ -66,6 +67,7 @@ pub(crate) struct Client {
     pub router: Router,
     pub metrics: Arc<Metrics>,
     pub lockers: Lockers,
+    pub load_control: Arc<LoadControl>,
     pub scratch: Option<Arc<dyn Scratch>>,
     pub budget: Option<Budget>,
 }
@@ -81,7 +83,9 @@ impl TxnClient {
         let metrics = Arc::new(Metrics::new(env.metrics()));
         let router = Router::new(env.clone(), node, network, directory, metrics.clone());
         let lockers = Lockers::default();
-        TxnClient { shared: Arc::new(Client { env, oracle, router, metrics, lockers, scratch: None, budget: None }) }
+        let load_control = Arc::new(LoadControl::new(env.clone(), metrics.begins_delayed.clone()));
+        let client = Client { env, oracle, router, metrics, lockers, load_control, scratch: None, budget: None };
+        TxnClient { shared: Arc::new(client) }
     }
 
     pub(crate) fn of(shared: Arc<Client>) -> TxnClient {
@@ -112,6 +116,17 @@ impl TxnClient {
 
     pub async fn begin(&self, options: TxnOptions) -> TxnResult<Transaction> {
         self.begin_at(self.shared.fresh().await?, options)
+    }
+
+    /// Begins a client's transaction block. Under heavy contention it may first queue behind other blocks.
+    pub async fn begin_block(&self, options: TxnOptions) -> TxnResult<Transaction> {
+        if options.isolation != Isolation::Serializable || options.read_only || options.as_of.is_some() {
+            return self.begin(options).await;
+        }
+        let slot = self.shared.load_control.admit().await;
+        let txn = self.begin(options).await?;
+        txn.core().state.lock().slot = Some(slot);
+        Ok(txn)
     }
 
     /// Begins a transaction at a timestamp from [`TxnClient::stamp`], which becomes its id. The timestamp must have been

@@ -23,10 +23,12 @@
 //! | file | contents |
 //! | --- | --- |
 //! | `client.rs`, `transaction.rs`, `snapshot.rs` | the public interface |
-//! | `route.rs` | the range cache, and sending requests to leaders |
+//! | `load_control.rs` | how many transactions run at once under contention |
+//! | `route/` | the range cache, and sending requests to leaders |
 //! | `buffer/`, `scratch.rs` | the write buffer, in memory and spilled |
 //! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans |
 //! | `skip_locked.rs`, `sequence.rs` | job queues and sequences |
+//! | `export.rs` | all versions of a span, for backups |
 //! | `hold.rs` | locks on objects other than rows |
 //! | `read_set.rs`, `lock_set.rs`, `moving.rs` | what must stay valid when the timestamp advances |
 //! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | commit, intent resolution and lock release |
@@ -36,12 +38,14 @@ mod client;
 mod snapshot;
 mod transaction;
 
+mod load_control;
 mod oracle;
 mod route;
 
 mod buffer;
 mod scratch;
 
+mod export;
 mod read;
 mod read_ahead;
 mod scan;
@@ -68,7 +72,8 @@ pub mod fake;
 // Re-exported so that `sql` need not depend on `rpc`.
 pub use rpc::cluster::IdKind;
 pub use rpc::range::{
-    Allocation, KeyValue, LockMode, LockSpec, LockWait, ScanOp, SequenceOptions, SequenceRequest, SequenceState, Waits,
+    Allocation, ExportReply, ExportRequest, ExportedVersion, KeyValue, LockMode, LockSpec, LockWait, ScanOp,
+    SequenceOptions, SequenceRequest, SequenceState, Waits,
 };
 
 pub use client::{Isolation, TxnClient, TxnOptions};

@@ -3,6 +3,7 @@
 use env::Counter;
 
 pub(crate) struct Metrics {
+    pub begins_delayed: Counter,
     pub commits_read_only: Counter,
     pub commits_one_range: Counter,
     pub commits_one_round: Counter,
@@ -30,6 +31,7 @@ impl Metrics {
         let timestamps = counter("timestamps", "Timestamps that transactions fetched from the oracle");
         registry.alias("txn_numbers", "txn_timestamps");
         Metrics {
+            begins_delayed: counter("begins_delayed", "Transactions that load control made wait before they began"),
             commits_read_only: counter("commits_read_only", "Transactions that committed without a write"),
             commits_one_range: counter("commits_one_range", "Transactions that committed in one range"),
             commits_one_round: counter("commits_one_round", "Commits over several ranges in one round"),

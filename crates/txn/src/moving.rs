@@ -81,6 +81,9 @@ impl Core {
             None => Ok(()),
             Some(error) => {
                 self.client.metrics.refreshes_failed.inc();
+                if let Some(slot) = &mut self.state.lock().slot {
+                    slot.aborted = true;
+                }
                 Err(error.into())
             }
         }

@@ -2,17 +2,16 @@
 //!
 //! This runs in the background. If a range does not respond, its intents and the record stay for readers to resolve.
 
-use futures::stream::StreamExt;
 use keyspace::{Key, Timestamp, TxnId};
 use rpc::range::{RangeBody, RecordOp, ResolveKeys, ResolveRequest};
 
 use crate::client::Client;
 use crate::commit::{Written, record};
 
-/// The most concurrent requests for one transaction.
-const PARALLEL_MAX: usize = 8;
-
 /// Resolves `written` batch by batch, so that each request is about as large as a prewrite was.
+///
+/// One batch is in flight at a time, which leaves the ranges' threads to other statements after a large commit. Readers do not
+/// wait meanwhile: they see the intents of a committed transaction as versions.
 pub(crate) async fn finish(
     client: &Client,
     txn: TxnId,
@@ -23,12 +22,10 @@ pub(crate) async fn finish(
     if env::sabotage("forget_records_early") {
         let _told_later = record(client, txn, anchor, RecordOp::Forget).await;
     }
-    let resolve = |batch| resolve(client, txn, batch, commit_at);
-    let all_applied = futures::stream::iter(written)
-        .map(resolve)
-        .buffer_unordered(PARALLEL_MAX)
-        .fold(true, async |all, applied| all && applied)
-        .await;
+    let mut all_applied = true;
+    for batch in written {
+        all_applied &= resolve(client, txn, batch, commit_at).await;
+    }
     if all_applied && let Err(error) = record(client, txn, anchor, RecordOp::Forget).await {
         tracing::debug!(%txn, %error, "a record that is no longer needed stays");
     }

@@ -10,6 +10,7 @@ use rpc::range::{LockMode, LockSpec, Waits};
 
 use crate::buffer::{Buffer, Write};
 use crate::client::Client;
+use crate::load_control::Slot;
 use crate::lock_set::LockSet;
 use crate::owned::{AheadRows, Owned};
 use crate::read_set::ReadSet;
@@ -77,6 +78,8 @@ pub(crate) struct State {
     /// See [`Transaction::read_now`].
     reads_now: Option<SuspendedSnapshot>,
     pub phase: Phase,
+    /// Set while the transaction counts for load control.
+    pub slot: Option<Slot>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,6 +121,7 @@ impl State {
             has_adopted: false,
             reads_now: None,
             phase: Phase::Open,
+            slot: None,
         }
     }
 
@@ -521,7 +525,10 @@ impl Drop for ReadsNow {
 
 impl Drop for Transaction {
     fn drop(&mut self) {
-        let phase = self.core.state.lock().phase;
+        let (phase, _slot) = {
+            let state = &mut *self.core.state.lock();
+            (state.phase, state.slot.take())
+        };
         if phase == Phase::Open {
             self.core.client.metrics.rollbacks.inc();
             release::all_in_background(&self.core);

@@ -379,6 +379,7 @@ impl Fake {
             RangeBody::FollowerRead(follower_read) => store.read(&follower_read.read),
             RangeBody::SkipLocked(wanted) => store.lock_available(wanted),
             RangeBody::Sequence(sequence) => store.allocate(sequence),
+            RangeBody::Export(export) => store.export(&span, export),
             RangeBody::Close(_) => {
                 let what = "closing a range of the fake, whose followers have all that its leader has".to_owned();
                 Err(Stop::from(KvError::NotSupported { what }))
@@ -529,7 +530,7 @@ fn step_of(body: &RangeBody) -> Option<Step> {
             RecordOp::Forget => Step::Forget,
             RecordOp::Query { .. } | RecordOp::Recover { .. } => return None,
         },
-        RangeBody::Admin(_) | RangeBody::Close(_) => return None,
+        RangeBody::Admin(_) | RangeBody::Close(_) | RangeBody::Export(_) => return None,
     })
 }
 
@@ -559,7 +560,7 @@ fn keys_of(body: &RangeBody) -> Vec<Key> {
         RangeBody::CheckKeys(check) => check.keys.clone(),
         RangeBody::ReleaseLocks(release) => release.keys.clone().unwrap_or_default(),
         RangeBody::KeepLocks(keep) => keep.within.iter().map(|span| span.start.clone()).collect(),
-        RangeBody::Resolve(_) | RangeBody::Admin(_) | RangeBody::Close(_) => Vec::new(),
+        RangeBody::Resolve(_) | RangeBody::Admin(_) | RangeBody::Close(_) | RangeBody::Export(_) => Vec::new(),
     }
 }
 

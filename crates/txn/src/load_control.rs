@@ -1,0 +1,198 @@
+//! Load control: runs fewer SERIALIZABLE transactions at once while they abort each other on a saturated node.
+//!
+//! A transaction fails its refresh if another one commits into its read set while it runs, so the abort rate grows with the
+//! number of concurrent transactions. Once the processors are saturated, more concurrency adds no throughput, only aborts.
+//! New transactions then queue before they fetch their timestamp, where they hold nothing and cannot conflict.
+//!
+//! The limit is advisory. It never causes an error, and a transaction is admitted anyway if none ends for [`STALL`], so clients
+//! that wait for each other cannot deadlock here (docs/internals/decisions/0049-load-control.md).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use env::{Counter, Env, Mono};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+/// How often the limit is adjusted.
+const WINDOW: Duration = Duration::from_millis(200);
+
+/// How long the first transaction in the queue waits for a running one to end.
+const STALL: Duration = Duration::from_millis(20);
+
+/// The lowest limit. One transaction can run while another waits for its client or its commit.
+const LIMIT_MIN: usize = 2;
+
+const UNLIMITED: usize = usize::MAX;
+
+pub(crate) struct LoadControl {
+    env: Env,
+    state: Mutex<State>,
+    /// Held by the first transaction in the queue. Tokio's mutex is fair, so it is the queue.
+    queue: tokio::sync::Mutex<()>,
+    ended: Notify,
+    delayed: Counter,
+}
+
+struct State {
+    limit: usize,
+    running: usize,
+    window: Window,
+}
+
+/// What has happened since the limit was last adjusted.
+struct Window {
+    began: Mono,
+    /// [`Env::busy_time`] at the beginning.
+    busy_before: Duration,
+    most_running: usize,
+    ended: usize,
+    aborted: usize,
+}
+
+/// A running transaction's share of the limit. Dropping it admits the next one.
+pub(crate) struct Slot {
+    control: Arc<LoadControl>,
+    /// True if the transaction has failed a refresh.
+    pub aborted: bool,
+}
+
+impl LoadControl {
+    pub fn new(env: Env, delayed: Counter) -> LoadControl {
+        let window = Window::new(env.now(), env.busy_time(), 0);
+        let state = Mutex::new(State { limit: UNLIMITED, running: 0, window });
+        LoadControl { env, state, queue: tokio::sync::Mutex::new(()), ended: Notify::new(), delayed }
+    }
+
+    /// Waits until the transaction may begin. It is cancel-safe.
+    pub async fn admit(self: &Arc<Self>) -> Slot {
+        if self.state.lock().limit != UNLIMITED {
+            let _first = self.queue.lock().await;
+            if !self.has_capacity() {
+                self.delayed.inc();
+                self.wait_for_capacity().await;
+            }
+            return self.take_slot();
+        }
+        self.take_slot()
+    }
+
+    async fn wait_for_capacity(&self) {
+        while !self.has_capacity() && self.env.timeout(STALL, self.ended.notified()).await.is_some() {}
+    }
+
+    fn has_capacity(&self) -> bool {
+        let mut state = self.state.lock();
+        self.adjust(&mut state);
+        state.running < state.limit
+    }
+
+    fn take_slot(self: &Arc<Self>) -> Slot {
+        let state = &mut *self.state.lock();
+        state.running += 1;
+        state.window.most_running = state.window.most_running.max(state.running);
+        Slot { control: self.clone(), aborted: false }
+    }
+
+    /// Ends the window if it is due.
+    fn adjust(&self, state: &mut State) {
+        let now = self.env.now();
+        let elapsed = now.since(state.window.began);
+        if elapsed < WINDOW {
+            return;
+        }
+        let busy = self.env.busy_time();
+        let utilization = busy.saturating_sub(state.window.busy_before).div_duration_f64(elapsed);
+        state.limit = state.window.next_limit(state.limit, utilization);
+        state.window = Window::new(now, busy, state.running);
+    }
+}
+
+impl Window {
+    fn new(began: Mono, busy_before: Duration, running: usize) -> Window {
+        Window { began, busy_before, most_running: running, ended: 0, aborted: 0 }
+    }
+
+    /// Seeks the lowest limit that keeps the processors busy. `utilization` is between 0 and 1.
+    fn next_limit(&self, limit: usize, utilization: f64) -> usize {
+        let abort_rate = self.aborted as f64 / self.ended.max(1) as f64;
+        if utilization > 0.75 && abort_rate > 0.15 && self.aborted >= 4 {
+            (limit.min(self.most_running) * 3 / 4).max(LIMIT_MIN)
+        } else if utilization < 0.4 || limit > 2 * self.most_running {
+            UNLIMITED
+        } else if utilization < 0.6 || abort_rate < 0.04 {
+            limit + limit.div_ceil(8)
+        } else {
+            limit
+        }
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        let mut state = self.control.state.lock();
+        state.running -= 1;
+        state.window.ended += 1;
+        state.window.aborted += usize::from(self.aborted);
+        let was_limited = state.limit != UNLIMITED;
+        self.control.adjust(&mut state);
+        drop(state);
+        if was_limited {
+            self.control.ended.notify_one();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    fn window(most_running: usize, ended: usize, aborted: usize) -> Window {
+        Window { most_running, ended, aborted, ..Window::new(Mono(0), Duration::ZERO, 0) }
+    }
+
+    fn limited_to(limit: usize) -> Arc<LoadControl> {
+        let control = LoadControl::new(crate::fake::env(), Counter::default());
+        control.state.lock().limit = limit;
+        Arc::new(control)
+    }
+
+    #[test]
+    fn only_aborts_on_a_saturated_node_lower_the_limit() {
+        assert_eq!(window(64, 100, 50).next_limit(UNLIMITED, 0.9), 48);
+        assert_eq!(window(2, 100, 50).next_limit(2, 0.9), LIMIT_MIN);
+        assert_eq!(window(64, 100, 50).next_limit(UNLIMITED, 0.5), UNLIMITED);
+        assert_eq!(window(64, 100, 0).next_limit(UNLIMITED, 1.0), UNLIMITED);
+    }
+
+    #[test]
+    fn the_limit_rises_when_processors_idle_or_aborts_stop() {
+        assert_eq!(window(4, 100, 50).next_limit(4, 0.5), 5);
+        assert_eq!(window(4, 100, 0).next_limit(4, 0.9), 5);
+        assert_eq!(window(4, 100, 10).next_limit(4, 0.9), 4);
+        assert_eq!(window(4, 100, 50).next_limit(4, 0.1), UNLIMITED);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_transaction_beyond_the_limit_begins_when_another_ends() {
+        let control = limited_to(2);
+        let (first, _second) = (control.admit().await, control.admit().await);
+        let mut third = Box::pin(control.admit());
+        assert!((&mut third).now_or_never().is_none());
+        drop(first);
+        assert!(third.now_or_never().is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_transactions_do_not_block_new_ones() {
+        let control = limited_to(2);
+        let began = control.env.now();
+        let mut open = Vec::new();
+        for _ in 0..1000 {
+            open.push(control.admit().await);
+        }
+        assert!(control.env.now().since(began) <= WINDOW + STALL);
+    }
+}
