@@ -40,6 +40,6 @@ mod tests {
         assert!(has_type("int4range") && has_type("hstore") && !has_type("point") && !has_type("anyarray"));
         let has_function = |name| functions().any(|entry| entry.name == name);
         assert!(has_function("lower") && has_function("unnest") && has_function("range_agg"));
-        assert!(!has_function("xmlagg") && !has_function("area") && !has_function("pgp_key_id"));
+        assert!(!has_function("xmlagg") && !has_function("area") && !has_function("pgp_pub_encrypt"));
     }
 }

@@ -25,6 +25,12 @@ pub trait CustomValue: Any + Debug + Send + Sync {
     /// An estimate, for memory accounting.
     fn heap_bytes(&self) -> usize;
 
+    /// PostgreSQL's hash, for the types that [`crate::hash::supports`].
+    fn hash(&self, seed: i64) -> EvalResult<i64> {
+        let _ = seed;
+        Err(crate::hash::no_hash_function(self.ty()))
+    }
+
     /// Appends the stored form, which [`CustomType::load`] reads.
     fn store(&self, out: &mut Vec<u8>) {
         self.write_binary(&EvalContext::detached(), out).expect("a type whose send function can fail overrides store");

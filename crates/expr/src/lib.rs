@@ -27,7 +27,10 @@ pub mod enum_keys;
 mod error;
 mod eval;
 mod folding;
+mod formatting;
+pub mod fragment;
 pub mod functions;
+pub mod hash;
 mod identifier;
 pub mod inverted;
 mod io;
@@ -49,6 +52,7 @@ mod tree;
 pub mod types;
 
 pub use accumulate::Accumulator;
+pub use builtin::aggregates::AggregateKind;
 pub use builtin::casts::CastMethod;
 pub use builtin::procs::{FunctionId, Volatility};
 pub use builtin::{aggregates, casts, extensions, operators, text_search};
@@ -69,8 +73,7 @@ pub use definitions::{
 pub use error::{EvalError, EvalResult, SqlState};
 pub use identifier::quote_identifier;
 pub use json::Jsonb;
+pub use modules::text_search::{LexemeCounts, Rewriter};
 pub use numeric::Numeric;
-pub use tree::{
-    Aggregate, AggregateKind, Domain, DomainCheck, Expr, Quantifier, Routine, SliceBounds, SortKey, UserAggregate,
-};
+pub use tree::{Aggregate, Domain, DomainCheck, Expr, Quantifier, Routine, SliceBounds, SortKey, UserAggregate};
 pub use types::{Collation, Oid, SqlType, TypeCategory};

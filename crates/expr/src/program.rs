@@ -11,14 +11,14 @@ use crate::stored::{self, Malformed, take_count, take_u8};
 use crate::tree::codec;
 use crate::{
     ByteaOutput, CastMethod, Collation, CompositeLayout, DateStyle, Datum, EvalContext, EvalError, EvalResult, Expr,
-    IntervalStyle, NoEnvironment, Row, SqlType, TimeZone, TypeCategory, Volatility, operators,
+    FunctionId, IntervalStyle, NoEnvironment, Row, SqlType, TimeZone, TypeCategory, Volatility, functions, operators,
 };
 
 /// The format of cluster version 3. A program uses it whenever it can, so that older nodes can run it.
 const ORIGINAL: u8 = 1;
 /// Adds composite layouts, collations, further types and further kinds of expression.
 const WITH_USER_TYPES: u8 = 2;
-/// Has the same layout. Nodes that know it compare by linguistic collations.
+/// Has the same layout. Nodes that know it have linguistic collations and all of [`FUNCTIONS`].
 const VERSION: u8 = 3;
 
 /// Filters rows and sends some of their columns, as a tuple ([`rows::take_tuple`]).
@@ -73,7 +73,7 @@ pub fn can_push_down(expr: &Expr) -> bool {
 
 fn is_self_contained(node: &Expr) -> bool {
     match node {
-        Expr::Call { function, .. } if operators::by_function(*function).is_none() => false,
+        Expr::Call { function, .. } if operators::by_function(*function).is_none() && !is_listed(*function) => false,
         Expr::Cast { method: CastMethod::Relabel, .. } => true,
         // Programs do not carry array_nulls.
         Expr::Cast { method: CastMethod::InOut, ty, .. } if ty.element().is_some() => false,
@@ -85,6 +85,17 @@ fn is_self_contained(node: &Expr) -> bool {
                 || node.children().iter().any(|arg| arg.ty().category() == TypeCategory::DateTime)
         }
     }
+}
+
+/// The functions, other than operators, that a range evaluates. They are cheap, and read neither the catalog nor the
+/// session. PostgreSQL's volatility does not tell that: `quote_ident` and `crypt` are immutable.
+const FUNCTIONS: &str = "abs array_length btrim cardinality ceil ceiling char_length date date_part date_trunc extract \
+    floor jsonb_array_length jsonb_extract_path_text jsonb_typeof left length lower ltrim mod position right round rtrim \
+    split_part starts_with strpos substr substring trunc upper";
+
+fn is_listed(function: FunctionId) -> bool {
+    let has_name = |entry: &functions::FunctionEntry| FUNCTIONS.split(' ').any(|name| name == entry.name);
+    functions::native(function).is_some() && functions::by_id(function).is_some_and(has_name)
 }
 
 fn is_original_type(ty: SqlType) -> bool {
@@ -122,10 +133,13 @@ impl Program {
             && self.layout.key.iter().all(|(column, _)| is_original_type(column.ty.base()))
             && self.params.iter().all(|param| is_original_type(param.natural_type()))
             && !self.filter.as_ref().is_some_and(|filter| filter.any(&mut |node| !is_original_node(node)));
-        let mut is_linguistic = |node: &Expr| node.ty().collation.is_linguistic();
+        let mut is_new = |node: &Expr| {
+            node.ty().collation.is_linguistic()
+                || matches!(node, Expr::Call { function, .. } if operators::by_function(*function).is_none())
+        };
         match &self.filter {
+            Some(filter) if filter.any(&mut is_new) => VERSION,
             _ if is_original => ORIGINAL,
-            Some(filter) if filter.any(&mut is_linguistic) => VERSION,
             _ => WITH_USER_TYPES,
         }
     }
@@ -272,7 +286,6 @@ fn take_settings(input: &mut &[u8]) -> Result<Settings, Malformed> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::FunctionId;
     use keyspace::encoding;
     use proptest::prelude::*;
 

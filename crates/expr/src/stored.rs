@@ -3,8 +3,11 @@
 //! A tag byte identifies the variant. Integers are zigzag varints. Every variable-length value begins with its length,
 //! so that a reader can skip it.
 
+mod remap;
+
 use std::sync::Arc;
 
+pub use self::remap::{OidMap, remap_row};
 use crate::{ArrayValue, Datum, EnumValue, EvalContext, Interval, Jsonb, Numeric, Oid, SqlType, modules};
 
 /// The bytes are not a valid encoding.

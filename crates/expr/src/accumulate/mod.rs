@@ -5,6 +5,7 @@
 
 mod json;
 mod ordered_set;
+mod partial;
 mod statistics;
 
 use std::cmp::Ordering;

@@ -4,7 +4,11 @@ use std::sync::LazyLock;
 
 use super::procs::{self, FunctionEntry, FunctionKind};
 use crate::table::{Fields, StaticMap, read_with_extensions};
-use crate::{AggregateKind, FunctionId, Oid};
+use crate::{FunctionId, Oid};
+
+/// The `pg_proc` OID of an aggregate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct AggregateKind(pub u32);
 
 #[derive(Clone, Debug)]
 pub struct AggregateEntry {

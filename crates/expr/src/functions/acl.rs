@@ -1,8 +1,16 @@
 //! Functions over aclitem, whose values are text of the form `grantee=privileges/grantor`.
 
 use crate::error::invalid_syntax;
-use crate::native::{Call, FromDatum, Rows, SetTable, rows};
-use crate::{ArrayValue, Datum, EvalResult, Row, SqlType};
+use crate::native::{Call, FromDatum, OidArg, Rows, SetTable, Table, rows, scalar};
+use crate::{ArrayValue, Datum, EvalError, EvalResult, Row, SqlType};
+
+pub(super) const FUNCTIONS: &[Table] = &[&[
+    scalar!("makeaclitem", |call; grantee: OidArg, grantor: OidArg, privilege: &str, is_grantable: bool| {
+        let role = |oid: u32| if oid == 0 { String::new() } else { Datum::Oid(oid).text_form(SqlType::REGROLE, call.ctx) };
+        format!("{}={}{}/{}", role(grantee.0), letter_of(privilege)?, if is_grantable { "*" } else { "" }, role(grantor.0))
+    }),
+    scalar!("aclcontains", |call; list: &ArrayValue, item: &str| contains(call, list, item)),
+]];
 
 pub(crate) const SET_FUNCTIONS: SetTable = &[("aclexplode", explode)];
 
@@ -23,6 +31,24 @@ const PRIVILEGES: [(char, &str); 14] = [
     ('s', "SET"),
     ('A', "ALTER SYSTEM"),
 ];
+
+fn letter_of(privilege: &str) -> EvalResult<char> {
+    let name = if privilege.eq_ignore_ascii_case("temp") { "TEMPORARY" } else { privilege };
+    PRIVILEGES.iter().find(|(_, known)| known.eq_ignore_ascii_case(name)).map(|(letter, _)| *letter).ok_or_else(|| {
+        EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized privilege type: \"{privilege}\""))
+    })
+}
+
+/// Whether one item of the list has the roles of `item`, its privileges and its grant options.
+fn contains(call: &Call<'_>, list: &ArrayValue, item: &str) -> EvalResult<bool> {
+    let wanted = grants(call, item)?;
+    let covers = |have: &Row, want: &Row| {
+        let order = |column: usize| crate::compare(&have[column], &want[column], SqlType::UNKNOWN);
+        (0..3).all(|column| order(column).is_eq()) && order(3).is_ge()
+    };
+    let held = list.texts().map(|item| grants(call, item)).collect::<EvalResult<Vec<_>>>()?;
+    Ok(held.iter().any(|held| wanted.iter().all(|want| held.iter().any(|have| covers(have, want)))))
+}
 
 fn explode(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
     let items = <&ArrayValue>::from_datum(args[0])?.texts();

@@ -160,7 +160,7 @@ fn decode_escape(text: &str) -> EvalResult<Vec<u8>> {
 const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 /// Lines have 76 characters, as in RFC 2045.
-fn encode_base64(out: &mut String, bytes: &[u8]) {
+pub(super) fn encode_base64(out: &mut String, bytes: &[u8]) {
     for (at, group) in bytes.chunks(3).enumerate() {
         let bits = group.iter().fold(0_u32, |bits, byte| bits << 8 | u32::from(*byte)) << (8 * (3 - group.len()));
         for place in 0..4 {
@@ -173,7 +173,7 @@ fn encode_base64(out: &mut String, bytes: &[u8]) {
     }
 }
 
-fn decode_base64(text: &str) -> EvalResult<Vec<u8>> {
+pub(super) fn decode_base64(text: &str) -> EvalResult<Vec<u8>> {
     let invalid_end = || {
         EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid base64 end sequence")
             .with_hint("Input data is missing padding, is truncated, or is otherwise corrupted.")

@@ -330,6 +330,9 @@ fn zone_or_offset(name: &str) -> EvalResult<TimeZone> {
             Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
                 .with_hint("Numeric time zones must have \"-\" or \"+\" as first character."))
         }
+        None if name.strip_prefix(['+', '-']).is_some_and(|digits| digits.parse::<u32>().is_ok()) => {
+            Err(EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("numeric time zone \"{name}\" out of range")))
+        }
         None => zone(name),
     }
 }

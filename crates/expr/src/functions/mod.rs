@@ -16,7 +16,6 @@ mod compose;
 mod crypto;
 mod datetime;
 mod float;
-mod formatting;
 mod hash;
 mod hash_index;
 mod integer;
@@ -50,6 +49,7 @@ pub(crate) use regular::{all_matches, split as regexp_split};
 
 /// The native functions, a table for each topic.
 static TABLES: &[&[crate::native::Table]] = &[
+    acl::FUNCTIONS,
     integer::FUNCTIONS,
     float::FUNCTIONS,
     numeric::FUNCTIONS,
@@ -61,7 +61,7 @@ static TABLES: &[&[crate::native::Table]] = &[
     pattern::FUNCTIONS,
     regular::FUNCTIONS,
     datetime::FUNCTIONS,
-    formatting::FUNCTIONS,
+    crate::formatting::FUNCTIONS,
     array::FUNCTIONS,
     json::FUNCTIONS,
     json_build::FUNCTIONS,
@@ -79,5 +79,5 @@ static TABLES: &[&[crate::native::Table]] = &[
     unicode::FUNCTIONS,
 ];
 
-pub(crate) const SET_TABLES: [crate::native::SetTable; 3] =
-    [acl::SET_FUNCTIONS, citext::SET_FUNCTIONS, json_record::SET_FUNCTIONS];
+pub(crate) const SET_TABLES: [crate::native::SetTable; 4] =
+    [acl::SET_FUNCTIONS, crypto::SET_FUNCTIONS, citext::SET_FUNCTIONS, json_record::SET_FUNCTIONS];

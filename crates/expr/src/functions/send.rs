@@ -43,6 +43,17 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     ("tsquerysend", send),
     ("jsonpath_send", send),
     ("hstore_send", send),
+    ("pg_lsn_send", send),
+    ("pg_snapshot_send", send),
+    ("tidsend", send),
+    ("xidsend", send),
+    ("xid8send", send),
+    ("cidsend", send),
+    ("oidvectorsend", send),
+    ("int2vectorsend", send),
+    ("anyarray_send", send),
+    ("regclasssend", send),
+    ("regtypesend", send),
 ]];
 
 fn send(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {

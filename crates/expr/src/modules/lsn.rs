@@ -44,6 +44,10 @@ fn parse(text: &str) -> Option<Lsn> {
 }
 
 fn from_numeric(value: &Numeric) -> EvalResult<Lsn> {
+    if !value.is_finite() {
+        let message = format!("cannot convert {} to pg_lsn", if value.is_nan() { "NaN" } else { "infinity" });
+        return Err(EvalError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
     let position = value.round(0)?.as_scaled().and_then(|(position, _)| u64::try_from(position).ok());
     position.map(Lsn).ok_or_else(|| EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, "pg_lsn out of range"))
 }
@@ -64,6 +68,10 @@ impl CustomValue for Lsn {
 
     fn write_key(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.0.to_be_bytes());
+    }
+
+    fn hash(&self, seed: i64) -> EvalResult<i64> {
+        Ok(crate::hash::integer(self.0 as i64, seed))
     }
 
     fn heap_bytes(&self) -> usize {

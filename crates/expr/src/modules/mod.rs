@@ -10,6 +10,7 @@ mod lsn;
 mod money;
 mod network;
 mod range;
+mod snapshot;
 pub(crate) mod text_search;
 pub(crate) mod trigram;
 mod vector;
@@ -38,6 +39,7 @@ pub(crate) static MODULES: &[Module] = &[
     money::MODULE,
     network::MODULE,
     range::MODULE,
+    snapshot::MODULE,
     text_search::MODULE,
     trigram::MODULE,
     vector::MODULE,

@@ -21,8 +21,11 @@ pub(super) fn power_of_ten(exponent: u16) -> Option<i128> {
 }
 
 /// Both mantissas at the larger scale, where they fit.
+#[inline]
 pub(super) fn align(a: i128, a_scale: u16, b: i128, b_scale: u16) -> Option<(i128, i128)> {
-    if a_scale < b_scale {
+    if a_scale == b_scale {
+        Some((a, b))
+    } else if a_scale < b_scale {
         Some((a.checked_mul(power_of_ten(b_scale - a_scale)?)?, b))
     } else {
         Some((a, b.checked_mul(power_of_ten(a_scale - b_scale)?)?))
@@ -62,7 +65,10 @@ impl Numeric {
 
     pub fn neg(&self) -> Numeric {
         match &self.0 {
-            Repr::Small { mantissa, scale } => Numeric::small(-mantissa.get(), *scale),
+            Repr::Small { mantissa, scale } => match mantissa.get().checked_neg() {
+                Some(negated) => Numeric::small(negated, *scale),
+                None => Numeric(Repr::Big(Box::new(Digits::from_scaled(i128::MIN, *scale).negated()))),
+            },
             Repr::Big(digits) => Numeric(Repr::Big(Box::new((**digits).clone().negated()))),
             Repr::NegInfinity => Numeric::INFINITY,
             Repr::Infinity => Numeric::NEG_INFINITY,
@@ -76,6 +82,7 @@ impl Numeric {
 
     pub fn mul(&self, other: &Numeric) -> EvalResult<Numeric> {
         if let (Some((a, a_scale)), Some((b, b_scale))) = (self.as_scaled(), other.as_scaled())
+            && i32::from(a_scale) + i32::from(b_scale) <= SCALE_MAX
             && let Some(product) = a.checked_mul(b)
         {
             return Ok(Numeric::small(product, a_scale + b_scale));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Expr;
-use crate::{Datum, SqlType};
+use crate::{AggregateKind, Datum, SqlType};
 
 #[derive(Clone, Debug)]
 pub struct Aggregate {
@@ -18,10 +18,6 @@ pub struct Aggregate {
     /// Set for a user-defined aggregate. The executor runs it in place of an [`Accumulator`](crate::Accumulator).
     pub user: Option<Arc<UserAggregate>>,
 }
-
-/// The `pg_proc` OID of an aggregate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct AggregateKind(pub u32);
 
 /// A user-defined aggregate, instantiated for the argument types of one call.
 #[derive(Clone, Debug)]

@@ -12,7 +12,7 @@ mod walk;
 
 use std::sync::Arc;
 
-pub use aggregate::{Aggregate, AggregateKind, SortKey, UserAggregate};
+pub use aggregate::{Aggregate, SortKey, UserAggregate};
 pub use domain::{Domain, DomainCheck};
 
 use crate::{CastMethod, Datum, FunctionId, Oid, SqlType, Volatility};

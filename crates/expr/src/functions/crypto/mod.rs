@@ -1,6 +1,11 @@
 //! Password hashing and encryption of the extension pgcrypto. Its digests are in `hash.rs`.
 
+mod armor;
+mod deflate;
 mod pgp;
+mod pgp_options;
+
+pub(crate) use armor::SET_FUNCTIONS;
 
 use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
 use aes::{Aes128, Aes192, Aes256, Block};
@@ -11,6 +16,7 @@ use crate::native::{Table, scalar};
 use crate::{EvalContext, EvalError, EvalResult};
 
 pub(super) const FUNCTIONS: &[Table] = &[
+    armor::FUNCTIONS,
     pgp::FUNCTIONS,
     &[
         scalar!("pg_crypt", |password: &str, salt: &str| crypt(password.as_bytes(), salt)),
@@ -38,6 +44,11 @@ fn unsupported(what: String) -> EvalError {
 
 fn invalid(message: impl Into<String>) -> EvalError {
     EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+}
+
+/// The error for a PGP message that cannot be read.
+fn pgp_error(message: &str) -> EvalError {
+    EvalError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, message)
 }
 
 fn generate_salt(algorithm: &str, rounds: i32, ctx: &EvalContext<'_>) -> EvalResult<String> {

@@ -1,19 +1,31 @@
-//! `pgp_sym_encrypt` and `pgp_sym_decrypt`: password-based OpenPGP messages (RFC 4880) with AES, without compression.
+//! `pgp_sym_encrypt` and `pgp_sym_decrypt`: password-based OpenPGP messages (RFC 4880) with AES.
 
 use aes::Block;
 use sha1::{Digest, Sha1};
 
-use super::{BLOCK_BYTES, Cipher, invalid, random_bytes, unsupported};
-use crate::native::{Call, FromDatum, Table};
+use super::pgp_options::{CIPHERS, Options, hashed_bytes};
+use super::{BLOCK_BYTES, Cipher, deflate, pgp_error, random_bytes, unsupported};
+use crate::native::{Call, FromDatum, Table, scalar};
 use crate::{Datum, EvalError, EvalResult};
 
 pub(super) const FUNCTIONS: Table = &[
-    ("pgp_sym_encrypt_text", |call, args| encrypt(call, <&str>::from_datum(args[0])?.as_bytes(), TEXT, args)),
+    ("pgp_sym_encrypt_text", |call, args| {
+        let (text, options) = (<&str>::from_datum(args[0])?, options(args)?);
+        let text = if options.converts_line_ends { text.replace('\n', "\r\n") } else { text.to_owned() };
+        encrypt(call, text.as_bytes(), if options.is_unicode { UNICODE } else { TEXT }, args)
+    }),
     ("pgp_sym_encrypt_bytea", |call, args| encrypt(call, FromDatum::from_datum(args[0])?, BINARY, args)),
-    ("pgp_sym_decrypt_bytea", |_, args| Ok(Datum::Bytea(decrypt(args)?.1.into()))),
-    ("pgp_sym_decrypt_text", |_, args| match decrypt(args)? {
-        (BINARY, _) => Err(EvalError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, "Not text data")),
-        (_, data) => crate::encoding::utf8_text(&data).map(Datum::text),
+    ("pgp_sym_decrypt_bytea", |_, args| Ok(Datum::Bytea(options(args).and(decrypt(args))?.1.into()))),
+    ("pgp_sym_decrypt_text", |_, args| match (options(args)?, decrypt(args)?) {
+        (_, (BINARY, _)) => Err(pgp_error("Not text data")),
+        (options, (_, data)) => crate::encoding::utf8_text(&data).map(|text| {
+            if options.converts_line_ends { Datum::text(text.replace("\r\n", "\n")) } else { Datum::text(text) }
+        }),
+    }),
+    scalar!("pgp_key_id_w", |message: &[u8]| match take_packet(&mut { message }) {
+        Some((SESSION_KEY, _)) => Ok("SYMKEY"),
+        Some(_) => Err(unsupported("PGP with public keys".to_owned())),
+        None => Err(corrupt()),
     }),
 ];
 
@@ -27,41 +39,24 @@ const DIGEST_HEADER: [u8; 2] = [0xd3, 20];
 
 /// The formats of literal data.
 const TEXT: u8 = b't';
+const UNICODE: u8 = b'u';
 const BINARY: u8 = b'b';
 
-/// The name and the id of each cipher, and the length of its key.
-const CIPHERS: [(&str, u8, usize); 4] = [("aes", 7, 16), ("aes128", 7, 16), ("aes192", 8, 24), ("aes256", 9, 32)];
 /// An iterated and salted key derivation with SHA-1.
 const DERIVATION: [u8; 2] = [3, 2];
-/// Encodes 253,952 hashed bytes, the most that pgcrypto chooses by default.
-const ITERATIONS: u8 = 0x7f;
-/// Options at the values that are implemented.
-const DEFAULT_OPTIONS: [&str; 7] = [
-    "compress-algo=0",
-    "convert-crlf=0",
-    "disable-mdc=0",
-    "sess-key=0",
-    "s2k-mode=3",
-    "s2k-digest-algo=sha1",
-    "unicode-mode=0",
-];
+
+/// The compression algorithms. ZLIB is ZIP between a header and a checksum.
+const ZIP: u8 = 1;
+const ZLIB: u8 = 2;
+const ZLIB_HEADER: [u8; 2] = [0x78, 0x01];
 
 fn corrupt() -> EvalError {
-    EvalError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, "Wrong key or corrupt data")
+    pgp_error("Wrong key or corrupt data")
 }
 
-/// The id of the cipher that the optional third argument selects.
-fn cipher_option(args: &[&Datum]) -> EvalResult<u8> {
-    let options =
-        args.get(2).map_or(Ok(""), |options| <&str>::from_datum(options))?.to_ascii_lowercase().replace(' ', "");
-    let mut options = options.split(',').filter(|option| !option.is_empty() && !DEFAULT_OPTIONS.contains(option));
-    options.try_fold(CIPHERS[0].1, |_, option| match option.split_once('=') {
-        None => Err(invalid("Illegal argument to function")),
-        Some(("cipher-algo", wanted)) if let Some((_, id, _)) = CIPHERS.iter().find(|(name, ..)| *name == wanted) => {
-            Ok(*id)
-        }
-        Some(_) => Err(unsupported(format!("PGP option \"{option}\""))),
-    })
+/// The optional third argument.
+fn options(args: &[&Datum]) -> EvalResult<Options> {
+    Options::parse(args.get(2).map_or(Ok(""), |options| <&str>::from_datum(options))?)
 }
 
 /// The cipher that a session key packet and the password give.
@@ -74,7 +69,7 @@ fn derive(packet: &[u8], password: &str) -> EvalResult<Cipher> {
         return Err(unsupported("this kind of PGP session key".to_owned()));
     };
     let unit = [salt, password.as_bytes()].concat();
-    let total = unit.len().max((16 + usize::from(iterations & 15)) << ((iterations >> 4) + 6));
+    let total = unit.len().max(hashed_bytes(iterations));
     let key = (0..key_bytes.div_ceil(Sha1::output_size())).flat_map(|round| {
         let whole =
             (0..total / unit.len()).fold(Sha1::new().chain_update(vec![0; round]), |hash, _| hash.chain_update(&unit));
@@ -128,12 +123,39 @@ fn take_packet(input: &mut &[u8]) -> Option<(u8, Vec<u8>)> {
     }
 }
 
+fn compress(literal: Vec<u8>, algorithm: u8) -> Vec<u8> {
+    match algorithm {
+        ZIP => packet(COMPRESSED, &[&[ZIP], &deflate::store(&literal)]),
+        ZLIB => {
+            packet(COMPRESSED, &[&[ZLIB], &ZLIB_HEADER, &deflate::store(&literal), &adler32(&literal).to_be_bytes()])
+        }
+        _ => literal,
+    }
+}
+
+fn adler32(data: &[u8]) -> u32 {
+    let (low, high) = data.iter().fold((1, 0), |(low, high), byte| {
+        let low = (low + u32::from(*byte)) % 65_521;
+        (low, (high + low) % 65_521)
+    });
+    high << 16 | low
+}
+
+/// The packet within a compressed one; any other packet as it is. The message's digest makes ZLIB's checksum redundant.
+fn decompress((tag, body): (u8, Vec<u8>)) -> Option<(u8, Vec<u8>)> {
+    match (tag, &body[..]) {
+        (COMPRESSED, [ZIP, data @ ..] | [ZLIB, _, _, data @ ..]) => take_packet(&mut &deflate::inflate(data)?[..]),
+        _ => Some((tag, body)),
+    }
+}
+
 fn encrypt(call: &Call<'_>, data: &[u8], format: u8, args: &[&Datum]) -> EvalResult<Datum> {
-    let key_packet = [&[4, cipher_option(args)?][..], &DERIVATION, &random_bytes(8, call.ctx)?, &[ITERATIONS]].concat();
+    let Options { cipher, compression, iterations, .. } = options(args)?;
+    let key_packet = [&[4, cipher][..], &DERIVATION, &random_bytes(8, call.ctx)?, &[iterations]].concat();
     let cipher = derive(&key_packet, FromDatum::from_datum(args[1])?)?;
     let prefix = random_bytes(BLOCK_BYTES as i32, call.ctx)?;
     // The literal data has no file name and no date.
-    let literal = packet(LITERAL, &[&[format, 0, 0, 0, 0, 0], data]);
+    let literal = compress(packet(LITERAL, &[&[format, 0, 0, 0, 0, 0], data]), compression);
     let mut plain = [&prefix, &prefix[BLOCK_BYTES - 2..], &literal, &DIGEST_HEADER].concat();
     plain.extend(Sha1::digest(&plain));
     let message = [packet(SESSION_KEY, &[&key_packet]), packet(ENCRYPTED, &[&[1], &feedback(&cipher, &plain, true)])];
@@ -142,7 +164,6 @@ fn encrypt(call: &Call<'_>, data: &[u8], format: u8, args: &[&Datum]) -> EvalRes
 
 /// The format and the data of a message whose digest is correct.
 fn decrypt(args: &[&Datum]) -> EvalResult<(u8, Vec<u8>)> {
-    cipher_option(args)?;
     let mut message = <&[u8]>::from_datum(args[0])?;
     let (Some((SESSION_KEY, key_packet)), Some((ENCRYPTED, body))) =
         (take_packet(&mut message), take_packet(&mut message))
@@ -155,8 +176,7 @@ fn decrypt(args: &[&Datum]) -> EvalResult<(u8, Vec<u8>)> {
         .split_last_chunk::<20>()
         .filter(|(signed, digest)| Sha1::digest(signed)[..] == digest[..])
         .ok_or_else(corrupt)?;
-    match signed.get(BLOCK_BYTES + 2..).and_then(|mut packets| take_packet(&mut packets)) {
-        Some((COMPRESSED, _)) => Err(unsupported("compressed PGP data".to_owned())),
+    match signed.get(BLOCK_BYTES + 2..).and_then(|mut packets| take_packet(&mut packets)).and_then(decompress) {
         Some((LITERAL, literal)) => {
             let [format, name_bytes, rest @ ..] = &literal[..] else { return Err(corrupt()) };
             Ok((*format, rest.get(usize::from(*name_bytes) + 4..).ok_or_else(corrupt)?.to_vec()))

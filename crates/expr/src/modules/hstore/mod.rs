@@ -138,6 +138,12 @@ impl CustomValue for Hstore {
         self.store(out);
     }
 
+    fn hash(&self, seed: i64) -> EvalResult<i64> {
+        let mut key = Vec::new();
+        self.write_key(&mut key);
+        Ok(crate::hash::bytes(&key, seed))
+    }
+
     fn heap_bytes(&self) -> usize {
         self.0.iter().map(|(key, value)| size_of::<Pair>() + key.len() + 16 + value.heap_bytes()).sum()
     }

@@ -1,14 +1,18 @@
 //! The evaluation of a path. Each node passes its items to a sink, one at a time, so that no subdocument is copied.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 
+use super::datetime::Datetime;
+use super::item::Item::{self, Json};
+use super::item::OwnedItem;
 use super::syntax::{JsonPath, LAST_LEVEL, Node, Step};
 use crate::cancel::Progress;
 use crate::regular::{Matcher, Options, Regex};
+use crate::table::StaticMap;
 use crate::{Datum, EvalContext, EvalError, EvalResult, Jsonb, Numeric, SqlType};
 
-type Sink<'s> = &'s mut dyn FnMut(&Jsonb) -> EvalResult<()>;
+type Sink<'s> = &'s mut dyn FnMut(Item<'_>) -> EvalResult<()>;
 
 /// Bounds the memory of a path that multiplies its items, such as `$.**.**`.
 const RESULT_BYTES_MAX: usize = 256 << 20;
@@ -16,7 +20,7 @@ const RESULT_BYTES_MAX: usize = 256 << 20;
 #[derive(Clone, Copy)]
 pub(super) struct Evaluation<'a> {
     root: &'a Jsonb,
-    current: &'a Jsonb,
+    current: Item<'a>,
     variables: Option<&'a Jsonb>,
     /// The value of `last`.
     last_index: i64,
@@ -24,6 +28,10 @@ pub(super) struct Evaluation<'a> {
     lax: bool,
     /// A step that does not apply yields nothing. That holds in lax mode, and after `.**`.
     ignores_mismatches: bool,
+    /// Values with and without a time zone can be compared, in the session's time zone.
+    uses_zone: bool,
+    /// The ids of the document's objects for `.keyvalue()`, by address.
+    object_ids: &'a OnceCell<StaticMap<*const Jsonb, i64>>,
     ctx: &'a EvalContext<'a>,
     advance: &'a dyn Fn() -> EvalResult<()>,
 }
@@ -55,14 +63,14 @@ pub(super) fn compile_regex(pattern: &str, flags: &str) -> EvalResult<Arc<Regex>
 }
 
 /// A sink that copies its items.
-fn collector(items: &mut Vec<Jsonb>) -> impl FnMut(&Jsonb) -> EvalResult<()> {
+fn collector(items: &mut Vec<OwnedItem>) -> impl FnMut(Item<'_>) -> EvalResult<()> {
     let mut bytes = 0;
     move |item| {
         bytes += size_of::<Jsonb>() + item.heap_bytes();
         if bytes > RESULT_BYTES_MAX {
             return Err(EvalError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "jsonpath result is too large"));
         }
-        items.push(item.clone());
+        items.push(item.owned());
         Ok(())
     }
 }
@@ -73,25 +81,36 @@ impl Evaluation<'_> {
         path: &JsonPath,
         root: &Jsonb,
         variables: Option<&Jsonb>,
+        uses_zone: bool,
         ctx: &EvalContext<'_>,
-        items: &mut Vec<Jsonb>,
+        items: &mut Vec<OwnedItem>,
     ) -> EvalResult<()> {
         let (lax, progress) = (!path.strict, RefCell::new(Progress::new(ctx)));
         let advance = &|| progress.borrow_mut().advance(16);
-        let evaluation =
-            Evaluation { root, current: root, variables, last_index: 0, lax, ignores_mismatches: lax, ctx, advance };
+        let evaluation = Evaluation {
+            root,
+            current: Json(root),
+            variables,
+            last_index: 0,
+            lax,
+            ignores_mismatches: lax,
+            uses_zone,
+            object_ids: &OnceCell::new(),
+            ctx,
+            advance,
+        };
         evaluation.node(&path.root, &mut collector(items))
     }
 
     fn node(&self, node: &Node, sink: Sink<'_>) -> EvalResult<()> {
         match node {
-            Node::Literal(value) => sink(value),
-            Node::Root => sink(self.root),
+            Node::Literal(value) => sink(Json(value)),
+            Node::Root => sink(Json(self.root)),
             Node::Current => sink(self.current),
-            Node::Last => sink(&Jsonb::Number(self.last_index.into())),
+            Node::Last => sink(Json(&Jsonb::Number(self.last_index.into()))),
             Node::Variable(name) => match self.variables.map(|variables| variables.field(name)) {
-                None => sink(&Jsonb::Null),
-                Some(Some(value)) => sink(value),
+                None => sink(Json(&Jsonb::Null)),
+                Some(Some(value)) => sink(Json(value)),
                 Some(None) => Err(EvalError::new(
                     sqlstate::UNDEFINED_OBJECT,
                     format!("could not find jsonpath variable \"{name}\""),
@@ -99,39 +118,34 @@ impl Evaluation<'_> {
             },
             Node::Path(base, steps) => self.node(base, &mut |item| self.steps(item, steps, sink)),
             Node::Sign(sign, operand) => self.unwrapped(operand)?.iter().try_for_each(|item| match item {
-                Jsonb::Number(number) => sink(&Jsonb::Number(if *sign == "-" { number.neg() } else { number.clone() })),
+                OwnedItem::Json(Jsonb::Number(number)) => {
+                    sink(Json(&Jsonb::Number(if *sign == "-" { number.neg() } else { number.clone() })))
+                }
                 _ => {
                     let message = format!("operand of unary jsonpath operator {sign} is not a numeric value");
                     Err(EvalError::new(sqlstate::SQL_JSON_NUMBER_NOT_FOUND, message))
                 }
             }),
             Node::Binary(operator, left, right) if !node.is_predicate() => {
-                sink(&Jsonb::Number(self.arithmetic(operator, left, right)?))
+                sink(Json(&Jsonb::Number(self.arithmetic(operator, left, right)?)))
             }
-            predicate => sink(&self.predicate(predicate)?.map_or(Jsonb::Null, Jsonb::Bool)),
+            predicate => sink(Json(&self.predicate(predicate)?.map_or(Jsonb::Null, Jsonb::Bool))),
         }
     }
 
     /// The items of a node. In lax mode, arrays are replaced by their elements.
-    fn unwrapped(&self, node: &Node) -> EvalResult<Vec<Jsonb>> {
+    fn unwrapped(&self, node: &Node) -> EvalResult<Vec<OwnedItem>> {
         let mut items = Vec::new();
         {
             let mut collect = collector(&mut items);
-            self.node(node, &mut |item| self.elements_if_lax(item).iter().try_for_each(&mut collect))?;
+            self.node(node, &mut |item| item.elements(self.lax).try_for_each(&mut collect))?;
         }
         Ok(items)
     }
 
-    fn elements_if_lax<'j>(&self, item: &'j Jsonb) -> &'j [Jsonb] {
-        match item {
-            Jsonb::Array(elements) if self.lax => elements,
-            _ => std::slice::from_ref(item),
-        }
-    }
-
     fn arithmetic(&self, operator: &str, left: &Node, right: &Node) -> EvalResult<Numeric> {
         let operand = |node, side: &str| match &self.unwrapped(node)?[..] {
-            [Jsonb::Number(number)] => Ok(number.clone()),
+            [OwnedItem::Json(Jsonb::Number(number))] => Ok(number.clone()),
             _ => {
                 let message = format!("{side} operand of jsonpath operator {operator} is not a single numeric value");
                 Err(EvalError::new(sqlstate::SINGLETON_SQL_JSON_ITEM_REQUIRED, message))
@@ -147,32 +161,30 @@ impl Evaluation<'_> {
         }
     }
 
-    fn steps(&self, item: &Jsonb, steps: &[Step], sink: Sink<'_>) -> EvalResult<()> {
+    fn steps(&self, item: Item<'_>, steps: &[Step], sink: Sink<'_>) -> EvalResult<()> {
         (self.advance)()?;
         let Some((step, rest)) = steps.split_first() else { return sink(item) };
         let next = Evaluation {
             ignores_mismatches: self.ignores_mismatches || matches!(step, Step::Descendants(..)),
             ..*self
         };
-        let targets = match step {
-            Step::Elements | Step::Subscripts(_) | Step::Descendants(..) | Step::Method("size" | "type", _) => {
-                std::slice::from_ref(item)
-            }
-            _ => self.elements_if_lax(item),
-        };
-        targets.iter().try_for_each(|target| self.step(target, step, &mut |found| next.steps(found, rest, sink)))
+        let takes_arrays = matches!(
+            step,
+            Step::Elements | Step::Subscripts(_) | Step::Descendants(..) | Step::Method("size" | "type", _)
+        );
+        let mut targets = item.elements(self.lax && !takes_arrays);
+        targets.try_for_each(|target| self.step(target, step, &mut |found| next.steps(found, rest, sink)))
     }
 
     fn mismatch(&self, state: &'static str, message: impl Into<String>) -> EvalResult<()> {
         if self.ignores_mismatches { Ok(()) } else { Err(EvalError::new(state, message)) }
     }
 
-    fn step(&self, item: &Jsonb, step: &Step, sink: Sink<'_>) -> EvalResult<()> {
-        let is_array = self.lax || matches!(item, Jsonb::Array(_));
-        let elements = if let Jsonb::Array(elements) = item { elements } else { std::slice::from_ref(item) };
+    fn step(&self, item: Item<'_>, step: &Step, sink: Sink<'_>) -> EvalResult<()> {
+        let is_array = self.lax || item.is_array();
         match (step, item) {
-            (Step::Key(key), Jsonb::Object(_)) => match item.field(key) {
-                Some(member) => sink(member),
+            (Step::Key(key), Json(object @ Jsonb::Object(_))) => match object.field(key) {
+                Some(member) => sink(Json(member)),
                 None => self.mismatch(
                     sqlstate::SQL_JSON_MEMBER_NOT_FOUND,
                     format!("JSON object does not contain key \"{key}\""),
@@ -182,46 +194,52 @@ impl Evaluation<'_> {
                 sqlstate::SQL_JSON_MEMBER_NOT_FOUND,
                 "jsonpath member accessor can only be applied to an object",
             ),
-            (Step::Members, Jsonb::Object(pairs)) => pairs.iter().try_for_each(|(_, member)| sink(member)),
+            (Step::Members, Json(Jsonb::Object(pairs))) => pairs.iter().try_for_each(|(_, member)| sink(Json(member))),
             (Step::Members, _) => self.mismatch(
                 sqlstate::SQL_JSON_OBJECT_NOT_FOUND,
                 "jsonpath wildcard member accessor can only be applied to an object",
             ),
-            (Step::Elements, _) if is_array => elements.iter().try_for_each(sink),
+            (Step::Elements, _) if is_array => item.elements(true).try_for_each(sink),
             (Step::Elements, _) => self.mismatch(
                 sqlstate::SQL_JSON_ARRAY_NOT_FOUND,
                 "jsonpath wildcard array accessor can only be applied to an array",
             ),
             (Step::Subscripts(list), _) if is_array => {
-                list.iter().try_for_each(|(from, to)| self.slice(elements, from, to.as_ref(), sink))
+                list.iter().try_for_each(|(from, to)| self.slice(item, from, to.as_ref(), sink))
             }
             (Step::Subscripts(_), _) => self.mismatch(
                 sqlstate::SQL_JSON_ARRAY_NOT_FOUND,
                 "jsonpath array accessor can only be applied to an array",
             ),
-            (Step::Descendants(from, to), _) => descend(item, 0, (*from, *to), sink),
+            (Step::Descendants(from, to), Json(value)) => descend(value, 0, (*from, *to), sink),
+            (Step::Descendants(0, _), _) => sink(item),
+            (Step::Descendants(..), _) => Ok(()),
             (Step::Filter(predicate), _) => match (Evaluation { current: item, ..*self }).predicate(predicate)? {
                 Some(true) => sink(item),
                 _ => Ok(()),
             },
-            (Step::Method("size", _), _) if is_array => sink(&Jsonb::Number((elements.len() as i64).into())),
+            (Step::Method("size", _), _) if is_array => {
+                sink(Json(&Jsonb::Number((item.elements(true).len() as i64).into())))
+            }
             (Step::Method("size", _), _) => self.mismatch(
                 sqlstate::SQL_JSON_ARRAY_NOT_FOUND,
                 "jsonpath item method .size() can only be applied to an array",
             ),
-            (Step::Method(name, _), _) => self.method(name, item, sink),
+            (Step::Method(name, argument), _) => self.method(name, argument.as_deref(), item, sink),
         }
     }
 
-    fn slice(&self, elements: &[Jsonb], from: &Node, to: Option<&Node>, sink: Sink<'_>) -> EvalResult<()> {
-        let last_index = elements.len() as i64 - 1;
+    fn slice(&self, array: Item<'_>, from: &Node, to: Option<&Node>, sink: Sink<'_>) -> EvalResult<()> {
+        let last_index = array.elements(true).len() as i64 - 1;
         let invalid = |problem: &str| {
             EvalError::new(sqlstate::INVALID_SQL_JSON_SUBSCRIPT, format!("jsonpath array subscript is {problem}"))
         };
         let index = |node| {
             let mut items = Vec::new();
             Evaluation { last_index, ..*self }.node(node, &mut collector(&mut items))?;
-            let [Jsonb::Number(number)] = &items[..] else { return Err(invalid("not a single numeric value")) };
+            let [OwnedItem::Json(Jsonb::Number(number))] = &items[..] else {
+                return Err(invalid("not a single numeric value"));
+            };
             number.trunc(0)?.to_i32().map(i64::from).map_err(|_| invalid("out of integer range"))
         };
         let from = index(from)?;
@@ -229,39 +247,39 @@ impl Evaluation<'_> {
         if !self.ignores_mismatches && (from < 0 || from > to || to > last_index) {
             return Err(invalid("out of bounds"));
         }
-        (from.max(0)..=to.min(last_index)).try_for_each(|index| sink(&elements[index as usize]))
+        (from.max(0)..=to.min(last_index)).try_for_each(|index| sink(array.element(index as usize)))
     }
 
-    fn method(&self, name: &str, item: &Jsonb, sink: Sink<'_>) -> EvalResult<()> {
+    fn method(&self, name: &str, argument: Option<&str>, item: Item<'_>, sink: Sink<'_>) -> EvalResult<()> {
         let needs = |state, operand: &str| {
             Err(EvalError::new(state, format!("jsonpath item method .{name}() can only be applied to {operand}")))
         };
         match (name, item) {
-            ("type", _) => sink(&Jsonb::String(item.type_name().into())),
-            ("abs", Jsonb::Number(number)) => sink(&Jsonb::Number(number.abs())),
-            ("floor", Jsonb::Number(number)) => sink(&Jsonb::Number(number.floor()?)),
-            ("ceiling", Jsonb::Number(number)) => sink(&Jsonb::Number(number.ceil()?)),
-            ("double", Jsonb::Number(number)) if number.to_f64().is_ok() => sink(item),
-            ("double", Jsonb::String(text)) => match Datum::parse(text, SqlType::FLOAT8, self.ctx) {
-                Ok(Datum::Float8(value)) if value.is_finite() => sink(&Jsonb::Number(Numeric::from_f64(value))),
+            ("type", Json(value)) => sink(Json(&Jsonb::String(value.type_name().into()))),
+            ("type", Item::Datetime(value)) => sink(Json(&Jsonb::String(value.type_name().into()))),
+            ("abs", Json(Jsonb::Number(number))) => sink(Json(&Jsonb::Number(number.abs()))),
+            ("floor", Json(Jsonb::Number(number))) => sink(Json(&Jsonb::Number(number.floor()?))),
+            ("ceiling", Json(Jsonb::Number(number))) => sink(Json(&Jsonb::Number(number.ceil()?))),
+            ("double", Json(Jsonb::Number(number))) if number.to_f64().is_ok() => sink(item),
+            ("double", Json(Jsonb::String(text))) => match Datum::parse(text, SqlType::FLOAT8, self.ctx) {
+                Ok(Datum::Float8(value)) if value.is_finite() => sink(Json(&Jsonb::Number(Numeric::from_f64(value)))),
                 _ => Err(EvalError::new(
                     sqlstate::NON_NUMERIC_SQL_JSON_ITEM,
                     "string argument of jsonpath item method .double() is not a valid representation of a double precision number",
                 )),
             },
             ("double", _) => needs(sqlstate::NON_NUMERIC_SQL_JSON_ITEM, "a string or numeric value"),
-            ("keyvalue", Jsonb::Object(pairs)) => {
-                let id = Jsonb::Number(ordinal(self.root, item, &mut 0).unwrap_or(-1).into());
+            ("keyvalue", Json(object @ Jsonb::Object(pairs))) => {
+                let ids = self.object_ids.get_or_init(|| object_ids(self.root));
+                let id = Jsonb::Number(ids.get(&std::ptr::from_ref(object)).copied().unwrap_or(-1).into());
                 pairs.iter().try_for_each(|(key, value)| {
                     let members = [("id", id.clone()), ("key", Jsonb::String(key.clone())), ("value", value.clone())];
-                    sink(&Jsonb::object(members.map(|(name, value)| (name.into(), value)).into()))
+                    sink(Json(&Jsonb::object(members.map(|(name, value)| (name.into(), value)).into())))
                 })
             }
             ("keyvalue", _) => needs(sqlstate::SQL_JSON_OBJECT_NOT_FOUND, "an object"),
-            ("datetime", _) => Err(EvalError::new(
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "jsonpath item method .datetime() is not supported",
-            )),
+            ("datetime", Json(Jsonb::String(text))) => sink(Item::Datetime(&Datetime::parse(text, argument)?)),
+            ("datetime", _) => needs(sqlstate::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME_FUNCTION, "a string"),
             _ => needs(sqlstate::NON_NUMERIC_SQL_JSON_ITEM, "a numeric value"),
         }
     }
@@ -283,12 +301,15 @@ impl Evaluation<'_> {
             }
             Node::Binary(operator, left, right) => {
                 let (left, right) = (self.unwrapped(left)?, self.unwrapped(right)?);
-                self.any(left.iter().flat_map(|a| right.iter().map(move |b| Ok(compare(operator, a, b)))))
+                self.any(
+                    left.iter()
+                        .flat_map(|a| right.iter().map(move |b| self.compare(operator, a.borrowed(), b.borrowed()))),
+                )
             }
             Node::LikeRegex { text, pattern, flags } => {
                 let regex = compile_regex(pattern, flags)?;
                 self.any(self.unwrapped(text)?.iter().map(|item| match item {
-                    Jsonb::String(text) => Matcher::new(&regex, text, self.ctx)?.is_match().map(Some),
+                    OwnedItem::Json(Jsonb::String(text)) => Matcher::new(&regex, text, self.ctx)?.is_match().map(Some),
                     _ => Ok(None),
                 }))
             }
@@ -321,30 +342,33 @@ impl Evaluation<'_> {
         }
         Ok(outcome)
     }
-}
 
-/// Only scalars of one type have an order. Null differs from everything else.
-fn compare(operator: &str, a: &Jsonb, b: &Jsonb) -> Option<bool> {
-    let order = match (a, b) {
-        (Jsonb::String(text), Jsonb::String(prefix)) if operator == "starts with" => {
-            return Some(text.starts_with(&**prefix));
-        }
-        _ if operator == "starts with" => return None,
-        (Jsonb::Null, Jsonb::Null) => std::cmp::Ordering::Equal,
-        (Jsonb::Null, _) | (_, Jsonb::Null) => return Some(operator == "!="),
-        (Jsonb::Bool(_), Jsonb::Bool(_))
-        | (Jsonb::Number(_), Jsonb::Number(_))
-        | (Jsonb::String(_), Jsonb::String(_)) => a.cmp(b),
-        _ => return None,
-    };
-    Some(match operator {
-        "==" => order.is_eq(),
-        "!=" => order.is_ne(),
-        "<" => order.is_lt(),
-        "<=" => order.is_le(),
-        ">" => order.is_gt(),
-        _ => order.is_ge(),
-    })
+    /// Only scalars of one type have an order. Null differs from everything else.
+    fn compare(&self, operator: &str, a: Item<'_>, b: Item<'_>) -> EvalResult<Option<bool>> {
+        use Jsonb::{Bool, Null, Number};
+        let order = match (a, b) {
+            (Json(Jsonb::String(text)), Json(Jsonb::String(prefix))) if operator == "starts with" => {
+                return Ok(Some(text.starts_with(&**prefix)));
+            }
+            _ if operator == "starts with" => None,
+            (Json(Null), Json(Null)) => Some(std::cmp::Ordering::Equal),
+            (Json(Null), _) | (_, Json(Null)) => return Ok(Some(operator == "!=")),
+            (Json(a), Json(b)) => {
+                matches!((a, b), (Bool(_), Bool(_)) | (Number(_), Number(_)) | (Jsonb::String(_), Jsonb::String(_)))
+                    .then(|| a.cmp(b))
+            }
+            (Item::Datetime(a), Item::Datetime(b)) => a.compare(b, self.uses_zone, self.ctx)?,
+            _ => None,
+        };
+        Ok(order.map(|order| match operator {
+            "==" => order.is_eq(),
+            "!=" => order.is_ne(),
+            "<" => order.is_lt(),
+            "<=" => order.is_le(),
+            ">" => order.is_gt(),
+            _ => order.is_ge(),
+        }))
+    }
 }
 
 fn children(item: &Jsonb) -> impl Iterator<Item = &Jsonb> {
@@ -358,16 +382,21 @@ fn descend(item: &Jsonb, level: u32, (from, to): (u32, u32), sink: Sink<'_>) -> 
     if level >= from
         || (from, to) == (LAST_LEVEL, LAST_LEVEL) && level > 0 && !matches!(item, Jsonb::Array(_) | Jsonb::Object(_))
     {
-        sink(item)?;
+        sink(Json(item))?;
     }
     children(item).filter(|_| level < to).try_for_each(|child| descend(child, level + 1, (from, to), sink))
 }
 
-/// The number of values that precede `wanted` in the document. It identifies an object for `.keyvalue()`.
-fn ordinal(item: &Jsonb, wanted: &Jsonb, count: &mut i64) -> Option<i64> {
-    if std::ptr::eq(item, wanted) {
-        return Some(*count);
+/// The id of an object is the number of values that precede it in the document.
+fn object_ids(root: &Jsonb) -> StaticMap<*const Jsonb, i64> {
+    fn visit(item: &Jsonb, count: &mut i64, ids: &mut StaticMap<*const Jsonb, i64>) {
+        if matches!(item, Jsonb::Object(_)) {
+            ids.insert(std::ptr::from_ref(item), *count);
+        }
+        *count += 1;
+        children(item).for_each(|child| visit(child, count, ids));
     }
-    *count += 1;
-    children(item).find_map(|child| ordinal(child, wanted, count))
+    let mut ids = StaticMap::default();
+    visit(root, &mut 0, &mut ids);
+    ids
 }

@@ -1,6 +1,8 @@
 //! SQL/JSON paths: the type jsonpath, and the functions that evaluate a path over jsonb.
 
+mod datetime;
 mod execute;
+mod item;
 mod lexer;
 mod parse;
 mod syntax;
@@ -26,18 +28,18 @@ pub(super) const MODULE: Module = Module {
         ordered: false,
     }],
     functions: &[&[
-        ("jsonb_path_exists", exists),
-        ("jsonb_path_exists_tz", exists),
-        ("jsonb_path_exists_opr", exists),
-        ("jsonb_path_match", matches),
-        ("jsonb_path_match_tz", matches),
-        ("jsonb_path_match_opr", matches),
-        ("jsonb_path_query_array", as_array),
-        ("jsonb_path_query_array_tz", as_array),
-        ("jsonb_path_query_first", first),
-        ("jsonb_path_query_first_tz", first),
+        ("jsonb_path_exists", exists::<false>),
+        ("jsonb_path_exists_tz", exists::<true>),
+        ("jsonb_path_exists_opr", exists::<false>),
+        ("jsonb_path_match", matches::<false>),
+        ("jsonb_path_match_tz", matches::<true>),
+        ("jsonb_path_match_opr", matches::<false>),
+        ("jsonb_path_query_array", as_array::<false>),
+        ("jsonb_path_query_array_tz", as_array::<true>),
+        ("jsonb_path_query_first", first::<false>),
+        ("jsonb_path_query_first_tz", first::<true>),
     ]],
-    set_functions: &[("jsonb_path_query", all), ("jsonb_path_query_tz", all)],
+    set_functions: &[("jsonb_path_query", all::<false>), ("jsonb_path_query_tz", all::<true>)],
     ..Module::EMPTY
 };
 
@@ -78,7 +80,7 @@ fn is_silent(args: &[&Datum]) -> bool {
 }
 
 /// `target, path [, variables, silent]`
-fn evaluate(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Outcome> {
+fn evaluate(call: &Call<'_>, args: &[&Datum], uses_zone: bool) -> EvalResult<Outcome> {
     let (root, path) = (<&Jsonb>::from_datum(args[0])?, <&JsonPath>::from_datum(args[1])?);
     let variables = args.get(2).map(|variables| <&Jsonb>::from_datum(variables)).transpose()?;
     if variables.is_some_and(|variables| !matches!(variables, Jsonb::Object(_))) {
@@ -86,25 +88,25 @@ fn evaluate(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Outcome> {
             .with_detail("Jsonpath parameters should be encoded as key-value pairs of \"vars\" object."));
     }
     let mut items = Vec::new();
-    let is_complete = match Evaluation::run(path, root, variables, call.ctx, &mut items) {
+    let is_complete = match Evaluation::run(path, root, variables, uses_zone, call.ctx, &mut items) {
         Err(error) if is_silent(args) && execute::is_suppressible(&error) => false,
         result => result.map(|()| true)?,
     };
-    Ok(Outcome { items, is_complete })
+    Ok(Outcome { items: items.into_iter().map(|item| item.into_json(call.ctx)).collect(), is_complete })
 }
 
-fn exists(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+fn exists<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     // A lax path is decided by its first item, whatever error follows it.
     let is_lax = !<&JsonPath>::from_datum(args[1])?.strict;
-    let silently = evaluate(call, &args[..args.len().min(3)])?;
+    let silently = evaluate(call, &args[..args.len().min(3)], USES_ZONE)?;
     if silently.is_complete || is_lax && !silently.items.is_empty() {
         return Ok(Datum::Bool(!silently.items.is_empty()));
     }
-    evaluate(call, args).map(|_| Datum::Null)
+    evaluate(call, args, USES_ZONE).map(|_| Datum::Null)
 }
 
-fn matches(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
-    match evaluate(call, args)?.items[..] {
+fn matches<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    match evaluate(call, args, USES_ZONE)?.items[..] {
         [Jsonb::Bool(value)] => Ok(Datum::Bool(value)),
         [Jsonb::Null] => Ok(Datum::Null),
         _ if is_silent(args) => Ok(Datum::Null),
@@ -112,14 +114,14 @@ fn matches(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
     }
 }
 
-fn as_array(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
-    Ok(Datum::Jsonb(Jsonb::Array(evaluate(call, args)?.items).into()))
+fn as_array<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    Ok(Datum::Jsonb(Jsonb::Array(evaluate(call, args, USES_ZONE)?.items).into()))
 }
 
-fn first(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
-    Ok(evaluate(call, args)?.items.into_iter().next().map_or(Datum::Null, |item| Datum::Jsonb(item.into())))
+fn first<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Datum> {
+    Ok(evaluate(call, args, USES_ZONE)?.items.into_iter().next().map_or(Datum::Null, |item| Datum::Jsonb(item.into())))
 }
 
-fn all(call: &Call<'_>, args: &[&Datum]) -> EvalResult<crate::native::Rows> {
-    Ok(column(evaluate(call, args)?.items.into_iter().map(|item| Datum::Jsonb(item.into())).collect()))
+fn all<const USES_ZONE: bool>(call: &Call<'_>, args: &[&Datum]) -> EvalResult<crate::native::Rows> {
+    Ok(column(evaluate(call, args, USES_ZONE)?.items.into_iter().map(|item| Datum::Jsonb(item.into())).collect()))
 }

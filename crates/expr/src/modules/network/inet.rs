@@ -69,6 +69,14 @@ fn out_of_range() -> EvalError {
 }
 
 impl Inet {
+    fn family(&self) -> u8 {
+        if self.width == 32 { FAMILY_V4 } else { FAMILY_V6 }
+    }
+
+    fn octets(&self) -> Vec<u8> {
+        self.address.to_be_bytes()[usize::from(16 - self.width / 8)..].to_vec()
+    }
+
     fn host_mask(&self) -> u128 {
         low_bits(self.width - self.prefix)
     }
@@ -220,9 +228,8 @@ impl CustomValue for Inet {
     }
 
     fn write_binary(&self, _: &EvalContext<'_>, out: &mut Vec<u8>) -> EvalResult<()> {
-        let length = self.width / 8;
-        out.extend([if self.width == 32 { FAMILY_V4 } else { FAMILY_V6 }, self.prefix, u8::from(self.is_cidr), length]);
-        out.extend_from_slice(&self.address.to_be_bytes()[usize::from(16 - length)..]);
+        out.extend([self.family(), self.prefix, u8::from(self.is_cidr), self.width / 8]);
+        out.extend(self.octets());
         Ok(())
     }
 
@@ -233,6 +240,10 @@ impl CustomValue for Inet {
         out.extend_from_slice(&self.network().address.to_be_bytes()[start..]);
         out.push(self.prefix);
         out.extend_from_slice(&self.address.to_be_bytes()[start..]);
+    }
+
+    fn hash(&self, seed: i64) -> EvalResult<i64> {
+        Ok(crate::hash::bytes(&[&[self.family(), self.prefix], &self.octets()[..]].concat(), seed))
     }
 
     fn heap_bytes(&self) -> usize {

@@ -113,6 +113,10 @@ impl CustomValue for Mac {
         out.extend_from_slice(&self.0);
     }
 
+    fn hash(&self, seed: i64) -> EvalResult<i64> {
+        Ok(crate::hash::bytes(&self.0, seed))
+    }
+
     fn heap_bytes(&self) -> usize {
         size_of::<Mac>() + self.0.len()
     }

@@ -1,8 +1,10 @@
 //! The functions and operators of ranges and multiranges. One implementation serves every combination of the two.
 
 use super::{Edge, Ranges, Span};
-use crate::native::{AggregateTable, Call, FromDatum, SetTable, Table, column, comparisons, scalar};
-use crate::{ArrayValue, Datum, EvalError, EvalResult, SqlType};
+use crate::native::{
+    AggregateTable, Call, Date, FromDatum, SetTable, Table, Timestamp, TimestampTz, column, comparisons, scalar,
+};
+use crate::{ArrayValue, Datum, EvalError, EvalResult, Numeric, SqlType};
 
 /// The same predicate under each of its internal names.
 macro_rules! predicate {
@@ -31,6 +33,7 @@ macro_rules! accessors {
 
 pub(super) const FUNCTIONS: &[Table] = &[
     CONSTRUCTORS,
+    SUPPORT,
     accessors!("range"),
     accessors!("multirange"),
     comparisons!("range_"),
@@ -95,6 +98,19 @@ const CONSTRUCTORS: Table = &[
     scalar!("multirange_constructor2", |call; ranges: &ArrayValue| from_array(call.result, ranges)),
     scalar!("range_merge", |a: &Ranges, b: &Ranges| hull(a.ty, &union(a, b))),
     scalar!("range_merge_from_multirange", |call; a: &Ranges| hull(call.result, a)),
+];
+
+/// The functions that the definitions of range types name. A value is always in canonical form already.
+const SUPPORT: Table = &[
+    scalar!("int4range_canonical", |range: &Datum| range.clone()),
+    scalar!("int8range_canonical", |range: &Datum| range.clone()),
+    scalar!("daterange_canonical", |range: &Datum| range.clone()),
+    scalar!("int4range_subdiff", |a: i64, b: i64| a as f64 - b as f64),
+    scalar!("int8range_subdiff", |a: i64, b: i64| a as f64 - b as f64),
+    scalar!("numrange_subdiff", |a: &Numeric, b: &Numeric| a.sub(b)?.to_f64()),
+    scalar!("daterange_subdiff", |a: Date, b: Date| f64::from(a.0) - f64::from(b.0)),
+    scalar!("tsrange_subdiff", |a: Timestamp, b: Timestamp| (a.0 as f64 - b.0 as f64) / 1e6),
+    scalar!("tstzrange_subdiff", |a: TimestampTz, b: TimestampTz| (a.0 as f64 - b.0 as f64) / 1e6),
 ];
 
 pub(super) const SET_FUNCTIONS: SetTable = &[("multirange_unnest", |_, args| {

@@ -6,7 +6,7 @@ use crate::quoted::{self, is_blank};
 use crate::{Datum, EvalContext, EvalError, EvalResult, SqlType, stored};
 
 /// The flags of the binary form.
-const EMPTY: u8 = 0x01;
+pub(super) const EMPTY: u8 = 0x01;
 const LOWER_INCLUSIVE: u8 = 0x02;
 const UPPER_INCLUSIVE: u8 = 0x04;
 const LOWER_INFINITE: u8 = 0x08;
@@ -122,7 +122,7 @@ pub(super) fn write(ranges: &Ranges, ctx: &EvalContext<'_>, out: &mut String) {
     out.push_str(close);
 }
 
-fn flags(span: &Span) -> u8 {
+pub(super) fn flags(span: &Span) -> u8 {
     let lower = [LOWER_INFINITE, LOWER_INCLUSIVE, 0, 0][usize::from(span.lower.rank())];
     lower | [0, 0, UPPER_INCLUSIVE, UPPER_INFINITE][usize::from(span.upper.rank())]
 }

@@ -10,7 +10,7 @@ use std::cmp::Ordering;
 
 use super::Module;
 use crate::custom::CustomType;
-use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, SqlType, compare, keys};
+use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, SqlType, compare, hash, keys};
 
 pub(super) const MODULE: Module = Module {
     types: &[CustomType {
@@ -124,6 +124,11 @@ impl Span {
         (lower < upper).then_some(Span { lower, upper })
     }
 
+    fn hash(&self, seed: i64) -> EvalResult<i64> {
+        let bound = |edge: &Edge| edge.value().map_or(Ok(0), |value| hash::value(value, value.natural_type(), seed));
+        Ok(hash::rotate(hash::integer(io::flags(self).into(), seed) ^ bound(&self.lower)?) ^ bound(&self.upper)?)
+    }
+
     /// The span of a range of type `ty` with bounds that a user gave. Only built-in range types have a canonical form.
     fn checked(ty: SqlType, lower: Edge, upper: Edge) -> EvalResult<Option<Span>> {
         if lower.value().zip(upper.value()).is_some_and(|(a, b)| compare(a, b, SqlType::UNKNOWN).is_gt()) {
@@ -193,6 +198,14 @@ impl CustomValue for Ranges {
             // The key of a value begins above `Start` and below `End`.
             edge.value().inspect(|value| keys::put_ordered(out, value, SqlType::UNKNOWN));
             out.push(if matches!(edge, Edge::End) { u8::MAX } else { edge.rank() });
+        }
+    }
+
+    fn hash(&self, seed: i64) -> EvalResult<i64> {
+        match self.spans.first() {
+            _ if self.is_multirange() => hash::sequence(1, self.spans.iter().map(|span| span.hash(seed))),
+            Some(span) => span.hash(seed),
+            None => Ok(hash::rotate(hash::integer(io::EMPTY.into(), seed))),
         }
     }
 

@@ -84,14 +84,26 @@ impl Config {
         }
     }
 
+    /// Russian text uses the English dictionary for words in Latin letters.
+    fn takes_as_english(&self, token: Token<'_>) -> bool {
+        self.name == "russian" && token.kind.is_word() && token.text.is_ascii()
+    }
+
+    /// The configuration whose dictionary receives the token.
+    pub fn dictionary(&self, token: Token<'_>) -> Option<&'static Configuration> {
+        text_search::configuration_named(match token.kind {
+            kind if kind.is_ignored() => return None,
+            _ if self.takes_as_english(token) => "english",
+            kind if kind.is_word() => self.name,
+            _ => "simple",
+        })
+    }
+
     /// The outer `None` is a token that takes no position; the inner one is a stop word, which does.
     pub fn lexeme(&self, token: Token<'_>) -> Option<Option<String>> {
         match token.kind {
             _ if token.kind.is_ignored() || token.text.len() > lexeme::BYTES_MAX => None,
-            // Russian text uses the English dictionary for words in Latin letters.
-            kind if kind.is_word() && self.name == "russian" && token.text.is_ascii() => {
-                Some(Config::new(text_search::configuration_named("english")?).ok()?.stem(token.text))
-            }
+            _ if self.takes_as_english(token) => Some(Config::new(self.dictionary(token)?).ok()?.stem(token.text)),
             kind if kind.is_word() => Some(self.stem(token.text)),
             _ => Some(Some(letter_case::lower(token.text))),
         }

@@ -5,10 +5,10 @@ use super::headline::{Options, headline};
 use super::lexeme::{self, WEIGHT_LETTERS};
 use super::query::{Node, Operator, Term, TsQuery};
 use super::vector::{Entry, TsVector};
-use super::{parser, query_text};
+use super::{Rewriter, parser, query_text};
 use crate::builtin::text_search::{self, Configuration};
 use crate::json::NodeKind;
-use crate::native::{Call, FromDatum, OidArg, SetTable, Table, rows, scalar};
+use crate::native::{Call, FromDatum, OidArg, Rows, SetTable, Table, rows, scalar};
 use crate::{ArrayValue, Datum, EvalError, EvalResult, Jsonb, SqlType};
 
 pub(super) const VECTORS: Table = &[
@@ -50,6 +50,14 @@ pub(super) const QUERIES: Table = &[
         b
     )),
     scalar!("tsquery_not", |query: &TsQuery| Node::not(query.0.clone()).map(TsQuery)),
+    scalar!("tsquery_rewrite", |query: &Datum, target: &Datum, substitute: &Datum| {
+        if <&TsQuery>::from_datum(target)?.0.is_none() {
+            return Ok(query.clone());
+        }
+        let mut rewriter = Rewriter::new(query)?;
+        rewriter.apply(target, substitute)?;
+        rewriter.finish()
+    }),
     scalar!("tsquery_numnode", |query: &TsQuery| query.nodes().count() as i32),
     scalar!("tsq_mcontains", |a: &TsQuery, b: &TsQuery| has_all_lexemes(a, b)),
     scalar!("tsq_mcontained", |a: &TsQuery, b: &TsQuery| has_all_lexemes(b, a)),
@@ -100,6 +108,8 @@ pub(super) const CONVERSIONS: Table = &[
 
 pub(super) const SET_FUNCTIONS: SetTable = &[
     ("tsvector_unnest", |_, args| Ok(rows(<&TsVector>::from_datum(args[0])?.0.iter().map(entry_row).collect()))),
+    ("sql6183", debug),
+    ("sql6184", debug),
     ("ts_parse_byname", |_, args| {
         check_parser(args[0])?;
         let row = |token: parser::Token<'_>| vec![Datum::Int4(token.kind as i32), Datum::text(token.text)];
@@ -111,6 +121,22 @@ pub(super) const SET_FUNCTIONS: SetTable = &[
         Ok(rows((1..).zip(parser::KIND_NAMES).map(row).collect()))
     }),
 ];
+
+/// `ts_debug`: each token with its kind, its dictionary and its lexemes.
+fn debug(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+    let (config, args) = configured(call, args)?;
+    let row = |token: parser::Token<'_>| {
+        let (alias, description) = parser::KIND_NAMES[token.kind as usize - 1];
+        let dictionary = config.dictionary(token).map(|entry| Datum::Oid(entry.dictionary_oid.0));
+        let lexemes = config
+            .lexeme(token)
+            .map(|lexeme| Datum::array(SqlType::TEXT, lexeme.map(Datum::text).into_iter().collect()));
+        let dictionaries = Datum::array(SqlType::REGDICTIONARY, dictionary.iter().cloned().collect());
+        let texts = [alias, description, token.text].map(Datum::text);
+        texts.into_iter().chain([dictionaries, dictionary.unwrap_or_default(), lexemes.unwrap_or_default()]).collect()
+    };
+    Ok(rows(parser::tokenize(FromDatum::from_datum(args[0])?).into_iter().map(row).collect()))
+}
 
 fn check_parser(name: &Datum) -> EvalResult<()> {
     match <&str>::from_datum(name)? {

@@ -9,9 +9,13 @@ mod parser;
 mod query;
 mod query_text;
 mod rank;
+mod rewrite;
+mod statistics;
 mod vector;
 
 pub(crate) use query::{Node, Operator, TsQuery};
+pub use rewrite::Rewriter;
+pub use statistics::LexemeCounts;
 pub(crate) use vector::TsVector;
 
 use super::Module;

@@ -17,7 +17,7 @@ use crate::statement::{Output, Prepared, Request, ResultWriter, StatementContext
 use crate::statement::{execution, snapshot, transaction};
 use catalog::SqlError;
 use catalog::SqlResult;
-use executor::write::Modification;
+use executor::write::{Modification, Subplans};
 use executor::{BATCH_ROWS, Context, PlanRef, Scope};
 use planner::plan::Node;
 use syntax::ast::{
@@ -66,7 +66,8 @@ pub async fn run(
         let mut input = Input { reader, plan: plan.input(0), ctx: ctx.clone(), out, is_over: false };
         let node = plan.try_map(|plan| if let Node::Modify(node) = &plan.node { Some(&**node) } else { None });
         let node = node.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "COPY was not planned as an INSERT"))?;
-        let mut modification = Modification::start(&ctx, node, &Scope::default()).await?;
+        let mut modification =
+            Modification::begin(&ctx, node, Subplans::new(&Scope::default(), executor::open_for)).await?;
         while let Some(rows) = input.next().await? {
             modification.write(&ctx, rows).await?;
         }

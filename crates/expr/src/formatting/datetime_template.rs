@@ -151,6 +151,15 @@ pub(super) fn is_separator(byte: u8) -> bool {
 }
 
 pub(super) fn parse(template: &str) -> Vec<Node<'_>> {
+    parse_with(template, |byte| is_separator(byte) || is_space(byte))
+}
+
+/// Each unquoted character that is no pattern becomes a separator, for the caller to check.
+pub(super) fn parse_standard(template: &str) -> Vec<Node<'_>> {
+    parse_with(template, |_| true)
+}
+
+fn parse_with(template: &str, separates: fn(u8) -> bool) -> Vec<Node<'_>> {
     let (mut nodes, mut rest) = (Vec::new(), template);
     while !rest.is_empty() {
         let prefix = ["FM", "fm", "TM", "tm"].into_iter().find(|prefix| rest.starts_with(prefix));
@@ -165,7 +174,7 @@ pub(super) fn parse(template: &str) -> Vec<Node<'_>> {
         } else if !rest.is_empty() {
             rest = literal::take(rest, |character, is_quoted| {
                 let byte = character.as_bytes().first().copied().unwrap_or(0);
-                let is_separator = !is_quoted && (is_separator(byte) || is_space(byte));
+                let is_separator = !is_quoted && separates(byte);
                 nodes.push(if is_separator { Node::Separator(character) } else { Node::Character(character) });
             });
         }

@@ -68,8 +68,7 @@ pub(super) fn read(text: &str, template: &str) -> EvalResult<Found> {
                 if field.pattern != Pattern::Fixed {
                     reader.skip_spaces();
                 }
-                let ends_by_itself = field.ordinal.is_some() || !may_begin_with_digit(nodes.get(at + 1));
-                found.take(field, &mut reader, field.fill || ends_by_itself)?;
+                found.take(field, &mut reader, is_open(field, nodes.get(at + 1)))?;
                 reader.after_field();
             }
             other => {
@@ -81,6 +80,34 @@ pub(super) fn read(text: &str, template: &str) -> EvalResult<Found> {
         }
     }
     Ok(found)
+}
+
+/// Reads as the SQL standard demands: the text has every field and literal of the template, and nothing else.
+pub(super) fn read_exactly(text: &str, nodes: &[Node<'_>]) -> EvalResult<Found> {
+    let mut reader = Reader { text, at: 0, skipped: 0, is_fixed: true };
+    let mut found = Found::default();
+    for (at, node) in nodes.iter().enumerate() {
+        match node {
+            _ if reader.rest().is_empty() => {
+                return Err(invalid("input string is too short for datetime format".into()));
+            }
+            Node::Field(field) => found.take(field, &mut reader, is_open(field, nodes.get(at + 1)))?,
+            Node::Separator(literal) | Node::Character(literal) if reader.rest().starts_with(literal) => {
+                reader.at += literal.len();
+            }
+            Node::Separator(literal) => return Err(invalid(format!("unmatched format separator \"{literal}\""))),
+            Node::Character(literal) => return Err(invalid(format!("unmatched format character \"{literal}\""))),
+        }
+    }
+    if !reader.rest().bytes().all(is_space) {
+        return Err(invalid("trailing characters remain in input string after datetime format".into()));
+    }
+    Ok(found)
+}
+
+/// Whether a number ends with its digits, and not after the width of its pattern.
+fn is_open(field: &Field<'_>, next: Option<&Node<'_>>) -> bool {
+    field.fill || field.ordinal.is_some() || !may_begin_with_digit(next)
 }
 
 /// Whether a number before this node has a fixed width, because the next field's digits may follow directly.

@@ -1,39 +1,62 @@
-//! `to_date` and `to_timestamp`: combines the parsed fields into one timestamp.
+//! `to_date`, `to_timestamp` and jsonpath's `.datetime()`: combines the parsed fields into one value.
 //!
 //! Absent fields default to month 1, day 1, midnight, and the year 0, which is 1 BC.
 
-use super::datetime_read::{Convention, Found, read};
+use super::datetime_read::{Convention, Found, read, read_exactly};
+use super::datetime_template::{Node, Pattern, parse_standard};
 use crate::datetime::arithmetic::round_timestamp;
 use crate::datetime::{
     Civil, DATE_END, DATE_MIN, DAY, EPOCH_JULIAN, SECOND, TimeZone, days_in_month, iso_year_start,
     timestamp_out_of_range,
 };
-use crate::{EvalError, EvalResult};
+use crate::{Datum, EvalError, EvalResult};
 
 /// A bound on years that is beyond the range of dates, yet low enough that no sum of days overflows.
 const YEAR_LIMIT: u32 = 6_000_000;
 
 pub(super) fn date(text: &str, template: &str) -> EvalResult<i32> {
-    let civil = Moment::of(read(text, template)?, text)?.civil;
-    let days = Some(civil.days()).filter(|_| civil.year.unsigned_abs() < YEAR_LIMIT);
-    days.filter(|days| (i64::from(DATE_MIN)..i64::from(DATE_END)).contains(days))
-        .map(|days| days as i32)
-        .ok_or_else(|| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date out of range: \"{text}\"")))
+    Moment::of(read(text, template)?, text)?.date(text)
 }
 
 pub(super) fn timestamptz(text: &str, template: &str, zone: &TimeZone) -> EvalResult<i64> {
     let found = read(text, template)?;
-    let moment = Moment::of(found, text)?;
-    let civil = &moment.civil;
-    let local = Some(civil)
-        .filter(|civil| civil.year.unsigned_abs() < YEAR_LIMIT)
-        .and_then(|civil| civil.days().checked_mul(DAY)?.checked_add(civil.time()));
-    let utc = local.and_then(|local| match moment.offset {
-        Some(offset) => TimeZone::fixed(offset).to_utc(local),
-        None => zone.to_utc(local),
-    });
-    let utc = utc.ok_or_else(timestamp_out_of_range)?;
+    let utc = Moment::of(found, text)?.utc(zone)?;
     Ok(if found.precision > 0 { round_timestamp(utc, found.precision) } else { utc })
+}
+
+/// The value of the type that the template's fields suggest, and the text's offset from UTC in seconds east.
+pub(crate) fn parse_datetime(text: &str, template: &str) -> EvalResult<(Datum, i32)> {
+    let invalid = |message: String| Err(EvalError::new(sqlstate::INVALID_DATETIME_FORMAT, message));
+    let nodes = parse_standard(template);
+    let (mut is_dated, mut is_timed, mut is_zoned) = (false, false, false);
+    for node in &nodes {
+        use Pattern::*;
+        match node {
+            Node::Separator(separator) if !"-./,':; ".contains(separator) => {
+                return invalid(format!("invalid datetime format separator: \"{separator}\""));
+            }
+            Node::Field(field) => match field.pattern {
+                Fixed => {}
+                Offset | OffsetHours | OffsetMinutes | ZoneName => is_zoned = true,
+                Meridian { .. } | Hour12 | Hour24 | Minute | Second | SecondOfDay => is_timed = true,
+                Millisecond | Microsecond | Fraction(_) => is_timed = true,
+                _ => is_dated = true,
+            },
+            Node::Separator(_) | Node::Character(_) => {}
+        }
+    }
+    let moment = Moment::of(read_exactly(text, &nodes)?, text)?;
+    let offset = moment.offset.unwrap_or(0);
+    let value = match (is_dated, is_timed, is_zoned) {
+        (true, true, true) => Datum::TimestampTz(moment.utc(&TimeZone::utc())?),
+        (true, true, false) => Datum::Timestamp(moment.utc(&TimeZone::utc())?),
+        (true, false, false) => Datum::Date(moment.date(text)?),
+        (false, true, true) => Datum::TimeTz(moment.civil.time(), -offset),
+        (false, true, false) => Datum::Time(moment.civil.time()),
+        (true, false, true) => return invalid("datetime format is zoned but not timed".to_owned()),
+        (false, false, _) => return invalid("datetime format is not dated and not timed".to_owned()),
+    };
+    Ok((value, offset))
 }
 
 struct Moment {
@@ -55,6 +78,25 @@ impl Given {
 }
 
 impl Moment {
+    fn date(&self, text: &str) -> EvalResult<i32> {
+        let days = Some(self.civil.days()).filter(|_| self.civil.year.unsigned_abs() < YEAR_LIMIT);
+        days.filter(|days| (i64::from(DATE_MIN)..i64::from(DATE_END)).contains(days))
+            .map(|days| days as i32)
+            .ok_or_else(|| EvalError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date out of range: \"{text}\"")))
+    }
+
+    /// `zone` applies unless the text has an offset.
+    fn utc(&self, zone: &TimeZone) -> EvalResult<i64> {
+        let local = Some(&self.civil)
+            .filter(|civil| civil.year.unsigned_abs() < YEAR_LIMIT)
+            .and_then(|civil| civil.days().checked_mul(DAY)?.checked_add(civil.time()));
+        let utc = local.and_then(|local| match self.offset {
+            Some(offset) => TimeZone::fixed(offset).to_utc(local),
+            None => zone.to_utc(local),
+        });
+        utc.ok_or_else(timestamp_out_of_range)
+    }
+
     fn of(found: Found, text: &str) -> EvalResult<Moment> {
         let mut civil = Civil::date(0, 1, 1);
         set_time(&mut civil, &found)?;

@@ -19,10 +19,12 @@ mod number_write;
 mod ordinal;
 mod roman;
 
+pub(crate) use moment::parse_datetime;
+
 use crate::native::{Date, Table, Timestamp, TimestampTz, scalar};
 use crate::{Interval, Numeric};
 
-pub(super) const FUNCTIONS: &[Table] = &[
+pub(crate) const FUNCTIONS: &[Table] = &[
     &[
         scalar!("timestamp_to_char", |t: Timestamp, template: &str| datetime_write::timestamp(t.0, template)),
         scalar!("timestamptz_to_char", |call; t: TimestampTz, template: &str| {
