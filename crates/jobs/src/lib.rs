@@ -1,1 +1,32 @@
 //! Durable background jobs with leases and checkpoints.
+//!
+//! A job is a row in the system range. One node at a time holds its lease, runs it, and stores checkpoints in the row.
+//! Another node adopts the job when the lease expires, and continues from the last checkpoint.
+//!
+//! ```text
+//!   Paused ◄──► Running ──────────────► Succeeded
+//!      │           │ error or cancel
+//!      └───────────┴──► Reverting ────► Failed, Canceled
+//! ```
+//!
+//! Lease times only decide when a job is adopted. Safety comes from the lease's epoch, which every write to the row checks.
+//!
+//! * [`Jobs`] creates, lists, controls and updates jobs.
+//! * [`Runner`] adopts jobs and runs them through their [`JobKind`].
+//! * [`ProtectedTimestamps`] keeps the history that a job still has to read.
+
+mod job;
+mod protection;
+mod rows;
+mod runner;
+mod store;
+#[cfg(test)]
+mod tests;
+
+pub use job::{Job, JobError, JobState, Lease, NewJob};
+pub use protection::{ProtectedTimestamps, Protection, protection_owner};
+pub use runner::{JobKind, Runner, is_transient};
+pub use store::{Control, JobUpdate, Jobs};
+
+/// The cluster version from which on jobs may be created.
+pub const CLUSTER_VERSION: u32 = 5;

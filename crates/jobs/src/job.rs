@@ -1,0 +1,156 @@
+//! The stored record of a job. Field numbers are the format: add new ones, and never change one.
+
+use bytes::Bytes;
+use catalog::SqlError;
+
+/// Times are Unix milliseconds of the oracle's clock.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Job {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// The name of its [`JobKind`](crate::JobKind).
+    #[prost(string, tag = "2")]
+    pub kind: String,
+    /// Shown to operators, so it has no secrets.
+    #[prost(string, tag = "3")]
+    pub description: String,
+    #[prost(string, tag = "4")]
+    pub user: String,
+    #[prost(enumeration = "JobState", tag = "5")]
+    pub state: i32,
+    #[prost(uint64, tag = "6")]
+    pub created_ms: u64,
+    #[prost(uint64, optional, tag = "7")]
+    pub finished_ms: Option<u64>,
+    /// Set while a recurring job waits for its next run.
+    #[prost(uint64, optional, tag = "8")]
+    pub next_run_ms: Option<u64>,
+    /// The node that holds the lease.
+    #[prost(uint64, optional, tag = "9")]
+    pub node: Option<u64>,
+    /// Incremented whenever the lease is taken or revoked.
+    #[prost(uint64, tag = "10")]
+    pub epoch: u64,
+    #[prost(uint64, tag = "11")]
+    pub lease_expires_ms: u64,
+    /// A client program holds the lease and does the work. The job fails if that lease expires.
+    #[prost(bool, tag = "12")]
+    pub is_client_driven: bool,
+    /// From 0 to 1.
+    #[prost(float, tag = "13")]
+    pub progress: f32,
+    /// Opaque to this crate.
+    #[prost(bytes = "bytes", tag = "14")]
+    pub checkpoint: Bytes,
+    /// A sentence about the outcome, or about the last run of a recurring job.
+    #[prost(string, optional, tag = "15")]
+    pub result: Option<String>,
+    #[prost(message, optional, tag = "16")]
+    pub error: Option<JobError>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+pub enum JobState {
+    Running = 0,
+    Paused = 1,
+    /// The job has failed or was canceled, and its effects are being undone.
+    Reverting = 2,
+    Succeeded = 3,
+    Failed = 4,
+    Canceled = 5,
+}
+
+/// A [`SqlError`] in a form that can be stored and sent.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct JobError {
+    #[prost(string, tag = "1")]
+    pub sqlstate: String,
+    #[prost(string, tag = "2")]
+    pub message: String,
+    #[prost(string, optional, tag = "3")]
+    pub detail: Option<String>,
+    #[prost(string, optional, tag = "4")]
+    pub hint: Option<String>,
+}
+
+/// The right to update a job, until another holder takes a higher epoch.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Lease {
+    #[prost(uint64, tag = "1")]
+    pub job: u64,
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+}
+
+#[derive(Clone, Default)]
+pub struct NewJob {
+    pub kind: &'static str,
+    pub description: String,
+    pub user: String,
+    /// The job's arguments. They may hold secrets: no view shows them, and they are deleted when the job ends.
+    pub details: Bytes,
+    pub is_client_driven: bool,
+}
+
+impl Job {
+    pub fn lease(&self) -> Lease {
+        Lease { job: self.id, epoch: self.epoch }
+    }
+
+    pub fn is_finished(&self) -> bool {
+        matches!(self.state(), JobState::Succeeded | JobState::Failed | JobState::Canceled)
+    }
+
+    /// The state as `cairn.jobs` shows it.
+    pub fn state_name(&self) -> &'static str {
+        match self.state() {
+            JobState::Running if self.next_run_ms.is_some() => "scheduled",
+            JobState::Running => "running",
+            JobState::Paused => "paused",
+            JobState::Reverting => "reverting",
+            JobState::Succeeded => "succeeded",
+            JobState::Failed => "failed",
+            JobState::Canceled => "canceled",
+        }
+    }
+
+    /// The error of a job that has failed or was canceled.
+    pub fn failure(&self) -> Option<SqlError> {
+        let canceled = || SqlError::new(sqlstate::QUERY_CANCELED, format!("job {} was canceled", self.id));
+        matches!(self.state(), JobState::Reverting | JobState::Failed | JobState::Canceled)
+            .then(|| self.error.clone().map_or_else(canceled, SqlError::from))
+    }
+
+    /// True if a node should take the lease now.
+    pub(crate) fn is_adoptable(&self, now_ms: u64) -> bool {
+        let has_work = match self.state() {
+            JobState::Running => self.next_run_ms.is_none_or(|next| next <= now_ms),
+            JobState::Paused => self.is_client_driven,
+            JobState::Reverting => true,
+            JobState::Succeeded | JobState::Failed | JobState::Canceled => false,
+        };
+        has_work && self.lease_expires_ms <= now_ms
+    }
+
+    pub(crate) fn revoke_lease(&mut self) {
+        (self.epoch, self.node, self.lease_expires_ms) = (self.epoch + 1, None, 0);
+    }
+}
+
+impl From<&SqlError> for JobError {
+    fn from(error: &SqlError) -> JobError {
+        let (message, detail, hint) = (error.0.message.clone(), error.0.detail.clone(), error.0.hint.clone());
+        JobError { sqlstate: error.state().to_owned(), message, detail, hint }
+    }
+}
+
+impl From<JobError> for SqlError {
+    fn from(stored: JobError) -> SqlError {
+        let mut error = SqlError::new(sqlstate::INTERNAL_ERROR, stored.message);
+        if stored.sqlstate.len() == sqlstate::INTERNAL_ERROR.len() {
+            error.0.state = expr::SqlState::new(&stored.sqlstate);
+        }
+        (error.0.detail, error.0.hint) = (stored.detail, stored.hint);
+        error
+    }
+}

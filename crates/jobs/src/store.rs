@@ -1,0 +1,294 @@
+//! The transactions on the jobs table.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use catalog::{SqlError, SqlResult};
+use env::Env;
+use keyspace::{Key, Span};
+use prost::Message;
+use tokio::sync::Notify;
+use txn::{KeyValue, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
+
+use crate::job::{Job, JobState, Lease, NewJob};
+use crate::rows::Index;
+
+/// Finished jobs are deleted once this many newer ones have been created.
+const HISTORY_MAX: u64 = 1000;
+
+/// A client renews its lease every second, but may have to find another gateway first.
+const CLIENT_LEASE: Duration = Duration::from_secs(60);
+
+const ATTEMPTS_MAX: u32 = 20;
+
+/// The bounds of the interval at which [`Jobs::wait`] polls.
+const FIRST_POLL: Duration = Duration::from_millis(10);
+const SLOWEST_POLL: Duration = Duration::from_millis(500);
+
+/// A node's handle to the jobs of the cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct Jobs {
+    pub(crate) env: Env,
+    client: TxnClient,
+    /// Tells this node's runner that a job may be ready, so that it does not wait for its next poll.
+    pub(crate) wake: Arc<Notify>,
+}
+
+/// An operator's request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Control {
+    Pause,
+    Resume,
+    Cancel,
+}
+
+/// A transaction that has locked an unfinished job. Other writes in it commit atomically with the change of the job.
+pub struct JobUpdate {
+    pub txn: Transaction,
+    pub job: Job,
+    wake: Arc<Notify>,
+}
+
+impl Jobs {
+    pub fn new(env: Env, client: TxnClient) -> Jobs {
+        Jobs { env, client, wake: Arc::default() }
+    }
+
+    /// Runs a transaction again for as long as it fails with a conflict, up to a limit.
+    pub async fn retry<T, F: Future<Output = SqlResult<T>>>(&self, attempt: impl Fn() -> F) -> SqlResult<T> {
+        let is_conflict =
+            |error: &SqlError| matches!(error.state(), sqlstate::SERIALIZATION_FAILURE | sqlstate::DEADLOCK_DETECTED);
+        for attempts in 1..ATTEMPTS_MAX {
+            if let Some(outcome) = Some(attempt().await).filter(|outcome| !outcome.as_ref().is_err_and(is_conflict)) {
+                return outcome;
+            }
+            self.env.sleep(Duration::from_millis(self.env.random_below(u64::from(attempts) * 10))).await;
+        }
+        attempt().await
+    }
+
+    pub async fn create(&self, new: &NewJob) -> SqlResult<Job> {
+        self.retry(|| self.try_create(new)).await
+    }
+
+    async fn try_create(&self, new: &NewJob) -> SqlResult<Job> {
+        let txn = self.client.begin(TxnOptions::default()).await?;
+        let last = lock(&txn, Index::LastId.key(0)).await?.map(decode::<u64>).transpose()?;
+        let id = last.unwrap_or(0) + 1;
+        txn.put(Index::LastId.key(0), Some(id.encode_to_vec().into()), false)?;
+        txn.put(Index::Details.key(id), Some(new.details.clone()), false)?;
+        if id > HISTORY_MAX {
+            let outdated = Span::new(Index::Finished.key(0), Index::Finished.key(id - HISTORY_MAX));
+            scan(&txn, outdated).await?.into_iter().try_for_each(|row| txn.put(row.key, None, true))?;
+        }
+        let job = Job {
+            id,
+            kind: new.kind.to_owned(),
+            description: new.description.clone(),
+            user: new.user.clone(),
+            created_ms: txn.stamp().at.unix_ms(),
+            is_client_driven: new.is_client_driven,
+            ..Job::default()
+        };
+        let mut update = JobUpdate { txn, job, wake: self.wake.clone() };
+        if new.is_client_driven {
+            update.extend_lease(CLIENT_LEASE);
+        }
+        update.commit().await
+    }
+
+    /// # Errors
+    /// 42704 if there is no such job.
+    pub async fn get(&self, id: u64) -> SqlResult<Job> {
+        let txn = self.begin_read().await?;
+        let rows = txn.get(txn.snapshot(), &[Index::Active.key(id), Index::Finished.key(id)], None).await?;
+        txn.commit().await?;
+        let missing = || SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("job {id} does not exist"));
+        decode(rows.into_iter().flatten().next().ok_or_else(missing)?)
+    }
+
+    /// All jobs, oldest first.
+    pub async fn list(&self) -> SqlResult<Vec<Job>> {
+        let (mut jobs, _) = self.read(Span::new(Index::Active.span().start, Index::Finished.span().end)).await?;
+        jobs.sort_by_key(|job| job.id);
+        Ok(jobs)
+    }
+
+    /// The unfinished jobs, and the time at which they were read.
+    pub async fn active(&self) -> SqlResult<(Vec<Job>, u64)> {
+        self.read(Index::Active.span()).await
+    }
+
+    async fn read(&self, span: Span) -> SqlResult<(Vec<Job>, u64)> {
+        let txn = self.begin_read().await?;
+        let jobs = scan(&txn, span).await?.into_iter().map(|row| decode(row.value)).collect::<SqlResult<_>>()?;
+        Ok((jobs, txn.commit().await?.unix_ms()))
+    }
+
+    pub(crate) async fn details(&self, id: u64) -> SqlResult<Bytes> {
+        let now = self.client.stamp().await?.at;
+        Ok(self.client.read_one(now, &Index::Details.key(id)).await?.unwrap_or_default())
+    }
+
+    /// Waits until a job has finished. It continues to wait while the cluster is unavailable.
+    pub async fn wait(&self, id: u64) -> SqlResult<Job> {
+        let mut pause = FIRST_POLL;
+        loop {
+            match self.get(id).await {
+                Ok(job) if job.is_finished() => return Ok(job),
+                Err(error) if !crate::is_transient(&error) => return Err(error),
+                _ => self.env.sleep(pause).await,
+            }
+            pause = (pause + pause / 2).min(SLOWEST_POLL);
+        }
+    }
+
+    /// The job's runner notices the change when it next renews its lease.
+    pub async fn control(&self, id: u64, control: Control) -> SqlResult<Job> {
+        self.retry(|| self.try_control(id, control)).await
+    }
+
+    async fn try_control(&self, id: u64, control: Control) -> SqlResult<Job> {
+        let Some(mut update) = self.lock(id).await? else { return Err(wrong_state(&self.get(id).await?)) };
+        let job = &mut update.job;
+        match (control, job.state()) {
+            (Control::Cancel, JobState::Reverting) => {}
+            (_, JobState::Reverting) => return Err(wrong_state(job)),
+            (Control::Cancel, _) => update.revert(None),
+            (Control::Pause, _) => {
+                job.set_state(JobState::Paused);
+                // A client keeps its lease and waits, because no other process could continue its work.
+                if !job.is_client_driven {
+                    job.revoke_lease();
+                }
+            }
+            (Control::Resume, _) => job.set_state(JobState::Running),
+        }
+        update.commit().await
+    }
+
+    /// Changes a job under its lease.
+    pub async fn update(&self, lease: Lease, change: impl Fn(&mut JobUpdate) + Sync) -> SqlResult<Job> {
+        let change = &change;
+        self.retry(|| async move {
+            let mut update = self.begin_update(lease).await?;
+            change(&mut update);
+            update.commit().await
+        })
+        .await
+    }
+
+    /// Fails unless the lease is valid. A client's lease is also renewed.
+    pub async fn begin_update(&self, lease: Lease) -> SqlResult<JobUpdate> {
+        let Some(mut update) = self.lock(lease.job).await?.filter(|update| update.job.epoch == lease.epoch) else {
+            return Err(self.lease_lost(lease).await);
+        };
+        if update.job.is_client_driven && update.job.state() != JobState::Reverting {
+            update.extend_lease(CLIENT_LEASE);
+        }
+        Ok(update)
+    }
+
+    /// Reads a job in a SERIALIZABLE transaction, and fails unless the lease is valid. The transaction's writes are then
+    /// ordered before any later change of the job, so a deposed runner cannot overwrite its successor's work.
+    pub async fn fence(&self, txn: &Transaction, lease: Lease) -> SqlResult<Job> {
+        let row = txn.get(txn.snapshot(), &[Index::Active.key(lease.job)], None).await?.pop().flatten();
+        match row.map(decode::<Job>).transpose()?.filter(|job| job.epoch == lease.epoch) {
+            Some(job) => Ok(job),
+            None => Err(self.lease_lost(lease).await),
+        }
+    }
+
+    async fn lease_lost(&self, lease: Lease) -> SqlError {
+        let message = format!("the lease on job {} has ended", lease.job);
+        let failure = self.get(lease.job).await.ok().and_then(|job| job.failure());
+        failure.unwrap_or_else(|| SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
+    }
+
+    /// `None` if the job has finished or never existed.
+    pub(crate) async fn lock(&self, id: u64) -> SqlResult<Option<JobUpdate>> {
+        let txn = self.client.begin(TxnOptions::default()).await?;
+        let job = lock(&txn, Index::Active.key(id)).await?.map(decode).transpose()?;
+        Ok(job.map(|job| JobUpdate { txn, job, wake: self.wake.clone() }))
+    }
+
+    async fn begin_read(&self) -> SqlResult<Transaction> {
+        Ok(self.client.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?)
+    }
+}
+
+impl JobUpdate {
+    pub fn now_ms(&self) -> u64 {
+        self.txn.stamp().at.unix_ms()
+    }
+
+    pub fn succeed(&mut self, result: &str) {
+        (self.job.result, self.job.progress) = (Some(result.to_owned()), 1.0);
+        self.finish(JobState::Succeeded);
+    }
+
+    /// Ends one run of a recurring job.
+    pub fn run_again_at(&mut self, unix_ms: u64) {
+        self.job.next_run_ms = Some(unix_ms);
+        self.job.revoke_lease();
+    }
+
+    /// Hands the job over to be undone. Without an error it counts as canceled.
+    pub fn revert(&mut self, error: Option<&SqlError>) {
+        self.job.set_state(JobState::Reverting);
+        (self.job.error, self.job.next_run_ms) = (error.map(Into::into), None);
+        self.job.revoke_lease();
+    }
+
+    pub(crate) fn finish(&mut self, state: JobState) {
+        self.job.set_state(state);
+        (self.job.finished_ms, self.job.checkpoint) = (Some(self.now_ms()), Bytes::new());
+    }
+
+    pub(crate) fn extend_lease(&mut self, duration: Duration) {
+        self.job.lease_expires_ms = self.now_ms() + duration.as_millis() as u64;
+    }
+
+    pub async fn commit(self) -> SqlResult<Job> {
+        let (id, row) = (self.job.id, Some(self.job.encode_to_vec().into()));
+        if self.job.is_finished() {
+            self.txn.put(Index::Active.key(id), None, true)?;
+            self.txn.put(Index::Details.key(id), None, true)?;
+            self.txn.put(Index::Finished.key(id), row, false)?;
+        } else {
+            self.txn.put(Index::Active.key(id), row, false)?;
+        }
+        let committed = self.txn.commit().await?;
+        if self.job.is_adoptable(committed.unix_ms()) {
+            self.wake.notify_one();
+        }
+        Ok(self.job)
+    }
+}
+
+fn wrong_state(job: &Job) -> SqlError {
+    let message = format!("job {} is in state \"{}\"", job.id, job.state_name());
+    SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+}
+
+async fn lock(txn: &Transaction, key: Key) -> SqlResult<Option<Bytes>> {
+    let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
+    Ok(txn.get(txn.snapshot(), &[key], Some(lock)).await?.pop().flatten())
+}
+
+async fn scan(txn: &Transaction, span: Span) -> SqlResult<Vec<KeyValue>> {
+    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), span));
+    let mut rows = Vec::new();
+    loop {
+        let page = scan.next_page().await?;
+        if page.is_empty() {
+            return Ok(rows);
+        }
+        rows.extend(page);
+    }
+}
+
+fn decode<M: Message + Default>(row: Bytes) -> SqlResult<M> {
+    M::decode(row).map_err(|_| SqlError::new(sqlstate::DATA_CORRUPTED, "a row of the jobs table cannot be decoded"))
+}

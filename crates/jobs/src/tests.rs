@@ -1,0 +1,118 @@
+//! Jobs on a fake cluster, under a paused clock.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use catalog::{SqlError, SqlResult};
+use keyspace::NodeId;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use txn::fake;
+
+use crate::{Control, Job, JobKind, JobState, Jobs, NewJob, Runner};
+
+const STEPS: u8 = 20;
+
+/// Takes one step a second. The details may name a step that fails.
+struct Counter {
+    jobs: Jobs,
+    log: Mutex<Vec<String>>,
+}
+
+#[async_trait]
+impl JobKind for Counter {
+    async fn run(&self, job: &Job, details: Bytes) -> SqlResult<()> {
+        for step in job.checkpoint.first().map_or(0, |last| last + 1)..STEPS {
+            if details.first() == Some(&step) {
+                return Err(SqlError::new(sqlstate::DISK_FULL, "no space"));
+            }
+            self.jobs.update(job.lease(), |update| update.job.checkpoint = vec![step].into()).await?;
+            self.log.lock().push(step.to_string());
+            self.jobs.env.sleep(Duration::from_secs(1)).await;
+        }
+        self.jobs.update(job.lease(), |update| update.succeed("counted")).await.map(drop)
+    }
+
+    async fn revert(&self, _job: &Job, _details: Bytes) -> SqlResult<()> {
+        self.log.lock().push("reverted".to_owned());
+        Ok(())
+    }
+}
+
+impl Counter {
+    fn new() -> Arc<Counter> {
+        let env = fake::env();
+        Arc::new(Counter { jobs: Jobs::new(env.clone(), fake::cluster(env, [])), log: Mutex::default() })
+    }
+
+    /// The node stops when the result is dropped.
+    fn start_node(self: &Arc<Self>, node: u64) -> watch::Sender<bool> {
+        let stopping = watch::Sender::new(false);
+        let runner = Runner::new(self.jobs.clone(), NodeId(node), [("count", self.clone() as Arc<dyn JobKind>)]);
+        self.jobs.env.spawn("jobs", runner.run(stopping.subscribe()));
+        stopping
+    }
+
+    async fn create(&self, new: NewJob) -> Job {
+        self.jobs.create(&NewJob { kind: "count", ..new }).await.unwrap()
+    }
+
+    async fn sleep(&self, millis: u64) {
+        self.jobs.env.sleep(Duration::from_millis(millis)).await;
+    }
+
+    fn took_each_step_once(&self) -> bool {
+        self.log.lock().iter().cloned().eq((0..STEPS).map(|step| step.to_string()))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_node_continues_from_the_checkpoint() {
+    let counter = Counter::new();
+    let first = counter.start_node(1);
+    let id = counter.create(NewJob::default()).await.id;
+    counter.sleep(500).await;
+    let _second = counter.start_node(2);
+    counter.sleep(10_000).await;
+    let deposed = counter.jobs.get(id).await.unwrap();
+    assert_eq!(deposed.node, Some(1), "a renewed lease is not taken away");
+    drop(first);
+    counter.sleep(9_000).await;
+    assert!(counter.jobs.update(deposed.lease(), |update| update.succeed("stale")).await.is_err());
+    let job = counter.jobs.wait(id).await.unwrap();
+    assert_eq!((job.state(), job.node, job.result.as_deref()), (JobState::Succeeded, Some(2), Some("counted")));
+    assert!(counter.took_each_step_once());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_paused_job_makes_no_progress_until_it_is_resumed() {
+    let counter = Counter::new();
+    let _node = counter.start_node(1);
+    let id = counter.create(NewJob::default()).await.id;
+    counter.sleep(3_500).await;
+    counter.jobs.control(id, Control::Pause).await.unwrap();
+    counter.sleep(60_000).await;
+    assert_eq!((counter.jobs.get(id).await.unwrap().state(), counter.log.lock().len()), (JobState::Paused, 4));
+    counter.jobs.control(id, Control::Resume).await.unwrap();
+    assert_eq!(counter.jobs.wait(id).await.unwrap().state(), JobState::Succeeded);
+    assert!(counter.took_each_step_once());
+    assert_eq!(counter.jobs.control(id, Control::Pause).await.unwrap_err().state(), "55000");
+    assert_eq!(counter.jobs.control(id + 1, Control::Pause).await.unwrap_err().state(), "42704");
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_canceled_and_abandoned_jobs_are_reverted() {
+    let counter = Counter::new();
+    let _node = counter.start_node(1);
+    let failed = counter.create(NewJob { details: vec![2].into(), ..NewJob::default() }).await.id;
+    let canceled = counter.create(NewJob::default()).await.id;
+    let abandoned = counter.create(NewJob { is_client_driven: true, ..NewJob::default() }).await.id;
+    counter.jobs.control(canceled, Control::Cancel).await.unwrap();
+    for (id, state) in [(failed, "53100"), (canceled, "57014"), (abandoned, "08000")] {
+        assert_eq!(counter.jobs.wait(id).await.unwrap().failure().unwrap().state(), state);
+        assert!(counter.jobs.details(id).await.unwrap().is_empty());
+    }
+    assert_eq!(counter.log.lock().iter().filter(|line| *line == "reverted").count(), 3);
+}
