@@ -1,0 +1,1 @@
+//! `cairn import` and `cairn export` against a real process.
