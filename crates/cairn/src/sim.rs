@@ -1,8 +1,8 @@
 //! `cairn sim`: the simulated cluster from the command line.
 //!
-//! One seed (`--seed`) prints what happened in it; many (`--seeds`) stop at the first in which something is
-//! wrong, and tell how to repeat it. Every seed runs twice and must tell the same story twice. A seed in
-//! which too little happened is as bad as a wrong one: it would count as proof and be none.
+//! `--seed` prints the events of one seed. `--seeds` stops at the first violation and prints the command that reproduces it.
+//! Each seed runs twice, and both runs must have the same trace. A seed that completes too little work also fails, because it
+//! would pass every check without testing anything.
 
 mod totals;
 
@@ -45,31 +45,30 @@ pub struct Arguments {
     /// With --seed: print what is logged, as `sim=trace,ranges=debug`, to standard error
     #[arg(long, value_name = "FILTER", requires = "seed")]
     log: Option<String>,
-    /// Take a guard of docs/internals/sabotage.md away, and see whether it is missed
+    /// Apply a mutation of docs/internals/sabotage.md, to test that the simulator detects it
     #[cfg(feature = "sabotage")]
-    #[arg(long, value_name = "GUARD")]
+    #[arg(long, value_name = "MUTATION")]
     sabotage: Option<String>,
-    /// What is recorded and judged, beside what always runs: append, register, set, longfork, causal, g2, monotonic,
-    /// sequential, upsert, families, notices; several with commas [default: two or three, drawn from the seed]
+    /// The recorded workloads to run beside the standard ones: append, register, set, longfork, causal, g2, monotonic,
+    /// sequential, upsert, families, notices; several with commas [default: two or three, chosen by the seed]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     workload: Vec<Kind>,
-    /// With --seed: if something is wrong, write the histories that were recorded into this folder, for `cairn workload
-    /// judge`
+    /// With --seed: after a violation, write the recorded histories into this folder, for `cairn workload check-history`
     #[arg(long, value_name = "DIR", requires = "seed")]
     histories: Option<PathBuf>,
     /// With --seed: inject only these faults of the seed, by index
     #[arg(long, value_name = "NUMBER", value_delimiter = ',', requires = "seed")]
     faults: Option<Vec<u64>>,
-    /// Leave the points of `buggify!` switched off
+    /// Disable the `buggify!` points
     #[arg(long)]
     tame: bool,
-    /// With --seed: if something is wrong, find a small set of faults that suffices
+    /// With --seed: after a violation, find a minimal set of faults that reproduces it
     #[arg(long, requires = "seed")]
     shrink: bool,
-    /// Run each seed once only: faster, and does not see whether a seed always tells the same story
+    /// Run each seed once only: faster, but determinism is not checked
     #[arg(long)]
     once: bool,
-    /// Go on after a seed in which something is wrong, and tell of each
+    /// Continue after a failing seed, and report each one
     #[arg(long, conflicts_with = "seed")]
     keep_going: bool,
 }
@@ -92,8 +91,8 @@ pub fn run(mut arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
-/// A panic in a simulated process is a violation, or the end of one replica where that is what should happen:
-/// the report tells of it. `--log sim=debug` shows each.
+/// A panic in a simulated process is a violation, or the expected end of a replica. The report
+/// lists both. `--log sim=debug` shows each.
 fn quiet_panics() {
     std::panic::set_hook(Box::new(|panic| tracing::debug!(target: "sim", "{panic}")));
 }
@@ -114,7 +113,7 @@ impl Arguments {
 
     #[cfg(feature = "sabotage")]
     fn sabotage(&self) -> Option<&'static str> {
-        self.sabotage.clone().map(|guard| &*guard.leak())
+        self.sabotage.clone().map(|mutation| &*mutation.leak())
     }
 
     #[cfg(not(feature = "sabotage"))]
@@ -122,24 +121,26 @@ impl Arguments {
         None
     }
 
-    /// The command that shows one seed again.
+    /// The command that reproduces a seed.
     fn again(&self, seed: u64) -> String {
         let minutes = if self.minutes == 1.0 { String::new() } else { format!(" --minutes {}", self.minutes) };
-        let sabotage = self.sabotage().map_or_else(String::new, |guard| format!(" --sabotage {guard}"));
+        let sabotage = self.sabotage().map_or_else(String::new, |mutation| format!(" --sabotage {mutation}"));
         let names: Vec<&str> = self.workload.iter().map(|kind| kind.name()).collect();
         let workload = if names.is_empty() { String::new() } else { format!(" --workload {}", names.join(",")) };
         let tame = if self.tame { " --tame" } else { "" };
         format!("cairn sim --seed {seed}{minutes}{workload}{sabotage}{tame}")
     }
 
-    /// What is wrong with a run, in a sentence.
+    /// Fails with one sentence if the run found a violation or did too little.
     fn verdict(&self, report: &SimReport) -> Result<(), Failure> {
         let seed = report.options.seed;
         if let Some(first) = report.violations.first() {
             return Err(Failure::new(format!("seed {seed} violates {first}; repeat it with `{}`", self.again(seed))));
         }
         match report.too_thin() {
-            Some(why) => Err(Failure::new(format!("seed {seed} proves nothing: {why}; see `{}`", self.again(seed)))),
+            Some(why) => {
+                Err(Failure::new(format!("seed {seed} did too little work: {why}; see `{}`", self.again(seed))))
+            }
             None => Ok(()),
         }
     }
@@ -189,16 +190,16 @@ impl Arguments {
     }
 }
 
-/// Tells the story of a failing seed with fewer and fewer faults.
+/// Repeats a failing seed with fewer and fewer faults.
 fn shrink(arguments: &Arguments, seed: u64) -> Result<(), Failure> {
-    let told = |report: &SimReport| {
+    let print = |report: &SimReport| {
         let first = report.violations.first().map(ToString::to_string).unwrap_or_default();
         let what: String = first.lines().next().unwrap_or_default().chars().take(120).collect();
         let wild = if report.options.wild { "" } else { ", tame" };
         println!("{} faults{wild}: {what}", report.faults.len());
     };
-    let Some(shrunk) = sim::shrink(&arguments.options(seed), told) else {
-        println!("nothing is wrong with seed {seed}");
+    let Some(shrunk) = sim::shrink(&arguments.options(seed), print) else {
+        println!("seed {seed} has no violation");
         return Ok(());
     };
     let report = &shrunk.report;
@@ -241,7 +242,7 @@ fn many(arguments: &Arguments) -> Result<(), Failure> {
             });
         }
         drop(send);
-        // Others are under way when a seed is found to be wrong: of all wrong ones the lowest is told.
+        // Other seeds are still running when one fails. The lowest failing seed is reported.
         let mut bad: BTreeMap<u64, Failure> = BTreeMap::new();
         for run in reports {
             let (seed, verdict) = match run {
@@ -274,7 +275,7 @@ fn many(arguments: &Arguments) -> Result<(), Failure> {
     let left = arguments.seeds - totals.seeds();
     if left > 0 {
         let first = arguments.first.wrapping_add(totals.seeds());
-        return Err(Failure::new(format!("interrupted; go on with --first {first} --seeds {left}")));
+        return Err(Failure::new(format!("interrupted; continue with --first {first} --seeds {left}")));
     }
     Ok(())
 }
@@ -282,7 +283,7 @@ fn many(arguments: &Arguments) -> Result<(), Failure> {
 /// Real time that a seed may take for each simulated minute: about a hundred times what is usual.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Ends the process unless what it returns is dropped in time. A task that never waits stops simulated time, so nothing inside
+/// Ends the process unless the returned sender is dropped in time. A task that never waits stops simulated time, so nothing inside
 /// of the simulation can notice it, and its thread cannot be ended alone.
 fn watchdog(arguments: &Arguments, seed: u64) -> mpsc::Sender<()> {
     let (running, ended) = mpsc::channel();
@@ -299,14 +300,14 @@ fn watchdog(arguments: &Arguments, seed: u64) -> mpsc::Sender<()> {
     running
 }
 
-/// Ctrl-C ends the run after the seeds that are under way, so that what was found is told. The second one ends it at once.
+/// Ctrl-C ends the run after the current seeds, so that their results are reported. A second Ctrl-C ends it at once.
 fn stop_when_interrupted(stop: Arc<AtomicBool>) {
     thread::spawn(move || {
         let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_io().build() else { return };
         runtime.block_on(async {
             if tokio::signal::ctrl_c().await.is_ok() {
                 stop.store(true, Ordering::Relaxed);
-                eprintln!("ending after the seeds that are under way; Ctrl-C again to end at once");
+                eprintln!("ending after the current seeds; Ctrl-C again to end at once");
             }
             if tokio::signal::ctrl_c().await.is_ok() {
                 std::process::exit(130);

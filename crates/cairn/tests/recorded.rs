@@ -1,5 +1,4 @@
-//! Every workload whose history is judged, against one node: it runs, much is acknowledged, nothing is wrong; and a history that was
-//! tampered with is not taken for right.
+//! The recorded workloads find no anomaly on a healthy node, and do find one in a history that was tampered with.
 
 use std::path::Path;
 use std::process::Output;
@@ -33,7 +32,7 @@ fn run(name: &str, url: &str, folder: &Path) -> String {
 }
 
 #[test]
-fn histories_of_a_healthy_node_are_right() {
+fn histories_of_a_healthy_node_are_valid() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = process::Node::start(&folder.path().join("node"), &[]);
     for name in NAMES {
@@ -42,11 +41,11 @@ fn histories_of_a_healthy_node_are_right() {
 }
 
 #[test]
-fn a_violation_is_told_and_is_exit_code_1() {
+fn a_violation_is_reported_with_exit_code_1() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = process::Node::start(&folder.path().join("node"), &[]);
     let history = run("sequential", &node.url, folder.path());
-    let again = cairn(&["workload", "judge", &history]);
+    let again = cairn(&["workload", "check-history", &history]);
     assert!(again.status.success(), "{again:?}");
     let text = std::fs::read_to_string(&history).expect("the history is there");
     assert!(text.contains("[2 1 0]"), "a reader saw a whole key");

@@ -1,4 +1,4 @@
-//! What many runs were like together, and the poorest of them.
+//! The totals of many simulation runs, with the minimum per seed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,11 +14,11 @@ pub struct Totals {
     /// In the order in which they are printed.
     rows: Vec<Row>,
     faults: BTreeMap<Fault, u64>,
-    /// Seeds with this workload, and its operations that were judged.
+    /// Seeds with this workload, and its checked operations.
     recorded: BTreeMap<&'static str, (u64, u64)>,
 }
 
-/// One figure, over all seeds and in the seed that had least of it.
+/// One figure, over all seeds and its minimum in one seed.
 struct Row {
     name: &'static str,
     total: u64,
@@ -43,7 +43,7 @@ impl Totals {
         let figures = [
             ("simulated seconds under faults", report.under_faults.as_secs()),
             ("faults", report.faults_done()),
-            ("transactions judged", report.judged()),
+            ("transactions checked", report.judged()),
             ("transfers acknowledged", counts.transfers),
             ("transfers failed", counts.transfers_failed),
             ("transfers with unknown outcome", counts.transfers_unknown),
@@ -73,32 +73,32 @@ impl Totals {
     pub fn brief(&self) -> String {
         match self.violated + self.thin {
             0 => "no violation".to_owned(),
-            bad => format!("{bad} BAD"),
+            bad => format!("{bad} FAILED"),
         }
     }
 
     pub fn print(&self, took: Duration, runs_per_seed: u32) {
         let verdict = match (self.violated, self.thin) {
             (0, 0) => "no violation".to_owned(),
-            (0, thin) => format!("no violation, {thin} too thin"),
-            (violated, thin) => format!("{violated} VIOLATED, {thin} too thin"),
+            (0, thin) => format!("no violation, {thin} with too little work"),
+            (violated, thin) => format!("{violated} VIOLATED, {thin} with too little work"),
         };
         let plural = if self.seeds == 1 { "" } else { "s" };
         println!("{} seed{plural}: {verdict}", self.seeds);
-        println!("\n{:<34}{:>15}{:>15}", "", "total", "least per seed");
+        println!("\n{:<34}{:>15}{:>15}", "", "total", "min per seed");
         for row in &self.rows {
             println!("{:<34}{:>15}{:>15}", row.name, row.total, row.least);
         }
         let recorded: Vec<String> =
             self.recorded.iter().map(|(name, (seeds, operations))| format!("{name} {operations} in {seeds}")).collect();
-        println!("\nhistories judged (operations, seeds): {}", recorded.join(", "));
+        println!("\nhistories checked (operations, seeds): {}", recorded.join(", "));
         let kinds: Vec<String> = self.faults.iter().map(|(fault, count)| format!("{fault:?} {count}")).collect();
         println!("faults: {}", kinds.join(", "));
         print_coverage("rare paths", &env::probe_hits());
         print_coverage("rare choices", &env::buggified());
         print_coverage("moments struck", &env::moments_struck());
         if env::sabotage_reached() > 0 {
-            println!("the guard was missing {} times", env::sabotage_reached());
+            println!("the mutation took effect {} times", env::sabotage_reached());
         }
         let (simulated, took) = (self.simulated.as_secs_f64() * f64::from(runs_per_seed), took.as_secs_f64());
         println!(

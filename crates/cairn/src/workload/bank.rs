@@ -7,7 +7,7 @@
 //!
 //! * the sum of all balances is what it was at the start, in every read;
 //! * every `ok` transfer is in the ledger, no `fail` transfer is;
-//! * each account's balance is its first one plus what the ledger gave minus what it took.
+//! * each account's balance is its initial balance plus its credits minus its debits in the ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -23,9 +23,9 @@ use indicatif::{ProgressBar, ProgressStyle};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
-use tokio_postgres::{Client, Config};
+use tokio_postgres::Client;
 
-use crate::connect::{self, Target};
+use crate::connect::{self, Config, Target};
 use crate::{Failure, SECONDS_MAX};
 
 const FIRST_BALANCE: i64 = 1000;
@@ -169,7 +169,7 @@ pub async fn check(arguments: CheckArguments) -> Result<(), Failure> {
     verify(&arguments.target.config()?, &history).await
 }
 
-/// When the time is up, or at Ctrl-C. One more ends the process.
+/// Signals the end of the run, after its duration or at Ctrl-C. A second Ctrl-C ends the process.
 #[derive(Clone, Default)]
 struct End(Arc<AtomicBool>);
 
@@ -198,7 +198,7 @@ struct Worker {
     rng: StdRng,
     ids: StepBy<RangeFrom<i64>>,
     end: End,
-    /// Time between the begins of two transfers.
+    /// The time between the starts of two transfers.
     pace: Option<Duration>,
     report: mpsc::UnboundedSender<Attempt>,
 }
@@ -209,7 +209,7 @@ impl Worker {
         while !self.end.has_come() {
             if let Some(pace) = self.pace {
                 tokio::time::sleep_until(next.into()).await;
-                // What a slow transfer has cost is made up for, a long outage is not.
+                // The client catches up after a slow transfer, but not after a long outage.
                 next = (Instant::now() - CATCH_UP_MAX).max(next + pace);
             }
             let connected = match client.take() {
@@ -232,15 +232,15 @@ impl Worker {
     }
 
     async fn attempt(&mut self, client: &Client) -> Attempt {
-        let (id, started) = (self.ids.next().expect("they do not end"), Instant::now());
+        let (id, started) = (self.ids.next().expect("the ids are unbounded"), Instant::now());
         let source = self.rng.random_range(0..self.accounts);
         let target = (source + self.rng.random_range(1..self.accounts)) % self.accounts;
         let amount = self.rng.random_range(1..=10_i64);
-        // An answer that never comes must not end the run.
+        // A missing response must not hang the run.
         let (outcome, why) =
             match tokio::time::timeout(Duration::from_secs(30), transfer(client, id, source, target, amount)).await {
                 Ok(done) => done,
-                Err(_) => (Outcome::Info, Some("no answer for 30 s".to_owned())),
+                Err(_) => (Outcome::Info, Some("no response for 30 s".to_owned())),
             };
         Attempt { outcome, id, finished: Instant::now(), latency: started.elapsed(), why }
     }
@@ -266,7 +266,7 @@ async fn transfer(client: &Client, id: i64, source: i32, target: i32, amount: i6
         Err(error) => {
             let Failure(why) = connect::describe(&error);
             if !client.is_closed() {
-                // The transaction is over whatever this answers.
+                // The transaction has ended, whatever the response.
                 let _ended = client.batch_execute("ROLLBACK").await;
             }
             return (Outcome::Fail, Some(why));
@@ -277,7 +277,7 @@ async fn transfer(client: &Client, id: i64, source: i32, target: i32, amount: i6
         Ok(()) => (Outcome::Fail, None),
         Err(error) => {
             let Failure(why) = connect::describe(&error);
-            // 40003 says that the outcome is unknown; every other answer of the server says that it failed.
+            // 40003 says that the outcome is unknown; every other error of the server says that it failed.
             let definite = error.code().is_some_and(|code| {
                 !matches!(code.code(), "40003" | "57P01" | "57P02") && !code.code().starts_with("08")
             });
@@ -286,7 +286,7 @@ async fn transfer(client: &Client, id: i64, source: i32, target: i32, amount: i6
     }
 }
 
-/// Reads the sum again and again until the end; how many reads succeeded.
+/// Checks the sum repeatedly until the end of the run. Returns the count of successful reads.
 async fn watch_sum(config: Arc<Config>, expected: i64, end: End) -> Result<u64, Failure> {
     let mut reads = 0;
     while !end.has_come() {
@@ -409,7 +409,7 @@ impl Tally {
     }
 }
 
-/// Everything that must hold when nothing runs any more.
+/// Checks all invariants after the clients have stopped.
 async fn verify(config: &Config, history: &BTreeMap<i64, Outcome>) -> Result<(), Failure> {
     let client = patient(config).await?;
     let balances = client.query("SELECT id, balance FROM bank_accounts ORDER BY id", &[]).await?;
@@ -460,7 +460,7 @@ async fn count_accounts(client: &Client) -> Result<i32, Failure> {
     let row = client
         .query_one("SELECT count(*) FROM bank_accounts", &[])
         .await
-        .map_err(|_| Failure::new("there is no bank here: run `cairn workload init bank` first"))?;
+        .map_err(|_| Failure::new("the bank tables do not exist: run `cairn workload init bank` first"))?;
     let count: i64 = row.get(0);
     if count < 2 {
         return Err(Failure::new("a bank needs at least two accounts: run `cairn workload init bank` first"));
@@ -472,7 +472,7 @@ fn unix_ms() -> u64 {
     std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }
 
-/// No id twice: across runs, as the run's begin is in the upper bits, and in a run, as clients count in step.
+/// Unique transfer ids: the upper bits hold the run's start time, and each client takes every `clients`-th number.
 fn transfer_ids(begun_ms: u64, client: u32, clients: u32) -> StepBy<RangeFrom<i64>> {
     let first = (begun_ms << 20) as i64 + i64::from(client);
     (first..).step_by(clients as usize)

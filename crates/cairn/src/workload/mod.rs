@@ -1,16 +1,18 @@
-//! Loads that check themselves, against any PostgreSQL URL.
+//! Self-checking workloads for any PostgreSQL URL.
 
 mod bank;
+mod nodes;
 mod recorded;
 mod session;
 mod shop;
+mod tpcc;
 
 use clap::Subcommand;
 use recorded::Name;
 
 use crate::Failure;
 
-/// Run a load that checks itself, against Cairn or any other PostgreSQL server
+/// Run a self-checking workload against Cairn or any other PostgreSQL server
 #[derive(clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -24,18 +26,19 @@ enum Action {
         #[command(subcommand)]
         workload: Init,
     },
-    /// Run the workload, then check what it must have left
+    /// Run the workload, then check its invariants
     Run {
         #[command(subcommand)]
         workload: Run,
     },
-    /// Only check: sums, ledger, and every transfer that a log says was acknowledged
+    /// Check a workload's invariants without running it
     Check {
         #[command(subcommand)]
         workload: Check,
     },
-    /// Judge a history that was written before, by `run` or by `cairn sim --histories`
-    Judge(recorded::JudgeArguments),
+    /// Check a history file written by `run` or by `cairn sim --histories`
+    #[command(alias = "judge")]
+    CheckHistory(recorded::CheckArguments),
 }
 
 #[derive(Subcommand)]
@@ -44,6 +47,8 @@ enum Init {
     Bank(bank::InitArguments),
     /// Items, customers, orders and payments
     Shop(shop::InitArguments),
+    /// The nine tables of the TPC-C order-entry benchmark
+    Tpcc(tpcc::InitArguments),
     /// Lists, for transactions of reads and appends
     Append(recorded::InitArguments),
     /// Lists as for append, in tables whose definitions will change
@@ -56,9 +61,9 @@ enum Init {
     Longfork(recorded::InitArguments),
     /// Comments, in several tables
     Causal(recorded::InitArguments),
-    /// Two tables in which to look for rows
+    /// Two tables for predicate reads
     G2(recorded::InitArguments),
-    /// Numbers that go up
+    /// Increasing numbers
     Monotonic(recorded::InitArguments),
     /// Keys that are written part by part
     Sequential(recorded::InitArguments),
@@ -72,16 +77,18 @@ enum Run {
     Bank(bank::RunArguments),
     /// A flash sale: nothing is oversold, nothing is paid twice, sums are exact
     Shop(shop::RunArguments),
-    /// Transactions of reads of lists and appends to them: strict serializability. The one that sees most
+    /// Order entry derived from TPC-C, without think times: throughput, latencies and the consistency conditions
+    Tpcc(tpcc::RunArguments),
+    /// List reads and appends, checked for strict serializability; detects the most anomalies
     #[command(after_help = recorded::HELP)]
     Append(recorded::AppendArguments),
-    /// As append, while indexes and columns come and go; at the end each index is held against its table
+    /// Like append, while indexes and columns are added and dropped; also compares each index with its table
     #[command(after_help = recorded::HELP)]
     DdlAppend(recorded::RunArguments),
     /// Reads, writes and compare-and-set of single keys: linearizability
     #[command(after_help = recorded::HELP)]
     Register(recorded::RunArguments),
-    /// Inserts, and reads of everything: what was acknowledged or seen once is seen from then on
+    /// Inserts and full reads: an element that was acknowledged or read once is never missing
     #[command(after_help = recorded::HELP)]
     Set(recorded::RunArguments),
     /// Single writes, reads of groups: all readers see the writes in one order
@@ -90,13 +97,13 @@ enum Run {
     /// Blind inserts into several tables: a read that sees one sees all that were acknowledged before it began
     #[command(after_help = recorded::HELP)]
     Causal(recorded::RunArguments),
-    /// Two transactions look for rows of a key and insert one if there is none: one of them at most
+    /// Two transactions look for rows of a key and insert one if there is none: at most one commits
     #[command(after_help = recorded::HELP)]
     G2(recorded::RunArguments),
-    /// Inserts of the highest number plus one: no gap, no duplicate, no reader goes back
+    /// Inserts of the highest number plus one: no gaps, no duplicates, and monotonic reads
     #[command(after_help = recorded::HELP)]
     Monotonic(recorded::RunArguments),
-    /// Parts written one after the other, read in the opposite order: no later one without the earlier
+    /// Parts written one after the other, read in the opposite order: a later part is never seen without the earlier ones
     #[command(after_help = recorded::HELP)]
     Sequential(recorded::RunArguments),
     /// INSERT … ON CONFLICT and read-then-INSERT on one unique key: there is one row, which counts every client
@@ -107,6 +114,8 @@ enum Run {
 #[derive(Subcommand)]
 enum Check {
     Bank(bank::CheckArguments),
+    /// Check the consistency conditions of TPC-C
+    Tpcc(tpcc::CheckArguments),
 }
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
@@ -116,7 +125,8 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             Action::Init { workload } => init(workload).await,
             Action::Run { workload } => run_one(workload).await,
             Action::Check { workload: Check::Bank(arguments) } => bank::check(arguments).await,
-            Action::Judge(arguments) => recorded::judge(&arguments),
+            Action::Check { workload: Check::Tpcc(arguments) } => tpcc::check(arguments).await,
+            Action::CheckHistory(arguments) => recorded::check_history(&arguments),
         }
     })
 }
@@ -125,6 +135,7 @@ async fn init(workload: Init) -> Result<(), Failure> {
     let (name, arguments) = match workload {
         Init::Bank(arguments) => return bank::init(arguments).await,
         Init::Shop(arguments) => return shop::init(arguments).await,
+        Init::Tpcc(arguments) => return tpcc::init(arguments).await,
         Init::Append(arguments) => (Name::Append, arguments),
         Init::DdlAppend(arguments) => (Name::DdlAppend, arguments),
         Init::Register(arguments) => (Name::Register, arguments),
@@ -143,6 +154,7 @@ async fn run_one(workload: Run) -> Result<(), Failure> {
     let (name, arguments) = match workload {
         Run::Bank(arguments) => return bank::run(arguments).await,
         Run::Shop(arguments) => return shop::run(arguments).await,
+        Run::Tpcc(arguments) => return tpcc::run(arguments).await,
         Run::Append(arguments) => return recorded::run_append(arguments).await,
         Run::DdlAppend(arguments) => (Name::DdlAppend, arguments),
         Run::Register(arguments) => (Name::Register, arguments),

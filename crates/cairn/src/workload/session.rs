@@ -1,4 +1,4 @@
-//! One connection, and what its client may believe of an operation that did not end well.
+//! A workload client's connection, which tells a failed operation from one with an unknown outcome.
 
 use std::cell::Cell;
 use std::fmt;
@@ -8,13 +8,13 @@ use tokio_postgres::{Client, Error, SimpleQueryMessage};
 
 use crate::connect;
 
-/// An answer that takes longer never comes.
+/// How long a client waits for a response.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How an operation ended that was not acknowledged.
+/// The outcome of an operation that was not acknowledged.
 #[derive(Debug)]
 pub enum Ended {
-    /// Surely nothing of it happened.
+    /// It certainly had no effect.
     Failed(String),
     /// The outcome is unknown.
     Unknown(String),
@@ -23,10 +23,10 @@ pub enum Ended {
 /// Why a transaction stops before its COMMIT.
 pub enum Stop {
     Error(Error),
-    /// By its own wish.
-    Unwanted(&'static str),
-    /// The server answered something else than was asked for.
-    Strange(String),
+    /// The workload chose to roll it back.
+    RolledBack(&'static str),
+    /// The response has an unexpected shape.
+    Unexpected(String),
 }
 
 impl From<Error> for Stop {
@@ -42,8 +42,8 @@ impl fmt::Display for Stop {
                 let crate::Failure(why) = connect::describe(error);
                 f.write_str(&why)
             }
-            Stop::Unwanted(why) => f.write_str(why),
-            Stop::Strange(what) => write!(f, "a strange answer: {what}"),
+            Stop::RolledBack(why) => f.write_str(why),
+            Stop::Unexpected(what) => write!(f, "an unexpected response: {what}"),
         }
     }
 }
@@ -53,8 +53,8 @@ pub struct Session {
     broken: Cell<bool>,
 }
 
-/// What a statement answered.
-pub struct Answer {
+/// The result of a statement.
+pub struct Response {
     pub rows: Vec<Vec<String>>,
     pub affected: u64,
 }
@@ -64,27 +64,27 @@ impl Session {
         Session { client, broken: Cell::new(false) }
     }
 
-    /// It has to be replaced.
+    /// True if the connection must be replaced.
     pub fn is_broken(&self) -> bool {
         self.broken.get() || self.client.is_closed()
     }
 
-    /// Statements of these workloads hold nothing but numbers, so they go as text.
-    pub async fn query(&self, statement: &str) -> Result<Answer, Stop> {
-        let mut answer = Answer { rows: Vec::new(), affected: 0 };
+    /// Runs a simple query. The statements of these workloads contain only numbers, so they need no parameters.
+    pub async fn query(&self, statement: &str) -> Result<Response, Stop> {
+        let mut response = Response { rows: Vec::new(), affected: 0 };
         for message in self.client.simple_query(statement).await? {
             match message {
                 SimpleQueryMessage::Row(row) => {
-                    answer.rows.push((0..row.len()).map(|column| row.get(column).unwrap_or("").to_owned()).collect());
+                    response.rows.push((0..row.len()).map(|column| row.get(column).unwrap_or("").to_owned()).collect());
                 }
-                SimpleQueryMessage::CommandComplete(count) => answer.affected = count,
+                SimpleQueryMessage::CommandComplete(count) => response.affected = count,
                 _ => {}
             }
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    /// A transaction of several statements. Until COMMIT is sent, whatever goes wrong leaves nothing behind.
+    /// Runs a transaction block. Any error before COMMIT is sent is a definite failure.
     pub async fn transact<T>(
         &self,
         begin: &str,
@@ -102,21 +102,21 @@ impl Session {
             }
             Err(_) => {
                 self.broken.set(true);
-                return Err(Ended::Failed("no answer to a statement".to_owned()));
+                return Err(Ended::Failed("no response to a statement".to_owned()));
             }
         };
         self.decide("COMMIT").await.map(|_| value)
     }
 
-    /// A statement that is a transaction by itself.
-    pub async fn single(&self, statement: &str) -> Result<Answer, Ended> {
+    /// Runs a statement in autocommit mode.
+    pub async fn single(&self, statement: &str) -> Result<Response, Ended> {
         self.decide(statement).await
     }
 
-    /// After this was sent, only the server knows; unless it says that it failed.
-    async fn decide(&self, statement: &str) -> Result<Answer, Ended> {
+    /// Sends a statement that commits. Its outcome is unknown unless the server reports success or a definite failure.
+    async fn decide(&self, statement: &str) -> Result<Response, Ended> {
         match tokio::time::timeout(TIMEOUT, self.query(statement)).await {
-            Ok(Ok(answer)) => Ok(answer),
+            Ok(Ok(response)) => Ok(response),
             Ok(Err(stop)) if is_definite(&stop) => Err(Ended::Failed(stop.to_string())),
             Ok(Err(stop)) => {
                 self.broken.set(true);
@@ -124,12 +124,12 @@ impl Session {
             }
             Err(_) => {
                 self.broken.set(true);
-                Err(Ended::Unknown(format!("no answer to {statement}")))
+                Err(Ended::Unknown(format!("no response to {statement}")))
             }
         }
     }
 
-    /// If this does not work either, the connection goes, and its transaction with it.
+    /// If the rollback fails, the connection is dropped, which also ends the transaction.
     async fn roll_back(&self) {
         let rolled_back = tokio::time::timeout(TIMEOUT, self.client.batch_execute("ROLLBACK")).await;
         if !matches!(rolled_back, Ok(Ok(()))) {
@@ -138,7 +138,7 @@ impl Session {
     }
 }
 
-/// Does the error say that nothing happened? To be cautious, only where its class leaves no doubt: conflicts (40, but for 40003:
+/// True if the class of the error proves that the transaction had no effect: conflicts (40, but for 40003:
 /// "statement completion unknown"), constraints (23), data (22), states and syntax (25, 42), locks (55).
 fn is_definite(stop: &Stop) -> bool {
     let Stop::Error(error) = stop else { return false };
@@ -148,15 +148,15 @@ fn is_definite(stop: &Stop) -> bool {
 
 /// A number in a row.
 pub fn number<T: std::str::FromStr>(row: &[String], column: usize) -> Result<T, Stop> {
-    let text = row.get(column).ok_or_else(|| Stop::Strange(format!("{row:?} has no column {column}")))?;
-    text.parse().map_err(|_| Stop::Strange(format!("{text:?} is no number")))
+    let text = row.get(column).ok_or_else(|| Stop::Unexpected(format!("{row:?} has no column {column}")))?;
+    text.parse().map_err(|_| Stop::Unexpected(format!("{text:?} is no number")))
 }
 
 /// The first column of all rows.
-pub fn numbers<T: std::str::FromStr>(answer: &Answer) -> Result<Vec<T>, Stop> {
-    answer.rows.iter().map(|row| number(row, 0)).collect()
+pub fn numbers<T: std::str::FromStr>(response: &Response) -> Result<Vec<T>, Stop> {
+    response.rows.iter().map(|row| number(row, 0)).collect()
 }
 
-/// How transactions of these workloads begin.
+/// The statements that begin the transactions of these workloads.
 pub const SERIALIZABLE: &str = "BEGIN ISOLATION LEVEL SERIALIZABLE";
 pub const READ_ONLY: &str = "BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY";

@@ -1,13 +1,13 @@
-//! A flash sale: many want the same few things at once.
+//! A flash sale: many customers order the same few items at once.
 //!
 //! Customers place orders, which reduce an item's stock. An order is paid from the customer's credit, sometimes by two
 //! clients at once, or cancelled, which restores the stock. Items, customers, orders and payments are in several
 //! ranges, and half of all orders are for one item. These invariants are checked during the run and at its end:
 //!
-//! * no item is sold more often than there were pieces, and what is ordered and what is left is what there was;
+//! * no item is sold more often than there were pieces, and its orders and its stock add up to its initial stock;
 //! * an order that is paid has one payment, of its total, and no other order has any;
-//! * credit and payments together are what the customers had;
-//! * what was acknowledged is there, and what failed is not.
+//! * credit and payments add up to the customers' initial credit;
+//! * every acknowledged transaction is visible, and no failed one is.
 //!
 //! No constraint of the schema helps: stock and credit may go below zero, an order may have any number of payments.
 
@@ -17,19 +17,16 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use tokio_postgres::Config;
 
+use super::nodes::{FINAL_READS_TIMEOUT, Nodes};
 use super::session::{Ended, READ_ONLY, SERIALIZABLE, Session, Stop, number};
-use crate::connect::{self, Target};
+use crate::connect::{self, Config, Target};
 use crate::{Failure, SECONDS_MAX};
 
 const FIRST_CREDIT: i64 = 100_000;
 
-/// Ids of orders and payments are drawn from below this, so that they spread over ranges.
+/// Ids of orders and payments are random numbers below this, so that they spread over ranges.
 const IDS: i64 = 1 << 62;
-
-/// A server may take as long to come back.
-const LAST_READS_MAX: Duration = Duration::from_secs(120);
 
 #[derive(clap::Args)]
 pub struct InitArguments {
@@ -58,7 +55,7 @@ pub struct RunArguments {
     /// Seconds to run
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=SECONDS_MAX))]
     seconds: u64,
-    /// Seed of what is bought by whom
+    /// Seed of the orders and payments
     #[arg(long, default_value_t = 1)]
     seed: u64,
 }
@@ -108,15 +105,15 @@ pub async fn init(arguments: InitArguments) -> Result<(), Failure> {
 }
 
 pub async fn run(arguments: RunArguments) -> Result<(), Failure> {
-    let configs = configs(&arguments.urls)?;
-    let (items, customers) = size(&configs[0]).await?;
+    let nodes = Nodes::new(&arguments.urls)?;
+    let (items, customers) = size(nodes.first()).await?;
     let begin = Instant::now();
     let shop = Shop {
-        configs,
+        nodes,
         items,
         customers,
         end: begin + Duration::from_secs(arguments.seconds),
-        told: RefCell::new(Told::new(begin)),
+        outcomes: RefCell::new(Outcomes::new(begin)),
         open_orders: RefCell::default(),
     };
     let clients = (0..arguments.clients).map(|number| shop.client(number, arguments.seed));
@@ -126,77 +123,70 @@ pub async fn run(arguments: RunArguments) -> Result<(), Failure> {
     shop.verify().await
 }
 
-fn configs(urls: &[String]) -> Result<Vec<Config>, Failure> {
-    if urls.is_empty() {
-        return Ok(vec![Target::default().config()?]);
-    }
-    urls.iter().map(|url| Target { url: Some(url.clone()) }.config()).collect()
-}
-
 async fn size(config: &Config) -> Result<(i32, i32), Failure> {
     let client = connect::connect(config).await?;
     let counts = "SELECT (SELECT count(*) FROM shop_items)::int, (SELECT count(*) FROM shop_customers)::int";
     let row = client.query_one(counts, &[]).await;
-    let row = row.map_err(|_| Failure::new("there is no shop here: run `cairn workload init shop` first"))?;
+    let row = row.map_err(|_| Failure::new("the shop tables do not exist: run `cairn workload init shop` first"))?;
     Ok((row.get(0), row.get(1)))
 }
 
-/// All clients are polled by one task, as everything they wait for is the server.
+/// The state of a run. One task polls all clients, since they only wait for the server.
 struct Shop {
-    configs: Vec<Config>,
+    nodes: Nodes,
     items: i32,
     customers: i32,
     end: Instant,
-    told: RefCell<Told>,
+    outcomes: RefCell<Outcomes>,
     /// Orders that may still be placed and not paid.
     open_orders: RefCell<Vec<i64>>,
 }
 
-/// What clients were told.
-struct Told {
-    placed: BTreeMap<i64, Fate>,
+/// The outcomes that the clients were given.
+struct Outcomes {
+    placed: BTreeMap<i64, Outcome>,
     /// By the payment's id: which order.
-    payments: BTreeMap<i64, (i64, Fate)>,
-    cancelled: BTreeMap<i64, Fate>,
-    looks: u64,
+    payments: BTreeMap<i64, (i64, Outcome)>,
+    cancelled: BTreeMap<i64, Outcome>,
+    sum_checks: u64,
     reasons: BTreeMap<String, u64>,
     last_ok: Instant,
     worst_gap: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum Outcome {
     Ok,
     Failed,
     Unknown,
 }
 
-impl Told {
-    fn new(begin: Instant) -> Told {
-        Told {
+impl Outcomes {
+    fn new(begin: Instant) -> Outcomes {
+        Outcomes {
             placed: BTreeMap::new(),
             payments: BTreeMap::new(),
             cancelled: BTreeMap::new(),
-            looks: 0,
+            sum_checks: 0,
             reasons: BTreeMap::new(),
             last_ok: begin,
             worst_gap: Duration::ZERO,
         }
     }
 
-    fn fate(&mut self, ended: Result<(), Ended>) -> Fate {
-        let (fate, why) = match ended {
+    fn outcome(&mut self, ended: Result<(), Ended>) -> Outcome {
+        let (outcome, why) = match ended {
             Ok(()) => {
                 let now = Instant::now();
                 self.worst_gap = self.worst_gap.max(now - self.last_ok);
                 self.last_ok = now;
-                return Fate::Ok;
+                return Outcome::Ok;
             }
-            Err(Ended::Failed(why)) => (Fate::Failed, why),
-            Err(Ended::Unknown(why)) => (Fate::Unknown, why),
+            Err(Ended::Failed(why)) => (Outcome::Failed, why),
+            Err(Ended::Unknown(why)) => (Outcome::Unknown, why),
         };
         *self.reasons.entry(why).or_default() += 1;
-        fate
+        outcome
     }
 }
 
@@ -212,7 +202,7 @@ impl Shop {
         while Instant::now() < self.end {
             let connected = match session.take() {
                 Some(connected) => connected,
-                None => match self.connect(&mut node).await {
+                None => match self.nodes.connect(&mut node).await {
                     Some(connected) => connected,
                     None => continue,
                 },
@@ -221,24 +211,11 @@ impl Shop {
                 0..50 => self.place(&connected, &mut rng).await,
                 50..85 => self.pay(&connected, &mut rng).await,
                 85..95 => self.cancel(&connected, &mut rng).await,
-                _ => self.look(&connected).await?,
+                _ => self.check_sums(&connected).await?,
             }
             session = (!connected.is_broken()).then_some(connected);
         }
         Ok(())
-    }
-
-    /// The next node each time.
-    async fn connect(&self, node: &mut usize) -> Option<Session> {
-        let config = &self.configs[*node % self.configs.len()];
-        *node += 1;
-        match tokio::time::timeout(Duration::from_secs(5), connect::connect(config)).await {
-            Ok(Ok(client)) => Some(Session::new(client)),
-            _ => {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-                None
-            }
-        }
     }
 
     async fn place(&self, session: &Session, rng: &mut StdRng) {
@@ -252,7 +229,7 @@ impl Shop {
                     "UPDATE shop_items SET stock = stock - {quantity} WHERE id = {item} AND stock >= {quantity} RETURNING price"
                 );
                 let taken = session.query(&take).await?;
-                let Some(price) = taken.rows.first() else { return Err(Stop::Unwanted("sold out")) };
+                let Some(price) = taken.rows.first() else { return Err(Stop::RolledBack("sold out")) };
                 let total = number::<i64>(price, 0)? * quantity;
                 let order = format!(
                     "INSERT INTO shop_orders VALUES ({id}, {customer}, {item}, {quantity}, {total}, 'placed')"
@@ -260,10 +237,10 @@ impl Shop {
                 session.query(&order).await.map(|_| ())
             })
             .await;
-        let mut told = self.told.borrow_mut();
-        let fate = told.fate(placed);
-        told.placed.insert(id, fate);
-        if fate != Fate::Failed {
+        let mut outcomes = self.outcomes.borrow_mut();
+        let outcome = outcomes.outcome(placed);
+        outcomes.placed.insert(id, outcome);
+        if outcome != Outcome::Failed {
             self.open_orders.borrow_mut().push(id);
         }
     }
@@ -275,7 +252,7 @@ impl Shop {
             return None;
         }
         let at = rng.random_range(0..open.len());
-        // Some stay in the list: they are paid twice, if that can be done.
+        // Some stay in the list: they are paid twice, if the database allows it.
         Some(if rng.random_bool(0.3) { open[at] } else { open.swap_remove(at) })
     }
 
@@ -288,21 +265,21 @@ impl Shop {
                     "SELECT customer, total FROM shop_orders WHERE id = {order} AND state = 'placed' FOR UPDATE"
                 );
                 let found = session.query(&find).await?;
-                let Some(row) = found.rows.first() else { return Err(Stop::Unwanted("the order is not open")) };
+                let Some(row) = found.rows.first() else { return Err(Stop::RolledBack("the order is not open")) };
                 let (customer, total): (i32, i64) = (number(row, 0)?, number(row, 1)?);
                 let take = format!(
                     "UPDATE shop_customers SET credit = credit - {total} WHERE id = {customer} AND credit >= {total}"
                 );
                 if session.query(&take).await?.affected == 0 {
-                    return Err(Stop::Unwanted("no credit"));
+                    return Err(Stop::RolledBack("no credit"));
                 }
                 session.query(&format!("INSERT INTO shop_payments VALUES ({id}, {order}, {total})")).await?;
                 session.query(&format!("UPDATE shop_orders SET state = 'paid' WHERE id = {order}")).await.map(|_| ())
             })
             .await;
-        let mut told = self.told.borrow_mut();
-        let fate = told.fate(paid);
-        told.payments.insert(id, (order, fate));
+        let mut outcomes = self.outcomes.borrow_mut();
+        let outcome = outcomes.outcome(paid);
+        outcomes.payments.insert(id, (order, outcome));
     }
 
     async fn cancel(&self, session: &Session, rng: &mut StdRng) {
@@ -313,21 +290,21 @@ impl Shop {
                     "UPDATE shop_orders SET state = 'cancelled' WHERE id = {order} AND state = 'placed' RETURNING item, quantity"
                 );
                 let found = session.query(&find).await?;
-                let Some(row) = found.rows.first() else { return Err(Stop::Unwanted("the order is not open")) };
+                let Some(row) = found.rows.first() else { return Err(Stop::RolledBack("the order is not open")) };
                 let (item, quantity): (i32, i64) = (number(row, 0)?, number(row, 1)?);
                 let give = format!("UPDATE shop_items SET stock = stock + {quantity} WHERE id = {item}");
                 session.query(&give).await.map(|_| ())
             })
             .await;
-        let mut told = self.told.borrow_mut();
-        let fate = told.fate(cancelled);
-        if fate != Fate::Failed {
-            told.cancelled.insert(order, fate);
+        let mut outcomes = self.outcomes.borrow_mut();
+        let outcome = outcomes.outcome(cancelled);
+        if outcome != Outcome::Failed {
+            outcomes.cancelled.insert(order, outcome);
         }
     }
 
-    /// All of it at one moment.
-    async fn look(&self, session: &Session) -> Result<(), Failure> {
+    /// Checks the sums at one snapshot.
+    async fn check_sums(&self, session: &Session) -> Result<(), Failure> {
         let seen = session
             .transact(READ_ONLY, async |session| {
                 let pieces = session
@@ -343,15 +320,15 @@ impl Shop {
                     )
                     .await?;
                 let mut sums = [[0_i64; 3]; 2];
-                for (sums, answer) in sums.iter_mut().zip([pieces, money]) {
-                    let row = answer.rows.first().ok_or(Stop::Strange("no row".to_owned()))?;
+                for (sums, response) in sums.iter_mut().zip([pieces, money]) {
+                    let row = response.rows.first().ok_or(Stop::Unexpected("no row".to_owned()))?;
                     *sums = [number(row, 0)?, number(row, 1)?, number(row, 2)?];
                 }
                 Ok(sums)
             })
             .await;
         let Ok([[stock, taken, ordered], [credit, spent, paid]]) = seen else { return Ok(()) };
-        self.told.borrow_mut().looks += 1;
+        self.outcomes.borrow_mut().sum_checks += 1;
         if stock < 0 || taken + ordered != 0 {
             return Err(violation(format!(
                 "{ordered} pieces are ordered and the stock changed by {taken}; the least is {stock}"
@@ -367,7 +344,7 @@ impl Shop {
         let style = ProgressStyle::with_template("{bar:30} {elapsed}/{msg}").expect("the template is well formed");
         let progress = ProgressBar::new(seconds).with_style(style);
         while Instant::now() < self.end {
-            let placed = self.told.borrow().placed.len();
+            let placed = self.outcomes.borrow().placed.len();
             progress.set_message(format!("{seconds} s, {placed} orders tried"));
             progress.set_position(begin.elapsed().as_secs().min(seconds));
             tokio::time::sleep(Duration::from_millis(500)).await;
@@ -376,11 +353,11 @@ impl Shop {
     }
 
     fn print(&self, took: Duration) {
-        let told = self.told.borrow();
+        let outcomes = self.outcomes.borrow();
         let seconds = took.as_secs_f64();
-        let count = |fates: &mut dyn Iterator<Item = Fate>| {
+        let count = |fates: &mut dyn Iterator<Item = Outcome>| {
             let mut counts = [0_u64; 3];
-            fates.for_each(|fate| counts[fate as usize] += 1);
+            fates.for_each(|outcome| counts[outcome as usize] += 1);
             format!(
                 "{} acknowledged ({:.0}/s), {} failed, {} with unknown outcome",
                 counts[0],
@@ -389,30 +366,30 @@ impl Shop {
                 counts[2]
             )
         };
-        println!("shop: orders: {}", count(&mut told.placed.values().copied()));
-        println!("      payments: {}", count(&mut told.payments.values().map(|(_, fate)| *fate)));
+        println!("shop: orders: {}", count(&mut outcomes.placed.values().copied()));
+        println!("      payments: {}", count(&mut outcomes.payments.values().map(|(_, outcome)| *outcome)));
         println!(
-            "      {} orders cancelled, everything looked at {} times, worst outage {:.2} s",
-            told.cancelled.len(),
-            told.looks,
-            told.worst_gap.as_secs_f64()
+            "      {} orders cancelled, sums checked {} times, worst outage {:.2} s",
+            outcomes.cancelled.len(),
+            outcomes.sum_checks,
+            outcomes.worst_gap.as_secs_f64()
         );
-        for (why, times) in &told.reasons {
+        for (why, times) in &outcomes.reasons {
             println!("      {times} x {why}");
         }
     }
 
-    /// Everything that must hold when nothing runs any more.
+    /// Checks all invariants after the clients have stopped.
     async fn verify(&self) -> Result<(), Failure> {
-        let give_up = Instant::now() + LAST_READS_MAX;
+        let deadline = Instant::now() + FINAL_READS_TIMEOUT;
         let mut node = 0;
         loop {
-            if let Some(session) = self.connect(&mut node).await
-                && let Ok(everything) = session.transact(READ_ONLY, Everything::read).await
+            if let Some(session) = self.nodes.connect(&mut node).await
+                && let Ok(state) = session.transact(READ_ONLY, FinalState::read).await
             {
-                return everything.check(&self.told.borrow());
+                return state.check(&self.outcomes.borrow());
             }
-            if Instant::now() > give_up {
+            if Instant::now() > deadline {
                 return Err(Failure::new("the final read got no response, so nothing was checked"));
             }
         }
@@ -420,7 +397,7 @@ impl Shop {
 }
 
 /// The tables at the end.
-struct Everything {
+struct FinalState {
     /// Item, first stock, stock.
     items: Vec<(i32, i64, i64)>,
     /// Customer, first credit, credit.
@@ -438,8 +415,8 @@ struct Order {
     state: String,
 }
 
-impl Everything {
-    async fn read(session: &Session) -> Result<Everything, Stop> {
+impl FinalState {
+    async fn read(session: &Session) -> Result<FinalState, Stop> {
         let triple = |row: &Vec<String>| Ok::<_, Stop>((number(row, 0)?, number(row, 1)?, number(row, 2)?));
         let items = session.query("SELECT id, first_stock, stock FROM shop_items").await?;
         let customers = session.query("SELECT id, first_credit, credit FROM shop_customers").await?;
@@ -451,7 +428,7 @@ impl Everything {
             Ok::<_, Stop>((number(row, 0)?, Order { customer, item, quantity, total, state }))
         };
         let payment = |row: &Vec<String>| Ok::<_, Stop>((number(row, 0)?, (number(row, 1)?, number(row, 2)?)));
-        Ok(Everything {
+        Ok(FinalState {
             items: items.rows.iter().map(triple).collect::<Result<_, _>>()?,
             customers: customers.rows.iter().map(triple).collect::<Result<_, _>>()?,
             orders: orders.rows.iter().map(order).collect::<Result<_, _>>()?,
@@ -459,7 +436,7 @@ impl Everything {
         })
     }
 
-    fn check(&self, told: &Told) -> Result<(), Failure> {
+    fn check(&self, outcomes: &Outcomes) -> Result<(), Failure> {
         let mut ordered: BTreeMap<i32, i64> = BTreeMap::new();
         for order in self.orders.values().filter(|order| order.state != "cancelled") {
             *ordered.entry(order.item).or_default() += order.quantity;
@@ -497,7 +474,7 @@ impl Everything {
                 return Err(violation(format!("customer {customer} had {first}, paid {spent} and has {credit}")));
             }
         }
-        self.check_told(told)?;
+        self.check_outcomes(outcomes)?;
         let sold_out = self.items.iter().filter(|(_, _, stock)| *stock == 0).count();
         println!(
             "shop: checked {} orders and {} payments; {sold_out} items are sold out: all consistent",
@@ -507,19 +484,20 @@ impl Everything {
         Ok(())
     }
 
-    fn check_told(&self, told: &Told) -> Result<(), Failure> {
-        let wrong = |is_there: bool, fate: Fate| (fate == Fate::Ok) != is_there && fate != Fate::Unknown;
-        for (id, fate) in &told.placed {
-            if wrong(self.orders.contains_key(id), *fate) {
-                return Err(violation(format!("order {id} was reported as {fate:?}")));
+    fn check_outcomes(&self, outcomes: &Outcomes) -> Result<(), Failure> {
+        let wrong =
+            |is_there: bool, outcome: Outcome| (outcome == Outcome::Ok) != is_there && outcome != Outcome::Unknown;
+        for (id, outcome) in &outcomes.placed {
+            if wrong(self.orders.contains_key(id), *outcome) {
+                return Err(violation(format!("order {id} was reported as {outcome:?}")));
             }
         }
-        for (id, (order, fate)) in &told.payments {
-            if wrong(self.payments.contains_key(id), *fate) {
-                return Err(violation(format!("payment {id} of order {order} was reported as {fate:?}")));
+        for (id, (order, outcome)) in &outcomes.payments {
+            if wrong(self.payments.contains_key(id), *outcome) {
+                return Err(violation(format!("payment {id} of order {order} was reported as {outcome:?}")));
             }
         }
-        for (id, _) in told.cancelled.iter().filter(|(_, fate)| **fate == Fate::Ok) {
+        for (id, _) in outcomes.cancelled.iter().filter(|(_, outcome)| **outcome == Outcome::Ok) {
             if self.orders.get(id).is_none_or(|order| order.state != "cancelled") {
                 return Err(violation(format!("order {id} was cancelled, and is not")));
             }

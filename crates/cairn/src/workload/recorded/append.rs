@@ -32,7 +32,7 @@ impl Workload for Append {
         LISTS.perform(self.isolation, session, op, rng).await
     }
 
-    fn promise(&self) -> Level {
+    fn guarantee(&self) -> Level {
         match self.isolation {
             Isolation::Serializable if self.not_strict => Level::Serializable,
             Isolation::Serializable => Level::StrictSerializable,
@@ -42,7 +42,7 @@ impl Workload for Append {
     }
 }
 
-/// Two tables of lists, by the begin of their names.
+/// Two tables of lists, named by their prefix.
 pub(super) struct Lists(pub &'static str);
 
 const LISTS: Lists = Lists("append");
@@ -99,9 +99,9 @@ impl Lists {
             1 => format!("id + 0 = {id}"),
             _ => format!("id = {id}"),
         };
-        let answer = session.query(&format!("SELECT list FROM {table} WHERE {condition}")).await?;
-        let Some(row) = answer.rows.first() else { return Ok(Vec::new()) };
-        let number = |word: &str| word.parse().map_err(|_| Stop::Strange(format!("{word:?} in a list")));
+        let response = session.query(&format!("SELECT list FROM {table} WHERE {condition}")).await?;
+        let Some(row) = response.rows.first() else { return Ok(Vec::new()) };
+        let number = |word: &str| word.parse().map_err(|_| Stop::Unexpected(format!("{word:?} in a list")));
         row[0].split(',').map(number).collect()
     }
 

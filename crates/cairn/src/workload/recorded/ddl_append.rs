@@ -1,7 +1,7 @@
 //! `append`, while one more client creates and drops indexes and columns of the same tables.
 //!
-//! No transaction may notice: lists are read by primary key, by an index that may be away or half built, and by a scan, and
-//! are judged as `append` judges them. After each change, and once more at the end, an index is held against its table
+//! No transaction may notice: lists are read by primary key, by an index that may be dropped or half built, and by a scan, and
+//! are checked as for `append`. After each change, and once more at the end, each index is compared with its table
 //! (`checker::index`), and a column that was added must have its default in every row.
 
 use std::time::Duration;
@@ -19,11 +19,14 @@ pub struct DdlAppend;
 
 const LISTS: Lists = Lists("ddl_append");
 
-/// Of the column that comes and goes.
+/// The default of the column that is added and dropped.
 const DEFAULT: u32 = 7;
 
-/// Between two changes. Each of them holds all transactions up for a moment.
+/// The longest pause between two schema changes. Each change briefly blocks the writers.
 const PAUSE_MS_MAX: u64 = 1000;
+
+/// The tables are so small that a cost-based planner would scan them.
+const PREFER_INDEXES: &str = "SET enable_seqscan = off";
 
 impl Workload for DdlAppend {
     type Op = Txn;
@@ -31,7 +34,7 @@ impl Workload for DdlAppend {
 
     const NAME: &'static str = "ddl-append";
     const TABLE: &'static str = "ddl_append_0";
-    const MEDDLES: bool = true;
+    const CHANGES_SCHEMA: bool = true;
 
     fn schema() -> Vec<String> {
         LISTS.schema()
@@ -45,7 +48,7 @@ impl Workload for DdlAppend {
         LISTS.perform(Isolation::Serializable, session, op, rng).await
     }
 
-    async fn meddle(&self, session: &Session, rng: &mut StdRng) -> Result<Vec<String>, Stop> {
+    async fn change_schema(&self, session: &Session, rng: &mut StdRng) -> Result<Vec<String>, Stop> {
         tokio::time::sleep(Duration::from_millis(rng.random_range(0..PAUSE_MS_MAX))).await;
         let table = format!("ddl_append_{}", rng.random_range(0..2));
         let index = if rng.random() { "twin" } else { "again" };
@@ -70,41 +73,40 @@ impl Workload for DdlAppend {
         }
     }
 
-    /// Each index by itself: whatever is there first, then one of them alone.
+    /// Compares the indexes that exist, and then one specific index.
     async fn inspect(&self, session: &Session) -> Result<Vec<String>, Stop> {
-        let mut wrong = Vec::new();
+        session.query(PREFER_INDEXES).await?;
+        let mut violations = Vec::new();
         for table in ["ddl_append_0", "ddl_append_1"] {
-            wrong.extend(compare(session, table).await?);
+            violations.extend(compare(session, table).await?);
             session.query(&format!("CREATE INDEX IF NOT EXISTS {table}_twin ON {table} (twin)")).await?;
             session.query(&format!("DROP INDEX IF EXISTS {table}_again")).await?;
             let plan = session.query(&format!("EXPLAIN {}", by_index(table))).await?;
             let uses_index = |line: &Vec<String>| line[0].contains(&format!("using {table}_twin"));
             if !plan.rows.iter().any(uses_index) {
-                return Err(Stop::Strange(format!(
-                    "a plan without the index that was to be looked at: {:?}",
-                    plan.rows
-                )));
+                return Err(Stop::Unexpected(format!("the plan does not use the index under test: {:?}", plan.rows)));
             }
-            wrong.extend(compare(session, table).await?);
+            violations.extend(compare(session, table).await?);
         }
-        Ok(wrong)
+        Ok(violations)
     }
 }
 
-/// Answered from the index alone, where there is one.
+/// A query that an index on `twin` covers.
 fn by_index(table: &str) -> String {
     format!("SELECT id, twin FROM {table} WHERE twin >= 0 ORDER BY twin, id")
 }
 
-/// An index against its table, as one transaction sees them: all entries, and the row that each leads to.
+/// Compares an index with its table at one snapshot: all entries, and the row of each.
 async fn compare(session: &Session, table: &str) -> Result<Vec<String>, Stop> {
+    session.query(PREFER_INDEXES).await?;
     session.query(READ_ONLY).await?;
     let rows = session.query(&format!("SELECT id, twin, list FROM {table} WHERE id + 0 >= 0 ORDER BY id")).await?.rows;
     let entries = session.query(&by_index(table)).await?.rows;
     let mut found = Vec::new();
     for row in &rows {
-        let answer = session.query(&format!("SELECT id, twin, list FROM {table} WHERE twin = {}", row[1])).await?;
-        found.extend(answer.rows);
+        let response = session.query(&format!("SELECT id, twin, list FROM {table} WHERE twin = {}", row[1])).await?;
+        found.extend(response.rows);
     }
     session.query("COMMIT").await?;
     let heads: Vec<Vec<String>> = rows.iter().map(|row| row[..2].to_vec()).collect();
@@ -115,11 +117,12 @@ async fn compare(session: &Session, table: &str) -> Result<Vec<String>, Stop> {
         .collect())
 }
 
-/// The column may be gone again: then there is nothing to see.
+/// Checks that every row has the default of the added column.
 async fn without_default(session: &Session, table: &str) -> Result<Vec<String>, Stop> {
     let query = format!("SELECT count(*) FROM {table} WHERE extra IS DISTINCT FROM {DEFAULT}");
-    let answer = session.query(&query).await?;
-    let count: u64 = answer.rows.first().map_or(Ok(0), |row| number(row, 0))?;
-    let wrong = (count > 0).then(|| format!("{table}: {count} rows lack the default of the column that was added"));
-    Ok(wrong.into_iter().collect())
+    let response = session.query(&query).await?;
+    let count: u64 = response.rows.first().map_or(Ok(0), |row| number(row, 0))?;
+    let violations =
+        (count > 0).then(|| format!("{table}: {count} rows lack the default of the column that was added"));
+    Ok(violations.into_iter().collect())
 }

@@ -36,7 +36,7 @@ impl Workload for G2 {
             G2Op::Insert { key, row } => {
                 let body = async |session: &Session| {
                     if !find(session, key).await?.is_empty() {
-                        return Err(Stop::Unwanted("there is a row"));
+                        return Err(Stop::RolledBack("there is a row"));
                     }
                     let (table, value) = (row % 2, row * 3);
                     session.query(&format!("INSERT INTO skew_{table} VALUES ({row}, {key}, {value})")).await

@@ -1,8 +1,7 @@
-//! Workloads whose history is judged by `checker`, against any PostgreSQL URL.
+//! Workloads that record a history for `checker`.
 //!
-//! A load (of `checker`) says what is asked for; a file for each workload says in which tables it lies and with which statements
-//! it is carried out; `run.rs` has the clients, who reconnect, write down what they ask for and are told, and never
-//! take an unknown outcome for a failure.
+//! `checker` generates the operations. One file per workload maps them to tables and statements. `run.rs` has the clients, which
+//! reconnect, record each invocation and its outcome, and never treat an unknown outcome as a failure.
 
 mod append;
 mod causal;
@@ -27,17 +26,16 @@ use crate::connect::{self, Target};
 use crate::{Failure, SECONDS_MAX};
 
 pub const HELP: &str = "\
-Each client is told `ok`, `fail` (surely nothing happened), or nothing it could be sure of: `info`, \
-as when the connection is lost after COMMIT was sent. All of that goes to the history file. At the \
-end everything is read once more and the history is judged. The exit code is 0 if nothing is wrong, \
-and 1 if something is, with the transactions that show it.
+Each operation is recorded in the history file as `ok`, `fail` (it had no effect) or `info` (the outcome \
+is unknown, as when the connection is lost after COMMIT was sent). At the end all keys are read \
+once more and the history is checked. An anomaly is printed with its transactions, and the exit code is 1.
 
-Run `cairn workload init NAME` before each run, and break things meanwhile: kill -9, SIGSTOP, \
-partitions, leader moves. Give the URL of each node, so that clients go on over another one:
+Run `cairn workload init NAME` before each run, and inject faults meanwhile: kill -9, SIGSTOP, \
+partitions, leader moves. Give the URL of each node, so that clients can fail over:
 
     cairn workload init append
     cairn workload run append URL1 URL2 URL3 --seconds 120
-    cairn workload judge append.history";
+    cairn workload check-history append.history";
 
 #[derive(clap::Args)]
 pub struct InitArguments {
@@ -57,7 +55,7 @@ pub struct RunArguments {
     /// Seconds to run
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=SECONDS_MAX))]
     seconds: u64,
-    /// Seed of what is asked for
+    /// Seed of the operations
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Pause of each client between two operations, in milliseconds
@@ -72,10 +70,10 @@ pub struct RunArguments {
 pub struct AppendArguments {
     #[command(flatten)]
     run: RunArguments,
-    /// Isolation level of the transactions; they are judged by what it promises
+    /// Isolation level of the transactions; the history is checked against its guarantee
     #[arg(long, value_enum, default_value_t = Isolation::Serializable)]
     isolation: Isolation,
-    /// Judge by serializability alone, without regard to real time and sessions
+    /// Check only serializability, ignoring real-time and session order
     #[arg(long)]
     not_strict: bool,
 }
@@ -98,7 +96,7 @@ impl Isolation {
 }
 
 #[derive(clap::Args)]
-pub struct JudgeArguments {
+pub struct CheckArguments {
     /// Written by `cairn workload run` or `cairn sim --histories`
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -118,15 +116,15 @@ pub enum Name {
     Upsert,
 }
 
-/// How the operations of a load are carried out in SQL.
+/// The SQL that carries out a workload's operations.
 trait Workload {
     type Op: Checked;
     type Load: Load<Op = Self::Op>;
 
-    /// Creates the tables. What begins with `ALTER TABLE … SPLIT AT` spreads them over ranges, where the server can do that.
+    /// The statements that create the tables. `ALTER TABLE … SPLIT AT` may fail, since PostgreSQL has no ranges.
     fn schema() -> Vec<String>;
 
-    /// What it is called on the command line.
+    /// The name on the command line.
     const NAME: &'static str = Self::Op::WORKLOAD;
 
     /// One of the tables, which is empty after `init`.
@@ -134,24 +132,23 @@ trait Workload {
 
     fn load(&self) -> Self::Load;
 
-    /// Answers with the operation and what was read.
+    /// Returns the operation with the values that it read.
     async fn perform(&self, session: &Session, op: Self::Op, rng: &mut StdRng) -> Result<Self::Op, Ended>;
 
-    fn promise(&self) -> Level {
+    fn guarantee(&self) -> Level {
         Level::StrictSerializable
     }
 
-    /// Is there one more client, who [`meddles`](Workload::meddle)?
-    const MEDDLES: bool = false;
+    /// True if a further client runs [`Workload::change_schema`].
+    const CHANGES_SCHEMA: bool = false;
 
-    /// What that client does again and again: changes that no operation asked for and that none may notice. Answers with what was
-    /// wrong, if anything was.
-    async fn meddle(&self, session: &Session, rng: &mut StdRng) -> Result<Vec<String>, Stop> {
+    /// Makes one schema change, which the operations must not notice. Returns the violations that it found.
+    async fn change_schema(&self, session: &Session, rng: &mut StdRng) -> Result<Vec<String>, Stop> {
         let _ = (session, rng);
         Ok(Vec::new())
     }
 
-    /// Looks at what is left, when all else is over; answers as [`Workload::meddle`] does.
+    /// Inspects the final state. Returns the violations that it found.
     async fn inspect(&self, session: &Session) -> Result<Vec<String>, Stop> {
         let _ = session;
         Ok(Vec::new())
@@ -205,7 +202,7 @@ pub async fn run_append(arguments: AppendArguments) -> Result<(), Failure> {
     run::run(append::Append { isolation, not_strict }, run).await
 }
 
-pub fn judge(arguments: &JudgeArguments) -> Result<(), Failure> {
+pub fn check_history(arguments: &CheckArguments) -> Result<(), Failure> {
     let file = arguments.file.display();
     let text = std::fs::read_to_string(&arguments.file)
         .map_err(|error| Failure::new(format!("cannot read {file}: {error}")))?;

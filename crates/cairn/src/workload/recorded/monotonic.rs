@@ -1,4 +1,4 @@
-//! The highest number of three tables, and the next one. SQL does not tell the number of a commit, so none is written down.
+//! Reads the maximum of three tables and inserts its successor. SQL does not expose commit timestamps, so none is recorded.
 
 use checker::load::Numbers;
 use checker::monotonic::{MonotonicOp, Row};

@@ -62,8 +62,8 @@ fn id(key: u32) -> u32 {
 }
 
 async fn read(session: &Session, key: u32, lock: &str) -> Result<Option<u32>, Stop> {
-    let answer = session.query(&format!("SELECT value FROM registers WHERE id = {}{lock}", id(key))).await?;
-    answer.rows.first().map(|row| number(row, 0)).transpose()
+    let response = session.query(&format!("SELECT value FROM registers WHERE id = {}{lock}", id(key))).await?;
+    response.rows.first().map(|row| number(row, 0)).transpose()
 }
 
 fn write(key: u32, value: u32) -> String {

@@ -1,4 +1,4 @@
-//! Clients, their history, and its end.
+//! Runs the clients of a recorded workload, and checks their history.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,84 +9,74 @@ use std::time::{Duration, Instant};
 
 use checker::{History, Kind, Load, Operation, Outcome, Process, Verdict};
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use tokio_postgres::Config;
 
 use super::{RunArguments, Workload};
 use crate::Failure;
-use crate::connect::{self, Target};
+use crate::connect::{self, Config};
+use crate::workload::nodes::{FINAL_READS_TIMEOUT, Nodes};
 use crate::workload::session::{Ended, Session};
 
-/// A server may take as long to come back.
-const LAST_READS_MAX: Duration = Duration::from_secs(120);
+/// A schema change that takes longer is abandoned, with its connection.
+const SCHEMA_CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A change that takes longer is given up, and its connection.
-const MEDDLING_MAX: Duration = Duration::from_secs(30);
-
-/// What all clients share. They are all polled by one task, as everything they wait for is the server.
+/// The state of a run. One task polls all clients, since they only wait for the server.
 struct Run<W: Workload> {
     workload: W,
     load: RefCell<W::Load>,
     history: RefCell<History<W::Op>>,
-    configs: Vec<Config>,
+    nodes: Nodes,
     begin: Instant,
     end: Instant,
     pause: Duration,
     reasons: RefCell<BTreeMap<String, u64>>,
-    meddled: RefCell<u64>,
-    /// What is wrong although no history shows it.
-    wrong: RefCell<Vec<String>>,
+    schema_changes: RefCell<u64>,
+    /// Violations that the history does not show.
+    violations: RefCell<Vec<String>>,
 }
 
 pub async fn run<W: Workload>(workload: W, arguments: RunArguments) -> Result<(), Failure> {
-    let configs = configs(&arguments.urls)?;
-    must_be_empty::<W>(&configs[0]).await?;
+    let nodes = Nodes::new(&arguments.urls)?;
+    must_be_empty::<W>(nodes.first()).await?;
     let begin = Instant::now();
     let run = Run {
         load: RefCell::new(workload.load()),
         workload,
         history: RefCell::default(),
-        configs,
+        nodes,
         begin,
         end: begin + Duration::from_secs(arguments.seconds),
         pause: Duration::from_millis(arguments.pause_ms),
         reasons: RefCell::default(),
-        meddled: RefCell::default(),
-        wrong: RefCell::default(),
+        schema_changes: RefCell::default(),
+        violations: RefCell::default(),
     };
     let clients = (0..arguments.clients).map(|number| run.client(number, arguments.seed));
-    futures::future::join(futures::future::join_all(clients), run.meddle(arguments.seed)).await;
-    // Some wait for an answer longer than that.
+    futures::future::join(futures::future::join_all(clients), run.change_schema(arguments.seed)).await;
+    // A client may have waited for a response beyond the end.
     let took = begin.elapsed().min(Duration::from_secs(arguments.seconds));
     let read_all = run.read_all(arguments.seed).await;
     let inspected = run.inspect().await;
     let file = arguments.history.unwrap_or_else(|| PathBuf::from(format!("{}.history", W::NAME)));
     write_history(&run.history.borrow(), &file)?;
     run.report(took);
-    let judging = Instant::now();
+    let checking = Instant::now();
     let verdict = run.history.borrow().check();
     println!("{verdict}");
-    println!("judged in {:.1} s; the history is in {}", judging.elapsed().as_secs_f64(), file.display());
-    conclude(&verdict, run.workload.promise(), &file)?;
+    println!("checked in {:.1} s; the history is in {}", checking.elapsed().as_secs_f64(), file.display());
+    conclude(&verdict, run.workload.guarantee(), &file)?;
     read_all?;
     inspected?;
-    match &run.wrong.borrow()[..] {
+    match &run.violations.borrow()[..] {
         [] => Ok(()),
-        wrong => Err(Failure::new(format!("VIOLATION besides the history:\n  {}", wrong.join("\n  ")))),
+        violations => Err(Failure::new(format!("VIOLATION outside the history:\n  {}", violations.join("\n  ")))),
     }
-}
-
-fn configs(urls: &[String]) -> Result<Vec<Config>, Failure> {
-    if urls.is_empty() {
-        return Ok(vec![Target::default().config()?]);
-    }
-    urls.iter().map(|url| Target { url: Some(url.clone()) }.config()).collect()
 }
 
 /// Each run starts with fresh keys and values.
 async fn must_be_empty<W: Workload>(config: &Config) -> Result<(), Failure> {
     let (name, table) = (W::NAME, W::TABLE);
     let client = connect::connect(config).await?;
-    let advice = || Failure::new(format!("run `cairn workload init {name}` first: {table} has to be there, and empty"));
+    let advice = || Failure::new(format!("run `cairn workload init {name}` first: {table} must exist and be empty"));
     let rows = client.query_one(&format!("SELECT count(*) FROM {table}"), &[]).await.map_err(|_| advice())?;
     if rows.get::<_, i64>(0) == 0 { Ok(()) } else { Err(advice()) }
 }
@@ -110,16 +100,19 @@ fn pace<O>(history: &History<O>, took: Duration) -> (u64, Duration) {
     (count, longest.max(took.saturating_sub(last)))
 }
 
-fn conclude(verdict: &Verdict, promise: checker::Level, file: &Path) -> Result<(), Failure> {
+fn conclude(verdict: &Verdict, guarantee: checker::Level, file: &Path) -> Result<(), Failure> {
     if verdict.counts.ok == 0 {
-        return Err(Failure::new("no operation was acknowledged: that proves nothing"));
+        return Err(Failure::new("no operation was acknowledged, so nothing was checked"));
     }
-    if verdict.holds(promise) {
-        println!("{promise} holds");
+    if verdict.holds(guarantee) {
+        println!("{guarantee} holds");
         return Ok(());
     }
     let what = if verdict.breaks.is_some() { "VIOLATION of" } else { "the check is inconclusive for" };
-    Err(Failure::new(format!("{what} {promise}; `cairn workload judge {}` tells again", file.display())))
+    Err(Failure::new(format!(
+        "{what} {guarantee}; `cairn workload check-history {}` repeats the check",
+        file.display()
+    )))
 }
 
 impl<W: Workload> Run<W> {
@@ -131,7 +124,7 @@ impl<W: Workload> Run<W> {
         while Instant::now() < self.end {
             let connected = match session.take() {
                 Some(connected) => connected,
-                None => match self.connect(&mut node).await {
+                None => match self.nodes.connect(&mut node).await {
                     Some(connected) => connected,
                     None => continue,
                 },
@@ -145,24 +138,11 @@ impl<W: Workload> Run<W> {
         }
     }
 
-    /// The next node each time.
-    async fn connect(&self, node: &mut usize) -> Option<Session> {
-        let config = &self.configs[*node % self.configs.len()];
-        *node += 1;
-        match tokio::time::timeout(Duration::from_secs(5), connect::connect(config)).await {
-            Ok(Ok(client)) => Some(Session::new(client)),
-            _ => {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-                None
-            }
-        }
-    }
-
     fn now(&self) -> u64 {
         u64::try_from(self.begin.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Was it acknowledged?
+    /// Returns true if the operation was acknowledged.
     async fn operate(&self, process: &mut Process, session: &Session, op: W::Op, rng: &mut StdRng) -> bool {
         self.history.borrow_mut().invoke(*process, self.now(), op.clone());
         let ended = self.workload.perform(session, op.clone(), rng).await;
@@ -182,24 +162,25 @@ impl<W: Workload> Run<W> {
         outcome == Outcome::Ok
     }
 
-    /// The one more client of some workloads.
-    async fn meddle(&self, seed: u64) {
-        if !W::MEDDLES {
+    /// The client that changes the schema.
+    async fn change_schema(&self, seed: u64) {
+        if !W::CHANGES_SCHEMA {
             return;
         }
         let mut rng = StdRng::seed_from_u64(!seed);
         let mut node = 0;
         while Instant::now() < self.end {
-            let Some(session) = self.connect(&mut node).await else { continue };
+            let Some(session) = self.nodes.connect(&mut node).await else { continue };
             while Instant::now() < self.end && !session.is_broken() {
-                match tokio::time::timeout(MEDDLING_MAX, self.workload.meddle(&session, &mut rng)).await {
-                    Ok(Ok(wrong)) => {
-                        *self.meddled.borrow_mut() += 1;
-                        self.wrong.borrow_mut().extend(wrong);
+                match tokio::time::timeout(SCHEMA_CHANGE_TIMEOUT, self.workload.change_schema(&session, &mut rng)).await
+                {
+                    Ok(Ok(violations)) => {
+                        *self.schema_changes.borrow_mut() += 1;
+                        self.violations.borrow_mut().extend(violations);
                     }
-                    // Perhaps in the middle of a transaction: another session goes on.
+                    // The session may be inside a transaction, so it is replaced.
                     Ok(Err(stop)) => {
-                        *self.reasons.borrow_mut().entry(format!("meddling: {stop}")).or_default() += 1;
+                        *self.reasons.borrow_mut().entry(format!("schema change: {stop}")).or_default() += 1;
                         break;
                     }
                     Err(_) => break,
@@ -210,41 +191,42 @@ impl<W: Workload> Run<W> {
 
     /// Inspects the final state, as soon as a node responds.
     async fn inspect(&self) -> Result<(), Failure> {
-        let give_up = Instant::now() + LAST_READS_MAX;
+        let deadline = Instant::now() + FINAL_READS_TIMEOUT;
         let mut node = 0;
         loop {
-            let why = match self.connect(&mut node).await {
-                None => "no node takes a connection".to_owned(),
-                Some(session) => match tokio::time::timeout(LAST_READS_MAX, self.workload.inspect(&session)).await {
-                    Ok(Ok(wrong)) => {
-                        self.wrong.borrow_mut().extend(wrong);
+            let why = match self.nodes.connect(&mut node).await {
+                None => "no node accepts connections".to_owned(),
+                Some(session) => match tokio::time::timeout(FINAL_READS_TIMEOUT, self.workload.inspect(&session)).await
+                {
+                    Ok(Ok(violations)) => {
+                        self.violations.borrow_mut().extend(violations);
                         return Ok(());
                     }
                     Ok(Err(stop)) => stop.to_string(),
-                    Err(_) => "it takes too long".to_owned(),
+                    Err(_) => "it timed out".to_owned(),
                 },
             };
-            if Instant::now() > give_up {
-                return Err(Failure::new(format!("what is left could not be looked at: {why}")));
+            if Instant::now() > deadline {
+                return Err(Failure::new(format!("the final state could not be inspected: {why}")));
             }
         }
     }
 
     /// Reads everything once more, as soon as a node responds.
     async fn read_all(&self, seed: u64) -> Result<(), Failure> {
-        let give_up = Instant::now() + LAST_READS_MAX;
+        let deadline = Instant::now() + FINAL_READS_TIMEOUT;
         let mut rng = StdRng::seed_from_u64(seed);
         let mut process = self.history.borrow_mut().new_process();
         let mut open = self.load.borrow().last_reads();
         let mut node = 0;
         while !open.is_empty() {
-            if Instant::now() > give_up {
+            if Instant::now() > deadline {
                 let left = open.len();
                 return Err(Failure::new(format!(
-                    "{left} of the last reads were not answered: the judgement lacks them"
+                    "{left} of the final reads got no response, so the check is incomplete"
                 )));
             }
-            let Some(session) = self.connect(&mut node).await else { continue };
+            let Some(session) = self.nodes.connect(&mut node).await else { continue };
             while let Some(op) = open.pop() {
                 if !self.operate(&mut process, &session, op.clone(), &mut rng).await {
                     open.push(op);
@@ -265,8 +247,8 @@ impl<W: Workload> Run<W> {
             acknowledged as f64 / seconds,
             longest.as_secs_f64()
         );
-        if W::MEDDLES {
-            println!("  {} changes besides", self.meddled.borrow());
+        if W::CHANGES_SCHEMA {
+            println!("  {} schema changes", self.schema_changes.borrow());
         }
         for (why, times) in self.reasons.borrow().iter() {
             println!("  {times} x {why}");

@@ -47,8 +47,8 @@ impl Workload for Sequential {
             SequentialOp::Read { key, parts, .. } => {
                 let mut seen = Vec::new();
                 for part in (0..parts).rev() {
-                    let answer = session.single(&format!("SELECT key FROM parts_{part} WHERE key = {key}")).await?;
-                    if !answer.rows.is_empty() {
+                    let response = session.single(&format!("SELECT key FROM parts_{part} WHERE key = {key}")).await?;
+                    if !response.rows.is_empty() {
                         seen.push(part);
                     }
                 }

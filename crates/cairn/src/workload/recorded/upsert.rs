@@ -36,8 +36,8 @@ impl Workload for Upsert {
                 let insert = format!("INSERT INTO upserts AS old VALUES ({id}, {key}, 1)");
                 if rng.random() {
                     let upsert = format!("{insert} ON CONFLICT (key) DO UPDATE SET count = old.count + 1 RETURNING id");
-                    let answer = session.single(&upsert).await?;
-                    let created = answer.rows.first().map(|row| row[0] == id.to_string());
+                    let response = session.single(&upsert).await?;
+                    let created = response.rows.first().map(|row| row[0] == id.to_string());
                     return Ok(UpsertOp::Upsert { key, id, created });
                 }
                 let body = async |session: &Session| {
@@ -54,8 +54,8 @@ impl Workload for Upsert {
             UpsertOp::Read { key, .. } => {
                 let query = format!("SELECT id, count FROM upserts WHERE key = {key}");
                 let body = async |session: &Session| {
-                    let answer = session.query(&query).await?;
-                    answer.rows.iter().map(|row| Ok(Row { id: number(row, 0)?, count: number(row, 1)? })).collect()
+                    let response = session.query(&query).await?;
+                    response.rows.iter().map(|row| Ok(Row { id: number(row, 0)?, count: number(row, 1)? })).collect()
                 };
                 let rows = session.transact(READ_ONLY, body).await?;
                 Ok(UpsertOp::Read { key, rows: Some(rows) })
