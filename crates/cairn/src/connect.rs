@@ -1,140 +1,231 @@
-//! Finding a server the way libpq does: a URL, else PGHOST, PGPORT, PGUSER, PGPASSWORD, PGDATABASE …, else the
-//! defaults of a node on this machine. Several hosts are tried in their order.
+//! Connects to a server the way libpq does. Every client verb goes through here.
+//!
+//! A parameter comes from the URL, else from `--certs-dir`, else from its `PG*` variable, else it is the default of a
+//! node on this machine. Several hosts are tried in their order.
 
-use std::env::var;
+mod parameters;
+mod password;
+mod tls;
+
 use std::future::poll_fn;
-use std::str::FromStr;
-use std::time::Duration;
+use std::net::IpAddr;
+use std::path::PathBuf;
 
-use tokio_postgres::config::{ChannelBinding, Host, SslMode};
+use rand::seq::SliceRandom;
+use security::{ALPN_POSTGRESQL, CertsDir, ClientTls};
+use tokio_postgres::config::{LoadBalanceHosts, SslMode};
 use tokio_postgres::error::DbError;
-use tokio_postgres::{AsyncMessage, Client, Config, NoTls};
+use tokio_postgres::{AsyncMessage, Client};
+use tokio_postgres_rustls::MakeRustlsConnect;
 
+use self::parameters::Parameters;
+pub use self::parameters::split_host;
+pub use self::password::Passwords;
+pub use self::tls::TlsSettings;
 use crate::Failure;
 
-const DEFAULT_PORT: u16 = 15432;
-
-// Where to connect to; everything left out comes from the environment. (clap would take a doc comment for that of the command.)
+// The arguments that name a server. (clap would take a doc comment for that of the command.)
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Target {
-    /// postgresql://USER@HOST:PORT/DATABASE or "host=… port=…", with several HOST:PORT,… for the nodes of a cluster; default from
-    /// PGHOST, PGPORT, PGUSER, PGDATABASE, else root@127.0.0.1:15432/cairn
+    /// postgresql://USER@HOST:PORT/DATABASE or "host=… port=…", with several HOST:PORT,… for the nodes of a cluster.
+    /// Missing parts come from libpq's PG* variables and ~/.pgpass [default: root@127.0.0.1:15432/cairn]
     #[arg(value_name = "URL")]
     pub url: Option<String>,
+    /// Verify the server with DIR/ca.crt, and log in with DIR/client.USER.crt if it exists
+    #[arg(long, env = "CAIRN_CERTS_DIR", value_name = "DIR")]
+    pub certs_dir: Option<PathBuf>,
+}
+
+/// Everything that is needed to connect.
+#[derive(Clone)]
+pub struct Config {
+    pub endpoints: Vec<Endpoint>,
+    /// The parameters other than hosts, ports, the password and the files for TLS.
+    pub options: tokio_postgres::Config,
+    pub tls: TlsSettings,
+    pub passwords: Passwords,
+}
+
+/// One of the servers to try.
+#[derive(Clone, Debug)]
+pub struct Endpoint {
+    /// A name, an address, or the directory of a Unix socket.
+    pub host: String,
+    /// libpq's `hostaddr`: it is dialled instead of `host`, which is still checked against the certificate.
+    pub address: Option<IpAddr>,
+    pub port: u16,
+}
+
+/// Why one server gave no session.
+pub enum Refusal {
+    /// The server asked for a password, and none is known.
+    NoPassword,
+    Server {
+        code: String,
+        message: String,
+    },
+    /// TLS could not be set up as the parameters demand.
+    Tls(String),
+    Unreachable(String),
 }
 
 impl Target {
+    /// A URL that is not the command's own [`Target`]. `CAIRN_CERTS_DIR` applies to it too.
+    pub fn of(url: impl Into<String>) -> Target {
+        Target { url: Some(url.into()), certs_dir: std::env::var_os("CAIRN_CERTS_DIR").map(PathBuf::from) }
+    }
+
     pub fn config(&self) -> Result<Config, Failure> {
-        let url = self.url.as_deref().unwrap_or_default();
-        let given = parse(url)?;
-        refuse_tls(url, &given, |name| var(name).ok())?;
-        complete(given)
+        self.config_in(&|name| std::env::var(name).ok())
+    }
+
+    /// `variable` reads the environment.
+    pub fn config_in(&self, variable: &dyn Fn(&str) -> Option<String>) -> Result<Config, Failure> {
+        let mut parameters = Parameters::parse(self.url.as_deref().unwrap_or_default())?;
+        if let Some(dir) = &self.certs_dir {
+            parameters.default_to("sslmode", "verify-full");
+            parameters.default_to("sslrootcert", &CertsDir::new(dir).ca_certificates().to_string_lossy());
+        }
+        parameters.complete(variable);
+        let home = variable("HOME").map(PathBuf::from);
+        let tls = TlsSettings::take(&mut parameters, self.certs_dir.as_ref().map(CertsDir::new), home.as_deref())?;
+        let passwords = Passwords::take(&mut parameters, home.as_deref());
+        let endpoints = parameters.take_endpoints()?;
+        let mut options = parameters.into_options()?;
+        options.ssl_mode(tls.mode);
+        Ok(Config { endpoints, options, tls, passwords })
     }
 }
 
-fn parse(url: &str) -> Result<Config, Failure> {
-    // The client library does not know the verifying modes. They ask for TLS, as `require` does.
-    let as_require = || Config::from_str(&url.replace("verify-ca", "require").replace("verify-full", "require"));
-    let parsed = Config::from_str(url).or_else(|_| as_require());
-    parsed.map_err(|error| Failure::new(format!("{url:?} is not a connection URL: {error}")))
-}
+impl Config {
+    pub fn user(&self) -> &str {
+        self.options.get_user().unwrap_or_default()
+    }
 
-/// Fails if the user asked for a protected connection, rather than connecting in plain text. As in libpq, a parameter in
-/// the URL overrides its environment variable.
-fn refuse_tls(url: &str, given: &Config, variable: impl Fn(&str) -> Option<String>) -> Result<(), Failure> {
-    let unless_in_url = |parameter: &str, name: &str| variable(name).filter(|_| !url.contains(parameter));
-    let asked_by = match unless_in_url("sslmode", "PGSSLMODE").as_deref() {
-        Some("require" | "verify-ca" | "verify-full") => "PGSSLMODE",
-        Some(mode) if !["", "disable", "allow", "prefer"].contains(&mode) => {
-            return Err(Failure::new(format!("PGSSLMODE has {mode:?}, which is not an SSL mode")));
-        }
-        _ if given.get_ssl_mode() == SslMode::Require => "sslmode",
-        _ if given.get_channel_binding() == ChannelBinding::Require => "channel_binding",
-        _ if unless_in_url("channel_binding", "PGCHANNELBINDING").as_deref() == Some("require") => "PGCHANNELBINDING",
-        _ => return Ok(()),
-    };
-    Err(Failure::new(format!(
-        "{asked_by} asks for TLS, which this version does not support; set it to prefer or disable to connect in plain text"
-    )))
-}
+    pub fn database(&self) -> &str {
+        self.options.get_dbname().unwrap_or_default()
+    }
 
-fn complete(given: Config) -> Result<Config, Failure> {
-    let mut config = given.clone();
-    if given.get_hosts().is_empty() {
-        for host in var("PGHOST").unwrap_or_default().split(',') {
-            config.host(if host.is_empty() { "127.0.0.1" } else { host });
-        }
+    /// As in libpq, a Unix socket never has TLS.
+    pub fn ssl_mode_at(&self, endpoint: &Endpoint) -> SslMode {
+        if endpoint.is_unix() { SslMode::Disable } else { self.tls.mode }
     }
-    if given.get_ports().is_empty() {
-        for port in ports(&var("PGPORT").unwrap_or_default())? {
-            config.port(port);
-        }
-    }
-    let (hosts, ports) = (config.get_hosts().len(), config.get_ports().len());
-    if ports != 1 && ports != hosts {
-        return Err(Failure::new(format!("could not match {ports} port numbers to {hosts} hosts")));
-    }
-    if given.get_user().is_none() {
-        config.user(var("PGUSER").unwrap_or_else(|_| "root".to_owned()));
-    }
-    if given.get_password().is_none()
-        && let Ok(password) = var("PGPASSWORD")
+
+    /// Calls `open` for each endpoint until one succeeds. On a terminal it asks for a password that is missing.
+    pub async fn try_each<T, F>(&self, open: impl Fn(Endpoint, ClientTls, Option<String>) -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Refusal>>,
     {
-        config.password(password);
+        let tls = self.tls.client(ALPN_POSTGRESQL)?;
+        let mut endpoints: Vec<&Endpoint> = self.endpoints.iter().collect();
+        if self.options.get_load_balance_hosts() == LoadBalanceHosts::Random {
+            endpoints.shuffle(&mut rand::rng());
+        }
+        let mut failure = Failure::new("no host is given");
+        for endpoint in endpoints {
+            let known = self.passwords.known(&endpoint.host, Some((endpoint.port, self.database())), self.user());
+            let mut outcome = self.in_time(open(endpoint.clone(), tls.clone(), known)).await;
+            if matches!(outcome, Err(Refusal::NoPassword)) {
+                let password = self.passwords.prompt(self.user())?;
+                outcome = self.in_time(open(endpoint.clone(), tls.clone(), Some(password))).await;
+            }
+            match outcome {
+                Ok(opened) => return Ok(opened),
+                // A wrong name or password is wrong everywhere.
+                Err(refusal) if refusal.is_about_login() => return Err(self.explain(endpoint, refusal)),
+                Err(refusal) => failure = self.explain(endpoint, refusal),
+            }
+        }
+        Err(failure)
     }
-    if given.get_dbname().is_none() {
-        config.dbname(var("PGDATABASE").unwrap_or_else(|_| "cairn".to_owned()));
+
+    async fn in_time<T>(&self, attempt: impl Future<Output = Result<T, Refusal>>) -> Result<T, Refusal> {
+        let Some(limit) = self.options.get_connect_timeout() else { return attempt.await };
+        let timed_out = |_| Err(Refusal::Unreachable(format!("no response within {} s", limit.as_secs())));
+        tokio::time::timeout(*limit, attempt).await.unwrap_or_else(timed_out)
     }
-    if given.get_application_name().is_none() {
-        config.application_name(var("PGAPPNAME").unwrap_or_else(|_| "cairn".to_owned()));
+
+    fn explain(&self, endpoint: &Endpoint, refusal: Refusal) -> Failure {
+        Failure::new(match refusal {
+            Refusal::NoPassword => format!("{endpoint} asks for a password"),
+            Refusal::Server { code, message } => {
+                format!("{endpoint} refused the connection: {message} (SQLSTATE {code})")
+            }
+            Refusal::Tls(why) => format!("cannot connect securely to {endpoint}: {why}"),
+            Refusal::Unreachable(why) => {
+                let all = self.endpoints.iter().map(Endpoint::to_string).collect::<Vec<_>>().join(", ");
+                format!("cannot connect to {all}: {why}. Is a node running there? `cairn start --data DIR` starts one.")
+            }
+        })
     }
-    if given.get_options().is_none()
-        && let Ok(options) = var("PGOPTIONS")
-    {
-        config.options(options);
-    }
-    if given.get_connect_timeout().is_none() {
-        let seconds = var("PGCONNECT_TIMEOUT").ok().and_then(|text| text.parse().ok()).unwrap_or(10);
-        config.connect_timeout(Duration::from_secs(seconds));
-    }
-    config.ssl_mode(SslMode::Disable);
-    Ok(config)
 }
 
-/// What PGPORT says: one port for all hosts, or one for each.
-fn ports(text: &str) -> Result<Vec<u16>, Failure> {
-    let port = |text: &str| match text {
-        "" => Ok(DEFAULT_PORT),
-        text => text.parse().map_err(|_| Failure::new(format!("PGPORT has {text:?}, which is not a port number"))),
-    };
-    text.split(',').map(port).collect()
+impl Endpoint {
+    pub fn is_unix(&self) -> bool {
+        self.host.starts_with('/')
+    }
 }
 
-/// Hosts and their ports, in the order in which they are tried.
-pub fn places(config: &Config) -> Vec<(String, u16)> {
-    let host = |host: &Host| match host {
-        Host::Tcp(host) => host.clone(),
-        Host::Unix(path) => path.display().to_string(),
-    };
-    let ports = config.get_ports();
-    let port = |at: usize| ports.get(at).or(ports.first()).copied().unwrap_or(DEFAULT_PORT);
-    config.get_hosts().iter().enumerate().map(|(at, named)| (host(named), port(at))).collect()
+impl std::fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.host.contains(':') {
+            true => write!(f, "[{}]:{}", self.host, self.port),
+            false => write!(f, "{}:{}", self.host, self.port),
+        }
+    }
 }
 
-/// `host:port` of each host, for messages.
-pub fn addresses(config: &Config) -> String {
-    let places = places(config);
-    places.iter().map(|(host, port)| format!("{host}:{port}")).collect::<Vec<_>>().join(", ")
+impl Refusal {
+    fn is_about_login(&self) -> bool {
+        matches!(self, Refusal::Server { code, .. } if code.starts_with("28"))
+    }
 }
 
-/// A connected client; its connection runs in the background until the client is dropped.
+impl From<std::io::Error> for Refusal {
+    fn from(error: std::io::Error) -> Refusal {
+        security::certificate_error(&error).map_or_else(|| Refusal::Unreachable(error.to_string()), Refusal::Tls)
+    }
+}
+
+impl From<tokio_postgres::Error> for Refusal {
+    fn from(error: tokio_postgres::Error) -> Refusal {
+        if let Some(db) = error.as_db_error() {
+            return Refusal::Server {
+                code: db.code().code().to_owned(),
+                message: db.message().to_owned() + &advice(db),
+            };
+        }
+        let io = std::error::Error::source(&error).and_then(|cause| cause.downcast_ref::<std::io::Error>());
+        let Failure(cause) = describe(&error);
+        // The library tells these cases apart only by their text.
+        match io.and_then(security::certificate_error) {
+            Some(why) => Refusal::Tls(why),
+            None if cause == "password missing" => Refusal::NoPassword,
+            None if cause.contains("TLS") || cause.contains("channel binding") => Refusal::Tls(cause),
+            None => Refusal::Unreachable(cause),
+        }
+    }
+}
+
+/// A connected client. Its connection runs in the background until the client is dropped.
 pub async fn connect(config: &Config) -> Result<Client, Failure> {
     connect_and_hear(config, |_| {}).await
 }
 
-/// The same; `hear` is told what the server has to say besides its answers, before it has answered.
+/// Like [`connect`], and passes the server's notices to `hear`.
 pub async fn connect_and_hear(config: &Config, hear: impl Fn(&str) + Send + 'static) -> Result<Client, Failure> {
-    let (client, mut connection) = config.connect(NoTls).await.map_err(|error| unreachable(config, &error))?;
+    let open = |endpoint: Endpoint, tls: ClientTls, password: Option<String>| {
+        let mut options = config.options.clone();
+        options.host(&endpoint.host).port(endpoint.port).ssl_mode(config.ssl_mode_at(&endpoint));
+        if let Some(address) = endpoint.address {
+            options.hostaddr(address);
+        }
+        if let Some(password) = password {
+            options.password(password);
+        }
+        async move { options.connect(MakeRustlsConnect::new(tls.config().clone())).await.map_err(Refusal::from) }
+    };
+    let (client, mut connection) = config.try_each(open).await?;
     tokio::spawn(async move {
         // The client reports a connection error to its caller.
         while let Some(Ok(message)) = poll_fn(|cx| connection.poll_message(cx)).await {
@@ -146,34 +237,16 @@ pub async fn connect_and_hear(config: &Config, hear: impl Fn(&str) + Send + 'sta
     Ok(client)
 }
 
-fn unreachable(config: &Config, error: &tokio_postgres::Error) -> Failure {
-    let at = addresses(config);
-    match error.as_db_error() {
-        Some(db) => {
-            let Failure(sentence) = refused(&at, db.message(), db.code().code());
-            Failure(sentence + &what_to_do(db))
-        }
-        None => {
-            let Failure(cause) = describe(error);
-            no_answer(&at, &cause)
-        }
-    }
-}
-
-pub fn refused(at: &str, why: &str, code: &str) -> Failure {
-    Failure::new(format!("{at} refused the connection: {why} (SQLSTATE {code})"))
-}
-
-pub fn no_answer(at: &str, cause: &str) -> Failure {
-    Failure::new(format!(
-        "cannot connect to {at}: {cause}. Is a node running there? `cairn start --data DIR` starts one."
-    ))
+/// Runs the whole work of a verb on one connection, and prints the server's notices.
+pub fn with_client(target: &Target, work: impl AsyncFnOnce(&Client) -> Result<(), Failure>) -> Result<(), Failure> {
+    let config = target.config()?;
+    crate::block_on(async { work(&connect_and_hear(&config, |notice| println!("{notice}")).await?).await })
 }
 
 /// An error of the client library in one sentence.
 pub fn describe(error: &tokio_postgres::Error) -> Failure {
     if let Some(db) = error.as_db_error() {
-        return Failure::new(format!("{} (SQLSTATE {}){}", db.message(), db.code().code(), what_to_do(db)));
+        return Failure::new(format!("{} (SQLSTATE {}){}", db.message(), db.code().code(), advice(db)));
     }
     let mut source: &dyn std::error::Error = error;
     while let Some(cause) = source.source() {
@@ -182,51 +255,60 @@ pub fn describe(error: &tokio_postgres::Error) -> Failure {
     Failure::new(source.to_string())
 }
 
-/// Where something does not answer, the hint says where to look.
-fn what_to_do(error: &DbError) -> String {
-    let hint = error.hint().filter(|_| error.code().code() == "57P03");
+/// When the cluster is unavailable, the hint says where to look.
+fn advice(error: &DbError) -> String {
+    let hint = error.hint().filter(|_| *error.code() == tokio_postgres::error::SqlState::CANNOT_CONNECT_NOW);
     hint.map_or_else(String::new, |hint| format!(". {hint}"))
 }
 
 #[cfg(test)]
 mod tests {
+    use security::Verification;
+
     use super::*;
 
-    fn target(url: &str) -> Result<String, Failure> {
-        Target { url: Some(url.to_owned()) }.config().map(|config| addresses(&config))
+    fn config(url: &str, variables: &[(&str, &str)]) -> Result<Config, String> {
+        let variable = |name: &str| variables.iter().find(|(it, _)| *it == name).map(|(_, value)| (*value).to_owned());
+        Target { url: Some(url.to_owned()), certs_dir: None }.config_in(&variable).map_err(|Failure(why)| why)
+    }
+
+    fn endpoints(url: &str, variables: &[(&str, &str)]) -> String {
+        let list = |config: Config| config.endpoints.iter().map(Endpoint::to_string).collect::<Vec<_>>().join(" ");
+        config(url, variables).map_or_else(|why| why, list)
     }
 
     #[test]
     fn several_hosts_have_one_port_or_one_each() {
-        let each = target("postgresql://root@a:1,b:2,c:3/cairn").expect("it is a URL");
-        assert_eq!(each, "a:1, b:2, c:3");
-        assert_eq!(target("host=a,b port=7").expect("it is well formed"), "a:7, b:7");
-        let Failure(why) = target("host=a,b,c port=1,2").expect_err("a port is missing");
-        assert_eq!(why, "could not match 2 port numbers to 3 hosts");
+        assert_eq!(endpoints("", &[]), "127.0.0.1:15432");
+        assert_eq!(endpoints("postgresql://root@a:1,[::1]:2,c/cairn", &[]), "a:1 [::1]:2 c:5432");
+        assert_eq!(endpoints("postgres://a", &[("PGPORT", "9")]), "a:9");
+        assert_eq!(endpoints("host=a,b port = '7'", &[("PGHOST", "x")]), "a:7 b:7");
+        assert_eq!(endpoints("", &[("PGHOST", "a,b,c"), ("PGPORT", "1,,3")]), "a:1 b:15432 c:3");
+        assert_eq!(endpoints("host=a,b,c port=1,2", &[]), "could not match 2 port numbers to 3 hosts");
     }
 
     #[test]
-    fn ports_come_as_a_list() {
-        assert_eq!(ports("").expect("the default"), [DEFAULT_PORT]);
-        assert_eq!(ports("1,,3").expect("one is left out"), [1, DEFAULT_PORT, 3]);
-        assert!(ports("1,x").is_err());
+    fn a_url_is_decoded_and_overrides_the_environment() {
+        let config =
+            config("postgresql://a%40b:p%2F'w@h/my%20db?sslmode=require", &[("PGSSLMODE", "disable")]).unwrap();
+        assert_eq!((config.user(), config.database(), config.tls.mode), ("a@b", "my db", SslMode::Require));
+        assert_eq!(config.passwords.known("h", None, "a@b").as_deref(), Some("p/'w"));
     }
 
     #[test]
-    fn a_request_for_tls_is_refused() {
-        let refusal = |url: &str, mode: &str| {
-            let variable = |name: &str| (name == "PGSSLMODE").then(|| mode.to_owned());
-            refuse_tls(url, &parse(url).expect("it is well formed"), variable).err().map(|Failure(why)| why)
-        };
-        for mode in ["require", "verify-ca", "verify-full"] {
-            for url in [format!("postgresql://a/cairn?sslmode={mode}"), format!("host=a sslmode = '{mode}'")] {
-                assert!(refusal(&url, "disable").is_some_and(|why| why.starts_with("sslmode asks for TLS")), "{url}");
-            }
-            assert!(refusal("", mode).is_some_and(|why| why.starts_with("PGSSLMODE asks for TLS")));
-            assert_eq!(refusal("host=a sslmode=prefer", mode), None);
+    fn verification_follows_sslmode() {
+        let verification = |url| config(url, &[("PGSSLROOTCERT", "/dev/null")]).map(|config| config.tls.verification);
+        assert_eq!(verification("sslmode=require"), Ok(Verification::Authority("/dev/null".into())));
+        assert_eq!(verification("sslmode=verify-full"), Ok(Verification::AuthorityAndHost("/dev/null".into())));
+        assert!(config("sslmode=verify-ca", &[]).err().unwrap().contains("sslrootcert"));
+        assert!(config("", &[("PGSSLMODE", "requir")]).is_err());
+        assert!(config("", &[("PGSSLCRL", "x")]).is_err(), "a revocation list is not ignored");
+    }
+
+    #[test]
+    fn errors_do_not_repeat_a_password() {
+        for url in ["postgresql://u:sesame@h/db?nonsense=1", "password=sesame oops", "postgresql://u:sesame%zz@h"] {
+            assert!(!config(url, &[]).err().unwrap().contains("sesame"), "{url}");
         }
-        assert!(refusal("host=a channel_binding=require", "").is_some());
-        assert!(refusal("host=a", "requir").is_some());
-        assert_eq!(refusal("host=a", "prefer"), None);
     }
 }

@@ -11,10 +11,9 @@ use indicatif::{ProgressBar, ProgressStyle};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio_postgres::Config;
 
 use crate::Failure;
-use crate::connect;
+use crate::connect::{self, Config, Target};
 use crate::shell;
 
 /// Three nodes on this machine with sample data, and a SQL shell; leaves nothing behind
@@ -228,9 +227,10 @@ impl Cluster {
 
     fn config(&self) -> Result<Config, Failure> {
         let addresses: Vec<&str> = self.nodes.iter().map(|node| node.sql.as_str()).collect();
-        let mut config: Config = format!("postgresql://root@{}/cairn", addresses.join(",")).parse()?;
-        config.connect_timeout(CONNECT_TIMEOUT);
-        Ok(config)
+        let url =
+            format!("postgresql://root@{}/cairn?connect_timeout={}", addresses.join(","), CONNECT_TIMEOUT.as_secs());
+        // The user's PG* variables are meant for other servers.
+        Target { url: Some(url), certs_dir: None }.config_in(&|_| None)
     }
 
     /// Asks all nodes to stop, and waits. A node that takes too long is left to [`Cluster::kill`].
@@ -277,6 +277,11 @@ impl Node {
             "--http-addr",
             &http,
         ]);
+        // The user's CAIRN_* variables are meant for other nodes.
+        let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        for name in names.filter(|name| name.starts_with("CAIRN_") && name != "CAIRN_LOG") {
+            command.env_remove(name);
+        }
         if let Some(join) = join {
             command.args(["--join", join]);
         }

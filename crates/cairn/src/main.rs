@@ -1,10 +1,12 @@
-//! The `cairn` binary: one process is a node; the rest of the verbs talk to nodes.
+//! The `cairn` binary: `cairn start` runs a node, and most other verbs are clients of one.
 //!
-//! Exit codes: 0 well, 1 failed (one sentence on stderr), 2 wrong usage.
+//! Exit codes: 0 success, 1 failure (one sentence on stderr), 2 wrong usage.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the binary is where the outside world is")]
 
+mod cert;
 mod connect;
 mod demo;
+mod enrol;
 mod operate;
 mod recover;
 mod shell;
@@ -22,18 +24,17 @@ use clap::{Parser, Subcommand};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// What a large statement has freed goes back to the system within a second. By itself jemalloc keeps it for ten, and the
-/// next one, on another thread, takes as much again. (jemalloc looks for this symbol; MALLOC_CONF in the environment goes
-/// before it.)
+/// Returns freed memory to the system within a second. By default jemalloc keeps it for ten, so that two large statements
+/// on different threads would need twice as much. jemalloc reads this symbol; MALLOC_CONF in the environment overrides it.
 // SAFETY: jemalloc declares it as `const char *malloc_conf`: a thin pointer to a text that ends with a zero.
 #[unsafe(export_name = "malloc_conf")]
 pub static MALLOC_CONF: &[u8; 21] = b"dirty_decay_ms:1000\0\0";
 
-/// A distributed SQL database that PostgreSQL clients talk to.
+/// A distributed, PostgreSQL-compatible SQL database.
 ///
 /// Start a node with `cairn start --data DIR`, then connect with `cairn sql` or
-/// `psql -h 127.0.0.1 -p 15432 -U root cairn`. Grow by starting more of the same with `--join HOST:PORT`.
-/// `cairn demo` shows three nodes on this machine.
+/// `psql -h 127.0.0.1 -p 15432 -U root cairn`. Add nodes by starting them with `--join HOST:PORT`.
+/// `cairn demo` runs three nodes on this machine. `cairn cert` sets up TLS.
 #[derive(Parser)]
 #[command(name = "cairn", version, about, max_term_width = 100)]
 struct Arguments {
@@ -49,15 +50,16 @@ enum Verb {
     Status(status::Arguments),
     Node(operate::NodeArguments),
     Range(operate::RangeArguments),
+    Cert(cert::Arguments),
     Recover(recover::Arguments),
     Workload(workload::Arguments),
     Sim(sim::Arguments),
 }
 
-/// The longest time an argument may ask for, a year: what is added to a clock may not be too much for it.
+/// The largest duration of any argument, a year, so that adding it to a clock cannot overflow.
 const SECONDS_MAX: u64 = 365 * 24 * 3600;
 
-/// What a verb failed with: one sentence, and what to do next where there is something.
+/// The error of a verb: one sentence, with advice where there is any.
 #[derive(Debug)]
 pub struct Failure(String);
 
@@ -83,16 +85,21 @@ impl<E: std::error::Error> From<E> for Failure {
     }
 }
 
-/// Ends the process without the exit handlers of C++, which would take away what RocksDB's threads and ours still use. What has
-/// to be durable is that already.
+/// Runs a client verb on a runtime with one thread.
+pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work)
+}
+
+/// Ends the process without running C++ exit handlers, which would destroy objects that RocksDB's threads still use.
+/// Everything that must be durable already is.
 pub fn end(code: i32) -> ! {
-    let _nobody_reads = std::io::stdout().flush();
+    let _may_be_closed = std::io::stdout().flush();
     // SAFETY: it does not return, and nothing else is asked of it.
     unsafe { libc::_exit(code) }
 }
 
-/// `cairn status | head` ends quietly, as other commands do, instead of with a panic. Processes that serve go on.
-fn end_when_nobody_reads() {
+/// `cairn status | head` exits quietly, as other commands do, instead of panicking. Servers keep ignoring SIGPIPE.
+fn exit_on_closed_pipe() {
     // SAFETY: the default action of a signal is no code of ours, and no other thread runs yet.
     unsafe { libc::signal(libc::SIGPIPE, libc::SIG_DFL) };
 }
@@ -100,7 +107,7 @@ fn end_when_nobody_reads() {
 fn main() {
     let verb = Arguments::parse().verb;
     if !matches!(verb, Verb::Start(_) | Verb::Demo(_)) {
-        end_when_nobody_reads();
+        exit_on_closed_pipe();
     }
     // A simulation has no RocksDB, and its profile is written by an exit handler (scripts/fast-sim).
     let end = if matches!(verb, Verb::Sim(_)) { std::process::exit } else { end };
@@ -111,6 +118,7 @@ fn main() {
         Verb::Status(arguments) => status::run(arguments),
         Verb::Node(arguments) => operate::run_node(arguments),
         Verb::Range(arguments) => operate::run_range(arguments),
+        Verb::Cert(arguments) => cert::run(arguments),
         Verb::Recover(arguments) => recover::run(arguments),
         Verb::Workload(arguments) => workload::run(arguments),
         Verb::Sim(arguments) => sim::run(arguments),
@@ -119,7 +127,7 @@ fn main() {
         Ok(()) => 0,
         Err(Failure(sentence)) => {
             // The terminal may be gone.
-            let _nobody_listens = writeln!(std::io::stderr(), "cairn: {sentence}");
+            let _may_be_closed = writeln!(std::io::stderr(), "cairn: {sentence}");
             1
         }
     })

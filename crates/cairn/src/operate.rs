@@ -1,14 +1,14 @@
-//! `cairn node` and `cairn range`: what an operator looks at and moves by hand. Each is SQL (`cairn.nodes`,
-//! `cairn.ranges`, `CALL cairn.…`) and can be said there as well; here it is also waited for.
+//! `cairn node` and `cairn range`. They run SQL (`cairn.nodes`, `cairn.ranges`, `CALL cairn.…`), and wait for the
+//! operations that the procedures only start.
 
 use std::time::{Duration, Instant};
 
 use tokio_postgres::{Client, SimpleQueryMessage, SimpleQueryRow};
 
-use crate::connect::{self, Target};
-use crate::{Failure, SECONDS_MAX, table};
+use crate::connect::{self, Target, with_client};
+use crate::{Failure, SECONDS_MAX, cert, table};
 
-/// Inspect, drain or decommission nodes
+/// Add, inspect, drain or decommission nodes
 #[derive(clap::Args)]
 pub struct NodeArguments {
     #[command(subcommand)]
@@ -17,49 +17,54 @@ pub struct NodeArguments {
 
 #[derive(clap::Subcommand)]
 enum NodeVerb {
-    /// List the nodes: where they are, what they hold, what they are doing
+    /// Print a single-use token with which a new node joins and obtains its certificate
+    ///
+    /// Run it on the machine of the node whose --certs-dir holds ca.key. Start the new node with --join-token, and with
+    /// that node's RPC address in --join.
+    Token(cert::TokenArguments),
+    /// List the nodes with their addresses, replicas and states
     Ls {
         #[command(flatten)]
         target: Target,
     },
-    /// Hand over all that a node leads and let no new sessions in, before it is stopped; ends with its process
+    /// Move leadership off a node and refuse new sessions there, until its process restarts
     Drain {
-        /// As in `cairn node ls`
+        /// Node id, as in `cairn node ls`
         node: u64,
         #[command(flatten)]
         wait: Wait,
         #[command(flatten)]
         target: Target,
     },
-    /// Take back a drain
+    /// Cancel a drain
     Undrain {
-        /// Number of the node, as `cairn node ls` has it
+        /// Node id, as in `cairn node ls`
         node: u64,
         #[command(flatten)]
         target: Target,
     },
     /// Permanently move all replicas off a node
     ///
-    /// Ends when it holds nothing and no range lacks a voter: then it can be stopped and its data removed. If
-    /// that is not possible it says why; the node goes on giving away what it can until `cairn node recommission`.
+    /// Returns when the node has no replicas and no range lacks a voter. It can then be stopped and its data removed.
+    /// If that is not possible the command says why, and replicas keep moving until `cairn node recommission`.
     Decommission {
-        /// Number of the node, as `cairn node ls` has it
+        /// Node id, as in `cairn node ls`
         node: u64,
         #[command(flatten)]
         wait: Wait,
         #[command(flatten)]
         target: Target,
     },
-    /// Take back a decommission
+    /// Cancel a decommission
     Recommission {
-        /// Number of the node, as `cairn node ls` has it
+        /// Node id, as in `cairn node ls`
         node: u64,
         #[command(flatten)]
         target: Target,
     },
 }
 
-/// Look at ranges, split, merge and move them
+/// Inspect, split, merge and move ranges
 #[derive(clap::Args)]
 pub struct RangeArguments {
     #[command(subcommand)]
@@ -73,48 +78,48 @@ enum RangeVerb {
         #[command(flatten)]
         target: Target,
     },
-    /// Cut a range in two of about the same size (`ALTER TABLE … SPLIT AT` cuts where you say)
+    /// Split a range into halves of similar size (`ALTER TABLE … SPLIT AT` splits at a given key)
     Split {
-        /// As in `cairn range ls`
+        /// Range id, as in `cairn range ls`
         range: u64,
         #[command(flatten)]
         target: Target,
     },
-    /// Let a range take in the one behind it, whose replicas must be on the same nodes
+    /// Merge a range with the following one, whose replicas must be on the same nodes
     ///
     /// Small, idle adjacent ranges are also merged automatically.
     Merge {
-        /// As in `cairn range ls`
+        /// Range id, as in `cairn range ls`
         range: u64,
         #[command(flatten)]
         target: Target,
     },
     /// Compare all replicas of a range, and replace any that differs
     ///
-    /// Nodes do this by themselves once a day.
+    /// Nodes also do this automatically once a day.
     Check {
-        /// As in `cairn range ls`; all of them if left out
+        /// Range id, as in `cairn range ls` [default: all ranges]
         #[arg(long, value_name = "RANGE")]
         range: Option<u64>,
         #[command(flatten)]
         target: Target,
     },
-    /// Let a range be led from another node that has a replica of it
+    /// Transfer the leadership of a range to another node that has a replica of it
     MoveLeader {
-        /// Number of the range, as `cairn range ls` has it
+        /// Range id, as in `cairn range ls`
         range: u64,
-        /// Number of the node that is to lead it
+        /// Id of the node that becomes the leader
         node: u64,
         #[command(flatten)]
         target: Target,
     },
     /// Move a replica of a range from one node to another
     Move {
-        /// Number of the range, as `cairn range ls` has it
+        /// Range id, as in `cairn range ls`
         range: u64,
-        /// Number of the node that gives its replica away
+        /// Id of the node that loses its replica
         from: u64,
-        /// Number of the node that gets it
+        /// Id of the node that receives it
         to: u64,
         #[command(flatten)]
         wait: Wait,
@@ -125,22 +130,23 @@ enum RangeVerb {
 
 #[derive(clap::Args)]
 struct Wait {
-    /// Seconds to wait until it is done; 0: only begin
+    /// Time to wait for completion; 0 only starts the operation
     #[arg(long, default_value_t = 600, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(..=SECONDS_MAX))]
     timeout: u64,
 }
 
 pub fn run_node(arguments: NodeArguments) -> Result<(), Failure> {
     match arguments.verb {
+        NodeVerb::Token(arguments) => cert::print_tokens(&arguments),
         NodeVerb::Ls { target } => list(&target, "SELECT * FROM cairn.nodes ORDER BY node_id"),
         NodeVerb::Undrain { node, target } => call(&target, &format!("undrain_node({node})")),
         NodeVerb::Recommission { node, target } => call(&target, &format!("recommission_node({node})")),
         NodeVerb::Drain { node, wait, target } => with_client(&target, async |client| {
-            say(client, &format!("drain_node({node})")).await?;
+            call_on(client, &format!("drain_node({node})")).await?;
             await_node(client, node, &wait, is_drained).await
         }),
         NodeVerb::Decommission { node, wait, target } => with_client(&target, async |client| {
-            say(client, &format!("decommission_node({node})")).await?;
+            call_on(client, &format!("decommission_node({node})")).await?;
             await_node(client, node, &wait, is_decommissioned).await
         }),
     }
@@ -154,25 +160,16 @@ pub fn run_range(arguments: RangeArguments) -> Result<(), Failure> {
         RangeVerb::Check { range: Some(range), target } => call(&target, &format!("check_range({range})")),
         RangeVerb::Check { range: None, target } => with_client(&target, async |client| {
             for range in rows(client, "SELECT range_id FROM cairn.ranges ORDER BY range_id").await? {
-                say(client, &format!("check_range({})", range.get(0).unwrap_or_default())).await?;
+                call_on(client, &format!("check_range({})", range.get(0).unwrap_or_default())).await?;
             }
             Ok(())
         }),
         RangeVerb::MoveLeader { range, node, target } => call(&target, &format!("move_leader({range}, {node})")),
         RangeVerb::Move { range, from, to, wait, target } => with_client(&target, async |client| {
-            say(client, &format!("move_replica({range}, {from}, {to})")).await?;
+            call_on(client, &format!("move_replica({range}, {from}, {to})")).await?;
             await_move(client, (range, from, to), &wait).await
         }),
     }
-}
-
-fn with_client(target: &Target, work: impl AsyncFnOnce(&Client) -> Result<(), Failure>) -> Result<(), Failure> {
-    let config = target.config()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        let client = connect::connect_and_hear(&config, |notice| println!("{notice}")).await?;
-        work(&client).await
-    })
 }
 
 fn list(target: &Target, query: &str) -> Result<(), Failure> {
@@ -188,10 +185,10 @@ fn list(target: &Target, query: &str) -> Result<(), Failure> {
 }
 
 fn call(target: &Target, procedure: &str) -> Result<(), Failure> {
-    with_client(target, async |client| say(client, procedure).await)
+    with_client(target, async |client| call_on(client, procedure).await)
 }
 
-async fn say(client: &Client, procedure: &str) -> Result<(), Failure> {
+async fn call_on(client: &Client, procedure: &str) -> Result<(), Failure> {
     client.simple_query(&format!("CALL cairn.{procedure}")).await.map_err(|error| connect::describe(&error))?;
     Ok(())
 }
@@ -205,7 +202,7 @@ async fn rows(client: &Client, query: &str) -> Result<Vec<SimpleQueryRow>, Failu
     Ok(messages.into_iter().filter_map(row).collect())
 }
 
-/// Where a node stands.
+/// The state of a node that is being drained or decommissioned.
 #[derive(Debug, PartialEq)]
 struct Progress {
     state: String,
@@ -214,10 +211,10 @@ struct Progress {
     remaining: String,
 }
 
-/// Sessions that are open go on, the one that asks among them: they are said, and not waited for.
+/// Open sessions, which may include this command's own, are reported but not waited for.
 fn is_drained(progress: &Progress) -> bool {
-    let lets_nobody_in = progress.state == "drained" || progress.remaining.ends_with(" sessions");
-    progress.leaders == 0 && lets_nobody_in
+    let refuses_sessions = progress.state == "drained" || progress.remaining.ends_with(" sessions");
+    progress.leaders == 0 && refuses_sessions
 }
 
 fn is_decommissioned(progress: &Progress) -> bool {
@@ -233,7 +230,7 @@ async fn ranges_short_of_a_voter(client: &Client) -> Result<String, Failure> {
     })
 }
 
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 async fn await_node(
     client: &Client,
@@ -262,7 +259,7 @@ async fn await_node(
             return if wait.timeout == 0 { Ok(()) } else { Err(Failure::new(format!("not done in time: {line}"))) };
         }
         last = Some(line);
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -303,6 +300,6 @@ async fn await_move(client: &Client, (range, from, to): (u64, u64, u64), wait: &
                 ))),
             };
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -25,10 +25,9 @@ use session::Session;
 use statements::Statements;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio_postgres::Config;
 
 use crate::Failure;
-use crate::connect::{self, Target};
+use crate::connect::{Config, Target};
 
 /// Open a SQL shell (line editing, history); reads statements from standard input if it is not a terminal
 #[derive(clap::Args)]
@@ -78,7 +77,7 @@ pub fn interactive(config: Config) -> Result<(), Failure> {
     if !input.is_terminal() {
         return conclude(shell.read(&mut input)?);
     }
-    println!("Connected to {}, database {}. \\? lists commands, \\q ends.", shell.session.address(), shell.database());
+    println!("Connected to {}, database {}. \\? lists commands, \\q ends.", shell.session.endpoint(), shell.database());
     println!("psql reaches the same: {}", shell.psql());
     shell.read(&mut input)?;
     input.save_history()
@@ -122,7 +121,7 @@ impl Shell {
     }
 
     fn database(&self) -> &str {
-        self.config.get_dbname().unwrap_or("cairn")
+        self.config.database()
     }
 
     /// Runs what `input` has, statement by statement; false if one failed.
@@ -180,8 +179,8 @@ impl Shell {
 
     fn psql(&self) -> String {
         let (hosts, ports): (Vec<_>, Vec<_>) =
-            connect::places(&self.config).into_iter().map(|(host, port)| (host, port.to_string())).unzip();
-        let user = self.config.get_user().unwrap_or("root");
+            self.config.endpoints.iter().map(|endpoint| (endpoint.host.as_str(), endpoint.port.to_string())).unzip();
+        let user = self.config.user();
         format!("psql -h {} -p {} -U {user} {}", hosts.join(","), ports.join(","), self.database())
     }
 
@@ -266,7 +265,7 @@ impl Shell {
     fn connect_again(&mut self) {
         match self.runtime.block_on(session::connect(&self.config)) {
             Ok(session) => {
-                eprintln!("The connection was lost; connected again, to {}.", session.address());
+                eprintln!("The connection was lost; connected again, to {}.", session.endpoint());
                 self.session = session;
             }
             Err(Failure(why)) => eprintln!("The connection was lost; {why}"),
@@ -291,7 +290,7 @@ async fn converse(
     let output = output.unwrap_or(&mut stdout);
     let mut interrupt = signal(SignalKind::interrupt())?;
     let (mut answer, mut is_well, mut unwritten) = (Answer::default(), true, None);
-    session.say(|message| frontend::query(sql, message)).await?;
+    session.send(|message| frontend::query(sql, message)).await?;
     loop {
         let message = tokio::select! {
             message = session.next() => message?,

@@ -1,48 +1,58 @@
 //! `cairn start`: one node, until it is told to stop.
 
 mod file_limit;
+mod logs;
 mod reload;
 mod settings;
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::time::Duration;
 
 use env::{Env, Os};
-use node::{Listeners, Node};
+use node::{Addresses, Formation, Listeners, Node, NodeConfig};
 use sd_notify::NotifyState;
+use security::join::Token;
+use security::{CertsDir, Security};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::Failure;
+use crate::connect::split_host;
+use crate::enrol::Enrolment;
+use reload::Reload;
 pub use settings::Arguments;
 use settings::{File, Settings};
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
-    init_logs();
     let file = File::of(&arguments)?;
     let mut settings = Settings::resolve(arguments.clone(), file.clone())?;
+    let audit_log = logs::init(settings.audit_log.as_deref())?;
     settings.listeners.max_connections = file_limit::raise_for(settings.listeners.max_connections);
     // Deep expressions are bound and evaluated recursively.
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_stack_size(8 << 20).build()?;
-    runtime.block_on(serve(settings, arguments, file))
+    runtime.block_on(serve(settings, Reload { arguments, at_start: file, audit_log }))
 }
 
-/// `arguments` and `file` are what `settings` were made from.
-async fn serve(settings: Settings, arguments: Arguments, file: File) -> Result<(), Failure> {
-    let Settings { data, listeners, config, knobs, insecure } = settings;
+async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
+    let Settings { data, listeners, config, knobs, security, join_token, .. } = settings;
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let hangups = signal(SignalKind::hangup())?;
     let environment = Env::new(std::sync::Arc::new(Os::new()), knobs);
-    tokio::spawn(reload::on_hangup(signal(SignalKind::hangup())?, arguments, file, environment.clone()));
     let listeners = Listeners::bind(&listeners).await?;
-    if !listeners.is_loopback() && !insecure {
+    if !listeners.is_loopback() && security.certs.is_none() && !security.insecure {
         return Err(Failure::new(
-            "an address is reachable from other machines, and this version has no TLS or privileges: use loopback addresses, or pass --insecure",
+            "an address is reachable from other machines, so the node needs certificates: run `cairn cert init` and pass --certs-dir, or pass --insecure",
         ));
     }
     let sql_address = listeners.addresses().sql.clone();
     let starting = async {
-        let process = listeners.start(&data, config, environment).await?;
+        if let (Some(token), Some(dir)) = (join_token, &security.certs) {
+            obtain_certificate(token, dir, &config, listeners.addresses()).await?;
+        }
+        let security = Security::start(&environment, security)?;
+        tokio::spawn(reload.on_hangup(hangups, environment.clone(), security.clone()));
+        let process = listeners.start_with(security, &data, config, environment).await?;
         tokio::select! {
-            () = until_ready(process.node()) => Ok::<_, node::NodeError>(process),
+            () = until_ready(process.node()) => Ok::<_, Failure>(process),
             error = process.node().failed() => end_without_disk(error),
         }
     };
@@ -61,21 +71,35 @@ async fn serve(settings: Settings, arguments: Arguments, file: File) -> Result<(
         error = process.node().failed() => end_without_disk(error),
     }
     tracing::info!("stopping");
-    tell_systemd(&[NotifyState::Stopping, NotifyState::Status("Hands its duties over to other nodes")]);
+    tell_systemd(&[NotifyState::Stopping, NotifyState::Status("Transferring leadership to other nodes")]);
     tokio::select! {
         () = process.stop() => Ok(()),
         error = process.node().failed() => end_without_disk(error),
         _ = terminate.recv() => crate::end(0),
         _ = interrupt.recv() => crate::end(0),
         () = tokio::time::sleep(Duration::from_secs(30)) => {
-            // Not by returning: the runtime would wait for the very work that is stuck.
+            // Returning would make the runtime wait for the work that is stuck.
             eprintln!("cairn: the node did not stop within 30 s and was ended; nothing that was acknowledged is lost");
             crate::end(1)
         }
     }
 }
 
-/// Says meanwhile why clients have to wait.
+/// Does nothing if the node has a certificate, so that the same command also restarts it.
+async fn obtain_certificate(token: Token, dir: &CertsDir, config: &NodeConfig, own: &Addresses) -> Result<(), Failure> {
+    if dir.node_certificate().exists() {
+        return Ok(());
+    }
+    let (Formation::Join(addresses) | Formation::Together(addresses)) = &config.formation else {
+        return Err(Failure::new("--join-token needs --join with the address of the node that issued it"));
+    };
+    let addresses = addresses.iter().filter(|address| **address != own.rpc).cloned().collect();
+    let hosts = [&own.sql, &own.http, &own.rpc].map(|address| split_host(address).0.to_owned()).into();
+    tracing::info!("requesting a certificate with the join token");
+    Enrolment { token, addresses, hosts, timeout: config.join_timeout }.run(dir).await
+}
+
+/// Meanwhile tells systemd why the node is not ready.
 async fn until_ready(node: &Node) {
     let mut told = None;
     loop {
@@ -91,27 +115,15 @@ async fn until_ready(node: &Node) {
     }
 }
 
-/// If it started this process and waits to hear of it (`Type=notify`).
+/// Has an effect only in a service of `Type=notify`.
 fn tell_systemd(what: &[NotifyState]) {
     if let Err(error) = sd_notify::notify(what) {
-        tracing::warn!(%error, "systemd does not hear of the state of this node");
+        tracing::warn!(%error, "cannot notify systemd");
     }
 }
 
-/// What is in memory and what is on disk may differ: nothing more may be answered.
+/// Memory and disk may now differ, so the node must not respond to anything.
 fn end_without_disk(error: impl std::fmt::Display) -> ! {
     eprintln!("cairn: {error}; the node stops. Nothing that was acknowledged is lost.");
     crate::end(1);
-}
-
-/// For people on a terminal, JSON otherwise; `CAIRN_LOG` filters as in `CAIRN_LOG=info,ranges=debug`.
-fn init_logs() {
-    let filter = tracing_subscriber::EnvFilter::try_from_env("CAIRN_LOG")
-        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info"));
-    let logs = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
-    if std::io::stderr().is_terminal() {
-        logs.init();
-    } else {
-        logs.json().init();
-    }
 }

@@ -1,30 +1,48 @@
-//! `cairn status`: one sentence first, then what a node knows. Answered by any node, also without a quorum.
+//! `cairn status`: a summary, then the nodes and ranges as one node knows them. It works without a quorum.
 
-use std::time::Duration;
+mod http;
 
+use std::path::PathBuf;
+
+use security::CertsDir;
 use serde_json::Value;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
-use crate::Failure;
-use crate::table;
+use crate::connect::{Config, Target};
+use crate::{Failure, table};
 
-/// Say whether the cluster is healthy and what it can lose
+/// Report whether the cluster is healthy, and how many nodes it can lose
 ///
-/// Exits with 1 if the node does not respond or any range has no quorum.
+/// Exits with 1 if the node does not respond or any range has no quorum. On a secure node it logs in like `cairn sql`,
+/// with libpq's PG* variables and ~/.pgpass, or with the node's own certificate from --certs-dir.
 #[derive(clap::Args)]
 pub struct Arguments {
     /// HTTP address of any node
-    #[arg(long, default_value = "127.0.0.1:15434", env = "CAIRN_HTTP_ADDR")]
+    #[arg(long, default_value = "127.0.0.1:15434", env = "CAIRN_HTTP_ADDR", value_name = "HOST:PORT")]
     http_addr: String,
-    /// table or json
+    /// Verify the node with DIR/ca.crt, and log in with DIR/node.crt or DIR/client.USER.crt
+    #[arg(long, env = "CAIRN_CERTS_DIR", value_name = "DIR")]
+    certs_dir: Option<PathBuf>,
+    /// Output format
     #[arg(long, default_value = "table", value_parser = ["table", "json"])]
     format: String,
 }
 
+impl Arguments {
+    /// A node's certificate is preferred, because it is also accepted by a node that has never reached a quorum.
+    fn config(&self) -> Result<Config, Failure> {
+        let mut config = Target { url: None, certs_dir: self.certs_dir.clone() }.config()?;
+        if let Some(dir) = self.certs_dir.as_ref().map(CertsDir::new).filter(|dir| dir.node_key().exists()) {
+            config.tls.identity = Some((dir.node_certificate(), dir.node_key()));
+        }
+        Ok(config)
+    }
+}
+
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (_, body) = runtime.block_on(get(&arguments.http_addr, "/status.json"))?;
+    // A node's own CAIRN_HTTP_ADDR may be the wildcard address, which no certificate names.
+    let address = arguments.http_addr.strip_prefix("0.0.0.0:").map(|port| format!("127.0.0.1:{port}"));
+    let address = address.as_ref().unwrap_or(&arguments.http_addr);
+    let body = crate::block_on(http::get(&arguments.config()?, address, "/status.json"))?;
     let status: Value = serde_json::from_str(&body)?;
     if arguments.format == "json" {
         println!("{body}");
@@ -40,6 +58,9 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
 
 fn print_tables(status: &Value) {
     println!("{}", status["summary"].as_str().unwrap_or("The node gave no summary."));
+    for warning in status["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        println!("Warning: {warning}");
+    }
     for (title, list) in [("Nodes", &status["nodes"]), ("Ranges", &status["ranges"])] {
         let Some(rows) = list.as_array().filter(|rows| !rows.is_empty()) else { continue };
         println!("\n{title}\n{}", render(rows));
@@ -62,23 +83,4 @@ fn render(rows: &[Value]) -> String {
         })
         .collect();
     table::render(&header, &cells)
-}
-
-/// One GET, answered within five seconds: the status code and the body.
-pub async fn get(address: &str, path: &str) -> Result<(u16, String), Failure> {
-    let ask = async {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes()).await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        Ok::<String, std::io::Error>(answer)
-    };
-    let answer = match tokio::time::timeout(Duration::from_secs(5), ask).await {
-        Ok(Ok(answer)) => answer,
-        Ok(Err(error)) => return Err(Failure::new(format!("no node answers at http://{address}: {error}"))),
-        Err(_) => return Err(Failure::new(format!("the node at http://{address} did not answer within 5 s"))),
-    };
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));
-    let code = head.split_whitespace().nth(1).and_then(|code| code.parse().ok()).unwrap_or(0);
-    Ok((code, body.to_owned()))
 }

@@ -30,7 +30,7 @@ fn wrong_usage_is_2_and_failure_is_1() {
         "--insecure",
     );
     fails_with(&["sql", "postgresql://root@127.0.0.1:1/cairn", "-c", "select 1"], 1, "cannot connect to 127.0.0.1:1");
-    fails_with(&["sql", "postgresql://root@127.0.0.1:1/cairn?sslmode=require"], 1, "sslmode asks for TLS");
+    fails_with(&["sql", "postgresql://root@127.0.0.1:1/cairn?sslmode=verify-full"], 1, "sslrootcert");
     fails_with(&["sql", "not a url"], 1, "is not a connection URL");
     fails_with(&["status", "--http-addr", "127.0.0.1:1"], 1, "no node answers");
 }

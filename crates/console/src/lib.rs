@@ -1,36 +1,40 @@
-//! # The HTTP side of a node
+//! # The HTTP port of a node
 //!
-//! | path | answer |
-//! | --- | --- |
-//! | `/health/live` | 200 while the process can answer at all |
-//! | `/health/ready` | 200 when the node takes SQL connections, reaches a quorum and has caught up, else 503 and a sentence why not |
-//! | `/metrics` | Prometheus' text format |
-//! | `/status.json` | a sentence, the nodes and the ranges, as this node knows them |
+//! | path | response | on a secure node it needs |
+//! | --- | --- | --- |
+//! | `/health/live` | 200 while the process responds at all | nothing |
+//! | `/health/ready` | 200 when the node accepts SQL connections, reaches a quorum and has caught up; else 503 and the reason | nothing |
+//! | `/metrics` | Prometheus' text format | TLS, and the metrics token or a login |
+//! | `/status.json` | a summary, the nodes and the ranges, as this node knows them | TLS and a login |
 //!
 //! Every page is served from the node's memory, because these pages matter most when the cluster is down. Readiness and
 //! the status check which nodes respond, with a short timeout. At most [`CONNECTIONS`] are open, and a new one closes
 //! the oldest, so that idle connections cannot lock out clients.
 
-use std::future::Future;
-use std::io;
-use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll};
+mod access;
+mod connections;
 
-use axum::Router;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::serve::Listener;
-use env::{BoxFuture, Place, Places};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use axum::{Router, middleware};
+use env::{BoxFuture, Env};
+use security::Security;
+
+pub use access::{Credentials, Denial};
+use connections::{Client, Connections};
 
 pub const CONNECTIONS: usize = 100;
 
-/// What the node knows. None of it may wait for the cluster.
+/// The node behind the pages. No method may wait long for the cluster.
 pub trait Source: Send + Sync + 'static {
-    /// Why clients should not be sent to this node (yet, or any more).
+    /// The error says why clients should not be sent to this node.
     fn ready(&self) -> BoxFuture<'_, Result<(), String>>;
 
     /// `{"summary": "…", "has_quorum": true, "nodes": [{…}], "ranges": [{…}]}`; the objects of one list have the same fields.
@@ -38,92 +42,54 @@ pub trait Source: Send + Sync + 'static {
 
     /// Prometheus' text format.
     fn metrics(&self) -> String;
+
+    /// Authenticates a user, and checks that the user may monitor the node.
+    fn log_in(&self, credentials: Credentials) -> BoxFuture<'_, Result<(), Denial>>;
 }
 
-/// Answers on the connections that `listener` accepts until `shutdown` completes.
-pub async fn serve<L>(
-    listener: L,
+#[derive(Clone)]
+struct Console {
+    source: Arc<dyn Source>,
+    security: Arc<Security>,
+}
+
+/// Serves the connections that `listener` accepts until `shutdown` completes.
+pub async fn serve(
+    env: Env,
+    listener: impl Listener<Addr = SocketAddr>,
+    security: Arc<Security>,
     source: Arc<dyn Source>,
     shutdown: impl Future<Output = ()> + Send + 'static,
-) -> io::Result<()>
-where
-    L: Listener,
-    L::Addr: std::fmt::Debug,
-{
-    let listener = Bounded { listener, places: Places::new(CONNECTIONS) };
-    axum::serve(listener, router(source)).with_graceful_shutdown(shutdown).await
+) -> io::Result<()> {
+    let connections = Connections::new(env, listener, security.clone());
+    let service = router(Console { source, security }).into_make_service_with_connect_info::<Client>();
+    axum::serve(connections, service).with_graceful_shutdown(shutdown).await
 }
 
-struct Bounded<L> {
-    listener: L,
-    places: Places,
-}
-
-impl<L: Listener> Listener for Bounded<L> {
-    type Io = Placed<L::Io>;
-    type Addr = L::Addr;
-
-    async fn accept(&mut self) -> (Self::Io, Self::Addr) {
-        let (io, address) = self.listener.accept().await;
-        (Placed { io, place: self.places.take() }, address)
-    }
-
-    fn local_addr(&self) -> io::Result<Self::Addr> {
-        self.listener.local_addr()
-    }
-}
-
-/// A connection that ends when its place goes to another one.
-struct Placed<IO> {
-    io: IO,
-    place: Place,
-}
-
-impl<IO: AsyncRead + Unpin> AsyncRead for Placed<IO> {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if Pin::new(&mut self.place).poll(cx).is_ready() {
-            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
-        }
-        Pin::new(&mut self.io).poll_read(cx, buffer)
-    }
-}
-
-impl<IO: AsyncWrite + Unpin> AsyncWrite for Placed<IO> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.io).poll_write(cx, data)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_shutdown(cx)
-    }
-}
-
-fn router(source: Arc<dyn Source>) -> Router {
+/// A route is protected unless it is added after the layer.
+fn router(console: Console) -> Router {
     Router::new()
+        .route(access::METRICS_PATH, get(metrics))
+        .route("/status.json", get(status))
+        .route_layer(middleware::from_fn_with_state(console.clone(), access::require_login))
         .route("/health/live", get(|| async { "live\n" }))
         .route("/health/ready", get(ready))
-        .route("/metrics", get(metrics))
-        .route("/status.json", get(status))
-        .with_state(source)
+        .with_state(console)
 }
 
-async fn ready(State(source): State<Arc<dyn Source>>) -> Response {
-    match source.ready().await {
+async fn ready(State(console): State<Console>) -> Response {
+    match console.source.ready().await {
         Ok(()) => "ready\n".into_response(),
         Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
     }
 }
 
-async fn metrics(State(source): State<Arc<dyn Source>>) -> Response {
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], source.metrics()).into_response()
+async fn metrics(State(console): State<Console>) -> Response {
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], console.source.metrics()).into_response()
 }
 
-async fn status(State(source): State<Arc<dyn Source>>) -> Response {
-    let mut body = source.status().await.to_string();
+async fn status(State(console): State<Console>) -> Response {
+    let mut body = console.source.status().await.to_string();
     body.push('\n');
     ([(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
@@ -153,6 +119,10 @@ mod tests {
         fn metrics(&self) -> String {
             "cairn_x 1\n".into()
         }
+
+        fn log_in(&self, _: Credentials) -> BoxFuture<'_, Result<(), Denial>> {
+            unreachable!("a node without certificates asks for no login")
+        }
     }
 
     async fn fetch(address: std::net::SocketAddr, path: &str) -> String {
@@ -170,7 +140,9 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let node = Arc::new(Node::default());
         let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-        let server = tokio::spawn(serve(listener, node.clone(), async {
+        let env = Env::os();
+        let security = Security::start(&env, Default::default()).unwrap();
+        let server = tokio::spawn(serve(env, listener, security, node.clone(), async {
             let _stop = stopped.await;
         }));
         assert_eq!(fetch(address, "/health/live").await, "200 live");

@@ -6,13 +6,17 @@ use thiserror::Error;
 pub enum NodeError {
     #[error(transparent)]
     Storage(#[from] storage::Error),
+    #[error(transparent)]
+    Security(#[from] security::Error),
     /// The flags contradict each other or the directory.
     #[error("{0}")]
     Config(String),
     #[error("cannot listen on {address}: {why}; choose another address (--sql-addr, --rpc-addr, --http-addr)")]
     Listen { address: String, why: String },
     /// No node admitted us. `tried` has the response of each address.
-    #[error("could not join a cluster within {seconds} s: {tried}; is a node running at each address of --join?")]
+    #[error(
+        "could not join a cluster within {seconds} s: {tried}; is a node running at each address of --join, and do all nodes have --certs-dir or none?"
+    )]
     NotJoined { seconds: u64, tried: String },
     #[error("could not make the first ranges: {0}")]
     NotBootstrapped(String),

@@ -46,6 +46,6 @@ pub use config::{Addresses, Formation, NodeConfig};
 pub use error::NodeError;
 pub use home::{Home, MemoryHome, RocksHome};
 pub use keyspace::Locality;
-pub use listeners::{Listeners, ListenersConfig, Process, scheduler};
+pub use listeners::{Listeners, ListenersConfig, Process, host_name, scheduler};
 pub use node::Node;
 pub use sql::session::MAX_CONNECTIONS_LIMIT;

@@ -1,20 +1,24 @@
 //! The sockets of a process, and everything that needs one.
 #![expect(clippy::disallowed_types, reason = "the node opens its sockets here")]
 
+mod pages;
+mod peers;
+
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use env::{BoxFuture, Env};
-use futures::StreamExt;
-use pgfront::{Front, Limits};
+use env::Env;
+use pgfront::{Front, Gateway, Limits};
 use rpc::{GrpcNetwork, Scheduler, Transport};
+use security::{Security, SecurityConfig};
 use socket2::{SockRef, TcpKeepalive};
 use storage::{Identity, RocksEngine, RocksOptions, StoreDirectory};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
-use tokio_stream::wrappers::TcpListenerStream;
 
+use self::pages::Pages;
 use crate::form;
 use crate::heartbeat::load_peers;
 use crate::{Addresses, Node, NodeConfig, NodeError, RocksHome};
@@ -106,28 +110,42 @@ impl Listeners {
         &self.addresses
     }
 
-    /// Can only this machine reach them?
+    /// True if only this machine can reach them.
     pub fn is_loopback(&self) -> bool {
         self.is_loopback
     }
 
+    /// Starts a node without TLS or host rules.
+    pub async fn start(self, data: &Path, config: NodeConfig, env: Env) -> Result<Process, NodeError> {
+        let security = Security::start(&env, SecurityConfig::default())?;
+        self.start_with(security, data, config, env).await
+    }
+
     /// Opens the store in `data` and starts a node on it. The addresses in `config` are replaced by those
     /// that are listened on. Health and metrics are served at once; SQL clients get 57P03 until the node is ready.
-    pub async fn start(self, data: &Path, config: NodeConfig, env: Env) -> Result<Process, NodeError> {
+    pub async fn start_with(
+        self,
+        security: Arc<Security>,
+        data: &Path,
+        config: NodeConfig,
+        env: Env,
+    ) -> Result<Process, NodeError> {
         let Listeners { rpc, sql, http, addresses, is_loopback: _, limits } = self;
         let listening = watch::Sender::new(true);
-        let page = Arc::new(Page { env: env.clone(), node: OnceLock::new() });
-        let closed = closed(&listening);
-        let pages = console::serve(http, page.clone(), closed);
+        let page = Arc::new(Pages { env: env.clone(), security: security.clone(), node: OnceLock::new() });
+        let pages = console::serve(env.clone(), http, security.clone(), page.clone(), closed(&listening));
         env.spawn("http", async move {
             if let Err(error) = pages.await {
-                tracing::error!(%error, "the HTTP side has ended");
+                tracing::error!(%error, "the HTTP server has stopped");
             }
         });
 
         let source = page.clone();
-        let server = move || source.node.get().filter(|node| node.has_started()).map(|node| node.sql().clone());
-        let front = Front::new(env.clone(), server, limits);
+        let gateway = move || {
+            let node = source.node.get().filter(|node| node.has_started())?;
+            Some(Gateway { server: node.sql().clone(), cluster: node.cluster() })
+        };
+        let front = Front::new(env.clone(), gateway, security.clone(), limits);
         env.spawn("sql", accept_clients(sql, env.clone(), front.clone(), listening.subscribe()));
 
         let (path, token) = (data.to_owned(), env.random_u64().max(1));
@@ -135,20 +153,18 @@ impl Listeners {
         let opening = env.blocking(move || {
             let mut directory = StoreDirectory::open(&path)?;
             if directory.identity().is_none() {
-                // Before there are data: those without a name are left alone, and the process may end at any moment.
+                // Written before any data, because data without an identity is refused, and a crash may come at any time.
                 directory.set_identity(Identity { token, member: None })?;
             }
             RocksEngine::open(directory, &options)
         });
         let engine = opening.await?;
 
-        let network = GrpcNetwork::new(scheduler(&env));
-        let timers = env.clone();
-        let connections = TcpListenerStream::new(rpc).then(move |accepted| prepare_peer(timers.clone(), accepted));
-        let answering = network.listen(connections);
+        let network = GrpcNetwork::new(scheduler(&env), security.clone());
+        let answering = network.listen(peers::authenticated(rpc, env.clone(), security));
         env.spawn("rpc", async move {
             if let Err(error) = answering.await {
-                tracing::error!(%error, "the RPC side has ended");
+                tracing::error!(%error, "the RPC server has stopped");
             }
         });
 
@@ -168,14 +184,14 @@ impl Process {
         &self.node
     }
 
-    /// Takes no more clients, hands leadership over, makes everything durable, ends.
+    /// Stops accepting clients, transfers leadership, and makes everything durable.
     pub async fn stop(&self) {
         self.listening.send_replace(false);
         let env = self.node.env();
         if env.timeout(DRAIN, self.until_no_clients()).await.is_none() {
             self.node.sql().terminate_sessions();
             if env.timeout(TERMINATE, self.until_no_clients()).await.is_none() {
-                tracing::info!(connections = self.front.connections(), "closes the connections of idle clients");
+                tracing::info!(connections = self.front.connections(), "closing the remaining client connections");
             }
         }
         self.node.stop().await;
@@ -188,41 +204,34 @@ impl Process {
     }
 }
 
-/// tonic accepts again at once after an error, which spins while file descriptors are short. So the pause is here.
-async fn prepare_peer(env: Env, accepted: std::io::Result<TcpStream>) -> std::io::Result<TcpStream> {
-    if let Err(error) = &accepted {
-        tracing::warn!(%error, "a connection of another node could not be accepted");
-        env.sleep(ACCEPT_RETRY).await;
-    }
-    let connection = accepted?;
-    connection.set_nodelay(true)?;
-    Ok(connection)
-}
-
-/// Until the process stops, or fails to start.
-async fn accept_clients(listener: TcpListener, env: Env, front: Arc<Front>, mut listening: watch::Receiver<bool>) {
+/// Waits for the next connection. Failures, which mostly come from a lack of file descriptors, are logged and retried.
+async fn accept(listener: &TcpListener, env: &Env) -> (TcpStream, SocketAddr) {
     loop {
-        let accepted = tokio::select! {
-            biased;
-            _stopped = listening.wait_for(|listening| !*listening) => return,
-            accepted = listener.accept() => accepted,
-        };
-        match accepted {
-            Ok((stream, client)) => {
-                // Answers are written when they are complete; the kernel need not wait for more.
-                let prepared = stream.set_nodelay(true);
-                if let Err(error) = prepared.and_then(|()| SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE)) {
-                    tracing::debug!(%error, "a client went away at once");
-                    continue;
-                }
-                let front = front.clone();
-                env.spawn("client", async move { front.serve(stream, Some(client)).await });
-            }
+        match listener.accept().await {
+            // Messages are written when they are complete, so the kernel need not wait for more.
+            Ok((stream, address)) => match stream.set_nodelay(true) {
+                Ok(()) => return (stream, address),
+                Err(error) => tracing::debug!(%error, "a connection was closed at once"),
+            },
             Err(error) => {
-                // Out of file descriptors, mostly: it may pass.
                 tracing::warn!(%error, "a connection could not be accepted");
                 env.sleep(ACCEPT_RETRY).await;
             }
+        }
+    }
+}
+
+/// Runs until the process stops, or fails to start.
+async fn accept_clients(listener: TcpListener, env: Env, front: Arc<Front>, mut listening: watch::Receiver<bool>) {
+    loop {
+        let (stream, client) = tokio::select! {
+            biased;
+            _stopped = listening.wait_for(|listening| !*listening) => return,
+            accepted = accept(&listener, &env) => accepted,
+        };
+        if SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE).is_ok() {
+            let front = front.clone();
+            env.spawn("client", async move { front.serve(stream, Some(client)).await });
         }
     }
 }
@@ -255,7 +264,8 @@ fn advertised(listener: &TcpListener, asked: Option<&String>) -> Result<String, 
     Ok(format!("{host}:{}", address.port()))
 }
 
-fn host_name() -> Option<String> {
+/// The name of this machine.
+pub fn host_name() -> Option<String> {
     let mut name = [0_u8; 256];
     // SAFETY: the call writes at most the given length, and the last byte stays zero.
     let code = unsafe { libc::gethostname(name.as_mut_ptr().cast(), name.len() - 1) };
@@ -269,35 +279,5 @@ fn closed(listening: &watch::Sender<bool>) -> impl Future<Output = ()> + Send + 
     async move {
         // An error says that the process is gone.
         let _gone = listening.wait_for(|listening| !*listening).await;
-    }
-}
-
-/// What the console shows; before there is a node, that there is none.
-struct Page {
-    env: Env,
-    node: OnceLock<Node>,
-}
-
-impl console::Source for Page {
-    fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async { self.node.get().ok_or("the node looks for its cluster")?.health().await })
-    }
-
-    fn status(&self) -> BoxFuture<'_, serde_json::Value> {
-        Box::pin(async {
-            match self.node.get() {
-                Some(node) => node.status().await,
-                None => serde_json::json!({
-                    "summary": "Not ready: the node looks for its cluster.",
-                    "has_quorum": false,
-                    "nodes": [],
-                    "ranges": [],
-                }),
-            }
-        })
-    }
-
-    fn metrics(&self) -> String {
-        self.env.metrics().render()
     }
 }

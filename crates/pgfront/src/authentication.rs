@@ -1,89 +1,78 @@
-//! The SCRAM-SHA-256 exchange with a client whose role has a password. `pgwire` does the cryptography.
+//! Authenticates a client by the method that the node's rules choose, and writes the outcome to the audit log.
 
-use std::time::Duration;
+use std::net::SocketAddr;
 
-use bytes::{Bytes, BytesMut};
-use env::Env;
-use pgwire::api::auth::sasl::scram::{ScramSecret, ScramServerAuth};
-use pgwire::error::PgWireError;
-use pgwire::messages::startup::Authentication;
-use sql::services::{Credential, Verifier};
+use bytes::BytesMut;
+use security::{Login, Method, TlsSession, decoy_salt};
 use sql::{SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::backend;
-use crate::output::client_gone;
-use crate::wire::{Wire, WireError};
+use crate::wire::Wire;
+use crate::{Front, Gateway, backend, scram};
 
-const MECHANISM: &str = "SCRAM-SHA-256";
+/// A client that has sent its startup packet.
+pub(crate) struct Client<'a> {
+    pub user: &'a str,
+    pub database: &'a str,
+    pub address: Option<SocketAddr>,
+    pub tls: Option<&'a TlsSession>,
+}
 
-/// Slows down guessing.
-const FAILURE_DELAY: Duration = Duration::from_millis(250);
-
-/// On success the server's signature is left in `out`, to be sent with AuthenticationOk.
-pub(crate) async fn authenticate<S>(
-    env: &Env,
+/// Returns the name of the method that succeeded. SCRAM's last message is left in `out`, to be sent with AuthenticationOk.
+pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
+    front: &Front,
+    gateway: &Gateway,
     wire: &Wire<S>,
     out: &mut BytesMut,
-    user: &str,
-    credential: Credential,
-) -> SqlResult<()>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let Verifier { iterations, salt, stored_key, server_key } = credential.verifier;
-    let secret = ScramSecret::Verifier { salt, iterations, stored_key, server_key };
-    let initial = exchange(wire, out, Authentication::SASL(vec![MECHANISM.to_owned()])).await?;
-    let challenged = ScramServerAuth::new().on_client_first_message_with_secret(first_message(&initial)?, secret);
-    let (challenge, awaiting_proof) = challenged.map_err(|_| malformed())?;
-    let proof = exchange(wire, out, Authentication::SASLContinue(challenge.into())).await?;
-    match awaiting_proof.on_client_final_message(&proof) {
-        Ok(signature) if !credential.is_expired => {
-            backend::put(out, &Authentication::SASLFinal(signature.into()));
-            Ok(())
-        }
-        Ok(_) | Err(PgWireError::InvalidPassword(_)) => {
-            tracing::warn!(user, is_expired = credential.is_expired, "password authentication failed");
-            env.sleep(FAILURE_DELAY).await;
-            Err(SqlError::new(
-                sqlstate::INVALID_PASSWORD,
-                format!("password authentication failed for user \"{user}\""),
-            ))
-        }
-        Err(_) => Err(malformed()),
-    }
-}
-
-/// Sends a request, and returns the body of the client's response.
-async fn exchange<S>(wire: &Wire<S>, out: &mut BytesMut, request: Authentication) -> SqlResult<Bytes>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    backend::put(out, &request);
-    wire.write(out).await.map_err(|error| client_gone(error.into()))?;
-    match wire.frame().await {
-        Ok(frame) if frame.kind == b'p' => Ok(frame.body),
-        Ok(frame) => {
-            let message = format!("expected SASL response, got message type {}", frame.kind);
-            Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message))
-        }
-        Err(WireError::Violation(violation)) => Err(violation.into()),
-        Err(gone) => Err(client_gone(gone)),
-    }
-}
-
-/// The SCRAM message within a SASLInitialResponse, which is the mechanism's name, a length and that message.
-fn first_message(body: &[u8]) -> SqlResult<&[u8]> {
-    let Some(rest) = body.strip_prefix(MECHANISM.as_bytes()).and_then(|rest| rest.strip_prefix(b"\0")) else {
-        let message = "client selected an invalid SASL authentication mechanism";
-        return Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
+    client: &Client<'_>,
+) -> SqlResult<&'static str> {
+    let Client { user, database, address, tls } = *client;
+    let account = gateway.server.account(user).await?;
+    let login = Login {
+        user,
+        database: Some(database),
+        groups: &account.groups,
+        address: address.map(|address| address.ip()),
+        is_tls: tls.is_some(),
+        certificate_name: tls.and_then(|tls| tls.client_name.as_deref()),
     };
-    match rest.split_first_chunk::<4>() {
-        Some((length, message)) if u32::from_be_bytes(*length) as usize == message.len() => Ok(message),
-        _ => Err(malformed()),
-    }
+    let method = (front.security.method_for(&login))
+        .map_err(|why| SqlError::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, why.to_string()))?;
+    let (verifier, is_expired) = match (method, account.credential) {
+        (Method::Certificate, _) => return Ok("cert"),
+        (Method::PasswordIfSet, None) => return Ok("trust"),
+        (_, Some(credential)) => (credential.verifier, credential.is_expired),
+        (Method::Password, None) => (None, false),
+    };
+    // An unknown user goes through the same exchange as a known one.
+    let verifier = verifier.unwrap_or_else(|| scram::decoy(decoy_salt(gateway.cluster, user)));
+    let signature = scram::exchange(wire, out, verifier, tls).await?.filter(|_| !is_expired);
+    front.security.throttle().delay(login.address, user, signature.is_some()).await;
+    let failed =
+        || SqlError::new(sqlstate::INVALID_PASSWORD, format!("password authentication failed for user \"{user}\""));
+    backend::put(out, &signature.ok_or_else(failed)?);
+    Ok("scram-sha-256")
 }
 
-fn malformed() -> SqlError {
-    SqlError::new(sqlstate::PROTOCOL_VIOLATION, "malformed SCRAM message")
+impl Client<'_> {
+    pub fn audit_login(&self, method: &str, session: u32) {
+        let Client { user, database, address, tls } = *self;
+        let (address, tls) = (address.map(tracing::field::display), tls.map(|tls| tls.version));
+        tracing::info!(target: "audit", event = "login", user, database, address, method, tls, session, "logged in");
+    }
+
+    /// A client that disconnects when it is asked for a password, as psql does before it prompts, is not recorded.
+    pub fn audit_failure(&self, error: &SqlError) {
+        let Client { user, database, address, .. } = *self;
+        let (address, sqlstate, reason) = (address.map(tracing::field::display), error.state(), &error.0.message);
+        let event = "login_failed";
+        match sqlstate {
+            sqlstate::CONNECTION_FAILURE => {}
+            // These come in bursts, and do not concern the user's credentials.
+            sqlstate::TOO_MANY_CONNECTIONS | sqlstate::CANNOT_CONNECT_NOW => {
+                tracing::info!(target: "audit", event, user, database, address, sqlstate, reason, "a login failed");
+            }
+            _ => tracing::warn!(target: "audit", event, user, database, address, sqlstate, reason, "a login failed"),
+        }
+    }
 }

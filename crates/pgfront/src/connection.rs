@@ -44,7 +44,7 @@ struct Connection<'a, S> {
 #[derive(PartialEq, Eq)]
 enum Next {
     Go,
-    /// Write what is gathered even if more input waits.
+    /// Write the buffered responses even if more input is waiting.
     Write,
     End,
 }
@@ -54,15 +54,15 @@ where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let mut out = SocketOutput::new(wire.clone());
-    out.buffer().extend_from_slice(&greeting);
+    out.greet(&session.parameters(), &greeting);
     let mut connection = Connection { front, wire, session, out, formats: BTreeMap::new(), skipping: false };
     backend::ready_for_query(connection.out.buffer(), TransactionStatus::Idle);
     // A statement that panics ends its session, not the node.
     let ended = AssertUnwindSafe(connection.serve()).catch_unwind().await;
     if ended.is_err() {
         tracing::error!("a session ended by a panic");
-        let error = SqlError::new(sqlstate::INTERNAL_ERROR, "internal error: the session ends here")
-            .with_hint("Please report it; the server log has the place.");
+        let error = SqlError::new(sqlstate::INTERNAL_ERROR, "terminating connection because of an internal error")
+            .with_hint("Please report it. The server log has the details.");
         connection.die(error).await;
     }
     connection.session.close().await;
@@ -84,9 +84,9 @@ where
             if self.skipping && !matches!(kind, b'S' | b'X') {
                 continue;
             }
-            let next = match frontend::decode(frame) {
+            let next = match self.out.transcoder.decode(frame) {
                 Ok(message) => self.handle(message).await,
-                Err(violation) => self.malformed(kind, violation.into()).await,
+                Err(error) => self.malformed(kind, error).await,
             };
             match next {
                 Next::Go => {}
@@ -197,7 +197,6 @@ where
                 return Next::End;
             }
         }
-        self.out.copy_in = false;
         self.ready().await
     }
 

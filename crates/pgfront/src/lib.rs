@@ -4,19 +4,20 @@
 //! down) over any byte stream and turns messages into calls of [`sql::session`].
 //!
 //! ```text
+//! negotiation.rs (TLS) ─ startup.rs ─ authentication.rs, scram.rs
 //! socket ─ wire.rs ─ frontend.rs (decode) ─ connection.rs (the loop) ─ sql::session
-//!                    backend.rs (encode)  ─ output.rs (rows while they are made)
+//!                    backend.rs (encode)  ─ output.rs (streams rows)
 //! ```
 //!
 //! ## What the loop guarantees
-//! * Answers are gathered and written once per turn: a prepared point select is one read and one write.
-//! * Rows go out while they are made. A client that reads slowly holds its statement up, not the node's memory.
+//! * Responses are buffered and written once per turn: a prepared point select is one read and one write.
+//! * Rows are sent as they are produced. A slow client blocks its statement, and does not fill the node's memory.
 //! * A statement whose client has disconnected gets a few seconds to finish, and is then cancelled.
 //! * A message is decoded only inside its own length, every count and string is checked, and memory is taken
 //!   for bytes that have arrived, never for bytes that a length field promises.
 //!
-//! `pgwire` encodes the server's messages. The decoder of client messages is our own, because pgwire's reads past the end of a message and accepts invalid
-//! UTF-8 (docs/internals/decisions/0002-wire-decoder.md).
+//! `pgwire` encodes the server's messages. The decoder of client messages is our own, because pgwire's reads past the
+//! end of a message and accepts invalid UTF-8 (docs/internals/decisions/0002-wire-decoder.md).
 
 // The future of a client's session holds those of everything that it may do.
 #![recursion_limit = "256"]
@@ -25,8 +26,11 @@ mod authentication;
 mod backend;
 mod connection;
 mod frontend;
+mod negotiation;
 mod output;
+mod scram;
 mod startup;
+mod transcode;
 mod wire;
 
 use std::sync::Arc;
@@ -34,8 +38,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use env::{Env, Places};
+use security::Security;
 use sql::session::Server;
 use tokio::io::{AsyncRead, AsyncWrite};
+
+pub use scram::password_matches;
 
 /// Limits of the wire; the defaults are PostgreSQL's where it has one.
 #[derive(Clone, Debug)]
@@ -44,7 +51,7 @@ pub struct Limits {
     pub sessions: usize,
     /// Connections without a session yet; beyond that the oldest is closed.
     pub newcomers: usize,
-    /// Everything before the session is up.
+    /// The time from the connection to its session, including the TLS handshake.
     pub authentication: Duration,
     /// Bytes of one message.
     pub message_bytes: usize,
@@ -68,13 +75,20 @@ impl Default for Limits {
     }
 }
 
-/// Returns the node's SQL server, or `None` while the node is starting.
-type ServerSource = Box<dyn Fn() -> Option<Arc<Server>> + Send + Sync>;
+/// The node behind a [`Front`].
+pub struct Gateway {
+    pub server: Arc<Server>,
+    pub cluster: u64,
+}
+
+/// Returns `None` while the node is starting.
+type GatewaySource = Box<dyn Fn() -> Option<Gateway> + Send + Sync>;
 
 /// What all connections of a node share.
 pub struct Front {
     env: Env,
-    server: ServerSource,
+    gateway: GatewaySource,
+    security: Arc<Security>,
     limits: Limits,
     newcomers: Places,
     connections: AtomicUsize,
@@ -82,16 +96,18 @@ pub struct Front {
 }
 
 impl Front {
-    /// Clients get 57P03 for as long as `server` returns `None`.
+    /// Clients get 57P03 for as long as `gateway` returns `None`.
     pub fn new(
         env: Env,
-        server: impl Fn() -> Option<Arc<Server>> + Send + Sync + 'static,
+        gateway: impl Fn() -> Option<Gateway> + Send + Sync + 'static,
+        security: Arc<Security>,
         limits: Limits,
     ) -> Arc<Front> {
         let newcomers = Places::new(limits.newcomers);
         Arc::new(Front {
             env,
-            server: Box::new(server),
+            gateway: Box::new(gateway),
+            security,
             limits,
             newcomers,
             connections: AtomicUsize::default(),

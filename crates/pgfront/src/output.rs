@@ -13,7 +13,8 @@ use sql::{SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::backend::{self, Formats};
-use crate::frontend::{self, Message};
+use crate::frontend::Message;
+use crate::transcode::Transcoder;
 use crate::wire::{Wire, WireError};
 
 /// Bytes gathered before they are written while a statement is still producing.
@@ -32,8 +33,7 @@ pub(crate) struct SocketOutput<S> {
     writes: u64,
     /// Of the portal that runs; all text for simple queries.
     pub formats: Formats,
-    /// Set when CopyIn ended without its CopyDone or CopyFail: the rest of it is skipped by the loop.
-    pub copy_in: bool,
+    pub transcoder: Transcoder,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
@@ -45,19 +45,28 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
             value: Vec::new(),
             writes: 0,
             formats: Formats::default(),
-            copy_in: false,
+            transcoder: Transcoder::default(),
         }
+    }
+
+    /// Begins with the greeting, in the encoding that the session's `parameters` name.
+    pub fn greet(&mut self, parameters: &[(String, String)], greeting: &[u8]) {
+        for (name, value) in parameters {
+            self.transcoder.observe(name, value, &mut self.buffer);
+        }
+        self.buffer.extend_from_slice(greeting);
     }
 
     pub fn buffer(&mut self) -> &mut BytesMut {
         &mut self.buffer
     }
 
-    /// Writes everything gathered.
+    /// Writes everything that is buffered.
     pub async fn write(&mut self) -> Result<(), WireError> {
-        if !self.buffer.is_empty() {
-            self.writes += 1; // before: a write that is given up half-way has sent something, too
-            self.wire.write(&mut self.buffer).await?;
+        let bytes = self.transcoder.outgoing(&mut self.buffer);
+        if !bytes.is_empty() {
+            self.writes += 1; // Counted first, because a cancelled write may have sent a part.
+            self.wire.write(bytes).await?;
         }
         Ok(())
     }
@@ -68,6 +77,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
 
     fn put_row(&mut self, fields: &[Field], row: &Row, ctx: &EvalContext<'_>) -> SqlResult<()> {
         let (data, encoded) = (&mut self.row.data, &mut self.value);
+        let converter = ctx.environment.client_encoding();
         data.clear();
         for (position, (value, field)) in row.iter().zip(fields).enumerate() {
             if value.is_null() {
@@ -76,7 +86,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
             }
             encoded.clear();
             match self.formats.of(position) {
-                0 => value.to_text_bytes(field.ty, ctx, encoded),
+                0 => {
+                    value.to_text_bytes(field.ty, ctx, encoded);
+                    converter.encode(encoded, 0)?;
+                }
                 1 => value.to_binary(field.ty, ctx, encoded)?,
                 other => {
                     return Err(SqlError::new(
@@ -146,6 +159,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     }
 
     fn parameter(&mut self, name: &str, value: &str) -> SqlResult<()> {
+        self.transcoder.observe(name, value, &mut self.buffer);
         backend::parameter_status(&mut self.buffer, name, value);
         Ok(())
     }
@@ -153,7 +167,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     fn copy_in(&mut self, format: CopyFormat, columns: usize) -> BoxFuture<'_, SqlResult<()>> {
         Box::pin(async move {
             backend::copy_in_response(&mut self.buffer, format, columns);
-            self.copy_in = true;
             self.write().await.map_err(client_gone)
         })
     }
@@ -166,14 +179,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
                     Err(WireError::Gone) => return Err(client_gone(WireError::Gone)),
                     Err(WireError::Violation(violation)) => return Err(violation.into()),
                 };
-                match frontend::decode(frame)? {
+                match self.transcoder.decode(frame)? {
                     Message::CopyData(data) => return Ok(Some(data)),
-                    Message::CopyDone => {
-                        self.copy_in = false;
-                        return Ok(None);
-                    }
+                    Message::CopyDone => return Ok(None),
                     Message::CopyFail { message } => {
-                        self.copy_in = false;
                         return Err(SqlError::new(
                             sqlstate::QUERY_CANCELED,
                             format!("COPY from stdin failed: {message}"),
@@ -181,7 +190,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
                     }
                     Message::Flush | Message::Sync => {}
                     _ => {
-                        self.copy_in = false;
                         return Err(SqlError::new(
                             sqlstate::PROTOCOL_VIOLATION,
                             "unexpected message type during COPY from stdin",

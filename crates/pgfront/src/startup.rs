@@ -1,80 +1,77 @@
 //! From the connection to the first ReadyForQuery, within one deadline.
-//!
-//! At most one SSLRequest and one GSSENCRequest are answered (both with "no": transport encryption is not
-//! offered yet), in a loop, not by recursion. Bytes that arrive together with such a request are an attack on the
-//! encryption that would follow and end the connection.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::{Buf, BytesMut};
+use bytes::BytesMut;
 use pgwire::messages::startup::Authentication;
+use security::{Stream, TlsSession};
 use sql::session::{Session, Startup};
 use sql::{Severity, SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use crate::authentication::authenticate;
-use crate::backend;
-use crate::connection;
-use crate::wire::{Wire, WireError};
-use crate::{Counted, Front};
+use crate::authentication::{Client, authenticate};
+use crate::negotiation::{Negotiated, negotiate};
+use crate::wire::Wire;
+use crate::{Counted, Front, backend, connection};
 
-const CANCEL: u32 = 1234 << 16 | 5678;
-const SSL: u32 = 1234 << 16 | 5679;
-const GSSENC: u32 = 1234 << 16 | 5680;
+/// Longer names of users and databases are truncated, as in PostgreSQL.
+const NAME_BYTES_MAX: usize = 63;
 
-/// The largest message that a client may send before it has logged in.
-const UNAUTHENTICATED_BYTES_MAX: usize = 65_535;
+/// Closing a TLS connection writes to it, which must not wait indefinitely for a client that does not read.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(crate) async fn serve<S>(front: &Arc<Front>, stream: S, client_address: Option<std::net::SocketAddr>)
+struct Admitted<'f> {
+    session: Session,
+    slot: Counted<'f>,
+}
+
+pub(crate) async fn serve<S>(front: &Arc<Front>, socket: S, address: Option<SocketAddr>)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let wire = Wire::new(stream, UNAUTHENTICATED_BYTES_MAX);
-    let started = async {
-        tokio::select! {
-            biased;
-            started = front.env.timeout(front.limits.authentication, start(front, &wire, client_address)) => started,
-            () = front.newcomers.take() => None,
-        }
+    // Boxed, so that an open session does not keep the memory of the handshake.
+    let starting = Box::pin(front.env.timeout(front.limits.authentication, start(front, socket, address)));
+    let started = tokio::select! {
+        biased;
+        started = starting => started.flatten(),
+        () = front.newcomers.take() => None,
     };
-    let Some(Ok(Some((session, mut greeting, _counted)))) = started.await else {
-        wire.shutdown().await;
-        return;
-    };
+    let Some((wire, Admitted { session, slot }, mut greeting)) = started else { return };
     wire.set_message_bytes_max(front.limits.message_bytes);
     backend::backend_key_data(&mut greeting, session.id(), session.cancel_key());
     connection::run(front, &wire, session, greeting).await;
-    wire.shutdown().await;
+    drop(slot);
+    front.env.timeout(CLOSE_TIMEOUT, wire.shutdown()).await;
 }
 
-/// The session and the greeting that tells of it; nothing where the connection was about something else or is over.
-async fn start<'f, S>(
-    front: &'f Arc<Front>,
-    wire: &Wire<S>,
-    client_address: Option<std::net::SocketAddr>,
-) -> Result<Option<(Session, BytesMut, Counted<'f>)>, WireError>
+/// Returns the session with its greeting, which is not sent yet. `None` if the connection has ended.
+async fn start<S>(
+    front: &Front,
+    socket: S,
+    address: Option<SocketAddr>,
+) -> Option<(Wire<Stream<S>>, Admitted<'_>, BytesMut)>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
 {
+    let Negotiated { wire, tls, packet } = negotiate(front, socket, address).await?;
     let mut out = BytesMut::new();
-    let packet = match first_packet(front, wire, &mut out).await {
-        Ok(Some(packet)) => packet,
-        Ok(None) => return Ok(None),
-        Err(WireError::Violation(violation)) => {
-            backend::error(&mut out, &fatal(violation.into()));
-            wire.write(&mut out).await?;
-            return Ok(None);
-        }
-        Err(WireError::Gone) => return Err(WireError::Gone),
-    };
-    match open(front, wire, packet, client_address, &mut out).await {
-        Ok((session, counted)) => Ok(Some((session, out, counted))),
+    match open(front, &wire, packet, address, tls.as_ref(), &mut out).await {
+        Ok(admitted) => Some((wire, admitted, out)),
         Err(error) => {
-            out.clear();
-            backend::error(&mut out, &fatal(error));
-            wire.write(&mut out).await?;
-            Ok(None)
+            refuse(&wire, error).await;
+            None
         }
+    }
+}
+
+/// Sends a fatal error and closes the connection.
+pub(crate) async fn refuse<S: AsyncRead + AsyncWrite + Unpin>(wire: &Wire<S>, error: SqlError) {
+    let mut out = BytesMut::new();
+    backend::error(&mut out, &fatal(error));
+    if wire.write(&mut out).await.is_ok() {
+        wire.shutdown().await;
     }
 }
 
@@ -83,53 +80,15 @@ pub(crate) fn fatal(mut error: SqlError) -> SqlError {
     error
 }
 
-/// The startup packet, after requests for encryption were answered. A CancelRequest is carried out here.
-async fn first_packet<S>(front: &Arc<Front>, wire: &Wire<S>, out: &mut BytesMut) -> Result<Option<BytesMut>, WireError>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send,
-{
-    let (mut asked_ssl, mut asked_gss) = (false, false);
-    loop {
-        let mut packet = wire.startup_frame().await?;
-        // `startup_frame` returns at least the four bytes of the code.
-        let code = u32::from_be_bytes([packet[0], packet[1], packet[2], packet[3]]);
-        let asked = match code {
-            SSL => &mut asked_ssl,
-            GSSENC => &mut asked_gss,
-            CANCEL => {
-                packet.advance(4);
-                if packet.len() == 8
-                    && let Some(server) = (front.server)()
-                {
-                    server.cancel_query(packet.get_u32(), packet.get_u32()).await;
-                }
-                return Ok(None);
-            }
-            _ => return Ok(Some(packet)),
-        };
-        if std::mem::replace(asked, true) {
-            return Err(violation("encryption was asked for twice"));
-        }
-        if wire.has_input() {
-            return Err(violation("received unencrypted data after SSL request"));
-        }
-        out.extend_from_slice(b"N");
-        wire.write(out).await?;
-    }
-}
-
-fn violation(message: &str) -> WireError {
-    WireError::Violation(crate::frontend::ProtocolViolation::new(message))
-}
-
-/// Opens the session that the startup packet asks for and writes the greeting up to BackendKeyData.
+/// Opens the session that the startup packet asks for, and writes the greeting up to BackendKeyData.
 async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
-    front: &'f Arc<Front>,
+    front: &'f Front,
     wire: &Wire<S>,
     packet: BytesMut,
-    client_address: Option<std::net::SocketAddr>,
+    address: Option<SocketAddr>,
+    tls: Option<&TlsSession>,
     out: &mut BytesMut,
-) -> SqlResult<(Session, Counted<'f>)> {
+) -> SqlResult<Admitted<'f>> {
     let request = StartupPacket::decode(packet)?;
     if request.major != 3 {
         return Err(SqlError::new(
@@ -140,7 +99,7 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
     if request.minor > 0 || !request.protocol_options.is_empty() {
         backend::negotiate_version(out, &request.protocol_options);
     }
-    let server = (front.server)().ok_or_else(|| {
+    let gateway = (front.gateway)().ok_or_else(|| {
         SqlError::new(sqlstate::CANNOT_CONNECT_NOW, "the database system is starting up")
             .with_hint("A node accepts sessions once it has reached a quorum of its cluster.")
     })?;
@@ -150,24 +109,34 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
             "no PostgreSQL user name specified in startup packet",
         )
     })?;
-    if let Some(credential) = server.credential_of(&user).await? {
-        authenticate(&front.env, wire, out, &user, credential).await?;
-    }
-    let counted = Counted::among_at_most(&front.sessions, front.limits.sessions)
-        .ok_or_else(|| SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, "sorry, too many clients already"))?;
-    let database = request.database.filter(|name| !name.is_empty()).unwrap_or_else(|| user.clone());
-    let max_connections = Some(front.limits.sessions);
-    let startup = Startup { user, database, settings: request.settings, client_address, max_connections };
-    let session = server.connect(startup).await?;
+    let database = request.database.unwrap_or_else(|| user.clone());
+    let client = Client { user: &user, database: &database, address, tls };
+    let admit = async {
+        let method = authenticate(front, &gateway, wire, out, &client).await?;
+        let slot = Counted::among_at_most(&front.sessions, front.limits.sessions)
+            .ok_or_else(|| SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, "sorry, too many clients already"))?;
+        let startup = Startup {
+            user: user.clone(),
+            database: database.clone(),
+            settings: request.settings,
+            client_address: address,
+            max_connections: Some(front.limits.sessions),
+            has_tls: front.security.has_tls(),
+        };
+        let session = gateway.server.connect(startup).await?;
+        client.audit_login(method, session.id());
+        Ok::<_, SqlError>(Admitted { session, slot })
+    };
+    let admitted = admit.await.inspect_err(|error| client.audit_failure(error))?;
     backend::put(out, &Authentication::Ok);
-    for (name, value) in session.parameters() {
+    for (name, value) in admitted.session.parameters() {
         backend::parameter_status(out, &name, &value);
     }
-    Ok((session, counted))
+    Ok(admitted)
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-struct StartupPacket {
+pub(crate) struct StartupPacket {
     major: u16,
     minor: u16,
     user: Option<String>,
@@ -178,7 +147,7 @@ struct StartupPacket {
 }
 
 impl StartupPacket {
-    fn decode(packet: BytesMut) -> SqlResult<StartupPacket> {
+    pub fn decode(packet: BytesMut) -> SqlResult<StartupPacket> {
         let invalid = || {
             SqlError::new(
                 sqlstate::PROTOCOL_VIOLATION,
@@ -198,8 +167,8 @@ impl StartupPacket {
             }
             let value = text(&mut rest)?.ok_or_else(invalid)?;
             match name.as_str() {
-                "user" => out.user = Some(value).filter(|user| !user.is_empty()),
-                "database" => out.database = Some(value),
+                "user" => out.user = object_name(value),
+                "database" => out.database = object_name(value),
                 "replication" if ["true", "on", "yes", "1", "database"].contains(&value.as_str()) => {
                     return Err(SqlError::not_supported("streaming replication"));
                 }
@@ -210,6 +179,11 @@ impl StartupPacket {
         }
         if rest.is_empty() { Ok(out) } else { Err(invalid()) }
     }
+}
+
+fn object_name(mut name: String) -> Option<String> {
+    name.truncate(name.floor_char_boundary(NAME_BYTES_MAX));
+    Some(name).filter(|name| !name.is_empty())
 }
 
 /// The text up to the next NUL; `None` if there is no NUL.

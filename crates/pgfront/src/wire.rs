@@ -56,6 +56,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         Wire(Arc::new(Mutex::new(Shared { stream, input: BytesMut::new(), message_bytes_max })))
     }
 
+    /// Continues over a wrapper of the stream, with the input that is buffered.
+    pub fn map<T>(self, wrap: impl FnOnce(S) -> T) -> Wire<T> {
+        let Shared { stream, input, message_bytes_max } = self.into_shared();
+        Wire(Arc::new(Mutex::new(Shared { stream: wrap(stream), input, message_bytes_max })))
+    }
+
+    /// Discards the input that is buffered.
+    pub fn into_stream(self) -> S {
+        self.into_shared().stream
+    }
+
+    fn into_shared(self) -> Shared<S> {
+        Arc::into_inner(self.0).expect("the wire is not shared before the session begins").into_inner()
+    }
+
     pub fn set_message_bytes_max(&self, bytes: usize) {
         self.0.lock().message_bytes_max = bytes;
     }
@@ -206,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_write_that_is_given_up_leaves_what_was_not_sent() {
+    async fn a_cancelled_write_keeps_the_unsent_bytes() {
         let (client, server) = tokio::io::duplex(10);
         let wire = Wire::new(server, 1000);
         let mut output: BytesMut = (0..25_u8).collect();

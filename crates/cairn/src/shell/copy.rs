@@ -43,7 +43,7 @@ pub async fn send(session: &mut Session, input: &mut Input, is_binary: bool, int
         }
     };
     session
-        .say(|message| match &end {
+        .send(|message| match &end {
             Ok(()) => {
                 frontend::copy_done(message);
                 Ok(())
@@ -79,7 +79,7 @@ async fn send_block(session: &mut Session, block: BytesMut, interrupt: &mut Sign
         return Ok(());
     }
     let canceller = session.canceller();
-    let mut sent = std::pin::pin!(session.say(|message| {
+    let mut sent = std::pin::pin!(session.send(|message| {
         CopyData::new(block)?.write(message);
         Ok(())
     }));

@@ -1,154 +1,144 @@
-//! A session as psql has it: statements go out as text, and whatever the server says comes back in its order. (The client
-//! library of the other verbs knows its statements beforehand: it cannot tell that one of them is a COPY.)
+//! A session as psql has it: statements are sent as text, and the server's messages are returned in their order. The
+//! client library of the other verbs does not fit, because it must know in advance whether a statement is a COPY.
 
 use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use postgres_protocol::authentication::md5_hash;
-use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
+use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, SCRAM_SHA_256_PLUS, ScramSha256};
 use postgres_protocol::message::backend::{AuthenticationSaslBody, Message};
 use postgres_protocol::message::frontend;
+use security::{ClientTls, Stream};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
-use tokio_postgres::Config;
-use tokio_postgres::config::Host;
+use tokio_postgres::config::{ChannelBinding as BindingMode, SslMode, SslNegotiation};
 use tokio_postgres::fallible_iterator::FallibleIterator;
 
 use super::report::Report;
 use crate::Failure;
-use crate::connect;
+use crate::connect::{Config, Endpoint, Refusal};
 
 pub struct Session {
-    stream: Box<dyn Stream>,
+    stream: Stream<Box<dyn Socket>>,
     received: BytesMut,
-    canceller: Canceller,
+    route: Route,
+    /// The process id and the secret of BackendKeyData.
+    cancel_key: (i32, i32),
 }
 
-trait Stream: AsyncRead + AsyncWrite + Unpin {}
-impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
+trait Socket: AsyncRead + AsyncWrite + Unpin {}
+impl<S: AsyncRead + AsyncWrite + Unpin> Socket for S {}
 
-/// Asks the server to end what a session does.
-#[derive(Clone)]
 pub struct Canceller {
-    place: Place,
-    process: i32,
-    secret: i32,
+    route: Route,
+    key: (i32, i32),
 }
 
+/// How the server is reached.
 #[derive(Clone)]
-struct Place {
-    host: Host,
-    port: u16,
+struct Route {
+    endpoint: Endpoint,
+    tls: ClientTls,
+    mode: SslMode,
+    negotiation: SslNegotiation,
 }
 
-/// Why there is no session.
-enum Refusal {
-    Server(Box<Report>),
-    Broken(io::Error),
-}
-
-impl From<io::Error> for Refusal {
-    fn from(error: io::Error) -> Refusal {
-        Refusal::Broken(error)
-    }
-}
-
-/// Connects to the first host that lets us in.
+/// Connects to the first host that admits us.
 pub async fn connect(config: &Config) -> Result<Session, Failure> {
-    let limit = config.get_connect_timeout().copied().filter(|limit| !limit.is_zero()).unwrap_or(Duration::MAX);
-    let mut last = Failure::new("no host is given");
-    for (host, (name, port)) in config.get_hosts().iter().zip(connect::places(config)) {
-        let place = Place { host: host.clone(), port };
-        let opened = tokio::time::timeout(limit, Session::open(config, place)).await;
-        match opened.unwrap_or_else(|_| Err(Refusal::Broken(io::ErrorKind::TimedOut.into()))) {
-            Ok(session) => return Ok(session),
-            Err(Refusal::Server(report)) => {
-                last = connect::refused(&format!("{name}:{port}"), &report.message, &report.code);
-                // A wrong name or password is wrong everywhere.
-                if report.code.starts_with("28") {
-                    break;
-                }
-            }
-            Err(Refusal::Broken(error)) => last = connect::no_answer(&connect::addresses(config), &error.to_string()),
-        }
-    }
-    Err(last)
+    let open = |endpoint: Endpoint, tls, password| {
+        let (mode, negotiation) = (config.ssl_mode_at(&endpoint), config.options.get_ssl_negotiation());
+        Session::open(config, Route { endpoint, tls, mode, negotiation }, password)
+    };
+    config.try_each(open).await
 }
 
 impl Session {
-    async fn open(config: &Config, place: Place) -> Result<Session, Refusal> {
-        let stream = place.connect().await?;
-        let canceller = Canceller { place, process: 0, secret: 0 };
-        let mut session = Session { stream, received: BytesMut::new(), canceller };
-        let user = config.get_user().unwrap_or("root");
+    async fn open(config: &Config, route: Route, password: Option<String>) -> Result<Session, Refusal> {
+        let stream = route.connect().await?;
+        let mut session = Session { stream, received: BytesMut::new(), route, cancel_key: (0, 0) };
         let known = [
             ("client_encoding", Some("UTF8")),
-            ("user", Some(user)),
-            ("database", config.get_dbname()),
-            ("options", config.get_options()),
-            ("application_name", config.get_application_name()),
+            ("user", Some(config.user())),
+            ("database", Some(config.database())),
+            ("options", config.options.get_options()),
+            ("application_name", config.options.get_application_name()),
         ];
         let parameters = known.iter().filter_map(|(name, value)| value.map(|value| (*name, value)));
-        session.say(|buffer| frontend::startup_message(parameters, buffer)).await?;
-        session.authenticate(user, config.get_password()).await?;
+        session.send(|buffer| frontend::startup_message(parameters, buffer)).await?;
+        session.authenticate(config, password).await?;
         loop {
-            match session.next().await? {
-                Message::BackendKeyData(keys) => {
-                    (session.canceller.process, session.canceller.secret) = (keys.process_id(), keys.secret_key());
-                }
+            match session.next_in_startup().await? {
+                Message::BackendKeyData(keys) => session.cancel_key = (keys.process_id(), keys.secret_key()),
                 Message::NoticeResponse(notice) => Report::read(notice.fields())?.print(""),
-                Message::ErrorResponse(error) => return Err(Refusal::Server(Box::new(Report::read(error.fields())?))),
                 Message::ReadyForQuery(_) => return Ok(session),
                 _ => {}
             }
         }
     }
 
-    async fn authenticate(&mut self, user: &str, password: Option<&[u8]>) -> Result<(), Refusal> {
-        let password = || password.ok_or_else(|| unexpected("the server asks for a password: set PGPASSWORD"));
-        loop {
-            match self.next().await? {
-                Message::AuthenticationOk => return Ok(()),
-                Message::AuthenticationCleartextPassword => {
-                    let password = password()?;
-                    self.say(|buffer| frontend::password_message(password, buffer)).await?;
-                }
-                Message::AuthenticationMd5Password(body) => {
-                    let hash = md5_hash(user.as_bytes(), password()?, body.salt());
-                    self.say(|buffer| frontend::password_message(hash.as_bytes(), buffer)).await?;
-                }
-                Message::AuthenticationSasl(body) => self.scram(&body, password()?).await?,
-                Message::ErrorResponse(error) => return Err(Refusal::Server(Box::new(Report::read(error.fields())?))),
-                _ => {
-                    return Err(
-                        unexpected("the server asks for an authentication that this shell does not know").into()
-                    );
-                }
+    async fn authenticate(&mut self, config: &Config, password: Option<String>) -> Result<(), Refusal> {
+        let password = || password.as_ref().map(String::as_bytes).ok_or(Refusal::NoPassword);
+        let binding = config.options.get_channel_binding();
+        match self.next_in_startup().await? {
+            Message::AuthenticationSasl(offer) => self.scram(&offer, password()?, binding).await?,
+            _ if binding == BindingMode::Require => return Err(no_channel_binding()),
+            Message::AuthenticationOk => return Ok(()),
+            Message::AuthenticationCleartextPassword => {
+                let password = password()?;
+                self.send(|buffer| frontend::password_message(password, buffer)).await?;
             }
+            Message::AuthenticationMd5Password(body) => {
+                let hash = md5_hash(config.user().as_bytes(), password()?, body.salt());
+                self.send(|buffer| frontend::password_message(hash.as_bytes(), buffer)).await?;
+            }
+            _ => return Err(io::Error::other("the server asks for an unsupported authentication method").into()),
+        }
+        match self.next_in_startup().await? {
+            Message::AuthenticationOk => Ok(()),
+            _ => Err(incomplete_authentication()),
         }
     }
 
-    async fn scram(&mut self, offered: &AuthenticationSaslBody, password: &[u8]) -> Result<(), Refusal> {
-        if !offered.mechanisms().any(|mechanism| Ok(mechanism == SCRAM_SHA_256))? {
-            return Err(unexpected("the server does not offer SCRAM-SHA-256").into());
-        }
-        let mut scram = ScramSha256::new(password, ChannelBinding::unsupported());
-        self.say(|buffer| frontend::sasl_initial_response(SCRAM_SHA_256, scram.message(), buffer)).await?;
+    async fn scram(
+        &mut self,
+        offer: &AuthenticationSaslBody,
+        password: &[u8],
+        mode: BindingMode,
+    ) -> Result<(), Refusal> {
+        let is_offered = offer.mechanisms().any(|mechanism| Ok(mechanism == SCRAM_SHA_256_PLUS))?;
+        let certificate = self.stream.peer_certificate().filter(|_| mode != BindingMode::Disable);
+        let (mechanism, binding) = match certificate.and_then(|certificate| certificate.channel_binding()) {
+            Some(hash) if is_offered => (SCRAM_SHA_256_PLUS, ChannelBinding::tls_server_end_point(hash)),
+            _ if mode == BindingMode::Require => return Err(no_channel_binding()),
+            Some(_) => (SCRAM_SHA_256, ChannelBinding::unrequested()),
+            None => (SCRAM_SHA_256, ChannelBinding::unsupported()),
+        };
+        let mut scram = ScramSha256::new(password, binding);
+        self.send(|buffer| frontend::sasl_initial_response(mechanism, scram.message(), buffer)).await?;
         loop {
-            match self.next().await? {
+            match self.next_in_startup().await? {
                 Message::AuthenticationSaslContinue(body) => {
                     scram.update(body.data())?;
-                    self.say(|buffer| frontend::sasl_response(scram.message(), buffer)).await?;
+                    self.send(|buffer| frontend::sasl_response(scram.message(), buffer)).await?;
                 }
                 Message::AuthenticationSaslFinal(body) => return Ok(scram.finish(body.data())?),
-                Message::ErrorResponse(error) => return Err(Refusal::Server(Box::new(Report::read(error.fields())?))),
-                _ => return Err(unexpected("the server does not finish its authentication").into()),
+                _ => return Err(incomplete_authentication()),
             }
         }
     }
 
-    /// What the server says next. May be given up at any time and called again.
+    async fn next_in_startup(&mut self) -> Result<Message, Refusal> {
+        match self.next().await? {
+            Message::ErrorResponse(error) => {
+                let Report { code, message, .. } = Report::read(error.fields())?;
+                Err(Refusal::Server { code, message })
+            }
+            message => Ok(message),
+        }
+    }
+
+    /// The server's next message. The future may be dropped at any time without losing input.
     pub async fn next(&mut self) -> io::Result<Message> {
         loop {
             if let Some(message) = Message::parse(&mut self.received)? {
@@ -160,18 +150,19 @@ impl Session {
 
     async fn receive(&mut self) -> io::Result<()> {
         self.received.reserve(1 << 13);
-        match self.stream.read_buf(&mut self.received).await? {
-            0 => Err(unexpected("the server closed the connection")),
-            _ => Ok(()),
+        match self.stream.read_buf(&mut self.received).await {
+            Ok(1..) => Ok(()),
+            Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
+            Ok(0) | Err(_) => Err(io::Error::other("the server closed the connection")),
         }
     }
 
-    /// Has the server gone, as far as is known here?
+    /// True if the connection is known to be closed.
     pub async fn is_over(&mut self) -> bool {
         matches!(tokio::time::timeout(Duration::from_millis(1), self.receive()).await, Ok(Err(_)))
     }
 
-    pub async fn say(&mut self, write: impl FnOnce(&mut BytesMut) -> io::Result<()>) -> io::Result<()> {
+    pub async fn send(&mut self, write: impl FnOnce(&mut BytesMut) -> io::Result<()>) -> io::Result<()> {
         let mut message = BytesMut::new();
         write(&mut message)?;
         self.stream.write_all(&message).await?;
@@ -179,44 +170,69 @@ impl Session {
     }
 
     pub fn canceller(&self) -> Canceller {
-        self.canceller.clone()
+        Canceller { route: self.route.clone(), key: self.cancel_key }
     }
 
-    /// `host:port` of the server that let us in.
-    pub fn address(&self) -> String {
-        let Place { host, port } = &self.canceller.place;
-        match host {
-            Host::Tcp(host) => format!("{host}:{port}"),
-            Host::Unix(path) => format!("{}:{port}", path.display()),
-        }
+    pub fn endpoint(&self) -> &Endpoint {
+        &self.route.endpoint
     }
 }
 
 impl Canceller {
+    /// Asks the server, on another connection, to cancel the session's running statement.
     pub async fn cancel(&self) -> io::Result<()> {
-        let mut stream = self.place.connect().await?;
+        let mut stream = self.route.connect().await.map_err(|_| io::Error::other("cannot send the cancel request"))?;
         let mut message = BytesMut::new();
-        frontend::cancel_request(self.process, self.secret, &mut message);
+        frontend::cancel_request(self.key.0, self.key.1, &mut message);
         stream.write_all(&message).await?;
-        stream.shutdown().await
+        stream.flush().await?;
+        // The server closes the connection when it has read the request.
+        let _closed = stream.read_u8().await;
+        Ok(())
     }
 }
 
-impl Place {
-    async fn connect(&self) -> io::Result<Box<dyn Stream>> {
-        match &self.host {
-            Host::Tcp(host) => {
-                let stream = TcpStream::connect((host.as_str(), self.port)).await?;
-                stream.set_nodelay(true)?;
-                Ok(Box::new(stream))
+impl Route {
+    async fn connect(&self) -> Result<Stream<Box<dyn Socket>>, Refusal> {
+        let mut socket = self.dial().await?;
+        let uses_tls = match (self.mode, self.negotiation) {
+            (SslMode::Disable, _) => false,
+            (SslMode::Require, SslNegotiation::Direct) => true,
+            (_, SslNegotiation::Direct) => {
+                return Err(Refusal::Tls("sslnegotiation=direct needs sslmode=require".into()));
             }
-            Host::Unix(folder) => {
-                Ok(Box::new(UnixStream::connect(folder.join(format!(".s.PGSQL.{}", self.port))).await?))
+            _ => {
+                let mut request = BytesMut::new();
+                frontend::ssl_request(&mut request);
+                socket.write_all(&request).await?;
+                socket.read_u8().await? == b'S'
             }
+        };
+        match uses_tls {
+            true => Ok(self.tls.connect(&self.endpoint.host, socket).await?),
+            false if self.mode == SslMode::Require => Err(Refusal::Tls("server does not support TLS".into())),
+            false => Ok(Stream::plain(socket)),
         }
     }
+
+    async fn dial(&self) -> io::Result<Box<dyn Socket>> {
+        let Endpoint { host, address, port } = &self.endpoint;
+        let socket = match address {
+            Some(address) => TcpStream::connect((*address, *port)).await?,
+            None if self.endpoint.is_unix() => {
+                return Ok(Box::new(UnixStream::connect(format!("{host}/.s.PGSQL.{port}")).await?));
+            }
+            None => TcpStream::connect((host.as_str(), *port)).await?,
+        };
+        socket.set_nodelay(true)?;
+        Ok(Box::new(socket))
+    }
 }
 
-fn unexpected(what: &str) -> io::Error {
-    io::Error::other(what)
+fn no_channel_binding() -> Refusal {
+    Refusal::Tls("server did not use channel binding".into())
+}
+
+fn incomplete_authentication() -> Refusal {
+    io::Error::other("the server did not complete the authentication").into()
 }

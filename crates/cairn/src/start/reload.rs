@@ -1,8 +1,13 @@
-//! SIGHUP: reads the configuration file again, applies what can change while the node runs, and logs what needs a restart.
+//! SIGHUP: reopens the audit log, and reloads the certificates, the host rules and the configuration file. Changed settings
+//! that need a restart are logged.
+
+use std::sync::Arc;
 
 use env::{Env, Knobs, Reloadable};
+use security::Security;
 use tokio::signal::unix::Signal;
 
+use super::logs::AuditLog;
 use super::settings::{Arguments, File, Settings};
 use crate::Failure;
 
@@ -14,17 +19,30 @@ const RELOADABLE: [(&str, fn(&Knobs) -> &Reloadable); 4] = [
     ("snapshot-rate", |knobs| &knobs.snapshot_rate),
 ];
 
-/// `at_start` is the file as it was when the node started.
-pub async fn on_hangup(mut hangups: Signal, arguments: Arguments, at_start: File, env: Env) {
-    while hangups.recv().await.is_some() {
-        if arguments.config.is_none() {
-            tracing::info!("received SIGHUP: nothing to reload, because the node was started without --config");
-            continue;
-        }
-        match reload(&arguments, &at_start, env.knobs()) {
-            Ok(()) => tracing::info!("received SIGHUP: reloaded the configuration file"),
-            Err(Failure(why)) => {
-                tracing::error!(why, "received SIGHUP: the configuration file is invalid; nothing changed")
+pub struct Reload {
+    pub arguments: Arguments,
+    /// The configuration file as it was when the node started.
+    pub at_start: File,
+    pub audit_log: Option<Arc<AuditLog>>,
+}
+
+impl Reload {
+    pub async fn on_hangup(self, mut hangups: Signal, env: Env, security: Arc<Security>) {
+        while hangups.recv().await.is_some() {
+            if let Some(audit_log) = &self.audit_log {
+                audit_log.reopen();
+            }
+            let security = security.clone();
+            env.blocking(move || security.reload()).await;
+            if self.arguments.config.is_none() {
+                tracing::info!("received SIGHUP: the node has no configuration file to reload");
+                continue;
+            }
+            match reload(&self.arguments, &self.at_start, env.knobs()) {
+                Ok(()) => tracing::info!("received SIGHUP: reloaded the configuration file"),
+                Err(Failure(why)) => {
+                    tracing::error!(why, "received SIGHUP: the configuration file is invalid; nothing changed")
+                }
             }
         }
     }

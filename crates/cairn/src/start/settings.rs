@@ -6,15 +6,17 @@ use std::time::Duration;
 
 use env::Knobs;
 use node::{Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, NodeConfig};
+use security::join::Token;
+use security::{CertsDir, SecurityConfig};
 use serde::{Deserialize, Serialize};
 
 use crate::Failure;
 
-/// Start a node: alone at once, or joined to others with --join
+/// Start a node, as a new cluster or with --join as a member of an existing one
 ///
-/// The node is ready when it prints one line `ready: postgresql://…`. SIGTERM or Ctrl-C stops it after handing its
-/// duties over; a second one, or SIGKILL at any moment, loses nothing that was acknowledged. SIGHUP reloads the file
-/// of --config.
+/// The node is ready when it prints one line `ready: postgresql://…`. SIGTERM or Ctrl-C stops it after it has
+/// transferred leadership. A second signal, or SIGKILL at any moment, loses nothing that was acknowledged. SIGHUP
+/// reloads the file of --config, the certificates and the host rules, and reopens the audit log.
 #[derive(Clone, clap::Args)]
 pub struct Arguments {
     /// Directory of this node's data; created if it does not exist
@@ -26,11 +28,11 @@ pub struct Arguments {
     /// Form a new cluster together with all nodes in --join, which are started with the same list
     #[arg(long, env = "CAIRN_EXPECT", value_name = "NODES")]
     expect: Option<usize>,
-    /// How long to look for the cluster before giving up [default: 60]
+    /// Time to look for the cluster before exiting [default: 60]
     #[arg(long, env = "CAIRN_JOIN_TIMEOUT", value_name = "SECONDS")]
     join_timeout: Option<u64>,
-    /// Where this node is, from the widest to the narrowest, as in region=eu,zone=a: the replicas of each range go to
-    /// different places
+    /// Location of this node from the widest tier to the narrowest, as in region=eu,zone=a. The replicas of each range
+    /// are spread over localities
     #[arg(long, env = "CAIRN_LOCALITY", value_name = "KEY=VALUE,…")]
     locality: Option<Locality>,
     /// Where to listen for PostgreSQL clients [default: 127.0.0.1:15432]
@@ -51,35 +53,49 @@ pub struct Arguments {
     /// How others reach --http-addr, where that differs
     #[arg(long, env = "CAIRN_ADVERTISE_HTTP", value_name = "HOST:PORT")]
     advertise_http: Option<String>,
-    /// Listen on non-loopback addresses although there is no TLS, and admit roles that have no password
+    /// Directory with ca.crt, node.crt and node.key (see `cairn cert`). With it every port requires TLS, and every user
+    /// a password or a certificate
+    #[arg(long, env = "CAIRN_CERTS_DIR", value_name = "DIR")]
+    certs_dir: Option<PathBuf>,
+    /// A token from `cairn node token`, with which the node obtains its certificate if --certs-dir has none
+    #[arg(long, env = "CAIRN_JOIN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
+    join_token: Option<String>,
+    /// Rules in the format of pg_hba.conf that say which clients may log in, and how
+    #[arg(long, env = "CAIRN_HBA_FILE", value_name = "FILE")]
+    hba_file: Option<PathBuf>,
+    /// Append logins, DDL and changes of roles and privileges to this file, as JSON lines
+    #[arg(long, env = "CAIRN_AUDIT_LOG", value_name = "FILE")]
+    audit_log: Option<PathBuf>,
+    /// Accept unencrypted connections on any address, and admit roles that have no password. Together with --certs-dir
+    /// it is the first step of moving a running cluster to TLS
     #[arg(long, env = "CAIRN_INSECURE")]
     insecure: bool,
-    /// May leaders answer reads without asking the others each time? That assumes that clocks run at about the same rate; off
-    /// assumes nothing [default: on]
+    /// Let leaders serve reads under a lease, which assumes that clocks run at similar rates. With off, each read is
+    /// confirmed by a quorum [default: on]
     #[arg(long, env = "CAIRN_LEADER_LEASE", value_name = "on|off")]
     leader_lease: Option<Switch>,
-    /// Time a client has from its connection to its session [default: 60]
+    /// Time within which a client must log in [default: 60]
     #[arg(long, env = "CAIRN_AUTHENTICATION_TIMEOUT", value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
     authentication_timeout: Option<u64>,
     /// SQL sessions that this node accepts at once [default: 5000]
     #[arg(long, env = "CAIRN_MAX_CONNECTIONS", value_name = "SESSIONS")]
     max_connections: Option<usize>,
-    /// Memory for data that has been read or is read again, as in 4GiB: a quarter of the machine's is a good start where
-    /// nothing else runs [default: 384MiB]
+    /// Size of the data cache, as in 4GiB. A quarter of the memory is a good start on a dedicated
+    /// machine [default: 384MiB]
     #[arg(long, env = "CAIRN_CACHE", value_name = "SIZE", value_parser = parse_size)]
     cache: Option<u64>,
-    /// With less room than this on the disk (and than a sixteenth of it) others are to lead, and new rows go only where
-    /// most replicas have free space; 0 disables the check [default: 256MiB]
+    /// Below this much free disk space (at most a sixteenth of the disk) the node sheds leadership, and new rows are
+    /// accepted only where most replicas have free space. 0 disables the check [default: 256MiB]
     #[arg(long, env = "CAIRN_DISK_RESERVE", value_name = "SIZE", value_parser = parse_reserve)]
     disk_reserve: Option<u64>,
     /// Split ranges that are larger, as in 64MiB [default: 512MiB]
     #[arg(long, env = "CAIRN_RANGE_BYTES_MAX", value_name = "SIZE", value_parser = parse_size)]
     range_bytes_max: Option<u64>,
-    /// Split ranges that are asked for more keys in a second, where that halves the load and others can take a half
+    /// Split ranges that serve more keys per second, if a split halves the load and another node can take one half
     /// [default: 10000]
     #[arg(long, env = "CAIRN_RANGE_LOAD_MAX", value_name = "KEYS")]
     range_load_max: Option<u64>,
-    /// How much this node sends in a second to fill new replicas: more repairs sooner, less leaves more to clients
+    /// Bytes per second that this node sends to new replicas. More repairs faster, less leaves more for clients
     /// [default: 64MiB]
     #[arg(long, env = "CAIRN_SNAPSHOT_RATE", value_name = "SIZE", value_parser = parse_size)]
     snapshot_rate: Option<u64>,
@@ -116,6 +132,10 @@ pub struct File {
     advertise_sql: Option<String>,
     advertise_rpc: Option<String>,
     advertise_http: Option<String>,
+    certs_dir: Option<PathBuf>,
+    join_token: Option<String>,
+    hba_file: Option<PathBuf>,
+    audit_log: Option<PathBuf>,
     #[serde(default)]
     insecure: bool,
     leader_lease: Option<Switch>,
@@ -144,7 +164,9 @@ pub struct Settings {
     pub listeners: ListenersConfig,
     pub config: NodeConfig,
     pub knobs: Knobs,
-    pub insecure: bool,
+    pub security: SecurityConfig,
+    pub join_token: Option<Token>,
+    pub audit_log: Option<PathBuf>,
 }
 
 impl Settings {
@@ -206,8 +228,17 @@ impl Settings {
         if let Some(ttl) = arguments.gc_ttl_ms {
             knobs.gc_ttl = Duration::from_millis(ttl);
         }
-        let insecure = arguments.insecure || file.insecure;
-        Ok(Settings { data, listeners, config, knobs, insecure })
+        let security = SecurityConfig {
+            certs: arguments.certs_dir.or(file.certs_dir).map(CertsDir::new),
+            insecure: arguments.insecure || file.insecure,
+            host_rules: arguments.hba_file.or(file.hba_file),
+        };
+        let join_token = arguments.join_token.or(file.join_token).map(|token| token.parse::<Token>()).transpose()?;
+        if join_token.is_some() && security.certs.is_none() {
+            return Err(Failure::new("--join-token needs --certs-dir, where the node stores its certificate"));
+        }
+        let audit_log = arguments.audit_log.or(file.audit_log);
+        Ok(Settings { data, listeners, config, knobs, security, join_token, audit_log })
     }
 }
 
@@ -229,7 +260,7 @@ fn parse_reserve(text: &str) -> Result<u64, String> {
     if text.trim() == "0" { Ok(0) } else { parse_size(text) }
 }
 
-/// Its form only: the name may get an address later, as those of containers do that are not up yet.
+/// Checks only the form. The name may not resolve yet, for example that of a container that is still starting.
 fn check_address(address: &str) -> Result<(), Failure> {
     let is_well_formed = address
         .rsplit_once(':')

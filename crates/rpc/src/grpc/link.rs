@@ -26,7 +26,7 @@ use tonic::Streaming;
 use super::proto::Frame;
 use super::proto::frame::Content;
 use super::proto::peer_client::PeerClient;
-use super::{Class, Shared, endpoint, reason};
+use super::{Class, Shared, endpoint, reason, socket};
 use crate::batch::{self, FRAME_BYTES_MAX, Frames, Kind, NotSent, OUTBOX_BYTES_MAX, Outbox};
 use crate::{Lane, LinkHealth, NetworkError, RaftEnvelope, Request, Response, codec};
 
@@ -241,11 +241,11 @@ impl Link {
     async fn connect(&self) -> Result<(Arc<Connection>, Streaming<Frame>), NetworkError> {
         let unreachable = NetworkError::Unreachable(self.peer);
         let shared = self.shared.upgrade().ok_or(unreachable.clone())?;
-        let (identity, scheduler) = (shared.identity(), shared.scheduler.clone());
+        let (identity, scheduler, security) = (shared.identity(), shared.scheduler.clone(), shared.security.clone());
         let address = shared.address_of(self.peer).ok_or(unreachable.clone())?;
         drop(shared);
         let endpoint = endpoint(&address).map_err(|error| self.refused(reason(&error)))?;
-        let channel = endpoint.connect().await.map_err(|error| {
+        let channel = socket::connect(&endpoint, &address, security).await.map_err(|error| {
             tracing::debug!(peer = %self.peer, %address, error = reason(&error), "cannot connect");
             unreachable.clone()
         })?;

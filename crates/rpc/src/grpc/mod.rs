@@ -11,6 +11,7 @@
 //!   connection ends, all waiting callers fail at once. Reconnecting backs off, and calls fail at once during the
 //!   backoff.
 //! * [`acceptor`] is the server side.
+//! * [`socket`] connects the gRPC library to sockets that may be encrypted.
 //! * [`greeting`] is the handshake, in which both sides exchange identities and versions.
 //!
 //! Each [`Lane`] of raft messages has its own connection, so that rows, log entries and snapshots never delay a heartbeat.
@@ -18,6 +19,7 @@
 mod acceptor;
 mod greeting;
 mod link;
+mod socket;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,11 +27,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::{Stream, future};
+use futures::{Stream, StreamExt, future};
 use keyspace::NodeId;
 use parking_lot::RwLock;
+use security::Security;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tonic::transport::server::Connected;
 use tonic::transport::{Endpoint, Server};
 
 use crate::batch::{FRAME_BYTES_MAX, MESSAGE_BYTES_MAX};
@@ -70,6 +72,7 @@ pub struct GrpcNetwork(Arc<Shared>);
 
 struct Shared {
     scheduler: Scheduler,
+    security: Arc<Security>,
     cluster: AtomicU64,
     node: AtomicU64,
     service: RwLock<Option<Arc<dyn Service>>>,
@@ -88,9 +91,10 @@ impl std::fmt::Debug for Shared {
 pub type Listening = BoxFuture<'static, Result<(), io::Error>>;
 
 impl GrpcNetwork {
-    pub fn new(scheduler: Scheduler) -> GrpcNetwork {
+    pub fn new(scheduler: Scheduler, security: Arc<Security>) -> GrpcNetwork {
         GrpcNetwork(Arc::new(Shared {
             scheduler,
+            security,
             cluster: AtomicU64::new(0),
             node: AtomicU64::new(0),
             service: RwLock::default(),
@@ -100,11 +104,12 @@ impl GrpcNetwork {
         }))
     }
 
-    /// Returns a future that serves the connections from `incoming`. Sockets should have `TCP_NODELAY` set.
+    /// Returns a future that serves the connections from `incoming`. The caller has authenticated them
+    /// ([`Security::accept_peer`]), and should have set `TCP_NODELAY`.
     pub fn listen<S, IO>(&self, incoming: S) -> Listening
     where
-        S: Stream<Item = io::Result<IO>> + Send + 'static,
-        IO: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
+        S: Stream<Item = IO> + Send + 'static,
+        IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let acceptor = PeerServer::new(Acceptor::new(self.0.clone()))
             .max_decoding_message_size(FRAME_BYTES_MAX)
@@ -117,7 +122,7 @@ impl GrpcNetwork {
                 .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
                 .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
                 .add_service(acceptor)
-                .serve_with_incoming_shutdown(incoming, shared.closed())
+                .serve_with_incoming_shutdown(incoming.map(socket::accepted), shared.closed())
                 .await
                 .map_err(io::Error::other)
         })
@@ -166,7 +171,6 @@ impl Shared {
 fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
     Ok(Endpoint::from_shared(format!("http://{address}"))?
         .connect_timeout(CONNECT_TIMEOUT)
-        .tcp_nodelay(true)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
@@ -222,7 +226,7 @@ impl Transport for GrpcNetwork {
         let address = address.to_owned();
         let request = Request::Cluster(request);
         assert!(is_open_to_strangers(&request), "an address can only be asked what strangers may ask");
-        Box::pin(async move { ask(self.0.identity(), address, request).await })
+        Box::pin(async move { ask(&self.0, address, request).await })
     }
 
     fn close(&self) {
@@ -232,13 +236,14 @@ impl Transport for GrpcNetwork {
     }
 }
 
-async fn ask(identity: Identity, address: String, request: Request) -> Result<ClusterResponse, AskError> {
+async fn ask(shared: &Shared, address: String, request: Request) -> Result<ClusterResponse, AskError> {
     let no_answer = |why: String| AskError::NoAnswer { address: address.clone(), why };
     let refused = |why: String| AskError::Refused { address: address.clone(), why };
     let endpoint = endpoint(&address).map_err(|error| refused(reason(&error)))?;
-    let channel = endpoint.connect().await.map_err(|error| no_answer(reason(&error)))?;
+    let channel = socket::connect(&endpoint, &address, shared.security.clone()).await;
+    let channel = channel.map_err(|error| no_answer(reason(&error)))?;
     let mut client = PeerClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let greeting = Some(identity.greeting(NodeId(0)));
+    let greeting = Some(shared.identity().greeting(NodeId(0)));
     // A node refuses a version that it does not speak before it carries the request out.
     let mut outcome = None;
     for version in codec::versions_newest_first() {

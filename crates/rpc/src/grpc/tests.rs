@@ -31,11 +31,11 @@ async fn start_at(cluster: u64, node: u64, address: SocketAddr) -> Process {
 async fn start_on(scheduler: Scheduler, cluster: u64, node: u64, address: SocketAddr) -> Process {
     let listener = TcpListener::bind(address).await.unwrap();
     let address = listener.local_addr().unwrap();
-    let network = GrpcNetwork::new(scheduler);
+    let network = GrpcNetwork::new(scheduler, Security::start(&env::Env::os(), Default::default()).unwrap());
     let echo = Arc::new(Echo::default());
     network.serve(echo.clone());
     network.identify(cluster, NodeId(node));
-    tokio::spawn(network.listen(TcpListenerStream::new(listener)));
+    tokio::spawn(network.listen(TcpListenerStream::new(listener).map(Result::unwrap)));
     Process { network, address, echo }
 }
 
@@ -160,7 +160,7 @@ async fn another_cluster_and_another_node_are_refused_by_name() {
 }
 
 #[tokio::test]
-async fn strangers_may_ask_by_address() {
+async fn a_process_without_a_cluster_may_only_send_discovery_requests() {
     let (one, stranger) = (start(7, 1).await, start(0, 0).await);
     let answer = stranger.network.ask(&one.address.to_string(), ClusterRequest::Survey).await;
     assert!(answer.unwrap().is_ok());

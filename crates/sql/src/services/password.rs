@@ -1,8 +1,10 @@
-//! Password verifiers for SCRAM-SHA-256, in the text form that PostgreSQL stores and dumps.
+//! The accounts of users, and their SCRAM-SHA-256 verifiers in the text form that PostgreSQL stores and dumps.
+
+use std::collections::BTreeSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use catalog::{RoleDescriptor, SqlError, SqlResult};
+use catalog::{Catalog, RoleDescriptor, SqlError, SqlResult};
 use expr::{Datum, EvalContext, SqlType};
 
 use super::Server;
@@ -17,9 +19,20 @@ pub struct Verifier {
 
 /// What a client has to prove in order to log in as a role.
 pub struct Credential {
-    pub verifier: Verifier,
+    pub verifier: Option<Verifier>,
     /// `VALID UNTIL` has passed, so the login fails even with the right password.
     pub is_expired: bool,
+}
+
+/// What authentication needs to know about a role.
+#[derive(Default)]
+pub struct Account {
+    /// `None` if the role has no password.
+    pub credential: Option<Credential>,
+    /// The roles of which it is a direct or indirect member.
+    pub groups: Vec<String>,
+    /// The role may log in, and read the status and the metrics of a node.
+    pub may_monitor: bool,
 }
 
 impl Verifier {
@@ -52,18 +65,27 @@ pub(crate) fn stored_form(password: &str) -> SqlResult<String> {
 }
 
 impl Server {
-    /// The credential of a role. `None` if it has no password, or does not exist.
-    pub async fn credential_of(&self, user: &str) -> SqlResult<Option<Credential>> {
+    /// What the catalog says about a user who wants to log in. An unknown name has an empty account.
+    pub async fn account(&self, user: &str) -> SqlResult<Account> {
         let catalog = self.catalogs.at(self.config.txn.oracle().fresh().await?, None).await?;
-        let Some((role, stored)) = catalog.role(user).and_then(|role| Some((role, role.password.as_ref()?))) else {
-            return Ok(None);
-        };
-        let damaged =
-            || SqlError::new(sqlstate::DATA_CORRUPTED, format!("role \"{user}\" has an invalid password verifier"));
-        Ok(Some(Credential {
-            verifier: Verifier::parse(stored).ok_or_else(damaged)?,
-            is_expired: self.is_expired(role),
-        }))
+        Ok(self.account_in(&catalog, user))
+    }
+
+    /// Like [`Server::account`], from the newest cached catalog, so it works without a quorum. `None` if the node has
+    /// never loaded one.
+    pub fn cached_account(&self, user: &str) -> Option<Account> {
+        Some(self.account_in(&*self.catalogs.newest()?, user))
+    }
+
+    fn account_in(&self, catalog: &Catalog, user: &str) -> Account {
+        let Some(role) = catalog.role(user) else { return Account::default() };
+        // A verifier that cannot be parsed matches no password.
+        let credential = role
+            .password
+            .as_deref()
+            .map(|stored| Credential { verifier: Verifier::parse(stored), is_expired: self.is_expired(role) });
+        let may_monitor = role.login && role.superuser;
+        Account { credential, groups: groups_of(catalog, role), may_monitor }
     }
 
     fn is_expired(&self, role: &RoleDescriptor) -> bool {
@@ -72,4 +94,14 @@ impl Server {
             !matches!(until, Ok(Datum::TimestampTz(until)) if until >= self.now_micros())
         })
     }
+}
+
+fn groups_of(catalog: &Catalog, role: &RoleDescriptor) -> Vec<String> {
+    let mut groups = BTreeSet::new();
+    let mut pending = vec![role];
+    while let Some(member) = pending.pop() {
+        let direct = member.member_of.iter().filter_map(|membership| catalog.role_by_oid(membership.role));
+        pending.extend(direct.filter(|group| groups.insert(group.name.clone())).map(|group| &**group));
+    }
+    groups.into_iter().collect()
 }

@@ -21,6 +21,8 @@ pub struct Startup {
     pub client_address: Option<std::net::SocketAddr>,
     /// The session limit of the listener that admitted the client.
     pub max_connections: Option<usize>,
+    /// The value of the setting `ssl`: the listener offers TLS.
+    pub has_tls: bool,
 }
 
 /// The largest value of `max_connections`, as in PostgreSQL.
@@ -71,6 +73,7 @@ impl Server {
             ("max_connections", &max_connections),
             ("superuser_reserved_connections", "0"),
             ("server_version", &version),
+            ("ssl", if startup.has_tls { "on" } else { "off" }),
             ("statement_memory", &statement_kb),
         ];
         let mut client = Vec::new();

@@ -1,0 +1,69 @@
+//! Interprets `sslmode`, `sslrootcert`, `sslcert` and `sslkey` as libpq does.
+
+use std::path::{Path, PathBuf};
+
+use security::{CertsDir, ClientTls, Verification};
+use tokio_postgres::config::SslMode;
+
+use super::parameters::Parameters;
+use crate::Failure;
+
+/// The CAs of `sslrootcert=system`, on Debian's and on Red Hat's families.
+const SYSTEM_CAS: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+
+#[derive(Clone)]
+pub struct TlsSettings {
+    pub mode: SslMode,
+    pub verification: Verification,
+    /// The paths of a client certificate and of its key.
+    pub identity: Option<(PathBuf, PathBuf)>,
+}
+
+impl TlsSettings {
+    pub(super) fn take(
+        parameters: &mut Parameters,
+        certs: Option<CertsDir>,
+        home: Option<&Path>,
+    ) -> Result<TlsSettings, Failure> {
+        let in_home = |name: &str| Some(home?.join(".postgresql").join(name));
+        let [mode, root, certificate, key] =
+            ["sslmode", "sslrootcert", "sslcert", "sslkey"].map(|name| parameters.take(name));
+        let is_system = root.as_deref() == Some("system");
+        let root = match root {
+            Some(_) if is_system => SYSTEM_CAS.iter().map(PathBuf::from).find(|path| path.exists()),
+            Some(path) => Some(PathBuf::from(path)),
+            None => in_home("root.crt").filter(|path| path.exists()),
+        };
+        let required = |root: Option<PathBuf>| {
+            root.ok_or_else(|| Failure::new("to verify the server, name its CA with sslrootcert or --certs-dir"))
+        };
+        let (mode, verification) = match mode.as_deref().unwrap_or(if is_system { "verify-full" } else { "prefer" }) {
+            "verify-full" => (SslMode::Require, Verification::AuthorityAndHost(required(root)?)),
+            _ if is_system => return Err(Failure::new("sslrootcert=system needs sslmode=verify-full")),
+            "verify-ca" => (SslMode::Require, Verification::Authority(required(root)?)),
+            "require" => (SslMode::Require, root.map_or(Verification::None, Verification::Authority)),
+            "prefer" | "allow" => (SslMode::Prefer, root.map_or(Verification::None, Verification::Authority)),
+            "disable" => {
+                return Ok(TlsSettings { mode: SslMode::Disable, verification: Verification::None, identity: None });
+            }
+            other => return Err(Failure::new(format!("{other:?} is not a value of sslmode"))),
+        };
+
+        let user = parameters.get("user").unwrap_or_default();
+        let key = key.map(PathBuf::from).or_else(|| in_home("postgresql.key")).unwrap_or_default();
+        let identity = match certificate {
+            Some(certificate) => Some((PathBuf::from(certificate), key)),
+            None => {
+                let in_certs = certs.map(|dir| (dir.client_certificate(user), dir.client_key(user)));
+                let candidates = [in_certs, in_home("postgresql.crt").map(|certificate| (certificate, key))];
+                candidates.into_iter().flatten().find(|(certificate, _)| certificate.exists())
+            }
+        };
+        Ok(TlsSettings { mode, verification, identity })
+    }
+
+    /// Reads the files.
+    pub fn client(&self, alpn: &[u8]) -> Result<ClientTls, Failure> {
+        Ok(ClientTls::new(&self.verification, self.identity.as_ref(), alpn)?)
+    }
+}

@@ -1,0 +1,106 @@
+//! The client side of TLS.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rustls::pki_types::ServerName;
+use rustls::{CertificateError, ClientConfig};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::{TlsConnector, TlsStream};
+
+use crate::certificate::{chain_of, read_key, root_store};
+use crate::verifier::ServerVerifier;
+use crate::{Error, NODE_NAME, Peekable, Result, Stream, read_certificates};
+
+/// How a client checks the server. The paths name files of trusted CAs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verification {
+    /// libpq's `require`: encryption without authentication.
+    None,
+    /// libpq's `verify-ca`.
+    Authority(PathBuf),
+    /// libpq's `verify-full`.
+    AuthorityAndHost(PathBuf),
+}
+
+/// A client's TLS configuration. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct ClientTls(Arc<ClientConfig>);
+
+impl ClientTls {
+    /// `identity` has the paths of a client certificate and of its key.
+    pub fn new(verification: &Verification, identity: Option<&(PathBuf, PathBuf)>, alpn: &[u8]) -> Result<ClientTls> {
+        let roots = |path: &PathBuf| read_certificates(path).map(|authorities| root_store(&authorities));
+        let builder = match verification {
+            Verification::None => ServerVerifier::Any,
+            Verification::Authority(path) => ServerVerifier::IssuedBy(roots(path)?),
+            Verification::AuthorityAndHost(path) => ServerVerifier::IssuedForHostBy(roots(path)?),
+        }
+        .into_builder();
+        let config = match identity {
+            Some((certificate, key)) => builder
+                .with_client_auth_cert(chain_of(&read_certificates(certificate)?), read_key(key)?)
+                .map_err(|error| Error::in_file(key, format!("the key does not fit its certificate: {error}")))?,
+            None => builder.with_no_client_auth(),
+        };
+        Ok(ClientTls::with_alpn(config, alpn))
+    }
+
+    pub(crate) fn with_alpn(mut config: ClientConfig, alpn: &[u8]) -> ClientTls {
+        config.alpn_protocols = vec![alpn.to_vec()];
+        ClientTls(Arc::new(config))
+    }
+
+    pub fn config(&self) -> &ClientConfig {
+        &self.0
+    }
+
+    pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(&self, host: &str, socket: S) -> io::Result<Stream<S>> {
+        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+        let stream = TlsConnector::from(self.0.clone()).connect(name, Peekable::new(socket)).await?;
+        Ok(Stream::Tls(Box::new(TlsStream::Client(stream))))
+    }
+
+    /// Connects to an RPC port. Any node is accepted at any address, because all nodes are trusted alike.
+    pub(crate) async fn connect_to_node<S: AsyncRead + AsyncWrite + Unpin>(&self, socket: S) -> io::Result<Stream<S>> {
+        let stream = self.connect(NODE_NAME, socket).await?;
+        stream.require_node()?;
+        Ok(stream)
+    }
+}
+
+/// Describes a handshake that failed because of a certificate. `None` if the cause is another, for example a peer that
+/// does not speak TLS.
+pub fn certificate_error(error: &io::Error) -> Option<String> {
+    let cause = error.get_ref()?;
+    if let Some(error) = cause.downcast_ref::<Error>() {
+        return Some(error.to_string());
+    }
+    Some(match cause.downcast_ref::<rustls::Error>()? {
+        rustls::Error::NoCertificatesPresented => "the peer sent no certificate".to_owned(),
+        rustls::Error::InvalidCertificate(problem) => format!("the peer's certificate {}", describe(problem)),
+        rustls::Error::AlertReceived(alert) => format!("the peer rejected the TLS handshake ({alert:?})"),
+        _ => return None,
+    })
+}
+
+/// Completes a sentence that begins with "the certificate".
+pub(crate) fn describe(problem: &CertificateError) -> String {
+    use CertificateError::*;
+    match problem {
+        UnknownIssuer | BadSignature => "was not issued by a trusted CA".to_owned(),
+        Expired | ExpiredContext { .. } => "has expired".to_owned(),
+        NotValidYet | NotValidYetContext { .. } => "is not valid yet".to_owned(),
+        NotValidForNameContext { expected, .. } => format!("is not valid for the host {}", expected.to_str()),
+        InvalidPurpose | InvalidPurposeContext { .. } => "lacks the extended key usage for this purpose".to_owned(),
+        other => format!("is invalid: {other}"),
+    }
+}
+
+/// The value of HTTP's `Authorization` header for `user:password`.
+pub fn basic_authorization(login: &str) -> String {
+    format!("Basic {}", STANDARD.encode(login))
+}

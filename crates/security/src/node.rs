@@ -1,0 +1,315 @@
+//! The security state of a running node.
+
+use std::io;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use env::{Env, Gauge};
+use parking_lot::{Mutex, RwLock};
+use rustls::server::Acceptor;
+use rustls::{ProtocolVersion, ServerConfig};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor, TlsStream};
+
+use crate::certificate::sha256;
+use crate::host_rules::HostRules;
+use crate::identity::Identity;
+use crate::join::{self, ALPN_JOIN};
+use crate::refusals::Refusals;
+use crate::{CertsDir, Error, Login, Method, Peekable, Result, Stream, Throttle, certificate_error, unix_now};
+
+/// How often the files are checked for changes.
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+const EXPIRY_WARNING_DAYS: i64 = 30;
+const DAY_SECONDS: i64 = 24 * 3600;
+
+#[derive(Clone, Debug, Default)]
+pub struct SecurityConfig {
+    /// Without it the node has no TLS.
+    pub certs: Option<CertsDir>,
+    /// With `certs`: also admits unencrypted connections and roles without a password, while a cluster moves to TLS.
+    pub insecure: bool,
+    /// A file in the format of `pg_hba.conf`.
+    pub host_rules: Option<PathBuf>,
+}
+
+/// The parameters of a client's TLS connection.
+#[derive(Clone, Debug)]
+pub struct TlsSession {
+    /// For example `TLSv1.3`.
+    pub version: &'static str,
+    /// The common name of the client's verified certificate.
+    pub client_name: Option<String>,
+    /// The certificate that this node presented, in PEM format, for channel binding.
+    pub server_certificate: String,
+    /// True if the client named the port's protocol with ALPN.
+    pub has_alpn: bool,
+}
+
+pub struct Security {
+    env: Env,
+    config: SecurityConfig,
+    loaded: RwLock<Loaded>,
+    /// The contents of the files at the last attempt to load them. Its lock serialises reloads.
+    file_contents: Mutex<Vec<Option<Vec<u8>>>>,
+    /// The expiry of the node's certificate and of its CA.
+    expiry_gauges: Option<[Gauge; 2]>,
+    refusals: Refusals,
+    throttle: Throttle,
+}
+
+struct Loaded {
+    identity: Option<Arc<Identity>>,
+    rules: Option<HostRules>,
+}
+
+impl SecurityConfig {
+    fn is_secure(&self) -> bool {
+        self.certs.is_some() && !self.insecure
+    }
+
+    fn load(&self) -> Result<Loaded> {
+        let read_rules = |path: &PathBuf| {
+            let text = std::fs::read_to_string(path).map_err(|error| Error::in_file(path, error))?;
+            HostRules::parse(&text, !self.is_secure()).map_err(|error| Error::in_file(path, error))
+        };
+        Ok(Loaded {
+            identity: self.certs.as_ref().map(Identity::load).transpose()?.map(Arc::new),
+            rules: self.host_rules.as_ref().map(read_rules).transpose()?,
+        })
+    }
+
+    fn file_contents(&self) -> Vec<Option<Vec<u8>>> {
+        let files =
+            |dir: &CertsDir| [dir.ca_certificates(), dir.node_certificate(), dir.node_key(), dir.metrics_token()];
+        self.certs.iter().flat_map(files).chain(self.host_rules.clone()).map(|path| std::fs::read(path).ok()).collect()
+    }
+}
+
+impl Security {
+    /// Loads the files of `config`, and reloads them whenever they change.
+    pub fn start(env: &Env, config: SecurityConfig) -> Result<Arc<Security>> {
+        let (file_contents, loaded) = (config.file_contents(), config.load()?);
+        let has_files = !file_contents.is_empty();
+        let gauge = |of: &str, name: &str| {
+            let help = format!("When the certificate of {of} expires, in Unix seconds");
+            env.metrics().gauge(&format!("{name}_certificate_expiry_timestamp_seconds"), &help)
+        };
+        let security = Arc::new(Security {
+            env: env.clone(),
+            expiry_gauges: config.certs.as_ref().map(|_| [gauge("this node", "node"), gauge("this node's CA", "ca")]),
+            config,
+            loaded: RwLock::new(loaded),
+            file_contents: Mutex::new(file_contents),
+            refusals: Refusals::new(env),
+            throttle: Throttle::new(env.clone()),
+        });
+        security.publish_expiry();
+        if has_files {
+            env.spawn("security files", watch_files(env.clone(), Arc::downgrade(&security)));
+        }
+        Ok(security)
+    }
+
+    /// True if every connection needs TLS, and every user a password or a certificate.
+    pub fn is_secure(&self) -> bool {
+        self.config.is_secure()
+    }
+
+    pub fn has_tls(&self) -> bool {
+        self.config.certs.is_some()
+    }
+
+    pub fn throttle(&self) -> &Throttle {
+        &self.throttle
+    }
+
+    fn identity(&self) -> Option<Arc<Identity>> {
+        self.loaded.read().identity.clone()
+    }
+
+    /// Loads the files again, and logs the outcome. If one is invalid, all stay as they were. Open connections are not
+    /// affected. It blocks on the disk.
+    pub fn reload(&self) {
+        self.reload_files(true);
+    }
+
+    fn reload_files(&self, even_if_unchanged: bool) {
+        let mut known = self.file_contents.lock();
+        let contents = self.config.file_contents();
+        if contents.is_empty() || (contents == *known && !even_if_unchanged) {
+            return;
+        }
+        *known = contents;
+        match self.config.load() {
+            Ok(loaded) => {
+                *self.loaded.write() = loaded;
+                self.publish_expiry();
+                tracing::info!("reloaded the certificates and host rules");
+            }
+            Err(error) => tracing::error!(%error, "the previous certificates and host rules stay in use"),
+        }
+    }
+
+    fn publish_expiry(&self) {
+        if let (Some([node, ca]), Some(identity)) = (&self.expiry_gauges, self.identity()) {
+            node.set(identity.certificate.expires);
+            ca.set(identity.ca_expires);
+        }
+    }
+
+    /// Sentences for `cairn status`.
+    pub fn warnings(&self) -> Vec<String> {
+        let Some(identity) = self.identity() else { return Vec::new() };
+        let expiry = |(what, expires): (&str, i64)| match expires - unix_now() {
+            ..=0 => Some(format!("{what} has expired.")),
+            left if left < DAY_SECONDS => Some(format!("{what} expires within a day.")),
+            left => (left < EXPIRY_WARNING_DAYS * DAY_SECONDS)
+                .then(|| format!("{what} expires within {} days.", left / DAY_SECONDS + 1)),
+        };
+        let certificates =
+            [("This node's certificate", identity.certificate.expires), ("The CA's certificate", identity.ca_expires)];
+        let insecure = "This node runs with --insecure, so it does not require TLS or a login.";
+        certificates.into_iter().filter_map(expiry).chain(self.config.insecure.then(|| insecure.to_owned())).collect()
+    }
+
+    /// Chooses how a client must authenticate. The error is the message for a client that is refused.
+    pub fn method_for(&self, login: &Login<'_>) -> Result<Method> {
+        if self.is_secure() && !login.is_tls {
+            return Err(Error::new(format!("this node requires TLS; connection rejected for {}", login.describe())));
+        }
+        match &self.loaded.read().rules {
+            Some(rules) => rules.method_for(login),
+            None if login.has_own_certificate() => Ok(Method::Certificate),
+            None if self.is_secure() => Ok(Method::Password),
+            None => Ok(Method::PasswordIfSet),
+        }
+    }
+
+    pub fn is_metrics_token(&self, token: &str) -> bool {
+        // Hashes are compared, so the time taken says nothing about the token.
+        let expected = self.identity().and_then(|identity| Some(sha256(identity.metrics_token.as_ref()?.as_bytes())));
+        expected == Some(sha256(token.as_bytes()))
+    }
+
+    /// Makes the TLS handshake with a SQL client. A failure is logged.
+    pub async fn accept_sql<S>(&self, socket: Peekable<S>, from: Option<IpAddr>) -> Option<(Stream<S>, TlsSession)>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        self.accept_client("sql", |identity| &identity.sql, socket, from).await
+    }
+
+    /// Makes the TLS handshake with an HTTP client. A failure is logged.
+    pub async fn accept_http<S>(&self, socket: Peekable<S>, from: Option<IpAddr>) -> Option<(Stream<S>, TlsSession)>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        self.accept_client("http", |identity| &identity.http, socket, from).await
+    }
+
+    async fn accept_client<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        port: &'static str,
+        config: fn(&Identity) -> &Arc<ServerConfig>,
+        socket: Peekable<S>,
+        from: Option<IpAddr>,
+    ) -> Option<(Stream<S>, TlsSession)> {
+        let identity = self.identity()?;
+        let accepted = TlsAcceptor::from(config(&identity).clone()).accept(socket).await;
+        let stream = accepted.inspect_err(|error| self.handshake_failed(port, from, error)).ok()?;
+        let stream = Stream::Tls(Box::new(TlsStream::Server(stream)));
+        let state = stream.tls()?;
+        let session = TlsSession {
+            version: if state.protocol_version() == Some(ProtocolVersion::TLSv1_2) { "TLSv1.2" } else { "TLSv1.3" },
+            client_name: stream.peer_certificate().map(|certificate| certificate.common_name.unwrap_or_default()),
+            server_certificate: identity.certificate.pem(),
+            has_alpn: state.alpn_protocol().is_some(),
+        };
+        Some((stream, session))
+    }
+
+    /// Authenticates a connection to the RPC port. `None` if it is refused, which is logged, or if it was a new node's
+    /// request for a certificate. The caller sets a timeout.
+    pub async fn accept_peer<S>(&self, socket: S, from: Option<IpAddr>) -> Option<Stream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let mut socket = Peekable::new(socket);
+        let Some(identity) = self.identity() else { return Some(Stream::Plain(socket)) };
+        if socket.starts_tls().await.ok()? {
+            let accepted = self.accept_peer_tls(&identity, socket, from).await;
+            return accepted.inspect_err(|error| self.handshake_failed("rpc", from, error)).ok()?;
+        }
+        if self.is_secure() {
+            self.refusals.record("rpc", from, "the peer did not use TLS");
+            return None;
+        }
+        Some(Stream::Plain(socket))
+    }
+
+    async fn accept_peer_tls<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        identity: &Identity,
+        socket: Peekable<S>,
+        from: Option<IpAddr>,
+    ) -> io::Result<Option<Stream<S>>> {
+        let handshake = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
+        let wants_to_join = handshake.client_hello().alpn().is_some_and(|mut names| names.any(|it| it == ALPN_JOIN));
+        if let Some(dir) = self.config.certs.as_ref().filter(|_| wants_to_join) {
+            let stream = handshake.into_stream(identity.join.clone()).await?;
+            let hosts = join::serve(&self.env, dir, stream).await.map_err(io::Error::other)?.join(",");
+            let address = from.map(tracing::field::display);
+            tracing::warn!(target: "audit", event = "node_enrolled", address, hosts, "issued a node certificate");
+            return Ok(None);
+        }
+        let stream = Stream::Tls(Box::new(TlsStream::Server(handshake.into_stream(identity.peer.clone()).await?)));
+        stream.require_node()?;
+        Ok(Some(stream))
+    }
+
+    fn handshake_failed(&self, port: &'static str, from: Option<IpAddr>, error: &io::Error) {
+        match certificate_error(error) {
+            Some(reason) => self.refusals.record(port, from, &reason),
+            None if error.kind() == io::ErrorKind::InvalidData => {
+                self.refusals.record(port, from, &format!("the TLS handshake failed: {error}"));
+            }
+            None => tracing::debug!(port, %error, "a connection ended during its TLS handshake"),
+        }
+    }
+
+    /// Connects to the RPC port at `address`, with `dial` to open a socket. An insecure node with a certificate dials a
+    /// second time, without TLS, if the peer does not speak it yet.
+    pub async fn connect_to_peer<S, F>(&self, address: &str, dial: impl Fn() -> F) -> io::Result<Stream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+        F: Future<Output = io::Result<S>>,
+    {
+        let socket = dial().await?;
+        let Some(identity) = self.identity() else { return Ok(Stream::plain(socket)) };
+        let error = match identity.outgoing.connect_to_node(socket).await {
+            Ok(stream) => return Ok(stream),
+            Err(error) => error,
+        };
+        let reason = match certificate_error(&error) {
+            Some(reason) => reason,
+            None if !self.is_secure() => return Ok(Stream::plain(dial().await?)),
+            None if error.kind() == io::ErrorKind::InvalidData => "the peer does not use TLS".to_owned(),
+            None => return Err(error),
+        };
+        if self.refusals.is_new("outgoing", None, &format!("{address}: {reason}")) {
+            tracing::warn!(address, reason, "cannot authenticate another node");
+        }
+        Err(io::Error::other(reason))
+    }
+}
+
+async fn watch_files(env: Env, security: Weak<Security>) {
+    loop {
+        env.sleep(WATCH_INTERVAL).await;
+        let Some(security) = security.upgrade() else { return };
+        env.blocking(move || security.reload_files(false)).await;
+    }
+}

@@ -1,0 +1,132 @@
+//! Handshakes and join tokens over in-memory connections.
+
+use std::time::Duration;
+
+use env::Env;
+use tempfile::TempDir;
+use tokio::io::{DuplexStream, duplex};
+
+use super::join::Token;
+use super::*;
+
+struct Site {
+    _folder: TempDir,
+    dir: CertsDir,
+}
+
+fn node() -> Subject {
+    Subject::Node { hosts: vec!["db1".to_owned()] }
+}
+
+fn pipe() -> (DuplexStream, DuplexStream) {
+    duplex(64 << 10)
+}
+
+impl Site {
+    fn empty() -> Site {
+        let folder = tempfile::tempdir().unwrap();
+        Site { dir: CertsDir::new(folder.path().join("certs")), _folder: folder }
+    }
+
+    fn with_ca() -> Site {
+        let site = Site::empty();
+        Authority::create(&site.dir, Validity::days(100)).unwrap();
+        site.issue(&node(), Validity::days(60));
+        site.dir.create_metrics_token().unwrap();
+        site
+    }
+
+    fn issue(&self, subject: &Subject, validity: Validity) {
+        self.dir.store(subject, &Authority::open(&self.dir).unwrap().issue(subject, validity).unwrap()).unwrap();
+    }
+
+    fn start(&self) -> Result<std::sync::Arc<Security>> {
+        Security::start(&Env::os(), SecurityConfig { certs: Some(self.dir.clone()), ..SecurityConfig::default() })
+    }
+}
+
+async fn peers_connect(client: &Security, server: &Security) -> bool {
+    let (near, far) = pipe();
+    let near = parking_lot::Mutex::new(Some(near));
+    let dial = || std::future::ready(Ok(near.lock().take().expect("a secure node dials once")));
+    let (connected, accepted) = tokio::join!(client.connect_to_peer("peer", dial), server.accept_peer(far, None));
+    connected.is_ok() && accepted.is_some()
+}
+
+async fn enrol(token: &Token, issuer: &Security, site: &Site) -> std::result::Result<(), String> {
+    let ((near, far), hosts) = (pipe(), ["db2".to_owned()]);
+    let (enrolled, accepted) = tokio::join!(token.enrol(near, &hosts, &site.dir), issuer.accept_peer(far, None));
+    assert!(accepted.is_none(), "a token gives no access to the RPC service");
+    enrolled.map_err(|error| error.to_string())
+}
+
+#[tokio::test]
+async fn a_token_yields_one_certificate() {
+    let (first, second) = (Site::with_ca(), Site::empty());
+    let issuer = first.start().unwrap();
+    let token: Token = Token::issue(&first.dir, unix_now() + 600).unwrap().to_string().parse().unwrap();
+    assert_eq!(enrol(&token, &issuer, &second).await, Ok(()));
+    let joined = second.start().unwrap();
+    assert!(peers_connect(&joined, &issuer).await && peers_connect(&issuer, &joined).await);
+    assert_eq!(read_certificates(&second.dir.node_certificate()).unwrap()[0].hosts[0], "db2");
+    assert!(joined.is_metrics_token(&first.dir.read_metrics_token().unwrap().unwrap()) && !joined.is_metrics_token(""));
+    assert!(!second.dir.ca_key().exists());
+    assert_eq!(enrol(&token, &issuer, &Site::empty()).await.unwrap_err(), "the join token has already been used");
+}
+
+#[tokio::test]
+async fn expired_and_foreign_tokens_are_refused() {
+    let (ours, theirs) = (Site::with_ca(), Site::with_ca());
+    let issuer = ours.start().unwrap();
+    let expired = Token::issue(&ours.dir, unix_now() - 1).unwrap();
+    assert_eq!(enrol(&expired, &issuer, &Site::empty()).await.unwrap_err(), "the join token has expired");
+    let foreign = Token::issue(&theirs.dir, unix_now() + 600).unwrap();
+    assert!(enrol(&foreign, &issuer, &Site::empty()).await.unwrap_err().contains("not for this cluster"));
+    assert!("cairn1-short".parse::<Token>().is_err());
+}
+
+#[tokio::test]
+async fn a_reload_replaces_the_ca_in_two_steps() {
+    let site = Site::with_ca();
+    let (old, rotated) = (site.start().unwrap(), site.start().unwrap());
+    let new_ca = Authority::create(&site.dir, Validity::days(100)).unwrap();
+    old.reload();
+    site.issue(&node(), Validity::days(60));
+    rotated.reload();
+    assert!(peers_connect(&old, &rotated).await && peers_connect(&rotated, &old).await);
+    site.dir.store_ca_certificates(&new_ca.certificate().pem()).unwrap();
+    assert!(peers_connect(&site.start().unwrap(), &rotated).await);
+    assert!(!peers_connect(&Site::with_ca().start().unwrap(), &rotated).await);
+}
+
+#[tokio::test]
+async fn invalid_files_stop_a_start_but_not_a_running_node() {
+    let site = Site::with_ca();
+    let running = site.start().unwrap();
+    assert_eq!(running.warnings(), [""; 0]);
+    site.issue(&node(), Validity { from: 0, until: 1 });
+    assert!(site.start().err().unwrap().to_string().ends_with("node.crt: the certificate has expired"));
+    running.reload();
+    assert!(peers_connect(&running, &running).await);
+    site.issue(&node(), Validity { until: unix_now() + 60 * 3600, ..Validity::days(1) });
+    running.reload();
+    assert_eq!(running.warnings(), ["This node's certificate expires within 3 days."]);
+}
+
+#[test]
+fn no_role_gets_the_name_of_a_node() {
+    let authority = Authority::open(&Site::with_ca().dir).unwrap();
+    for role in [NODE_NAME, "", "../x"] {
+        assert!(authority.issue(&Subject::Client { role: role.to_owned() }, Validity::days(1)).is_err(), "{role}");
+    }
+}
+
+#[tokio::test]
+async fn failures_delay_the_next_attempts_of_the_same_client() {
+    let throttle = Throttle::new(Env::os());
+    let delays = [true, false, false, false, false, false, false, true, true]
+        .map(|is_success| throttle.record(None, "ann", is_success).as_millis());
+    assert_eq!(delays, [0, 250, 500, 1000, 2000, 4000, 4000, 4000, 0]);
+    throttle.record(None, "ann", false);
+    assert_eq!(throttle.record("10.0.0.1".parse().ok(), "ann", true), Duration::ZERO);
+}
