@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, SqlResult};
+use catalog::{Catalog, ColumnId, SqlResult, TableDescriptor};
 use env::BoxFuture;
 use expr::{Datum, Environment, EvalContext, Expr, FunctionId, Oid, Row, SqlType};
 
-use crate::Context;
 use crate::write::TriggerCall;
+use crate::{Context, SpillSpace};
 
 /// The session and the node, as a running statement sees them.
 pub trait Host: Send + Sync {
@@ -63,6 +63,14 @@ pub trait Host: Send + Sync {
 
     /// The rows of a system view. It may leave out rows that do not satisfy `equal`.
     fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>>;
+
+    /// Counts rows that the statement has inserted, updated or deleted, so that statistics are refreshed in time.
+    fn count_changes(&self, _ctx: &Context, _table: &TableDescriptor, _rows: u64) {}
+
+    /// `None` if the node cannot write temporary files.
+    fn spill_space(&self) -> Option<SpillSpace> {
+        None
+    }
 
     /// True if every node supports this cluster version.
     fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool>;

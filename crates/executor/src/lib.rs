@@ -35,6 +35,8 @@ mod scan;
 mod scope;
 mod shard;
 mod spans;
+mod spill;
+pub mod statistics;
 pub mod verify;
 pub mod write;
 
@@ -54,3 +56,4 @@ pub use row_format::{Formats, TableFormat};
 pub use row_locks::{OnNewer, rechecks_all};
 pub use row_places::RowPlaces;
 pub use scope::Scope;
+pub use spill::SpillSpace;

@@ -3,7 +3,9 @@
 //! * [`bind`] resolves names, types and conversions against a catalog snapshot.
 //! * [`optimise`] is a named, ordered list of passes.
 //! * [`plan`] defines plans, and prints them for EXPLAIN.
+//! * [`statistics`] describes the contents of tables, for the optimiser's estimates.
 
 pub mod bind;
 pub mod optimise;
 pub mod plan;
+pub mod statistics;

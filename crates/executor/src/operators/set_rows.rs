@@ -79,9 +79,21 @@ async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_retu
             let args: Vec<&Datum> = args.iter().collect();
             return Ok(set_returning::call(*function, &Call::new(&ctx.eval(), &types, result), &args)?);
         }
-        Callee::Builtin(function) => host.call_set(*function, &args.iter().collect::<Vec<_>>())?,
+        Callee::Builtin(function) => match host.call_blocking(ctx, *function, &args) {
+            Some(running) => rows_of_array(running.await?),
+            None => host.call_set(*function, &args.iter().collect::<Vec<_>>())?,
+        },
     };
     Ok(Box::new(rows.into_iter().map(Ok)))
+}
+
+/// A function that may wait returns its set as an array of records.
+fn rows_of_array(set: Datum) -> Vec<Row> {
+    let Datum::Array(set) = set else { return Vec::new() };
+    set.elements
+        .iter()
+        .filter_map(|row| if let Datum::Record(fields) = row { Some(fields.to_vec()) } else { None })
+        .collect()
 }
 
 /// A scalar function yields one row, which has several columns if it returns a record.

@@ -5,20 +5,22 @@
 //! column positions again.
 //!
 //! * `logical` defines the form with column ids, converts to and from it, and validates it.
-//! * `analysis` derives facts: nullability, search arguments, implication, estimates.
+//! * `analysis` derives facts: nullability, search arguments, implication, estimates and costs.
 //! * `passes` has the rewrites and their order.
 
 mod analysis;
 mod logical;
 mod passes;
+mod sensitivity;
 #[cfg(test)]
 mod tests;
 
 use catalog::SqlResult;
-use expr::Expr;
+use expr::{EvalContext, Expr};
 
 use self::logical::PassContext;
 use self::passes::PASSES;
+pub use self::sensitivity::{ParameterClass, Sensitivity};
 use crate::plan::Plan;
 
 /// What the caller shares with the optimiser for one statement.
@@ -31,17 +33,23 @@ pub struct Planning<'a> {
 
 /// An equivalent plan that costs less.
 pub fn optimise(plan: Plan, planning: &mut Planning<'_>) -> SqlResult<Plan> {
-    optimise_traced(plan, planning, |_, _, _| Ok(()))
+    optimise_for(plan, planning, EvalContext::detached()).map(|(plan, _)| plan)
 }
 
-/// Like [`optimise`]. `trace` gets the name of each pass and the logical plan after it.
+/// Like [`optimise`], with estimates for the parameters and the time in `eval`. The plan is correct for any others.
+pub fn optimise_for(plan: Plan, planning: &mut Planning<'_>, eval: EvalContext<'_>) -> SqlResult<(Plan, Sensitivity)> {
+    optimise_traced(plan, planning, eval, |_, _, _| Ok(()))
+}
+
+/// Like [`optimise_for`]. `trace` gets the name of each pass and the logical plan after it.
 fn optimise_traced(
     mut plan: Plan,
     planning: &mut Planning<'_>,
+    eval: EvalContext<'_>,
     mut trace: impl FnMut(&'static str, &Plan, &mut PassContext<'_>) -> SqlResult<()>,
-) -> SqlResult<Plan> {
+) -> SqlResult<(Plan, Sensitivity)> {
     let fields = plan.fields.clone();
-    let cx = &mut PassContext::new(planning.slots, planning.cancellation);
+    let cx = &mut PassContext::new(planning.slots, eval, planning.cancellation);
     logical::assign_ids(&mut plan, cx)?;
     for (name, pass) in PASSES {
         pass(&mut plan, cx)?;
@@ -54,7 +62,7 @@ fn optimise_traced(
     debug_assert_eq!(plan.width(), fields.len(), "the optimiser keeps the columns of the result");
     plan.fields = fields;
     planning.slots = cx.slots;
-    Ok(plan)
+    Ok((plan, std::mem::take(&mut cx.sensitivity)))
 }
 
 /// Whether `predicate` is known to be true for every row for which all of `known` are.

@@ -72,7 +72,7 @@ impl Script {
         }
         let fields = bound.plan.fields.clone();
         let mut planning = Planning { slots: bound.slots, cancellation: &|| Ok(()) };
-        let plan = optimise_traced(bound.plan, &mut planning, |pass, plan, cx| {
+        let (plan, _) = optimise_traced(bound.plan, &mut planning, expr::EvalContext::detached(), |pass, plan, cx| {
             let mut plan = plan.clone();
             logical::lower(&mut plan, cx)?;
             let after = text(&plan);

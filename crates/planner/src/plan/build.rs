@@ -1,10 +1,13 @@
 //! Constructors for plans whose expressions refer to columns by position.
 
+use std::sync::Arc;
+
 use catalog::{ColumnId, Table};
 use expr::{Expr, SortKey, SqlType};
 use keyspace::IndexId;
 
-use super::{Append, Field, KeyRanges, Node, Plan, Scan, TableSample};
+use super::{Append, Field, KeyRanges, Node, Plan, Scan, TableSample, deeper};
+use crate::statistics::TableStatistics;
 
 impl Plan {
     pub fn new(node: Node, fields: Vec<Field>) -> Plan {
@@ -63,6 +66,14 @@ impl Plan {
         self.project(columns)
     }
 
+    /// Gives each table scan the statistics of its table. Those of a table that was empty say nothing, and are left out.
+    pub fn attach_statistics(&mut self, statistics_of: &mut dyn FnMut(&Table) -> Option<Arc<TableStatistics>>) {
+        if let Node::Scan(scan) = &mut self.node {
+            scan.statistics = statistics_of(&scan.table).filter(|statistics| statistics.rows > 0.0);
+        }
+        self.node.inputs_mut().into_iter().for_each(|input| deeper(|| input.attach_statistics(statistics_of)));
+    }
+
     /// Makes this plan the input of a node that returns the same columns.
     fn below(self, node: impl FnOnce(Box<Plan>) -> Node) -> Plan {
         let fields = self.fields.clone();
@@ -88,7 +99,9 @@ impl Scan {
             reverse: false,
             ordered: false,
             limit_hint: None,
+            rows_expected: None,
             lock: None,
+            statistics: None,
         }
     }
 }

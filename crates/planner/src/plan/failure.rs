@@ -108,8 +108,7 @@ pub fn keeps_value(expr: &Expr) -> bool {
 
 /// Whether two collations are known to order strings the same way.
 pub fn sort_alike(a: Collation, b: Collation) -> bool {
-    let is_bytewise = |collation: Collation| collation == Collation::DEFAULT || collation.is_ascii();
-    a == b || is_bytewise(a) && is_bytewise(b)
+    a == b || !a.is_linguistic() && !b.is_linguistic()
 }
 
 fn is_total(function: FunctionId) -> bool {

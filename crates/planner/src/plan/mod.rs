@@ -32,6 +32,8 @@ use txn::{LockMode, LockWait};
 
 use catalog::{ColumnId, Table};
 
+use crate::statistics::TableStatistics;
+
 /// A node and its output columns.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -108,6 +110,7 @@ pub enum Node {
         keys: Vec<Expr>,
         grouping_sets: Option<Vec<Vec<usize>>>,
         aggregates: Vec<Aggregate>,
+        /// The rows of each group are adjacent in the input.
         ordered: bool,
     },
     Window {
@@ -185,7 +188,10 @@ pub struct Scan {
     pub ordered: bool,
     /// The most rows that the consumer reads. It bounds what is fetched and does not change the result.
     pub limit_hint: Option<u64>,
+    /// The rows that the consumer is expected to read before a LIMIT stops it. For estimates only.
+    pub rows_expected: Option<u64>,
     pub lock: Option<(LockMode, LockWait)>,
+    pub statistics: Option<Arc<TableStatistics>>,
 }
 
 #[derive(Clone, Debug)]

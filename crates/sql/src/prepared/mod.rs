@@ -2,6 +2,7 @@
 
 mod cache;
 mod literals;
+mod plan_statistics;
 mod planned;
 
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use syntax::ast::{At, Ddl, Query, Statement, Utility};
 pub use self::cache::{Lookup, StatementCache};
 pub use self::literals::Literals;
 use self::literals::TemplateLiteral;
+pub use self::plan_statistics::PlanStatistics;
 pub use self::planned::{PlanSettings, Planned};
 
 /// Plans kept for one statement. Sessions share statements, and each role, database and search path needs its own plan.

@@ -9,8 +9,8 @@ use planner::bind::Bound;
 use planner::plan::{Field, Node, Plan};
 use syntax::ast::Statement;
 
-use super::Prepared;
 use super::literals::Lifting;
+use super::{PlanStatistics, Prepared};
 
 pub struct Planned {
     pub plan: Plan,
@@ -30,6 +30,7 @@ pub struct Planned {
     /// It reads `pg_prepared_statements` or `pg_cursors`.
     pub shows_session: bool,
     pub lifting: Lifting,
+    pub statistics: PlanStatistics,
     /// Filled by the first execution.
     pub formats: Arc<Formats>,
     pub write_plans: Arc<executor::write::WritePlans>,
@@ -53,16 +54,19 @@ pub struct PlanSettings {
 impl Planned {
     pub fn new(prepared: &Prepared, bound: Bound, reads: CatalogReads, settings: Arc<PlanSettings>) -> Planned {
         let Bound { plan, params, slots, tables, lifted, calls_volatile_routine, .. } = bound;
-        let writes = any_node(&plan, &Node::is_write);
+        let writes = plan.nodes().any(Node::is_write);
+        let locks = writes || plan.nodes().any(locks);
+        let shows_session = plan.nodes().any(shows_session);
         let is_historic = prepared.statement.as_ref().is_some_and(|statement| statement.system_time().is_some());
         Planned {
             tag: tag(prepared.statement.as_ref()),
             changes_rows: !matches!(prepared.statement, Some(Statement::Query(_))),
             writes,
-            locks: writes || any_node(&plan, &locks),
+            locks,
             calls_volatile_routine,
-            shows_session: any_node(&plan, &shows_session),
+            shows_session,
             lifting: Lifting::new(prepared, lifted),
+            statistics: PlanStatistics::default(),
             formats: Arc::default(),
             write_plans: Arc::default(),
             point: if is_historic { OnceLock::from(None) } else { OnceLock::new() },
@@ -75,8 +79,12 @@ impl Planned {
         }
     }
 
+    pub fn with_statistics(self, statistics: PlanStatistics) -> Planned {
+        Planned { statistics, ..self }
+    }
+
     pub fn is_valid(&self, catalog: &Catalog, settings: &Arc<PlanSettings>) -> bool {
-        self.has_settings(settings) && self.reads.is_valid(catalog)
+        self.has_settings(settings) && self.reads.is_valid(catalog) && self.statistics.is_current()
     }
 
     /// True if `newer` replaces this plan.
@@ -115,13 +123,9 @@ impl Planned {
 
     /// The kind of a statement that locks or writes, for messages.
     pub fn verb(&self) -> &'static str {
-        fn write(plan: &Plan) -> Option<&'static str> {
-            match &plan.node {
-                Node::Modify(modify) => Some(modify.verb()),
-                node => node.inputs().into_iter().find_map(write),
-            }
-        }
-        write(&self.plan).unwrap_or("SELECT FOR UPDATE")
+        let write =
+            self.plan.nodes().find_map(|node| if let Node::Modify(modify) = node { Some(modify) } else { None });
+        write.map_or("SELECT FOR UPDATE", |modify| modify.verb())
     }
 }
 
@@ -133,10 +137,6 @@ fn tag(statement: Option<&Statement>) -> &'static str {
         Some(Statement::Merge(_)) => "MERGE",
         _ => "SELECT",
     }
-}
-
-fn any_node(plan: &Plan, test: &dyn Fn(&Node) -> bool) -> bool {
-    test(&plan.node) || plan.node.inputs().into_iter().any(|input| any_node(input, test))
 }
 
 fn shows_session(node: &Node) -> bool {

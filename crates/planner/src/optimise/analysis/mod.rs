@@ -1,11 +1,14 @@
 //! Facts that passes derive from logical plans and their expressions.
 
+pub mod cost;
+mod distribution;
 pub mod estimate;
 pub mod fit;
 pub mod implication;
 pub mod indexes;
 pub mod nulls;
 pub mod sargs;
+pub mod selectivity;
 pub mod sides;
 pub mod simplify;
 pub mod slots;

@@ -1,8 +1,11 @@
 //! The state that the passes share while they work on one plan.
 
 use catalog::SqlResult;
+use expr::EvalContext;
 
 use super::ColumnSet;
+use crate::optimise::analysis::selectivity::{Estimator, Sources};
+use crate::optimise::sensitivity::Sensitivity;
 use crate::plan::{Plan, deeper};
 
 /// A check for cancellation may read the clock, which costs more than most steps.
@@ -15,13 +18,21 @@ pub struct PassContext<'a> {
     pub columns: usize,
     /// After pruning: the columns that are read outside the scan that defines them.
     pub needed: ColumnSet,
+    pub sources: Sources,
+    pub sensitivity: Sensitivity,
+    eval: EvalContext<'a>,
     cancellation: &'a dyn Fn() -> SqlResult<()>,
     steps: u32,
 }
 
 impl<'a> PassContext<'a> {
-    pub fn new(slots: usize, cancellation: &'a dyn Fn() -> SqlResult<()>) -> PassContext<'a> {
-        PassContext { slots, columns: 0, needed: ColumnSet::default(), cancellation, steps: 0 }
+    pub fn new(slots: usize, eval: EvalContext<'a>, cancellation: &'a dyn Fn() -> SqlResult<()>) -> PassContext<'a> {
+        let (needed, sources, sensitivity) = Default::default();
+        PassContext { slots, columns: 0, needed, sources, sensitivity, eval, cancellation, steps: 0 }
+    }
+
+    pub fn estimator(&self) -> Estimator<'_> {
+        Estimator { sources: &self.sources, eval: &self.eval }
     }
 
     pub fn new_slot(&mut self) -> usize {

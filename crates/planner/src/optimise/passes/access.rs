@@ -9,12 +9,12 @@ mod path;
 use catalog::{ColumnId, SqlResult};
 use expr::{Expr, SortKey, SqlType};
 
-use self::path::choose_path;
+use self::path::{best_path, choose_path};
 use super::prune::drop_scan_columns;
-use crate::optimise::analysis::estimate::{self, expected_count};
+use crate::optimise::analysis::estimate::expected_count;
 use crate::optimise::analysis::sargs::{Keys, conditions_of};
 use crate::optimise::logical::{Definitions, PassContext, refers_to};
-use crate::plan::expression::{is_volatile, node_count};
+use crate::plan::expression::{ascending, is_volatile, node_count};
 use crate::plan::{JoinKind, Node, Plan};
 
 /// A larger sort key is not compared with the expressions of indexes.
@@ -61,16 +61,14 @@ fn choose_in(plan: &mut Plan, required: &Required, cx: &mut PassContext<'_>) -> 
             Ok(is_required_order)
         }
         Node::Limit { input, limit, offset, with_ties } => {
-            let skipped = offset.as_ref().map_or(0, expected_count);
-            let limit = limit.as_ref().filter(|_| with_ties.is_none());
+            let limit = expected_limit(limit.as_ref().filter(|_| with_ties.is_none()), offset.as_ref());
             // The consumer's order is not passed down, where it would decide which rows are within the limit.
-            let limit = limit.map(|limit| expected_count(limit).saturating_add(skipped));
             choose(input, &Required { order: Vec::new(), limit }, cx).map(|_| false)
         }
         Node::Project { input, exprs } => {
             let (mut below, definitions) = (required.clone(), Definitions::new(&plan.ids, exprs.iter()));
             below.order.iter_mut().for_each(|key| definitions.substitute(&mut key.expr));
-            match below.order.iter().all(|key| node_count(&key.expr) <= KEY_NODES_MAX && !is_volatile(&key.expr)) {
+            match is_indexable(&below.order) {
                 true => choose(input, &below, cx),
                 false => choose_indexes(input, cx).map(|()| false),
             }
@@ -81,6 +79,13 @@ fn choose_in(plan: &mut Plan, required: &Required, cx: &mut PassContext<'_>) -> 
         Node::Join(join) if !matches!(join.kind, JoinKind::Right | JoinKind::Full) => {
             choose_indexes(&mut join.right, cx)?;
             choose_outer(&mut join.left, required, cx)
+        }
+        Node::Aggregate { input, keys, grouping_sets: None, ordered, .. } if cx.estimator().has_statistics() => {
+            let order = grouping_order(input, keys, cx);
+            *ordered = choose(input, &Required::order(&order), cx)? && !order.is_empty();
+            let (mut wanted, definitions) = (required.order.clone(), Definitions::new(&plan.ids, keys.iter()));
+            wanted.iter_mut().for_each(|key| definitions.substitute(&mut key.expr));
+            Ok(*ordered && begins_with(&order, &wanted))
         }
         Node::LookupJoin { input, .. } => choose_outer(input, required, cx),
         Node::Apply(apply) => {
@@ -97,6 +102,32 @@ fn choose_in(plan: &mut Plan, required: &Required, cx: &mut PassContext<'_>) -> 
         }
         _ => cx.each_input(plan, choose_indexes).map(|()| false),
     }
+}
+
+/// About how many rows a LIMIT reads.
+pub fn expected_limit(limit: Option<&Expr>, offset: Option<&Expr>) -> Option<u64> {
+    Some(expected_count(limit?).saturating_add(offset.map_or(0, expected_count)))
+}
+
+/// Whether an order is worth comparing with the keys of indexes.
+pub fn is_indexable(order: &[SortKey]) -> bool {
+    order.iter().all(|key| node_count(&key.expr) <= KEY_NODES_MAX && !is_volatile(&key.expr))
+}
+
+/// The order of the group keys, if `input` is a scan that has it at about no extra cost. Empty otherwise.
+fn grouping_order(input: &Plan, keys: &[Expr], cx: &PassContext<'_>) -> Vec<SortKey> {
+    let order: Vec<SortKey> = keys.iter().cloned().map(ascending).collect();
+    let is_free = cost_in_order(input, &order, u64::MAX, cx).is_some_and(|cost| cost <= best_cost(input, cx) * 1.2);
+    if is_free { order } else { Vec::new() }
+}
+
+/// The cost of the first `rows` rows of a scan, if its best index for that provides the order.
+pub fn cost_in_order(scan: &Plan, order: &[SortKey], rows: u64, cx: &PassContext<'_>) -> Option<f64> {
+    if !matches!(scan.node, Node::Scan(_)) || order.is_empty() || !is_indexable(order) {
+        return None;
+    }
+    let path = best_path(scan, &Required { order: order.to_vec(), limit: Some(rows) }, cx)?;
+    path.reverse.map(|_| path.cost)
 }
 
 /// Also drops the columns that only the conditions which became key ranges have read.
@@ -144,7 +175,7 @@ fn lookups(keys: &Keys<'_>, filter: Option<&Expr>) -> Vec<(ColumnId, Expr)> {
 pub fn best_cost(scan: &Plan, cx: &PassContext<'_>) -> f64 {
     let mut scan = scan.clone();
     choose_for_scan(&mut scan, &Required::default(), cx);
-    estimate::cost_from_inputs(&scan)
+    cx.estimator().cost_from_inputs(&scan)
 }
 
 /// Whether the first row of a scan in this order would be read from an index, without a sort.

@@ -21,7 +21,6 @@ use expr::{Datum, Expr, SqlType};
 
 use self::pull::pull_join_conditions;
 use super::push_filters::push_filters;
-use crate::optimise::analysis::estimate;
 use crate::optimise::analysis::indexes::TableScan;
 use crate::optimise::analysis::nulls::{is_never_null, is_not_null};
 use crate::optimise::analysis::sargs::conditions_of;
@@ -36,7 +35,7 @@ const FEW_ROWS: f64 = 100.0;
 pub fn decorrelate(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.each_input(plan, decorrelate)?;
     let rewritten = match &mut plan.node {
-        Node::Filter { input, condition } => match semi_join(input, condition) {
+        Node::Filter { input, condition } => match semi_join(input, condition, cx) {
             // The estimates of the joins above assume that conditions are in their scans.
             Some((mut join, remaining)) => Some(push_filters(&mut join, cx).map(|()| join.filtered(remaining))?),
             None => None,
@@ -45,7 +44,7 @@ pub fn decorrelate(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
             ApplyKind::Scalar if !apply.bindings.is_empty() && may_run_once(apply) => {
                 scalar::left_join(apply, plan.ids[0], cx)
             }
-            ApplyKind::Lateral { .. } => lateral_join(apply),
+            ApplyKind::Lateral { .. } => lateral_join(apply, cx),
             _ => None,
         },
         _ => None,
@@ -69,7 +68,7 @@ fn may_run_once(apply: &Apply) -> bool {
 }
 
 /// Only a single table can be the inner side of a lookup join. A larger subquery would be computed whole.
-fn is_cheaper_per_row(apply: &Apply) -> bool {
+fn is_cheaper_per_row(apply: &Apply, cx: &PassContext<'_>) -> bool {
     let mut inner = &*apply.inner;
     while let Node::Project { input, .. } = &inner.node {
         inner = input;
@@ -77,7 +76,7 @@ fn is_cheaper_per_row(apply: &Apply) -> bool {
     !matches!(inner.node, Node::Scan(_) | Node::VirtualScan { .. })
         && !apply.bindings.is_empty()
         && finds_by_index(inner, &bound_by(apply))
-        && estimate::rows(&apply.outer) <= FEW_ROWS
+        && cx.estimator().rows(&apply.outer) <= FEW_ROWS
 }
 
 /// Whether a scan of the subquery finds its rows through an index, by a value of the outer row.
@@ -90,7 +89,7 @@ fn finds_by_index(plan: &Plan, slots: &[usize]) -> bool {
 }
 
 /// Rewrites a filter that tests the EXISTS or IN subquery below it. Returns the join and the filter's other conditions.
-fn semi_join(input: &mut Plan, condition: &Expr) -> Option<(Plan, Vec<Expr>)> {
+fn semi_join(input: &mut Plan, condition: &Expr, cx: &PassContext<'_>) -> Option<(Plan, Vec<Expr>)> {
     let (Node::Apply(apply), &[result]) = (&mut input.node, &input.ids[..]) else { return None };
     let is_join = match &apply.kind {
         // An uncorrelated EXISTS runs once as it is, and stops at its first row.
@@ -100,7 +99,7 @@ fn semi_join(input: &mut Plan, condition: &Expr) -> Option<(Plan, Vec<Expr>)> {
     };
     let mut terms = conditions_of(condition).iter().enumerate();
     let (position, wants_match) = terms.find_map(|(position, term)| Some((position, required_value(term, result)?)))?;
-    if !is_join || !may_run_once(apply) || is_cheaper_per_row(apply) || !wants_match && !can_be_anti_join(apply) {
+    if !is_join || !may_run_once(apply) || is_cheaper_per_row(apply, cx) || !wants_match && !can_be_anti_join(apply) {
         return None;
     }
     let comparisons = comparisons(apply);
@@ -153,8 +152,8 @@ fn keep_existence(plan: &mut Plan) {
     }
 }
 
-fn lateral_join(apply: &mut Apply) -> Option<Plan> {
-    if !may_run_once(apply) || is_cheaper_per_row(apply) {
+fn lateral_join(apply: &mut Apply, cx: &PassContext<'_>) -> Option<Plan> {
+    if !may_run_once(apply) || is_cheaper_per_row(apply, cx) {
         return None;
     }
     let mut conditions = pull_join_conditions(apply)?;

@@ -1,135 +1,76 @@
-//! Orders inner joins so that intermediate results stay small.
+//! Chooses the order of inner joins.
 //!
-//! A tree of inner joins is split into relations and conditions. It is rebuilt greedily from the smallest relation, each
-//! time with the relation that yields the fewest rows. Relations that no condition connects come last. Ties keep the
-//! order of the query.
+//! A tree of inner joins is split into relations and conditions. With statistics, and up to a limit of relations, the
+//! cheapest tree is found by dynamic programming. Otherwise the joins are ordered greedily.
+//!
+//! Below `ORDER BY … LIMIT`, a plan that starts from an index in that order stops after a few rows. The scan of such a
+//! plan records how many rows it is expected to return, and the later passes choose join methods for that many.
+
+mod exhaustive;
+mod graph;
+mod greedy;
 
 use catalog::SqlResult;
-use expr::Expr;
-use hashbrown::HashMap;
+use expr::SortKey;
 
-use crate::optimise::analysis::estimate::{self, distinct_values, selectivity};
-use crate::optimise::logical::PassContext;
-use crate::plan::expression::{columns, conjuncts, is_volatile};
+use self::graph::JoinGraph;
+use super::access::{cost_in_order, expected_limit, is_indexable};
+use crate::optimise::logical::{Definitions, PassContext};
+use crate::plan::expression::is_volatile;
 use crate::plan::{JoinKind, Node, Plan};
 
+/// The consumer reads only so many rows, in this order.
+#[derive(Clone)]
+struct Goal {
+    rows: u64,
+    /// Empty if no sort has been passed yet.
+    order: Vec<SortKey>,
+}
+
 pub fn order_joins(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    if !matches!(&plan.node, Node::Join(join) if join.kind == JoinKind::Inner) {
-        return cx.each_input(plan, order_joins);
+    visit(plan, None, cx)
+}
+
+fn visit(plan: &mut Plan, goal: Option<Goal>, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    match (&mut plan.node, goal) {
+        (Node::Join(join), goal) if join.kind == JoinKind::Inner => reorder(plan, goal, cx),
+        (Node::Join(join), Some(goal)) if join.kind == JoinKind::Left => {
+            if cost_in_order(&join.left, &goal.order, goal.rows, cx).is_some() {
+                expect_rows(&mut join.left, goal.rows);
+            }
+            cx.step(|cx| visit(&mut join.left, Some(goal), cx))?;
+            cx.step(|cx| order_joins(&mut join.right, cx))
+        }
+        (Node::Limit { input, limit, offset, with_ties: None }, _) if cx.estimator().has_statistics() => {
+            let goal = expected_limit(limit.as_ref(), offset.as_ref()).map(|rows| Goal { rows, order: Vec::new() });
+            cx.step(|cx| visit(input, goal, cx))
+        }
+        (Node::Sort { input, keys, .. }, Some(goal)) if goal.order.is_empty() => {
+            cx.step(|cx| visit(input, Some(Goal { order: keys.clone(), ..goal }), cx))
+        }
+        (Node::Project { input, exprs }, Some(mut goal)) if !exprs.iter().any(is_volatile) => {
+            let definitions = Definitions::new(&plan.ids, exprs.iter());
+            goal.order.iter_mut().for_each(|key| definitions.substitute(&mut key.expr));
+            let goal = Some(goal).filter(|goal| is_indexable(&goal.order));
+            cx.step(|cx| visit(input, goal, cx))
+        }
+        (Node::LockRows { input, .. }, goal) => cx.step(|cx| visit(input, goal, cx)),
+        _ => cx.each_input(plan, order_joins),
     }
-    let (mut graph, mut exprs) = (JoinGraph::default(), Vec::new());
-    graph.gather(plan.take(), &mut exprs, cx)?;
-    let mut conditions = Vec::with_capacity(exprs.len());
-    for expr in exprs {
-        cx.check_cancelled()?;
-        conditions.push(graph.condition(expr));
-    }
-    let order = graph.order(&conditions, cx)?;
-    *plan = graph.build(&order, conditions);
+}
+
+fn reorder(plan: &mut Plan, goal: Option<Goal>, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    let mut graph = JoinGraph::of(plan.take(), cx)?;
+    let tree = match cx.estimator().has_statistics() && graph.relations.len() <= exhaustive::RELATIONS_MAX {
+        true => exhaustive::cheapest(&mut graph, goal.as_ref(), cx)?,
+        false => greedy::smallest_first(&graph, cx)?,
+    };
+    *plan = graph.build(&tree);
     Ok(())
 }
 
-#[derive(Default)]
-struct JoinGraph {
-    /// Each has its estimate in `rows`.
-    relations: Vec<Plan>,
-    /// From a column id to the index of its relation.
-    relation_of: HashMap<usize, usize, foldhash::fast::FixedState>,
-}
-
-struct Condition {
-    expr: Expr,
-    /// The relations that must be joined before it is evaluated.
-    needs: Vec<usize>,
-    selectivity: f64,
-}
-
-impl JoinGraph {
-    /// Splits a tree of inner joins, left to right.
-    fn gather(&mut self, mut plan: Plan, conditions: &mut Vec<Expr>, cx: &mut PassContext<'_>) -> SqlResult<()> {
-        match plan.node {
-            Node::Join(join) if join.kind == JoinKind::Inner => {
-                cx.step(|cx| self.gather(*join.left, conditions, cx))?;
-                cx.step(|cx| self.gather(*join.right, conditions, cx))?;
-                conditions.extend(join.condition.into_iter().flat_map(conjuncts));
-            }
-            _ => {
-                order_joins(&mut plan, cx)?;
-                plan.rows = estimate::rows(&plan);
-                self.relation_of.extend(plan.outputs().iter().map(|column| (column.id, self.relations.len())));
-                self.relations.push(plan);
-            }
-        }
-        Ok(())
-    }
-
-    /// The relations whose columns an expression reads.
-    fn needs(&self, expr: &Expr) -> Vec<usize> {
-        let mut relations = Vec::with_capacity(2);
-        columns(expr, &mut |id| relations.push(self.relation_of[&id]));
-        relations.sort_unstable();
-        relations.dedup();
-        relations
-    }
-
-    fn condition(&self, expr: Expr) -> Condition {
-        // A volatile condition is evaluated once for each joined row.
-        let needs = if is_volatile(&expr) { (0..self.relations.len()).collect() } else { self.needs(&expr) };
-        let selectivity = self.equality_selectivity(&expr).unwrap_or_else(|| selectivity(&expr));
-        Condition { expr, needs, selectivity }
-    }
-
-    fn equality_selectivity(&self, condition: &Expr) -> Option<f64> {
-        let Expr::Call { function, args, .. } = condition else { return None };
-        expr::operators::by_function(*function).filter(|operator| operator.name == "=")?;
-        let distinct = |side: &Expr| match self.needs(side)[..] {
-            [relation] => distinct_values(&self.relations[relation], self.relations[relation].rows, side),
-            _ => 1.0,
-        };
-        Some(1.0 / args.iter().map(distinct).fold(1.0, f64::max))
-    }
-
-    /// The indexes of the relations, in join order.
-    fn order(&self, conditions: &[Condition], cx: &mut PassContext<'_>) -> SqlResult<Vec<usize>> {
-        let count = self.relations.len();
-        let mut order = Vec::with_capacity(count);
-        let mut is_joined = vec![false; count];
-        let mut rows = 1.0;
-        while order.len() < count {
-            cx.check_cancelled()?;
-            // For each relation, the selectivity of the conditions that connect it with those joined so far.
-            let mut connections: Vec<Option<f64>> = vec![None; count];
-            for condition in conditions.iter().filter(|condition| condition.needs.len() > 1) {
-                let mut missing = condition.needs.iter().filter(|need| !is_joined[**need]);
-                if let (Some(last), None) = (missing.next(), missing.next()) {
-                    *connections[*last].get_or_insert(1.0) *= condition.selectivity;
-                }
-            }
-            let candidates = (0..count).filter(|relation| !is_joined[*relation]).map(|relation| {
-                let result = rows * self.relations[relation].rows * connections[relation].unwrap_or(1.0);
-                (connections[relation].is_none(), f64::max(result, 1.0), relation)
-            });
-            let best = candidates.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
-            let (_, result, relation) = best.expect("a relation is left");
-            rows = result;
-            is_joined[relation] = true;
-            order.push(relation);
-        }
-        Ok(order)
-    }
-
-    /// A left-deep tree that evaluates each condition as early as possible.
-    fn build(mut self, order: &[usize], conditions: Vec<Condition>) -> Plan {
-        let mut step_of = vec![0; order.len()];
-        order.iter().enumerate().for_each(|(step, relation)| step_of[*relation] = step);
-        let mut conditions_at = vec![Vec::new(); order.len()];
-        for Condition { expr, needs, .. } in conditions {
-            conditions_at[needs.iter().map(|need| step_of[*need]).max().unwrap_or(0)].push(expr);
-        }
-        let mut steps = order.iter().map(|relation| self.relations[*relation].take()).zip(conditions_at);
-        let (first, conditions) = steps.next().expect("a join has relations");
-        steps.fold(first.filtered(conditions), |left, (right, conditions)| {
-            left.joined(JoinKind::Inner, right, conditions)
-        })
+fn expect_rows(plan: &mut Plan, rows: u64) {
+    if let Node::Scan(scan) = &mut plan.node {
+        scan.rows_expected = Some(rows);
     }
 }

@@ -9,20 +9,20 @@ use keyspace::IndexId;
 
 use super::access::best_cost;
 use super::push_filters::push_filters;
-use crate::optimise::analysis::estimate::{self, EQUALITY, LOOKUP_COST};
-use crate::optimise::analysis::indexes::{Candidate, TableScan, is_unique};
+use crate::optimise::analysis::cost::{BUILD_COST, PROBE_COST};
+use crate::optimise::analysis::indexes::{Candidate, TableScan};
 use crate::optimise::analysis::sides::key_condition;
 use crate::optimise::analysis::slots::has_slot;
 use crate::optimise::logical::PassContext;
 use crate::plan::expression::{conjunction, conjuncts};
-use crate::plan::index::{covers, shards_with};
+use crate::plan::index::covers;
 use crate::plan::{Apply, ApplyKind, Join, JoinKey, JoinKind, KeyMatch, KeyRange, KeyRanges, Node, Plan};
-
-/// The rows that are expected for one value of a join key that is not unique.
-const FAN_OUT: f64 = 10.0;
 
 /// A list of values counts as no longer than this: the table's size is a guess, and a long list is a sign of a large one.
 const VALUES_COSTED_MAX: f64 = 100.0;
+
+/// An outer join keeps the order of its rows unless it would have to hash more rows than this.
+const SMALL_BUILD_ROWS: f64 = 10_000.0;
 
 /// Lookups in a partitioned table are not batched, so they pay off only for this many outer rows.
 const PARTITION_LOOKUPS_MAX: f64 = 100.0;
@@ -37,20 +37,22 @@ fn choose(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     if let Node::Join(join) = &mut plan.node
         && !join.equal.is_empty()
     {
-        match cheapest_lookup(join, cx) {
+        match better_lookup(join, cx) {
             Some(lookup) => *plan = lookup.into_plan(join),
             None => match partition_lookup(join, cx)? {
                 Some(lookup) => *plan = lookup,
-                None => build_on_smaller(join),
+                None => build_on_smaller(join, cx.estimator().has_statistics()),
             },
         }
     }
-    plan.rows = estimate::rows_from_inputs(plan);
+    plan.rows = cx.estimator().rows_from_inputs(plan);
     Ok(())
 }
 
 /// An index, and the values of its leading key parts.
-struct Lookup {
+pub(super) struct Lookup {
+    /// For one outer row.
+    pub cost: f64,
     index: IndexId,
     values: Vec<KeyMatch>,
     /// The join keys that supply a value.
@@ -60,24 +62,22 @@ struct Lookup {
 }
 
 /// `None` if no lookup is cheaper than a hash join.
-fn cheapest_lookup(join: &Join, cx: &PassContext<'_>) -> Option<Lookup> {
+fn better_lookup(join: &Join, cx: &PassContext<'_>) -> Option<Lookup> {
     let Node::Scan(scan) = &join.right.node else { return None };
-    if matches!(join.kind, JoinKind::Right | JoinKind::Full) || scan.table.storage().is_none() {
+    if matches!(join.kind, JoinKind::Right | JoinKind::Full) {
         return None;
     }
-    let table = TableScan::of(&join.right)?;
+    let lookup = cheapest_lookup(TableScan::of(&join.right)?, &join.equal, cx)?;
     let outer = if is_list(&join.left) { join.left.rows.min(VALUES_COSTED_MAX) } else { join.left.rows };
-    let lookups = table.ordered_candidates().filter_map(|candidate| {
-        let lookup = Lookup::new(table, &candidate, &join.equal)?;
-        let (index, fixed) = (candidate.index, lookup.values.len());
-        let is_point = is_unique(index) && fixed == index.columns.len();
-        let matched = if is_point { 1.0 } else { (FAN_OUT * EQUALITY.powi(fixed as i32 - 1)).max(1.0) };
-        let fetch = if covers(&scan.table, index, &scan.columns) { 1.0 } else { 1.0 + LOOKUP_COST };
-        let shards = f64::from(shards_with(index, fixed));
-        Some((outer * (LOOKUP_COST * shards + matched * fetch), lookup))
-    });
-    let (cost, lookup) = lookups.min_by(|a, b| a.0.total_cmp(&b.0))?;
-    (cost < best_cost(&join.right, cx) + outer * 0.5).then_some(lookup)
+    let build = if scan.statistics.is_some() { join.right.rows.min(outer) * BUILD_COST } else { 0.0 };
+    (outer * lookup.cost < best_cost(&join.right, cx) + build + outer * PROBE_COST).then_some(lookup)
+}
+
+/// The cheapest way to find the rows of a table for given values of the join keys.
+pub(super) fn cheapest_lookup(table: TableScan<'_>, keys: &[JoinKey], cx: &PassContext<'_>) -> Option<Lookup> {
+    table.scan.table.storage()?;
+    let lookups = table.ordered_candidates().filter_map(|candidate| Lookup::new(table, &candidate, keys, cx));
+    lookups.min_by(|a, b| a.cost.total_cmp(&b.cost))
 }
 
 /// Joins a few outer rows with a partitioned table by scanning it for each of them, if indexes serve the join keys.
@@ -124,10 +124,10 @@ fn is_list(plan: &Plan) -> bool {
 impl Lookup {
     /// Takes values from the outer sides of the join keys and from the scan's own conditions. `None` if no join key
     /// supplies one.
-    fn new(table: TableScan<'_>, candidate: &Candidate<'_>, keys: &[JoinKey]) -> Option<Lookup> {
+    fn new(table: TableScan<'_>, candidate: &Candidate<'_>, keys: &[JoinKey], cx: &PassContext<'_>) -> Option<Lookup> {
         let sargs = candidate.keys.sargs(table.conditions(), 0);
         let mut lookup =
-            Lookup { index: candidate.index.id, values: Vec::new(), keys: Vec::new(), consumed: Vec::new() };
+            Lookup { cost: 0.0, index: candidate.index.id, values: Vec::new(), keys: Vec::new(), consumed: Vec::new() };
         for part in &candidate.index.columns {
             let supplies_part = |key: &JoinKey| candidate.keys.matched(&key.right, key.left.ty()) == Some(part.column);
             if let Some(number) = keys.iter().position(supplies_part) {
@@ -142,7 +142,14 @@ impl Lookup {
             lookup.consumed.push(condition);
             lookup.values.push(KeyMatch::Value(value.clone()));
         }
-        (!lookup.keys.is_empty()).then_some(lookup)
+        if lookup.keys.is_empty() {
+            return None;
+        }
+        let is_covering = covers(&table.scan.table, candidate.index, &table.scan.columns);
+        Some(Lookup {
+            cost: cx.estimator().lookup_cost(table.scan, candidate.index, &lookup.values, is_covering),
+            ..lookup
+        })
     }
 
     fn into_plan(self, join: &mut Join) -> Plan {
@@ -163,12 +170,25 @@ fn without<T>(items: Vec<T>, removed: &[usize]) -> impl Iterator<Item = T> {
     items.into_iter().enumerate().filter(|(number, _)| !removed.contains(number)).map(|(_, item)| item)
 }
 
-fn build_on_smaller(join: &mut Join) {
-    if join.kind == JoinKind::Inner && join.left.rows < join.right.rows {
-        std::mem::swap(&mut join.left, &mut join.right);
-        for key in &mut join.equal {
-            std::mem::swap(&mut key.left, &mut key.right);
-            key.equals = expr::operators::commutator(key.equals).unwrap_or(key.equals);
-        }
+/// Without statistics only an inner join is turned around, and with them also an outer join if that gains much.
+fn build_on_smaller(join: &mut Join, has_statistics: bool) {
+    let (left, right) = (join.left.rows, join.right.rows);
+    join.kind = match join.kind {
+        _ if stops_early(&join.left) => return,
+        JoinKind::Inner if left < right => JoinKind::Inner,
+        JoinKind::Left if has_statistics && left * 2.0 < right && right > SMALL_BUILD_ROWS => JoinKind::Right,
+        JoinKind::Right if has_statistics && left < right => JoinKind::Left,
+        _ => return,
+    };
+    std::mem::swap(&mut join.left, &mut join.right);
+    for key in &mut join.equal {
+        std::mem::swap(&mut key.left, &mut key.right);
+        key.equals = expr::operators::commutator(key.equals).unwrap_or(key.equals);
     }
+}
+
+/// Whether the plan begins with a scan that was chosen for its order.
+fn stops_early(plan: &Plan) -> bool {
+    let mut spine = std::iter::successors(Some(plan), |plan| plan.node.input_list().first().copied());
+    spine.any(|plan| matches!(&plan.node, Node::Scan(scan) if scan.rows_expected.is_some()))
 }

@@ -3,6 +3,7 @@
 mod access;
 mod barriers;
 mod decorrelate;
+mod implied_conditions;
 mod init_plans;
 mod inline_ctes;
 mod invariant_subqueries;
@@ -19,8 +20,10 @@ mod semi_joins;
 
 use catalog::SqlResult;
 
-use super::analysis::{estimate, simplify::simplify_expr};
+use super::analysis::selectivity::Sources;
+use super::analysis::simplify::simplify_expr;
 use super::logical::PassContext;
+use super::sensitivity::Sensitivity;
 use crate::plan::Plan;
 
 type Pass = fn(&mut Plan, &mut PassContext<'_>) -> SqlResult<()>;
@@ -28,13 +31,18 @@ type Pass = fn(&mut Plan, &mut PassContext<'_>) -> SqlResult<()>;
 pub const PASSES: &[(&str, Pass)] = &[
     ("simplify", simplify),
     ("inline ctes", inline_ctes::inline_ctes),
+    ("find statistics", find_statistics),
     ("push filters", push_filters::push_filters),
     ("init plans", init_plans::hoist_key_subqueries),
     ("decorrelate", decorrelate::decorrelate),
     ("push filters", push_filters::push_filters),
     ("security barriers", barriers::remove_scan_barriers),
+    ("find statistics", find_statistics),
+    ("implied conditions", implied_conditions::add_implied_conditions),
+    ("parameter sensitivity", record_sensitivity),
     ("late subqueries", late_subqueries::postpone_subqueries),
     ("semi joins", semi_joins::invert_semi_joins),
+    ("prune for costs", prune_for_costs),
     ("order joins", join_order::order_joins),
     ("join keys", join_keys::find_join_keys),
     ("prune", prune::prune),
@@ -54,10 +62,26 @@ fn simplify(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.each_input(plan, simplify)
 }
 
+/// Traces columns to their tables. It runs again once decorrelation has added columns.
+fn find_statistics(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    cx.sources = Sources::of(plan);
+    Ok(())
+}
+
+fn record_sensitivity(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    cx.sensitivity = Sensitivity::of(plan, &cx.sources);
+    Ok(())
+}
+
+/// The cost of reading an index depends on whether it has the columns that are needed.
+fn prune_for_costs(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    if cx.estimator().has_statistics() { prune::prune(plan, cx) } else { Ok(()) }
+}
+
 /// Fills in rows and costs for EXPLAIN.
 fn record_estimates(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.each_input(plan, record_estimates)?;
-    plan.rows = estimate::rows_from_inputs(plan);
-    plan.cost = estimate::cost_from_inputs(plan);
+    plan.rows = cx.estimator().rows_from_inputs(plan);
+    plan.cost = cx.estimator().cost_from_inputs(plan);
     Ok(())
 }

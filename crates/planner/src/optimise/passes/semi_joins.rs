@@ -1,24 +1,24 @@
 //! Turns a semi join with a small right side into an inner join with that side's distinct keys.
 //!
 //! A semi join reads all of its left side. As an inner join, `WHERE id IN (SELECT … LIMIT 10)` can start from the ten
-//! keys and look their rows up.
+//! keys and look their rows up. It also takes part in the ordering of the inner joins below it.
 
 use catalog::SqlResult;
 
-use crate::optimise::analysis::estimate;
 use crate::optimise::analysis::indexes::is_indexed;
 use crate::optimise::analysis::sargs::{conditions_of, plain_column};
+use crate::optimise::analysis::selectivity::Estimator;
 use crate::optimise::analysis::sides::{join_key, key_condition};
 use crate::optimise::logical::{PassContext, column};
 use crate::plan::{Join, JoinKey, JoinKind, Node, Plan};
 
-/// Looking up more keys than this is not expected to beat reading the table.
+/// Without statistics, looking up more keys than this is not expected to beat reading the table.
 const KEYS_MAX: f64 = 1000.0;
 
 pub fn invert_semi_joins(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.each_input(plan, invert_semi_joins)?;
     let Node::Join(join) = &mut plan.node else { return Ok(()) };
-    let Some(mut keys) = lookup_keys(join) else { return Ok(()) };
+    let Some(mut keys) = lookup_keys(join, cx.estimator()) else { return Ok(()) };
     let mut values = join.right.take().forwarding(|_| false);
     for key in &mut keys {
         let (id, ty) = (cx.new_column(), key.right.ty());
@@ -31,12 +31,16 @@ pub fn invert_semi_joins(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult
 
 /// The keys of a semi join that is worth inverting. Each left row must equal at most one distinct row of them, so the
 /// condition may hold nothing else.
-fn lookup_keys(join: &Join) -> Option<Vec<JoinKey>> {
+fn lookup_keys(join: &Join, estimator: Estimator<'_>) -> Option<Vec<JoinKey>> {
     let condition = join.condition.as_ref().filter(|_| join.kind == JoinKind::Semi)?;
     let right = join.right.output_set();
     let keys: Vec<JoinKey> =
         conditions_of(condition).iter().map(|term| join_key(term, &right)).collect::<Option<_>>()?;
     let has_index = keys.iter().filter_map(|key| plain_column(&key.left)).any(|id| is_indexed(&join.left, id));
-    let right_rows = estimate::rows(&join.right);
-    (has_index && right_rows <= KEYS_MAX && right_rows < estimate::rows(&join.left)).then_some(keys)
+    let right_rows = estimator.rows(&join.right);
+    let is_promising = match estimator.has_statistics() {
+        true => has_index || matches!(&join.left.node, Node::Join(left) if left.kind == JoinKind::Inner),
+        false => has_index && right_rows <= KEYS_MAX,
+    };
+    (is_promising && right_rows < estimator.rows(&join.left)).then_some(keys)
 }

@@ -9,11 +9,13 @@ use expr::Expr;
 use keyspace::IndexId;
 
 use super::{Required, inverted};
-use crate::optimise::analysis::estimate::{INVERTED_ROWS, LOOKUP_COST, RangeSize, selectivity, table_rows};
+use crate::optimise::analysis::cost::{LOOKUP_COST, RangeSize, row_cost, sort_cost};
+use crate::optimise::analysis::estimate::INVERTED_ROWS;
 use crate::optimise::analysis::fit::{Disjunction, Fit};
 use crate::optimise::analysis::implication::implies;
 use crate::optimise::analysis::indexes::{Candidate, TableScan, is_unique};
 use crate::optimise::analysis::sargs::{Sarg, SargKind, without_widening};
+use crate::optimise::analysis::selectivity::table_rows;
 use crate::optimise::logical::{PassContext, refers_to};
 use crate::plan::expression::{conjunction, conjuncts};
 use crate::plan::index::{covers, key_columns};
@@ -26,20 +28,19 @@ const EARLY_STOP_FRACTION_MIN: f64 = 0.01;
 /// A partial index is assumed to hold at most this fraction of the rows. Otherwise it would hardly have been created.
 const PARTIAL_FRACTION_MAX: f64 = 0.1;
 
-struct Path {
+pub(super) struct Path {
     index: IndexId,
     ranges: KeyRanges,
     /// The conditions that need no filter.
     consumed: Vec<usize>,
     /// `Some` if the rows come in the required order: whether the index is read backwards for it.
-    reverse: Option<bool>,
-    cost: f64,
+    pub reverse: Option<bool>,
+    pub cost: f64,
 }
 
 /// Sets the index and the ranges of a scan. Returns whether its rows come in the required order.
 pub(super) fn choose_path(plan: &mut Plan, required: &Required, cx: &PassContext<'_>) -> bool {
-    let table = TableScan::of(plan).filter(|table| matches!(table.scan.ranges, KeyRanges::All));
-    let best = table.and_then(|table| Search { table, conditions: table.conditions(), required, cx }.best());
+    let best = best_path(plan, required, cx);
     let (Some(best), Node::Scan(scan)) = (best, &mut plan.node) else { return required.order.is_empty() };
     let conditions = scan.filter.take().into_iter().flat_map(conjuncts).enumerate();
     scan.filter = conjunction(conditions.filter(|(number, _)| !best.consumed.contains(number)).map(|(_, term)| term));
@@ -48,6 +49,11 @@ pub(super) fn choose_path(plan: &mut Plan, required: &Required, cx: &PassContext
     scan.reverse = best.reverse == Some(true);
     scan.ordered = best.reverse.is_some() && !required.order.is_empty();
     best.reverse.is_some()
+}
+
+pub(super) fn best_path(plan: &Plan, required: &Required, cx: &PassContext<'_>) -> Option<Path> {
+    let table = TableScan::of(plan).filter(|table| matches!(table.scan.ranges, KeyRanges::All))?;
+    Search { table, conditions: table.conditions(), required, cx }.best()
 }
 
 struct Search<'s> {
@@ -86,12 +92,12 @@ impl Search<'_> {
 
     fn path(&self, ordered: &OrderedIndex<'_>, mut fit: Fit) -> Option<Path> {
         let (scan, index) = (self.table.scan, ordered.candidate.index);
-        let mut size = RangeSize::for_costing(scan, index, &fit.ranges);
+        let mut size = self.size(index, &fit.ranges);
         if let Some(predicate) = &ordered.candidate.predicate {
-            size.rows = (size.rows * selectivity(predicate).min(PARTIAL_FRACTION_MAX)).max(1.0);
+            size.rows = (size.rows * self.cx.estimator().selectivity(predicate).min(PARTIAL_FRACTION_MAX)).max(1.0);
             fit.consumed.extend(self.guaranteed_by(predicate));
         }
-        let passing = self.remaining(&fit.consumed).map(selectivity).product::<f64>();
+        let passing = self.cx.estimator().of_all(self.remaining(&fit.consumed));
         let covering = covers(&scan.table, index, &self.columns_read(&fit.consumed));
         if !covering && matches!(&fit.ranges[..], [range] if may_be_whole(range)) {
             // A union falls back to reading the table when the pattern turns out to have no prefix.
@@ -101,14 +107,14 @@ impl Search<'_> {
         // In order, a sharded index is read in all its shards at once. Otherwise the whole of it is one span.
         let is_merged = !fit.is_whole() || reverse.is_some() && !self.required.order.is_empty();
         let (seeks, shards) = if is_merged { (size.seeks, size.shards) } else { (1.0, 1.0) };
-        let read = match self.required.limit {
+        let read = match self.required.limit.or(scan.rows_expected) {
             Some(limit) if reverse.is_some() => {
                 let least = if passing < 1.0 { size.rows * EARLY_STOP_FRACTION_MIN } else { 1.0 };
                 size.rows.min((limit as f64 / passing.max(0.0001)).max(least) * shards)
             }
             _ => size.rows,
         };
-        let mut cost = seeks * LOOKUP_COST + read * if covering { 1.0 } else { 1.0 + LOOKUP_COST };
+        let mut cost = seeks * LOOKUP_COST + read * row_cost(covering);
         let is_narrower = index.columns.len() + index.include.len() < scan.table.columns.len()
             && scan.table.primary().is_none_or(|primary| primary.id != index.id);
         if covering && is_narrower {
@@ -119,6 +125,10 @@ impl Search<'_> {
         }
         let ranges = if fit.is_whole() { KeyRanges::All } else { KeyRanges::Some(fit.ranges) };
         Some(Path { index: index.id, ranges, consumed: fit.consumed, reverse, cost })
+    }
+
+    fn size(&self, index: &IndexDescriptor, ranges: &[KeyRange]) -> RangeSize {
+        self.cx.estimator().size_for_costing(self.table.scan, index, ranges)
     }
 
     /// The conditions that hold for every entry of a partial index.
@@ -142,11 +152,7 @@ impl Search<'_> {
         for number in 0..or.len() {
             let fits = indexes.iter().filter_map(|OrderedIndex { candidate, sargs }| {
                 let fit = or.fit_one(number, candidate, sargs)?;
-                Some((
-                    RangeSize::for_costing(self.table.scan, candidate.index, &fit.ranges).rows,
-                    candidate.index,
-                    fit.ranges,
-                ))
+                Some((self.size(candidate.index, &fit.ranges).rows, candidate.index, fit.ranges))
             });
             let (_, index, ranges) = fits.min_by(|a, b| a.0.total_cmp(&b.0))?;
             match branches.iter_mut().find(|(known, _)| known.id == index.id) {
@@ -163,12 +169,13 @@ impl Search<'_> {
         let (mut seeks, mut rows) = (0.0, 0.0);
         let mut scans = Vec::with_capacity(branches.len());
         for (index, ranges) in branches {
-            let size = RangeSize::for_costing(self.table.scan, index, &ranges);
+            let size = self.size(index, &ranges);
             seeks += size.seeks;
             rows += size.rows;
             scans.push(Scan {
                 index: index.id,
                 ranges: KeyRanges::Some(ranges),
+                statistics: self.table.scan.statistics.clone(),
                 ..Scan::new(table.clone(), primary_key.clone())
             });
         }
@@ -241,8 +248,4 @@ impl<'s> OrderedIndex<'s> {
 fn may_be_whole(range: &KeyRange) -> bool {
     range.equal.is_empty()
         && matches!(&range.bounds[..], [KeyBound::Like(pattern)] if !matches!(pattern, Expr::Const { .. }))
-}
-
-fn sort_cost(rows: f64) -> f64 {
-    rows.max(1.0) * rows.max(2.0).log2() * 0.3
 }

@@ -1,0 +1,7 @@
+//! Collects the statistics of tables, and keeps them in the node's memory.
+
+mod cache;
+mod sample;
+
+pub use self::cache::{StatisticsCache, StatisticsEntry};
+pub use self::sample::Analysis;

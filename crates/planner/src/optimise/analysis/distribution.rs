@@ -1,0 +1,71 @@
+//! The fraction of a table's rows that have given values in a column, according to its statistics.
+
+use std::cmp::Ordering;
+use std::mem::discriminant;
+
+use expr::{Datum, compare};
+
+use crate::statistics::ColumnStatistics;
+
+const MICROS_PER_DAY: f64 = 86_400e6;
+
+impl ColumnStatistics {
+    /// The fraction of the rows with one value; that of an average value if it is not known.
+    pub(super) fn equal_fraction(&self, value: Option<&Datum>) -> f64 {
+        let Some(value) = value else { return (1.0 - self.null_fraction) / self.distinct };
+        match self.common.iter().find(|(common, _)| self.order(common, value) == Some(Ordering::Equal)) {
+            Some((_, fraction)) => *fraction,
+            None => self.uncommon_fraction() / (self.distinct - self.common.len() as f64).max(1.0),
+        }
+    }
+
+    /// The fraction of the rows with a value below `bound`; `None` if the two cannot be compared.
+    pub(super) fn fraction_below(&self, bound: &Datum, inclusive: bool) -> Option<f64> {
+        let mut fraction = 0.0;
+        for (value, own) in &self.common {
+            let order = self.order(value, bound)?;
+            fraction += if order.is_lt() || inclusive && order.is_eq() { *own } else { 0.0 };
+        }
+        Some(fraction + self.uncommon_fraction() * self.position_in_histogram(bound)?)
+    }
+
+    fn uncommon_fraction(&self) -> f64 {
+        (1.0 - self.null_fraction - self.common.iter().map(|(_, fraction)| fraction).sum::<f64>()).max(0.0)
+    }
+
+    /// From 0 at the first bound to 1 at the last. Within a bucket, numbers and times are assumed to be spread evenly.
+    fn position_in_histogram(&self, value: &Datum) -> Option<f64> {
+        let Some(first) = self.histogram.first() else { return Some(0.5) };
+        self.order(first, value)?;
+        let below = self.histogram.partition_point(|bound| self.order(bound, value) == Some(Ordering::Less));
+        if below == 0 || below == self.histogram.len() {
+            return Some(if below == 0 { 0.0 } else { 1.0 });
+        }
+        let within = || {
+            let (low, high) = (scalar(&self.histogram[below - 1])?, scalar(&self.histogram[below])?);
+            Some((scalar(value)? - low) / (high - low)).filter(|part| (0.0..=1.0).contains(part))
+        };
+        Some(((below - 1) as f64 + within().unwrap_or(0.5)) / (self.histogram.len() - 1) as f64)
+    }
+
+    fn order(&self, own: &Datum, other: &Datum) -> Option<Ordering> {
+        match discriminant(own) == discriminant(other) {
+            true => Some(compare(own, other, self.ty)),
+            false => scalar(own)?.partial_cmp(&scalar(other)?),
+        }
+    }
+}
+
+/// A number, or a time in microseconds. Time zones are ignored.
+fn scalar(value: &Datum) -> Option<f64> {
+    Some(match value {
+        Datum::Int2(value) => f64::from(*value),
+        Datum::Int4(value) => f64::from(*value),
+        Datum::Int8(value) | Datum::Time(value) | Datum::Timestamp(value) | Datum::TimestampTz(value) => *value as f64,
+        Datum::Float4(value) => f64::from(*value),
+        Datum::Float8(value) => *value,
+        Datum::Numeric(value) => value.to_f64_lossy(),
+        Datum::Date(days) => f64::from(*days) * MICROS_PER_DAY,
+        _ => return None,
+    })
+}

@@ -1,0 +1,63 @@
+//! How the estimates of a plan depend on the values of its parameters.
+//!
+//! `state = $1` may select three rows or nearly all. Values that give estimates of about the same size share a plan.
+
+use expr::{EvalContext, Expr};
+use smallvec::SmallVec;
+
+use super::analysis::indexes::TableScan;
+use super::analysis::selectivity::{Estimator, Sources, table_rows};
+use crate::plan::{Plan, deeper};
+
+/// Estimates that differ by less than about this factor share a plan.
+const CLASS_FACTOR: f64 = 16.0;
+
+/// The filters with parameters on analysed tables, each with the size of its table.
+#[derive(Default)]
+pub struct Sensitivity {
+    sources: Sources,
+    filters: Vec<(Expr, f64)>,
+}
+
+/// For each filter, the order of magnitude of the rows that it selects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ParameterClass(SmallVec<[u8; 8]>);
+
+impl Sensitivity {
+    /// `plan` is logical, and has its conditions in its scans.
+    pub(super) fn of(plan: &Plan, sources: &Sources) -> Sensitivity {
+        let mut filters = Vec::new();
+        if !sources.is_empty() {
+            gather(plan, &mut filters);
+        }
+        let has_choice =
+            || plan.nodes().filter_map(|node| node.scan()).map(|scan| scan.table.indexes.len()).sum::<usize>() > 1;
+        if filters.is_empty() || !has_choice() {
+            return Sensitivity::default();
+        }
+        Sensitivity { sources: sources.clone(), filters }
+    }
+
+    /// True if one plan serves all values.
+    pub fn is_empty(&self) -> bool {
+        self.filters.is_empty()
+    }
+
+    pub fn classify(&self, eval: &EvalContext<'_>) -> ParameterClass {
+        let estimator = Estimator { sources: &self.sources, eval };
+        let class =
+            |(filter, rows): &(Expr, f64)| (rows * estimator.selectivity(filter)).max(1.0).log(CLASS_FACTOR) as u8;
+        ParameterClass(self.filters.iter().map(class).collect())
+    }
+}
+
+fn gather(plan: &Plan, filters: &mut Vec<(Expr, f64)>) {
+    if let Some(table) = TableScan::of(plan).filter(|table| table.scan.statistics.is_some())
+        && let Some(filter) = &table.scan.filter
+        && filter.any(&mut |part| matches!(part, Expr::Param { .. }))
+        && !table.is_single_row()
+    {
+        filters.push((filter.clone(), table_rows(table.scan)));
+    }
+    plan.node.input_list().into_iter().for_each(|input| deeper(|| gather(input, filters)));
+}

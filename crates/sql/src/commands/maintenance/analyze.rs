@@ -1,0 +1,119 @@
+//! ANALYZE, and VACUUM, which only counts rows: garbage collection needs no command.
+
+use catalog::{Catalog, ColumnDescriptor, Notice, RelationKind, SqlError, SqlResult, Table, TableDescriptor};
+use executor::Pace;
+use executor::statistics::Analysis;
+use syntax::ast::{MaintenanceTarget, Name};
+
+use crate::statement::{StatementContext, snapshot};
+
+#[derive(Clone, Copy)]
+pub struct Options {
+    pub is_vacuum: bool,
+    /// Collects the statistics of columns too.
+    pub analyzes: bool,
+    pub verbose: bool,
+}
+
+/// Without targets, all tables of the database. The statistics are kept even if the transaction rolls back.
+pub async fn run(cx: &StatementContext, targets: &[MaintenanceTarget], options: Options) -> SqlResult<()> {
+    let snapshot = snapshot::begin_statement(cx).await?;
+    let catalog = &snapshot.catalog;
+    let mut work: Vec<(Table, &[Name])> = Vec::new();
+    for target in targets {
+        let table = cx.find_table(catalog, &target.table)?;
+        if may_process(cx, catalog, &table, options) {
+            check_columns(&table, &target.columns)?;
+            work.extend(stored_parts(catalog, &table).into_iter().map(|part| (part, &target.columns[..])));
+        }
+    }
+    if targets.is_empty() {
+        let tables = catalog.relations(cx.state().database.oid).into_iter().filter(|table| table.stores_rows());
+        work.extend(
+            tables.filter(|table| may_process(cx, catalog, table, options)).map(|table| (table.clone(), &[][..])),
+        );
+    }
+    cx.session().block(|block| block.has_queried = true);
+    let ctx = snapshot.executor(cx);
+    let analysis = Analysis {
+        env: cx.env(),
+        txn: ctx.txn(),
+        snapshot: ctx.snapshot(),
+        catalog,
+        memory: &ctx.shared.memory,
+        cancel: &ctx.shared.cancel,
+        pace: Pace::default(),
+    };
+    for (table, names) in work {
+        cx.guard(analyze(cx, &analysis, &table, names, options)).await?;
+    }
+    Ok(())
+}
+
+async fn analyze(
+    cx: &StatementContext,
+    analysis: &Analysis<'_>,
+    table: &Table,
+    names: &[Name],
+    options: Options,
+) -> SqlResult<()> {
+    let is_wanted = |column: &&ColumnDescriptor| {
+        options.analyzes && (names.is_empty() || names.iter().any(|name| name.as_str() == column.name))
+    };
+    let mut statistics = analysis.run(table, table.visible_columns().filter(is_wanted).collect()).await?;
+    if let Some(earlier) = cx.server().stored_statistics(table).await? {
+        let others = table.visible_columns().filter(|column| !is_wanted(column));
+        statistics.columns.extend(others.filter_map(|column| earlier.column(column).cloned()));
+        (statistics.analyzed_at, statistics.auto_analyzed_at) = (earlier.analyzed_at, earlier.auto_analyzed_at);
+    }
+    if options.analyzes {
+        statistics.analyzed_at = Some(cx.server().now_micros());
+    }
+    if options.verbose {
+        let message = format!("\"{}\": counted {} rows", table.name, statistics.rows);
+        cx.notice(Notice { severity: "INFO", error: SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, message) });
+    }
+    cx.server().publish_statistics(table, statistics).await
+}
+
+/// Warns and returns false for a relation that is to be skipped.
+fn may_process(cx: &StatementContext, catalog: &Catalog, table: &TableDescriptor, options: Options) -> bool {
+    let (database, verb) = (cx.state().database.oid, if options.is_vacuum { "vacuum" } else { "analyze" });
+    let principal = catalog.principal(database, cx.state().role().oid);
+    let mut owners = catalog.database_by_oid(database).map(|database| database.owner).into_iter().chain([table.owner]);
+    let reason = match table.kind {
+        _ if !owners.any(|owner| principal.has_privileges_of(owner)) => {
+            format!("only table or database owner can {verb} it")
+        }
+        RelationKind::View { .. } | RelationKind::Sequence(_) | RelationKind::Composite => {
+            format!("cannot {verb} non-tables or special system tables")
+        }
+        _ => return true,
+    };
+    cx.notice(Notice::warning(sqlstate::WARNING, format!("skipping \"{}\" --- {reason}", table.name)));
+    false
+}
+
+/// The table itself if it has rows, or its partitions.
+fn stored_parts(catalog: &Catalog, table: &Table) -> Vec<Table> {
+    let (mut parts, mut pending) = (Vec::new(), vec![table]);
+    while let Some(table) = pending.pop() {
+        let partitions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.partitions);
+        pending.extend(partitions.filter_map(|partition| catalog.table(partition.table)));
+        parts.extend(table.stores_rows().then(|| table.clone()));
+    }
+    parts
+}
+
+fn check_columns(table: &Table, names: &[Name]) -> SqlResult<()> {
+    for (at, name) in names.iter().enumerate() {
+        let column = format!("column \"{name}\" of relation \"{}\"", table.name);
+        if table.column_named(name.as_str()).is_none() {
+            return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, format!("{column} does not exist")));
+        }
+        if names[..at].contains(name) {
+            return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, format!("{column} appears more than once")));
+        }
+    }
+    Ok(())
+}
