@@ -1,4 +1,4 @@
-//! Replaces the OIDs in stored values and in expressions, for objects that are restored under new OIDs.
+//! Replaces the OIDs in stored values, for objects that are restored under new OIDs.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use super::{
     DEPTH_MAX, Malformed, narrow, put, put_body, put_int, put_tagged_bytes, put_tagged_int, put_type, put_uint, skip,
     tag, take, take_body, take_count, take_int, take_type, take_u8, take_uint,
 };
-use crate::{Collation, Datum, Expr, Oid, SqlType};
+use crate::{Datum, Oid, SqlType};
 
 /// Returns the new OID for an old one. It is called for built-in OIDs too.
 pub type OidMap<'a> = &'a mut dyn FnMut(Oid) -> Oid;
@@ -75,77 +75,24 @@ fn copy_array_header(input: &mut &[u8], out: &mut Vec<u8>, map: OidMap<'_>) -> R
     (0..dimensions * 2).try_for_each(|_| take_int(input).map(|length_or_bound| put_int(out, length_or_bound)))
 }
 
-impl SqlType {
-    pub fn remap(&mut self, map: OidMap<'_>) {
-        if let Some(columns) = self.element().unwrap_or(*self).record_columns() {
-            let mut columns = columns.to_vec();
-            columns.iter_mut().for_each(|(_, ty)| ty.remap(map));
-            self.typmod = SqlType::record_of(columns).typmod;
-        }
-        self.oid = map(self.oid);
-        self.collation = Collation::from_oid(map(self.collation.oid()));
-    }
-}
-
-impl Expr {
-    /// Replaces the OIDs of types, collations and routines, and those in constants such as `'t'::regclass`.
-    pub fn remap(&mut self, map: OidMap<'_>) {
-        self.walk_mut(&mut |node| node.remap_node(map));
-    }
-
-    fn remap_node(&mut self, map: OidMap<'_>) {
+impl Datum {
+    /// Replaces the type OIDs in a value of type `ty`, and the value itself if that is `regclass` or a similar type.
+    pub(crate) fn remap(&mut self, ty: SqlType, map: OidMap<'_>) {
         match self {
-            Expr::Const { value, ty } => remap_constant(value, *ty, map),
-            Expr::Routine { routine, .. } => Arc::make_mut(routine).oid = map(routine.oid),
-            Expr::CheckDomain { domain, .. } => {
-                let domain = Arc::make_mut(domain);
-                domain.oid = map(domain.oid);
-                domain.base.remap(map);
+            Datum::Oid(oid) if ty.is_reg() => *oid = map(Oid(*oid)).0,
+            Datum::Array(array) if array.element.is_reg() => {
+                let array = Arc::make_mut(array);
+                array.elements.iter_mut().for_each(|element| element.remap(array.element, map));
             }
-            Expr::Call { function, .. }
-            | Expr::IsDistinct { equals: function, .. }
-            | Expr::NullIf { equals: function, .. }
-            | Expr::InList { equals: function, .. }
-            | Expr::AnyAll { operator: function, .. } => function.0 = map(Oid(function.0)).0,
+            Datum::Array(_) | Datum::Record(_) | Datum::Enum(_) | Datum::Custom(_) => {
+                let (mut old, mut new) = (Vec::new(), Vec::new());
+                put(&mut old, self);
+                // A stored constant was decoded from this form, so it is well formed.
+                if let Ok(remapped) = copy_value(&mut &old[..], &mut new, map, 0).and_then(|()| take(&mut &new[..])) {
+                    *self = remapped;
+                }
+            }
             _ => {}
         }
-        if let Expr::Const { ty, .. }
-        | Expr::Column { ty, .. }
-        | Expr::Param { ty, .. }
-        | Expr::Call { ty, .. }
-        | Expr::Routine { ty, .. }
-        | Expr::Cast { ty, .. }
-        | Expr::Collate { ty, .. }
-        | Expr::Case { ty, .. }
-        | Expr::Coalesce { ty, .. }
-        | Expr::NullIf { ty, .. }
-        | Expr::Extreme { ty, .. }
-        | Expr::Array { ty, .. }
-        | Expr::Row { ty, .. }
-        | Expr::Field { ty, .. }
-        | Expr::Subscript { ty, .. }
-        | Expr::Slice { ty, .. } = self
-        {
-            ty.remap(map);
-        }
-    }
-}
-
-fn remap_constant(value: &mut Datum, ty: SqlType, map: OidMap<'_>) {
-    match value {
-        Datum::Oid(oid) if ty.is_reg() => *oid = map(Oid(*oid)).0,
-        Datum::Array(array) if array.element.is_reg() => {
-            let array = Arc::make_mut(array);
-            array.elements.iter_mut().for_each(|element| remap_constant(element, array.element, map));
-        }
-        Datum::Array(_) | Datum::Record(_) | Datum::Enum(_) | Datum::Custom(_) => {
-            let (mut old, mut new) = (Vec::new(), Vec::new());
-            put(&mut old, value);
-            // The constant was decoded from this form, so it is well formed.
-            if let Ok(remapped) = copy_value(&mut &old[..], &mut new, map, 0).and_then(|()| take(&mut &new[..])) {
-                *value = remapped;
-            }
-        }
-        _ => {}
     }
 }
