@@ -148,9 +148,10 @@ fn can_recheck(plan: &Plan) -> bool {
             scan.columns.iter().all(|column| SystemColumn::of(*column).is_none())
                 && scan.table.index(scan.index).is_some_and(catalog::IndexDescriptor::is_plain)
         }
-        Node::Filter { input, .. } | Node::Project { input, .. } | Node::Sort { input, limit: None, .. } => {
-            can_recheck(input)
-        }
+        Node::Filter { input, .. }
+        | Node::Barrier { input }
+        | Node::Project { input, .. }
+        | Node::Sort { input, limit: None, .. } => can_recheck(input),
         _ => false,
     }
 }
@@ -162,7 +163,10 @@ async fn row_of(ctx: &Context, plan: &Plan, key: &Key, value: &Bytes) -> SqlResu
     let scan = loop {
         match node {
             Node::Scan(scan) => break scan,
-            Node::Filter { input, .. } | Node::Project { input, .. } | Node::Sort { input, .. } => {
+            Node::Filter { input, .. }
+            | Node::Barrier { input }
+            | Node::Project { input, .. }
+            | Node::Sort { input, .. } => {
                 above.push(std::mem::replace(&mut node, &input.node));
             }
             _ => unreachable!("only rows of one table are rechecked"),

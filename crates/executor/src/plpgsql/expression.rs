@@ -51,7 +51,7 @@ impl<R: Runtime> Interpreter<'_, R> {
     fn evaluate_simple(&mut self, id: FragmentId) -> SqlResult<Option<Value>> {
         let fragment = &self.program.function().fragments[id];
         if self.expressions[id].epoch != self.frame.epoch() {
-            let prepared = self.program.prepared(id, self.frame.types(), self.runtime);
+            let prepared = self.program.prepared(id, &self.frame, self.runtime);
             let simple = prepared.and_then(|prepared| self.runtime.simple_expression(&prepared.statement));
             let simple = simple.map_err(|error| SqlText::of(fragment).attribute(error))?;
             let simple = simple.map(|expr| (expr.clone(), expr.ty()));

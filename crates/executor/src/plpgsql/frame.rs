@@ -72,6 +72,11 @@ impl Frame {
         &self.types
     }
 
+    /// The type that SQL sees. A scalar keeps its domain, which matters to overloads and to `pg_typeof`.
+    pub fn type_in_sql(&self, id: VariableId) -> SqlType {
+        if self.declared[id] == self.base[id] || self.types[id].is_row() { self.types[id] } else { self.declared[id] }
+    }
+
     pub fn declared(&self, id: VariableId) -> SqlType {
         self.declared[id]
     }

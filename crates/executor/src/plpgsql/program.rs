@@ -10,6 +10,7 @@ use syntax::ast;
 use syntax::plpgsql::ast::{self as pl, FragmentId, Function, VariableType};
 use syntax::plpgsql::{self, Header};
 
+use super::frame::Frame;
 use super::runtime::{Parameters, Runtime};
 
 /// How many combinations of variable types one fragment keeps a prepared statement for.
@@ -91,14 +92,9 @@ impl<R: Runtime> Program<R> {
     }
 
     /// The fragment prepared for the current types of all variables.
-    pub(super) fn prepared(
-        &self,
-        id: FragmentId,
-        types: &[SqlType],
-        runtime: &R,
-    ) -> SqlResult<Arc<PreparedFragment<R>>> {
+    pub(super) fn prepared(&self, id: FragmentId, frame: &Frame, runtime: &R) -> SqlResult<Arc<PreparedFragment<R>>> {
         let fragment = &self.function().fragments[id];
-        let types = fragment.variables.iter().map(|&variable| types[variable]);
+        let types = fragment.variables.iter().map(|&variable| frame.type_in_sql(variable));
         let mut variants = self.variants[id].lock();
         if let Some(variant) =
             variants.iter().rfind(|variant| types.clone().eq(variant.variables.types.iter().copied()))

@@ -57,7 +57,7 @@ pub(super) struct RunningQuery<R: Runtime> {
 impl<'a, R: Runtime> Interpreter<'a, R> {
     pub(super) fn static_statement(&self, id: FragmentId) -> SqlResult<ReadyStatement<R>> {
         let origin = Origin::Fragment(id);
-        let prepared = self.program.prepared(id, self.frame.types(), self.runtime);
+        let prepared = self.program.prepared(id, &self.frame, self.runtime);
         let prepared = prepared.map_err(|error| origin.attribute(self.source(), error))?;
         Ok(ReadyStatement {
             statement: prepared.statement.clone(),
@@ -236,7 +236,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
     fn output_targets(&self, id: FragmentId) -> SqlResult<Vec<Target>> {
         let function = self.program.function();
         let fragment = &function.fragments[id];
-        let prepared = self.program.prepared(id, self.frame.types(), self.runtime)?;
+        let prepared = self.program.prepared(id, &self.frame, self.runtime)?;
         let StatementClass::Call(call) = &prepared.class else { return Ok(Vec::new()) };
         let slots = self.runtime.output_slots(&fragment.sql, call, &*prepared.variables);
         let slots = slots

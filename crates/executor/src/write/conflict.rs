@@ -9,7 +9,9 @@ use std::sync::Arc;
 use catalog::{SqlError, SqlResult};
 use expr::{Datum, Row};
 use keyspace::Key;
-use planner::plan::write::{ConflictAction, OnConflict};
+use planner::plan::expression::is_volatile;
+use planner::plan::failure::is_leakproof;
+use planner::plan::write::{CheckedRow, ConflictAction, OnConflict};
 use smallvec::SmallVec;
 use txn::{LockMode, WrittenBy};
 
@@ -114,6 +116,9 @@ impl Upsert<'_> {
             let may_be_outdated =
                 self.is_row_at_a_time || matches!(self.clause.action, ConflictAction::UpdateByQuery { .. });
             let known_absent = if may_be_outdated { &[][..] } else { &keys.absent };
+            if self.writer.policies.is_some() {
+                self.writer.check_policies(ctx, changes.iter().filter(|change| change.old.is_some()).collect()).await?;
+            }
             let queue = &mut *self.queue.lock().await;
             self.writer.apply(ctx, &changes, StoreOptions { known_absent, ..StoreOptions::default() }, queue).await?;
         }
@@ -133,6 +138,11 @@ impl Upsert<'_> {
             if ctx.txn().written_since(self.writer.snapshot, row_key)?.is_some() {
                 keys.written.insert(row_key.clone());
             }
+        }
+        if let Some(policies) = &self.writer.policies {
+            policies
+                .check(ctx, CheckedRow::Conflicting, self.rows_to_update(ctx, &proposed, keys, &existing).await?)
+                .await?;
         }
         let mut queried = self.run_update_query(ctx, &proposed, keys, &existing).await?;
         for (ordinal, proposed) in proposed.into_iter().enumerate() {
@@ -171,6 +181,34 @@ impl Upsert<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The existing rows that DO UPDATE may change. Policies may hide them, so only a leakproof WHERE clause is consulted.
+    async fn rows_to_update(
+        &self,
+        ctx: &Context,
+        proposed: &[Proposed],
+        keys: &Keys,
+        existing: &BTreeMap<Key, Row>,
+    ) -> SqlResult<Vec<Row>> {
+        let condition = match &self.clause.action {
+            ConflictAction::Update { condition, .. } => condition.as_ref(),
+            ConflictAction::DoNothing | ConflictAction::UpdateByQuery { .. } => None,
+        };
+        let condition = condition.filter(|condition| is_leakproof(condition) && !is_volatile(condition));
+        let mut rows = Vec::new();
+        for proposed in proposed {
+            let Some(old) = keys.holder(&proposed.keys).and_then(|holder| existing.get(holder)) else { continue };
+            let mut row = self.side_by_side(&proposed.change.plan, old, proposed.row());
+            if let Some(condition) = condition
+                && !ctx.holds(condition, &row).await?
+            {
+                continue;
+            }
+            row.truncate(self.writer.root.width);
+            rows.push(row);
+        }
+        Ok(rows)
     }
 
     async fn update(&self, ctx: &Context, update: Change, keys: &mut Keys, changes: &mut Vec<Change>) -> SqlResult<()> {

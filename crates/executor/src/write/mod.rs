@@ -19,6 +19,7 @@ mod modify;
 mod named_key;
 mod partition;
 mod plan;
+mod policy;
 mod store;
 mod subplans;
 mod target;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use catalog::{SqlError, SqlResult};
 use expr::{Datum, Row};
-use planner::plan::write::{Assignment, MergeAction, Operation, ViewCheck};
+use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
 use txn::WrittenBy;
 
@@ -14,6 +14,7 @@ use super::change::Change;
 use super::conflict::Upsert;
 use super::constraints::is_constraint_violation;
 use super::plan::{WritePlan, may_run_statements};
+use super::policy::Policies;
 use super::store::StoreOptions;
 use super::subplans::Subplans;
 use super::target::{Input, InputRow, chosen};
@@ -101,7 +102,9 @@ impl Modification {
         let mut is_row_at_a_time = root.is_row_at_a_time;
         node.exprs(&mut |expr| is_row_at_a_time |= may_run_statements(expr));
         let is_load = matches!(node.operation, Operation::Load | Operation::BuildIndex(_));
-        let writer = Writer { is_load, ..Writer::new(root, ctx.snapshot(), &node.operation.assigned_columns()) };
+        let policies = Policies::of(&node, &subplans);
+        let writer =
+            Writer { is_load, policies, ..Writer::new(root, ctx.snapshot(), &node.operation.assigned_columns()) };
         let queue = subplans.scope.writes.0.clone().unwrap_or_default();
         if !writer.root.triggers.is_empty() {
             Box::pin(queue.lock().await.begin(ctx, &writer, &node.operation.events())).await?;
@@ -188,6 +191,7 @@ impl Modification {
         let options = StoreOptions { allows_swaps, is_last_write: self.is_last_write, ..StoreOptions::default() };
         // A unique violation in an earlier row takes precedence over a constraint violation in a later one.
         if prepared.as_ref().err().is_none_or(|error| is_constraint_violation(error) && !allows_swaps) {
+            self.check_new_rows(ctx, &changes).await?;
             self.writer.apply(ctx, &changes, options, &mut *self.queue.lock().await).await?;
         }
         prepared.map(|()| changes)
@@ -196,6 +200,7 @@ impl Modification {
     async fn upsert(&self, ctx: &Context, rows: Vec<InputRow>) -> SqlResult<Vec<Change>> {
         let mut proposed = Vec::with_capacity(rows.len());
         self.prepare(ctx, rows, &mut proposed).await?;
+        self.check_new_rows(ctx, &proposed).await?;
         let clause = self.node.map(|node| match &node.operation {
             Operation::Insert(Some(clause)) => clause,
             _ => unreachable!("the statement has ON CONFLICT"),
@@ -212,6 +217,9 @@ impl Modification {
     }
 
     async fn prepare(&self, ctx: &Context, rows: Vec<InputRow>, changes: &mut Vec<Change>) -> SqlResult<()> {
+        if let (Operation::Merge(actions), Some(policies)) = (&self.node.operation, &self.writer.policies) {
+            Box::pin(self.check_merge_targets(ctx, policies, actions, &rows)).await?;
+        }
         let mut reached = BTreeSet::new();
         for row in rows {
             // Only the first change to a row counts.
@@ -228,6 +236,33 @@ impl Modification {
             self.writer.prepare(ctx, change, changes).await?;
         }
         Ok(())
+    }
+
+    async fn check_new_rows(&self, ctx: &Context, changes: &[Change]) -> SqlResult<()> {
+        if self.writer.policies.is_none() {
+            return Ok(());
+        }
+        Box::pin(self.writer.check_policies(ctx, changes.iter().collect())).await
+    }
+
+    /// MERGE does not skip a row that policies forbid it to change. It fails.
+    async fn check_merge_targets(
+        &self,
+        ctx: &Context,
+        policies: &Policies,
+        actions: &[MergeAction],
+        rows: &[InputRow],
+    ) -> SqlResult<()> {
+        let (mut updated, mut deleted) = (Vec::new(), Vec::new());
+        for InputRow { values, .. } in rows {
+            match chosen(actions, values) {
+                MergeAction::Insert(_) => {}
+                MergeAction::Update(_) => updated.push(values[..self.writer.root.width].to_vec()),
+                MergeAction::Delete => deleted.push(values[..self.writer.root.width].to_vec()),
+            }
+        }
+        policies.check(ctx, CheckedRow::MergeUpdates, updated).await?;
+        policies.check(ctx, CheckedRow::MergeDeletes, deleted).await
     }
 
     /// The change that the operation makes of an input row.

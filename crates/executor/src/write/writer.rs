@@ -12,6 +12,7 @@ use super::after::AfterQueue;
 use super::change::{Change, differ};
 use super::exclusion::{ExclusionRead, check_exclusion};
 use super::plan::WritePlan;
+use super::policy::Policies;
 use super::store::{StoreOptions, store};
 use super::trigger::Firing;
 use crate::Context;
@@ -26,6 +27,7 @@ pub(super) struct Writer {
     pub assigned: Vec<String>,
     /// The command fills new storage for a schema change, so triggers and foreign keys do not apply.
     pub is_load: bool,
+    pub policies: Option<Policies>,
 }
 
 /// A hidden row id: the start timestamp of the inserting transaction and a counter. Rows are thus stored in insertion order.
@@ -44,7 +46,7 @@ impl Writer {
                 root.generated.iter().filter(|(_, expr)| reads_assigned(expr)).map(|(position, _)| position);
             names.extend(assigned.iter().chain(recomputed).map(|position| root.column(*position).name.clone()));
         }
-        Writer { root, snapshot, assigned: names, is_load: false }
+        Writer { root, snapshot, assigned: names, is_load: false, policies: None }
     }
 
     /// Takes a change through the stages before storage, and appends the result to `prepared`: nothing if a trigger skips
@@ -69,7 +71,11 @@ impl Writer {
             if is_outside && change.old.is_some() {
                 return Err(plan.out_of_bounds(ctx, row));
             }
-            plan.check_row(ctx, row, self.is_load).await?;
+            if let Err(error) = plan.check_row(ctx, row, self.is_load).await {
+                // Policies are checked later, for the whole batch, but their error takes precedence.
+                Box::pin(self.check_policies(ctx, vec![&change])).await?;
+                return Err(error);
+            }
             if is_outside {
                 return Err(plan.out_of_bounds(ctx, row));
             }

@@ -121,7 +121,10 @@ impl Binder<'_> {
 
     /// An aggregate without DISTINCT, ORDER BY and FILTER.
     pub(super) fn plain_aggregate(&mut self, call: FunctionCall, at: ast::At) -> SqlResult<Aggregate> {
+        // The caller needs EXECUTE on the aggregate, not on its support functions.
+        let called = std::mem::take(&mut self.needs.routines);
         let user = self.user_aggregate(&call, at)?.map(Arc::new);
+        self.needs.routines = called;
         let function = AggregateKind(call.found.function.id().0);
         Ok(Aggregate {
             function,

@@ -3,14 +3,15 @@
 //! The collation of an expression is part of its type. It passes from operands to a collatable result. One that COLLATE
 //! states is explicit and overrides that of a column, and two different explicit collations cannot be combined.
 
-use catalog::SqlResult;
 use catalog::quote::quote_ident;
+use catalog::{SqlError, SqlResult};
 use expr::casts::CastContext;
 use expr::{CastMethod, Collation, Datum, Expr, SqlType, functions};
 use syntax::ast;
 
-use super::Binder;
 use super::coerce::cast;
+use super::{Binder, literal};
+use crate::plan::expression::is_row_free;
 
 impl Binder<'_> {
     /// Binds `arg COLLATE name`.
@@ -43,7 +44,10 @@ impl Binder<'_> {
         if result_type(&mut expr).is_none() {
             return Ok(expr);
         }
-        let Some(collation) = self.input_collation(&expr, at)? else { return Ok(expr) };
+        let Some(collation) = self.input_collation(expr.children(), at)? else { return Ok(expr) };
+        if let Expr::Call { function, .. } = &expr {
+            functions::check_collation(*function, collation)?;
+        }
         if collation.is_ascii() {
             expr = self.ilike_under(collation, expr, at)?;
         }
@@ -53,17 +57,50 @@ impl Binder<'_> {
         Ok(expr)
     }
 
-    /// The collation that results from the operands of `expr`, unless that is the default by omission.
-    fn input_collation(&self, expr: &Expr, at: ast::At) -> SqlResult<Option<Collation>> {
+    /// Gives the operands of a comparison one collation, since the function that compares them reads it from their types.
+    /// Equality needs that only under a nondeterministic collation, and otherwise keeps its indexes.
+    pub(super) fn align_collations(&self, operands: &mut [&mut Expr], symbol: &str, at: ast::At) -> SqlResult<()> {
+        let collations = || operands.iter().map(|operand| operand.ty().collation);
+        if !collations().any(Collation::is_linguistic) {
+            return Ok(());
+        }
+        let common = self.input_collation(operands.iter().map(|operand| &**operand), at)?.unwrap_or(Collation::DEFAULT);
+        let is_ambiguous = collations().any(|other| other != common && other != Collation::DEFAULT);
+        if is_ambiguous && !operands.iter().any(|operand| is_explicit(operand)) {
+            let message = "could not determine which collation to use for string comparison";
+            let error = SqlError::new(sqlstate::INDETERMINATE_COLLATION, message);
+            return Err(error.with_hint("Use the COLLATE clause to set the collation explicitly."));
+        }
+        if matches!(symbol, "=" | "<>") && collations().all(Collation::is_deterministic) {
+            return Ok(());
+        }
+        for operand in operands {
+            let ty = operand.ty();
+            let defers = ty.collation == Collation::DEFAULT && is_row_free(operand);
+            if ty.is_collatable() && ty.collation != common && !defers {
+                let arg = Box::new(std::mem::replace(*operand, literal::null()));
+                let ty = ty.with_collation(common);
+                **operand = Expr::Cast { arg, method: CastMethod::Relabel, ty, explicit: false };
+            }
+        }
+        Ok(())
+    }
+
+    /// The collation that results from `operands`, unless that is the default by omission.
+    fn input_collation<'e>(
+        &self,
+        operands: impl IntoIterator<Item = &'e Expr>,
+        at: ast::At,
+    ) -> SqlResult<Option<Collation>> {
         let (mut explicit, mut implicit) = (Vec::new(), None);
-        expr.for_each_child(&mut |operand| {
+        for operand in operands {
             let collation = operand.ty().collation;
             if self.has_explicit_collation && is_explicit(operand) {
                 explicit.push(collation);
             } else if collation != Collation::DEFAULT {
                 implicit.get_or_insert(collation);
             }
-        });
+        }
         if let Some(other) = explicit.iter().find(|other| **other != explicit[0]) {
             let (first, other) = (self.collation_name(explicit[0]), self.collation_name(*other));
             let message = format!("collation mismatch between explicit collations \"{first}\" and \"{other}\"");

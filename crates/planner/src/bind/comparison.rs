@@ -291,7 +291,7 @@ impl Binder<'_> {
             [SqlType::INT2, SqlType::INT4, SqlType::INT8, SqlType::NUMERIC].map(|ty| ty.oid).contains(&left.ty().oid);
         let compared = if is_exact && common == SqlType::FLOAT4 { SqlType::FLOAT8 } else { common };
         let found = self.find_operator("=".into(), Some(compared), compared, at)?;
-        let left = self.implicit(left, found.left.map_or(common, SqlType::from), at)?;
+        let mut left = self.implicit(left, found.left.map_or(common, SqlType::from), at)?;
         let mut list = Vec::with_capacity(items.len());
         let is_short = items.len() <= lift::IN_LIST_MAX;
         for (item, written) in items {
@@ -304,6 +304,7 @@ impl Binder<'_> {
             }
             list.push(item);
         }
+        self.align_collations(&mut Vec::from_iter([&mut left].into_iter().chain(&mut list)), "=", at)?;
         Ok(Expr::InList { left: Box::new(left), list, equals: found.operator.function, negated })
     }
 }

@@ -159,7 +159,10 @@ impl Binder<'_> {
     pub(super) fn refresh(&mut self, stored: &mut Expr) {
         stored.refresh(&self.definitions());
         stored.walk_mut(&mut |node| match node {
-            Expr::Routine { routine, .. } => self.calls_volatile_routine |= routine.volatility == Volatility::Volatile,
+            Expr::Routine { routine, .. } => {
+                self.needs.routines.insert(routine.oid);
+                self.calls_volatile_routine |= routine.volatility == Volatility::Volatile;
+            }
             Expr::Let { slot, body, .. } => {
                 let (old, new) = (*slot, self.slots.for_let());
                 body.walk_mut(&mut |node| match node {

@@ -122,6 +122,7 @@ impl<'a> Tracer<'a> {
             Node::SetOperation { left, right, .. } => {
                 shared([left, right].into_iter().map(|it| self.column(it, column)))
             }
+            Node::Append(append) => shared(append.inputs.iter().map(|input| self.column(input, column))),
             Node::With { ctes, body } => {
                 self.ctes.extend(ctes.iter().map(|cte| (cte.id, &cte.plan)));
                 self.column(body, column)

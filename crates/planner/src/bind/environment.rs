@@ -21,6 +21,7 @@ pub struct Environment<'a> {
     pub(super) relations: &'a [NamedRelation],
     pub(super) lifts_literals: bool,
     pub(super) is_cursor: bool,
+    pub(super) row_security: bool,
     pub(super) cancellation: &'a dyn Fn() -> SqlResult<()>,
     pub(super) bindings: Option<&'a Arc<StoredQuery>>,
     pub(super) session: Option<EvalContext<'a>>,
@@ -49,6 +50,7 @@ impl<'a> Environment<'a> {
             relations: &[],
             lifts_literals: false,
             is_cursor: false,
+            row_security: true,
             cancellation: &|| Ok(()),
             bindings: None,
             session: None,
@@ -89,6 +91,11 @@ impl<'a> Environment<'a> {
     /// `check` fails once the statement is cancelled or has timed out. The binder calls it for each query and join.
     pub fn with_cancellation(self, check: &'a dyn Fn() -> SqlResult<()>) -> Environment<'a> {
         Environment { cancellation: check, ..self }
+    }
+
+    /// The setting `row_security`. If it is off, a statement that policies would restrict fails.
+    pub fn with_row_security(self, row_security: bool) -> Environment<'a> {
+        Environment { row_security, ..self }
     }
 
     /// Makes a query return the keys that WHERE CURRENT OF needs. [`super::Bound::cursor_keys`] lists them.

@@ -166,7 +166,8 @@ impl Binder<'_> {
     }
 
     fn extreme(&mut self, args: &[ast::Expr], greatest: bool, at: ast::At) -> SqlResult<Expr> {
-        let (args, ty) = self.unified(args, if greatest { "GREATEST" } else { "LEAST" })?;
+        let (mut args, ty) = self.unified(args, if greatest { "GREATEST" } else { "LEAST" })?;
+        self.align_collations(&mut Vec::from_iter(&mut args), "<", at)?;
         self.require_ordering(ty, at)?;
         Ok(Expr::Extreme { args, greatest, ty })
     }

@@ -1,8 +1,8 @@
 //! The FROM clause: tables, views, CTEs and subqueries. Joins are in `join.rs`, functions in `from_function.rs`.
 
 use catalog::{
-    ColumnDescriptor, ColumnId, PartitionScheme, Referent, RelationKind, SqlError, SqlResult, SystemColumn, Table,
-    TableDescriptor, TableUse,
+    ColumnDescriptor, ColumnId, PartitionScheme, PolicyCommand, Privileges, Referent, RelationKind, SqlError,
+    SqlResult, SystemColumn, Table, TableDescriptor, TableUse,
 };
 use expr::casts::CastContext;
 use expr::{Datum, Expr, SqlType};
@@ -74,20 +74,16 @@ impl Binder<'_> {
     pub(super) fn table_ref(&mut self, item: &TableRef, left: &Scope) -> SqlResult<Item> {
         (self.environment.cancellation)()?;
         match item {
-            TableRef::Relation { name, alias, sampled, only } => {
-                let mut item = self.relation(name, alias.as_ref())?;
-                if *only {
-                    item.plan = without_partitions(item.plan);
-                }
-                match sampled {
-                    Some(sample) => self.sampled(item, name, sample),
-                    None => Ok(item),
-                }
-            }
+            TableRef::Relation { name, alias, sampled, only } => match self.named_query(name, alias.as_ref())? {
+                Some(_) if sampled.is_some() => Err(self.cannot_sample(name)),
+                Some(item) => Ok(item),
+                None => self.catalog_relation(name, alias.as_ref(), *only, sampled.as_deref()),
+            },
             TableRef::Query { query, lateral, alias, at } => {
                 let beside = if *lateral { left.clone() } else { Scope::default() };
-                let (plan, bindings) =
-                    self.beside(beside, |binder| binder.in_clause(Clause::FromQuery, |binder| binder.query(query)))?;
+                let is_locked = alias.as_ref().is_some_and(|alias| self.level().locked.includes(&alias.name));
+                let bind = |binder: &mut Self| binder.query_in_from(query, is_locked);
+                let (plan, bindings) = self.beside(beside, |binder| binder.in_clause(Clause::FromQuery, bind))?;
                 let scope = self.named_scope(&plan, alias.as_ref(), *at)?;
                 Ok(Item { plan, scope, bindings })
             }
@@ -111,7 +107,8 @@ impl Binder<'_> {
         Ok((result?, bindings))
     }
 
-    fn relation(&mut self, name: &ast::ObjectName, alias: Option<&ast::Alias>) -> SqlResult<Item> {
+    /// The CTE or the supplied relation of that name, if there is one.
+    fn named_query(&mut self, name: &ast::ObjectName, alias: Option<&ast::Alias>) -> SqlResult<Option<Item>> {
         if name.schema.is_none()
             && let Some(plan) = self.cte(&name.name)?.or_else(|| self.supplied_relation(&name.name))
         {
@@ -121,9 +118,9 @@ impl Binder<'_> {
                 let added = columns.iter_mut().rev().take(self.unexpanded_columns(&name.name));
                 added.for_each(|column| column.unexpanded = true);
             }
-            return Ok(Item { plan, scope, bindings: Vec::new() });
+            return Ok(Some(Item { plan, scope, bindings: Vec::new() }));
         }
-        self.catalog_relation(name, alias)
+        Ok(None)
     }
 
     /// The rows of a [`super::NamedRelation`].
@@ -135,18 +132,41 @@ impl Binder<'_> {
         Some(Plan::new(Node::WorkingTable { id }, fields.collect()))
     }
 
-    /// A relation of the catalog, whatever CTEs are in scope.
-    pub(super) fn catalog_relation(&mut self, name: &ast::ObjectName, alias: Option<&ast::Alias>) -> SqlResult<Item> {
+    fn catalog_relation(
+        &mut self,
+        name: &ast::ObjectName,
+        alias: Option<&ast::Alias>,
+        only: bool,
+        sample: Option<&ast::TableSample>,
+    ) -> SqlResult<Item> {
         let table = self.resolve_table(name)?;
-        let plan = self.rows_of(&table, name.at())?;
+        let is_locked = self.level().locked.includes(alias.map_or(&name.name, |alias| &alias.name));
+        let (privileges, commands): (_, &[_]) = match is_locked {
+            true => (Privileges::SELECT | Privileges::UPDATE, &[PolicyCommand::Update, PolicyCommand::Select]),
+            false => (Privileges::SELECT, &[PolicyCommand::Select]),
+        };
+        let mention = self.needs.mention(&table, self.role, privileges);
+        let mut plan = match table.kind {
+            RelationKind::View { .. } => self.view(&table, is_locked)?,
+            _ if only => without_partitions(self.rows_of(&table, name.at())?),
+            _ => self.rows_of(&table, name.at())?,
+        };
+        if let Some(sample) = sample {
+            if !table.stores_rows() && !table.is_table() {
+                return Err(self.cannot_sample(name));
+            }
+            plan = plan.sample(self.sample(sample)?);
+        }
         let scope = Scope::of(self.relation_names(&table, &plan.fields, name, alias)?, plan.width());
-        Ok(Item { plan, scope, bindings: Vec::new() })
+        let plan = self.visible_rows(&table, plan, self.role, commands)?;
+        Ok(Item { plan, scope: scope.needing_select(mention), bindings: Vec::new() })
     }
 
-    /// Reads a relation: its [`TableDescriptor::row_columns`], then the system columns that the statement needs.
+    /// Reads a relation: its [`TableDescriptor::row_columns`], then the system columns that the statement needs. Its own
+    /// privileges and policies are left to the caller.
     pub(super) fn rows_of(&mut self, table: &Table, at: ast::At) -> SqlResult<Plan> {
         match &table.kind {
-            RelationKind::View { .. } => self.view(table),
+            RelationKind::View { .. } => self.view(table, false),
             RelationKind::Partitioned(scheme) => self.partitioned(table, scheme, at),
             RelationKind::Composite => {
                 Err(self.error_at(at, sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is a composite type", table.name)))
@@ -189,13 +209,12 @@ impl Binder<'_> {
         Ok(Plan::new(Node::Append(Append { inputs, partitioning: Some(Box::new(partitioning)) }), fields))
     }
 
-    /// Applies TABLESAMPLE to the item that reads `name`.
-    fn sampled(&mut self, item: Item, name: &ast::ObjectName, written: &ast::TableSample) -> SqlResult<Item> {
-        let table = item.scope.relations[0].table.and_then(|oid| self.catalog().table(oid));
-        if !table.is_some_and(|table| table.stores_rows() || table.is_table()) {
-            let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
-            return Err(self.error_at(name.at(), sqlstate::FEATURE_NOT_SUPPORTED, message));
-        }
+    fn cannot_sample(&self, name: &ast::ObjectName) -> SqlError {
+        let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
+        self.error_at(name.at(), sqlstate::FEATURE_NOT_SUPPORTED, message)
+    }
+
+    fn sample(&mut self, written: &ast::TableSample) -> SqlResult<TableSample> {
         let QualifiedName { name: method_name, .. } = self.qualified_name(&written.method, written.at)?;
         let method = match method_name {
             "bernoulli" => SampleMethod::Bernoulli,
@@ -220,11 +239,11 @@ impl Binder<'_> {
         };
         let percent = argument(percent, SqlType::FLOAT4)?;
         let seed = written.seed.as_ref().map(|seed| argument(seed, SqlType::FLOAT8)).transpose()?;
-        Ok(Item { plan: item.plan.sample(TableSample { method, percent, seed }), ..item })
+        Ok(TableSample { method, percent, seed })
     }
 
     /// The names by which a query refers to a catalog relation and its columns, which are `fields`.
-    fn relation_names(
+    pub(super) fn relation_names(
         &self,
         table: &Table,
         fields: &[Field],
@@ -338,7 +357,7 @@ pub(super) fn without_partitions(rows: Plan) -> Plan {
 }
 
 /// The columns that a scan of a table produces: [`TableDescriptor::row_columns`], then the system columns.
-fn scanned_columns(table: &Table, system_columns: &[SystemColumn]) -> (Vec<ColumnId>, Vec<Field>) {
+pub(super) fn scanned_columns(table: &Table, system_columns: &[SystemColumn]) -> (Vec<ColumnId>, Vec<Field>) {
     let own = table.row_columns().map(|column| (column.id, stored_field(table, column)));
     let system = system_columns.iter().filter(|_| table.has_system_columns());
     own.chain(system.map(|column| (column.id(), system_field(table, *column)))).unzip()
@@ -354,6 +373,11 @@ fn scan(table: &Table, system_columns: &[SystemColumn]) -> Plan {
         _ => Node::Scan(Scan::new(table.clone(), columns)),
     };
     Plan::new(node, fields)
+}
+
+/// The fields of a table row.
+pub(super) fn row_fields(table: &TableDescriptor) -> Vec<Field> {
+    table.row_columns().map(|column| stored_field(table, column)).collect()
 }
 
 fn stored_field(table: &TableDescriptor, column: &ColumnDescriptor) -> Field {

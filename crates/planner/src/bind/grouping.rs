@@ -175,7 +175,7 @@ impl Binder<'_> {
             return Err(self.error_at(at, sqlstate::TOO_MANY_ARGUMENTS, "GROUPING must have fewer than 32 arguments"));
         }
         let known_slots = self.known_slots();
-        let place = args.first().map_or(at, ast::Expr::start);
+        let start = args.first().map_or(at, ast::Expr::start);
         let mut args = self.exprs(args)?;
         let depth = self.move_to_own_level(args.iter_mut().collect(), &known_slots, at)?;
         let Level { clause, pending, .. } = &mut self.levels[depth];
@@ -183,7 +183,7 @@ impl Binder<'_> {
             let message = format!("grouping operations are not allowed in {}", clause.name());
             return Err(self.error_at(at, sqlstate::GROUPING_ERROR, message));
         }
-        pending.groupings.push((args, place));
+        pending.groupings.push((args, start));
         let placeholder = Placeholder::Grouping(pending.groupings.len() - 1);
         Ok(self.reach(depth, placeholder.expr(SqlType::INT4), at))
     }
@@ -285,9 +285,10 @@ impl Binder<'_> {
     /// The error for an ungrouped column. It points at the first reference in the expression that begins at `start`.
     fn ungrouped(&mut self, column: usize, start: ast::At) -> SqlError {
         let Level { scope, mentions, .. } = self.level();
-        let places: Vec<ast::At> = mentions.iter().filter(|(index, _)| *index == column).map(|(_, at)| *at).collect();
-        let first = places.iter().filter(|at| **at >= start).min();
-        let at = first.or(places.iter().max()).copied().unwrap_or(start);
+        let positions: Vec<ast::At> =
+            mentions.iter().filter(|(index, _)| *index == column).map(|(_, at)| *at).collect();
+        let first = positions.iter().filter(|at| **at >= start).min();
+        let at = first.or(positions.iter().max()).copied().unwrap_or(start);
         let named = scope.relations.iter().find_map(|relation| {
             let column = relation.columns.iter().find(|other| other.index == column)?;
             Some(if relation.anonymous { column.name.clone() } else { format!("{}.{}", relation.name, column.name) })

@@ -88,7 +88,7 @@ impl Binder<'_> {
         Some(body)
     }
 
-    fn bind_body(&self, routine: &RoutineDescriptor, call: &FunctionCall) -> Option<Expr> {
+    fn bind_body(&mut self, routine: &RoutineDescriptor, call: &FunctionCall) -> Option<Expr> {
         let stored = match routine.standard_body.as_ref().map(|body| &body.statements[..]) {
             Some([statement]) => Some(statement),
             Some(_) => return None,
@@ -107,6 +107,7 @@ impl Binder<'_> {
             let value = binder.settle(value, written.at)?;
             binder.coerce(value, call.found.result.into(), CastContext::Assignment, written.at)
         });
+        self.needs.routines.append(&mut binder.needs.routines);
         bound.ok().filter(|(_, level)| level.pending.is_empty()).map(|(body, _)| body)
     }
 

@@ -152,8 +152,10 @@ impl Binder<'_> {
             }
             let a = self.one_named(left_visible, name, "left", *at)?;
             let b = self.one_named(right_visible, name, "right", *at)?;
-            self.depend_on_column(&a);
-            self.depend_on_column(&b);
+            for column in [&a, &b] {
+                self.reads_column(column);
+                self.depend_on_column(column);
+            }
             visible.push(self.merged_column(&a, &b, kind, *at)?);
             conditions.push(self.binary("=", a.expr(), b.expr(), join.at)?);
         }

@@ -115,8 +115,11 @@ impl<'a> Binder<'a> {
         Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message))
     }
 
-    /// The error for a failed lookup: `error`, unless the qualifying schema does not exist.
+    /// The error for a failed lookup: `error`, unless the qualifying schema does not exist or may not be used.
     fn not_found(&self, schema: Option<&str>, error: impl Into<SqlError>, at: ast::At) -> SqlError {
+        if let Err(denied) = self.check_usage(schema, at) {
+            return denied;
+        }
         let exists = |schema| {
             self.stored.is_some()
                 || schema == "pg_temp"
@@ -128,6 +131,12 @@ impl<'a> Binder<'a> {
             }
             None => self.placed(at)(error),
         }
+    }
+
+    /// Lookups find nothing in a schema without USAGE. This tells that case apart.
+    fn check_usage(&self, schema: Option<&str>, at: ast::At) -> SqlResult<()> {
+        let schema = schema.filter(|_| self.stored.is_none());
+        self.catalog().check_schema_usage(self.environment.path, schema).map_err(self.placed(at))
     }
 
     // ---- relations ----
@@ -144,6 +153,7 @@ impl<'a> Binder<'a> {
             _ => self.catalog().resolve_relation(self.environment.path, schema, name.name.as_str()),
         };
         let Some(table) = found else {
+            self.check_usage(schema, name.at())?;
             let written = schema.map_or_else(|| name.name.text.clone(), |schema| format!("{schema}.{}", name.name));
             let message = format!("relation \"{written}\" does not exist");
             return Err(self.error_at(name.at(), sqlstate::UNDEFINED_TABLE, message));

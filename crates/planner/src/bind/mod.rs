@@ -43,6 +43,8 @@ mod operator;
 mod ordered_set;
 mod pending;
 mod placeholder;
+mod policy;
+mod privileges;
 mod procedure;
 mod query;
 mod range;
@@ -65,10 +67,10 @@ mod view;
 mod window;
 mod write;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::{Catalog, SqlError, SqlResult, StoredQuery, SystemColumn, Table, TableUse};
+use catalog::{Catalog, Requirement, SqlError, SqlResult, StoredQuery, SystemColumn, Table, TableUse};
 use expr::{Oid, SqlType};
 use syntax::{ast, position};
 
@@ -78,6 +80,8 @@ pub use self::domain::declared_output_type;
 pub use self::environment::{Environment, NamedRelation};
 pub use self::lift::Lifted;
 pub use self::lookup::{bind_collation, bind_type};
+pub use self::policy::bind_policy;
+use self::privileges::Needs;
 pub use self::procedure::{BoundCall, bind_procedure_call};
 use self::slots::Slots;
 pub use self::standalone::{BoundExpr, bind_alone, bind_conversion, bind_expression};
@@ -95,8 +99,10 @@ pub struct Bound {
     pub params: Vec<SqlType>,
     /// The total number of parameter slots: parameters or variables first, then the binder's own.
     pub slots: usize,
-    /// The relations that it uses, for locks, privileges and the check against concurrent DDL.
+    /// The relations that it uses, for locks and the check against concurrent DDL.
     pub tables: Vec<(Table, TableUse)>,
+    /// The caller must check these before it runs the plan.
+    pub privileges: Vec<Requirement>,
     /// The slots of the variables that it reads, in ascending order.
     pub variables: Vec<usize>,
     /// The literals that became parameters. The caller must fill their slots, on the first execution too.
@@ -120,16 +126,19 @@ pub fn bind(statement: &ast::Statement, environment: Environment<'_>) -> SqlResu
 }
 
 /// Runs `bind`, and repeats it if it discovers a need that had to be known from the start: a system column, a witness
-/// column, or a parameter whose slot was taken. These are rare, so the first attempt assumes none.
+/// column, a parameter whose slot was taken, or a write that SELECT policies do not restrict. These are rare, so the first
+/// attempt assumes none.
 fn bind_until_stable<'a, T>(
     environment: Environment<'a>,
     bind: impl Fn(&mut Binder<'a>) -> SqlResult<T>,
 ) -> SqlResult<(Binder<'a>, T)> {
     let mut binder = Binder::new(environment);
     loop {
+        let known_unread = binder.unread_targets.len();
         let bound = bind(&mut binder);
         let lacks_witnesses = binder.missed_witness && !binder.adds_witnesses;
-        if binder.missed.is_empty() && !lacks_witnesses && !binder.slots.collided() {
+        let is_stable = binder.missed.is_empty() && !lacks_witnesses && binder.unread_targets.len() == known_unread;
+        if is_stable && !binder.slots.collided() {
             // This error comes first: any other may be caused by a descriptor that this release does not understand.
             binder.tables.iter().try_for_each(|(table, _)| table.check_supported())?;
             return Ok((binder, bound?));
@@ -138,6 +147,7 @@ fn bind_until_stable<'a, T>(
             slots: Slots::new(binder.slots.reserved()),
             system_columns: [binder.system_columns, binder.missed].concat(),
             adds_witnesses: binder.adds_witnesses || binder.missed_witness,
+            unread_targets: binder.unread_targets,
             ..Binder::new(environment)
         };
     }
@@ -160,6 +170,13 @@ struct Binder<'a> {
     nesting: usize,
     /// The views being expanded, to detect recursion.
     views: Vec<Oid>,
+    /// The row-security policies being expanded, likewise.
+    policies: Vec<Oid>,
+    /// The owner of the view being expanded, for whom privileges and policies are checked. `None` is the current role.
+    role: Option<Oid>,
+    needs: Needs,
+    /// The positions of the targets with row security of which the statement reads no column.
+    unread_targets: BTreeSet<ast::At>,
     tables: Vec<(Table, TableUse)>,
     /// The statement's AS OF SYSTEM TIME clause. Subqueries may only repeat it.
     system_time: Option<String>,
@@ -204,6 +221,10 @@ impl<'a> Binder<'a> {
             finished_ctes: 0,
             nesting: 0,
             views: Vec::new(),
+            policies: Vec::new(),
+            role: None,
+            needs: Needs::default(),
+            unread_targets: BTreeSet::new(),
             tables: Vec::new(),
             system_time: None,
             system_columns: Vec::new(),
@@ -243,6 +264,7 @@ impl<'a> Binder<'a> {
             params: self.param_types()?,
             slots: self.slots.count(),
             tables: self.tables,
+            privileges: self.needs.requirements(),
             variables: self.variables_read.into_keys().collect(),
             lifted: self.lifted,
             calls_volatile_routine: self.calls_volatile_routine,

@@ -53,7 +53,12 @@ impl Binder<'_> {
         let found = self.use_operator(name, Some(left_type), right_type, at)?;
         self.align_records(&mut left, &mut right, at)?;
         let left_type = found.left.map_or_else(|| left.ty(), SqlType::from);
-        Ok((self.implicit(left, left_type, at)?, self.implicit(right, found.right.into(), at)?, found))
+        let (mut left, mut right) =
+            (self.implicit(left, left_type, at)?, self.implicit(right, found.right.into(), at)?);
+        if found.result == SqlType::BOOL.oid {
+            self.align_collations(&mut [&mut left, &mut right], name.name, at)?;
+        }
+        Ok((left, right, found))
     }
 
     fn apply_operator(&mut self, found: OperatorMatch, args: Vec<Expr>, at: ast::At) -> SqlResult<Expr> {
@@ -116,8 +121,9 @@ impl Binder<'_> {
         }
         let wanted = SqlType::from(found.right);
         let array_type = self.array_type(wanted, at)?;
-        let left = self.implicit(left, found.left.map_or(wanted, SqlType::from), at)?;
-        let array = if element == wanted { array } else { self.implicit(array, array_type, at)? };
+        let mut left = self.implicit(left, found.left.map_or(wanted, SqlType::from), at)?;
+        let mut array = if element == wanted { array } else { self.implicit(array, array_type, at)? };
+        self.align_collations(&mut [&mut left, &mut array], name.name, at)?;
         if functions::by_id(found.operator.function).is_none() && self.level().clause.without_subqueries().is_none() {
             return self.compare_elements(name, left, array, all, at);
         }

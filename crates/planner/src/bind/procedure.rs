@@ -1,6 +1,6 @@
 //! The arguments of CALL.
 
-use catalog::{SqlError, SqlResult};
+use catalog::{Requirement, SqlError, SqlResult};
 use expr::functions::FunctionKind;
 use expr::resolve::ArgSource;
 use expr::{Expr, Oid, SqlType};
@@ -24,6 +24,8 @@ pub struct BoundCall {
     pub params: Vec<SqlType>,
     /// The slots of the variables that it reads, in ascending order.
     pub variables: Vec<usize>,
+    /// The caller must check these before it evaluates the arguments.
+    pub privileges: Vec<Requirement>,
 }
 
 pub fn bind_procedure_call(call: &ast::Call, environment: Environment<'_>) -> SqlResult<BoundCall> {
@@ -58,6 +60,7 @@ impl Binder<'_> {
             args: call.args,
             params: Vec::new(),
             variables: Vec::new(),
+            privileges: self.needs.requirements(),
         })
     }
 }

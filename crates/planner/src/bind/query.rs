@@ -15,7 +15,12 @@ use syntax::ast::{self, QueryBody};
 impl Binder<'_> {
     /// Binds a query. Output columns of unknown type become text.
     pub(super) fn query(&mut self, query: &ast::Query) -> SqlResult<Plan> {
-        let plan = self.open_query(query)?;
+        self.query_in_from(query, false)
+    }
+
+    /// Like [`Binder::query`]. `is_locked`: a locking clause of the enclosing query applies to it.
+    pub(super) fn query_in_from(&mut self, query: &ast::Query, is_locked: bool) -> SqlResult<Plan> {
+        let plan = self.with_and_body(query, is_locked)?;
         let types: Vec<SqlType> = plan
             .fields
             .iter()
@@ -26,19 +31,23 @@ impl Binder<'_> {
 
     /// Binds a query and leaves literals in its output of unknown type, for the caller to resolve.
     pub(super) fn open_query(&mut self, query: &ast::Query) -> SqlResult<Plan> {
-        (self.environment.cancellation)()?;
-        stacker::maybe_grow(128 << 10, 2 << 20, || self.in_with(query.with.as_ref(), |binder| binder.body(query)))
+        self.with_and_body(query, false)
     }
 
-    fn body(&mut self, query: &ast::Query) -> SqlResult<Plan> {
+    fn with_and_body(&mut self, query: &ast::Query, is_locked: bool) -> SqlResult<Plan> {
+        (self.environment.cancellation)()?;
+        stacker::maybe_grow(128 << 10, 2 << 20, || self.in_with(query.with.as_ref(), |it| it.body(query, is_locked)))
+    }
+
+    fn body(&mut self, query: &ast::Query, is_locked: bool) -> SqlResult<Plan> {
         let plan = match &query.body {
-            QueryBody::Select(select) => return self.select(select, &Around::of(query)),
+            QueryBody::Select(select) => return self.select(select, &Around::of(query), is_locked),
             QueryBody::Values(rows) => self.values(rows, query.at)?,
             QueryBody::SetOperation { kind, all, left, right, at } => {
                 let operands = (self.open_query(left)?, self.open_query(right)?);
                 self.set_operation(*kind, *all, operands, right, *at)?
             }
-            QueryBody::Nested(inner) => self.open_query(inner)?,
+            QueryBody::Nested(inner) => self.with_and_body(inner, is_locked)?,
         };
         self.sorted_and_limited(plan, query)
     }
@@ -99,12 +108,7 @@ impl Binder<'_> {
             );
             plans.push(Plan::new(Node::Project { input: Box::new(input), exprs: row }, fields.clone()));
         }
-        let together = plans.into_iter().reduce(|left, right| {
-            let node =
-                Node::SetOperation { kind: SetKind::Union, all: true, left: Box::new(left), right: Box::new(right) };
-            Plan::new(node, fields.clone())
-        });
-        together.ok_or_else(|| SqlError::new(sqlstate::SYNTAX_ERROR, "VALUES without rows"))
+        Ok(concatenated(plans, fields))
     }
 
     /// `written` is the right operand, for error positions.
@@ -249,6 +253,11 @@ impl Binder<'_> {
         );
         Ok((plan.sort(keys.clone()), keys, width))
     }
+}
+
+/// The rows of a VALUES list, each of which has a plan of its own.
+pub(super) fn concatenated(mut rows: Vec<Plan>, fields: Vec<Field>) -> Plan {
+    if rows.len() == 1 { rows.remove(0) } else { Plan::append(rows, fields) }
 }
 
 /// The position of an output column in the source. For a column that may come from `*`, it is that of the star.

@@ -71,6 +71,7 @@ impl Binder<'_> {
                 (SqlType::record_of(columns.iter().map(|column| (column.name.as_str().into(), column.ty))), columns)
             }
         };
+        columns.iter().for_each(|column| self.reads_column(column));
         let mut row = Expr::Row { fields: columns.iter().map(|column| column.expr()).collect(), ty };
         match relation.witness {
             _ if !relation.nullable => {}

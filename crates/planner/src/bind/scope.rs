@@ -5,6 +5,8 @@ use expr::{Expr, Oid, SqlType};
 use super::Binder;
 pub(super) use super::clause::Clause;
 use super::pending::Pending;
+use super::privileges::Mention;
+use super::select::Locked;
 use super::stage::substitute_typed;
 use crate::plan::Field;
 use crate::plan::expression::map_columns;
@@ -24,6 +26,8 @@ pub(super) struct Level {
     pub clause: Clause,
     /// Column references in clauses that are evaluated after grouping, for the position of a grouping error.
     pub mentions: Vec<(usize, ast::At)>,
+    /// The items of FROM that a locking clause applies to.
+    pub locked: Locked,
 }
 
 /// The names that a FROM clause defines.
@@ -76,6 +80,8 @@ pub(super) struct Column {
     pub ty: SqlType,
     pub index: usize,
     pub origin: Option<(Oid, i16)>,
+    /// Set if a reference to the column needs the SELECT privilege.
+    pub mention: Option<Mention>,
     /// The declared type of a subquery's column, if that is a domain or an array of one.
     pub domain: Option<SqlType>,
     /// Left out of `*` and of ordinary name lookup: the hidden row id and system columns.
@@ -129,6 +135,7 @@ impl Column {
             ty: field.ty,
             index,
             origin: field.origin,
+            mention: None,
             domain: None,
             hidden: false,
             unexpanded: false,

@@ -4,6 +4,7 @@ mod locking;
 
 use expr::{Datum, Expr, SortKey};
 
+pub(super) use self::locking::Locked;
 use super::Binder;
 use super::cursor::TableKey;
 use super::grouping::Grouping;
@@ -73,14 +74,15 @@ impl Upper {
 }
 
 impl Binder<'_> {
-    pub(super) fn select(&mut self, select: &ast::Select, around: &Around<'_>) -> SqlResult<Plan> {
+    /// `is_locked`: a locking clause of the enclosing query applies to it.
+    pub(super) fn select(&mut self, select: &ast::Select, around: &Around<'_>, is_locked: bool) -> SqlResult<Plan> {
         if let Some(into) = &select.into {
             return Err(self.error_at(into.at(), sqlstate::SYNTAX_ERROR, "SELECT ... INTO is not allowed here"));
         }
         if let Some(written) = &select.system_time {
             self.check_system_time(written)?;
         }
-        self.levels.push(Level::default());
+        self.levels.push(Level { locked: Locked::new(around.locking, is_locked), ..Level::default() });
         let plan = self.select_in_level(select, around);
         self.levels.pop();
         plan

@@ -1,6 +1,6 @@
 //! Expressions outside a statement: PL/pgSQL's simple expressions, and conversions of its values.
 
-use catalog::{Catalog, SearchPath, SqlError, SqlResult};
+use catalog::{Catalog, Requirement, SearchPath, SqlError, SqlResult};
 use expr::casts::CastContext;
 use expr::{CastMethod, Definitions, Expr, SqlType};
 use syntax::ast;
@@ -15,8 +15,8 @@ use super::{Binder, Environment, bind_until_stable};
 pub struct BoundExpr {
     /// Refers to no columns. Variables are parameters, in the slots that [`super::Variables`] gave them.
     pub expr: Expr,
-    /// The slots of the variables that it reads, in ascending order.
-    pub variables: Vec<usize>,
+    /// The caller must check these before it evaluates the expression.
+    pub privileges: Vec<Requirement>,
 }
 
 /// Binds an expression, and converts it to `ty` as [`bind_conversion`] does.
@@ -38,7 +38,7 @@ pub fn bind_expression(
         })?;
         Ok(level.pending.is_empty().then_some(expr))
     })?;
-    Ok(expr.map(|expr| BoundExpr { expr, variables: binder.variables_read.into_keys().collect() }))
+    Ok(expr.map(|expr| BoundExpr { expr, privileges: binder.needs.requirements() }))
 }
 
 /// An expression that converts column 0 from `from` to `to` by PL/pgSQL's rules: with an assignment cast if there is

@@ -205,8 +205,11 @@ impl Binder<'_> {
         let (mut operands, mut columns) = (Vec::with_capacity(left.len()), Vec::with_capacity(left.len()));
         for ((operand, column), found) in left.into_iter().zip(inner.columns()).zip(&matches) {
             let wanted = found.left.map_or_else(|| operand.ty(), SqlType::from);
-            operands.push(self.implicit(operand, wanted, at)?);
-            columns.push(self.implicit(column, found.right.into(), at)?);
+            let mut operand = self.implicit(operand, wanted, at)?;
+            let mut column = self.implicit(column, found.right.into(), at)?;
+            self.align_collations(&mut [&mut operand, &mut column], name.name, at)?;
+            operands.push(operand);
+            columns.push(column);
         }
         let is_converted = columns.iter().any(|column| !matches!(column, Expr::Column { .. }));
         let inner = if is_converted { inner.project(columns) } else { inner };

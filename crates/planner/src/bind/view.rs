@@ -6,9 +6,10 @@ use catalog::{
     ColumnDescriptor, ColumnUse, ObjectId, Reference, Referent, RelationReference, SqlError, SqlResult, StoredQuery,
     Table, TableDescriptor, TableUse,
 };
-use expr::{Expr, SqlType};
+use expr::{Expr, Oid, SqlType};
 use syntax::ast::{self, Statement};
 
+use super::privileges::role_within;
 use super::scope::Column;
 use super::{Binder, Bound, Environment, bind_until_stable};
 use crate::plan::Plan;
@@ -25,7 +26,8 @@ pub(super) struct Recorder {
 
 /// Binds the query of a view, or a statement of a routine's SQL-standard body, and records its bindings.
 ///
-/// `environment.source` must be the text of that statement alone. The positions of errors count from its start.
+/// `environment.source` must be the text of that statement alone. The positions of errors count from its start. The plan
+/// ignores row security and must not be run: [`bind_stored_query`] makes one that may.
 pub fn bind_view(environment: Environment<'_>) -> SqlResult<(Bound, StoredQuery)> {
     let statement = parse_one(environment.source)?;
     // The parser reads SELECT INTO as CREATE TABLE AS.
@@ -37,12 +39,8 @@ pub fn bind_view(environment: Environment<'_>) -> SqlResult<(Bound, StoredQuery)
         binder.is_definition = true;
         binder.statement(&statement)
     })?;
-    if !binder.params.is_empty() {
-        let message = format!("there is no parameter ${}", binder.params.len());
-        return Err(SqlError::new(sqlstate::UNDEFINED_PARAMETER, message));
-    }
-    let Recorder { references, depends_on } = binder.recorder.take().unwrap_or_default();
-    Ok((binder.finish(plan)?, StoredQuery::new(environment.source.to_owned(), references, depends_on)))
+    let stored = binder.take_stored_query()?;
+    Ok((binder.finish(plan)?, stored))
 }
 
 /// Binds a stored query by its recorded bindings, as REFRESH MATERIALIZED VIEW does.
@@ -59,10 +57,23 @@ fn parse_one(text: &str) -> SqlResult<Statement> {
 }
 
 impl<'a> Binder<'a> {
-    /// The rows of a view.
-    pub(super) fn view(&mut self, view: &Table) -> SqlResult<Plan> {
+    /// The statement that has been bound, with the bindings that were recorded.
+    pub(super) fn take_stored_query(&mut self) -> SqlResult<StoredQuery> {
+        if !self.params.is_empty() {
+            let message = format!("there is no parameter ${}", self.params.len());
+            return Err(SqlError::new(sqlstate::UNDEFINED_PARAMETER, message));
+        }
+        let Recorder { references, depends_on } = self.recorder.take().unwrap_or_default();
+        Ok(StoredQuery::new(self.environment.source.to_owned(), references, depends_on))
+    }
+
+    /// The rows of a view. `is_locked`: a locking clause applies to it.
+    pub(super) fn view(&mut self, view: &Table, is_locked: bool) -> SqlResult<Plan> {
         self.uses(view, TableUse::Read);
-        let mut plan = self.in_view(view, |binder, query| binder.query(query))?;
+        let mut plan = self.in_view(view, |binder, query| binder.query_in_from(query, is_locked))?;
+        if view.is_security_barrier() {
+            plan = plan.barrier();
+        }
         for (field, column) in plan.fields.iter_mut().zip(view.visible_columns()) {
             field.name.clone_from(&column.name);
             field.origin = Some((view.oid, column.attnum));
@@ -70,7 +81,7 @@ impl<'a> Binder<'a> {
         Ok(plan)
     }
 
-    /// Runs `bind` on the query of a view. Nothing of the enclosing statement is in scope meanwhile.
+    /// Runs `bind` on the query of a view.
     pub(super) fn in_view<T>(
         &mut self,
         view: &TableDescriptor,
@@ -83,20 +94,33 @@ impl<'a> Binder<'a> {
         let no_query = || SqlError::new(sqlstate::INTERNAL_ERROR, format!("\"{}\" has no query", view.name));
         let stored = view.query().ok_or_else(no_query)?;
         let Statement::Query(query) = parse_one(&stored.text)? else { return Err(no_query()) };
+        self.views.push(view.oid);
+        let bound = self.in_stored(stored, role_within(view), |binder| bind(binder, &query));
+        self.views.pop();
+        bound
+    }
+
+    /// Runs `bind` under the bindings of a stored text, for `role`. Nothing of the enclosing statement is in scope meanwhile.
+    pub(super) fn in_stored<T>(
+        &mut self,
+        stored: &Arc<StoredQuery>,
+        role: Option<Oid>,
+        bind: impl FnOnce(&mut Self) -> SqlResult<T>,
+    ) -> SqlResult<T> {
         let inner = Environment::new(self.catalog(), self.environment.path, "")
-            .with_cancellation(self.environment.cancellation);
+            .with_cancellation(self.environment.cancellation)
+            .with_row_security(self.environment.row_security);
         let outside = (
             std::mem::replace(&mut self.environment, inner),
             std::mem::replace(&mut self.stored, stored.is_bound.then(|| stored.clone())),
+            std::mem::replace(&mut self.role, role),
             self.recorder.take(),
             std::mem::take(&mut self.levels),
             std::mem::take(&mut self.ctes),
         );
-        self.views.push(view.oid);
-        let bound = bind(self, &query);
-        self.views.pop();
-        (self.environment, self.stored, self.recorder, self.levels, self.ctes) = outside;
-        // A position would point into the view's text, which the client did not send.
+        let bound = bind(self);
+        (self.environment, self.stored, self.role, self.recorder, self.levels, self.ctes) = outside;
+        // A position would point into the stored text, which the client did not send.
         bound.map_err(|error| error.at(None))
     }
 
@@ -168,6 +192,7 @@ impl<'a> Binder<'a> {
 
     /// Records a reference to a column of level `depth`.
     pub(super) fn record_column(&mut self, depth: usize, column: &Column, at: ast::At) {
+        self.reads_column(column);
         if self.recorder.is_some() {
             let column = self.column_use(depth, column);
             self.record(at, None, || Referent::Column(column));
@@ -176,6 +201,7 @@ impl<'a> Binder<'a> {
 
     /// Records the columns of level `depth` that a star expands to.
     pub(super) fn record_star(&mut self, depth: usize, columns: &[Column], at: ast::At) {
+        columns.iter().for_each(|column| self.reads_column(column));
         if self.recorder.is_some() {
             let columns = columns.iter().map(|column| self.column_use(depth, column)).collect();
             self.record(at, None, || Referent::Star(columns));

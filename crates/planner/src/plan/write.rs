@@ -22,6 +22,8 @@ pub struct Modify {
     pub operation: Operation,
     /// WITH CHECK OPTION of the views that the statement writes through, innermost first.
     pub view_checks: Vec<ViewCheck>,
+    /// The row-security policies that rows must satisfy.
+    pub policy_checks: Vec<PolicyCheck>,
     /// Over the new table row (for DELETE, the old one) and the rest of the input row. With ON CONFLICT the rest is one
     /// boolean, true if the row was updated.
     pub returning: Vec<Expr>,
@@ -92,6 +94,29 @@ pub struct ViewCheck {
     pub visible: RowQuery,
 }
 
+#[derive(Clone, Debug)]
+pub struct PolicyCheck {
+    pub row: CheckedRow,
+    /// The name of a restrictive policy; `None` for the permissive ones together.
+    pub policy: Option<String>,
+    /// Reads table rows and returns those that satisfy the policy.
+    pub passing: RowQuery,
+}
+
+/// The rows that a [`PolicyCheck`] applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CheckedRow {
+    Inserted,
+    /// The new row of an update.
+    Updated,
+    /// The existing row that ON CONFLICT DO UPDATE is about to change.
+    Conflicting,
+    /// The existing row that MERGE is about to update.
+    MergeUpdates,
+    /// The existing row that MERGE is about to delete.
+    MergeDeletes,
+}
+
 /// A query over rows that the node supplies as the working table `id`.
 #[derive(Clone, Debug)]
 pub struct RowQuery {
@@ -151,9 +176,17 @@ impl Operation {
 }
 
 impl Modify {
-    /// A node without RETURNING and view checks.
+    /// A node without RETURNING and checks.
     pub fn new(table: Table, input: Plan, operation: Operation) -> Modify {
-        Modify { table, input, operation, view_checks: Vec::new(), returning: Vec::new(), table_oid_column: None }
+        Modify {
+            table,
+            input,
+            operation,
+            view_checks: Vec::new(),
+            policy_checks: Vec::new(),
+            returning: Vec::new(),
+            table_oid_column: None,
+        }
     }
 
     /// The command's name in error messages.
@@ -189,6 +222,7 @@ impl Modify {
             _ => None,
         };
         let queries = on_conflict.into_iter().chain(self.view_checks.iter().map(|check| &check.visible));
+        let queries = queries.chain(self.policy_checks.iter().map(|check| &check.passing));
         std::iter::once(&self.input).chain(queries.map(|query| &*query.plan))
     }
 
@@ -200,6 +234,7 @@ impl Modify {
             _ => None,
         };
         let queries = on_conflict.into_iter().chain(self.view_checks.iter_mut().map(|check| &mut check.visible));
+        let queries = queries.chain(self.policy_checks.iter_mut().map(|check| &mut check.passing));
         std::iter::once(&mut self.input).chain(queries.map(|query| &mut *query.plan))
     }
 

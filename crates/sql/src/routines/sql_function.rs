@@ -138,7 +138,9 @@ pub(super) struct Arguments {
 impl Arguments {
     pub fn new(routine: &RoutineDescriptor, signature: &Signature, definitions: &dyn Definitions) -> Arguments {
         let inputs = routine.parameters.iter().zip(&signature.parameters).filter(|(parameter, _)| parameter.is_input());
-        let inputs = inputs.map(|(parameter, &ty)| (parameter.name.clone(), definitions.erase_domain(ty))).collect();
+        // A scalar keeps its domain, which matters to overloads and to `pg_typeof`.
+        let in_sql = |ty: SqlType| Some(definitions.erase_domain(ty)).filter(|base| base.is_row()).unwrap_or(ty);
+        let inputs = inputs.map(|(parameter, &ty)| (parameter.name.clone(), in_sql(ty))).collect();
         Arguments { function: routine.name.clone(), inputs }
     }
 

@@ -48,11 +48,11 @@ impl ResultConversion {
             Some(_) if !base.is_row() => return mismatch("Final statement must return exactly one column."),
             Some(columns) => columns,
         };
-        let Some(declared) = definitions.columns(base) else {
+        let Some(declared) = declared_columns(routine, base, &definitions) else {
             return Ok(ResultConversion { casts: Vec::new(), is_row: true });
         };
         let mut casts = Vec::new();
-        for (index, (&from, &(_, to))) in columns.iter().zip(declared.iter()).enumerate() {
+        for (index, (&from, &to)) in columns.iter().zip(declared.iter()).enumerate() {
             if !fits(from, to) {
                 return mismatch(&format!(
                     "Final statement returns {} instead of {} at column {}.",
@@ -78,4 +78,14 @@ impl ResultConversion {
         }
         Ok(if self.is_row { Datum::Record(row.into()) } else { row.pop().unwrap_or_default() })
     }
+}
+
+/// The column types of a routine's row type `ty`, with their domains.
+fn declared_columns(routine: &RoutineDescriptor, ty: SqlType, definitions: &dyn Definitions) -> Option<Vec<SqlType>> {
+    if ty.is_composite() {
+        return Some(definitions.user_type(ty.oid)?.attributes().iter().map(|attribute| attribute.ty).collect());
+    }
+    let mut outputs = routine.outputs().map(|parameter| SqlType::from(parameter.ty));
+    let declared = |(_, base): &(_, SqlType)| outputs.next().filter(|ty| ty.is_domain()).unwrap_or(*base);
+    Some(ty.record_columns()?.iter().map(declared).collect())
 }

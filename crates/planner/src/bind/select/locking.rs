@@ -15,6 +15,24 @@ use syntax::ast::{self, Distinctness, LockStrength, Locking};
 /// Which columns of a plan belong to the relation that OF names. `None` means every table below the plan.
 type Named = Option<Vec<bool>>;
 
+/// The items of FROM that locking clauses apply to. They need the UPDATE privilege, and UPDATE policies restrict them.
+#[derive(Default)]
+pub(in crate::bind) struct Locked {
+    all: bool,
+    names: Vec<String>,
+}
+
+impl Locked {
+    pub fn new(clauses: &[Locking], is_inherited: bool) -> Locked {
+        let names = clauses.iter().flat_map(|clause| &clause.of).map(|name| name.name.text.clone()).collect();
+        Locked { all: is_inherited || clauses.iter().any(|clause| clause.of.is_empty()), names }
+    }
+
+    pub fn includes(&self, name: &ast::Name) -> bool {
+        self.all || self.names.contains(&name.text)
+    }
+}
+
 /// Only rows that come from one row of each table can be locked.
 pub(super) fn check(select: &ast::Select, locking: &[Locking], grouped: bool, pending: &Pending) -> SqlResult<()> {
     let Some(locking) = locking.first() else { return Ok(()) };
@@ -97,6 +115,7 @@ impl Binder<'_> {
                 Err(SqlError::not_supported(what))
             }
             Node::Filter { input, .. }
+            | Node::Barrier { input }
             | Node::Sample { input, .. }
             | Node::Sort { input, .. }
             | Node::LockRows { input, .. }

@@ -1,6 +1,6 @@
 //! Assignments to columns, and to their elements and fields.
 
-use catalog::{ColumnDescriptor, Identity, SqlError, SqlResult, SystemColumn, TriggerEvent};
+use catalog::{ColumnDescriptor, Identity, Privileges, SqlError, SqlResult, SystemColumn, TriggerEvent};
 use expr::casts::CastContext;
 use expr::{Datum, Definitions, Expr, SqlType};
 use syntax::ast::{self, ExprKind, Indirection};
@@ -110,7 +110,7 @@ impl Binder<'_> {
     }
 
     fn updated_column<'t, 's>(
-        &self,
+        &mut self,
         target: &'t Target,
         left: &'s ast::AssignTarget,
     ) -> SqlResult<Destination<'t, 's>> {
@@ -121,7 +121,9 @@ impl Binder<'_> {
             let message = format!("cannot assign to system column \"{}\"", column.name());
             return Err(self.error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        let column = target.column(self.assigned_ordinal(target, &left.column)?, TriggerEvent::Update)?;
+        let ordinal = self.assigned_ordinal(target, &left.column)?;
+        self.assigns_column(target, ordinal, Privileges::UPDATE);
+        let column = target.column(ordinal, TriggerEvent::Update)?;
         Ok(Destination { column, indirection: &left.indirection, has_old_value: true, at })
     }
 

@@ -1,6 +1,6 @@
 //! ON CONFLICT: the inference of arbiter indexes, and DO UPDATE.
 
-use catalog::{IndexColumn, IndexDescriptor, IndexState, SqlError, SqlResult, Table};
+use catalog::{IndexColumn, IndexDescriptor, IndexState, Privileges, SqlError, SqlResult, Table};
 use expr::{Expr, SqlType};
 use keyspace::IndexId;
 use syntax::ast::{self, ConflictTarget};
@@ -30,7 +30,11 @@ impl Binder<'_> {
                 return Err(error.with_hint("For example, ON CONFLICT (column_name)."));
             }
             None => Vec::new(),
-            Some(ConflictTarget::Constraint(name)) => vec![self.named_arbiter(name, &target.table)?],
+            Some(ConflictTarget::Constraint(name)) => {
+                let arbiter = self.named_arbiter(name, &target.table)?;
+                self.reads_key(target, arbiter);
+                vec![arbiter.id]
+            }
             Some(ConflictTarget::Columns { items, filter, at }) => {
                 self.inferred_arbiters(items, filter.as_ref(), *at, &target.table, scope.clone())?
             }
@@ -86,9 +90,17 @@ impl Binder<'_> {
         ConflictAction::UpdateByQuery { columns, query: RowQuery { id, plan } }
     }
 
-    fn named_arbiter(&self, name: &ast::Name, table: &Table) -> SqlResult<IndexId> {
+    /// A conflict reveals that a key exists, so it needs SELECT on the key's columns.
+    fn reads_key(&mut self, target: &Target, index: &IndexDescriptor) {
+        self.needs.add(target.mentions[0], Privileges::SELECT);
+        for column in index.columns.iter().filter_map(|part| target.table.column(part.column)) {
+            self.needs.add_column(target.mentions[target.views.len()], Privileges::SELECT, column.attnum);
+        }
+    }
+
+    fn named_arbiter<'t>(&self, name: &ast::Name, table: &'t Table) -> SqlResult<&'t IndexDescriptor> {
         if let Some(index) = table.indexes.iter().find(|index| index.constraint.is_some() && index.name == name.text) {
-            return Ok(index.id);
+            return Ok(index);
         }
         if table.constraints().any(|(_, other)| other == name.text) {
             let message = "constraint in ON CONFLICT clause has no associated index";

@@ -1,6 +1,6 @@
 //! INSERT. Its input has a value for every visible column of the table.
 
-use catalog::{ColumnDescriptor, Identity, SqlError, SqlResult, TriggerEvent};
+use catalog::{ColumnDescriptor, Identity, Privileges, SqlError, SqlResult, TriggerEvent};
 use expr::{Expr, SqlType};
 use syntax::ast::{self, ExprKind, Overriding, QueryBody};
 
@@ -8,12 +8,13 @@ use super::assign::{Assignments, Destination};
 use super::target::{Target, field_of};
 use super::view::UpdatableView;
 use crate::bind::Binder;
+use crate::bind::query::concatenated;
 use crate::bind::row::is_star;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::sets::project_sets;
 use crate::bind::stage::{Applied, apply_subqueries};
 use crate::plan::write::{ConflictAction, Operation};
-use crate::plan::{Field, Node, Plan, SetKind};
+use crate::plan::{Field, Node, Plan};
 
 /// The column list of an INSERT, written or implied.
 pub(super) struct InsertColumns<'t, 's> {
@@ -103,7 +104,15 @@ impl Binder<'_> {
         Ok(InsertColumns { target, written, ordinals, overriding })
     }
 
+    /// Notes that the statement gives values to the first `count` columns of the list.
+    pub(super) fn inserts_columns(&mut self, columns: &InsertColumns<'_, '_>, count: usize) {
+        for ordinal in columns.ordinals.iter().take(count) {
+            self.assigns_column(columns.target, *ordinal, Privileges::INSERT);
+        }
+    }
+
     fn insert_values(&mut self, columns: &InsertColumns<'_, '_>, rows: &[Vec<ast::Expr>]) -> SqlResult<Plan> {
+        self.inserts_columns(columns, rows.first().map_or(0, Vec::len));
         let clause = if rows.len() == 1 { Clause::SingleRow } else { Clause::Values };
         let (bound, level) = self.in_level(Scope::default(), clause, |binder| {
             let bind_row = |row: &Vec<ast::Expr>| {
@@ -129,11 +138,7 @@ impl Binder<'_> {
             let input = apply_subqueries(input, &mut row, &pending.subqueries, &mut applied);
             Plan::new(Node::Project { input: Box::new(input), exprs: row }, fields.clone())
         });
-        let union = rows.reduce(|left, right| {
-            let (left, right) = (Box::new(left), Box::new(right));
-            Plan::new(Node::SetOperation { kind: SetKind::Union, all: true, left, right }, fields.clone())
-        });
-        union.ok_or_else(|| SqlError::new(sqlstate::SYNTAX_ERROR, "VALUES without rows"))
+        Ok(concatenated(rows.collect(), fields))
     }
 
     /// Binds one list of VALUES and fills in the defaults.
@@ -168,17 +173,29 @@ impl Binder<'_> {
         };
         let types = plan.fields.iter().zip(&destinations).map(resolved).collect::<SqlResult<Vec<_>>>()?;
         let plan = self.convert(plan, &types, source.at)?;
-        let (mut row, level) = self.in_level(Scope::default(), Clause::Values, |binder| {
-            let mut assignments = Assignments::default();
-            for (value, destination) in plan.columns().into_iter().zip(destinations) {
-                if !columns.ignores_value(destination.column.descriptor)? {
-                    binder.assign_value(destination, value, None, source.at, &mut assignments)?;
-                }
-            }
-            binder.complete_row(columns.target, assignments)
-        })?;
+        let (mut row, level) =
+            self.in_level(Scope::default(), Clause::Values, |it| it.assigned_row(columns, plan.columns(), source.at))?;
         let input = apply_subqueries(plan, &mut row, &level.pending.subqueries, &mut Applied::default());
         Ok(Plan::new(Node::Project { input: Box::new(input), exprs: row }, columns.fields()))
+    }
+
+    /// Converts bound values to the types of their columns, and fills in the defaults.
+    pub(super) fn assigned_row(
+        &mut self,
+        columns: &InsertColumns<'_, '_>,
+        values: Vec<Expr>,
+        at: ast::At,
+    ) -> SqlResult<Vec<Expr>> {
+        self.check_count(columns, values.len(), at)?;
+        self.inserts_columns(columns, values.len());
+        let mut assignments = Assignments::default();
+        for (number, value) in values.into_iter().enumerate() {
+            let destination = columns.destination(number)?;
+            if !columns.ignores_value(destination.column.descriptor)? {
+                self.assign_value(destination, value, None, at, &mut assignments)?;
+            }
+        }
+        self.complete_row(columns.target, assignments)
     }
 
     fn check_count(&self, columns: &InsertColumns<'_, '_>, given: usize, at: ast::At) -> SqlResult<()> {

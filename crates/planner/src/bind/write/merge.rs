@@ -6,8 +6,9 @@ use syntax::ast;
 
 use super::assign::Assignments;
 use super::returning::Returning;
-use super::target::Target;
+use super::target::{Target, WrittenTarget};
 use crate::bind::from::Item;
+use crate::bind::row::is_star;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, any_column, apply_subqueries};
 use crate::bind::{Binder, literal, placeholder};
@@ -64,7 +65,8 @@ impl Binder<'_> {
     }
 
     fn merge_join(&mut self, merge: &ast::Merge, target: &Target) -> SqlResult<Joined> {
-        let mut rows = self.target_rows(target, &merge.table, merge.alias.as_ref(), merge.only)?;
+        let written = WrittenTarget { name: &merge.table, alias: merge.alias.as_ref(), only: merge.only };
+        let mut rows = self.target_rows(target, written, None)?;
         let source = self.table_ref(&merge.source, &Scope::default())?;
         if self.refuse_same_names(&rows.scope, &source.scope).is_err() {
             let message = format!("name \"{}\" specified more than once", rows.scope.relations[0].name);
@@ -100,7 +102,12 @@ impl Binder<'_> {
             }
             ast::MergeAction::Insert { columns, overriding, values } => {
                 let columns = self.insert_columns(target, columns, *overriding)?;
+                self.inserts_columns(&columns, values.as_ref().map_or(0, Vec::len));
                 MergeAction::Insert(self.in_clause(Clause::Values, |binder| match values {
+                    Some(values) if values.iter().any(is_star) => {
+                        let bound = binder.row_fields(values)?;
+                        binder.assigned_row(&columns, bound, values[0].at)
+                    }
                     Some(values) => binder.values_row(&columns, values),
                     None => binder.complete_row(target, Assignments::default()),
                 })?)

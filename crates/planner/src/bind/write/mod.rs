@@ -6,6 +6,7 @@ mod insert;
 mod load;
 mod merge;
 mod returning;
+mod security;
 mod target;
 mod update;
 mod uses;

@@ -13,10 +13,10 @@ use expr::{CastMethod, Datum, Expr, FunctionId, SqlType};
 use syntax::ast;
 
 use super::target::Target;
+use super::view::redirect;
 use crate::bind::from::system_field;
 use crate::bind::scope::{Clause, Column, Scope};
 use crate::bind::stage::{Applied, apply_subqueries, substitute};
-use crate::bind::subquery::PendingSubquery;
 use crate::bind::{Binder, cte};
 use crate::plan::{Cte, Field, Modify, Node, Plan};
 
@@ -29,10 +29,10 @@ pub(super) struct Returning {
     above: Option<QueryAbove>,
 }
 
+/// A query over the CTE `id`, which is the `Modify` node.
 struct QueryAbove {
-    exprs: Vec<Expr>,
-    fields: Vec<Field>,
-    subqueries: Vec<PendingSubquery>,
+    id: usize,
+    plan: Plan,
 }
 
 /// `pg_current_xact_id()`.
@@ -74,13 +74,9 @@ impl Binder<'_> {
             return Ok(Returning::default());
         }
         let is_update = target.event == TriggerEvent::Update;
-        if is_update {
-            // Refuses views whose columns cannot be recomputed from the new row.
-            self.new_row_scope(target, None)?;
-        }
         let scope = self.level().scope.clone();
         let row = &input.fields[..scope.width];
-        let mut returning = self.returning(targets, scope, row)?;
+        let mut returning = self.returning(targets, target, scope, row)?;
         // The input has the system columns of the old row.
         let outdated = |column| {
             let at = self.system_columns.iter().position(|it| *it == column)?;
@@ -105,19 +101,21 @@ impl Binder<'_> {
         if insert.returning.is_empty() {
             return Ok(Returning::default());
         }
-        let mut scope = self.new_row_scope(target, insert.alias.as_ref())?;
+        let mut scope = self.insert_scope(target.relation(), insert.alias.as_ref()).needing_select(target.mentions[0]);
         let mut row = target.row_fields();
         let width = row.len();
+        scope.width = width;
         let mut system_values = Vec::new();
         for column in &self.system_columns {
             let Some(value) = inserted_value(*column, width, may_update) else { continue };
             let field = system_field(&target.table, *column);
-            scope.relations[0].columns.push(Column { hidden: true, ..Column::of_field(scope.width, &field) });
+            let mention = Some(target.mentions[0]);
+            scope.relations[0].columns.push(Column { hidden: true, mention, ..Column::of_field(scope.width, &field) });
             scope.width += 1;
             row.push(field);
             system_values.push(value);
         }
-        let mut returning = self.returning(&insert.returning, scope, &row)?;
+        let mut returning = self.returning(&insert.returning, target, scope, &row)?;
         for expr in &mut returning.exprs {
             substitute(expr, &mut |index: usize| system_values.get(index.checked_sub(width)?).cloned());
         }
@@ -126,8 +124,23 @@ impl Binder<'_> {
     }
 
     /// Binds the list over rows that have the fields `row`, and the names in `scope`.
-    fn returning(&mut self, targets: &[ast::Target], scope: Scope, row: &[Field]) -> SqlResult<Returning> {
-        let ((exprs, fields), level) = self.in_level(scope, Clause::Returning, |binder| {
+    fn returning(
+        &mut self,
+        targets: &[ast::Target],
+        target: &Target,
+        mut scope: Scope,
+        row: &[Field],
+    ) -> SqlResult<Returning> {
+        let id = self.new_cte();
+        let mut rows = Plan::new(Node::CteScan { id }, row.to_vec());
+        // The columns of a view are computed from the new table row.
+        if !target.views.is_empty() && target.event != TriggerEvent::Delete {
+            let columns;
+            (rows, columns) = self.through_views(target, 0, rows, &|_| false)?;
+            redirect(&mut scope.relations[0].columns, &columns);
+            redirect(&mut scope.visible, &columns);
+        }
+        let ((mut exprs, fields), level) = self.in_level(scope, Clause::Returning, |binder| {
             let (mut exprs, mut fields) = (Vec::new(), Vec::new());
             for target in binder.targets(targets)? {
                 let expr = binder.settle(target.expr, target.at)?;
@@ -136,12 +149,12 @@ impl Binder<'_> {
             }
             Ok((exprs, fields))
         })?;
-        let subqueries = level.pending.subqueries;
-        if subqueries.is_empty() {
+        let rows = apply_subqueries(rows, &mut exprs, &level.pending.subqueries, &mut Applied::default());
+        if matches!(rows.node, Node::CteScan { .. }) {
             return Ok(Returning { exprs, fields, ..Returning::default() });
         }
         let whole = row.iter().enumerate().map(|(index, field)| Expr::Column { index, ty: field.ty }).collect();
-        let above = Some(QueryAbove { exprs, fields, subqueries });
+        let above = Some(QueryAbove { id, plan: Plan::new(Node::Project { input: Box::new(rows), exprs }, fields) });
         Ok(Returning { exprs: whole, fields: row.to_vec(), table_oid_column: None, above })
     }
 
@@ -149,11 +162,7 @@ impl Binder<'_> {
     pub(super) fn with_returning(&mut self, node: Modify, returning: Returning) -> Plan {
         let node = Modify { returning: returning.exprs, table_oid_column: returning.table_oid_column, ..node };
         let changed = Plan::new(Node::Modify(Box::new(node)), returning.fields);
-        let Some(QueryAbove { mut exprs, fields, subqueries }) = returning.above else { return changed };
-        let id = self.new_cte();
-        let rows = Plan::new(Node::CteScan { id }, changed.fields.clone());
-        let rows = apply_subqueries(rows, &mut exprs, &subqueries, &mut Applied::default());
-        let body = Plan::new(Node::Project { input: Box::new(rows), exprs }, fields);
-        cte::with_ctes(vec![Cte { id, name: "changed".to_owned(), plan: changed, materialized: true }], body)
+        let Some(QueryAbove { id, plan }) = returning.above else { return changed };
+        cte::with_ctes(vec![Cte { id, name: "changed".to_owned(), plan: changed, materialized: true }], plan)
     }
 }

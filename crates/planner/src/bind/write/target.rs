@@ -1,12 +1,15 @@
 //! The relation that a statement writes to.
 
-use catalog::{ColumnDescriptor, RelationKind, SqlError, SqlResult, Table, TableUse, TriggerEvent};
+use catalog::{
+    ColumnDescriptor, PolicyCommand, Privileges, RelationKind, SqlError, SqlResult, Table, TableUse, TriggerEvent,
+};
 use expr::Expr;
 use syntax::ast;
 
-use super::view::{UpdatableView, has_instead_of_trigger};
+use super::view::{UpdatableView, computed_scope, has_instead_of_trigger};
 use crate::bind::Binder;
 use crate::bind::from::{Item, without_partitions};
+use crate::bind::privileges::{Mention, role_within};
 use crate::bind::scope::Scope;
 use crate::plan::write::Operation;
 use crate::plan::{Field, Modify, Node, Plan};
@@ -17,6 +20,18 @@ pub(super) struct Target {
     /// The automatically updatable views between the statement and `table`, outermost first.
     pub views: Vec<UpdatableView>,
     pub event: TriggerEvent,
+    /// One for each of `views`, and the last for `table`.
+    pub mentions: Vec<Mention>,
+    /// The position of the relation's name.
+    pub at: ast::At,
+}
+
+/// How UPDATE, DELETE or MERGE names its target.
+#[derive(Clone, Copy)]
+pub(super) struct WrittenTarget<'s> {
+    pub name: &'s ast::ObjectName,
+    pub alias: Option<&'s ast::Name>,
+    pub only: bool,
 }
 
 /// A column that a statement assigns to.
@@ -28,10 +43,6 @@ pub(super) struct TargetColumn<'t> {
 }
 
 impl Target {
-    pub fn of_table(table: Table, event: TriggerEvent) -> Target {
-        Target { table, views: Vec::new(), event }
-    }
-
     /// The relation that the statement names.
     pub fn relation(&self) -> &Table {
         self.views.first().map_or(&self.table, |outermost| &outermost.view)
@@ -88,7 +99,9 @@ pub(super) fn verb(event: TriggerEvent) -> &'static str {
 
 impl Binder<'_> {
     pub(super) fn write_target(&mut self, name: &ast::ObjectName, event: TriggerEvent) -> SqlResult<Target> {
-        let mut target = Target::of_table(self.resolve_table(name)?, event);
+        let table = self.resolve_table(name)?;
+        let mentions = vec![self.needs.mention(&table, self.role, Privileges::NONE)];
+        let mut target = Target { table, views: Vec::new(), event, mentions, at: name.at() };
         loop {
             check_writable(&target.table)?;
             self.uses(&target.table, TableUse::Write);
@@ -96,52 +109,60 @@ impl Binder<'_> {
                 return Ok(target);
             }
             let (view, base) = self.updatable_view(&target.table, event, &target.views)?;
+            target.mentions.push(self.needs.mention(&base, role_within(&view.view), Privileges::NONE));
             target.views.push(view);
             target.table = base;
         }
     }
 
-    /// The existing rows of the target under the names that the statement uses. The table row comes first.
+    /// The existing rows of the target under the names that the statement uses. The table row comes first. `command`
+    /// selects the policies that hide rows, besides those for SELECT.
     pub(super) fn target_rows(
         &mut self,
         target: &Target,
-        name: &ast::ObjectName,
-        alias: Option<&ast::Name>,
-        only: bool,
+        written: WrittenTarget<'_>,
+        command: Option<PolicyCommand>,
     ) -> SqlResult<Item> {
+        let WrittenTarget { name, alias, only } = written;
+        let only = if target.views.is_empty() { only } else { self.selects_only(target)? };
+        let rows = self.rows_of(&target.table, target.at)?;
+        let rows = self.visible_target_rows(target, if only { without_partitions(rows) } else { rows }, command)?;
         if target.views.is_empty() {
             let alias = alias.map(|name| ast::Alias { name: name.clone(), columns: Vec::new() });
-            let item = self.catalog_relation(name, alias.as_ref())?;
-            return Ok(if only { Item { plan: without_partitions(item.plan), ..item } } else { item });
+            let scope =
+                Scope::of(self.relation_names(&target.table, &rows.fields, name, alias.as_ref())?, rows.width());
+            return Ok(Item { plan: rows, scope: scope.needing_select(target.mentions[0]), bindings: Vec::new() });
         }
-        let rows = self.rows_below_views(target)?;
-        let (plan, columns) = self.through_views(&target.views, rows, &|_| true)?;
+        let (plan, columns) = self.through_views(target, 0, rows, &|_| true)?;
         let scope = self.view_scope(target, alias, columns, plan.width());
         Ok(Item { plan, scope, bindings: Vec::new() })
     }
 
-    /// The names that the statement uses for a new table row, in RETURNING and ON CONFLICT.
+    /// The names that the statement uses for a table row in ON CONFLICT.
     pub(super) fn new_row_scope(&mut self, target: &Target, alias: Option<&ast::Name>) -> SqlResult<Scope> {
         if target.views.is_empty() {
-            return Ok(self.insert_scope(&target.table, alias));
+            return Ok(self.insert_scope(&target.table, alias).needing_select(target.mentions[0]));
         }
         let rows = target.working_table(self.new_cte());
         let width = rows.width();
-        let (plan, columns) = self.through_views(&target.views, rows, &|_| false)?;
+        let (plan, columns) = self.through_views(target, 0, rows, &|_| false)?;
         if plan.width() > width {
-            return Err(SqlError::not_supported("RETURNING or ON CONFLICT on a view with a subquery as a column"));
+            return Err(SqlError::not_supported("ON CONFLICT on a view with a subquery as a column"));
         }
         Ok(self.view_scope(target, alias, columns, width))
     }
 
     fn view_scope(&self, target: &Target, alias: Option<&ast::Name>, columns: Vec<Expr>, width: usize) -> Scope {
-        super::view::computed_scope(self.insert_scope(target.relation(), alias), &columns, width)
+        let names = self.insert_scope(target.relation(), alias).needing_select(target.mentions[0]);
+        computed_scope(names, &columns, width)
     }
 
     /// The node that writes to `target`, without RETURNING.
     pub(super) fn modify(&mut self, target: &Target, input: Plan, operation: Operation) -> SqlResult<Modify> {
         let view_checks = if target.event == TriggerEvent::Delete { Vec::new() } else { self.view_checks(target)? };
-        let node = Modify { view_checks, ..Modify::new(target.table.clone(), input, operation) };
+        self.require_write_privileges(target, &operation)?;
+        let policy_checks = self.write_policy_checks(target, &operation)?;
+        let node = Modify { view_checks, policy_checks, ..Modify::new(target.table.clone(), input, operation) };
         self.use_affected_tables(&node);
         Ok(node)
     }

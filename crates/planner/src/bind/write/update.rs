@@ -1,9 +1,9 @@
 //! UPDATE and DELETE. Their input is the target's rows, joined with FROM or USING and filtered.
 
-use catalog::{SqlError, SqlResult, TriggerEvent};
+use catalog::{PolicyCommand, SqlError, SqlResult, TriggerEvent};
 use syntax::ast::{self, ExprKind, TableRef};
 
-use super::target::Target;
+use super::target::{Target, WrittenTarget};
 use crate::bind::from::Item;
 use crate::bind::scope::{Clause, Scope};
 use crate::bind::stage::{Applied, any_column, apply_subqueries};
@@ -15,7 +15,8 @@ impl Binder<'_> {
     pub(in crate::bind) fn update(&mut self, update: &ast::Update) -> SqlResult<Plan> {
         self.in_statement(update.with.as_ref(), |binder| {
             let target = binder.write_target(&update.table, TriggerEvent::Update)?;
-            let rows = binder.target_rows(&target, &update.table, update.alias.as_ref(), update.only)?;
+            let written = WrittenTarget { name: &update.table, alias: update.alias.as_ref(), only: update.only };
+            let rows = binder.target_rows(&target, written, Some(PolicyCommand::Update))?;
             let plan = binder.qualifying_rows(&target, rows, &update.from, update.filter.as_ref())?;
             binder.level().clause = Clause::Update;
             let mut assignments = binder.set_list(&target, &update.assignments)?;
@@ -33,7 +34,8 @@ impl Binder<'_> {
     pub(in crate::bind) fn delete(&mut self, delete: &ast::Delete) -> SqlResult<Plan> {
         self.in_statement(delete.with.as_ref(), |binder| {
             let target = binder.write_target(&delete.table, TriggerEvent::Delete)?;
-            let rows = binder.target_rows(&target, &delete.table, delete.alias.as_ref(), delete.only)?;
+            let written = WrittenTarget { name: &delete.table, alias: delete.alias.as_ref(), only: delete.only };
+            let rows = binder.target_rows(&target, written, Some(PolicyCommand::Delete))?;
             let plan = binder.qualifying_rows(&target, rows, &delete.using, delete.filter.as_ref())?;
             binder.change_rows(&target, plan, Operation::Delete, &delete.returning)
         })

@@ -5,8 +5,9 @@ use expr::Expr;
 use syntax::ast::{self, Distinctness, QueryBody, TableRef};
 
 use super::target::{Target, verb};
+use crate::bind::from::scanned_columns;
 use crate::bind::pending::Pending;
-use crate::bind::scope::{Clause, Scope};
+use crate::bind::scope::{Clause, Column, Scope};
 use crate::bind::stage::{Applied, apply_subqueries};
 use crate::bind::{Binder, Environment};
 use crate::plan::Plan;
@@ -98,7 +99,7 @@ impl Binder<'_> {
             if matches!(base.kind, RelationKind::Sequence(_) | RelationKind::MaterializedView { .. }) {
                 return Ok(ViewUpdatability::ReadOnly(NOT_ONE_RELATION));
             }
-            let scope = binder.table_ref(&select.from[0], &Scope::default())?.scope;
+            let scope = binder.base_names(select)?;
             let (targets, level) = binder.in_level(scope, Clause::SelectList, |it| it.targets(&select.targets))?;
             if let Some(reason) = obstacle_in_select_list(&level.pending) {
                 return Ok(ViewUpdatability::ReadOnly(reason));
@@ -113,31 +114,43 @@ impl Binder<'_> {
         })
     }
 
-    /// All rows of the relation that the innermost view selects from.
-    pub(super) fn rows_below_views(&mut self, target: &Target) -> SqlResult<Plan> {
+    /// The names that the query of an updatable view uses for the relation in its FROM clause.
+    fn base_names(&mut self, select: &ast::Select) -> SqlResult<Scope> {
+        let TableRef::Relation { name, alias, .. } = &select.from[0] else { unreachable!("the view is updatable") };
+        let base = self.resolve_table(name)?;
+        let (_, fields) = scanned_columns(&base, &self.system_columns);
+        Ok(Scope::of(self.relation_names(&base, &fields, name, alias.as_ref())?, fields.len()))
+    }
+
+    /// Whether the innermost view selects from its table with ONLY.
+    pub(super) fn selects_only(&mut self, target: &Target) -> SqlResult<bool> {
         let innermost = target.views.last().expect("the statement writes through a view");
-        self.in_view(&innermost.view, |binder, query| {
-            Ok(binder.table_ref(&updatable_select(query).from[0], &Scope::default())?.plan)
+        self.in_view(&innermost.view, |_, query| {
+            Ok(matches!(updatable_select(query).from[0], TableRef::Relation { only: true, .. }))
         })
     }
 
-    /// Applies `views` to a plan that produces table rows, and returns the columns of the outermost one as expressions
-    /// over the result. A view's WHERE clause applies if `is_filtered` holds for it.
+    /// Applies the target's views from position `first` on to a plan that produces table rows. Returns the columns of the
+    /// outermost one as expressions over the result. A view's WHERE clause applies if `is_filtered` holds for it.
     pub(super) fn through_views(
         &mut self,
-        views: &[UpdatableView],
+        target: &Target,
+        first: usize,
         mut plan: Plan,
         is_filtered: &dyn Fn(&Table) -> bool,
     ) -> SqlResult<(Plan, Vec<Expr>)> {
         let mut columns = plan.columns();
-        for UpdatableView { view, .. } in views.iter().rev() {
+        for (depth, UpdatableView { view, .. }) in target.views.iter().enumerate().skip(first).rev() {
             (plan, columns) = self.in_view(view, |binder, query| {
                 let select = updatable_select(query);
-                let names = binder.table_ref(&select.from[0], &Scope::default())?.scope;
+                let names = binder.base_names(select)?.needing_select(target.mentions[depth + 1]);
                 let scope = computed_scope(names, &columns, plan.width());
                 let filter = select.filter.as_ref().filter(|_| is_filtered(view));
                 Ok(binder.in_level(scope, Clause::SelectList, |it| it.apply_view(select, filter, plan))?.0)
             })?;
+            if view.is_security_barrier() && is_filtered(view) {
+                plan = plan.barrier();
+            }
         }
         Ok((plan, columns))
     }
@@ -169,7 +182,7 @@ impl Binder<'_> {
             if is_cascaded || view.check_option().is_some() {
                 let id = self.new_cte();
                 let rows = target.working_table(id);
-                let (plan, _) = self.through_views(&target.views[depth..], rows, &|other| other.oid == view.oid)?;
+                let (plan, _) = self.through_views(target, depth, rows, &|other| other.oid == view.oid)?;
                 checks.push(ViewCheck { view: view.name.clone(), visible: RowQuery { id, plan: Box::new(plan) } });
             }
         }
@@ -182,14 +195,19 @@ impl Binder<'_> {
 pub(super) fn computed_scope(mut scope: Scope, columns: &[Expr], width: usize) -> Scope {
     let mut relation = scope.relations.swap_remove(0);
     relation.columns.truncate(columns.len());
-    for (column, value) in relation.columns.iter_mut().zip(columns) {
+    redirect(&mut relation.columns, columns);
+    relation.witness = None;
+    Scope::of(relation, width)
+}
+
+/// Gives the first of `columns` other values.
+pub(super) fn redirect(columns: &mut [Column], values: &[Expr]) {
+    for (column, value) in columns.iter_mut().zip(values) {
         match value {
-            Expr::Column { index, .. } => column.index = *index,
+            Expr::Column { index, .. } => (column.index, column.computed) = (*index, None),
             computed => column.computed = Some(computed.clone()),
         }
     }
-    relation.witness = None;
-    Scope::of(relation, width)
 }
 
 fn updatable_select(query: &ast::Query) -> &ast::Select {

@@ -1,0 +1,182 @@
+//! Row-level security.
+//!
+//! The policies for existing rows become filters below a `Barrier`, so that no function of the statement sees a hidden
+//! row. Those for new rows become queries that the write pipeline runs over them.
+
+use std::sync::Arc;
+
+use catalog::{
+    ColumnUse, PolicyCommand, PolicyDescriptor, Principal, Referent, SqlError, SqlResult, StoredQuery, Table,
+};
+use expr::{Expr, Oid};
+use syntax::ast;
+
+use super::scope::{Clause, Scope};
+use super::stage::{Applied, apply_subqueries};
+use super::subquery::PendingSubquery;
+use super::view::Recorder;
+use super::{Binder, Environment, bind_until_stable, literal};
+use crate::plan::write::{CheckedRow, PolicyCheck, RowQuery};
+use crate::plan::{Node, Plan};
+
+/// The text of a condition does not name its table. The table's columns and its name at that time are recorded at these
+/// positions, which no token has.
+const TABLE_AT: ast::At = ast::At::MAX;
+const TABLE_NAME_AT: ast::At = ast::At::MAX / 2;
+
+/// Binds a USING or WITH CHECK condition, whose text is `environment.source`, and records its bindings.
+pub fn bind_policy(table: &Table, environment: Environment<'_>) -> SqlResult<StoredQuery> {
+    let written = syntax::parse_expression(environment.source)?;
+    let (mut binder, _) = bind_until_stable(environment, |binder| {
+        (binder.recorder, binder.is_definition) = (Some(Recorder::default()), true);
+        binder.record_relation(table, TABLE_AT);
+        let name = ColumnUse { qualifier: Some(table.name.clone()), name: String::new(), relation: Some(table.oid) };
+        binder.record(TABLE_NAME_AT, None, || Referent::Column(name));
+        let rows = binder.rows_of(table, 0)?;
+        binder.policy_condition(table, &rows, &written, &mut Vec::new())
+    })?;
+    binder.take_stored_query()
+}
+
+/// Which condition of a policy applies.
+#[derive(Clone, Copy)]
+pub(super) enum Part {
+    Using,
+    WithCheck,
+}
+
+/// A test that a row must pass: one restrictive policy, or any of the permissive ones.
+struct Test<'t> {
+    /// `None` for the permissive policies.
+    name: Option<&'t str>,
+    /// The conditions with the OIDs of their policies.
+    any_of: Vec<(Oid, &'t Arc<StoredQuery>)>,
+}
+
+impl Test<'_> {
+    fn is_same(&self, other: &Test<'_>) -> bool {
+        let address = |(_, condition): &(Oid, &Arc<StoredQuery>)| Arc::as_ptr(condition);
+        self.any_of.iter().map(address).eq(other.any_of.iter().map(address))
+    }
+}
+
+/// The tests of the policies for all of `parts`. A policy FOR ALL is tested once.
+fn tests<'t>(principal: &Principal<'_>, table: &'t Table, parts: &[(PolicyCommand, Part)]) -> Vec<Test<'t>> {
+    let mut tests: Vec<Test<'t>> = Vec::new();
+    for (command, part) in parts {
+        let condition = |policy: &'t PolicyDescriptor| match part {
+            Part::Using => Some((policy.oid, policy.using.as_ref()?)),
+            Part::WithCheck => Some((policy.oid, policy.with_check.as_ref().or(policy.using.as_ref())?)),
+        };
+        let (permissive, restrictive): (Vec<_>, Vec<_>) =
+            principal.policies(table, *command).into_iter().partition(|policy| policy.permissive);
+        let permissive = Test { name: None, any_of: permissive.into_iter().filter_map(condition).collect() };
+        let restrictive = restrictive
+            .into_iter()
+            .filter_map(|policy| Some(Test { name: Some(&policy.name), any_of: vec![condition(policy)?] }));
+        for test in [permissive].into_iter().chain(restrictive) {
+            if !tests.iter().any(|known| known.is_same(&test)) {
+                tests.push(test);
+            }
+        }
+    }
+    tests
+}
+
+impl<'a> Binder<'a> {
+    /// The role with its privileges, if the table's policies restrict it. `None` as `role` is the current role.
+    pub(super) fn restricted(&self, table: &Table, role: Option<Oid>) -> SqlResult<Option<Principal<'a>>> {
+        let path = self.environment.path;
+        let Some(current) = path.role.filter(|_| table.row_security && !self.is_definition) else { return Ok(None) };
+        let principal = self.catalog().principal(path.database, role.unwrap_or(current));
+        if !principal.is_subject_to_policies(table) {
+            return Ok(None);
+        }
+        if self.environment.row_security {
+            return Ok(Some(principal));
+        }
+        let message = format!("query would be affected by row-level security policy for table \"{}\"", table.name);
+        let error = SqlError::permission_denied(message);
+        let hint = "To disable the policy for the table's owner, use ALTER TABLE NO FORCE ROW LEVEL SECURITY.";
+        Err(if principal.has_privileges_of(table.owner) { error.with_hint(hint) } else { error })
+    }
+
+    /// Keeps those of a table's rows that the policies for all of `commands` show to the role.
+    pub(super) fn visible_rows(
+        &mut self,
+        table: &Table,
+        mut rows: Plan,
+        role: Option<Oid>,
+        commands: &[PolicyCommand],
+    ) -> SqlResult<Plan> {
+        let Some(principal) = self.restricted(table, role)? else { return Ok(rows) };
+        let parts: Vec<_> = commands.iter().map(|command| (*command, Part::Using)).collect();
+        for test in tests(&principal, table, &parts) {
+            rows = self.passing(table, rows, role, &test)?;
+        }
+        Ok(rows.barrier())
+    }
+
+    /// The checks of one kind of row that a statement writes.
+    pub(super) fn policy_checks(
+        &mut self,
+        table: &Table,
+        role: Option<Oid>,
+        row: CheckedRow,
+        parts: &[(PolicyCommand, Part)],
+    ) -> SqlResult<Vec<PolicyCheck>> {
+        let Some(principal) = self.restricted(table, role)? else { return Ok(Vec::new()) };
+        let check = |test: Test<'_>| {
+            let id = self.new_cte();
+            let rows = Plan::new(Node::WorkingTable { id }, super::from::row_fields(table));
+            let passing = RowQuery { id, plan: Box::new(self.passing(table, rows, role, &test)?) };
+            Ok(PolicyCheck { row, policy: test.name.map(str::to_owned), passing })
+        };
+        tests(&principal, table, parts).into_iter().map(check).collect()
+    }
+
+    fn passing(&mut self, table: &Table, rows: Plan, role: Option<Oid>, test: &Test<'_>) -> SqlResult<Plan> {
+        let (mut conditions, mut subqueries) = (Vec::new(), Vec::new());
+        for (policy, stored) in &test.any_of {
+            if self.policies.contains(policy) {
+                let message = format!("infinite recursion detected in policy for relation \"{}\"", table.name);
+                return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+            }
+            let written = syntax::parse_expression(&stored.text)?;
+            self.policies.push(*policy);
+            let bound = self.in_stored(stored, role, |it| it.policy_condition(table, &rows, &written, &mut subqueries));
+            self.policies.pop();
+            conditions.push(bound?);
+        }
+        let mut condition = match conditions.len() {
+            0 => literal::boolean(false),
+            1 => conditions.remove(0),
+            _ => Expr::Or(conditions),
+        };
+        let width = rows.width();
+        Ok(apply_subqueries(rows, [&mut condition], &subqueries, &mut Applied::default()).filter(condition).keep(width))
+    }
+
+    /// Binds a condition over `rows`. Its subqueries are added to `subqueries`.
+    fn policy_condition(
+        &mut self,
+        table: &Table,
+        rows: &Plan,
+        written: &ast::Expr,
+        subqueries: &mut Vec<PendingSubquery>,
+    ) -> SqlResult<Expr> {
+        let name = match self.referent(TABLE_NAME_AT) {
+            Some(Referent::Column(ColumnUse { qualifier: Some(name), .. })) => name,
+            _ => &table.name,
+        };
+        let name = ast::ObjectName::unqualified(ast::Name::new(name, TABLE_AT));
+        let scope = Scope::of(self.relation_names(table, &rows.fields, &name, None)?, rows.width());
+        let (condition, level) = self.in_level(scope, Clause::Policy, |binder| {
+            binder.level().pending.subqueries = std::mem::take(subqueries);
+            let bound = binder.expr(written)?;
+            binder.condition(bound, "POLICY", written.at)
+        })?;
+        *subqueries = level.pending.subqueries;
+        Ok(condition)
+    }
+}
