@@ -1,4 +1,4 @@
-//! The first rows of a new cluster: the role `root`, the databases `cairn` and `postgres`, each with a schema `public`.
+//! The first rows of a new cluster: the role `root`, and four databases, each with a schema `public`.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use super::rows::{descriptor_key, name_key, name_value};
 use super::*;
 
 /// Databases that exist from the start, with PostgreSQL's OID where it has one.
-const DATABASES: [(&str, Option<Oid>); 2] = [("cairn", None), ("postgres", Some(Oid(5)))];
+const DATABASES: [(&str, Option<Oid>); 4] =
+    [("cairn", None), ("postgres", Some(Oid(5))), ("template0", Some(Oid(4))), ("template1", Some(Oid(1)))];
 /// The schema `public` of the first database has PostgreSQL's OID.
 const PUBLIC: Oid = Oid(2200);
 /// The number of retries when other nodes write the same rows concurrently.
@@ -65,7 +66,12 @@ fn first_descriptors(next: u64) -> Vec<Descriptor> {
     let mut out = vec![Descriptor::Role(Arc::new(superuser(owner, "root")))];
     for (position, (name, known)) in DATABASES.iter().enumerate() {
         let oid = known.unwrap_or_else(&mut fresh);
-        let database = DatabaseDescriptor::new(oid, name, owner);
+        let mut database = DatabaseDescriptor::new(oid, name, owner);
+        if name.starts_with("template") {
+            (database.is_template, database.refuses_connections) = (true, *name == "template0");
+            let connect = AclItem::new(PUBLIC_ROLE, owner, Privileges::CONNECT);
+            database.acl = Acl::of(vec![connect, AclItem::new(owner, owner, AclClass::Database.all())]);
+        }
         let public = public_schema(if position == 0 { PUBLIC } else { fresh() }, &database);
         out.push(Descriptor::Database(Arc::new(database)));
         out.extend(public);
@@ -75,27 +81,30 @@ fn first_descriptors(next: u64) -> Vec<Descriptor> {
 
 /// The schema `public` of a new database, and its comment. `pg_dump` expects both.
 pub fn public_schema(oid: Oid, database: &DatabaseDescriptor) -> [Descriptor; 2] {
-    let schema = SchemaDescriptor { oid, database: database.oid, name: "public".to_owned(), owner: database.owner };
+    let owner = builtin::roles::DATABASE_OWNER;
+    let schema = SchemaDescriptor {
+        acl: Acl::of(public_schema_acl()),
+        ..SchemaDescriptor::new(oid, database.oid, "public", owner)
+    };
     let comment = CommentDescriptor { object: oid, texts: vec![(0, "standard public schema".to_owned())] };
     [Descriptor::Schema(Arc::new(schema)), Descriptor::Comment(Arc::new(comment))]
+}
+
+/// As in PostgreSQL 15, only the owner of a database can create objects in `public`.
+pub fn public_schema_acl() -> Vec<AclItem> {
+    let owner = builtin::roles::DATABASE_OWNER;
+    vec![AclItem::new(owner, owner, AclClass::Schema.all()), AclItem::new(PUBLIC_ROLE, owner, Privileges::USAGE)]
 }
 
 /// A role with all attributes.
 pub fn superuser(oid: Oid, name: &str) -> RoleDescriptor {
     RoleDescriptor {
-        oid,
-        name: name.to_owned(),
         superuser: true,
-        inherit: true,
         create_role: true,
         create_db: true,
         login: true,
         replication: true,
         bypass_rls: true,
-        connection_limit: -1,
-        password: None,
-        valid_until: None,
-        member_of: Vec::new(),
-        settings: Vec::new(),
+        ..RoleDescriptor::new(oid, name)
     }
 }

@@ -96,6 +96,11 @@ impl SqlError {
         SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
     }
 
+    /// 42501.
+    pub fn permission_denied(message: impl Into<String>) -> SqlError {
+        SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
+    }
+
     pub fn with_detail(mut self, detail: impl Into<String>) -> SqlError {
         self.0.detail = Some(detail.into());
         self

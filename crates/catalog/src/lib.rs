@@ -6,6 +6,7 @@
 //!
 //! * [`Descriptor`]: one object. [`StoredExpr`] and [`StoredQuery`] are the expressions and queries in it.
 //! * [`Catalog`]: lookups by name and OID, the dependency graph, and the reads that a plan depends on.
+//! * [`Principal`]: what a role may do. A [`Requirement`] is a privilege that a statement needs.
 //! * [`CatalogCache`]: a node's snapshots, loaded incrementally. [`rows`] has the keys.
 //! * [`Deparser`]: stored expressions, queries and object names as SQL text.
 //! * [`UsedTables`]: the tables that a transaction used, checked when its commit timestamp moves.
@@ -32,7 +33,7 @@ pub mod temporary;
 pub mod testing;
 pub mod tsv;
 
-pub use bootstrap::{bootstrap, public_schema, superuser};
+pub use bootstrap::{bootstrap, public_schema, public_schema_acl, superuser};
 pub use builtin::virtual_relations;
 pub use deparse::{Deparser, action_keywords};
 pub use descriptor::min_version::SHARDED_SINCE;
@@ -40,7 +41,10 @@ pub use descriptor::*;
 pub use error::{NO_QUORUM, Notice, Retry, SCHEMA_CHANGED, Severity, SqlError, SqlFailure, SqlResult, TRY_AGAIN};
 pub use guard::{Recorded, TableModes, TableUse, UsedTables};
 pub use load::{CatalogCache, Converter, record_changes};
-pub use snapshot::{Catalog, CatalogDefinitions, CatalogReads, Named, SearchPath};
+pub use snapshot::{
+    Catalog, CatalogDefinitions, CatalogReads, Named, Principal, Protection, RequiredColumns, Requirement, RoleUse,
+    SearchPath,
+};
 pub use system_column::SystemColumn;
 
 /// A hash map whose iteration order is the same in every run.

@@ -82,6 +82,14 @@ impl SystemColumn {
 }
 
 impl TableDescriptor {
+    /// The name of an ordinary or system column; empty if there is none with this id.
+    pub fn column_name(&self, id: ColumnId) -> &str {
+        self.column(id)
+            .map(|column| column.name.as_str())
+            .or_else(|| SystemColumn::of(id).map(SystemColumn::name))
+            .unwrap_or_default()
+    }
+
     /// Views have none, those of the system catalog included.
     pub fn has_system_columns(&self) -> bool {
         match self.kind {

@@ -14,8 +14,7 @@ pub fn catalog(database: Oid, schemas: &[(Oid, &str)], tables: Vec<TableDescript
     catalog.put(Timestamp(1), Descriptor::Role(Arc::new(superuser(owner, "root"))));
     catalog.put(Timestamp(1), Descriptor::Database(Arc::new(DatabaseDescriptor::new(database, "cairn", owner))));
     for (oid, name) in schemas {
-        let name = (*name).to_owned();
-        catalog.put(Timestamp(1), Descriptor::Schema(Arc::new(SchemaDescriptor { oid: *oid, database, name, owner })));
+        catalog.put(Timestamp(1), SchemaDescriptor::new(*oid, database, name, owner).into());
     }
     for mut table in tables {
         table.database = database;

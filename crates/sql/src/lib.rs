@@ -1,5 +1,6 @@
 //! Sessions and the statements that they run. Each module uses only those below it in this list.
 //!
+//! * `background`: the kinds of jobs, and their runner.
 //! * [`session`]: one connection, in the terms of the wire protocol.
 //! * `commands`: statements without a plan, such as SET, COPY and EXPLAIN.
 //! * `routines`: SQL and PL/pgSQL functions, procedures and triggers.
@@ -11,6 +12,7 @@
 //! * [`ddl`]: statements that change the catalog.
 //! * `settings`: configuration parameters.
 
+mod background;
 mod commands;
 pub mod ddl;
 mod functions;
@@ -23,3 +25,4 @@ mod statement;
 pub mod system_views;
 
 pub use catalog::{NO_QUORUM, Retry, Severity, SqlError, SqlFailure, SqlResult};
+pub use syntax::redact;

@@ -15,6 +15,7 @@ mod grammar;
 pub mod keyword;
 mod lexer;
 pub mod plpgsql;
+mod redact;
 #[cfg(test)]
 mod tests;
 
@@ -24,6 +25,7 @@ use self::ast::{At, Expr, Statement, TypeName};
 pub use self::error::{SyntaxError, SyntaxFailure, SyntaxResult};
 pub use self::fingerprint::{Fingerprint, Literal, LiteralKind, fingerprint};
 use self::grammar::Parser;
+pub use self::redact::{is_sensitive, redact};
 
 /// How high a syntax tree may be, counted in nested expressions and queries.
 pub const DEPTH_MAX: u32 = 1000;

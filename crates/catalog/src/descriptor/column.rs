@@ -50,6 +50,10 @@ pub struct ColumnDescriptor {
     pub collation: Option<Oid>,
     /// `SET STATISTICS`.
     pub statistics_target: Option<i32>,
+    /// The number of dimensions that an array column was declared with, if more than one.
+    pub dimensions: Option<i32>,
+    /// `SET STORAGE`, `SET COMPRESSION` and `SET (…)`, by name. They have no effect.
+    pub hints: Vec<(String, String)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +80,8 @@ impl ColumnDescriptor {
             dropped: false,
             collation: None,
             statistics_target: None,
+            dimensions: None,
+            hints: Vec::new(),
         }
     }
 

@@ -2,6 +2,8 @@
 
 use expr::Oid;
 
+use super::{Acl, BuiltinAcls, DefaultAcl};
+
 /// The locale of a database that was created without one.
 const DEFAULT_LOCALE: &str = "C.UTF-8";
 
@@ -25,6 +27,9 @@ pub struct DatabaseDescriptor {
     pub settings: StoredSettings,
     /// `ALTER ROLE … IN DATABASE … SET`, by role. No list is empty.
     pub role_settings: Vec<(Oid, StoredSettings)>,
+    pub acl: Acl,
+    pub default_acls: Vec<DefaultAcl>,
+    pub builtin_acls: BuiltinAcls,
 }
 
 impl DatabaseDescriptor {
@@ -41,6 +46,9 @@ impl DatabaseDescriptor {
             connection_limit: None,
             settings: Vec::new(),
             role_settings: Vec::new(),
+            acl: Acl::default(),
+            default_acls: Vec::new(),
+            builtin_acls: Vec::new(),
         }
     }
 
@@ -71,12 +79,17 @@ pub struct SchemaDescriptor {
     pub database: Oid,
     pub name: String,
     pub owner: Oid,
+    pub acl: Acl,
 }
 
 impl SchemaDescriptor {
+    pub fn new(oid: Oid, database: Oid, name: &str, owner: Oid) -> SchemaDescriptor {
+        SchemaDescriptor { oid, database, name: name.to_owned(), owner, acl: Acl::default() }
+    }
+
     /// The schema for the temporary objects of a session.
     pub fn temporary(oid: Oid, database: Oid, session: u32, owner: Oid) -> SchemaDescriptor {
-        SchemaDescriptor { oid, database, name: format!("{TEMPORARY_PREFIX}{session}"), owner }
+        SchemaDescriptor::new(oid, database, &format!("{TEMPORARY_PREFIX}{session}"), owner)
     }
 
     pub fn is_temporary(&self) -> bool {

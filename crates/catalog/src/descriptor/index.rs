@@ -35,6 +35,8 @@ pub struct IndexDescriptor {
     pub parent: Option<Oid>,
     /// `CLUSTER ON`.
     pub clustered: bool,
+    /// The version of the collation data that made the sort keys in its entries; `None` without a linguistic collation.
+    pub collation_version: Option<String>,
 }
 
 /// The access method that the index was created with.
@@ -130,6 +132,7 @@ impl IndexDescriptor {
             options: Vec::new(),
             parent: None,
             clustered: false,
+            collation_version: None,
         }
     }
 

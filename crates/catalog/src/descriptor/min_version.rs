@@ -8,10 +8,11 @@ use super::{
     ColumnDescriptor, Descriptor, IndexDescriptor, IndexMethod, ObjectId, Persistence, RelationKind, StoredExpr,
     TableDescriptor,
 };
+use crate::cluster_version::V5;
 use crate::error::{SqlError, SqlResult};
 
 /// The newest cluster version (`placement::version`) whose relations this build understands.
-pub(crate) const SUPPORTED: u32 = 4;
+pub(crate) const SUPPORTED: u32 = V5;
 
 /// A build that knows only earlier versions would take a sharded index for a plain one, and miss its rows.
 pub const SHARDED_SINCE: u32 = 2;
@@ -54,6 +55,9 @@ impl TableDescriptor {
     }
 
     fn required_version(&self) -> Option<u32> {
+        if self.row_security || !self.policies.is_empty() || self.is_security_barrier() || self.is_security_invoker() {
+            return Some(V5);
+        }
         let is_sharded = self.indexes.iter().any(|index| index.shards.is_some());
         self.needs_version_4().then_some(USER_OBJECTS_SINCE).or(is_sharded.then_some(SHARDED_SINCE))
     }

@@ -3,6 +3,7 @@
 //! A [`Descriptor`] is the unit that is stored, locked and loaded. Columns, indexes, constraints and triggers are parts
 //! of their relation's descriptor.
 
+mod acl;
 mod column;
 mod constraint;
 mod database;
@@ -11,7 +12,9 @@ pub(crate) mod min_version;
 mod object_id;
 mod operator;
 mod operator_class;
+mod ownership;
 mod partition;
+mod policy;
 mod relation;
 mod role;
 mod routine;
@@ -24,6 +27,7 @@ use std::sync::Arc;
 
 use expr::Oid;
 
+pub use self::acl::*;
 pub use self::column::*;
 pub use self::constraint::*;
 pub use self::database::*;
@@ -32,6 +36,7 @@ pub use self::object_id::*;
 pub use self::operator::*;
 pub use self::operator_class::*;
 pub use self::partition::*;
+pub use self::policy::*;
 pub use self::relation::*;
 pub use self::role::*;
 pub use self::routine::*;

@@ -36,6 +36,10 @@ pub enum ObjectId {
         table: Oid,
         trigger: Oid,
     },
+    Policy {
+        table: Oid,
+        policy: Oid,
+    },
     /// An enum, domain or range. It also stands for the array type, and a range for its multirange.
     Type(Oid),
     DomainConstraint {
@@ -124,7 +128,8 @@ impl ObjectId {
             | ObjectId::Default { table, .. }
             | ObjectId::Index { table, .. }
             | ObjectId::Constraint { table, .. }
-            | ObjectId::Trigger { table, .. } => (DescriptorKind::Relation, table),
+            | ObjectId::Trigger { table, .. }
+            | ObjectId::Policy { table, .. } => (DescriptorKind::Relation, table),
             ObjectId::Type(oid) | ObjectId::DomainConstraint { domain: oid, .. } => (DescriptorKind::Type, oid),
             ObjectId::Routine(oid) => (DescriptorKind::Routine, oid),
             ObjectId::Operator(oid) | ObjectId::OperatorClass(oid) => (DescriptorKind::Operator, oid),
@@ -139,6 +144,7 @@ impl ObjectId {
             ObjectId::Index { index: oid, .. }
             | ObjectId::Constraint { constraint: oid, .. }
             | ObjectId::Trigger { trigger: oid, .. }
+            | ObjectId::Policy { policy: oid, .. }
             | ObjectId::DomainConstraint { constraint: oid, .. } => oid,
             other => other.descriptor().1,
         }

@@ -7,8 +7,8 @@ use expr::{Oid, SqlType};
 use keyspace::{IndexId, PlacementRules, TableId};
 
 use super::{
-    CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexColumn, IndexDescriptor, IndexState,
-    PartitionScheme, StoredExpr, StoredQuery, TriggerDescriptor,
+    Acl, AclClass, AclItem, CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexColumn,
+    IndexDescriptor, IndexState, PartitionScheme, PolicyDescriptor, StoredExpr, StoredQuery, TriggerDescriptor,
 };
 
 /// The OID of the schema `cairn`. It is below the OIDs that PostgreSQL assigns during `initdb`.
@@ -53,6 +53,16 @@ pub struct TableDescriptor {
     /// Incremented when a constraint that is stored elsewhere, such as a domain's, starts to apply to the rows. That
     /// aborts concurrent writers which did not check it.
     pub constraint_epoch: Option<u32>,
+    pub acl: Acl,
+    /// The columns on which privileges were granted. Entries of dropped columns have no meaning.
+    pub column_acls: Vec<(ColumnId, Vec<AclItem>)>,
+    pub row_type_acl: Acl,
+    /// `ENABLE ROW LEVEL SECURITY`.
+    pub row_security: bool,
+    /// `FORCE ROW LEVEL SECURITY`: the policies restrict the owner too.
+    pub force_row_security: bool,
+    /// Sorted by name.
+    pub policies: Vec<PolicyDescriptor>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -149,6 +159,12 @@ impl TableDescriptor {
             replica_identity: None,
             replica_index: None,
             constraint_epoch: None,
+            acl: Acl::default(),
+            column_acls: Vec::new(),
+            row_type_acl: Acl::default(),
+            row_security: false,
+            force_row_security: false,
+            policies: Vec::new(),
         }
     }
 
@@ -259,6 +275,36 @@ impl TableDescriptor {
         self.triggers.iter().find(|trigger| trigger.name == name)
     }
 
+    // ---- privileges and policies ----
+
+    /// The class of [`TableDescriptor::acl`]. A composite type uses only [`TableDescriptor::row_type_acl`].
+    pub fn acl_class(&self) -> AclClass {
+        match self.kind {
+            RelationKind::Sequence(_) => AclClass::Sequence,
+            RelationKind::Composite => AclClass::Type,
+            _ => AclClass::Table,
+        }
+    }
+
+    pub fn column_acl(&self, column: ColumnId) -> &[AclItem] {
+        self.column_acls.iter().find(|(id, _)| *id == column).map_or(&[], |(_, items)| items)
+    }
+
+    pub fn set_column_acl(&mut self, column: ColumnId, items: Vec<AclItem>) {
+        self.column_acls.retain(|(id, _)| *id != column);
+        self.column_acls.extend((!items.is_empty()).then_some((column, items)));
+    }
+
+    /// The existing columns that have an ACL, including system columns.
+    pub fn granted_columns(&self) -> impl Iterator<Item = (ColumnId, &[AclItem])> {
+        let exists = |id: &ColumnId| self.column(*id).is_none_or(|column| !column.dropped);
+        self.column_acls.iter().filter(move |(id, _)| exists(id)).map(|(id, items)| (*id, &items[..]))
+    }
+
+    pub fn policy_named(&self, name: &str) -> Option<&PolicyDescriptor> {
+        self.policies.iter().find(|policy| policy.name == name)
+    }
+
     // ---- kinds ----
 
     pub fn storage(&self) -> Option<TableId> {
@@ -324,6 +370,22 @@ impl TableDescriptor {
     pub fn check_option(&self) -> Option<CheckOption> {
         let (_, value) = self.options.iter().find(|(name, _)| name == "check_option")?;
         Some(if value.eq_ignore_ascii_case("local") { CheckOption::Local } else { CheckOption::Cascaded })
+    }
+
+    /// A view's `security_barrier`: conditions from outside must not see the rows that the view hides.
+    pub fn is_security_barrier(&self) -> bool {
+        self.is_option_on("security_barrier")
+    }
+
+    /// A view's `security_invoker`: its relations are accessed as the current role, not as the view's owner.
+    pub fn is_security_invoker(&self) -> bool {
+        self.is_option_on("security_invoker")
+    }
+
+    /// DDL has validated the value, so it is one of PostgreSQL's spellings of a Boolean.
+    fn is_option_on(&self, option: &str) -> bool {
+        let is_true = |value: &str| value.starts_with(['t', 'T', 'y', 'Y', '1']) || value.eq_ignore_ascii_case("on");
+        self.options.iter().any(|(name, value)| name == option && is_true(value))
     }
 
     /// The placement rules in its storage parameters, which DDL has validated.

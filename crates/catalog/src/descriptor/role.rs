@@ -2,6 +2,8 @@
 
 use expr::Oid;
 
+use super::BuiltinAcls;
+
 /// A user or group. Roles belong to the cluster, not to a database.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RoleDescriptor {
@@ -23,6 +25,31 @@ pub struct RoleDescriptor {
     pub member_of: Vec<Membership>,
     /// `ALTER ROLE … SET`.
     pub settings: Vec<(String, String)>,
+    /// Only for the bootstrap superuser: the ACLs of tablespaces and configuration parameters, which it owns.
+    pub builtin_acls: BuiltinAcls,
+}
+
+impl RoleDescriptor {
+    /// A role with the defaults of CREATE ROLE.
+    pub fn new(oid: Oid, name: &str) -> RoleDescriptor {
+        RoleDescriptor {
+            oid,
+            name: name.to_owned(),
+            superuser: false,
+            inherit: true,
+            create_role: false,
+            create_db: false,
+            login: false,
+            replication: false,
+            bypass_rls: false,
+            connection_limit: -1,
+            password: None,
+            valid_until: None,
+            member_of: Vec::new(),
+            settings: Vec::new(),
+            builtin_acls: Vec::new(),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

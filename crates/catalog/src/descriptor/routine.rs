@@ -5,7 +5,7 @@ use std::sync::Arc;
 use expr::Oid;
 pub use expr::functions::{ArgMode, Volatility};
 
-use super::{StoredExpr, StoredQuery, StoredSettings};
+use super::{Acl, StoredExpr, StoredQuery, StoredSettings};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct RoutineDescriptor {
@@ -37,6 +37,7 @@ pub struct RoutineDescriptor {
     /// A body in SQL-standard form, which is bound at creation: the statements of `BEGIN ATOMIC … END`, or
     /// `RETURN expression` as the one statement `SELECT expression`.
     pub standard_body: Option<StandardBody>,
+    pub acl: Acl,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -159,6 +160,7 @@ impl RoutineDescriptor {
             settings: Vec::new(),
             source: String::new(),
             standard_body: None,
+            acl: Acl::default(),
         }
     }
 
@@ -183,6 +185,15 @@ impl RoutineDescriptor {
 
     pub fn default_rows(&self) -> f32 {
         if self.returns_set { 1000.0 } else { 0.0 }
+    }
+
+    /// The kind of routine as PostgreSQL's messages call it.
+    pub fn kind_name(&self) -> &'static str {
+        match self.kind {
+            RoutineKind::Function => "function",
+            RoutineKind::Procedure => "procedure",
+            RoutineKind::Aggregate(_) => "aggregate",
+        }
     }
 
     pub fn aggregate(&self) -> Option<&AggregateDefinition> {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use expr::{Oid, SqlType};
 
-use super::{CheckDescriptor, StoredExpr};
+use super::{Acl, CheckDescriptor, StoredExpr};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct TypeDescriptor {
@@ -14,6 +14,7 @@ pub struct TypeDescriptor {
     pub name: String,
     pub owner: Oid,
     pub kind: TypeDefinition,
+    pub acl: Acl,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -66,7 +67,7 @@ impl DomainDefinition {
 impl TypeDescriptor {
     /// A type that the bootstrap superuser owns.
     pub fn new(oid: Oid, database: Oid, schema: Oid, name: &str, kind: TypeDefinition) -> TypeDescriptor {
-        TypeDescriptor { oid, database, schema, name: name.to_owned(), owner: Oid(10), kind }
+        TypeDescriptor { oid, database, schema, name: name.to_owned(), owner: Oid(10), kind, acl: Acl::default() }
     }
 
     /// The labels of an enum; empty for other types.

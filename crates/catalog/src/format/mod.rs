@@ -66,23 +66,56 @@ impl Descriptor {
 
 record!(DatabaseDescriptor {
     1 oid, 2 name, 3 owner, 4 collate, 5 ctype, 6 is_template, 7 refuses_connections, 8 connection_limit, 9 settings,
-    10 role_settings,
+    10 role_settings, 11 acl, 12 default_acls, 13 builtin_acls,
 });
-record!(SchemaDescriptor { 1 oid, 2 database, 3 name, 4 owner });
+record!(SchemaDescriptor { 1 oid, 2 database, 3 name, 4 owner, 5 acl });
 record!(RoleDescriptor {
     1 oid, 2 name, 3 superuser, 4 inherit, 5 create_role, 6 create_db, 7 login, 8 replication, 9 bypass_rls,
-    10 connection_limit, 11 password, 12 valid_until, 13 member_of, 14 settings,
+    10 connection_limit, 11 password, 12 valid_until, 13 member_of, 14 settings, 15 builtin_acls,
 });
 record!(Membership { 1 role, 2 admin, 3 grantor });
 record!(CommentDescriptor { 1 object, 2 texts });
 record!(ExtensionDescriptor { 1 oid, 2 database, 3 name, 4 schema, 5 version });
+
+// ---- privileges ----
+
+record!(AclItem { 1 grantee, 2 grantor, 3 privileges, 4 grantable });
+record!(DefaultAcl { 1 oid, 2 role, 3 schema, 4 class, 5 items });
+codes!(AclClass {
+    1 Table, 2 Column, 3 Sequence, 4 Database, 5 Schema, 6 Routine, 7 Type, 8 Language, 9 Tablespace, 10 Parameter,
+});
+variants!(Securable {
+    1 Database { 1 0: oid }, 2 Schema { 1 0: oid }, 3 Relation { 1 0: oid }, 4 Routine { 1 0: oid }, 5 Type { 1 0: oid },
+    6 Language { 1 0: oid }, 7 Tablespace { 1 0: oid }, 8 Parameter { 1 0: name },
+});
+record!(PolicyDescriptor { 1 oid, 2 name, 3 command, 4 permissive, 5 roles, 6 using, 7 with_check });
+codes!(PolicyCommand { 1 All, 2 Select, 3 Insert, 4 Update, 5 Delete });
+
+/// The field is always written, so its absence identifies an object of a release that stored no privileges.
+impl Value for Acl {
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_field(1, &self.is_legacy, out);
+        put_field(2, &self.items.is_some(), out);
+        self.items.iter().flatten().for_each(|item| put_field(3, item, out));
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Acl> {
+        let has_items: bool = read_field(bytes, 2)?;
+        Some(Acl { is_legacy: read_field(bytes, 1)?, items: has_items.then_some(read_field(bytes, 3)?) })
+    }
+
+    fn absent() -> Option<Acl> {
+        Some(Acl::LEGACY)
+    }
+}
 
 // ---- relations ----
 
 record!(TableDescriptor {
     0 min_version, 1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind, 7 columns, 8 next_column, 9 indexes, 10 next_index,
     11 checks, 12 foreign_keys, 13 referenced_by, 14 options, 15 replica_identity, 16 replica_index, 17 persistence,
-    18 triggers, 19 partition_of, 20 constraint_epoch, 21 foreign_keys_disabled,
+    18 triggers, 19 partition_of, 20 constraint_epoch, 21 foreign_keys_disabled, 22 acl, 23 column_acls, 24 row_type_acl,
+    25 row_security, 26 force_row_security, 27 policies,
 });
 codes!(ReplicaIdentity { 1 Nothing, 2 Full, 3 Index });
 record!(SequenceDescriptor {
@@ -91,14 +124,14 @@ record!(SequenceDescriptor {
 // The missing tags of these two are in `legacy`.
 fields!(ColumnDescriptor {
     1 id, 2 attnum, 3 name, 4 ty, 5 not_null, 9 missing, 10 identity, 11 hidden, 12 dropped, 13 collation, 14 default,
-    15 generated, 16 domain, 17 statistics_target,
+    15 generated, 16 domain, 17 statistics_target, 18 dimensions, 19 hints,
 });
 fields!(CheckDescriptor { 1 oid, 2 name, 4 columns, 5 validated, 6 condition, 7 no_inherit, 8 inherited });
 codes!(Identity { 1 Always, 2 ByDefault });
 record!(IndexDescriptor {
     1 id, 2 oid, 3 name, 4 unique, 5 primary, 6 columns, 7 include, 8 constraint, 9 state, 10 shards, 11 method,
     12 nulls_not_distinct, 13 expressions, 14 predicate, 15 exclusion, 16 deferrable, 17 initially_deferred, 18 options,
-    19 parent, 20 clustered,
+    19 parent, 20 clustered, 21 collation_version,
 });
 record!(IndexColumn { 1 column, 2 descending, 3 nulls_first, 4 operator_class, 5 collation });
 codes!(IndexState { 1 WriteOnly, 2 Public, 3 Newer });
@@ -229,11 +262,12 @@ variants!(ObjectId {
     7 Constraint { 1 table: table, 2 constraint: constraint }, 8 Trigger { 1 table: table, 2 trigger: trigger },
     9 Type { 1 0: oid }, 10 DomainConstraint { 1 domain: domain, 2 constraint: constraint }, 11 Routine { 1 0: oid },
     12 Operator { 1 0: oid }, 13 Cast { 1 0: oid }, 14 Collation { 1 0: oid }, 15 OperatorClass { 1 0: oid },
+    16 Policy { 1 table: table, 2 policy: policy },
 });
 
 // ---- types, routines, operators and casts ----
 
-record!(TypeDescriptor { 1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind });
+record!(TypeDescriptor { 1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind, 7 acl });
 variants!(TypeDefinition { 1 Enum { 1 0: labels }, 2 Domain { 1 0: domain }, 3 Range { 1 0: range } });
 record!(EnumLabel { 1 oid, 2 name, 3 key, 4 sort_order });
 record!(DomainDefinition { 1 base, 2 not_null, 3 default, 4 checks, 5 collation });
@@ -242,7 +276,7 @@ record!(CollationDescriptor { 1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 is
 record!(RoutineDescriptor {
     1 oid, 2 database, 3 schema, 4 name, 5 owner, 6 kind, 7 language, 8 parameters, 9 result, 10 returns_set,
     11 volatility, 12 strict, 13 security_definer, 14 leakproof, 15 parallel, 16 cost, 17 rows, 18 settings, 19 source,
-    20 standard_body,
+    20 standard_body, 21 acl,
 });
 variants!(RoutineKind { 1 Function {}, 2 Procedure {}, 3 Aggregate { 1 0: aggregate } });
 record!(StandardBody { 1 is_return, 2 statements });

@@ -15,7 +15,7 @@ use expr::{Oid, SqlType};
 use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, TableId};
 
-use crate::descriptor::ColumnId;
+use crate::descriptor::{ColumnId, Privileges};
 
 /// A struct that is written as tagged fields.
 pub(super) trait Record: Sized {
@@ -256,6 +256,7 @@ integers! {
     f32: |value| value.to_bits().into(), |value| Some(f32::from_bits(value.try_into().ok()?));
     Oid: |value| value.0.into(), |value| Some(Oid(value.try_into().ok()?));
     ColumnId: |value| value.0.into(), |value| Some(ColumnId(value.try_into().ok()?));
+    Privileges: |value| value.0.into(), |value| Some(Privileges(value.try_into().ok()?));
     IndexId: |value| value.0, |value| Some(IndexId(value));
     TableId: |value| value.0, |value| Some(TableId(value));
 }

@@ -163,8 +163,7 @@ fn only_new_features_need_version_4() {
 
 #[test]
 fn a_field_of_a_later_version_is_skipped() {
-    let schema =
-        Descriptor::from(SchemaDescriptor { oid: PUBLIC, database: Oid(5), name: "public".into(), owner: Oid(10) });
+    let schema = Descriptor::from(SchemaDescriptor::new(PUBLIC, Oid(5), "public", Oid(10)));
     let mut bytes = schema.encode();
     7_u32.put(99, &mut bytes);
     assert_eq!(Descriptor::decode(&bytes), Some(schema));

@@ -78,6 +78,13 @@ impl CatalogCache {
         Ok(rebase(held, self.at(stamp, None).await?))
     }
 
+    /// A catalog of descriptors that are not stored in this cluster, such as those of a backup.
+    pub fn assemble(&self, written: Vec<(Timestamp, Descriptor)>) -> Catalog {
+        let mut catalog = Catalog::default();
+        self.apply(Difference { written, ..Difference::default() }, &mut catalog);
+        catalog
+    }
+
     /// The newest snapshot that this node has loaded. No message is sent.
     pub fn newest(&self) -> Option<Arc<Catalog>> {
         self.snapshots.read().back().cloned()

@@ -121,7 +121,7 @@ impl Catalog {
             let table = then.table(table.oid).map_or_else(|| table.clone(), |old| with_indexes_of(old, table));
             catalog.put(Timestamp::ZERO, Descriptor::Relation(table));
         }
-        catalog.version = then.version;
+        (catalog.version, catalog.privileges_version) = (then.version, None);
         catalog
     }
 
@@ -155,7 +155,7 @@ impl Catalog {
     }
 
     /// The entries that `other` lacks or has in another version.
-    fn differences_from(&self, other: &Catalog) -> impl Iterator<Item = (&DescriptorId, &Entry)> {
+    pub(super) fn differences_from(&self, other: &Catalog) -> impl Iterator<Item = (&DescriptorId, &Entry)> {
         let is_shared = Arc::ptr_eq(&self.objects, &other.objects);
         let entries = (!is_shared).then(|| self.objects.descriptors.iter()).into_iter().flatten();
         let theirs = other.objects.descriptors.clone();

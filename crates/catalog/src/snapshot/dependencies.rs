@@ -4,9 +4,7 @@ use expr::Oid;
 
 use super::Catalog;
 use super::edges::edges_of;
-use crate::descriptor::{
-    ColumnId, Dependency, DependencyKind, Descriptor, DescriptorId, DescriptorKind, ObjectId, Table,
-};
+use crate::descriptor::{ColumnId, Dependency, DependencyKind, Descriptor, ObjectId, Table};
 
 /// The first and the last object in the order of [`ObjectId`].
 const FIRST: ObjectId = ObjectId::Schema(Oid(0));
@@ -81,12 +79,6 @@ impl Catalog {
             _ => None,
         });
         owned.collect()
-    }
-
-    /// The objects that a role owns, in all databases.
-    pub fn owned_by(&self, role: Oid) -> Vec<DescriptorId> {
-        let from_first = self.all_objects().owners.range((role, (DescriptorKind::Role, Oid(0)))..);
-        from_first.take_while(|(owner, _)| *owner == role).map(|(_, object)| *object).collect()
     }
 
     fn edges_to(&self, first: ObjectId, last: ObjectId) -> Vec<Dependency> {

@@ -67,7 +67,16 @@ impl Edges {
         table.visible_columns().for_each(|column| self.column(table, column));
         table.named_indexes().for_each(|index| self.index(table, index));
         table.foreign_keys.iter().for_each(|key| self.foreign_key(table.oid, key));
+        for key in table.foreign_keys.iter().filter(|key| table.is_derived_key(key)) {
+            let id = |constraint| ObjectId::Constraint { table: table.oid, constraint };
+            self.add(id(key.oid), Internal, key.parent.map(id));
+        }
         table.triggers.iter().for_each(|trigger| self.trigger(table, trigger));
+        for policy in &table.policies {
+            let part = ObjectId::Policy { table: table.oid, policy: policy.oid };
+            self.add(part, Auto, [this]);
+            self.add(part, Normal, policy.conditions().flat_map(|condition| condition.depends_on.iter().copied()));
+        }
         for check in &table.checks {
             let constraint = ObjectId::Constraint { table: table.oid, constraint: check.oid };
             self.add_part(constraint, table.oid, &check.columns);

@@ -74,10 +74,13 @@ impl Catalog {
         schemas
     }
 
-    /// The schemas to search for a name with the qualifier `schema`.
+    /// The schemas to search for a name with the qualifier `schema`. Nothing is found in a schema without USAGE.
     pub(super) fn searched(&self, path: &SearchPath, schema: Option<&str>) -> Vec<Oid> {
         match schema {
-            Some(name) => self.schema(path.database, name).map(|schema| schema.oid).into_iter().collect(),
+            Some(name) => {
+                let named = self.schema(path.database, name).map(|schema| schema.oid);
+                named.filter(|_| self.check_schema_usage(path, schema).is_ok()).into_iter().collect()
+            }
             None => path.schemas.clone(),
         }
     }
@@ -155,7 +158,7 @@ impl Catalog {
 
     // ---- parts of relations and domains ----
 
-    /// An index, constraint or trigger by its OID.
+    /// An index, constraint, trigger or policy by its OID.
     fn part(&self, oid: Oid) -> Option<ObjectId> {
         // The caller goes on to read the descriptor of a part that exists, which records the lookup.
         self.objects
@@ -206,6 +209,12 @@ impl Catalog {
         self.table(table)
     }
 
+    /// True if any table of the schema has a constraint with this name.
+    pub fn has_constraint_named(&self, schema: Oid, name: &str) -> bool {
+        let [first, last] = [0, u32::MAX].map(|oid| (schema, name.to_owned(), Oid(oid)));
+        self.all_objects().constraint_names.range(first..=last).next().is_some()
+    }
+
     pub fn domain_constraint(&self, oid: Oid) -> Option<(&Arc<TypeDescriptor>, &CheckDescriptor)> {
         let ObjectId::DomainConstraint { domain, .. } = self.part(oid)? else { return None };
         let ty = self.user_type(domain)?;
@@ -216,6 +225,12 @@ impl Catalog {
         let ObjectId::Trigger { table, .. } = self.part(oid)? else { return None };
         let table = self.table(table)?;
         Some((table, table.triggers.iter().find(|trigger| trigger.oid == oid)?))
+    }
+
+    pub fn policy(&self, oid: Oid) -> Option<(&Table, &PolicyDescriptor)> {
+        let ObjectId::Policy { table, .. } = self.part(oid)? else { return None };
+        let table = self.table(table)?;
+        Some((table, table.policies.iter().find(|policy| policy.oid == oid)?))
     }
 
     // ---- types and collations ----
@@ -340,22 +355,19 @@ impl Catalog {
     // ---- roles, comments and extensions ----
 
     pub fn role(&self, name: &str) -> Option<&Arc<RoleDescriptor>> {
-        self.find_named(NameClass::Role, Oid(0), name)
+        let predefined = || builtin::roles::all().iter().find(|role| role.name == name);
+        self.find_named(NameClass::Role, Oid(0), name).or_else(predefined)
     }
 
     pub fn role_by_oid(&self, oid: Oid) -> Option<&Arc<RoleDescriptor>> {
-        self.find(oid)
+        self.find(oid).or_else(|| builtin::roles::by_oid(oid))
     }
 
-    /// Sorted by name.
+    /// The stored roles sorted by name, then the predefined ones.
     pub fn roles(&self) -> Vec<&Arc<RoleDescriptor>> {
-        self.find_children(NameClass::Role, Oid(0))
-    }
-
-    /// True if `role` is a direct or indirect member of `group`.
-    pub fn is_member(&self, role: Oid, group: Oid) -> bool {
-        let memberships = self.role_by_oid(role).map_or(&[][..], |role| &role.member_of);
-        memberships.iter().any(|membership| membership.role == group || self.is_member(membership.role, group))
+        let mut roles = self.find_children(NameClass::Role, Oid(0));
+        roles.extend(builtin::roles::all());
+        roles
     }
 
     /// `sub` is an attribute number, or 0 for the object itself.

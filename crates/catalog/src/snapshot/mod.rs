@@ -5,12 +5,17 @@
 //! cheap and shares what it does not change.
 
 mod changes;
+mod current_privileges;
 mod definitions;
 mod dependencies;
 mod edges;
 mod lookup;
 mod objects;
+mod principal;
+mod protection;
 mod reads;
+mod requirement;
+mod role_uses;
 mod search_path;
 #[cfg(test)]
 mod tests;
@@ -25,8 +30,12 @@ use parking_lot::Mutex;
 pub use self::definitions::CatalogDefinitions;
 pub use self::lookup::Named;
 use self::objects::{Entry, Objects};
+pub use self::principal::Principal;
+pub use self::protection::Protection;
 pub use self::reads::CatalogReads;
 use self::reads::Lookups;
+pub use self::requirement::{RequiredColumns, Requirement};
+pub use self::role_uses::RoleUse;
 pub use self::search_path::SearchPath;
 use crate::builtin;
 use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, NameClass};
@@ -52,6 +61,8 @@ pub struct Catalog {
     temporary_schema: Option<Oid>,
     /// Objects that were taken from a later version by [`Catalog::extended_by`].
     newer: OrdSet<Oid>,
+    /// The later version whose privileges [`Catalog::with_privileges_of`] has applied.
+    privileges_version: Option<Timestamp>,
     recorder: Option<Arc<Mutex<Lookups>>>,
 }
 

@@ -36,12 +36,12 @@ pub(super) struct Objects {
     pub descriptors: OrdMap<DescriptorId, Entry>,
     /// By name class and parent, then by name.
     pub names: OrdMap<(NameClass, Oid), OrdMap<String, Oids>>,
-    /// Indexes, constraints and triggers by their own OIDs.
+    /// Indexes, constraints, triggers and policies by their own OIDs.
     pub parts: OrdMap<Oid, ObjectId>,
     /// Sorted by the referenced object, so that its dependents are adjacent.
     pub dependencies: OrdSet<Dependency>,
-    /// Each role with the objects that it owns.
-    pub owners: OrdSet<(Oid, DescriptorId)>,
+    /// The constraints of tables by schema and name.
+    pub constraint_names: OrdSet<(Oid, String, Oid)>,
 }
 
 impl Objects {
@@ -66,8 +66,8 @@ impl Objects {
             self.names.entry((class, parent)).or_default().entry(name).or_default().push(oid);
         }
         self.parts.extend(parts_of(descriptor).into_iter().map(|part| (part.oid(), part)));
+        self.constraint_names.extend(constraint_names_of(descriptor));
         self.dependencies.extend(edges_of(descriptor));
-        self.owners.extend(descriptor.owner().map(|owner| (owner, descriptor.id())));
         self.descriptors.insert(descriptor.id(), entry);
     }
 
@@ -81,8 +81,8 @@ impl Objects {
         for part in parts_of(&descriptor) {
             self.parts.remove(&part.oid());
         }
-        if let Some(owner) = descriptor.owner() {
-            self.owners.remove(&(owner, id));
+        for name in constraint_names_of(&descriptor) {
+            self.constraint_names.remove(&name);
         }
         for edge in edges_of(&descriptor) {
             self.dependencies.remove(&edge);
@@ -102,6 +102,11 @@ impl Objects {
     }
 }
 
+fn constraint_names_of(descriptor: &Descriptor) -> Vec<(Oid, String, Oid)> {
+    let Descriptor::Relation(table) = descriptor else { return Vec::new() };
+    table.constraints().map(|(oid, name)| (table.schema, name.to_owned(), oid)).collect()
+}
+
 fn parts_of(descriptor: &Descriptor) -> Vec<ObjectId> {
     match descriptor {
         Descriptor::Relation(relation) => {
@@ -109,7 +114,8 @@ fn parts_of(descriptor: &Descriptor) -> Vec<ObjectId> {
             let indexes = relation.named_indexes().map(|index| ObjectId::Index { table, index: index.oid });
             let constraints = relation.constraint_oids().map(|constraint| ObjectId::Constraint { table, constraint });
             let triggers = relation.triggers.iter().map(|trigger| ObjectId::Trigger { table, trigger: trigger.oid });
-            indexes.chain(constraints).chain(triggers).collect()
+            let policies = relation.policies.iter().map(|policy| ObjectId::Policy { table, policy: policy.oid });
+            indexes.chain(constraints).chain(triggers).chain(policies).collect()
         }
         Descriptor::Type(ty) => {
             let checks = ty.domain().into_iter().flat_map(|domain| &domain.checks);

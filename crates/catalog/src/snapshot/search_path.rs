@@ -3,7 +3,9 @@
 use expr::Oid;
 
 use super::Catalog;
-use crate::builtin::PG_CATALOG;
+use crate::builtin::{self, PG_CATALOG};
+use crate::descriptor::{Privileges, Securable};
+use crate::error::SqlResult;
 
 /// The alias of the session's temporary schema.
 pub(super) const TEMPORARY_ALIAS: &str = "pg_temp";
@@ -12,6 +14,8 @@ pub(super) const TEMPORARY_ALIAS: &str = "pg_temp";
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct SearchPath {
     pub database: Oid,
+    /// The role on whose behalf names are resolved and statements are bound. `None` is the system, which may do anything.
+    pub role: Option<Oid>,
     /// In lookup order. The temporary schema and `pg_catalog` come first unless the setting lists them.
     pub schemas: Vec<Oid>,
     /// The number of leading schemas that the setting does not list. Nothing is created in them.
@@ -46,13 +50,44 @@ impl SearchPath {
 
 impl Catalog {
     /// Resolves the setting `search_path`. `"$user"` is the schema named after the user, and missing schemas are skipped.
+    /// No privileges are checked on the result.
     pub fn search_path<S: AsRef<str>>(&self, database: Oid, user: &str, setting: &[S]) -> SearchPath {
+        self.resolve_path(database, user, setting, |_| true)
+    }
+
+    /// The search path of a session's current role, without the schemas on which that role has no USAGE.
+    pub fn search_path_of<S: AsRef<str>>(&self, database: Oid, role: Oid, setting: &[S]) -> SearchPath {
+        let (principal, user) = (self.principal(database, role), self.role_by_oid(role).map_or("", |role| &role.name));
+        let is_usable = |schema| principal.has(&Securable::Schema(schema), Privileges::USAGE);
+        SearchPath { role: Some(role), ..self.resolve_path(database, user, setting, is_usable) }
+    }
+
+    /// Fails with 42501 if the qualifier of a name is a schema on which the path's role has no USAGE.
+    pub fn check_schema_usage(&self, path: &SearchPath, qualifier: Option<&str>) -> SqlResult<()> {
+        let (Some(role), Some(schema)) = (path.role, qualifier.and_then(|name| self.schema(path.database, name)))
+        else {
+            return Ok(());
+        };
+        self.principal(path.database, role).require(&Securable::Schema(schema.oid), Privileges::USAGE)
+    }
+
+    fn resolve_path<S: AsRef<str>>(
+        &self,
+        database: Oid,
+        user: &str,
+        setting: &[S],
+        is_usable: impl Fn(Oid) -> bool,
+    ) -> SearchPath {
         let temporary = self.temporary_schema();
         let mut path = SearchPath { database, temporary, ..SearchPath::default() };
         for name in setting.iter().map(S::as_ref) {
             path.creates_temporary |= name == TEMPORARY_ALIAS && path.schemas.is_empty();
-            let schema = self.schema(database, if name == "$user" { user } else { name }).map(|schema| schema.oid);
-            path.schemas.extend(schema.filter(|schema| !path.schemas.contains(schema)));
+            let schema = match name {
+                "$user" => self.schema(database, user).filter(|schema| !builtin::is_builtin_schema(schema.oid)),
+                name => self.schema(database, name),
+            };
+            let schema = schema.map(|schema| schema.oid);
+            path.schemas.extend(schema.filter(|schema| !path.schemas.contains(schema) && is_usable(*schema)));
         }
         for schema in [PG_CATALOG].into_iter().chain(temporary) {
             if !path.schemas.contains(&schema) {

@@ -126,7 +126,7 @@ fn now_committed() -> Catalog {
 #[test]
 fn renaming_a_schema_keeps_what_is_in_it() {
     let mut catalog = catalog();
-    let renamed = SchemaDescriptor { oid: SHOP, database: DB, name: "store".into(), owner: Oid(10) };
+    let renamed = SchemaDescriptor::new(SHOP, DB, "store", Oid(10));
     catalog.put(Timestamp(8), Descriptor::Schema(Arc::new(renamed)));
     assert_eq!(found(&catalog, &["public"], Some("store"), "item"), Some(16_403));
     assert_eq!(found(&catalog, &["public"], Some("shop"), "item"), None);
@@ -156,7 +156,7 @@ fn reads_stay_valid_until_an_object_or_a_lookup_changes() {
     let alter = |oid| {
         move |catalog: &mut Catalog| catalog.put_own(TableDescriptor::clone(catalog.table(Oid(oid)).unwrap()).into())
     };
-    let schema = SchemaDescriptor { oid: Oid(16_601), database: DB, name: "extra".into(), owner: Oid(10) };
+    let schema = SchemaDescriptor::new(Oid(16_601), DB, "extra", Oid(10));
     assert!(reads.is_valid(&changed(create("other"), &catalog)));
     assert!(reads.is_valid(&changed(alter(16_401), &catalog)));
     assert!(!reads.is_valid(&changed(alter(16_403), &catalog)), "the table changed");

@@ -1,6 +1,6 @@
 //! CALL and DO.
 
-use catalog::{Catalog, SqlResult};
+use catalog::{Catalog, Privileges, Securable, SqlResult};
 use expr::{Expr, SqlType};
 use planner::bind::{BoundCall, bind_procedure_call};
 use planner::plan::Field;
@@ -11,7 +11,10 @@ use crate::routines;
 use crate::statement::{Command, Execution, Prepared, StatementContext, named, snapshot};
 
 pub async fn run_do(cx: &StatementContext, language: Option<&Name>, body: &str, source: &str) -> SqlResult<Execution> {
-    snapshot::begin_statement(cx).await?;
+    let catalog = snapshot::begin_statement(cx).await?.catalog;
+    if let Some(language) = Securable::trusted_language(language.map_or("plpgsql", Name::as_str)) {
+        cx.principal(&catalog).require(&language, Privileges::USAGE)?;
+    }
     routines::run_do_block(cx, language, body, source).await?;
     Ok(Execution::done("DO"))
 }
@@ -23,6 +26,7 @@ pub async fn call(cx: &StatementContext, statement: &Call, command: Command<'_>)
     let (bound, args) = {
         let snapshot = snapshot::begin_statement(cx).await?;
         let bound = bind(cx, statement, command.prepared, &snapshot.catalog)?;
+        snapshot.catalog.authorize(&cx.search_path(&snapshot.catalog), &bound.privileges)?;
         let mut ctx = snapshot.executor(cx);
         ctx.params = command.params.to_vec();
         let args = cx.guard(ctx.compute(&bound.args, &[])).await?;

@@ -41,8 +41,8 @@ pub async fn call(cx: &StatementContext, call: &Call, command: Command<'_>) -> S
     };
     transaction::forbid_block(cx, &format!("CALL cairn.{name}"))?;
     let snapshot = snapshot::begin_statement(cx).await?;
-    if !snapshot.catalog.role_by_oid(cx.state().role().oid).is_some_and(|role| role.superuser) {
-        return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied for procedure {name}")));
+    if !cx.principal(&snapshot.catalog).is_superuser() {
+        return Err(SqlError::permission_denied(format!("permission denied for procedure {name}")));
     }
     let values = prepare::evaluate(cx, &snapshot, &call.args, &vec![SqlType::INT8; count], command).await?;
     let ids = values.iter().map(id).collect::<SqlResult<Vec<u64>>>()?;
@@ -62,6 +62,7 @@ fn id(value: &Datum) -> SqlResult<u64> {
 
 /// Returns once the leader has the request. `cairn.ranges` shows when it has moved, and placement may move it again.
 pub(crate) async fn move_leader(cx: &StatementContext, range: i64, node: i64) -> SqlResult<()> {
+    cx.require_superuser("ALTER RANGE").await?;
     let Some(cluster) = cx.server().views().cluster.clone() else {
         return Err(SqlError::not_supported("ALTER RANGE without a cluster"));
     };

@@ -4,9 +4,11 @@ mod call;
 mod cluster;
 mod constraints;
 mod copy;
+mod create_as_execute;
 mod cursor;
 mod discard;
 mod explain;
+mod job;
 mod lock_table;
 mod maintenance;
 mod online_index;
@@ -82,6 +84,7 @@ async fn run_ddl(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -
     }
     let tag = match statement {
         Ddl::CreateIndex(create) if create.concurrently => online_index::create(cx, statement, command).await?,
+        Ddl::CreateTableAsExecute(create) => create_as_execute::run(cx, create, command).await?,
         _ => schema_change::run(cx, schema_change::Change::Statement(statement), Some(command), None).await?.tag,
     };
     Ok(Execution::done(tag))
@@ -102,7 +105,7 @@ async fn run_utility(
             Utility::SetTransactionSnapshot(id) => snapshot_import::run(cx, id).await,
             Utility::SetConstraints { names, deferred } => constraints::set(cx, names, *deferred).await,
             Utility::Set(variable) => variable::set(cx, variable).await,
-            Utility::Reset(name) => variable::reset(cx, name.as_deref()),
+            Utility::Reset(name) => variable::reset(cx, name.as_deref()).await,
             Utility::Show(name) => variable::show(cx, name.as_deref()),
             Utility::Prepare { name, types, statement } => {
                 prepare::prepare(cx, name.as_str(), types, statement, command.prepared).await
@@ -116,6 +119,7 @@ async fn run_utility(
             Utility::Copy(statement) => copy::run(cx, statement, command.prepared, client).await,
             Utility::Call(statement) => call::call(cx, statement, command).await,
             Utility::Do { language, body } => call::run_do(cx, language.as_ref(), body, &command.prepared.source).await,
+            Utility::Job(statement) => job::run(cx, statement, command).await,
             Utility::LockTable { tables, mode, nowait } => lock_table::run(cx, tables, *mode, *nowait).await,
             _ => maintenance::run(cx, utility).await.map(Execution::done),
         }
@@ -138,6 +142,7 @@ pub async fn result_fields(cx: &StatementContext, prepared: &Prepared) -> SqlRes
             let described = session.statements.get(name.as_str()).ok().and_then(|statement| statement.described);
             described.and_then(|planned| planned.fields().map(<[Field]>::to_vec))
         }
+        Some(Utility::Job(statement)) => job::fields(statement),
         Some(Utility::Call(statement)) => call::describe(cx, statement, prepared).await?.1,
         _ => None,
     })
@@ -152,6 +157,9 @@ pub async fn parameter_types(cx: &StatementContext, prepared: &Prepared) -> SqlR
     };
     if let Some(Utility::Call(statement)) = prepared.utility() {
         return Ok(Some(call::describe(cx, statement, prepared).await?.0.into()));
+    }
+    if let Some(Utility::Job(_)) = prepared.utility() {
+        return Ok(Some([SqlType::BYTEA].into()));
     }
     let Some(inner) = planned_part(statement) else { return Ok(None) };
     let planned = named::describe(cx, &Arc::new(prepared.part(inner)), false).await?;

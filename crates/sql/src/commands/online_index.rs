@@ -118,10 +118,13 @@ impl Attempt for CatalogStep<'_> {
 /// Returns true if no open transaction has written to the table, and none can until this one ends.
 async fn block_writers(cx: &StatementContext, name: &ObjectName, turn: Duration) -> SqlResult<bool> {
     let mut snapshot = snapshot::begin_statement(cx).await?;
-    // The statement itself reports a wrong name.
+    // The statement itself reports a wrong name, or a table of another owner.
     let Some(table) = cx.find_table(&snapshot.catalog, name).ok().filter(|table| table.stores_rows()) else {
         return Ok(true);
     };
+    if !cx.principal(&snapshot.catalog).has_privileges_of(table.owner) {
+        return Ok(true);
+    }
     let lock = locks::lock_table(cx, &snapshot.open, &table, LockMode::TableShare, false);
     let Some(waited) = cx.env().timeout(turn, lock).await.transpose()? else { return Ok(false) };
     if waited {
@@ -148,6 +151,7 @@ impl FillStep {
         // After a rewrite of the table the backfill starts again from its first row.
         let from = self.next.clone().filter(|(storage, _)| table.storage() == Some(*storage)).map(|(_, key)| key);
         let batch = BackfillBatch { from, rows: self.rows, locks: self.conflicts > CONFLICTS_MAX };
+        let _as_table_owner = cx.act_as(table.owner);
         match cx.guard(backfill(&snapshot.executor(cx), table, index.id, &batch)).await {
             Ok(next) => Ok(table.storage().zip(next)),
             // The other entry may come from a row that has changed since the batch was read.

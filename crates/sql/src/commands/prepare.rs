@@ -68,7 +68,8 @@ pub async fn evaluate(
     let bind_argument = |(arg, ty): (&Expr, &SqlType)| {
         let bound = bind::bind_expression(arg, Some(*ty), command.prepared.environment(&snapshot.catalog, &path))?;
         let subquery = || SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot use subquery in EXECUTE parameter");
-        Ok(bound.ok_or_else(subquery)?.expr)
+        let bound = bound.ok_or_else(subquery)?;
+        snapshot.catalog.authorize(&path, &bound.privileges).map(|()| bound.expr)
     };
     let exprs = args.iter().zip(types).map(bind_argument).collect::<SqlResult<Vec<_>>>()?;
     let mut ctx = snapshot.executor(cx);

@@ -69,11 +69,13 @@ pub async fn run(
         snapshot.reads = open.txn.snapshot();
         cx.session().set_catalog(Some(snapshot.catalog.clone()));
     }
+    let mut attempt = Execute { change, command, analysis, first: None };
     if let Some(statement) = statement {
+        attempt.authorize(cx, &snapshot)?;
         lock_tables(cx, statement, &mut snapshot).await?;
         constraints::require_idle_tables(cx, statement, &snapshot.catalog)?;
     }
-    let mut attempt = Execute { change, command, analysis, first: Some(snapshot) };
+    attempt.first = Some(snapshot);
     let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await?;
     placement_warning::warn(cx, &before, &outcome.catalog).await;
     let catalog = match reads_latest.take().is_some() && has_queried {
@@ -129,6 +131,21 @@ struct Execute<'a> {
     first: Option<StatementSnapshot>,
 }
 
+impl<'a> Execute<'a> {
+    fn host(&self, cx: &'a StatementContext, snapshot: &StatementSnapshot) -> Host<'a> {
+        let mut ctx = snapshot.executor(cx);
+        ctx.params = self.command.map(|command| command.params.to_vec()).unwrap_or_default();
+        Host { cx, ctx, prepared: self.command.map(|command| &**command.prepared), analysis: self.analysis }
+    }
+
+    /// See [`ddl::authorize_before_locking`].
+    fn authorize(&self, cx: &'a StatementContext, snapshot: &StatementSnapshot) -> SqlResult<Option<Oid>> {
+        let Change::Statement(statement) = self.change else { return Ok(None) };
+        let (host, path) = (self.host(cx, snapshot), cx.search_path(&snapshot.catalog));
+        ddl::authorize_before_locking(host.context(snapshot, &path), statement)
+    }
+}
+
 impl Attempt for Execute<'_> {
     /// With the catalog before the change.
     type Output = (Arc<Catalog>, DdlOutcome);
@@ -138,19 +155,9 @@ impl Attempt for Execute<'_> {
             Some(snapshot) => snapshot,
             None => snapshot::begin_statement(cx).await?,
         };
-        let StatementSnapshot { open, catalog, .. } = &snapshot;
-        let mut ctx = snapshot.executor(cx);
-        ctx.params = self.command.map(|command| command.params.to_vec()).unwrap_or_default();
-        let context = DdlContext {
-            txn: &open.txn,
-            source: self.command.map_or("", |command| &command.prepared.source),
-            catalog,
-            path: &cx.search_path(catalog),
-            user: cx.state().role().oid,
-            ids: &cx.server().ids,
-            used: &open.used,
-            host: &Host { cx, ctx, prepared: self.command.map(|command| &**command.prepared), analysis: self.analysis },
-        };
+        let (host, path) = (self.host(cx, &snapshot), cx.search_path(&snapshot.catalog));
+        let context = host.context(&snapshot, &path);
+        let _as_table_owner = self.authorize(cx, &snapshot)?.map(|owner| cx.act_as(owner));
         let outcome = match self.change {
             Change::Statement(statement) => cx.guard(ddl::execute(context, statement)).await?,
             Change::EndIndexBuild { index, succeeded } => {
@@ -159,7 +166,7 @@ impl Attempt for Execute<'_> {
             Change::EndTransaction => cx.guard(ddl::end_transaction(context)).await?,
             Change::DiscardTemporary => cx.guard(ddl::discard_temporary(context)).await?,
         };
-        Ok((catalog.clone(), outcome))
+        Ok((snapshot.catalog.clone(), outcome))
     }
 }
 
@@ -168,6 +175,21 @@ struct Host<'a> {
     ctx: Context,
     prepared: Option<&'a Prepared>,
     analysis: Option<&'a Analysis>,
+}
+
+impl Host<'_> {
+    fn context<'a>(&'a self, snapshot: &'a StatementSnapshot, path: &'a SearchPath) -> DdlContext<'a> {
+        DdlContext {
+            txn: &snapshot.open.txn,
+            source: self.prepared.map_or("", |prepared| &prepared.source),
+            catalog: &snapshot.catalog,
+            path,
+            user: self.cx.state().role().oid,
+            ids: &self.cx.server().ids,
+            used: &snapshot.open.used,
+            host: self,
+        }
+    }
 }
 
 impl DdlHost for Host<'_> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{SqlError, SqlResult};
+use catalog::{Catalog, SqlError, SqlResult};
 use expr::Datum;
 use planner::plan::Field;
 use syntax::ast::{SetVariable, TransactionMode};
@@ -10,7 +10,7 @@ use syntax::ast::{SetVariable, TransactionMode};
 use super::{text_field, transaction_control};
 use crate::services::Modes;
 use crate::settings::{self, Value};
-use crate::statement::{Execution, StatementContext, snapshot, transaction};
+use crate::statement::{Execution, StatementContext, transaction};
 
 pub async fn set(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Execution> {
     let SetVariable { local, name, value } = variable;
@@ -19,7 +19,7 @@ pub async fn set(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Exe
         transaction::warn_outside_block(cx, "SET LOCAL");
     }
     match value {
-        None => reset_one(cx, name, *local)?,
+        None => reset_one(cx, name, *local).await?,
         Some(values) => set_text(cx, name, &settings::set_text(name, values)?, *local).await?,
     }
     Ok(Execution::done("SET"))
@@ -29,10 +29,13 @@ async fn set_text(cx: &StatementContext, name: &str, text: &str, local: bool) ->
     if let Some(mode) = as_transaction_mode(name, text)? {
         return transaction_control::set_transaction(cx, &[mode]);
     }
-    // Only a role's name needs the catalog. Other settings must not make the transaction take its snapshot.
-    let names_role = name == "session_authorization" || name == "role" && text != "none";
-    let catalog = if names_role { snapshot::begin_statement(cx).await?.catalog } else { Arc::default() };
+    let catalog = catalog_for(cx, name).await?;
     cx.state().settings(|settings| settings.set(&catalog, name, text, local))
+}
+
+/// Most settings need no privilege, and are changed without a request to the oracle.
+async fn catalog_for(cx: &StatementContext, name: &str) -> SqlResult<Arc<Catalog>> {
+    if settings::needs_catalog(name) { cx.latest_catalog().await } else { Ok(Arc::default()) }
 }
 
 /// `SET transaction_isolation` and its relatives mean SET TRANSACTION.
@@ -47,20 +50,21 @@ fn as_transaction_mode(name: &str, text: &str) -> SqlResult<Option<TransactionMo
     }))
 }
 
-pub fn reset(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execution> {
+pub async fn reset(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execution> {
     transaction::ensure_block(cx.session());
     match name {
-        Some(name) => reset_one(cx, name, false)?,
+        Some(name) => reset_one(cx, name, false).await?,
         None => cx.state().settings(|settings| settings.reset_all()),
     }
     Ok(Execution::done("RESET"))
 }
 
-fn reset_one(cx: &StatementContext, name: &str, local: bool) -> SqlResult<()> {
+async fn reset_one(cx: &StatementContext, name: &str, local: bool) -> SqlResult<()> {
     if matches!(name, "transaction_isolation" | "transaction_read_only" | "transaction_deferrable") {
         return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("parameter \"{name}\" cannot be reset")));
     }
-    cx.state().settings(|settings| settings.reset(name, local))
+    let catalog = catalog_for(cx, name).await?;
+    cx.state().settings(|settings| settings.reset(&catalog, name, local))
 }
 
 pub fn show(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execution> {

@@ -10,7 +10,7 @@ mod signal;
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, SearchPath, SqlError, SqlResult};
+use catalog::{Catalog, Principal, SearchPath, SqlError, SqlResult};
 use expr::{Datum, Definitions, Environment, EvalContext, EvalError, EvalResult, FunctionId, Oid, SqlType, functions};
 use parking_lot::Mutex;
 
@@ -82,8 +82,13 @@ impl Functions {
     pub fn path(&self) -> &SearchPath {
         self.path.get_or_init(|| {
             let active = self.state.active();
-            self.catalog.search_path(self.state.database.oid, &self.state.role().name, &active.search_path)
+            self.catalog.search_path_of(self.state.database.oid, self.state.role().oid, &active.search_path)
         })
+    }
+
+    /// The current role.
+    pub fn principal(&self) -> Principal<'_> {
+        self.catalog.principal(self.state.database.oid, self.state.role().oid)
     }
 
     /// The rows of a set-returning function that only a session can answer.
@@ -117,7 +122,7 @@ impl Functions {
             None => self.state.settings(|settings| {
                 match value {
                     Some(value) => settings.set(&self.catalog, name, value, local)?,
-                    None => settings.reset(name, local)?,
+                    None => settings.reset(&self.catalog, name, local)?,
                 }
                 settings.show(name)
             }),
@@ -256,6 +261,10 @@ impl Environment for Functions {
 
     fn check_cancelled(&self) -> EvalResult<()> {
         self.state.cancel.check().map_err(eval_error)
+    }
+
+    fn client_encoding(&self) -> expr::encoding::Converter {
+        self.state.active().client_encoding
     }
 
     fn array_nulls(&self) -> bool {

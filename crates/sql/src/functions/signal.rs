@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
+use catalog::builtin::roles;
+use catalog::{Notice, Principal, SqlError, SqlResult};
 use expr::Oid;
 use keyspace::NodeId;
 
 use super::Functions;
 use crate::services::peers::{PeerRequest, PeerResponse};
 use crate::services::{Server, Signal, registry};
-use catalog::Catalog;
-use catalog::Notice;
-use catalog::SqlError;
-use catalog::SqlResult;
 
 /// The interval at which to check whether a session has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -35,7 +33,7 @@ pub(crate) async fn send(
         state.notice(Notice::warning(sqlstate::WARNING, format!("PID {process} is not a PostgreSQL backend process")));
         return Ok(false);
     };
-    check_privilege(&functions.catalog, state.role().oid, found.user, signal)?;
+    check_privilege(&functions.principal(), found.user, signal)?;
     if found.node == server.config.node {
         server.sessions.signal(session, signal);
     } else {
@@ -72,21 +70,18 @@ async fn find(server: &Server, session: u32) -> SqlResult<Option<Found>> {
     Ok(None)
 }
 
-/// Superusers may signal any session, others only those of roles that they are members of.
-fn check_privilege(catalog: &Catalog, asker: Oid, user: Oid, signal: Signal) -> SqlResult<()> {
-    let is_superuser = |role| catalog.role_by_oid(role).is_some_and(|role| role.superuser);
-    let (to_end, what, is_ended) = match signal {
+/// Only a superuser may signal a superuser's session. Others need the privileges of its role, or of `pg_signal_backend`.
+fn check_privilege(sender: &Principal<'_>, target: Oid, signal: Signal) -> SqlResult<()> {
+    let (verb, what, participle) = match signal {
         Signal::Cancel => ("cancel", "query", "canceled"),
         Signal::Terminate => ("terminate", "process", "terminated"),
     };
-    let refused = if is_superuser(asker) {
-        return Ok(());
-    } else if is_superuser(user) {
-        format!("must be a superuser to {to_end} superuser {what}")
-    } else if asker == user || catalog.is_member(asker, user) {
+    let message = if sender.catalog.is_superuser(target) && !sender.is_superuser() {
+        format!("must be a superuser to {verb} superuser {what}")
+    } else if sender.has_privileges_of(target) || sender.has_privileges_of(roles::SIGNAL_BACKEND) {
         return Ok(());
     } else {
-        format!("must be a member of the role whose {what} is being {is_ended}")
+        format!("must be a member of the role whose {what} is being {participle} or member of pg_signal_backend")
     };
-    Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, refused))
+    Err(SqlError::permission_denied(message))
 }

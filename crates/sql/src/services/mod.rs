@@ -3,6 +3,7 @@
 pub(crate) mod advisory;
 mod broadcast;
 mod cluster_version;
+pub mod job;
 mod modes;
 pub(crate) mod notify;
 pub(crate) mod password;

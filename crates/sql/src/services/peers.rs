@@ -71,6 +71,9 @@ pub(crate) enum PeerResponse {
 impl Server {
     /// Handles a request that was sent with [`ClusterView::ask_sessions`](super::providers::ClusterView::ask_sessions).
     pub async fn answer(self: &Arc<Self>, question: Bytes) -> Bytes {
+        if let [super::job::FORMAT, task @ ..] = &question[..] {
+            return self.run_backup_task(task).await;
+        }
         if let [broadcast::FORMAT, message @ ..] = &question[..] {
             self.receive_broadcast(message);
             return Bytes::new();

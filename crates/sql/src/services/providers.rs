@@ -21,6 +21,8 @@ pub struct Views {
     pub cluster: Option<Arc<dyn ClusterView>>,
     /// `pg_stat_activity`, `pg_settings`, …: from `session`.
     pub sessions: Option<Arc<dyn SessionView>>,
+    /// `cairn.jobs`: set when the node starts its job runner.
+    pub jobs: std::sync::OnceLock<Arc<super::job::JobService>>,
 }
 
 pub trait ClusterView: Send + Sync {

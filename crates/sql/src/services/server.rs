@@ -84,14 +84,14 @@ impl Server {
     /// Registers the provider of `cairn.nodes` and `cairn.ranges`. Call it once, before the first session.
     pub fn register_cluster(&self, cluster: Arc<dyn ClusterView>) {
         let sessions: Arc<dyn SessionView> = self.sessions.clone();
-        let views = Views { cluster: Some(cluster), sessions: Some(sessions) };
+        let views = Views { cluster: Some(cluster), sessions: Some(sessions), ..Views::default() };
         assert!(self.views.set(views).is_ok(), "the cluster is registered once, before it is asked for");
     }
 
     pub(crate) fn views(&self) -> &Views {
         let without_cluster = || {
             let sessions: Arc<dyn SessionView> = self.sessions.clone();
-            Views { cluster: None, sessions: Some(sessions) }
+            Views { sessions: Some(sessions), ..Views::default() }
         };
         self.views.get_or_init(without_cluster)
     }

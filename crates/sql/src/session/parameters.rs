@@ -1,10 +1,8 @@
 //! Parameter values as Bind brings them.
 
 use bytes::Bytes;
+use catalog::{SqlError, SqlResult};
 use expr::{Datum, EvalContext, SqlType};
-
-use catalog::SqlError;
-use catalog::SqlResult;
 
 use crate::statement::SessionContext;
 
@@ -40,7 +38,7 @@ pub fn read_parameters(
 /// Format 0 is text, 1 is binary.
 fn read_parameter(at: usize, bytes: &Bytes, format: i16, ty: SqlType, eval: &EvalContext<'_>) -> SqlResult<Datum> {
     let value = match format {
-        0 => Datum::parse(expr::encoding::utf8_text(bytes)?, ty.base(), eval)?,
+        0 => Datum::parse(&eval.environment.client_encoding().text(bytes)?, ty.base(), eval)?,
         1 => Datum::from_binary(bytes, ty.base(), eval).map_err(|error| with_parameter(error.into(), at))?,
         other => {
             return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unsupported format code: {other}")));

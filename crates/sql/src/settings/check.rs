@@ -1,11 +1,11 @@
 //! Settings whose values have a grammar of their own: checked, and written in one canonical form.
 
+use catalog::{SqlError, SqlResult};
 use expr::TimeZone;
+use expr::encoding::Encoding;
 
 use super::definition::{Context, Definition};
 use super::value::Value;
-use catalog::SqlError;
-use catalog::SqlResult;
 
 /// Fails if the setting cannot be changed at this point of a session.
 pub(crate) fn may_set(definition: &Definition, at_start: bool) -> SqlResult<()> {
@@ -49,32 +49,15 @@ pub(crate) fn invalid(definition: &Definition, text: &str) -> SqlError {
     )
 }
 
-/// PostgreSQL compares names of encodings by their letters and digits. All text here is UTF-8.
+/// The canonical name of an encoding that can be converted to and from UTF-8.
 fn client_encoding(text: &str) -> SqlResult<String> {
-    let plain: String = text.chars().filter(char::is_ascii_alphanumeric).collect::<String>().to_ascii_lowercase();
-    match plain.as_str() {
-        "utf8" | "unicode" => Ok("UTF8".to_owned()),
-        "sqlascii" => Ok("SQL_ASCII".to_owned()),
-        _ if ENCODINGS.contains(&plain.as_str()) => {
-            Err(SqlError::not_supported(format!("conversion between {} and UTF8", text.to_uppercase()))
-                .with_hint("Use client_encoding = 'UTF8'."))
-        }
-        _ => Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("invalid value for parameter \"client_encoding\": \"{text}\""),
-        )),
-    }
+    let encoding = Encoding::named(text).ok_or_else(|| {
+        let message = format!("invalid value for parameter \"client_encoding\": \"{text}\"");
+        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+    })?;
+    encoding.converter()?;
+    Ok(encoding.name().to_owned())
 }
-
-/// Encodings that PostgreSQL knows and we do not convert.
-#[rustfmt::skip]
-const ENCODINGS: [&str; 46] = [
-    "eucjp", "euccn", "euckr", "euctw", "eucjis2004", "muleinternal", "latin1", "iso88591", "latin2", "iso88592",
-    "latin3", "iso88593", "latin4", "iso88594", "latin5", "iso88599", "latin6", "iso885910", "latin7", "iso885913",
-    "latin8", "iso885914", "latin9", "iso885915", "latin10", "iso885916", "win1256", "win1258", "win866", "win874",
-    "koi8r", "koi8u", "win1251", "win1252", "windows1252", "iso88595", "iso88596", "iso88597", "iso88598", "win1250",
-    "win1253", "win1254", "win1255", "win1257", "sjis", "big5",
-];
 
 /// `style, order` from any of its words in any order; the part that is not named stays.
 fn date_style(text: &str, current: &Value) -> SqlResult<String> {
@@ -231,7 +214,7 @@ mod tests {
     #[test]
     fn encodings() {
         assert_eq!(client_encoding("'utf-8'").unwrap(), "UTF8");
-        assert_eq!(client_encoding("LATIN1").unwrap_err().state(), "0A000");
+        assert_eq!(client_encoding("JOHAB").unwrap_err().state(), "0A000");
         assert_eq!(client_encoding("klingon").unwrap_err().state(), "22023");
     }
 }

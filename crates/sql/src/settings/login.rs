@@ -1,10 +1,9 @@
 //! The settings that a session starts with: those of its database, of its role and of its start-up message.
 
-use super::{IDS, Settings, Source, Value, definition, set_text};
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
+use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor, SqlError, SqlResult};
 use syntax::ast::SettingValue;
+
+use super::{IDS, Settings, Source, Value, definition, set_text};
 
 impl Settings {
     /// `fixed` are the server's own values, `client` those of the start-up message. An invalid value of the client is an
@@ -19,6 +18,7 @@ impl Settings {
         let locale = [("lc_collate", database.collate()), ("lc_ctype", database.ctype())];
         let mut settings = Settings::new(&[fixed, &locale[..]].concat());
         settings.start.insert(IDS.session_authorization, (Value::role(role), Source::Server));
+        settings.login = Some((role.oid, database.oid));
         settings.refresh();
         let stored = [
             (Source::Database, &database.settings[..]),

@@ -8,6 +8,7 @@ mod check;
 mod definition;
 mod login;
 mod overrides;
+mod privileges;
 mod support;
 mod value;
 
@@ -17,14 +18,14 @@ use std::time::Duration;
 
 pub(crate) use check::split_identifiers;
 pub(crate) use definition::{Definition, Kind, SettingId, definitions, find};
+use expr::encoding::{Converter, Encoding};
 use expr::{ByteaOutput, DateStyle, IntervalStyle, TimeZone};
 pub(crate) use login::stored_text;
 pub(crate) use overrides::Overridden;
+pub(crate) use privileges::{check_may_change, needs_catalog};
 pub(crate) use value::Value;
 
-use catalog::Catalog;
-use catalog::SqlError;
-use catalog::SqlResult;
+use catalog::{Catalog, SqlError, SqlResult};
 use syntax::ast::{IsolationLevel, SettingValue};
 
 /// The value of `role` while statements run as the session user.
@@ -45,6 +46,10 @@ pub(crate) struct Settings {
     custom_start: BTreeMap<String, Arc<str>>,
     layers: Layers,
     active: Arc<Active>,
+    /// The role that authenticated, and its database. `None` if the settings only serve to validate a value.
+    login: Option<(expr::Oid, expr::Oid)>,
+    /// The owner of the running SECURITY DEFINER routine.
+    definer: Option<Identity>,
     /// Incremented by every change.
     generation: u64,
 }
@@ -95,6 +100,7 @@ pub(crate) struct Active {
     pub search_path: Vec<String>,
     /// The settings that affect the text form of values.
     pub eval: expr::Settings,
+    pub client_encoding: Converter,
     pub array_nulls: bool,
     pub quote_all_identifiers: bool,
     /// Notices of this rank and above reach the client.
@@ -103,6 +109,8 @@ pub(crate) struct Active {
     pub optimizer: bool,
     /// `session_replication_role = replica`.
     pub is_replica: bool,
+    /// When false, a query that policies would restrict fails instead.
+    pub row_security: bool,
 }
 
 impl Settings {
@@ -116,7 +124,7 @@ impl Settings {
             start.insert(id, (value, Source::Server));
         }
         let (custom_start, layers, active) = (BTreeMap::new(), Layers::default(), Arc::new(Active::defaults()));
-        let mut settings = Settings { start, custom_start, layers, active, generation: 0 };
+        let mut settings = Settings { start, custom_start, layers, active, login: None, definer: None, generation: 0 };
         settings.refresh();
         settings
     }
@@ -130,6 +138,10 @@ impl Settings {
         };
         check::may_set(id.definition(), source == Source::Client)?;
         let value = self.parse(catalog, id, text)?;
+        // A stored value was authorized when it was stored, but a membership may have been revoked since.
+        if source == Source::Client || id.is_identity() {
+            self.authorize(catalog, id, Some(&value))?;
+        }
         self.start.insert(id, (value, source));
         self.refresh();
         Ok(())
@@ -140,14 +152,16 @@ impl Settings {
         let Some(id) = definition::find(name) else { return self.put_custom(name, Some(text), local) };
         check::may_set(id.definition(), false)?;
         let value = self.parse(catalog, id, text)?;
+        self.authorize(catalog, id, Some(&value))?;
         self.put(id, Some(value), local);
         Ok(())
     }
 
     /// `SET name TO DEFAULT`, `RESET name`.
-    pub fn reset(&mut self, name: &str, local: bool) -> SqlResult<()> {
+    pub fn reset(&mut self, catalog: &Catalog, name: &str, local: bool) -> SqlResult<()> {
         let Some(id) = definition::find(name) else { return self.put_custom(name, None, local) };
         check::may_set(id.definition(), false)?;
+        self.authorize(catalog, id, None)?;
         self.put(id, None, local);
         Ok(())
     }
@@ -233,7 +247,7 @@ impl Settings {
 
     /// `current_user`.
     pub fn role(&self) -> Option<&Identity> {
-        self.get(IDS.role).identity().or_else(|| self.session_user())
+        self.definer.as_ref().or_else(|| self.get(IDS.role).identity()).or_else(|| self.session_user())
     }
 
     /// `pg_settings.source`.
@@ -385,6 +399,7 @@ struct Ids {
     default_read_only: SettingId,
     default_deferrable: SettingId,
     search_path: SettingId,
+    client_encoding: SettingId,
     array_nulls: SettingId,
     quote_all_identifiers: SettingId,
     time_zone: SettingId,
@@ -395,6 +410,7 @@ struct Ids {
     client_min_messages: SettingId,
     optimizer: SettingId,
     replication_role: SettingId,
+    row_security: SettingId,
 }
 
 static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
@@ -410,6 +426,7 @@ static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
     default_read_only: SettingId::of("default_transaction_read_only"),
     default_deferrable: SettingId::of("default_transaction_deferrable"),
     search_path: SettingId::of("search_path"),
+    client_encoding: SettingId::of("client_encoding"),
     array_nulls: SettingId::of("array_nulls"),
     quote_all_identifiers: SettingId::of("quote_all_identifiers"),
     time_zone: SettingId::of("TimeZone"),
@@ -419,6 +436,7 @@ static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
     extra_float_digits: SettingId::of("extra_float_digits"),
     client_min_messages: SettingId::of("client_min_messages"),
     replication_role: SettingId::of("session_replication_role"),
+    row_security: SettingId::of("row_security"),
     optimizer: SettingId::of("cairn.optimizer"),
 });
 
@@ -435,11 +453,13 @@ impl Active {
             default_deferrable: false,
             search_path: Vec::new(),
             eval: expr::Settings::default(),
+            client_encoding: Converter::default(),
             array_nulls: true,
             quote_all_identifiers: false,
             notice_rank: rank("notice"),
             optimizer: true,
             is_replica: false,
+            row_security: true,
         }
     }
 
@@ -474,11 +494,15 @@ impl Active {
                 },
                 extra_float_digits: number(IDS.extra_float_digits) as i32,
             },
+            client_encoding: Encoding::named(&text(IDS.client_encoding))
+                .and_then(|encoding| encoding.converter().ok())
+                .unwrap_or_default(),
             array_nulls: flag(IDS.array_nulls),
             quote_all_identifiers: flag(IDS.quote_all_identifiers),
             notice_rank: rank(&text(IDS.client_min_messages)),
             optimizer: flag(IDS.optimizer),
             is_replica: &*text(IDS.replication_role) == "replica",
+            row_security: flag(IDS.row_security),
         }
     }
 }
@@ -549,7 +573,7 @@ mod tests {
         s.set_at_start(&Catalog::default(), "DateStyle", "ISO, DMY", Source::Client).unwrap();
         s.set(&Catalog::default(), "datestyle", "German", false).unwrap();
         assert_eq!(s.show("DateStyle").unwrap(), "German, DMY");
-        s.reset("datestyle", false).unwrap();
+        s.reset(&Catalog::default(), "datestyle", false).unwrap();
         assert_eq!(s.show("DateStyle").unwrap(), "ISO, DMY");
         assert_eq!(s.set(&Catalog::default(), "server_version", "16", false).unwrap_err().state(), "55P02");
         assert_eq!(s.set(&Catalog::default(), "nonsense", "16", false).unwrap_err().state(), "42704");

@@ -130,7 +130,7 @@ impl StatementContext {
 
     pub fn search_path(&self, catalog: &Catalog) -> SearchPath {
         let state = self.state();
-        catalog.search_path(state.database.oid, &state.role().name, &state.active().search_path)
+        catalog.search_path_of(state.database.oid, state.role().oid, &state.active().search_path)
     }
 
     /// The settings and names under which values are converted to and from text now.
@@ -160,6 +160,7 @@ impl StatementContext {
         self.check_database(name)?;
         let path = self.search_path(catalog);
         let schema = name.schema.as_ref().map(|schema| schema.as_str());
+        catalog.check_schema_usage(&path, schema)?;
         if let Some(table) = catalog.resolve_relation(&path, schema, name.name.as_str()) {
             return Ok(table.clone());
         }

@@ -7,7 +7,7 @@ use expr::EvalContext;
 use keyspace::{Key, RangeId, table_span};
 use txn::TxnError;
 
-use super::SessionContext;
+use super::{SessionContext, privileges};
 use crate::functions::Functions;
 
 /// A key that turns out to exist at commit is reported as the statement that wrote it would have reported it.
@@ -21,6 +21,7 @@ pub(super) fn commit_error(session: &SessionContext, error: TxnError) -> SqlErro
 
 /// Names the row on which two transactions conflicted, or the table of a range that is unavailable.
 pub fn name_location(session: &SessionContext, mut error: SqlError) -> SqlError {
+    error = session.hide_values(error);
     if let Some(range) = error.0.range.take() {
         return name_range(session, error, range);
     }
@@ -29,7 +30,9 @@ pub fn name_location(session: &SessionContext, mut error: SqlError) -> SqlError 
         return add_detail(error, format!("Lock of table \"{}\".", table.name));
     }
     let named = with_key(session, &key, |catalog, named| {
-        (schema_name(catalog, named.table).to_owned(), named.table.name.clone(), named.text())
+        let columns: Vec<_> = named.table.visible_columns().map(|column| column.id).collect();
+        let row = named.text().filter(|_| privileges::may_see(&session.principal(catalog), named.table, &columns));
+        (schema_name(catalog, named.table).to_owned(), named.table.name.clone(), row)
     });
     let Some((schema, table, row)) = named else { return error };
     if let Some(row) = row {

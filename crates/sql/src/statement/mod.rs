@@ -28,6 +28,7 @@ pub mod newer_relations;
 mod output;
 pub mod planning;
 pub mod portal;
+mod privileges;
 mod results;
 pub mod retry;
 mod row_buffer;

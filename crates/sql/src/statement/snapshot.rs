@@ -7,7 +7,7 @@ use executor::Context;
 use txn::{Isolation, Snapshot, TxnOptions};
 
 use super::block::{BlockMark, Open};
-use super::{StatementContext, host, transaction};
+use super::{StatementContext, host, privileges, transaction};
 use crate::services::table_locks::Announcer;
 use crate::settings::Layers;
 
@@ -69,7 +69,7 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
         }
         cx.guard(open.txn.begin_statement()).await?;
     }
-    let catalog = catalog_of(cx, &open).await?;
+    let catalog = privileges::make_current(cx, &open, catalog_of(cx, &open).await?).await?;
     Ok(StatementSnapshot { reads: open.txn.snapshot(), open, catalog })
 }
 
@@ -82,7 +82,7 @@ pub fn current(cx: &StatementContext, open: Open) -> StatementSnapshot {
 /// The block's transaction, which begins now if it has not yet.
 pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     let lock_timeout = cx.state().active().lock_timeout;
-    let (options, prefetched) = {
+    let (options, is_explicit, prefetched) = {
         let state = &mut *cx.session.transaction();
         let block = state.block.as_ref().expect("a transaction is part of a block");
         if let Some(open) = block.open() {
@@ -96,11 +96,12 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
             lock_timeout,
             ..TxnOptions::default()
         };
-        (options, state.prefetched.take())
+        (options, block.explicit, state.prefetched.take())
     };
     let server = cx.server();
     let txn = match prefetched {
         Some(prefetched) => server.config.txn.begin_at(prefetched.stamp, options)?,
+        None if is_explicit => cx.guard(server.config.txn.begin_block(options)).await?,
         None => cx.guard(server.config.txn.begin(options)).await?,
     };
     let used = UsedTables::new(server.catalogs.clone(), txn.isolation());

@@ -1,4 +1,4 @@
-//! Roles and privileges.
+//! Roles, privileges and policies.
 
 use super::*;
 
@@ -45,21 +45,71 @@ pub struct AlterRole {
 #[derive(Clone, Debug)]
 pub enum RoleChange {
     Options(Vec<RoleOption>),
-    Set { database: Option<Name>, variable: super::SetVariable },
+    /// `ALTER GROUP … ADD USER`, or with `revoke` `DROP USER`.
+    Members {
+        revoke: bool,
+        members: Vec<RoleName>,
+    },
+    Set {
+        database: Option<Name>,
+        variable: super::SetVariable,
+    },
 }
 
-/// GRANT and REVOKE.
+/// The statements that decide who may use an object.
 #[derive(Clone, Debug)]
-pub struct Grant {
+pub enum Access {
+    /// GRANT or REVOKE on objects. The role is that of GRANTED BY.
+    Grant {
+        change: PrivilegeChange,
+        objects: GrantObjects,
+        grantor: Option<RoleName>,
+    },
+    Membership(MembershipChange),
+    /// ALTER DEFAULT PRIVILEGES. An empty list means the current role, or all schemas.
+    DefaultPrivileges {
+        change: PrivilegeChange,
+        kind: ObjectKind,
+        roles: Vec<RoleName>,
+        schemas: Vec<Name>,
+    },
+    CreatePolicy {
+        policy: PolicyClauses,
+        permissive: bool,
+        command: PolicyCommand,
+    },
+    AlterPolicy(PolicyClauses),
+    RenamePolicy {
+        name: Name,
+        table: ObjectName,
+        to: Name,
+    },
+    ReassignOwned {
+        roles: Vec<RoleName>,
+        to: RoleName,
+    },
+    DropOwned {
+        roles: Vec<RoleName>,
+        behavior: DropBehavior,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub struct PrivilegeChange {
     pub revoke: bool,
-    /// REVOKE GRANT OPTION FOR / WITH GRANT OPTION / WITH ADMIN OPTION.
+    /// WITH GRANT OPTION, or REVOKE GRANT OPTION FOR.
     pub grant_option: bool,
-    /// Empty: ALL. With column lists; `all` where ALL has one.
-    pub privileges: Vec<(String, Vec<Name>)>,
-    /// `None`: membership in the roles named as privileges.
-    pub objects: Option<GrantObjects>,
+    /// Empty for ALL without a column list.
+    pub privileges: Vec<Privilege>,
     pub grantees: Vec<RoleName>,
     pub behavior: DropBehavior,
+}
+
+#[derive(Clone, Debug)]
+pub struct Privilege {
+    /// `None` is ALL.
+    pub name: Option<Name>,
+    pub columns: Vec<Name>,
 }
 
 #[derive(Clone, Debug)]
@@ -67,6 +117,54 @@ pub enum GrantObjects {
     Named(ObjectKind, Vec<ObjectName>),
     Routines(Vec<ObjectReference>),
     AllInSchema(ObjectKind, Vec<Name>),
-    /// ALTER DEFAULT PRIVILEGES
-    Default(ObjectKind),
+    /// Configuration parameters, by their dotted names.
+    Parameters(Vec<String>),
+}
+
+/// GRANT or REVOKE of roles.
+#[derive(Clone, Debug)]
+pub struct MembershipChange {
+    pub revoke: bool,
+    /// WITH ADMIN OPTION, or REVOKE ADMIN OPTION FOR.
+    pub admin_option: bool,
+    pub groups: Vec<RoleName>,
+    pub members: Vec<RoleName>,
+    pub grantor: Option<RoleName>,
+}
+
+/// The clauses that CREATE POLICY and ALTER POLICY share.
+#[derive(Clone, Debug)]
+pub struct PolicyClauses {
+    pub name: Name,
+    pub table: ObjectName,
+    /// Empty without TO.
+    pub roles: Vec<RoleName>,
+    pub using: Option<SourceExpr>,
+    pub with_check: Option<SourceExpr>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PolicyCommand {
+    All,
+    Select,
+    Insert,
+    Update,
+    Delete,
+}
+
+impl Access {
+    /// The command tag.
+    pub fn tag(&self) -> &'static str {
+        match self {
+            Access::Grant { change, .. } if change.revoke => "REVOKE",
+            Access::Grant { .. } => "GRANT",
+            Access::Membership(change) if change.revoke => "REVOKE ROLE",
+            Access::Membership(_) => "GRANT ROLE",
+            Access::DefaultPrivileges { .. } => "ALTER DEFAULT PRIVILEGES",
+            Access::CreatePolicy { .. } => "CREATE POLICY",
+            Access::AlterPolicy(_) | Access::RenamePolicy { .. } => "ALTER POLICY",
+            Access::ReassignOwned { .. } => "REASSIGN OWNED",
+            Access::DropOwned { .. } => "DROP OWNED",
+        }
+    }
 }

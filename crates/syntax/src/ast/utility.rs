@@ -96,6 +96,7 @@ pub enum Utility {
         body: String,
     },
     Call(super::Call),
+    Job(super::JobStatement),
     Load(String),
     /// `ALTER RANGE range MOVE LEADER TO node`
     MoveLeader {

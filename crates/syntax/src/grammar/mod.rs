@@ -8,6 +8,7 @@ mod dml;
 mod explain;
 mod expression;
 mod from;
+mod job;
 mod maintenance;
 mod merge;
 mod names;

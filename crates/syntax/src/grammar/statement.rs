@@ -29,6 +29,7 @@ impl Parser<'_> {
         let keyword = match self.peek() {
             TokenKind::Keyword(keyword) => keyword,
             TokenKind::LeftParen => return self.preparable(),
+            TokenKind::Word => return self.job_statement().map(|job| utility(Utility::Job(job))),
             _ => return Err(self.unexpected()),
         };
         match keyword {
@@ -64,7 +65,7 @@ impl Parser<'_> {
             }
             Kw::Copy => self.copy().map(utility),
             Kw::Import => Ok(self.skip_unsupported("IMPORT FOREIGN SCHEMA")),
-            Kw::Reassign => Ok(self.skip_unsupported("REASSIGN OWNED")),
+            Kw::Reassign => self.reassign_owned(),
             _ => self.maintenance(keyword).map(utility),
         }
     }

@@ -1,10 +1,7 @@
-//! OWNER TO.
-
-use std::sync::Arc;
+//! OWNER TO. The current role is known to own the object.
 
 use catalog::{
-    DatabaseDescriptor, Descriptor, ObjectId, OperatorDescriptor, RelationKind, RoutineDescriptor, SchemaDescriptor,
-    SequenceDescriptor, SqlError, SqlResult, Table, TableDescriptor, TypeDescriptor, builtin,
+    Descriptor, ObjectId, Privileges, RelationKind, Securable, SequenceDescriptor, SqlError, SqlResult, Table, builtin,
 };
 use expr::Oid;
 use syntax::ast::{ObjectKind, ObjectReference, RoleName};
@@ -14,10 +11,8 @@ use crate::ddl::{Editor, database, index, role};
 
 pub fn set_owner(editor: &mut Editor<'_>, object: &ObjectReference, owner: &RoleName) -> SqlResult<()> {
     if object.kind == ObjectKind::Database {
-        let old = database::named(editor, object.name.name.as_str())?;
-        let owner = role::find(editor, owner)?.oid;
-        editor.save(DatabaseDescriptor { owner, ..DatabaseDescriptor::clone(&old) });
-        return Ok(());
+        let database = database::named(editor, object.name.name.as_str())?;
+        return transfer(editor, Descriptor::Database(database), role::find(editor, owner)?.oid);
     }
     let Some(id) = address::resolve_for_alter(editor, object, false)? else { return Ok(()) };
     let owner = role::find(editor, owner)?.oid;
@@ -26,16 +21,12 @@ pub fn set_owner(editor: &mut Editor<'_>, object: &ObjectReference, owner: &Role
         return Ok(());
     }
     match editor.descriptor(id.descriptor()) {
-        Some(Descriptor::Relation(table)) => return of_relation(editor, &table, owner),
-        Some(Descriptor::Schema(old)) => editor.save(SchemaDescriptor { owner, ..Arc::unwrap_or_clone(old) }),
-        Some(Descriptor::Type(old)) => editor.save(TypeDescriptor { owner, ..Arc::unwrap_or_clone(old) }),
-        Some(Descriptor::Routine(old)) => editor.save(RoutineDescriptor { owner, ..Arc::unwrap_or_clone(old) }),
-        Some(Descriptor::Operator(old)) => editor.save(OperatorDescriptor { owner, ..Arc::unwrap_or_clone(old) }),
+        Some(Descriptor::Relation(table)) => of_relation(editor, &table, owner),
+        Some(descriptor) if descriptor.owner().is_some() => transfer(editor, descriptor, owner),
         // The system schemas have no descriptor, and always belong to the bootstrap superuser.
-        None if owner == builtin::ROOT => {}
-        _ => return Err(SqlError::not_supported(format!("changing the owner of {}", editor.describe(id)))),
+        None if owner == builtin::ROOT => Ok(()),
+        _ => Err(SqlError::not_supported(format!("changing the owner of {}", editor.describe(id)))),
     }
-    Ok(())
 }
 
 /// A table's sequences get the new owner too.
@@ -44,14 +35,33 @@ pub fn of_relation(editor: &mut Editor<'_>, table: &Table, owner: Oid) -> SqlRes
         && table.owner != owner
     {
         let detail = format!("Sequence \"{}\" is linked to table \"{}\".", table.name, editor.table(linked).name);
-        return Err(SqlError::new(
-            sqlstate::FEATURE_NOT_SUPPORTED,
-            format!("cannot change owner of sequence \"{}\"", table.name),
-        )
-        .with_detail(detail));
+        let message = format!("cannot change owner of sequence \"{}\"", table.name);
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(detail));
     }
-    for relation in editor.owned_sequences(table).iter().chain([table]) {
-        editor.save_table(TableDescriptor { owner, ..TableDescriptor::clone(relation) });
+    let relations = editor.owned_sequences(table).into_iter().chain([table.clone()]);
+    relations.into_iter().try_for_each(|relation| transfer(editor, Descriptor::Relation(relation), owner))
+}
+
+fn transfer(editor: &mut Editor<'_>, mut descriptor: Descriptor, owner: Oid) -> SqlResult<()> {
+    if descriptor.owner() == Some(owner) {
+        return Ok(());
     }
+    if !editor.principal().is_superuser() {
+        check_could_create(editor, &descriptor, owner)?;
+    }
+    descriptor.set_owner(owner);
+    editor.save(descriptor);
     Ok(())
+}
+
+/// A transfer may only achieve what dropping the object and creating it as the new owner would.
+fn check_could_create(editor: &Editor<'_>, descriptor: &Descriptor, owner: Oid) -> SqlResult<()> {
+    editor.require_member(owner)?;
+    match (descriptor, descriptor.schema()) {
+        (Descriptor::Database(_), _) => editor.require_create_db("change owner of database"),
+        (_, Some(schema)) => {
+            editor.catalog.principal(editor.database(), owner).require(&Securable::Schema(schema), Privileges::CREATE)
+        }
+        (_, None) => editor.principal().require(&Securable::Database(editor.database()), Privileges::CREATE),
+    }
 }

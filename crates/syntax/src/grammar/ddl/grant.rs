@@ -9,60 +9,72 @@ use crate::lexer::TokenKind;
 
 impl Parser<'_> {
     pub(crate) fn grant(&mut self) -> SyntaxResult<Statement> {
-        let revoke = !self.take_kw(Kw::Grant);
-        if revoke {
-            self.expect_kw(Kw::Revoke)?;
+        let revoke = self.either(Kw::Revoke, Kw::Grant)?;
+        let start = self.mark();
+        if !(revoke && self.is(Kw::Admin) && self.is_at(1, Kw::Option)) {
+            let mut change = self.privileges(revoke)?;
+            if self.take_kw(Kw::On) {
+                let objects = self.grant_objects()?;
+                self.grantees(&mut change)?;
+                let grantor = self.granted_by()?;
+                change.behavior = self.revoke_behavior(revoke);
+                return Ok(ddl(Ddl::Access(Access::Grant { change, objects, grantor })));
+            }
+            if change.privileges.is_empty() || change.grant_option {
+                return Err(self.unexpected());
+            }
         }
-        self.grant_body(revoke, false).map(|grant| ddl(Ddl::Grant(grant)))
+        self.back_to(start);
+        self.membership_change(revoke).map(|change| ddl(Ddl::Access(Access::Membership(change))))
     }
 
-    /// After GRANT or REVOKE; `defaults`: in ALTER DEFAULT PRIVILEGES, whose objects are kinds.
-    fn grant_body(&mut self, revoke: bool, defaults: bool) -> SyntaxResult<Grant> {
-        let mut grant = Grant {
-            revoke,
-            grant_option: false,
-            privileges: Vec::new(),
-            objects: None,
-            grantees: Vec::new(),
-            behavior: DropBehavior::Restrict,
-        };
-        if revoke {
-            grant.grant_option =
-                self.take_kws(&[Kw::Grant, Kw::Option, Kw::For]) || self.take_kws(&[Kw::Admin, Kw::Option, Kw::For]);
-        }
-        if self.take_kw(Kw::All) {
-            self.take_kw(Kw::Privileges);
-            if self.peek() == TokenKind::LeftParen {
-                grant.privileges.push(("all".to_owned(), self.parenthesized_names()?));
-            }
-        } else {
-            grant.privileges = self.list(|parser| {
-                let mut privilege = parser.label()?.text;
-                if privilege == "alter" && parser.take_kw(Kw::System) {
-                    privilege.push_str(" system");
-                }
-                let columns = parser.optional_names()?;
-                Ok((privilege, columns))
-            })?;
-        }
-        if self.take_kw(Kw::On) {
-            grant.objects =
-                Some(if defaults { GrantObjects::Default(self.plural_kind()?) } else { self.grant_objects()? });
-        }
+    fn membership_change(&mut self, revoke: bool) -> SyntaxResult<MembershipChange> {
+        let revokes_option = revoke && self.take_kws(&[Kw::Admin, Kw::Option, Kw::For]);
+        let groups = self.list(|parser| parser.name().map(RoleName::Named))?;
         self.expect_kw(if revoke { Kw::From } else { Kw::To })?;
-        grant.grantees = self.list(|parser| {
+        let members = self.list(Self::role)?;
+        let admin_option = revokes_option || !revoke && self.take_kws(&[Kw::With, Kw::Admin, Kw::Option]);
+        let grantor = self.granted_by()?;
+        self.revoke_behavior(revoke);
+        Ok(MembershipChange { revoke, admin_option, groups, members, grantor })
+    }
+
+    /// The part between GRANT or REVOKE and ON.
+    fn privileges(&mut self, revoke: bool) -> SyntaxResult<PrivilegeChange> {
+        let grant_option = revoke && self.take_kws(&[Kw::Grant, Kw::Option, Kw::For]);
+        let privileges = if self.take_kw(Kw::All) {
+            self.take_kw(Kw::Privileges);
+            let columns = self.optional_names()?;
+            if columns.is_empty() { Vec::new() } else { vec![Privilege { name: None, columns }] }
+        } else {
+            self.list(|parser| {
+                let mut name = parser.label()?;
+                if name.text == "alter" && parser.take_kw(Kw::System) {
+                    name.text.push_str(" system");
+                }
+                Ok(Privilege { name: Some(name), columns: parser.optional_names()? })
+            })?
+        };
+        Ok(PrivilegeChange { revoke, grant_option, privileges, grantees: Vec::new(), behavior: DropBehavior::Restrict })
+    }
+
+    /// `TO roles [WITH GRANT OPTION]` or `FROM roles`.
+    fn grantees(&mut self, change: &mut PrivilegeChange) -> SyntaxResult<()> {
+        self.expect_kw(if change.revoke { Kw::From } else { Kw::To })?;
+        change.grantees = self.list(|parser| {
             parser.take_kw(Kw::Group);
             parser.role()
         })?;
-        if !revoke {
-            grant.grant_option =
-                self.take_kws(&[Kw::With, Kw::Grant, Kw::Option]) || self.take_kws(&[Kw::With, Kw::Admin, Kw::Option]);
-        }
-        if self.take_kws(&[Kw::Granted, Kw::By]) {
-            self.role()?;
-        }
-        grant.behavior = self.drop_behavior();
-        Ok(grant)
+        change.grant_option |= !change.revoke && self.take_kws(&[Kw::With, Kw::Grant, Kw::Option]);
+        Ok(())
+    }
+
+    fn granted_by(&mut self) -> SyntaxResult<Option<RoleName>> {
+        self.take_kws(&[Kw::Granted, Kw::By]).then(|| self.role()).transpose()
+    }
+
+    fn revoke_behavior(&mut self, revoke: bool) -> DropBehavior {
+        if revoke { self.drop_behavior() } else { DropBehavior::Restrict }
     }
 
     fn plural_kind(&mut self) -> SyntaxResult<ObjectKind> {
@@ -86,25 +98,33 @@ impl Parser<'_> {
             self.expect_kws(&[Kw::In, Kw::Schema])?;
             return Ok(GrantObjects::AllInSchema(kind, self.name_list()?));
         }
-        let explicit = self.is_one_of(&[
-            Kw::Table,
-            Kw::Sequence,
-            Kw::Database,
-            Kw::Domain,
-            Kw::Foreign,
-            Kw::Function,
-            Kw::Procedure,
-            Kw::Routine,
-            Kw::Language,
-            Kw::Large,
-            Kw::Schema,
-            Kw::Tablespace,
-            Kw::Type,
-        ]);
-        let kind = if explicit { self.object_kind()? } else { ObjectKind::Table };
-        if kind == ObjectKind::ForeignTable {
-            self.expect_kw(Kw::Server)?;
+        // These keywords are not reserved, so they can also be the name of a table.
+        let is_followed_by_name =
+            !self.is_one_of_at(1, &[Kw::To, Kw::From]) && !matches!(self.peek_at(1), TokenKind::Comma | TokenKind::Dot);
+        if is_followed_by_name && self.take_kw(Kw::Parameter) {
+            let dotted = |names: Vec<Name>| names.iter().map(Name::as_str).collect::<Vec<_>>().join(".");
+            return self.list(|parser| parser.any_name().map(dotted)).map(GrantObjects::Parameters);
         }
+        if self.take_kws(&[Kw::Foreign, Kw::Server]) {
+            return Ok(GrantObjects::Named(ObjectKind::Server, self.list(Self::object_name)?));
+        }
+        let explicit = is_followed_by_name
+            && self.is_one_of(&[
+                Kw::Table,
+                Kw::Sequence,
+                Kw::Database,
+                Kw::Domain,
+                Kw::Foreign,
+                Kw::Function,
+                Kw::Procedure,
+                Kw::Routine,
+                Kw::Language,
+                Kw::Large,
+                Kw::Schema,
+                Kw::Tablespace,
+                Kw::Type,
+            ]);
+        let kind = if explicit { self.object_kind()? } else { ObjectKind::Table };
         if has_signature(kind) {
             return self.list(|parser| parser.routine_reference(kind)).map(GrantObjects::Routines);
         }
@@ -120,21 +140,27 @@ impl Parser<'_> {
 
     pub(crate) fn alter_default_privileges(&mut self) -> SyntaxResult<Statement> {
         self.expect_kws(&[Kw::Default, Kw::Privileges])?;
+        let (mut roles, mut schemas) = (Vec::new(), Vec::new());
         loop {
-            if self.take_kw(Kw::For) {
-                let _ = self.take_kw(Kw::Role) || self.take_kw(Kw::User);
-                self.list(Self::role)?;
+            let at = self.at();
+            let is_repeated = if self.take_kw(Kw::For) {
+                self.either(Kw::Role, Kw::User)?;
+                !std::mem::replace(&mut roles, self.list(Self::role)?).is_empty()
             } else if self.take_kws(&[Kw::In, Kw::Schema]) {
-                self.name_list()?;
+                !std::mem::replace(&mut schemas, self.name_list()?).is_empty()
             } else {
                 break;
+            };
+            if is_repeated {
+                return Err(self.error_at("conflicting or redundant options", at));
             }
         }
-        let revoke = !self.take_kw(Kw::Grant);
-        if revoke {
-            self.expect_kw(Kw::Revoke)?;
-        }
-        let grant = self.grant_body(revoke, true)?;
-        Ok(ddl(Ddl::Grant(grant)))
+        let revoke = self.either(Kw::Revoke, Kw::Grant)?;
+        let mut change = self.privileges(revoke)?;
+        self.expect_kw(Kw::On)?;
+        let kind = self.plural_kind()?;
+        self.grantees(&mut change)?;
+        change.behavior = self.revoke_behavior(revoke);
+        Ok(ddl(Ddl::Access(Access::DefaultPrivileges { change, kind, roles, schemas })))
     }
 }

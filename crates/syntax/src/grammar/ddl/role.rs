@@ -15,9 +15,8 @@ impl Parser<'_> {
         if self.take_kw(Kw::SessionUser) {
             return Ok(RoleName::SessionUser);
         }
-        let quoted = self.peek() == TokenKind::Quoted;
         let name = self.non_reserved()?;
-        Ok(if name.text == "public" && !quoted { RoleName::Public } else { RoleName::Named(name) })
+        Ok(if name.text == "public" { RoleName::Public } else { RoleName::Named(name) })
     }
 
     pub(crate) fn create_role(&mut self, login: bool) -> SyntaxResult<Ddl> {
@@ -98,6 +97,20 @@ impl Parser<'_> {
         }
     }
 
+    pub(crate) fn reassign_owned(&mut self) -> SyntaxResult<Statement> {
+        self.expect_kws(&[Kw::Reassign, Kw::Owned, Kw::By])?;
+        let roles = self.list(Self::role)?;
+        self.expect_kw(Kw::To)?;
+        Ok(ddl(Ddl::Access(Access::ReassignOwned { roles, to: self.role()? })))
+    }
+
+    /// After DROP.
+    pub(crate) fn drop_owned(&mut self) -> SyntaxResult<Statement> {
+        self.expect_kws(&[Kw::Owned, Kw::By])?;
+        let roles = self.list(Self::role)?;
+        Ok(ddl(Ddl::Access(Access::DropOwned { roles, behavior: self.drop_behavior() })))
+    }
+
     pub(crate) fn alter_role(&mut self) -> SyntaxResult<Statement> {
         let is_group = self.is(Kw::Group);
         self.advance();
@@ -109,7 +122,10 @@ impl Parser<'_> {
             self.role()?
         };
         if is_group && self.is_one_of(&[Kw::Add, Kw::Drop]) {
-            return Ok(self.skip_unsupported("ALTER GROUP"));
+            let revoke = self.either(Kw::Drop, Kw::Add)?;
+            self.expect_kw(Kw::User)?;
+            let change = RoleChange::Members { revoke, members: self.list(Self::role)? };
+            return Ok(ddl(Ddl::AlterRole(AlterRole { name, change })));
         }
         if self.take_kw(Kw::Rename) {
             self.expect_kw(Kw::To)?;

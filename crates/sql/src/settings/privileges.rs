@@ -1,0 +1,75 @@
+//! Who may change a setting, and the role as which a session's statements run.
+
+use catalog::{Catalog, Principal, Privileges, Securable, SqlError, SqlResult};
+
+use super::definition::{self, Context};
+use super::{IDS, Identity, SettingId, Settings, Value};
+
+/// Fails with 42501 for a parameter that is reserved for superusers, unless SET on it was granted to the role.
+pub(crate) fn check_may_change(principal: &Principal<'_>, name: &str) -> SqlResult<()> {
+    let Some(name) = definition::find(name).filter(|id| id.is_reserved()).map(|id| id.definition().name) else {
+        return Ok(());
+    };
+    if principal.has(&Securable::Parameter(name.to_ascii_lowercase()), Privileges::SET) {
+        return Ok(());
+    }
+    Err(SqlError::permission_denied(format!("permission denied to set parameter \"{name}\"")))
+}
+
+/// True if changing this setting consults roles or privileges in the catalog.
+pub(crate) fn needs_catalog(name: &str) -> bool {
+    definition::find(name).is_some_and(|id| id.is_reserved() || id.is_identity())
+}
+
+impl SettingId {
+    fn is_reserved(self) -> bool {
+        matches!(self.definition().context, Context::Superuser | Context::SuperuserBackend)
+    }
+
+    pub(super) fn is_identity(self) -> bool {
+        self == IDS.role || self == IDS.session_authorization
+    }
+}
+
+impl Settings {
+    /// Fails unless the session may give the setting this value. `None` is RESET.
+    pub(super) fn authorize(&self, catalog: &Catalog, id: SettingId, value: Option<&Value>) -> SqlResult<()> {
+        let (Some((login, database)), Some(session_user), Some(role)) = (self.login, self.session_user(), self.role())
+        else {
+            return Ok(());
+        };
+        let name = id.definition().name;
+        if !id.is_identity() {
+            return if id.is_reserved() {
+                check_may_change(&catalog.principal(database, role.oid), name)
+            } else {
+                Ok(())
+            };
+        }
+        if self.definer.is_some() {
+            let message = format!("cannot set parameter \"{name}\" within security-definer function");
+            return Err(SqlError::permission_denied(message));
+        }
+        let message = match value.and_then(Value::identity) {
+            Some(to) if id == IDS.role && !catalog.principal(database, session_user.oid).is_member_of(to.oid) => {
+                format!("permission denied to set role \"{}\"", to.name)
+            }
+            Some(to) if id != IDS.role && to.oid != login && !catalog.is_superuser(login) => {
+                format!("permission denied to set session authorization \"{}\"", to.name)
+            }
+            _ => return Ok(()),
+        };
+        Err(SqlError::permission_denied(message))
+    }
+
+    /// Makes `definer` the current role, whatever SET ROLE has chosen. Returns the previous one, to be restored.
+    pub fn replace_definer(&mut self, definer: Option<Identity>) -> Option<Identity> {
+        self.generation += 1;
+        std::mem::replace(&mut self.definer, definer)
+    }
+
+    /// True within a SECURITY DEFINER routine, or maintenance that runs as a table's owner.
+    pub fn has_definer(&self) -> bool {
+        self.definer.is_some()
+    }
+}

@@ -1,0 +1,109 @@
+//! Decides under which role and which privileges a statement runs.
+//!
+//! A plan holds the verdict on its own requirements, and is replaced when a role or an ACL that it consulted changes. What
+//! remains is to give each statement a catalog whose privileges are current, even if its snapshot is old.
+
+use std::sync::Arc;
+
+use catalog::{Catalog, ColumnId, Principal, SqlError, SqlResult, TableDescriptor};
+
+use super::block::Open;
+use super::{SessionContext, StatementContext};
+
+impl SessionContext {
+    /// The current role.
+    pub fn principal<'c>(&self, catalog: &'c Catalog) -> Principal<'c> {
+        catalog.principal(self.state.database.oid, self.state.role().oid)
+    }
+
+    /// Removes the values from the DETAIL of a constraint violation if the current role could not have read them.
+    pub fn hide_values(&self, error: SqlError) -> SqlError {
+        match self.catalog().filter(|_| error.state().starts_with("23")) {
+            Some(catalog) => hide_values(&self.principal(&catalog), error),
+            None => error,
+        }
+    }
+}
+
+impl StatementContext {
+    /// The current role.
+    pub fn principal<'c>(&self, catalog: &'c Catalog) -> Principal<'c> {
+        self.session.principal(catalog)
+    }
+
+    /// Fails with 42501 unless the current role is a superuser now. `what` completes "must be superuser to run".
+    pub async fn require_superuser(&self, what: &str) -> SqlResult<()> {
+        match self.latest_catalog().await?.is_superuser(self.state().role().oid) {
+            true => Ok(()),
+            false => Err(SqlError::permission_denied(format!("must be superuser to run {what}"))),
+        }
+    }
+
+    /// The catalog as it is now, with the transaction's own changes. It does not begin a transaction.
+    pub async fn latest_catalog(&self) -> SqlResult<Arc<Catalog>> {
+        let (server, held) = (self.server(), self.session.catalog());
+        self.guard(async { server.catalogs.at(server.config.txn.stamp().await?, held.as_ref()).await }).await
+    }
+}
+
+/// The session's `catalog` with the privileges that hold now, if the transaction reads at an earlier timestamp.
+///
+/// That takes one request to the oracle for each statement. Superusers are spared it: they have nothing to be revoked.
+pub(super) async fn make_current(cx: &StatementContext, open: &Open, catalog: Arc<Catalog>) -> SqlResult<Arc<Catalog>> {
+    let server = cx.server();
+    if open.txn.is_fresh(open.txn.snapshot()) {
+        return Ok(catalog);
+    }
+    let role = cx.state().role().oid;
+    if catalog.is_superuser(role) && server.catalogs.newest().is_some_and(|newest| newest.is_superuser(role)) {
+        return Ok(catalog);
+    }
+    let now = Box::pin(cx.guard(async { server.catalogs.at(server.config.txn.stamp().await?, None).await })).await?;
+    let Some(current) = catalog.with_privileges_of(&now).map(Arc::new) else { return Ok(catalog) };
+    cx.session.set_catalog(Some(current.clone()));
+    Ok(current)
+}
+
+fn hide_values(principal: &Principal<'_>, mut error: SqlError) -> SqlError {
+    let failure = &mut *error.0;
+    let (Some(schema), Some(table), Some(detail)) = (&failure.schema, &failure.table, &failure.detail) else {
+        return error;
+    };
+    let Principal { catalog, database, .. } = *principal;
+    let table =
+        catalog.schema(database, schema).and_then(|schema| catalog.table(catalog.name_in(schema.oid, table)?.oid()));
+    let Some(mut table) = table else { return error };
+    let constraint = failure.constraint.as_deref().unwrap_or_default();
+    let key = table.foreign_keys.iter().find(|key| key.name == constraint);
+    let columns = match key {
+        // The error names the referencing table, but shows the key of the referenced one.
+        Some(key) if detail.contains(") is still referenced from ") => {
+            table = catalog.table(key.target).unwrap_or(table);
+            key.target_columns.clone()
+        }
+        Some(key) => key.columns.clone(),
+        None => shown_columns(table, constraint),
+    };
+    if !may_see(principal, table, &columns) {
+        failure.detail = key.and_then(|_| Some(format!("Key is {}", detail.rsplit_once(") is ")?.1)));
+    }
+    error
+}
+
+/// The key of a unique or exclusion constraint on plain columns. Other violations may show any column.
+fn shown_columns(table: &TableDescriptor, constraint: &str) -> Vec<ColumnId> {
+    match table.named_indexes().find(|index| index.name == constraint && index.expressions.is_empty()) {
+        Some(index) => index.columns.iter().map(|part| part.column).collect(),
+        None => table.visible_columns().map(|column| column.id).collect(),
+    }
+}
+
+/// Like [`Principal::may_see_values`], for a table that may have been reached through a partitioned table above it.
+pub(super) fn may_see(principal: &Principal<'_>, table: &TableDescriptor, columns: &[ColumnId]) -> bool {
+    let parent_of = |table: &TableDescriptor| principal.catalog.table(table.partition_of?);
+    let ancestors = || std::iter::successors(parent_of(table), |table| parent_of(table));
+    let all_columns = |table: &TableDescriptor| table.visible_columns().map(|column| column.id).collect::<Vec<_>>();
+    !ancestors().any(|ancestor| principal.is_subject_to_policies(ancestor))
+        && (principal.may_see_values(table, columns)
+            || ancestors().any(|ancestor| principal.may_see_values(ancestor, &all_columns(ancestor))))
+}

@@ -1,0 +1,64 @@
+//! Removes passwords and other secrets from SQL text before it is logged or shown to another session.
+
+use std::borrow::Cow;
+
+use crate::lexer;
+
+const REDACTED: &str = "'[redacted]'";
+
+/// The text with every string literal replaced, if it [is sensitive](is_sensitive).
+///
+/// The test is deliberately coarse, because a password can be nested in a `DO` block or be an argument of `format`.
+pub fn redact(text: &str) -> Cow<'_, str> {
+    if !is_sensitive(text) {
+        return text.into();
+    }
+    let Ok(tokens) = lexer::tokens(text) else {
+        return format!("{}{REDACTED}", &text[..text.find(['\'', '$']).unwrap_or(0)]).into();
+    };
+    let (mut redacted, mut copied) = (String::new(), 0);
+    for token in tokens.iter().filter(|token| token.is_string()) {
+        redacted.push_str(&text[copied..token.start as usize]);
+        redacted.push_str(REDACTED);
+        copied = token.end as usize;
+    }
+    (redacted + &text[copied..]).into()
+}
+
+/// True if the text has, even within literals, the words of a statement that takes a password or a key.
+pub fn is_sensitive(text: &str) -> bool {
+    let has_one_of = |wanted: &[&str]| {
+        let mut words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
+        words.any(|word| wanted.iter().any(|wanted| word.eq_ignore_ascii_case(wanted)))
+    };
+    has_one_of(&["password"]) && has_one_of(&["create", "alter"]) && has_one_of(&["role", "user", "group"])
+        || has_one_of(&["backup", "backups", "restore"]) && has_one_of(&["to", "from", "in"])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passwords_are_removed_at_any_depth() {
+        assert_eq!(redact("ALTER ROLE ann PASSWORD 'a''b' LOGIN"), "ALTER ROLE ann PASSWORD '[redacted]' LOGIN");
+        for text in [
+            "create user ann password E'hunter2'",
+            "create user ann password 'hun'\n'ter2'",
+            "create user ann password $p$hunter2$p$",
+            "create user ann password 'hunter2",
+            "do $$ begin create role ann password 'hunter2'; end $$",
+            "select run(format('alter role %I password %L', 'ann', 'hunter2'))",
+            "backup to 's3://key:hunter2@bucket/path'",
+        ] {
+            assert!(!redact(text).contains("ter2"), "{}", redact(text));
+        }
+    }
+
+    #[test]
+    fn other_statements_are_unchanged() {
+        for text in ["create table users (password text default 'x')", "select 'https://example.com/a', 'b@c'"] {
+            assert_eq!(redact(text), text);
+        }
+    }
+}
