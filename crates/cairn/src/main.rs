@@ -3,10 +3,12 @@
 //! Exit codes: 0 success, 1 failure (one sentence on stderr), 2 wrong usage.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the binary is where the outside world is")]
 
+mod backups;
 mod cert;
 mod connect;
 mod demo;
 mod enrol;
+mod job;
 mod operate;
 mod recover;
 mod shell;
@@ -14,6 +16,7 @@ mod sim;
 mod start;
 mod status;
 mod table;
+mod transfer;
 mod workload;
 
 use std::io::Write;
@@ -51,6 +54,11 @@ enum Verb {
     Node(operate::NodeArguments),
     Range(operate::RangeArguments),
     Cert(cert::Arguments),
+    Backup(backups::Arguments),
+    Restore(backups::RestoreArguments),
+    Job(job::Arguments),
+    Import(transfer::ImportArguments),
+    Export(transfer::ExportArguments),
     Recover(recover::Arguments),
     Workload(workload::Arguments),
     Sim(sim::Arguments),
@@ -119,6 +127,11 @@ fn main() {
         Verb::Node(arguments) => operate::run_node(arguments),
         Verb::Range(arguments) => operate::run_range(arguments),
         Verb::Cert(arguments) => cert::run(arguments),
+        Verb::Backup(arguments) => backups::run(arguments),
+        Verb::Restore(arguments) => backups::restore(arguments),
+        Verb::Job(arguments) => job::run(arguments),
+        Verb::Import(arguments) => transfer::import(arguments),
+        Verb::Export(arguments) => transfer::export(arguments),
         Verb::Recover(arguments) => recover::run(arguments),
         Verb::Workload(arguments) => workload::run(arguments),
         Verb::Sim(arguments) => sim::run(arguments),

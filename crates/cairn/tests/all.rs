@@ -1,13 +1,15 @@
 //! All integration tests of this crate in one binary: each would link everything below it once more.
-//! `house` sees to it that no file is forgotten here.
+//! `architecture` checks that every file is listed here.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "a test is its own host")]
 
 mod architecture;
+mod backup;
 mod command_line;
 mod contention;
 mod demo;
 mod fuzz;
 mod hostile;
+mod import;
 mod isolation;
 mod isolation_runner;
 mod logins;

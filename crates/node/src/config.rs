@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use backup::ExternalDir;
 use keyspace::Locality;
 use placement::version::VERSIONS;
 use rpc::cluster::{NodeInfo, Versions};
@@ -23,6 +24,8 @@ pub struct NodeConfig {
     pub version: String,
     /// The versions of a cluster that this build can work at. Tests play other builds.
     pub versions: Versions,
+    /// Where `file:` URLs of backups and imports point. Without it they are refused.
+    pub external_dir: Option<ExternalDir>,
 }
 
 /// As others see them: `host:port`.
@@ -74,6 +77,7 @@ impl Default for NodeConfig {
             statement_memory_bytes: 1 << 30,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             versions: VERSIONS,
+            external_dir: None,
         }
     }
 }

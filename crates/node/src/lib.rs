@@ -28,6 +28,7 @@ mod form;
 mod garbage;
 mod heartbeat;
 mod home;
+mod job_runner;
 mod listeners;
 mod merges;
 mod node;

@@ -25,6 +25,7 @@ use crate::directory::{ClusterDirectory, StoreClusterAccess};
 use crate::form::{self, Place};
 use crate::garbage::GarbageCollection;
 use crate::heartbeat::{Contact, Heartbeat, keep_peers, load_peers, load_version};
+use crate::job_runner::JobRunner;
 use crate::merges::Merges;
 use crate::oracle::ClusterOracle;
 use crate::service::{Membership, NodeService};
@@ -221,6 +222,9 @@ impl Node {
         env.spawn("table rules", rules.run(stopping.subscribe()));
         let consistency = Consistency { env: env.clone(), store: store.clone(), placement: placement.clone() };
         env.spawn("consistency", consistency.run(stopping.subscribe()));
+        let external_dir = config.external_dir.clone();
+        JobRunner { sql: sql.clone(), placement: placement.clone(), cluster: place.cluster, external_dir }
+            .start(stopping.subscribe());
         let stage = Mutex::new(Stage::Starting("the node is starting".into()));
         let node = Node(Arc::new(Inner {
             env,

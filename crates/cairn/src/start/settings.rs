@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use backup::ExternalDir;
 use env::Knobs;
 use node::{Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, NodeConfig};
 use security::join::Token;
@@ -66,6 +67,10 @@ pub struct Arguments {
     /// Append logins, DDL and changes of roles and privileges to this file, as JSON lines
     #[arg(long, env = "CAIRN_AUDIT_LOG", value_name = "FILE")]
     audit_log: Option<PathBuf>,
+    /// Directory below which `file:` URLs of BACKUP and RESTORE are opened. In a cluster all nodes must see the same
+    /// files there [default: such URLs are refused]
+    #[arg(long, env = "CAIRN_EXTERNAL_DIR", value_name = "DIR")]
+    external_dir: Option<PathBuf>,
     /// Accept unencrypted connections on any address, and admit roles that have no password. Together with --certs-dir
     /// it is the first step of moving a running cluster to TLS
     #[arg(long, env = "CAIRN_INSECURE")]
@@ -136,6 +141,7 @@ pub struct File {
     join_token: Option<String>,
     hba_file: Option<PathBuf>,
     audit_log: Option<PathBuf>,
+    external_dir: Option<PathBuf>,
     #[serde(default)]
     insecure: bool,
     leader_lease: Option<Switch>,
@@ -207,6 +213,7 @@ impl Settings {
                 .map_or(defaults.join_timeout, Duration::from_secs),
             cache_bytes: cache.map_or(defaults.cache_bytes, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX)),
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            external_dir: arguments.external_dir.or(file.external_dir).map(ExternalDir::Folder),
             ..defaults
         };
         let mut knobs = Knobs::default();
