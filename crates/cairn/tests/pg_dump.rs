@@ -1,9 +1,23 @@
-//! PostgreSQL's own `pg_dump` and `pg_restore` against a node. The test is skipped where they are not installed.
+//! PostgreSQL's own `pg_dump` and `pg_restore` against a node. The tests are skipped where they are not installed.
+//!
+//! With `CAIRN_POSTGRES` set to the URL of a PostgreSQL 15 server, without a database, dumps also go through that
+//! server. The URL must name a superuser `root`. The test replaces the database `cairn_dump_test` there.
 
 use std::path::Path;
 use std::process::Command;
 
 use crate::process;
+
+const LIBRARY: &str = "tests/pg_dump/library.sql";
+const HARBOUR: &str = "tests/pg_dump/harbour.sql";
+
+/// Statements on the objects of [`HARBOUR`], with what PostgreSQL answers.
+const HARBOUR_PROBES: [(&str, &str); 4] = [
+    ("SELECT name, colours[1]::int, ballast FROM ships WHERE name = 'AURORA'", "Aurora|3|12.0500000000000000\n"),
+    ("SELECT string_agg(name, ' ' ORDER BY pier), heaviest(load) FROM ships", "Boreas Aurora|120.5\n"),
+    ("DELETE FROM calls WHERE port = 'Kiel'; TABLE fees; TABLE traffic ORDER BY 1", "1||pilot\nKiel|2\nVisby|1\n"),
+    ("TRUNCATE log; CALL unload(1); UPDATE laden SET load = 70; TABLE log", "60.3\nloaded up\n"),
+];
 
 /// Runs a client program, which must succeed without a warning, and returns its output.
 #[track_caller]
@@ -32,29 +46,51 @@ fn text(path: &Path) -> &str {
     path.to_str().expect("a plain path")
 }
 
+fn has_clients() -> bool {
+    let is_installed = |program: &&str| Command::new(program).arg("--version").output().is_ok();
+    let found = ["psql", "pg_dump", "pg_restore"].iter().all(is_installed);
+    if !found {
+        eprintln!("skipped: PostgreSQL's client programs are not installed");
+    }
+    found
+}
+
+/// Creates a database on the node and returns its URL.
+fn database(node: &process::Node, name: &str) -> String {
+    psql(&node.url, "-c", &format!("CREATE DATABASE {name}"));
+    format!("postgresql://root@{}/{name}", node.sql)
+}
+
+fn copy_as_text(folder: &Path, from: &str, to: &str) {
+    let script = folder.join("dump.sql");
+    client("pg_dump", &["-f", text(&script), from]);
+    psql(to, "-f", text(&script));
+}
+
+fn copy_as_archive(folder: &Path, from: &str, to: &str) {
+    let archive = folder.join("dump");
+    client("pg_dump", &["-Fc", "-f", text(&archive), from]);
+    client("pg_restore", &["--exit-on-error", "-d", to, text(&archive)]);
+}
+
 #[test]
 fn a_dump_restores_to_an_equal_database() {
-    if ["psql", "pg_dump", "pg_restore"].iter().any(|program| Command::new(program).arg("--version").output().is_err())
-    {
-        eprintln!("skipped: PostgreSQL's client programs are not installed");
+    if !has_clients() {
         return;
     }
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = process::Node::start(&folder.path().join("node"), &[]);
-    let [original, from_text, from_archive] = ["original", "from_text", "from_archive"].map(|name| {
-        psql(&node.url, "-c", &format!("CREATE DATABASE {name}"));
-        format!("postgresql://root@{}/{name}", node.sql)
-    });
-    psql(&original, "-f", "tests/pg_dump/library.sql");
-
-    let (script, archive) = (folder.path().join("dump.sql"), folder.path().join("dump"));
-    client("pg_dump", &["-f", text(&script), &original]);
-    client("pg_dump", &["-Fc", "-f", text(&archive), &original]);
-    psql(&from_text, "-f", text(&script));
-    client("pg_restore", &["--exit-on-error", "-d", &from_archive, text(&archive)]);
+    let [original, from_text, from_archive] =
+        ["original", "from_text", "from_archive"].map(|name| database(&node, name));
+    psql(&original, "-f", LIBRARY);
+    copy_as_text(folder.path(), &original, &from_text);
+    copy_as_archive(folder.path(), &original, &from_archive);
 
     let expected = dump_lines(&original);
-    assert!(!expected.iter().any(|line| line.contains("cairn.") || line.starts_with("REVOKE")), "{expected:#?}");
+    let is_spurious = |line: &String| {
+        line.contains("cairn.") || line.starts_with("REVOKE") || line.starts_with("ALTER SCHEMA public")
+    };
+    assert!(!expected.iter().any(is_spurious), "{expected:#?}");
     for restored in [from_text, from_archive] {
         assert_eq!(dump_lines(&restored), expected);
         let next_book = "INSERT INTO stacks.books (isbn, title) VALUES ('3', 'New') RETURNING id, mark, pages";
@@ -63,5 +99,34 @@ fn a_dump_restores_to_an_equal_database() {
             psql(&restored, "-c", "SELECT nextval('unused'), until FROM \"Front Desk\".overdue"),
             "12|2030-05-05\n"
         );
+    }
+}
+
+#[test]
+fn every_kind_of_object_survives_a_dump() {
+    if !has_clients() {
+        return;
+    }
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = process::Node::start(&folder.path().join("node"), &[]);
+    let [original, restored] = ["original", "restored"].map(|name| database(&node, name));
+    psql(&original, "-f", LIBRARY);
+    psql(&original, "-f", HARBOUR);
+
+    let postgres = std::env::var("CAIRN_POSTGRES").ok().map(|server| {
+        let maintenance = format!("{server}/postgres?options=-cclient_min_messages%3Dwarning");
+        psql(&maintenance, "-c", "DROP DATABASE IF EXISTS cairn_dump_test");
+        psql(&maintenance, "-c", "CREATE DATABASE cairn_dump_test");
+        let url = format!("{server}/cairn_dump_test");
+        copy_as_text(folder.path(), &original, &url);
+        url
+    });
+    copy_as_archive(folder.path(), postgres.as_ref().unwrap_or(&original), &restored);
+
+    assert_eq!(dump_lines(&restored), dump_lines(&original));
+    for url in [&restored].into_iter().chain(&postgres) {
+        for (statements, answer) in HARBOUR_PROBES {
+            assert_eq!(psql(url, "-c", statements), answer, "{url}: {statements}");
+        }
     }
 }

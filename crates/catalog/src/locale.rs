@@ -1,4 +1,8 @@
-//! Names of locales, as CREATE DATABASE and the `lc_*` settings take them.
+//! Names of locales, as CREATE DATABASE and the `lc_*` settings take them, and the versions of their sort keys.
+
+use expr::Collation;
+
+use crate::descriptor::{IndexColumn, IndexDescriptor, TableDescriptor};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Locale {
@@ -6,7 +10,7 @@ pub enum Locale {
     C,
     /// `C.UTF-8`, Cairn's own: text sorts by code point, and case follows Unicode.
     CUtf8,
-    /// A language and territory, such as `en_US.UTF-8`. Cairn has no data for these.
+    /// A language and territory, such as `en_US.UTF-8`. A database cannot have one.
     Regional,
 }
 
@@ -25,5 +29,20 @@ impl Locale {
             && language.chars().all(|c| c.is_ascii_alphabetic())
             && territory.starts_with(|c: char| c.is_ascii_uppercase());
         is_regional.then_some(Locale::Regional)
+    }
+}
+
+impl TableDescriptor {
+    /// The version of the sort keys that this build puts into an index; `None` if its key has no linguistic collation.
+    pub fn current_collation_version(&self, index: &IndexDescriptor) -> Option<&'static str> {
+        let collation = |part: &IndexColumn| {
+            part.collation.map_or_else(|| self.key_type(part, index.expression(part)).collation, Collation::from_oid)
+        };
+        index.columns.iter().find_map(|part| collation(part).version())
+    }
+
+    /// True if a release with other sort keys built the index, so that lookups in it can miss rows.
+    pub fn is_outdated(&self, index: &IndexDescriptor) -> bool {
+        index.collation_version.as_deref() != self.current_collation_version(index)
     }
 }

@@ -96,6 +96,29 @@ fn what_older_nodes_would_ignore_needs_version_4() {
     });
 }
 
+#[test]
+fn a_restart_frees_the_temporary_tables_of_a_crashed_node() {
+    support::block_on(async {
+        let crashed = support::server(Vec::new()).await;
+        let mut session = support::connect(&crashed).await;
+        let tables = "CREATE TEMP TABLE a AS SELECT 1; CREATE TEMP TABLE b (id serial); CREATE TABLE kept (id int)";
+        support::run(&mut session, tables).await.unwrap();
+        // A crash ends a session without running any of its code.
+        std::mem::forget(session);
+
+        let restarted = support::server_of(fake::env(), crashed.catalogs().client().clone()).await;
+        assert_eq!(count_dropped(&restarted).await, 0);
+        restarted.prepare_for_sessions().await.unwrap();
+        assert_eq!(count_dropped(&restarted).await, 3, "two tables and a sequence");
+    });
+}
+
+/// The number of storage ids and indexes that await garbage collection.
+async fn count_dropped(server: &Server) -> usize {
+    let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
+    txn.scan(ScanSpec::new(txn.snapshot(), catalog::rows::dropped_span())).next_page().await.unwrap().len()
+}
+
 struct Runner {
     runtime: tokio::runtime::Runtime,
     local: tokio::task::LocalSet,
@@ -188,12 +211,7 @@ async fn run_line(server: &Arc<Server>, session: &mut Session, line: &str) -> St
             *session = server.connect(startup).await.expect("the database exists");
             return String::new();
         }
-        ("dropped", _) => {
-            let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
-            let page =
-                txn.scan(ScanSpec::new(txn.snapshot(), catalog::rows::dropped_span())).next_page().await.unwrap();
-            return format!("{} dropped\n", page.len());
-        }
+        ("dropped", _) => return format!("{} dropped\n", count_dropped(server).await),
         _ => line.to_owned(),
     };
     let mut out = String::new();

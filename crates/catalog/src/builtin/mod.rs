@@ -1,7 +1,9 @@
 //! The objects that every database has without stored descriptors: the schemas `pg_catalog`, `information_schema` and
 //! `cairn`, and their relations.
 
+pub mod acls;
 mod information_schema;
+pub mod roles;
 pub mod virtual_relations;
 
 use std::sync::{Arc, LazyLock};
@@ -20,9 +22,7 @@ pub const ROOT: Oid = Oid(10);
 pub fn schemas() -> &'static [Arc<SchemaDescriptor>] {
     static SCHEMAS: LazyLock<Vec<Arc<SchemaDescriptor>>> = LazyLock::new(|| {
         let names = [(PG_CATALOG, "pg_catalog"), (INFORMATION_SCHEMA, "information_schema"), (CAIRN, "cairn")];
-        let make = |(oid, name): (Oid, &str)| {
-            Arc::new(SchemaDescriptor { oid, database: Oid(0), name: name.to_owned(), owner: ROOT })
-        };
+        let make = |(oid, name): (Oid, &str)| Arc::new(SchemaDescriptor::new(oid, Oid(0), name, ROOT));
         names.into_iter().map(make).collect()
     });
     &SCHEMAS

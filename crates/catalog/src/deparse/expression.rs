@@ -84,6 +84,9 @@ impl<'a> ExprWriter<'a> {
             Expr::Param { index, .. } => self.parameter(*index, show_implicit),
             Expr::Call { function, args, .. } => self.call(*function, args),
             Expr::Routine { routine, args, .. } => self.function_call(Oid(routine.oid.0), args),
+            Expr::Cast { arg, explicit: false, ty, .. } if changes_only_collation(arg, *ty) => {
+                self.expr(arg, show_implicit)
+            }
             Expr::Cast { arg, explicit: false, .. } if !show_implicit && !is_untyped(arg) => self.expr(arg, false),
             Expr::Cast { arg, ty, .. } => self.cast(arg, *ty),
             Expr::CheckDomain { arg, domain, each_element } => self.domain_cast(arg, domain.oid.into(), *each_element),
@@ -417,6 +420,10 @@ fn value_function(expr: &Expr) -> Option<String> {
 /// True for an explicit cast that calls a conversion function. PostgreSQL prints such a cast without parentheses around it.
 fn is_cast_function(expr: &Expr) -> bool {
     matches!(expr, Expr::Cast { method: expr::CastMethod::Function, explicit: true, .. })
+}
+
+fn changes_only_collation(arg: &Expr, to: SqlType) -> bool {
+    arg.ty().collation != to.collation && arg.ty().oid == to.oid
 }
 
 fn is_untyped(expr: &Expr) -> bool {

@@ -192,6 +192,9 @@ impl<'a> Deparser<'a> {
             ObjectId::Trigger { table, trigger } => {
                 format!("trigger {} on {}", catalog.trigger(trigger)?.1.name, relation(table)?)
             }
+            ObjectId::Policy { table, policy } => {
+                format!("policy {} on {}", catalog.policy(policy)?.1.name, relation(table)?)
+            }
             ObjectId::Type(oid) => format!("type {}", self.bare_type_name(oid)),
             ObjectId::DomainConstraint { constraint, .. } => {
                 format!("constraint {}", catalog.domain_constraint(constraint)?.1.name)

@@ -82,6 +82,12 @@ impl StoredQuery {
         StoredQuery { text, references, depends_on, is_bound: true, legacy_text: None }
     }
 
+    /// The position, which no token has, under which the implicit cast of the operand at `at` is a [`Referent::Type`].
+    /// Such casts are needed only to print the query.
+    pub fn cast_position(at: At) -> At {
+        at | 1 << 30
+    }
+
     /// What the token at a position was bound to.
     pub fn referent(&self, at: At) -> Option<&Referent> {
         let found = self.references.binary_search_by_key(&at, |reference| reference.at).ok()?;

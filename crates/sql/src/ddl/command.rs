@@ -1,6 +1,6 @@
 //! What the statement runner needs to know about a DDL statement before it runs.
 
-use syntax::ast::{self, AlterTableAction, Ddl, ObjectKind, ObjectName, ReindexKind};
+use syntax::ast::{AlterTableAction, Ddl, ObjectKind, ObjectName, ReindexKind};
 
 /// The statement's command tag. A statement that stores the rows of a query reports `SELECT n` instead when it completes.
 pub fn command_tag(statement: &Ddl) -> String {
@@ -8,7 +8,7 @@ pub fn command_tag(statement: &Ddl) -> String {
     let tag = match statement {
         Ddl::CreateTable(_) => "CREATE TABLE",
         Ddl::CreateTableAs(create) if create.materialized => "CREATE MATERIALIZED VIEW",
-        Ddl::CreateTableAs(_) => "CREATE TABLE AS",
+        Ddl::CreateTableAs(_) | Ddl::CreateTableAsExecute(_) => "CREATE TABLE AS",
         Ddl::CreateIndex(_) => "CREATE INDEX",
         Ddl::CreateView(_) => "CREATE VIEW",
         Ddl::CreateSequence(_) => "CREATE SEQUENCE",
@@ -41,7 +41,7 @@ pub fn command_tag(statement: &Ddl) -> String {
         Ddl::Truncate(_) => "TRUNCATE TABLE",
         Ddl::Reindex(_) => "REINDEX",
         Ddl::Comment { .. } => "COMMENT",
-        Ddl::Grant(grant) => grant_tag(grant),
+        Ddl::Access(statement) => statement.tag(),
         Ddl::RefreshMaterializedView { .. } => "REFRESH MATERIALIZED VIEW",
     };
     tag.to_owned()
@@ -82,16 +82,6 @@ pub fn forbids_pending_events(statement: &Ddl) -> Option<(&'static str, Vec<&Obj
         Ddl::Drop(drop) if drop.kind == ObjectKind::Table => Some(("DROP TABLE", drop.names.iter().collect())),
         Ddl::CreateIndex(create) => Some(("CREATE INDEX", vec![&create.table])),
         _ => None,
-    }
-}
-
-fn grant_tag(grant: &ast::Grant) -> &'static str {
-    match (&grant.objects, grant.revoke) {
-        (Some(ast::GrantObjects::Default(_)), _) => "ALTER DEFAULT PRIVILEGES",
-        (None, false) => "GRANT ROLE",
-        (None, true) => "REVOKE ROLE",
-        (Some(_), false) => "GRANT",
-        (Some(_), true) => "REVOKE",
     }
 }
 

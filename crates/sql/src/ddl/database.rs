@@ -16,7 +16,7 @@ use crate::ddl::{Editor, options, role};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
     let mut database = DatabaseDescriptor::new(editor.oid().await?, &create.name.text, editor.cx.user);
-    let (mut locale, mut collate, mut ctype) = (None, None, None);
+    let (mut locale, mut collate, mut ctype, mut template) = (None, None, None, None);
     for (option, value) in options(&create.options)? {
         if set_access_option(&mut database, option, value.as_deref())? {
             continue;
@@ -24,7 +24,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
         let Some(value) = value else { continue };
         match option {
             "owner" => database.owner = role::named(editor, &value)?.oid,
-            "template" => check_template(editor, &value)?,
+            "template" => template = Some(value),
             "encoding" => check_encoding(&value)?,
             "tablespace" => check_tablespace(&value)?,
             "locale" => locale = Some(value),
@@ -49,6 +49,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
             _ => return Err(unrecognized(option)),
         }
     }
+    check_template(editor, template.as_deref().unwrap_or("template1"))?;
     check_free(editor, &database.name)?;
     let (collate, ctype) = (collate.or_else(|| locale.clone()), ctype.or(locale));
     database.collate = stored_locale(editor, collate.as_deref())?;
@@ -259,7 +260,7 @@ fn contents(catalog: &Catalog, database: Oid) -> Vec<ObjectId> {
 }
 
 fn check_free(editor: &Editor<'_>, name: &str) -> SqlResult<()> {
-    if editor.catalog.database(name).is_some() || matches!(name, "template0" | "template1") {
+    if editor.catalog.database(name).is_some() {
         return Err(SqlError::new(sqlstate::DUPLICATE_DATABASE, format!("database \"{name}\" already exists")));
     }
     Ok(())

@@ -10,8 +10,11 @@
 //!    go to the transaction's write buffer.
 //! 3. *Process rows.* Existing rows are validated, indexed or rewritten as the change requires.
 //!
-//! A new statement needs its tag in `command.rs`, its table locks in `locks.rs`, and an arm in `run` below.
+//! A new statement needs its tag in `command.rs`, its table locks in `locks.rs`, the privileges that it needs in
+//! `access/authorize.rs`, and an arm in `dispatch` below.
 
+mod access;
+mod collation;
 mod command;
 mod context;
 mod database;
@@ -37,6 +40,7 @@ use catalog::{SqlError, SqlResult};
 use expr::Oid;
 use syntax::ast::{CreateSchema, Ddl};
 
+pub use self::access::authorize_before_locking;
 pub use self::command::{command_tag, forbids_pending_events, needs_own_transaction, runs_query};
 pub use self::context::{AfterCommit, DdlContext, DdlHost, DdlOutcome};
 use self::editor::Editor;
@@ -77,10 +81,18 @@ pub async fn discard_temporary(context: DdlContext<'_>) -> SqlResult<DdlOutcome>
 }
 
 async fn run(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
+    access::authorize(editor, statement)?;
+    dispatch(editor, statement).await?;
+    access::complete(editor, statement).await
+}
+
+async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
     match statement {
         Ddl::CreateTable(create) => table::create::create(editor, create).await,
         Ddl::CreateTableAs(create) if create.materialized => view::materialized::create(editor, create).await,
         Ddl::CreateTableAs(create) => table::create_as::create(editor, create).await,
+        // The session replaces EXECUTE by the prepared query before the statement comes here.
+        Ddl::CreateTableAsExecute(_) => Err(SqlError::not_supported("EXECUTE in this context")),
         Ddl::CreateIndex(create) => index::create::create(editor, create).await,
         Ddl::CreateView(create) => view::create::create(editor, create).await,
         Ddl::CreateSequence(create) => sequence::create(editor, create).await,
@@ -121,10 +133,9 @@ async fn run(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::Truncate(truncate) => table::truncate::truncate(editor, truncate).await,
         Ddl::Reindex(reindex) => index::reindex::reindex(editor, reindex).await,
         Ddl::Comment { object, text } => object::comment::set(editor, object, text.as_deref()),
-        Ddl::Grant(grant) => role::grant(editor, grant),
-        Ddl::CreateCollation(_) | Ddl::RefreshCollationVersion(_) => {
-            Err(SqlError::not_supported(command_tag(statement)))
-        }
+        Ddl::Access(statement) => access::run(editor, statement).await,
+        Ddl::CreateCollation(create) => collation::create(editor, create).await,
+        Ddl::RefreshCollationVersion(name) => collation::refresh_version(editor, name),
     }
 }
 

@@ -85,6 +85,16 @@ pub fn choose_relation(
     choose(first, second, label, |name| catalog.name_in(schema, name).is_some() || also_taken(name))
 }
 
+/// [`choose`] for a constraint. As in PostgreSQL, it avoids the names of all constraints in the schema.
+pub fn choose_constraint(catalog: &Catalog, table: &TableDescriptor, second: Option<&str>, label: &str) -> String {
+    choose(&table.name, second, label, |name| is_constraint_in_schema(catalog, table, name))
+}
+
+/// `table` need not be saved yet.
+pub fn is_constraint_in_schema(catalog: &Catalog, table: &TableDescriptor, name: &str) -> bool {
+    has_constraint(table, name) || catalog.has_constraint_named(table.schema, name)
+}
+
 pub fn has_constraint(table: &TableDescriptor, name: &str) -> bool {
     table.constraints().any(|(_, known)| known == name)
 }

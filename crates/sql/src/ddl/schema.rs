@@ -19,7 +19,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSchema) -> SqlResult
     }
     let (oid, database) = (editor.oid().await?, editor.database());
     editor.rely_on((DescriptorKind::Database, database));
-    let schema = Arc::new(SchemaDescriptor { oid, database, name: name.to_owned(), owner: owner.oid });
+    let schema = Arc::new(SchemaDescriptor::new(oid, database, name, owner.oid));
     editor.save(Descriptor::Schema(schema.clone()));
     Ok(Some(schema))
 }

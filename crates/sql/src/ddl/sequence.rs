@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use catalog::cluster_version::V3;
 use catalog::sequence::{SequenceState, value_key};
-use catalog::{ColumnId, RelationKind, SequenceDescriptor, SqlError, SqlResult, Table, TableDescriptor, rows};
+use catalog::{
+    ColumnId, Persistence, RelationKind, SequenceDescriptor, SqlError, SqlResult, Table, TableDescriptor, rows,
+};
 use expr::{Oid, SqlType};
 use keyspace::TableId;
 use syntax::ast::{CreateSequence, Name, ObjectKind, ObjectName, ObjectReference, SequenceOption};
@@ -27,7 +29,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSequence) -> SqlResu
         write_ahead(editor, descriptor.storage, at).await?;
     }
     if let Some(owner) = owner {
-        descriptor.owned_by = find_owner(editor, &owner, schema)?;
+        descriptor.owned_by = find_owner(editor, &owner, schema, editor.cx.user)?;
     }
     let relation = editor.new_relation(&destination, name, RelationKind::Sequence(descriptor)).await?;
     save(editor, relation);
@@ -79,7 +81,7 @@ pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceO
     let restart = sequence.restart;
     let mut descriptor = sequence.into_descriptor(old.storage);
     descriptor.owned_by = match owner {
-        Some(owner) => find_owner(editor, &owner, table.schema)?,
+        Some(owner) => find_owner(editor, &owner, table.schema, table.owner)?,
         None => old.owned_by,
     };
     if let Some(at) = restart {
@@ -91,8 +93,24 @@ pub async fn change(editor: &mut Editor<'_>, table: &Table, options: &[SequenceO
     }
     let mut changed = TableDescriptor::clone(table);
     changed.kind = RelationKind::Sequence(descriptor);
+    if let Some(persistence) = persistence(options) {
+        if table.is_temporary() {
+            let message = format!("cannot change logged status of table \"{}\" because it is temporary", table.name);
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+        changed.persistence = persistence;
+    }
     save(editor, changed);
     Ok(())
+}
+
+/// The effect of LOGGED or UNLOGGED among the options.
+pub fn persistence(options: &[SequenceOption]) -> Option<Persistence> {
+    options.iter().find_map(|option| match option {
+        SequenceOption::Logged(true) => Some(Persistence::Permanent),
+        SequenceOption::Logged(false) => Some(Persistence::Unlogged),
+        _ => None,
+    })
 }
 
 /// Makes `at` the next value, under a new storage id.
@@ -148,7 +166,8 @@ async fn begin(editor: &Editor<'_>) -> SqlResult<Transaction> {
 /// `OWNED BY table.column`; `None` is `OWNED BY NONE`.
 type Owner = Option<(ObjectName, Name)>;
 
-fn find_owner(editor: &Editor<'_>, owner: &Owner, schema: Oid) -> SqlResult<Option<(Oid, ColumnId)>> {
+/// `schema` and `role` are the sequence's.
+fn find_owner(editor: &Editor<'_>, owner: &Owner, schema: Oid, role: Oid) -> SqlResult<Option<(Oid, ColumnId)>> {
     let Some((table_name, column_name)) = owner else { return Ok(None) };
     let table = editor.relation(table_name)?;
     if !table.is_table() {
@@ -156,6 +175,10 @@ fn find_owner(editor: &Editor<'_>, owner: &Owner, schema: Oid) -> SqlResult<Opti
             sqlstate::WRONG_OBJECT_TYPE,
             format!("sequence cannot be owned by relation \"{}\"", table.name),
         ));
+    }
+    if table.owner != role {
+        let message = "sequence must have same owner as table it is linked to";
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
     if table.schema != schema {
         return Err(SqlError::new(

@@ -2,6 +2,7 @@
 //!
 //! An OID of no object gives NULL, as in PostgreSQL, so that a catalog query does not fail because of a concurrent DROP.
 
+mod administration;
 mod definitions;
 mod index_properties;
 mod names;
@@ -13,7 +14,7 @@ use catalog::quote::split_name;
 use catalog::sequence::SequenceState;
 use catalog::{Deparser, OperatorClass, RelationKind, SequenceDescriptor, SqlResult};
 use env::BoxFuture;
-use expr::{Datum, Definitions, EvalError, EvalResult, FunctionId, Oid, SqlType};
+use expr::{Datum, Definitions, EvalError, EvalResult, FunctionId, Oid, Row, SqlType};
 
 use super::{Functions, eval_error, integer, oid, text};
 use crate::services::Server;
@@ -31,6 +32,9 @@ impl Functions {
         if let Some(definition) = self.definition(source, args)? {
             return Ok(Some(present(definition, Datum::text)));
         }
+        if let Some(value) = self.call_administrative(source, args)? {
+            return Ok(Some(value));
+        }
         Ok(Some(match source {
             "pg_get_userbyid" => self.role_name(first),
             // obj_description with and without the system catalog's name, shobj_description, col_description.
@@ -46,6 +50,7 @@ impl Functions {
                 present(address.describe(self.deparser()), Datum::text)
             }
             "pg_get_serial_sequence" => self.serial_sequence(text(args[0]), text(args[1]))?,
+            "pg_sequence_parameters" => self.sequence_parameters(first)?,
             "pg_partition_root" => present(self.partition_ancestors(first).last(), |root| Datum::Oid(root.0)),
             "pg_relation_is_publishable" => present(self.catalog.table(first), |table| {
                 Datum::Bool(table.is_table() && table.persistence == catalog::Persistence::Permanent)
@@ -77,6 +82,11 @@ impl Functions {
             source if source.starts_with("pg_has_role_") => self.has_role(args)?,
             source => return self.has_privilege(source, args),
         }))
+    }
+
+    /// Calls the set-returning function whose `prosrc` is `source`; `None` if it is not one of these.
+    pub(crate) fn call_catalog_set(&self, source: &str, args: &[&Datum]) -> Option<Vec<Row>> {
+        self.call_administrative_set(source).or_else(|| self.call_partition_set(source, args))
     }
 
     fn deparser(&self) -> Deparser<'_> {
@@ -171,6 +181,15 @@ impl Functions {
         found.ok_or_else(|| {
             EvalError::new(sqlstate::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"))
         })
+    }
+
+    fn sequence_parameters(&self, relation: Oid) -> EvalResult<Datum> {
+        let Some(RelationKind::Sequence(sequence)) = self.catalog.table(relation).map(|table| &table.kind) else {
+            return Err(EvalError::new(sqlstate::WRONG_OBJECT_TYPE, format!("relation {relation} is not a sequence")));
+        };
+        let range = [sequence.start, sequence.min, sequence.max, sequence.increment].map(Datum::Int8);
+        let others = [Datum::Bool(sequence.cycle), Datum::Int8(sequence.cache), Datum::Oid(sequence.ty.oid.0)];
+        Ok(Datum::Record(range.into_iter().chain(others).collect()))
     }
 
     /// The qualified name of the sequence that a column owns.

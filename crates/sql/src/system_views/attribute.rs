@@ -73,6 +73,10 @@ impl Attributes<'_> {
         let layout = Layout::of(self.catalog, ty);
         let missing = column.missing.as_ref().filter(|_| !column.dropped);
         let is_array = ty.element().is_some() && !ty.entry().is_some_and(|entry| entry.is_vector());
+        let hint = |name: &str| column.hints.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
+        let initial = |value: Option<&str>| value?.chars().next();
+        let options = column.hints.iter().filter(|(name, _)| !matches!(name.as_str(), "storage" | "compression"));
+        let options = options.map(|(name, value)| format!("{name}={value}"));
         self.rows.push(row! { self.relation;
             attrelid: owner,
             attname: &column.name,
@@ -80,13 +84,17 @@ impl Attributes<'_> {
             attstattarget: if column.dropped { 0 } else { column.statistics_target.unwrap_or(-1) },
             attlen: layout.len,
             attnum: column.attnum,
-            attndims: i32::from(is_array),
+            attndims: column.dimensions.unwrap_or(is_array.into()),
             attcacheoff: -1,
             atttypmod: ty.typmod,
             attbyval: layout.by_value,
             attalign: layout.align,
-            attstorage: layout.storage,
-            attcompression: '\0',
+            attstorage: match hint("storage") {
+                Some("external") => 'e',
+                Some("extended") => 'x',
+                other => initial(other).unwrap_or(layout.storage),
+            },
+            attcompression: initial(hint("compression")).unwrap_or('\0'),
             attnotnull: column.not_null,
             atthasdef: has_default(column),
             atthasmissing: missing.is_some(),
@@ -100,6 +108,7 @@ impl Attributes<'_> {
             attislocal: !is_inherited,
             attinhcount: i32::from(is_inherited),
             attcollation: column.collation.unwrap_or_else(|| type_collation(self.catalog, ty)),
+            attoptions: Some(options.collect::<Vec<_>>()).filter(|options| !options.is_empty()),
             attmissingval: missing.map(|text| array(SqlType::TEXT, vec![Datum::text(text.as_str())])),
         });
     }

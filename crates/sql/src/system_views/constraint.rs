@@ -68,7 +68,7 @@ fn tables<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> Vec<&'a Table> {
 fn of_table<'a>(catalog: &Catalog, table: &'a TableDescriptor) -> Vec<Constraint<'a>> {
     let checks = table.checks.iter().map(|found| check(Some(table), found));
     let keys = table.named_indexes().filter_map(|index| key(catalog, table, index));
-    let foreign_keys = table.foreign_keys.iter().map(|key| foreign_key(catalog, table, key));
+    let foreign_keys = table.listed_foreign_keys().map(|key| foreign_key(catalog, table, key));
     let triggers = table.triggers.iter().filter_map(|trigger| {
         let (oid, name, deferrable, deferred) =
             (trigger.constraint?, &*trigger.name, trigger.deferrable, trigger.initially_deferred);
@@ -120,7 +120,8 @@ fn key<'a>(catalog: &Catalog, table: &TableDescriptor, index: &'a IndexDescripto
 }
 
 fn foreign_key<'a>(catalog: &Catalog, table: &TableDescriptor, key: &'a ForeignKeyDescriptor) -> Constraint<'a> {
-    let index = catalog.table(key.target).and_then(|target| target.unique_index_on(&key.target_columns));
+    let target = catalog.table(key.target);
+    let index = target.and_then(|target| target.unique_index_on(&key.target_columns));
     Constraint {
         oid: key.oid,
         name: &key.name,
@@ -131,7 +132,7 @@ fn foreign_key<'a>(catalog: &Catalog, table: &TableDescriptor, key: &'a ForeignK
         index: index.map_or(Oid(0), |index| index.oid),
         parent: key.parent,
         inherited: key.parent.is_some(),
-        no_inherit: key.parent.is_none() && table.partition_scheme().is_none(),
+        no_inherit: key.parent.is_none() && table.stores_rows() && target.is_some_and(|target| target.stores_rows()),
         columns: attnums(table, key.columns.iter().copied()),
         foreign_key: Some(key),
         ..Constraint::default()

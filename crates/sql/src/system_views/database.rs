@@ -3,17 +3,17 @@
 use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::{DatabaseDescriptor, ExtensionDescriptor};
 use expr::extensions::{self, Extension};
-use expr::{Oid, Row};
+use expr::{Datum, Oid, Row};
 
 use super::VirtualContext;
 use super::row::{Equal, row};
 
 /// `UTF8`, the only server encoding.
-const UTF8: i32 = 6;
+pub(super) const UTF8: i32 = 6;
 /// `pg_default`.
 const TABLESPACE: Oid = Oid(1663);
 /// The extension that every database has.
-pub(super) const PLPGSQL: Oid = Oid(13_559);
+const PLPGSQL: Oid = Oid(13_559);
 const PLPGSQL_EXTENSION: Extension =
     Extension { name: "plpgsql", version: "1.0", comment: "PL/pgSQL procedural language" };
 
@@ -88,6 +88,12 @@ pub(super) fn extension_versions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> 
         }
     };
     available(cx).map(make).collect()
+}
+
+/// The rows of the function `pg_available_extensions()`.
+pub(crate) fn extension_files() -> Vec<Row> {
+    let all = [&PLPGSQL_EXTENSION].into_iter().chain(extensions::ALL.iter());
+    all.map(|extension| [extension.name, extension.version, extension.comment].map(Datum::text).into()).collect()
 }
 
 /// Each extension, and whether it is created in this database.

@@ -1,9 +1,8 @@
-//! `pg_depend` and `pg_rewrite`.
+//! `pg_depend`.
 //!
 //! PostgreSQL has separate objects for a view's rule and a relation's row type. The dependency graph does not, so their
 //! rows are derived here.
 
-use catalog::builtin::CAIRN;
 use catalog::{
     Catalog, Deparser, Dependency, DependencyKind, FIRST_USER_OID, ObjectId, RelationKind, Table, TableDescriptor,
 };
@@ -11,8 +10,7 @@ use expr::{Oid, Row, SqlType};
 
 use super::VirtualContext;
 use super::attribute::default_oid;
-use super::database::PLPGSQL;
-use super::node_tree::NodeTree;
+use super::rewrite::{rule_oid, view_of_rule};
 use super::row::{Equal, row};
 
 /// The OIDs of the system catalogs, as `classid` has them.
@@ -34,6 +32,7 @@ pub(crate) mod class {
     pub const TRIGGER: Oid = Oid(2620);
     pub const OPERATOR_FAMILY: Oid = Oid(2753);
     pub const EXTENSION: Oid = Oid(3079);
+    pub const POLICY: Oid = Oid(3256);
     pub const COLLATION: Oid = Oid(3456);
 }
 
@@ -69,6 +68,7 @@ impl Address {
             ObjectId::Extension(_) => class::EXTENSION,
             ObjectId::Constraint { .. } | ObjectId::DomainConstraint { .. } => class::CONSTRAINT,
             ObjectId::Trigger { .. } => class::TRIGGER,
+            ObjectId::Policy { .. } => class::POLICY,
             ObjectId::Type(_) => class::TYPE,
             ObjectId::Routine(_) => class::ROUTINE,
             ObjectId::Operator(_) => class::OPERATOR,
@@ -228,11 +228,7 @@ fn array_edge(element: Oid) -> Option<Edge> {
 }
 
 fn extension_members(cx: &VirtualContext<'_>) -> Vec<Edge> {
-    // `pg_dump` and schema migration tools skip only PostgreSQL's own schemas and the members of extensions. The schema
-    // `cairn` is listed as part of the built-in extension, so that they neither dump nor drop it.
-    let views = cx.catalog.relations_in(CAIRN).into_iter().map(|view| Address::new(class::RELATION, view.oid));
-    let of_cairn = [Address::new(class::SCHEMA, CAIRN)].into_iter().chain(views);
-    let mut edges: Vec<Edge> = of_cairn.map(|member| (member, Address::new(class::EXTENSION, PLPGSQL), 'e')).collect();
+    let mut edges = Vec::new();
     for extension in cx.catalog.extensions(cx.database()) {
         for member in ObjectId::members_of(&extension.name) {
             let companion = match member {
@@ -245,32 +241,4 @@ fn extension_members(cx: &VirtualContext<'_>) -> Vec<Edge> {
         }
     }
     edges
-}
-
-/// Marks the OID of a view's rule, which is derived from the view's own.
-const RULE_BITS: u32 = 0xc000_0000;
-
-fn rule_oid(view: Oid) -> Oid {
-    Oid(RULE_BITS | view.0)
-}
-
-pub(crate) fn view_of_rule(rule: Oid) -> Oid {
-    Oid(rule.0 ^ RULE_BITS)
-}
-
-pub(super) fn rules(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |view: &Table| {
-        row! { equal.relation;
-            oid: rule_oid(view.oid),
-            rulename: "_RETURN",
-            ev_class: view.oid,
-            ev_type: '1',
-            ev_enabled: 'O',
-            is_instead: true,
-            ev_qual: "<>",
-            ev_action: NodeTree::Query(view.oid),
-        }
-    };
-    let wanted = equal.oid("ev_class").or(equal.oid("oid").map(view_of_rule));
-    cx.relations_with(wanted).into_iter().filter(|table| table.query().is_some()).map(make).collect()
 }

@@ -7,6 +7,7 @@
 mod attribute;
 mod cairn;
 mod class;
+mod collation;
 mod constraint;
 mod database;
 mod depend;
@@ -15,9 +16,11 @@ mod fixed;
 mod index;
 mod information_schema;
 mod locks;
+mod monitoring;
 mod node_tree;
 mod operator;
 mod partition;
+mod rewrite;
 mod role;
 mod routine;
 mod row;
@@ -42,11 +45,14 @@ use expr::{Datum, Oid, Row};
 use self::row::Equal;
 use crate::services::providers::{SequenceView, Views};
 
-pub(crate) use depend::{Address, view_of_rule};
+pub(crate) use database::extension_files;
+pub(crate) use depend::Address;
 pub(crate) use description::{description, shared_description};
 pub(crate) use fixed::{language_oids, tablespace_oids};
 pub(crate) use node_tree::NodeTree;
+pub(crate) use rewrite::view_of_rule;
 pub(crate) use role::acl_name;
+pub(crate) use stat::all_settings;
 pub(crate) use updatable::{UPDATE_AND_DELETE, updatable_events};
 pub(crate) use view::view_definition;
 
@@ -90,9 +96,10 @@ impl<'a> VirtualContext<'a> {
         self.catalog.relations(self.database())
     }
 
-    /// The system relations and the user relations of this database.
+    /// The listed system relations, and the user relations of this database.
     fn all_relations(&self) -> impl Iterator<Item = &'a Table> {
-        virtual_relations::all().iter().map(|relation| &relation.table).chain(self.own_relations())
+        let (system, path) = (virtual_relations::all().iter().map(|relation| &relation.table), self.path);
+        system.filter(move |table| is_listed(path, table.schema)).chain(self.own_relations())
     }
 
     /// The user relations of this database, or only the one with `oid`.
@@ -103,7 +110,12 @@ impl<'a> VirtualContext<'a> {
 
     /// All relations, or only those in a schema or with a name.
     fn relations_named(&self, schema: Option<&str>, name: Option<&str>) -> Vec<&'a Table> {
-        let schemas = self.schemas().into_iter().filter(|found| schema.is_none_or(|name| found.name == name));
+        let named = |name| self.catalog.schema(self.database(), name).filter(|found| found.name == name);
+        let schemas = match schema {
+            Some(name) => named(name).map(|found| &**found).into_iter().collect(),
+            None => self.schemas(),
+        };
+        let schemas = schemas.into_iter();
         match (schema, name) {
             (_, Some(name)) => {
                 schemas.filter_map(|schema| self.catalog.table(self.catalog.name_in(schema.oid, name)?.oid())).collect()
@@ -141,9 +153,17 @@ impl<'a> VirtualContext<'a> {
         Deparser::new(self.catalog, self.path)
     }
 
+    /// The listed schemas.
     fn schemas(&self) -> Vec<&'a SchemaDescriptor> {
-        self.catalog.schemas(self.database()).into_iter().map(|schema| &**schema).collect()
+        let all = self.catalog.schemas(self.database()).into_iter();
+        all.filter(|schema| is_listed(self.path, schema.oid)).map(|schema| &**schema).collect()
     }
+}
+
+/// Tools take every schema but PostgreSQL's own for the user's: they would dump `cairn`, drop it, or mistake `cairn.jobs`
+/// for their table `jobs`. It is therefore found by its name or OID, but listed only while it is on the search path.
+fn is_listed(path: &SearchPath, schema: Oid) -> bool {
+    schema != CAIRN || path.schemas.contains(&CAIRN)
 }
 
 /// The rows of a virtual relation in which the given columns have the given values, which must be of the columns' types.
@@ -193,7 +213,7 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_cast" => operator::casts(cx, equal),
         "pg_opclass" => operator::classes(cx, equal),
         "pg_opfamily" => operator::families(cx, equal),
-        "pg_collation" => operator::collations(cx, equal),
+        "pg_collation" => collation::rows(cx, equal),
         "pg_trigger" => trigger::rows(cx, equal),
         "pg_ts_config" => text_search::configurations(equal),
         "pg_ts_config_map" => text_search::mappings(equal),
@@ -204,7 +224,7 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_inherits" => partition::inherits(cx, equal),
         "pg_matviews" => view::materialized_views(cx, equal),
         "pg_depend" => depend::rows(cx, equal),
-        "pg_rewrite" => depend::rules(cx, equal),
+        "pg_rewrite" => rewrite::rows(cx, equal),
         "pg_description" => description::rows(cx, equal),
         "pg_shdescription" => description::shared_rows(cx, equal),
         "pg_database" => database::rows(cx, equal),
@@ -222,9 +242,11 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_views" => view::views(cx, equal),
         "pg_indexes" => view::indexes(cx, equal),
         "pg_sequences" => return view::sequences(cx, equal).await,
-        "pg_stat_database" => stat::databases(cx, equal),
+        "pg_stat_database" | "pg_stat_database_conflicts" => monitoring::databases(cx, equal),
+        "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_wal" => monitoring::server(equal),
+        "pg_stat_gssapi" => monitoring::gssapi(cx, equal),
         "pg_stat_activity" => return stat::activity(cx, equal).await,
-        "pg_settings" => stat::settings(cx, equal),
+        "pg_settings" => stat::all_settings(cx.views, cx.session),
         "pg_locks" => return locks::pg_locks(cx, equal).await,
         "pg_prepared_statements" => stat::prepared(cx, equal),
         "pg_cursors" => stat::cursors(cx, equal),

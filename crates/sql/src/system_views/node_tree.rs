@@ -21,7 +21,7 @@ pub(crate) enum NodeTree {
     PartitionBound(Oid),
     DomainDefault(Oid),
     ArgumentDefaults(Oid),
-    /// Of a view or routine. `pg_get_expr` cannot print it.
+    /// Of a routine. `pg_get_expr` cannot print it.
     Query(Oid),
 }
 

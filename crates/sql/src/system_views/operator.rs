@@ -1,4 +1,4 @@
-//! `pg_operator`, `pg_cast`, `pg_opclass`, `pg_opfamily` and `pg_collation`.
+//! `pg_operator`, `pg_cast`, `pg_opclass` and `pg_opfamily`.
 
 use std::sync::LazyLock;
 
@@ -122,38 +122,4 @@ pub(super) fn families(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         Some(make(class.family, class.method.oid(), class.name, cx.extension_schema(class.extension)?))
     };
     built_in.chain(OperatorClass::all().iter().filter_map(of_class)).collect()
-}
-
-pub(super) fn collations(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let built_in = lines(include_str!("data/collation.tsv")).map(|line| {
-        let locale = Some(line[7]).filter(|locale| *locale != "\\N");
-        row! { equal.relation;
-            oid: Oid(number(line[0])),
-            collname: line[1],
-            collnamespace: PG_CATALOG,
-            collowner: ROOT,
-            collprovider: line[4],
-            collisdeterministic: true,
-            collencoding: number::<i32>(line[6]),
-            collcollate: locale,
-            collctype: locale,
-        }
-    });
-    let users = cx.catalog.collations(cx.database()).into_iter().map(|collation| {
-        let libc_locale = (!collation.is_icu).then_some(&collation.locale);
-        row! { equal.relation;
-            oid: collation.oid,
-            collname: &collation.name,
-            collnamespace: collation.schema,
-            collowner: collation.owner,
-            collprovider: if collation.is_icu { 'i' } else { 'c' },
-            collisdeterministic: collation.deterministic,
-            collencoding: -1,
-            collcollate: libc_locale,
-            collctype: libc_locale,
-            colliculocale: collation.is_icu.then_some(&collation.locale),
-            collversion: collation.version.as_ref(),
-        }
-    });
-    built_in.chain(users).collect()
 }

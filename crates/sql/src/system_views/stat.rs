@@ -4,15 +4,17 @@
 
 use std::collections::BTreeMap;
 
+use catalog::builtin::PG_CATALOG;
 use catalog::rows::parse_table_lock_key;
-use catalog::{ColumnDescriptor, DatabaseDescriptor, IndexDescriptor, RelationKind, SqlResult, Table};
+use catalog::virtual_relations::by_name;
+use catalog::{ColumnDescriptor, IndexDescriptor, RelationKind, SqlResult, Table};
 use expr::{Datum, Oid, Row, SqlType};
 use keyspace::Key;
 
 use super::VirtualContext;
 use super::row::{Equal, ToDatum, array, row};
 use crate::services::advisory::LockName;
-use crate::services::providers::{ActivityRow, SettingRow, WaitRow};
+use crate::services::providers::{ActivityRow, SettingRow, Views, WaitRow};
 
 /// `pg_stat[io|_xact]_{all,user,sys}_{tables,indexes,sequences}`; `None` for any other relation.
 pub(super) fn relations(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Vec<Row>> {
@@ -51,33 +53,7 @@ pub(super) fn relations(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Ve
     })
 }
 
-pub(super) fn databases(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let sessions = activity_rows(cx);
-    let make = |database: &DatabaseDescriptor| {
-        let backends = sessions.iter().filter(|session| session.database == database.oid).count();
-        row! { equal.relation;
-            datid: database.oid,
-            datname: &database.name,
-            numbackends: backends as i32,
-            xact_commit: 0_i64,
-            xact_rollback: 0_i64,
-            blks_read: 0_i64,
-            blks_hit: 0_i64,
-            tup_returned: 0_i64,
-            tup_fetched: 0_i64,
-            tup_inserted: 0_i64,
-            tup_updated: 0_i64,
-            tup_deleted: 0_i64,
-            conflicts: 0_i64,
-            temp_files: 0_i64,
-            temp_bytes: 0_i64,
-            deadlocks: 0_i64,
-        }
-    };
-    cx.catalog.databases().into_iter().map(|database| make(database)).collect()
-}
-
-fn activity_rows(cx: &VirtualContext<'_>) -> Vec<ActivityRow> {
+pub(super) fn activity_rows(cx: &VirtualContext<'_>) -> Vec<ActivityRow> {
     cx.views.sessions.as_ref().map(|sessions| sessions.activity()).unwrap_or_default()
 }
 
@@ -141,11 +117,17 @@ pub(super) async fn activity(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlR
     Ok(sessions.into_iter().map(make).collect())
 }
 
-pub(super) fn settings(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    setting_rows(cx)
+/// The rows of `pg_settings` and of `pg_show_all_settings()`.
+pub(crate) fn all_settings(views: &Views, session: u32) -> Vec<Row> {
+    let relation = by_name(PG_CATALOG, "pg_settings").expect("pg_settings is a relation");
+    views
+        .sessions
+        .as_ref()
+        .map(|sessions| sessions.settings(session))
+        .unwrap_or_default()
         .into_iter()
         .map(|setting| {
-            row! { equal.relation;
+            row! { relation;
                 name: setting.name,
                 setting: setting.setting,
                 unit: setting.unit,

@@ -30,7 +30,7 @@ pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             hasindexes: table.named_indexes().next().is_some(),
             hasrules: false,
             hastriggers: has_triggers(table),
-            rowsecurity: false,
+            rowsecurity: table.row_security,
         }
     };
     relations(cx, equal, "rp", "tablename").into_iter().map(make).collect()

@@ -49,6 +49,10 @@ pub enum AlterTableAction {
     /// `SET WITHOUT CLUSTER` and `SET WITHOUT OIDS`, which hold for every table.
     SetWithout,
     ReplicaIdentity(ReplicaIdentityClause),
+    /// `{ENABLE | DISABLE} ROW LEVEL SECURITY`
+    SetRowSecurity(bool),
+    /// `[NO] FORCE ROW LEVEL SECURITY`
+    ForceRowSecurity(bool),
     SetTriggerState {
         triggers: TriggerSelection,
         state: TriggerState,
@@ -104,7 +108,7 @@ pub enum ColumnHint {
     Storage(Name),
     Compression(Name),
     Options(Vec<Setting>),
-    ResetOptions,
+    ResetOptions(Vec<Setting>),
 }
 
 #[derive(Clone, Debug)]

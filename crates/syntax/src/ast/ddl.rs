@@ -6,6 +6,7 @@ use super::*;
 pub enum Ddl {
     CreateTable(CreateTable),
     CreateTableAs(CreateTableAs),
+    CreateTableAsExecute(CreateTableAs<PreparedQuery>),
     CreateIndex(CreateIndex),
     CreateView(CreateView),
     CreateSequence(CreateSequence),
@@ -41,7 +42,7 @@ pub enum Ddl {
     Truncate(Truncate),
     Reindex(Reindex),
     Comment { object: ObjectReference, text: Option<String> },
-    Grant(Grant),
+    Access(Access),
     RefreshMaterializedView { name: ObjectName, concurrently: bool, with_data: bool },
 }
 

@@ -96,6 +96,8 @@ pub struct References {
     pub columns: Vec<Name>,
     pub match_full: bool,
     pub on_delete: ReferentialAction,
+    /// The column list of `ON DELETE SET NULL (…)` or `SET DEFAULT (…)`.
+    pub delete_set_columns: Vec<Name>,
     pub on_update: ReferentialAction,
 }
 
@@ -140,13 +142,27 @@ pub struct Exclusion {
 }
 
 #[derive(Clone, Debug)]
-pub struct CreateTableAs {
+pub struct CreateTableAs<Query = SourceQuery> {
     pub name: ObjectName,
     pub if_not_exists: bool,
     pub persistence: Persistence,
     pub materialized: bool,
     pub columns: Vec<Name>,
     pub storage: TableStorage,
-    pub query: SourceQuery,
+    pub query: Query,
     pub with_data: bool,
+}
+
+impl<Query> CreateTableAs<Query> {
+    pub fn with_query<Other>(self, query: Other) -> CreateTableAs<Other> {
+        let CreateTableAs { name, if_not_exists, persistence, materialized, columns, storage, with_data, .. } = self;
+        CreateTableAs { name, if_not_exists, persistence, materialized, columns, storage, query, with_data }
+    }
+}
+
+/// `EXECUTE name [(arguments)]` as the source of a table.
+#[derive(Clone, Debug)]
+pub struct PreparedQuery {
+    pub name: Name,
+    pub args: Vec<Expr>,
 }

@@ -9,12 +9,18 @@ use syntax::ast::{
 use super::{QueryWriter, dotted};
 use crate::deparse::constant::quoted;
 use crate::deparse::expression::{Parent, truth_value};
-use crate::descriptor::{ColumnUse, Referent};
+use crate::descriptor::{ColumnUse, Referent, StoredQuery};
 use crate::quote::quote_ident;
 
 impl QueryWriter<'_> {
     pub(super) fn expr(&mut self, expr: &Expr) {
         let is_operation = is_operation(&expr.kind);
+        if let Some(ty) = self.implicit_cast(expr) {
+            let outer = self.converted.replace(expr.at);
+            self.enclosed_if(is_operation || !self.deparser.pretty, |writer| writer.expr(expr));
+            self.converted = outer;
+            return self.push(format!("::{}", self.deparser.type_name(ty)));
+        }
         stacker::maybe_grow(64 << 10, 1 << 20, || {
             self.enclosed_if(is_operation && !self.deparser.pretty, |writer| {
                 if is_operation { writer.operation(expr) } else { writer.primary(expr) }
@@ -22,8 +28,17 @@ impl QueryWriter<'_> {
         });
     }
 
+    /// The type to which the binder converted an operand, unless that cast is printed already.
+    fn implicit_cast(&self, operand: &Expr) -> Option<SqlType> {
+        match self.referent(StoredQuery::cast_position(operand.at)) {
+            Some(Referent::Type(ty)) if self.converted != Some(operand.at) => Some(SqlType::from(*ty)),
+            _ => None,
+        }
+    }
+
     fn operand(&mut self, expr: &Expr, parent: Parent<'_>) {
         let is_simple = match &expr.kind {
+            _ if self.implicit_cast(expr).is_some() => true,
             ExprKind::Binary(binary) => parent.admits_operator(&self.operator(&binary.operator.symbol, expr.at)),
             ExprKind::And(_) | ExprKind::Not(_) | ExprKind::Between(_) => matches!(parent, Parent::And | Parent::Or),
             ExprKind::Or(_) => parent == Parent::Or,
@@ -361,6 +376,24 @@ impl QueryWriter<'_> {
             }
             ("timezone", [zone, value], _) if call.sql_syntax => {
                 self.enclosed_if(true, |writer| writer.binary(value, "AT TIME ZONE", zone))
+            }
+            ("btrim" | "ltrim" | "rtrim", [text, characters @ ..], _) if call.sql_syntax && characters.len() < 2 => {
+                self.push(match written {
+                    "ltrim" => "TRIM(LEADING",
+                    "rtrim" => "TRIM(TRAILING",
+                    _ => "TRIM(BOTH",
+                });
+                self.list(if characters.is_empty() { "" } else { " " }, characters, "");
+                self.list(" FROM ", [text], ")");
+            }
+            ("substring", [text, start, length @ ..], _) if call.sql_syntax && length.len() < 2 => {
+                self.list("SUBSTRING(", [text], " FROM ");
+                self.expr(start);
+                self.list(if length.is_empty() { "" } else { " FOR " }, length, ")");
+            }
+            ("position", [text, part], _) if call.sql_syntax => {
+                self.list("POSITION((", [part], ") IN (");
+                self.list("", [text], "))");
             }
             (_, [arg], Some(Referent::Type(ty))) => {
                 self.list("(", [arg], &format!(")::{}", self.deparser.type_name((*ty).into())))

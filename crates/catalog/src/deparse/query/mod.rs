@@ -26,6 +26,8 @@ struct QueryWriter<'a> {
     naming: Naming,
     /// The FROM items of the enclosing SELECTs, the innermost last: their names, and their relations if they have any.
     ranges: Vec<(String, Option<Oid>)>,
+    /// The position of the expression whose implicit cast is being printed.
+    converted: Option<At>,
     indent: isize,
     out: String,
 }
@@ -64,6 +66,7 @@ impl Deparser<'_> {
             stored,
             naming: Naming::default(),
             ranges: Vec::new(),
+            converted: None,
             indent: 0,
             out: String::new(),
         };

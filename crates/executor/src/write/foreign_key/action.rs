@@ -7,7 +7,7 @@ use expr::{Datum, Expr, Row};
 use txn::Snapshot;
 
 use super::children::{self, Child};
-use super::key::{ForeignKey, are_equal};
+use super::key::ForeignKey;
 use crate::write::after::AfterQueue;
 use crate::write::change::{Change, assign};
 use crate::write::plan::{WritePlan, evaluable, position_of};
@@ -97,10 +97,7 @@ impl<'a> Cascade<'a> {
         for Child { row, row_key, parent } in children {
             let new = self.new_row(ctx, &row, parent).await?;
             // A default or a rounded key can leave a reference as it was. The update does not check such a row.
-            if new
-                .as_ref()
-                .is_some_and(|new| are_equal(&key.child.types, &key.child.values(&row), &key.child.values(new)))
-            {
+            if new.as_ref().is_some_and(|new| key.have_same_reference(&row, new)) {
                 still_referenced.push(self.changes.old[parent].clone());
             }
             let change = Change { old_key: Some(row_key), ..Change::new(&self.plan, Some(row), new) };

@@ -1,6 +1,8 @@
 //! Finding the rows that reference given parent keys: through an index on the referencing columns if there is a usable
 //! one, otherwise by scanning the child table.
 
+use catalog::{IndexState, SqlResult};
+use expr::keys::KeyColumn;
 use expr::{Row, SqlType};
 use keyspace::{Key, Span};
 use txn::LockMode;
@@ -10,8 +12,6 @@ use crate::hash_key::{KeyMap, has_null};
 use crate::row_format::{IndexFormat, decode_row};
 use crate::write::latest::{self, row_lock};
 use crate::{BATCH_ROWS, Context};
-use catalog::IndexState;
-use catalog::SqlResult;
 
 /// A row of the child table.
 pub(super) struct Child {
@@ -92,7 +92,13 @@ fn usable_index(key: &ForeignKey) -> Option<(&IndexFormat, Vec<usize>)> {
     };
     format.indexes.iter().filter(has_all_rows).find_map(|index| {
         let leading = index.key.get(..columns.len())?;
-        let order = leading.iter().map(|(_, column)| columns.iter().position(|own| own == column));
+        let position = |(part, column): &(KeyColumn, usize)| {
+            let at = columns.iter().position(|own| own == column)?;
+            // Under a nondeterministic collation, different strings reference the same parent.
+            let collation = key.parent.types[at].collation;
+            (collation.is_deterministic() || collation == part.ty.collation).then_some(at)
+        };
+        let order = leading.iter().map(position);
         Some((index, order.collect::<Option<Vec<_>>>()?))
     })
 }

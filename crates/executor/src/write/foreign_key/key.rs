@@ -4,51 +4,42 @@
 
 use std::sync::Arc;
 
+use catalog::{Catalog, ColumnId, ForeignKeyDescriptor, SqlError, SqlResult, Table};
 use expr::casts::CastContext;
 use expr::resolve::{Coercion, Resolver};
 use expr::{BuiltIn, CastMethod, Datum, EvalResult, Expr, Oid, Row, SqlType};
 use keyspace::Key;
-use txn::LockMode;
 
 use super::children;
-use crate::row_format::{IndexFormat, TableFormat};
+use super::parents::{ParentRead, Parents};
+use crate::row_format::TableFormat;
 use crate::write::deferred::Constraint;
-use crate::write::latest::{self, row_lock};
+use crate::write::latest;
 use crate::write::plan::{missing, position_of};
 use crate::{BATCH_ROWS, Context};
-use catalog::SqlError;
-use catalog::SqlResult;
-use catalog::{ColumnId, ForeignKeyDescriptor, Table};
 
 pub struct ForeignKey {
     pub descriptor: ForeignKeyDescriptor,
-    pub child: KeySide,
-    pub parent: KeySide,
+    pub child: ChildColumns,
+    pub(super) parent: Parents,
+    /// If the key is [derived](catalog::TableDescriptor::is_derived_key), the one that references the partitioned table.
+    pub(super) declared: Option<Arc<ForeignKey>>,
 }
 
-/// The columns of a foreign key in one of its tables.
-pub struct KeySide {
+/// The referencing columns.
+pub struct ChildColumns {
     pub format: Arc<TableFormat>,
     /// Positions in a table row.
     pub columns: Vec<usize>,
     pub types: Vec<SqlType>,
 }
 
-/// How parent rows are looked up.
-#[derive(Clone, Copy)]
-pub(super) enum ParentRead {
-    /// The latest committed state and own writes, locked KEY SHARE: for enforcing the constraint.
-    Locked,
-    /// The statement's snapshot, without locks: for validating existing rows.
-    Snapshot,
-}
-
-impl KeySide {
-    fn new(ctx: &Context, table: &Table, ids: &[ColumnId]) -> SqlResult<KeySide> {
+impl ChildColumns {
+    fn new(ctx: &Context, table: &Table, ids: &[ColumnId]) -> SqlResult<ChildColumns> {
         let format = ctx.shared.formats.get(table, &ctx.shared.catalog)?;
         let columns = ids.iter().map(|id| position_of(table, *id)).collect::<SqlResult<_>>()?;
         let types = ids.iter().filter_map(|id| table.column(*id)).map(|column| column.ty).collect();
-        Ok(KeySide { format, columns, types })
+        Ok(ChildColumns { format, columns, types })
     }
 
     pub fn table(&self) -> &Table {
@@ -59,23 +50,16 @@ impl KeySide {
     pub fn values(&self, row: &Row) -> Row {
         self.columns.iter().map(|column| row[*column].clone()).collect()
     }
-
-    /// `(a, b)=(1, 2)`
-    fn describe(&self, ctx: &Context, values: &[Datum]) -> String {
-        let columns = self.columns.iter().filter_map(|column| self.table().column(self.format.columns[*column]));
-        let names: Vec<&str> = columns.map(|column| column.name.as_str()).collect();
-        let texts: Vec<String> =
-            values.iter().zip(&self.types).map(|(value, ty)| value.text_form(*ty, &ctx.eval())).collect();
-        format!("({})=({})", names.join(", "), texts.join(", "))
-    }
 }
 
 impl ForeignKey {
     pub fn new(ctx: &Context, child: &Table, descriptor: &ForeignKeyDescriptor) -> SqlResult<ForeignKey> {
         let parent = ctx.shared.catalog.table(descriptor.target).ok_or_else(|| missing("table"))?;
+        let declared = child.is_derived_key(descriptor).then(|| child.declared_key(descriptor));
         Ok(ForeignKey {
-            child: KeySide::new(ctx, child, &descriptor.columns)?,
-            parent: KeySide::new(ctx, parent, &descriptor.target_columns)?,
+            child: ChildColumns::new(ctx, child, &descriptor.columns)?,
+            parent: Parents::new(parent, &descriptor.target_columns)?,
+            declared: declared.map(|key| ForeignKey::new(ctx, child, key).map(Arc::new)).transpose()?,
             descriptor: descriptor.clone(),
         })
     }
@@ -90,6 +74,13 @@ impl ForeignKey {
             return Err(self.child_violation(ctx).with_detail(detail));
         }
         Ok((nulls == 0).then_some(values))
+    }
+
+    /// True if two child rows make the same reference. Strings are compared under the parent's collation.
+    pub(super) fn have_same_reference(&self, left: &Row, right: &Row) -> bool {
+        let types = self.child.types.iter().zip(&self.parent.types);
+        let types: Vec<SqlType> = types.map(|(child, parent)| child.with_collation(parent.collation)).collect();
+        are_equal(&types, &self.child.values(left), &self.child.values(right))
     }
 
     /// The parent key that equals a reference; `None` if the parent's types have no such value.
@@ -110,6 +101,9 @@ impl ForeignKey {
 
     /// 23503 unless each of these child rows has its parent at the statement's snapshot.
     pub async fn validate_rows(&self, ctx: &Context, rows: &[Row]) -> SqlResult<()> {
+        if self.declared.is_some() {
+            return Ok(());
+        }
         self.check_rows(ctx, rows.iter().collect(), ParentRead::Snapshot).await
     }
 
@@ -168,67 +162,66 @@ impl ForeignKey {
         read: ParentRead,
         parent_key: impl Fn(&Row) -> Option<Row>,
     ) -> SqlResult<Vec<Row>> {
-        let index = self.parent_index()?;
-        let mut sparse = vec![Datum::Null; self.parent.format.columns.len()];
         let mut absent = Vec::new();
         for batch in all.chunks(BATCH_ROWS) {
             ctx.yield_if_due().await?;
-            let mut entries: Vec<Key> = Vec::with_capacity(batch.len());
-            let mut is_looked_up = Vec::with_capacity(batch.len());
-            for values in batch {
-                let key = parent_key(values);
-                is_looked_up.push(key.is_some());
-                let Some(key) = key else { continue };
-                for (column, value) in self.parent.columns.iter().zip(key) {
-                    sparse[*column] = value;
-                }
-                entries.push(index.key_of(&sparse)?);
-            }
-            let found = match read {
-                ParentRead::Locked => latest::get(ctx, &entries, Some(row_lock(LockMode::KeyShare))).await?,
-                ParentRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), &entries, None).await?,
-            };
-            let mut found = found.into_iter();
-            for (values, is_looked_up) in batch.iter().zip(is_looked_up) {
-                if !is_looked_up || found.next().flatten().is_none() {
-                    absent.push(values.clone());
-                }
-            }
+            let keys: Vec<Option<Row>> = batch.iter().map(&parent_key).collect();
+            let exist = self.parent.exist(ctx, keys, read).await?;
+            absent.extend(batch.iter().zip(exist).filter(|(_, exists)| !exists).map(|(values, _)| values.clone()));
         }
         Ok(absent)
     }
 
-    /// The unique index on the referenced columns.
-    fn parent_index(&self) -> SqlResult<&IndexFormat> {
-        let index = self.parent.table().unique_index_on(&self.descriptor.target_columns);
-        index.and_then(|index| self.parent.format.index(index.id)).ok_or_else(|| missing("unique index"))
-    }
-
     pub(super) fn missing_parent(&self, ctx: &Context, reference: &[Datum]) -> SqlError {
-        let (key, parent) = (self.child.describe(ctx, reference), &self.parent.table().name);
+        let key = describe(ctx, self.child.table(), &self.descriptor.columns, reference);
+        let parent = &self.parent.table.name;
         self.child_violation(ctx).with_detail(format!("Key {key} is not present in table \"{parent}\"."))
     }
 
     pub(super) fn still_referenced(&self, ctx: &Context, parent_key: &[Datum]) -> SqlError {
-        let (parent, child, name) = (&self.parent.table().name, &self.child.table().name, &self.descriptor.name);
+        let (child, constraint) = original_key(&ctx.shared.catalog, self.child.table(), &self.descriptor);
         let message = format!(
-            "update or delete on table \"{parent}\" violates foreign key constraint \"{name}\" on table \"{child}\""
+            "update or delete on table \"{}\" violates foreign key constraint \"{}\" on table \"{}\"",
+            self.parent.table.name, constraint.name, child.name
         );
-        let key = self.parent.describe(ctx, parent_key);
-        self.violation(ctx, message).with_detail(format!("Key {key} is still referenced from table \"{child}\"."))
+        let key = describe(ctx, &self.parent.table, &self.descriptor.target_columns, parent_key);
+        violation(ctx, child, constraint, message)
+            .with_detail(format!("Key {key} is still referenced from table \"{}\".", child.name))
     }
 
     fn child_violation(&self, ctx: &Context) -> SqlError {
         let (child, name) = (&self.child.table().name, &self.descriptor.name);
-        self.violation(ctx, format!("insert or update on table \"{child}\" violates foreign key constraint \"{name}\""))
+        let message = format!("insert or update on table \"{child}\" violates foreign key constraint \"{name}\"");
+        violation(ctx, self.child.table(), &self.descriptor, message)
     }
+}
 
-    fn violation(&self, ctx: &Context, message: String) -> SqlError {
-        let child = self.child.table();
-        SqlError::new(sqlstate::FOREIGN_KEY_VIOLATION, message)
-            .on_table(ctx.schema_of(child), &child.name)
-            .on_constraint(&self.descriptor.name)
-    }
+fn violation(ctx: &Context, child: &Table, key: &ForeignKeyDescriptor, message: String) -> SqlError {
+    SqlError::new(sqlstate::FOREIGN_KEY_VIOLATION, message)
+        .on_table(ctx.schema_of(child), &child.name)
+        .on_constraint(&key.name)
+}
+
+/// The key of the topmost partitioned table that a partition's key stands for, with that table.
+fn original_key<'a>(
+    catalog: &'a Catalog,
+    table: &'a Table,
+    key: &'a ForeignKeyDescriptor,
+) -> (&'a Table, &'a ForeignKeyDescriptor) {
+    let above = || {
+        let (parent, declared) = (catalog.table(table.partition_of?)?, table.declared_key(key).parent?);
+        let is_same = |it: &&ForeignKeyDescriptor| it.target == key.target && parent.declared_key(it).oid == declared;
+        Some(original_key(catalog, parent, parent.foreign_keys.iter().find(is_same)?))
+    };
+    above().unwrap_or((table, key))
+}
+
+/// `(a, b)=(1, 2)`
+fn describe(ctx: &Context, table: &Table, ids: &[ColumnId], values: &[Datum]) -> String {
+    let columns = ids.iter().filter_map(|id| table.column(*id)).zip(values);
+    let (names, texts): (Vec<&str>, Vec<String>) =
+        columns.map(|(column, value)| (column.name.as_str(), value.text_form(column.ty, &ctx.eval()))).unzip();
+    format!("({})=({})", names.join(", "), texts.join(", "))
 }
 
 /// The value of type `to` that equals `value`, if there is one. A narrowing cast counts only if it loses nothing.
@@ -255,7 +248,7 @@ pub fn cast(ctx: &Context, value: &Datum, from: SqlType, to: SqlType) -> EvalRes
 }
 
 /// SQL equality of two keys, with NULL equal to NULL.
-pub(super) fn are_equal(types: &[SqlType], left: &[Datum], right: &[Datum]) -> bool {
+fn are_equal(types: &[SqlType], left: &[Datum], right: &[Datum]) -> bool {
     let encode = |values: &[Datum]| {
         let mut bytes = Vec::new();
         values.iter().zip(types).for_each(|(value, ty)| expr::keys::put_grouping(&mut bytes, value, *ty));

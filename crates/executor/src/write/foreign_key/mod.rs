@@ -3,6 +3,7 @@
 mod action;
 mod children;
 mod key;
+mod parents;
 mod queue;
 
 pub(crate) use key::{ForeignKey, cast};

@@ -11,7 +11,8 @@ use expr::{Datum, Oid, Row, SqlType};
 
 use super::action::{self, KeyChanges};
 use super::children;
-use super::key::{ForeignKey, ParentRead, are_equal};
+use super::key::ForeignKey;
+use super::parents::ParentRead;
 use crate::hash_key::{KeySet, has_null};
 use crate::write::after::AfterQueue;
 use crate::write::change::{Change, differ};
@@ -70,7 +71,7 @@ impl ReferentialQueue {
             }
         }
         if changes.iter().any(|change| change.new.is_some()) {
-            for key in plan.foreign_keys(ctx)? {
+            for key in plan.foreign_keys(ctx)?.iter().filter(|key| key.declared.is_none()) {
                 self.record_children(ctx, plan, key, changes)?;
             }
         }
@@ -83,14 +84,16 @@ impl ReferentialQueue {
     fn record_parents(&mut self, key: &Arc<ForeignKey>, changes: &[Change]) {
         for change in changes {
             let Some(old) = &change.old else { continue };
-            if change.new.as_ref().is_some_and(|new| !differ(old, new, &key.parent.columns)) {
+            // For a key to a partitioned table, a row that moves to another partition is updated and not deleted.
+            let new = change.new.as_ref().or(change.moved_to.as_ref().filter(|_| key.declared.is_some()));
+            if new.is_some_and(|new| !differ(old, new, &key.parent.columns)) {
                 continue;
             }
             let old = key.parent.values(old);
             if !has_null(&old) {
-                let changes = self.changes_of(key, change.new.is_some());
+                let changes = self.changes_of(acting_key(key, new.is_some()), new.is_some());
                 changes.old.push(old);
-                if let Some((keys, new)) = changes.new.as_mut().zip(change.new.as_ref()) {
+                if let Some((keys, new)) = changes.new.as_mut().zip(new) {
                     keys.push(key.parent.values(new));
                 }
             }
@@ -120,8 +123,7 @@ impl ReferentialQueue {
         let deferred = constraint.deferred_in(ctx);
         let needs_check = |change: &&Change| {
             change.pair().is_none_or(|(old, new)| {
-                let has_new_reference =
-                    differ(old, new, &side.columns) && !are_equal(&side.types, &side.values(old), &side.values(new));
+                let has_new_reference = differ(old, new, &side.columns) && !key.have_same_reference(old, new);
                 // A deferred check finds its row by primary key, so it must follow a row that moves.
                 has_new_reference || (deferred.is_some() && differ(old, new, &plan.indexes[0].columns))
             })
@@ -169,6 +171,14 @@ impl ReferentialQueue {
         let message = format!("foreign key constraint \"{}\" cascades in a cycle", descriptor.name);
         Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, message))
     }
+}
+
+/// The key under which a change of a parent row is queued. For a partition it is the declared key, so that the changes of
+/// all partitions form one action and obey its deferral. An immediate check names the partition, as in PostgreSQL.
+fn acting_key(key: &Arc<ForeignKey>, is_update: bool) -> &Arc<ForeignKey> {
+    let action = if is_update { key.descriptor.on_update } else { key.descriptor.on_delete };
+    let only_checks = matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict);
+    key.declared.as_ref().filter(|_| !only_checks || key.descriptor.deferrable).unwrap_or(key)
 }
 
 impl AfterQueue {

@@ -23,7 +23,7 @@ impl Editor<'_> {
     }
 
     /// Binds a part of a definition. Its literals are read at once, so that they mean the same in every session.
-    fn bind_stored<T>(&self, source: &str, bind: impl FnOnce(Environment<'_>) -> SqlResult<T>) -> SqlResult<T> {
+    pub fn bind_stored<T>(&self, source: &str, bind: impl FnOnce(Environment<'_>) -> SqlResult<T>) -> SqlResult<T> {
         let session = self.cx.host.executor_context(&self.snapshot())?;
         bind(Environment::new(&self.catalog, &self.path, source).read_literals_in(session.eval()))
     }

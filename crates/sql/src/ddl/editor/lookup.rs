@@ -32,11 +32,12 @@ impl Editor<'_> {
         ))
     }
 
-    /// The schema name that qualifies `name`. Fails with 3F000 if that schema does not exist.
+    /// The schema name that qualifies `name`. That schema must exist, and the role must have USAGE on it.
     pub fn qualifier<'n>(&self, name: &'n ObjectName) -> SqlResult<Option<&'n str>> {
         self.check_database(name)?;
         let schema = schema_of(name);
         schema.map(|schema| self.schema_named(schema)).transpose()?;
+        self.catalog.check_schema_usage(&self.path, schema)?;
         Ok(schema)
     }
 
@@ -68,6 +69,7 @@ impl Editor<'_> {
             )
             .with_detail("System catalog modifications are currently disallowed."));
         }
+        self.require_create(schema)?;
         Ok(schema)
     }
 
@@ -108,6 +110,7 @@ impl Editor<'_> {
     }
 
     async fn temporary_schema(&mut self) -> SqlResult<Oid> {
+        self.require_temporary()?;
         if let Some(schema) = self.catalog.temporary_schema() {
             return Ok(schema);
         }
@@ -235,6 +238,17 @@ pub fn object_name(names: &[Name]) -> ObjectName {
     let mut names = names.iter().rev().cloned();
     let name = names.next().expect("the grammar yields at least one identifier");
     ObjectName { name, schema: names.next(), database: names.next() }
+}
+
+/// The inverse of [`object_name`].
+pub fn dotted_names(name: ObjectName) -> Vec<Name> {
+    name.database.into_iter().chain(name.schema).chain([name.name]).collect()
+}
+
+/// Names the schema in the error for a name that is taken.
+pub fn in_schema(mut error: SqlError, schema: &str) -> SqlError {
+    error.0.message += &format!(" in schema \"{schema}\"");
+    error
 }
 
 pub fn no_relation(name: &ObjectName) -> SqlError {

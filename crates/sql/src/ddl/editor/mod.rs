@@ -1,6 +1,7 @@
 //! The changes of one statement. They are made on a copy of the catalog, then locked, then written.
 
 pub mod bind;
+mod collations;
 pub mod lookup;
 mod presplit;
 
@@ -8,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use catalog::cluster_version::V5;
 use catalog::rows::{descriptor_key, name_key, name_value};
 use catalog::{
     Catalog, Descriptor, DescriptorId, DescriptorKind, Notice, ObjectId, RelationKind, Retry, SCHEMA_CHANGED,
@@ -33,6 +35,8 @@ pub struct Editor<'a> {
     pub selected: Option<u64>,
     /// The earlier descriptors of the tables whose primary key the statement has dropped.
     pub lost_primary_key: Vec<Table>,
+    /// The descriptors that were saved since access control last looked at them.
+    pub saved: BTreeSet<DescriptorId>,
     locks: BTreeMap<Key, LockMode>,
     writes: BTreeMap<Key, Option<Bytes>>,
     /// See [`Editor::lock_with_dependents`].
@@ -56,6 +60,7 @@ impl<'a> Editor<'a> {
             truncated: Vec::new(),
             selected: None,
             lost_primary_key: Vec::new(),
+            saved: BTreeSet::new(),
             locks: BTreeMap::new(),
             writes: BTreeMap::new(),
             exclusive: BTreeSet::new(),
@@ -141,9 +146,11 @@ impl<'a> Editor<'a> {
     pub fn save(&mut self, descriptor: impl Into<Descriptor>) {
         let descriptor = descriptor.into();
         let (id, old) = (descriptor.id(), self.descriptor(descriptor.id()));
-        self.required_version = self.required_version.max(descriptor.required_version());
+        let of_collations = collations::is_linguistic(&descriptor).then_some(V5);
+        self.required_version = self.required_version.max(descriptor.required_version()).max(of_collations);
         self.lock(id);
         self.catalog.put_own(descriptor.clone());
+        self.saved.insert(id);
         if self.catalog.is_temporary(&descriptor) {
             return self.move_temporary_storage(old.as_ref(), Some(&descriptor));
         }
@@ -170,8 +177,9 @@ impl<'a> Editor<'a> {
 
     pub fn save_table(&mut self, mut table: TableDescriptor) -> Table {
         table.record_min_version();
-        let table = Arc::new(table);
         let before = self.catalog.table(table.oid).cloned();
+        collations::record_versions(&mut table, before.as_deref());
+        let table = Arc::new(table);
         self.after_commit.extend(presplit::of_table(&self.cx, &table, before.as_ref()));
         self.save(Descriptor::Relation(table.clone()));
         table

@@ -2,7 +2,7 @@
 
 use catalog::{IndexDescriptor, IndexState, ObjectId, SqlError, SqlResult, TableDescriptor};
 use expr::Oid;
-use syntax::ast::{AlterTableAction, Name, ObjectKind, ObjectName, ObjectReference};
+use syntax::ast::{AlterTableAction, ColumnChange, ColumnHint, Name, ObjectKind, ObjectName, ObjectReference};
 
 use crate::ddl::index::define;
 use crate::ddl::object::address;
@@ -26,6 +26,9 @@ pub fn alter(editor: &mut Editor<'_>, table: Oid, oid: Oid, actions: &[AlterTabl
             AlterTableAction::AttachIndex(name) | AlterTableAction::AttachPartition { partition: name, .. } => {
                 return attach(editor, &table, oid, name);
             }
+            AlterTableAction::AlterColumn { name, change: ColumnChange::Hint(ColumnHint::Statistics(target)) } => {
+                check_statistics(index, name, *target)?;
+            }
             AlterTableAction::NotSupported(what) => return Err(SqlError::not_supported(what)),
             _ => {
                 return Err(SqlError::new(
@@ -38,6 +41,21 @@ pub fn alter(editor: &mut Editor<'_>, table: Oid, oid: Oid, actions: &[AlterTabl
         editor.save_table(table);
     }
     Ok(())
+}
+
+/// SET STATISTICS on the key part with this number. It has no effect, because expressions have no statistics.
+fn check_statistics(index: &IndexDescriptor, number: &Name, target: i64) -> SqlResult<()> {
+    options::column::statistics_target(target)?;
+    let position = number.as_str().parse::<usize>().ok().and_then(|number| number.checked_sub(1));
+    let Some(position) = position.filter(|position| *position < index.columns.len() + index.include.len()) else {
+        let message = format!("column number {number} of relation \"{}\" does not exist", index.name);
+        return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
+    };
+    if index.columns.get(position).is_some_and(|part| index.expression(part).is_some()) {
+        return Ok(());
+    }
+    let message = format!("cannot alter statistics on non-expression column {number} of index \"{}\"", index.name);
+    Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Alter statistics on table column instead."))
 }
 
 /// An index always has the owner of its table.

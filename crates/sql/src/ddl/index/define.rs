@@ -111,7 +111,10 @@ pub fn bind_key(
         }
     };
     let descending = key.direction == Direction::Descending;
-    let collation = editor.bind_collation(ty, key.collation.as_deref())?.or(collation);
+    let collation = match key.collation.as_deref() {
+        Some(name) => Some(editor.bind_collation(ty, Some(name))?.unwrap_or(Collation::DEFAULT.oid())),
+        None => collation,
+    };
     Ok(IndexColumn {
         descending,
         nulls_first: key.nulls_first.unwrap_or(descending),
@@ -293,7 +296,9 @@ fn choose_name(editor: &Editor<'_>, table: &TableDescriptor, index: &IndexDescri
     let parts: Vec<String> =
         index.columns.iter().map(|part| part.column).chain(index.include.iter().copied()).map(part_name).collect();
     let joined = (!index.primary).then(|| names::join_index_columns(parts.iter().map(String::as_str)));
-    let is_taken =
-        |name: &str| uses_name(table, name) || (index.constraint.is_some() && names::has_constraint(table, name));
+    let is_taken = |name: &str| {
+        uses_name(table, name)
+            || (index.constraint.is_some() && names::is_constraint_in_schema(&editor.catalog, table, name))
+    };
     names::choose_relation(&editor.catalog, table.schema, &table.name, joined.as_deref(), label, is_taken)
 }

@@ -5,11 +5,12 @@ use catalog::{
 };
 use expr::resolve::Resolver;
 use expr::{Oid, SqlType};
-use syntax::ast::{Direction, IndexElement, Name, OperatorName};
+use syntax::ast::{Direction, IndexElement, Name, OperatorName, Setting};
 
-use crate::ddl::Editor;
 use crate::ddl::index::define;
 use crate::ddl::index::spec::{IndexSpec, Purpose};
+use crate::ddl::options::Values;
+use crate::ddl::{Editor, options};
 
 /// The access method of an index, after checking that it supports what the index uses.
 pub fn of(spec: &IndexSpec<'_>) -> SqlResult<IndexMethod> {
@@ -42,14 +43,15 @@ pub fn operator_class(
     ty: SqlType,
 ) -> SqlResult<Option<Oid>> {
     let Some([.., name]) = key.operator_class.as_deref() else { return Ok(None) };
+    if key.operator_class_options.is_empty() && is_class_of_btree_type(editor, method, name.as_str(), ty) {
+        return Ok(None);
+    }
     let Some(class) = OperatorClass::named(method, name.as_str()).filter(|class| is_installed(editor, class.extension))
     else {
         let message = format!("operator class \"{name}\" does not exist for access method \"{}\"", method.name());
         return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message));
     };
-    if !key.operator_class_options.is_empty() {
-        return Err(SqlError::not_supported("an operator class with options"));
-    }
+    check_class_options(class, &key.operator_class_options)?;
     let is_default = OperatorClass::default_for(method, ty).is_some_and(|default| default.oid == class.oid);
     Ok((!is_default).then_some(class.oid))
 }
@@ -61,7 +63,11 @@ pub fn check_key(editor: &Editor<'_>, method: IndexMethod, part: &IndexColumn, t
     if matches!(method, IndexMethod::SpGist | IndexMethod::Brin) && ty.capabilities().key.is_none() {
         return Err(SqlError::not_supported(format!("a {} index on type {type_name}", method.name())));
     }
-    if let Some(class) = part.operator_class.and_then(OperatorClass::by_oid) {
+    let class = part.operator_class.and_then(OperatorClass::by_oid);
+    if !ty.collation.is_deterministic() {
+        check_nondeterministic(method, class)?;
+    }
+    if let Some(class) = class {
         if class.accepts(ty) {
             return Ok(());
         }
@@ -70,15 +76,7 @@ pub fn check_key(editor: &Editor<'_>, method: IndexMethod, part: &IndexColumn, t
     }
     let has_default =
         |method| OperatorClass::default_for(method, ty).is_some_and(|class| is_installed(editor, class.extension));
-    // These two extensions extend their method to the types that a B-tree can index.
-    let extension = match method {
-        IndexMethod::Gin => Some("btree_gin"),
-        IndexMethod::Gist => Some("btree_gist"),
-        _ => None,
-    };
-    if has_default(method)
-        || (extension.is_some() && is_installed(editor, extension) && has_default(IndexMethod::BTree))
-    {
+    if has_default(method) || (extends_to_btree_types(editor, method) && has_default(IndexMethod::BTree)) {
         return Ok(());
     }
     Err(SqlError::new(
@@ -88,6 +86,48 @@ pub fn check_key(editor: &Editor<'_>, method: IndexMethod, part: &IndexColumn, t
     .with_hint(
         "You must specify an operator class for the index or define a default operator class for the data type.",
     ))
+}
+
+/// These indexes find values by their bytes.
+fn check_nondeterministic(method: IndexMethod, class: Option<&OperatorClass>) -> SqlResult<()> {
+    let what = match class {
+        Some(class) if class.name.ends_with("_pattern_ops") || class.name.ends_with("_trgm_ops") => {
+            format!("operator class \"{}\"", class.name)
+        }
+        _ if method == IndexMethod::Gin => "access method \"gin\"".to_owned(),
+        _ => return Ok(()),
+    };
+    let message = format!("nondeterministic collations are not supported for {what}");
+    Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
+}
+
+/// The extensions `btree_gin` and `btree_gist` extend their methods to the types that a B-tree can index.
+fn extends_to_btree_types(editor: &Editor<'_>, method: IndexMethod) -> bool {
+    match method {
+        IndexMethod::Gin => is_installed(editor, Some("btree_gin")),
+        IndexMethod::Gist => is_installed(editor, Some("btree_gist")),
+        _ => false,
+    }
+}
+
+/// True for the class that one of those extensions has for the type, such as `gist_int4_ops`. It is always the default.
+fn is_class_of_btree_type(editor: &Editor<'_>, method: IndexMethod, name: &str, ty: SqlType) -> bool {
+    let name = if method == IndexMethod::Gist { name.strip_prefix("gist_") } else { Some(name) };
+    let class = name.and_then(|name| OperatorClass::named(IndexMethod::BTree, name));
+    extends_to_btree_types(editor, method) && class.is_some_and(|class| class.accepts(ty))
+}
+
+/// The only option is the length of a GiST signature. It has no effect, because no index stores signatures.
+fn check_class_options(class: &OperatorClass, settings: &[Setting]) -> SqlResult<()> {
+    let has_signature =
+        class.method == IndexMethod::Gist && matches!(class.name, "gist_trgm_ops" | "gist_hstore_ops" | "tsvector_ops");
+    if !has_signature && !settings.is_empty() {
+        return Err(SqlError::not_supported(format!("an option of operator class \"{}\"", class.name)));
+    }
+    settings.iter().try_for_each(|setting| {
+        let name = setting.name.as_str();
+        options::check_value(name, &options::value_of(setting), (name == "siglen").then_some(Values::Integer(1, 2024)))
+    })
 }
 
 fn is_installed(editor: &Editor<'_>, extension: Option<&str>) -> bool {

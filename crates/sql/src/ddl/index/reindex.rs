@@ -1,8 +1,8 @@
 //! REINDEX: secondary indexes are built again from the rows, under new index ids.
 //!
-//! The primary index holds the rows themselves, so there is nothing to rebuild it from.
+//! The primary index holds the rows themselves. It is rebuilt, with the whole table, only if its sort keys are outdated.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{IndexDescriptor, IndexState, RelationKind, SqlError, SqlResult, Table, TableDescriptor};
 use expr::Oid;
@@ -64,6 +64,12 @@ pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()
 async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>) -> SqlResult<()> {
     let Some(storage) = old.storage().filter(|_| old.stores_rows()) else { return Ok(()) };
     let mut table = TableDescriptor::clone(old);
+    if old.primary().is_some_and(|primary| old.is_outdated(primary)) {
+        rewrite::keep_rows(editor, old);
+        editor.replace_storage(&mut table).await?;
+        let table = editor.save_table(table);
+        return rewrite::copy_rows(editor, old, &table, &BTreeMap::new()).await;
+    }
     let mut rebuilt: Vec<IndexId> = Vec::new();
     for (position, index) in old.indexes.iter().enumerate().skip(1) {
         if only.is_none_or(|only| only == index.oid) {

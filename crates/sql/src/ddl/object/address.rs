@@ -11,7 +11,7 @@ use crate::ddl::object::cascade;
 use crate::ddl::routine::{cast, operator, signature};
 use crate::ddl::table::columns;
 use crate::ddl::user_type::domain;
-use crate::ddl::{Editor, command, extension, trigger};
+use crate::ddl::{Editor, access, collation, command, extension, trigger};
 
 pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<ObjectId> {
     let name = &object.name;
@@ -39,6 +39,7 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Objec
             let table = editor.user_relation(name)?;
             Ok(ObjectId::Trigger { table: table.oid, trigger: trigger::named(&table, member)?.oid })
         }
+        ObjectKind::Policy => access::policy::resolve(editor, name, member),
         ObjectKind::Schema => editor.schema_named(name.name.as_str()).map(ObjectId::Schema),
         ObjectKind::Extension => {
             extension::named(editor, name.name.as_str()).map(|found| ObjectId::Extension(found.oid))
@@ -58,6 +59,7 @@ pub fn resolve(editor: &Editor<'_>, object: &ObjectReference) -> SqlResult<Objec
         }
         ObjectKind::Operator => operator::resolve(editor, object).map(ObjectId::Operator),
         ObjectKind::Cast => cast::resolve(editor, object).map(ObjectId::Cast),
+        ObjectKind::Collation => collation::named(editor, name).map(|found| ObjectId::Collation(found.oid)),
         // No object of the remaining kinds can be created.
         kind => {
             let kind = command::keywords(kind).to_lowercase();

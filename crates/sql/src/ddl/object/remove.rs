@@ -67,7 +67,9 @@ pub fn descriptor(editor: &mut Editor<'_>, id: DescriptorId) {
 
 fn part_oids(table: &TableDescriptor) -> BTreeSet<Oid> {
     let indexes = table.named_indexes().map(|index| index.oid);
-    table.constraint_oids().chain(indexes).chain(table.triggers.iter().map(|trigger| trigger.oid)).collect()
+    let triggers = table.triggers.iter().map(|trigger| trigger.oid);
+    let policies = table.policies.iter().map(|policy| policy.oid);
+    table.constraint_oids().chain(indexes).chain(triggers).chain(policies).collect()
 }
 
 /// Removes the references to a dropped table from the tables that remain.
@@ -88,6 +90,7 @@ fn table_parts(editor: &mut Editor<'_>, old: &Table, parts: &BTreeSet<ObjectId>)
     table.checks.retain(|check| !is_dropped(check.oid));
     table.foreign_keys.retain(|key| !is_dropped(key.oid));
     table.triggers.retain(|trigger| !parts.contains(&ObjectId::Trigger { table: old.oid, trigger: trigger.oid }));
+    table.policies.retain(|policy| !parts.contains(&ObjectId::Policy { table: old.oid, policy: policy.oid }));
     for part in parts {
         match *part {
             ObjectId::Index { index, .. } => remove_index(editor, old, &mut table, index),

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use catalog::{
-    ColumnId, Descriptor, ObjectId, RelationKind, RoutineDescriptor, SqlError, SqlResult, Table, TableDescriptor,
-    TypeDescriptor,
+    CollationDescriptor, ColumnId, Descriptor, ObjectId, RelationKind, RoutineDescriptor, SqlError, SqlResult, Table,
+    TableDescriptor, TypeDescriptor,
 };
 use expr::Oid;
 use syntax::ast::{ObjectKind, Rename};
@@ -15,7 +15,7 @@ use crate::ddl::partition::scheme;
 use crate::ddl::routine::signature;
 use crate::ddl::table::{checks, columns};
 use crate::ddl::user_type::domain;
-use crate::ddl::{Editor, database, role, schema, trigger};
+use crate::ddl::{Editor, collation, database, role, schema, trigger};
 
 pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
     let (object, to) = (&rename.object, rename.to.as_str());
@@ -48,6 +48,9 @@ pub fn rename(editor: &mut Editor<'_>, rename: &Rename) -> SqlResult<()> {
         }
         (_, Some(Descriptor::Routine(old))) => {
             signature::save_moved(editor, RoutineDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(old) })
+        }
+        (_, Some(Descriptor::Collation(old))) => {
+            collation::save_moved(editor, CollationDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(old) })
         }
         _ => Err(SqlError::not_supported(format!("renaming {}", editor.describe(id)))),
     }

@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use catalog::{
-    Descriptor, ExtensionDescriptor, ObjectId, OperatorDescriptor, RelationKind, RoutineDescriptor, SequenceDescriptor,
-    SqlError, SqlResult, Table, TableDescriptor, TypeDescriptor, builtin,
+    CollationDescriptor, Descriptor, ExtensionDescriptor, ObjectId, OperatorDescriptor, RelationKind,
+    RoutineDescriptor, SequenceDescriptor, SqlError, SqlResult, Table, TableDescriptor, TypeDescriptor, builtin,
 };
 use expr::Oid;
 use syntax::ast::{Name, ObjectReference};
 
-use crate::ddl::Editor;
+use crate::ddl::editor::lookup::in_schema;
 use crate::ddl::object::address;
 use crate::ddl::routine::{operator, signature};
+use crate::ddl::{Editor, collation};
 
 pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: bool, to: &Name) -> SqlResult<()> {
     let Some(id) = address::resolve_for_alter(editor, object, if_exists)? else { return Ok(()) };
@@ -41,6 +42,9 @@ pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: 
         Descriptor::Relation(table) => return move_relation(editor, &table, schema),
         Descriptor::Routine(old) => {
             return signature::save_moved(editor, RoutineDescriptor { schema, ..Arc::unwrap_or_clone(old) });
+        }
+        Descriptor::Collation(old) => {
+            return collation::save_moved(editor, CollationDescriptor { schema, ..Arc::unwrap_or_clone(old) });
         }
         Descriptor::Type(old) => {
             for name in old.multirange().map(|(_, name)| name).into_iter().chain([old.name.as_str()]) {
@@ -80,9 +84,4 @@ fn move_relation(editor: &mut Editor<'_>, table: &Table, schema: Oid) -> SqlResu
         editor.resave_views_on(relation.oid);
     }
     Ok(())
-}
-
-fn in_schema(mut error: SqlError, schema: &str) -> SqlError {
-    error.0.message += &format!(" in schema \"{schema}\"");
-    error
 }

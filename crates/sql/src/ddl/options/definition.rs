@@ -1,4 +1,6 @@
-//! The `(name = value, …)` list of CREATE AGGREGATE, CREATE OPERATOR and CREATE TYPE … AS RANGE.
+//! The `(name = value, …)` list of CREATE AGGREGATE, CREATE COLLATION, CREATE OPERATOR and CREATE TYPE … AS RANGE.
+
+use std::collections::BTreeSet;
 
 use catalog::{SqlError, SqlResult};
 use expr::Oid;
@@ -25,6 +27,11 @@ impl<'a> DefinitionList<'a> {
 
     pub fn has(&self, name: &str) -> bool {
         self.find(name).is_some()
+    }
+
+    pub fn has_duplicates(&self) -> bool {
+        let mut seen = BTreeSet::new();
+        !self.0.iter().all(|it| seen.insert(it.name.as_str()))
     }
 
     fn value(&self, name: &str) -> SqlResult<Option<&'a DefinitionValue>> {

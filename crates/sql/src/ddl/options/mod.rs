@@ -3,12 +3,13 @@
 //! PostgreSQL's own parameters tune a heap that Cairn does not have. They are validated as PostgreSQL validates them, so
 //! that a dump restores there, and have no effect.
 
+pub mod column;
 pub mod definition;
 pub mod index;
 mod placement;
 
 use catalog::{SqlError, SqlResult};
-use syntax::ast::{ColumnHint, Name, Setting, SettingValue};
+use syntax::ast::{Name, Setting, SettingValue};
 
 /// The values that a parameter takes.
 #[derive(Clone, Copy)]
@@ -95,35 +96,11 @@ pub fn of_view(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
             options.push((name.to_owned(), value));
             continue;
         }
-        // Every role may read every table, so a view's owner and its invoker see the same rows.
         let values = matches!(name, "security_barrier" | "security_invoker").then_some(Values::Boolean);
         check_value(name, &value, values)?;
-        if name == "security_barrier" && boolean(&value) == Some(true) {
-            return Err(SqlError::not_supported("a view with security_barrier"));
-        }
         options.push((name.to_owned(), value));
     }
     Ok(options)
-}
-
-pub fn check_column_hint(hint: &ColumnHint) -> SqlResult<()> {
-    match hint {
-        ColumnHint::Statistics(target) if *target < -1 => {
-            Err(invalid(format!("statistics target {target} is too low")))
-        }
-        ColumnHint::Storage(name) if !matches!(name.as_str(), "plain" | "external" | "extended" | "main") => {
-            Err(invalid(format!("invalid storage type \"{name}\"")))
-        }
-        ColumnHint::Compression(name) if !matches!(name.as_str(), "default" | "pglz" | "lz4") => {
-            Err(invalid(format!("invalid compression method \"{name}\"")))
-        }
-        ColumnHint::Options(settings) => settings.iter().try_for_each(|setting| {
-            let name = setting.name.as_str();
-            let values = matches!(name, "n_distinct" | "n_distinct_inherited").then_some(Values::Real(-1.0, f64::MAX));
-            check_value(name, &value_of(setting), values)
-        }),
-        _ => Ok(()),
-    }
 }
 
 /// `pg_default` is the only tablespace for user relations.

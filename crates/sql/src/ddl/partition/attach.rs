@@ -12,7 +12,7 @@ use syntax::ast::{self, ColumnConstraint, ColumnConstraintKind, ObjectKind, Obje
 use crate::ddl::object::{address, cascade};
 use crate::ddl::partition::{bound, scheme};
 use crate::ddl::table::columns::ColumnType;
-use crate::ddl::table::{columns, rewrite};
+use crate::ddl::table::{columns, derived_keys, rewrite};
 use crate::ddl::{Editor, table};
 
 pub fn parent_named(editor: &Editor<'_>, name: &ObjectName) -> SqlResult<Table> {
@@ -114,6 +114,7 @@ pub async fn link(editor: &mut Editor<'_>, parent: Oid, table: Oid, written: &as
     partition.partition_of = Some(parent);
     editor.save_table(partition);
     table::alter::adopt(editor, table).await?;
+    derived_keys::follow_attach(editor, parent).await?;
     validate(editor, table).await?;
     let Some(default) = default else { return Ok(()) };
     validate(editor, default).await.map_err(|error| match error.state() {
@@ -142,8 +143,14 @@ async fn validate(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
 }
 
 /// The table keeps its indexes and constraints as its own, and loses the triggers that it inherited.
-pub fn detach(editor: &mut Editor<'_>, parent: &Table, name: &ObjectName) -> SqlResult<()> {
+pub async fn detach(editor: &mut Editor<'_>, parent: &Table, name: &ObjectName, concurrently: bool) -> SqlResult<()> {
     check_partitioned(parent)?;
+    if concurrently && parent.partition_scheme().and_then(PartitionScheme::default_partition).is_some() {
+        return Err(SqlError::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "cannot detach partitions concurrently when a default partition exists",
+        ));
+    }
     let old = editor.user_relation(name)?;
     if old.partition_of != Some(parent.oid) {
         let message = format!("relation \"{}\" is not a partition of relation \"{}\"", old.name, parent.name);
@@ -153,12 +160,13 @@ pub fn detach(editor: &mut Editor<'_>, parent: &Table, name: &ObjectName) -> Sql
     let mut table = TableDescriptor { partition_of: None, ..TableDescriptor::clone(&old) };
     table.indexes.iter_mut().for_each(|index| index.parent = None);
     table.checks.iter_mut().for_each(|check| check.inherited = false);
-    table.foreign_keys.iter_mut().for_each(|key| key.parent = None);
+    table.foreign_keys.iter_mut().filter(|key| !old.is_derived_key(key)).for_each(|key| key.parent = None);
     editor.save_table(table);
     let inherited = old.triggers.iter().filter(|trigger| trigger.parent.is_some());
     let inherited: Vec<ObjectId> =
         inherited.map(|trigger| ObjectId::Trigger { table: old.oid, trigger: trigger.oid }).collect();
-    cascade::drop_silently(editor, &inherited)
+    cascade::drop_silently(editor, &inherited)?;
+    derived_keys::follow_detach(editor, parent, &old).await
 }
 
 fn check_partitioned(table: &TableDescriptor) -> SqlResult<()> {

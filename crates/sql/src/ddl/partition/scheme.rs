@@ -1,8 +1,8 @@
 //! PARTITION BY, and the rules that a partition key imposes on its table.
 
 use catalog::{
-    ColumnDescriptor, ColumnId, IndexDescriptor, IndexMethod, Partition, PartitionScheme, PartitionStrategy,
-    RelationKind, SqlError, SqlResult, StoredExpr, SystemColumn, Table, TableDescriptor, Volatility,
+    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, IndexMethod, Partition, PartitionScheme,
+    PartitionStrategy, RelationKind, SqlError, SqlResult, StoredExpr, SystemColumn, Table, TableDescriptor, Volatility,
 };
 use expr::{Oid, SqlType, TypeCategory};
 use planner::bind::Definition;
@@ -62,6 +62,7 @@ pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &Partit
         if method == IndexMethod::Hash && !executor::write::supports_hash_partitioning(ty) {
             return Err(SqlError::not_supported(format!("hash partitioning by type {}", editor.type_name(ty.oid))));
         }
+        check_collation(table, &scheme, &part, ty)?;
         scheme.columns.push(part);
     }
     for expression in &scheme.expressions {
@@ -89,6 +90,24 @@ pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &Partit
             .with_detail(format!("Column \"{}\" is a generated column.", column.name)));
     }
     table.kind = RelationKind::Partitioned(scheme);
+    Ok(())
+}
+
+/// Rows are routed under the collation of the key's value, and hashed by their bytes.
+fn check_collation(
+    table: &TableDescriptor,
+    scheme: &PartitionScheme,
+    part: &IndexColumn,
+    ty: SqlType,
+) -> SqlResult<()> {
+    let own = table.key_type(part, scheme.expression(part)).collation;
+    if own != ty.collation && (own.is_linguistic() || ty.collation.is_linguistic()) {
+        return Err(SqlError::not_supported("changing to or from a linguistic collation in a partition key")
+            .with_hint("Give the column that collation instead."));
+    }
+    if scheme.strategy == PartitionStrategy::Hash && !ty.collation.is_deterministic() {
+        return Err(SqlError::not_supported("hash partitioning with a nondeterministic collation"));
+    }
     Ok(())
 }
 

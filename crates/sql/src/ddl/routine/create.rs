@@ -107,7 +107,7 @@ fn check_pseudo_types(editor: &Editor<'_>, routine: &RoutineDescriptor) -> SqlRe
     }
 }
 
-/// Gives `routine` the OID and owner of the one that it replaces. Existing calls must remain valid.
+/// Gives `routine` the OID, owner and privileges of the one that it replaces. Existing calls must remain valid.
 pub fn replace_existing(editor: &Editor<'_>, routine: &mut RoutineDescriptor, or_replace: bool) -> SqlResult<()> {
     let Some(old) = signature::existing(editor, routine) else { return Ok(()) };
     if !or_replace {
@@ -127,7 +127,7 @@ pub fn replace_existing(editor: &Editor<'_>, routine: &mut RoutineDescriptor, or
         let name = editor.deparser().function_signature(old.oid).unwrap_or_default();
         return Err(error.with_hint(format!("Use DROP {keyword} {name} first.")));
     }
-    (routine.oid, routine.owner) = (old.oid, old.owner);
+    (routine.oid, routine.owner, routine.acl) = (old.oid, old.owner, old.acl.clone());
     Ok(())
 }
 

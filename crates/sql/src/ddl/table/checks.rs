@@ -31,7 +31,7 @@ pub async fn add<'t>(
                 [column] => table.column(column).map(|column| column.name.as_str()),
                 _ => None,
             };
-            names::choose(&table.name, only, "check", |name| names::has_constraint(table, name))
+            names::choose_constraint(&editor.catalog, table, only, "check")
         }
     };
     table.checks.push(CheckDescriptor { no_inherit, ..CheckDescriptor::new(editor.oid().await?, &name, condition) });

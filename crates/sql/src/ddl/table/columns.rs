@@ -8,7 +8,7 @@ use catalog::{
 };
 use expr::{Collation, Definitions, Oid, SqlType, TypeCategory};
 use planner::bind::Definition;
-use planner::plan::Field;
+use planner::plan::Plan;
 use syntax::ast::{
     self, ColumnConstraint, ColumnConstraintKind, ColumnDefinition, ExprKind, Name, SequenceOption, SourceExpr,
     TypeName,
@@ -27,6 +27,8 @@ pub struct ColumnType {
     /// Can be a domain.
     pub declared: SqlType,
     pub collation: Option<Oid>,
+    /// See [`ColumnDescriptor::dimensions`].
+    dimensions: Option<i32>,
 }
 
 impl ColumnType {
@@ -37,35 +39,32 @@ impl ColumnType {
         }
         let declared = check_storable(editor, editor.bind_type(ty)?, column)?;
         let of_domain = || editor.catalog.domain_chain(declared.oid).find_map(|(_, domain)| domain.collation);
-        Ok(ColumnType { declared, collation: editor.bind_collation(declared, collation)?.or_else(of_domain) })
+        let collation = editor.bind_collation(declared, collation)?.or_else(of_domain);
+        Ok(ColumnType { declared, collation, dimensions: i32::try_from(ty.dimensions).ok().filter(|count| *count > 1) })
     }
 
     pub fn of(column: &ColumnDescriptor) -> ColumnType {
-        ColumnType { declared: column.declared_type(), collation: column.collation }
+        ColumnType { declared: column.declared_type(), collation: column.collation, dimensions: column.dimensions }
     }
 
     /// The type of a column that stores a column of a query's result.
-    pub fn of_field(editor: &Editor<'_>, field: &Field) -> ColumnType {
-        let table = field.origin.and_then(|(table, attnum)| Some((editor.catalog.table(table)?, attnum)));
-        let origin = table.and_then(|(table, attnum)| table.visible_columns().find(|column| column.attnum == attnum));
+    pub fn of_output(editor: &Editor<'_>, query: &Plan, column: usize) -> ColumnType {
+        let field = &query.fields[column];
         let declared = match field.ty {
             SqlType::UNKNOWN => SqlType::TEXT,
             // The modifier of `record` is valid only in this process.
             ty if ty.record_columns().is_some() => ty.base(),
-            ty => origin
-                .filter(|origin| origin.ty.oid == ty.oid)
-                .and_then(|origin| origin.domain)
-                .map_or(ty, SqlType::from),
+            _ => planner::bind::declared_output_type(&editor.catalog, query, column),
         };
         let collation = Some(field.ty.collation).filter(|collation| *collation != Collation::DEFAULT);
-        ColumnType { declared, collation: collation.map(Collation::oid) }
+        ColumnType { declared, collation: collation.map(Collation::oid), dimensions: None }
     }
 
     pub fn assign_to(self, editor: &Editor<'_>, column: &mut ColumnDescriptor) {
         let base = editor.definitions().erase_domain(self.declared);
         column.ty = base.with_collation(self.collation.map_or(Collation::DEFAULT, Collation::from_oid));
         column.domain = (base.oid != self.declared.oid).then_some(self.declared.oid);
-        column.collation = self.collation;
+        (column.collation, column.dimensions) = (self.collation, self.dimensions);
     }
 }
 
@@ -88,7 +87,9 @@ pub async fn add(
     let (name, collation) = (definition.name.as_str(), definition.collation.as_deref());
     let serial = serial_type(&definition.ty);
     let ty = match serial {
-        Some(declared) => ColumnType { declared, collation: editor.bind_collation(declared, collation)? },
+        Some(declared) => {
+            ColumnType { declared, collation: editor.bind_collation(declared, collation)?, dimensions: None }
+        }
         None => ColumnType::bind(editor, &definition.ty, collation, name)?,
     };
     let id = define(editor, table, name, ty)?;
@@ -295,8 +296,10 @@ pub async fn own_sequence(
     let name = written.unwrap_or_else(chosen);
     let mut descriptor = SequenceSpec::new(ty).with(editor, options)?.into_descriptor(editor.storage().await?);
     descriptor.owned_by = Some((table.oid, id));
-    let persistence =
-        if table.is_temporary() { Persistence::Temporary(OnCommit::PreserveRows) } else { table.persistence };
+    let persistence = match table.is_temporary() {
+        true => Persistence::Temporary(OnCommit::PreserveRows),
+        false => sequence::persistence(options).unwrap_or(table.persistence),
+    };
     let destination = Destination { schema: table.schema, persistence };
     let relation = editor.new_relation(&destination, &name, RelationKind::Sequence(descriptor)).await?;
     let sequence = sequence::save(editor, TableDescriptor { owner: table.owner, ..relation });

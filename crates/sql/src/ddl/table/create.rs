@@ -11,7 +11,7 @@ use crate::ddl::index::spec::IndexSpec;
 use crate::ddl::index::{define, spec};
 use crate::ddl::partition::{attach, scheme};
 use crate::ddl::table::like::LikeSource;
-use crate::ddl::table::{checks, columns, foreign_keys};
+use crate::ddl::table::{checks, columns, derived_keys, foreign_keys};
 use crate::ddl::{Editor, options};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<()> {
@@ -38,6 +38,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<
     add_constraints(editor, &mut table, create, &sources).await?;
     let table = finish(editor, table);
     sources.iter().for_each(|source| source.copy_comments(editor, &table));
+    derived_keys::update(editor, table.oid).await?;
     match parent.zip(create.partition_of.as_ref()) {
         Some((parent, clause)) => attach::link(editor, parent.oid, table.oid, &clause.bound).await,
         None => Ok(()),

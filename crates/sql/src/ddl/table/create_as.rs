@@ -33,7 +33,7 @@ pub async fn create_from(
     }
     for (position, field) in query.plan.fields.iter().enumerate() {
         let name = create.columns.get(position).map_or(field.name.as_str(), Name::as_str);
-        let ty = ColumnType::of_field(editor, field);
+        let ty = ColumnType::of_output(editor, &query.plan, position);
         columns::check_storable(editor, ty.declared, name)?;
         columns::define(editor, &mut table, name, ty)?;
     }

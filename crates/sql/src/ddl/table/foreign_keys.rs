@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use catalog::cluster_version::V5;
 use catalog::{
     Catalog, ColumnId, Dependency, DescriptorKind, ForeignKeyDescriptor, IndexDescriptor, ObjectId, Persistence,
     SqlError, SqlResult, Table, TableDescriptor,
@@ -24,6 +25,9 @@ pub async fn add<'t>(
     deferral: Deferral,
 ) -> SqlResult<&'t mut ForeignKeyDescriptor> {
     let target = referenced_table(editor, table, &references.table)?;
+    if target.partition_scheme().is_some() {
+        editor.require_version(V5, "a foreign key that references a partitioned table").await?;
+    }
     let own = find_key_columns(table, columns)?;
     let theirs = referenced_columns(&target, &references.columns)?;
     check_actions(table, &own, references)?;
@@ -34,9 +38,13 @@ pub async fn add<'t>(
         ));
     }
     check_unique(&target, &theirs)?;
-    let name = foreign_key_name(table, name, columns)?;
+    let name = match name {
+        Some(name) => checks::check_constraint_name(table, name.as_str()).map(|()| name.text.clone())?,
+        None => choose_name(editor, table, &own),
+    };
     let key = ForeignKeyDescriptor {
         on_delete: references.on_delete,
+        delete_set_columns: delete_set_columns(table, &own, &references.delete_set_columns)?,
         on_update: references.on_update,
         match_full: references.match_full,
         deferrable: deferral.deferrable,
@@ -121,9 +129,6 @@ fn referenced_table(editor: &Editor<'_>, table: &TableDescriptor, name: &ObjectN
         let message = format!("referenced relation \"{}\" is not a table", target.name);
         return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
     }
-    if target.partition_scheme().is_some() {
-        return Err(SqlError::not_supported("a foreign key that references a partitioned table"));
-    }
     let rule = match (table.persistence, target.persistence) {
         (Persistence::Permanent, Persistence::Permanent)
         | (Persistence::Unlogged, Persistence::Permanent | Persistence::Unlogged)
@@ -161,6 +166,20 @@ fn find_key_columns(table: &TableDescriptor, names: &[Name]) -> SqlResult<Vec<Co
         })
     };
     names.iter().map(find).collect()
+}
+
+fn delete_set_columns(table: &TableDescriptor, key: &[ColumnId], names: &[Name]) -> SqlResult<Vec<ColumnId>> {
+    let mut columns = Vec::new();
+    for (id, name) in find_key_columns(table, names)?.into_iter().zip(names) {
+        if !key.contains(&id) {
+            let message = format!("column \"{name}\" referenced in ON DELETE SET action must be part of foreign key");
+            return Err(SqlError::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
+        }
+        if !columns.contains(&id) {
+            columns.push(id);
+        }
+    }
+    Ok(columns)
 }
 
 fn check_unique(target: &TableDescriptor, columns: &[ColumnId]) -> SqlResult<()> {
@@ -203,12 +222,9 @@ fn check_actions(table: &TableDescriptor, columns: &[ColumnId], references: &Ref
     ))
 }
 
-fn foreign_key_name(table: &TableDescriptor, name: Option<&Name>, columns: &[Name]) -> SqlResult<String> {
-    if let Some(name) = name {
-        return checks::check_constraint_name(table, name.as_str()).map(|()| name.text.clone());
-    }
-    let joined = names::join_columns(columns.iter().map(Name::as_str));
-    Ok(names::choose(&table.name, Some(&joined), "fkey", |name| names::has_constraint(table, name)))
+pub fn choose_name(editor: &Editor<'_>, table: &TableDescriptor, columns: &[ColumnId]) -> String {
+    let columns = columns.iter().filter_map(|id| table.column(*id)).map(|column| column.name.as_str());
+    names::choose_constraint(&editor.catalog, table, Some(&names::join_columns(columns)), "fkey")
 }
 
 /// PostgreSQL's rule: the referenced column's index compares the two types, or the referencing type is implicitly cast.

@@ -42,6 +42,8 @@ impl<'a> LikeSource<'a> {
         for column in self.source.visible_columns() {
             let copy = columns::column_mut(table, map(column.id));
             copy.not_null = column.not_null;
+            let is_copied = |name: &str| matches!(name, "storage" | "compression") && self.includes(name);
+            copy.hints = column.hints.iter().filter(|(name, _)| is_copied(name)).cloned().collect();
             copy.default = column.default.clone().filter(|_| column.identity.is_none() && self.includes("defaults"));
             copy.generated =
                 column.generated.as_ref().filter(|_| self.includes("generated")).map(|it| it.with_columns(&map));

@@ -5,6 +5,7 @@ pub mod checks;
 pub mod columns;
 pub mod create;
 pub mod create_as;
+pub mod derived_keys;
 pub mod foreign_keys;
 pub mod like;
 mod replica_identity;

@@ -6,7 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use catalog::{CheckDescriptor, ColumnDescriptor, ColumnId, SqlError, SqlResult, Table, TableDescriptor};
+use catalog::{
+    CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, SqlError, SqlResult, Table, TableDescriptor,
+};
 use expr::{CastMethod, Datum, Expr, Oid, SqlType};
 use keyspace::{IndexId, index_span};
 use planner::bind::{self, Bound};
@@ -71,6 +73,7 @@ pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId)
 
 /// Stores the result of a query in a table that is saved already. Returns the row count.
 pub async fn load_query(editor: &mut Editor<'_>, table: &Table, query: Bound) -> SqlResult<u64> {
+    editor.catalog.authorize(&editor.path, &query.privileges)?;
     for (source, how) in &query.tables {
         editor.cx.used.record(source, *how);
     }
@@ -108,6 +111,13 @@ pub fn as_build_error(mut error: SqlError, table: &TableDescriptor) -> SqlError 
 pub async fn validate_check(editor: &Editor<'_>, table: &Table, check: &CheckDescriptor) -> SqlResult<()> {
     let violated = Expr::Not(Box::new(check.condition.over_row(table)?));
     if any_row(editor, table, violated).await? { Err(check_violation(editor, table, &check.name)) } else { Ok(()) }
+}
+
+/// Fails with 23503 if a row of `table` lacks its parent.
+pub async fn validate_foreign_key(editor: &Editor<'_>, table: &Table, key: &ForeignKeyDescriptor) -> SqlResult<()> {
+    keep_rows(editor, table);
+    let context = editor.cx.host.executor_context(&editor.snapshot())?;
+    executor::verify::validate_foreign_key(&context, table, key).await
 }
 
 /// Fails with 23502 if the column holds a NULL.

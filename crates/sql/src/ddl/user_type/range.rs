@@ -7,6 +7,7 @@ use expr::types::UserTypeKind;
 use expr::{Definitions, Oid, SqlType, TypeCategory};
 use syntax::ast::{self, ObjectName};
 
+use crate::ddl::editor::lookup;
 use crate::ddl::index::method;
 use crate::ddl::options::definition::DefinitionList;
 use crate::ddl::routine::signature;
@@ -24,10 +25,11 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
         .ty(editor, "subtype")?
         .ok_or_else(|| SqlError::new(sqlstate::SYNTAX_ERROR, "type attribute \"subtype\" is required"))?;
     check_subtype(editor, subtype.into(), &list)?;
-    let collation = list.name("collation")?.map(|name| name.schema.into_iter().chain([name.name]).collect::<Vec<_>>());
+    let collation = list.name("collation")?.map(lookup::dotted_names);
     let difference = list.name("subtype_diff")?.map(|name| difference(editor, &name, subtype)).transpose()?;
     let multirange_name = list.text("multirange_type_name")?.unwrap_or_else(|| multirange_name(name.name.as_str()));
     let collation = editor.bind_collation(subtype.into(), collation.as_deref())?;
+    super::check_bytewise(editor, subtype.into(), collation, "a range type")?;
     let range = RangeDefinition { subtype, collation, multirange_name: multirange_name.clone(), difference };
     let ty = super::new_type(editor, name, UserTypeKind::Range, TypeDefinition::Range(range)).await?;
     if multirange_name == ty.name {

@@ -6,7 +6,7 @@ use catalog::quote::quote_ident;
 use catalog::{ColumnDescriptor, RelationKind, SqlError, SqlResult, StoredQuery, TableDescriptor, TableUse};
 use expr::Definitions;
 use planner::bind::{self, Bound};
-use planner::plan::Field;
+use planner::plan::Plan;
 use syntax::ast::{self, CreateView, Name, ObjectKind};
 
 use crate::ddl::object::address;
@@ -40,7 +40,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateView) -> SqlResult<(
         }
         None => editor.new_relation(&destination, name, kind).await?,
     };
-    set_columns(editor, &mut view, &bound.plan.fields, &create.columns)?;
+    set_columns(editor, &mut view, &bound.plan, &create.columns)?;
     view.options = options::of_view(&create.options)?;
     if let Some(option) = create.check_option {
         let value = if option == ast::CheckOption::Local { "local" } else { "cascaded" };
@@ -86,7 +86,8 @@ pub fn check_check_option(editor: &Editor<'_>, view: &TableDescriptor) -> SqlRes
 }
 
 /// A replaced view keeps its columns, and can get more at the end.
-fn set_columns(editor: &Editor<'_>, view: &mut TableDescriptor, fields: &[Field], names: &[Name]) -> SqlResult<()> {
+fn set_columns(editor: &Editor<'_>, view: &mut TableDescriptor, query: &Plan, names: &[Name]) -> SqlResult<()> {
+    let fields = &query.fields;
     if names.len() > fields.len() {
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "CREATE VIEW specifies more column names than columns"));
     }
@@ -95,8 +96,8 @@ fn set_columns(editor: &Editor<'_>, view: &mut TableDescriptor, fields: &[Field]
         return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, "cannot drop columns from view"));
     }
     for (position, field) in fields.iter().enumerate() {
-        let (name, ty) =
-            (names.get(position).map_or(field.name.as_str(), Name::as_str), ColumnType::of_field(editor, field));
+        let name = names.get(position).map_or(field.name.as_str(), Name::as_str);
+        let ty = ColumnType::of_output(editor, query, position);
         match existing.get(position) {
             Some(column) => check_unchanged(editor, column, name, ty)?,
             None => columns::define(editor, view, name, ty).map(drop)?,

@@ -29,7 +29,10 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTableAs) -> SqlResul
         ));
     }
     let storage = editor.table_storage().await?;
-    let kind = RelationKind::MaterializedView { storage, query: Arc::new(query), populated: create.with_data };
+    let query = Arc::new(query);
+    // The plan of a definition ignores row security, so it must not run.
+    let bound = if create.with_data { bind::bind_stored_query(&query, editor.environment())? } else { bound };
+    let kind = RelationKind::MaterializedView { storage, query, populated: create.with_data };
     create_as::create_from(editor, create, destination, kind, bound).await
 }
 
@@ -46,6 +49,7 @@ pub async fn refresh(editor: &mut Editor<'_>, name: &ObjectName, concurrently: b
         check_concurrent_refresh(editor, &old, *populated, with_data)?;
     }
     *populated = with_data;
+    editor.path.role = Some(old.owner);
     let query = with_data.then(|| bind::bind_stored_query(query, editor.environment())).transpose()?;
     editor.replace_storage(&mut view).await?;
     let view = editor.save_table(view);

@@ -5,8 +5,8 @@ use expr::{Datum, Oid, Row};
 use crate::functions::{Functions, oid};
 
 impl Functions {
-    /// Calls the set-returning function whose `prosrc` is `source`; `None` if it is not one of these.
-    pub(crate) fn call_catalog_set(&self, source: &str, args: &[&Datum]) -> Option<Vec<Row>> {
+    /// `None` if `source` is another function.
+    pub(super) fn call_partition_set(&self, source: &str, args: &[&Datum]) -> Option<Vec<Row>> {
         let relation = Oid(oid(args.first()?));
         match source {
             "pg_partition_ancestors" => {

@@ -2,14 +2,14 @@
 
 use catalog::{ColumnDescriptor, Identity, RelationKind, SequenceDescriptor, Table};
 use expr::types::format_type;
-use expr::{Collation, Row, SqlType};
+use expr::{Row, SqlType};
 
 use super::data_type::{DataType, Size};
 use super::{relations, yes_or_no};
-use crate::system_views::VirtualContext;
 use crate::system_views::node_tree::default_text;
 use crate::system_views::row::{Equal, row};
 use crate::system_views::updatable::is_column_updatable;
+use crate::system_views::{VirtualContext, collation};
 
 pub(super) fn columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let tables = relations(cx, equal, "table_schema", "table_name").into_iter();
@@ -23,7 +23,7 @@ fn one(cx: &VirtualContext<'_>, equal: &Equal<'_>, table: &Table, column: &Colum
     let definition = domain.and_then(|domain| domain.domain());
     let shown = definition.map_or(column.declared_type(), |domain| domain.base);
     let (ty, size) = (DataType::of(cx, shown), Size::of(shown));
-    let collation = column.collation.and_then(|oid| Collation::from_oid(oid).name());
+    let collation = column.collation.and_then(|oid| collation::identity(cx, oid));
     row! { equal.relation;
         table_catalog: cx.database_name(),
         table_schema: cx.schema_name(table.schema),
@@ -41,8 +41,8 @@ fn one(cx: &VirtualContext<'_>, equal: &Equal<'_>, table: &Table, column: &Colum
         datetime_precision: size.fraction,
         interval_type: interval_fields(column.ty),
         collation_catalog: collation.map(|_| cx.database_name()),
-        collation_schema: collation.map(|_| "pg_catalog"),
-        collation_name: collation,
+        collation_schema: collation.map(|(schema, _)| schema),
+        collation_name: collation.map(|(_, name)| name),
         domain_catalog: domain.map(|_| cx.database_name()),
         domain_schema: domain.map(|domain| cx.schema_name(domain.schema)),
         domain_name: domain.map(|domain| &domain.name),

@@ -56,7 +56,7 @@ pub(super) fn table_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> V
                 index.initially_deferred,
             ));
         }
-        for key in &table.foreign_keys {
+        for key in table.listed_foreign_keys() {
             rows.push(make(table, &key.name, "FOREIGN KEY", key.deferrable, key.initially_deferred));
         }
         for column in not_null_columns(table) {
@@ -72,7 +72,7 @@ fn keys(cx: &VirtualContext<'_>, table: &Table) -> Vec<(String, Vec<ColumnId>, O
     let own = key_indexes(table);
     let mut keys: Vec<_> =
         own.map(|index| (index.name.clone(), index.columns.iter().map(|key| key.column).collect(), None)).collect();
-    for key in &table.foreign_keys {
+    for key in table.listed_foreign_keys() {
         keys.push((key.name.clone(), key.columns.clone(), positions_in_target(cx, key)));
     }
     keys
@@ -117,7 +117,7 @@ fn uses<'a>(cx: &VirtualContext<'a>) -> Vec<(&'a Table, &'a str, &'a Table, Vec<
         for index in key_indexes(table) {
             uses.push((table, index.name.as_str(), table, index.columns.iter().map(|key| key.column).collect()));
         }
-        for key in &table.foreign_keys {
+        for key in table.listed_foreign_keys() {
             if let Some(target) = cx.catalog.table(key.target) {
                 uses.push((table, key.name.as_str(), target, key.target_columns.clone()));
             }
@@ -175,7 +175,7 @@ pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
         })
     };
     let tables = cx.own_relations().into_iter();
-    tables.flat_map(|table| table.foreign_keys.iter().filter_map(move |key| of(table, key))).collect()
+    tables.flat_map(|table| table.listed_foreign_keys().filter_map(move |key| of(table, key))).collect()
 }
 
 pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {

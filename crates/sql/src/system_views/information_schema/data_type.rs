@@ -63,6 +63,7 @@ impl Size {
                 size.bytes = Some(characters.saturating_mul(CHARACTER_BYTES));
             }
             SqlType::TEXT | SqlType::VARCHAR | SqlType::BPCHAR => size.bytes = Some(VALUE_BYTES),
+            SqlType::BIT | SqlType::VARBIT => size.characters = Some(ty.typmod).filter(|bits| *bits >= 0),
             SqlType::FLOAT4 => (size.precision, size.radix) = (Some(24), Some(2)),
             SqlType::FLOAT8 => (size.precision, size.radix) = (Some(53), Some(2)),
             SqlType::NUMERIC => {

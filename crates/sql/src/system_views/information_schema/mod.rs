@@ -50,6 +50,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<
         "sequences" => tables::sequences(cx, equal),
         "character_sets" => tables::character_sets(cx, equal),
         "collations" => tables::collations(cx, equal),
+        "collation_character_set_applicability" => tables::collation_character_sets(cx, equal),
         "columns" => columns::columns(cx, equal),
         "column_udt_usage" => columns::column_types(cx, equal),
         "column_column_usage" => columns::generated_from(cx, equal),

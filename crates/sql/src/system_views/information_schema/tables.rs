@@ -8,7 +8,7 @@ use super::{relations, yes_or_no};
 use crate::system_views::class::relkind;
 use crate::system_views::row::{Equal, row};
 use crate::system_views::updatable::{has_instead_trigger, is_updatable};
-use crate::system_views::{VirtualContext, view_definition};
+use crate::system_views::{VirtualContext, collation, view_definition};
 
 pub(super) fn catalog_name(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     vec![row! { equal.relation; catalog_name: cx.database_name() }]
@@ -110,13 +110,25 @@ pub(super) fn character_sets(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<
 }
 
 pub(super) fn collations(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |name: &&str| {
+    let make = |(schema, name): (&str, &str)| {
         row! { equal.relation;
             collation_catalog: cx.database_name(),
-            collation_schema: "pg_catalog",
-            collation_name: *name,
+            collation_schema: schema,
+            collation_name: name,
             pad_attribute: "NO PAD",
         }
     };
-    ["default", "C", "POSIX", "ucs_basic"].iter().map(make).collect()
+    collation::identities(cx).into_iter().map(make).collect()
+}
+
+pub(super) fn collation_character_sets(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |(schema, name): (&str, &str)| {
+        row! { equal.relation;
+            collation_catalog: cx.database_name(),
+            collation_schema: schema,
+            collation_name: name,
+            character_set_name: "UTF8",
+        }
+    };
+    collation::identities(cx).into_iter().map(make).collect()
 }

@@ -5,8 +5,8 @@ use expr::Row;
 
 use super::data_type::{DataType, Size};
 use super::{relations, yes_or_no};
-use crate::system_views::VirtualContext;
 use crate::system_views::row::{Equal, row};
+use crate::system_views::{VirtualContext, collation};
 
 pub(super) fn all_domains<'a>(
     cx: &VirtualContext<'a>,
@@ -17,6 +17,7 @@ pub(super) fn all_domains<'a>(
 pub(super) fn domains(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |(ty, domain): (&TypeDescriptor, &DomainDefinition)| {
         let (base, size) = (DataType::of(cx, domain.base), Size::of(domain.base));
+        let collation = domain.collation.and_then(|oid| collation::identity(cx, oid));
         row! { equal.relation;
             domain_catalog: cx.database_name(),
             domain_schema: cx.schema_name(ty.schema),
@@ -24,6 +25,9 @@ pub(super) fn domains(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             data_type: base.name,
             character_maximum_length: size.characters,
             character_octet_length: size.bytes,
+            collation_catalog: collation.map(|_| cx.database_name()),
+            collation_schema: collation.map(|(schema, _)| schema),
+            collation_name: collation.map(|(_, name)| name),
             numeric_precision: size.precision,
             numeric_precision_radix: size.radix,
             numeric_scale: size.scale,

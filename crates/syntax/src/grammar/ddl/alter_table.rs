@@ -42,6 +42,16 @@ impl Parser<'_> {
         if let Some(action) = self.set_trigger_state()? {
             return Ok(action);
         }
+        let row_security: [(&[Kw], AlterTableAction); 4] = [
+            (&[Kw::Enable, Kw::Row], AlterTableAction::SetRowSecurity(true)),
+            (&[Kw::Disable, Kw::Row], AlterTableAction::SetRowSecurity(false)),
+            (&[Kw::Force, Kw::Row], AlterTableAction::ForceRowSecurity(true)),
+            (&[Kw::No, Kw::Force, Kw::Row], AlterTableAction::ForceRowSecurity(false)),
+        ];
+        if let Some(action) = self.choice(row_security) {
+            self.expect_kws(&[Kw::Level, Kw::Security])?;
+            return Ok(action);
+        }
         let TokenKind::Keyword(keyword) = self.peek() else {
             if self.is_word("split") {
                 return self.split_at();
@@ -101,14 +111,10 @@ impl Parser<'_> {
 
     fn alter_table_unsupported(&mut self, keyword: Kw) -> SyntaxResult<AlterTableAction> {
         let what = match keyword {
-            Kw::Inherit => "INHERIT",
-            Kw::No => "NO INHERIT",
-            Kw::Enable => "ENABLE",
-            Kw::Disable => "DISABLE",
-            Kw::Force => "FORCE ROW LEVEL SECURITY",
-            Kw::Of => "OF",
-            Kw::Not => "NOT OF",
-            Kw::Options => "OPTIONS",
+            Kw::Inherit | Kw::No => "table inheritance",
+            Kw::Enable | Kw::Disable => "a rule",
+            Kw::Of | Kw::Not => "a typed table",
+            Kw::Options => "a foreign table",
             Kw::Depends => "DEPENDS ON EXTENSION",
             _ => return Err(self.unexpected()),
         };
@@ -194,8 +200,7 @@ impl Parser<'_> {
             return self.identity_changes();
         }
         if self.take_kw(Kw::Reset) {
-            self.settings()?;
-            return Ok(ColumnChange::Hint(ColumnHint::ResetOptions));
+            return Ok(ColumnChange::Hint(ColumnHint::ResetOptions(self.settings()?)));
         }
         if self.is(Kw::Set)
             && self.is_one_of_at(

@@ -164,40 +164,47 @@ impl Parser<'_> {
                 self.expect_kw(Kw::Simple)?;
             }
         }
-        let (mut on_delete, mut on_update) = (ReferentialAction::NoAction, ReferentialAction::NoAction);
+        let (mut on_delete, mut on_update) = (None, None);
+        let mut delete_set_columns = Vec::new();
         while self.take_kw(Kw::On) {
-            if self.take_kw(Kw::Delete) {
-                on_delete = self.referential_action()?;
+            if on_delete.is_none() && self.take_kw(Kw::Delete) {
+                let action;
+                (action, delete_set_columns) = self.referential_action()?;
+                on_delete = Some(action);
+            } else if on_update.is_none() && self.take_kw(Kw::Update) {
+                on_update = Some(self.update_action()?);
             } else {
-                self.expect_kw(Kw::Update)?;
-                on_update = self.referential_action()?;
+                return Err(self.unexpected());
             }
         }
-        Ok(References { table, columns, match_full, on_delete, on_update })
+        let [on_delete, on_update] = [on_delete, on_update].map(|action| action.unwrap_or(ReferentialAction::NoAction));
+        Ok(References { table, columns, match_full, on_delete, delete_set_columns, on_update })
     }
 
-    fn referential_action(&mut self) -> SyntaxResult<ReferentialAction> {
-        if self.take_kw(Kw::Cascade) {
-            return Ok(ReferentialAction::Cascade);
+    fn update_action(&mut self) -> SyntaxResult<ReferentialAction> {
+        let (action, columns) = self.referential_action()?;
+        if columns.is_empty() {
+            return Ok(action);
         }
-        if self.take_kw(Kw::Restrict) {
-            return Ok(ReferentialAction::Restrict);
-        }
-        if self.take_kw(Kw::No) {
-            self.expect_kw(Kw::Action)?;
-            return Ok(ReferentialAction::NoAction);
+        let keywords = if action == ReferentialAction::SetNull { "SET NULL" } else { "SET DEFAULT" };
+        let message = format!("a column list with {keywords} is only supported for ON DELETE actions");
+        Err(SyntaxError::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
+    }
+
+    /// An action, and the columns that it is limited to.
+    fn referential_action(&mut self) -> SyntaxResult<(ReferentialAction, Vec<Name>)> {
+        let plain: [(&[Kw], ReferentialAction); 3] = [
+            (&[Kw::Cascade], ReferentialAction::Cascade),
+            (&[Kw::Restrict], ReferentialAction::Restrict),
+            (&[Kw::No, Kw::Action], ReferentialAction::NoAction),
+        ];
+        if let Some(action) = self.choice(plain) {
+            return Ok((action, Vec::new()));
         }
         self.expect_kw(Kw::Set)?;
-        let action = if self.take_kw(Kw::Default) {
-            ReferentialAction::SetDefault
-        } else {
-            self.expect_kw(Kw::Null)?;
-            ReferentialAction::SetNull
-        };
-        if self.peek() == TokenKind::LeftParen {
-            return Err(SyntaxError::not_supported("a column list after ON DELETE SET"));
-        }
-        Ok(action)
+        let is_default = self.either(Kw::Default, Kw::Null)?;
+        let action = if is_default { ReferentialAction::SetDefault } else { ReferentialAction::SetNull };
+        Ok((action, self.optional_names()?))
     }
 
     pub(crate) fn table_constraint(&mut self) -> SyntaxResult<TableConstraint> {

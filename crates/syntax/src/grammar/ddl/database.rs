@@ -43,6 +43,8 @@ impl Parser<'_> {
             let change = DatabaseChange::Set(self.set_or_reset()?);
             return Ok(ddl(Ddl::AlterDatabase { name, change }));
         }
+        // A database's own collation has no version, so this changes nothing.
+        self.take_kws(&[Kw::Refresh, Kw::Collation, Kw::Version]);
         self.take_kw(Kw::With);
         let change = DatabaseChange::Options(self.database_options()?);
         Ok(ddl(Ddl::AlterDatabase { name, change }))
@@ -73,7 +75,7 @@ impl Parser<'_> {
             | Ddl::CreateSequence(_)
             | Ddl::CreateTrigger(_)
             | Ddl::CreateView(_)
-            | Ddl::Grant(_) = **ddl
+            | Ddl::Access(Access::Grant { .. }) = **ddl
         {
             return Ok(statement);
         }
@@ -98,6 +100,18 @@ impl Parser<'_> {
                 return Ok(Ddl::CreateExtension { name, if_not_exists, schema, version, cascade });
             }
         }
+    }
+
+    /// Without a handler, CREATE LANGUAGE means CREATE EXTENSION.
+    pub(crate) fn create_language(&mut self, or_replace: bool) -> SyntaxResult<Statement> {
+        self.take_kw(Kw::Trusted);
+        self.take_kw(Kw::Procedural);
+        self.expect_kw(Kw::Language)?;
+        let name = self.word_or_string()?;
+        if self.is(Kw::Handler) {
+            return Ok(self.skip_unsupported("CREATE LANGUAGE with a handler"));
+        }
+        Ok(ddl(Ddl::CreateExtension { name, if_not_exists: or_replace, schema: None, version: None, cascade: false }))
     }
 
     pub(crate) fn alter_extension(&mut self) -> SyntaxResult<Statement> {

@@ -8,6 +8,7 @@ mod grant;
 mod index;
 mod object;
 mod partition;
+mod policy;
 mod role;
 mod routine;
 mod sequence;
@@ -53,6 +54,8 @@ impl Parser<'_> {
             Kw::Operator if !self.is_one_of_at(1, &[Kw::Class, Kw::Family]) => self.create_operator().map(ddl),
             Kw::Cast => self.create_cast().map(ddl),
             Kw::Collation => self.create_collation().map(ddl),
+            Kw::Policy => self.create_policy(),
+            Kw::Language | Kw::Trusted | Kw::Procedural => self.create_language(or_replace),
             _ => self.create_other(keyword),
         }
     }
@@ -72,10 +75,8 @@ impl Parser<'_> {
     fn create_other(&mut self, keyword: Kw) -> SyntaxResult<Statement> {
         let what = match keyword {
             Kw::Rule => "CREATE RULE",
-            Kw::Policy => "CREATE POLICY",
             Kw::Conversion | Kw::Default => "CREATE CONVERSION",
             Kw::Operator => "CREATE OPERATOR CLASS or FAMILY",
-            Kw::Language | Kw::Trusted | Kw::Procedural => "CREATE LANGUAGE",
             Kw::Tablespace => "CREATE TABLESPACE",
             Kw::Publication => "CREATE PUBLICATION",
             Kw::Subscription => "CREATE SUBSCRIPTION",
@@ -83,6 +84,7 @@ impl Parser<'_> {
             Kw::Event => "CREATE EVENT TRIGGER",
             Kw::Access => "CREATE ACCESS METHOD",
             Kw::Server => "CREATE SERVER",
+            Kw::Foreign if self.is_at(1, Kw::Data) => "CREATE FOREIGN DATA WRAPPER",
             Kw::Foreign => "CREATE FOREIGN TABLE",
             Kw::User => "CREATE USER MAPPING",
             Kw::Text => "CREATE TEXT SEARCH",
@@ -116,8 +118,10 @@ impl Parser<'_> {
             Kw::Trigger => self.alter_trigger(),
             Kw::Collation => self.alter_collation(),
             Kw::Extension => self.alter_extension(),
+            Kw::Policy => self.alter_policy(),
+            Kw::Text => Ok(self.skip_unsupported("ALTER TEXT SEARCH")),
+            Kw::Large => Ok(self.skip_unsupported("ALTER LARGE OBJECT")),
             Kw::Rule
-            | Kw::Policy
             | Kw::Conversion
             | Kw::Operator
             | Kw::Language
@@ -129,8 +133,6 @@ impl Parser<'_> {
             | Kw::Event
             | Kw::Server
             | Kw::Foreign
-            | Kw::Text
-            | Kw::Large
             | Kw::User => {
                 let what = format!("ALTER {}", keyword.text().to_uppercase());
                 Ok(self.skip_unsupported(what))

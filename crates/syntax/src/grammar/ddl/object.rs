@@ -11,7 +11,7 @@ impl Parser<'_> {
     pub(crate) fn drop_statement(&mut self) -> SyntaxResult<Statement> {
         self.expect_kw(Kw::Drop)?;
         if self.is(Kw::Owned) {
-            return Ok(self.skip_unsupported("DROP OWNED"));
+            return self.drop_owned();
         }
         let kind = self.object_kind()?;
         if kind == ObjectKind::Role && self.is(Kw::Mapping) {
@@ -20,11 +20,13 @@ impl Parser<'_> {
         if has_signature(kind) {
             return self.drop_routines(kind);
         }
-        if matches!(
-            kind,
-            ObjectKind::OperatorClass | ObjectKind::OperatorFamily | ObjectKind::Transform | ObjectKind::TextSearch
-        ) {
-            return Ok(self.skip_unsupported("DROP of this kind of object"));
+        match kind {
+            ObjectKind::OperatorClass | ObjectKind::OperatorFamily => {
+                return Ok(self.skip_unsupported("DROP OPERATOR CLASS or FAMILY"));
+            }
+            ObjectKind::Transform => return Ok(self.skip_unsupported("DROP TRANSFORM")),
+            ObjectKind::TextSearch => return Ok(self.skip_unsupported("DROP TEXT SEARCH")),
+            _ => {}
         }
         let concurrently = kind == ObjectKind::Index && self.take_kw(Kw::Concurrently);
         let if_exists = self.if_exists();

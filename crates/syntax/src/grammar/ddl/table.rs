@@ -1,11 +1,11 @@
 //! Grammar of CREATE TABLE and CREATE TABLE AS.
 
 use super::ddl;
+use crate::SyntaxResult;
 use crate::ast::*;
 use crate::grammar::Parser;
 use crate::keyword::Kw;
 use crate::lexer::TokenKind;
-use crate::{SyntaxError, SyntaxResult};
 
 impl Parser<'_> {
     pub(crate) fn create_table(&mut self, persistence: Persistence) -> SyntaxResult<Statement> {
@@ -74,21 +74,25 @@ impl Parser<'_> {
         let columns = self.optional_names()?;
         let storage = self.table_storage()?;
         self.expect_kw(Kw::As)?;
-        if self.is(Kw::Execute) {
-            return Err(SyntaxError::not_supported("CREATE TABLE AS EXECUTE"));
+        if !self.take_kw(Kw::Execute) {
+            let query = self.source_query()?;
+            return Ok(Ddl::CreateTableAs(self.table_from(table, columns, storage, query)?));
         }
-        let query = self.source_query()?;
+        let name = self.name()?;
+        let args = if self.peek() == TokenKind::LeftParen { self.parenthesized(Self::expression)? } else { Vec::new() };
+        Ok(Ddl::CreateTableAsExecute(self.table_from(table, columns, storage, PreparedQuery { name, args })?))
+    }
+
+    /// The end of CREATE TABLE AS.
+    fn table_from<Query>(
+        &mut self,
+        CreateTable { name, if_not_exists, persistence, .. }: CreateTable,
+        columns: Vec<Name>,
+        storage: TableStorage,
+        query: Query,
+    ) -> SyntaxResult<CreateTableAs<Query>> {
         let with_data = self.with_data()?;
-        Ok(Ddl::CreateTableAs(CreateTableAs {
-            name: table.name,
-            if_not_exists: table.if_not_exists,
-            persistence: table.persistence,
-            materialized: false,
-            columns,
-            storage,
-            query,
-            with_data,
-        }))
+        Ok(CreateTableAs { name, if_not_exists, persistence, materialized: false, columns, storage, query, with_data })
     }
 
     pub(crate) fn with_data(&mut self) -> SyntaxResult<bool> {

@@ -5,7 +5,7 @@ use catalog::{
 };
 use expr::{Expr, Oid};
 use planner::bind;
-use syntax::ast::{ColumnChange, ColumnDefinition, ColumnHint, DropBehavior, Name, SequenceOption};
+use syntax::ast::{ColumnChange, ColumnDefinition, DropBehavior, Name, SequenceOption};
 
 use super::Alteration;
 use crate::ddl::editor::lookup;
@@ -132,21 +132,12 @@ impl Alteration {
                     return editor.skip_or_fail(*if_exists, wrong_state("is not a stored generated column"));
                 }
             }
-            ColumnChange::Hint(hint) => {
-                options::check_column_hint(hint)?;
-                if let ColumnHint::Statistics(target) = hint {
-                    columns::column_mut(&mut table, id).statistics_target =
-                        (*target >= 0).then(|| (*target).min(STATISTICS_MAX) as i32);
-                }
-            }
+            ColumnChange::Hint(hint) => options::column::apply(editor, columns::column_mut(&mut table, id), hint)?,
         }
         editor.save_table(table);
         Ok(())
     }
 }
-
-/// PostgreSQL lowers a higher statistics target to this.
-const STATISTICS_MAX: i64 = 10_000;
 
 pub(super) fn drop(
     editor: &mut Editor<'_>,

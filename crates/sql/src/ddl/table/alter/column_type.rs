@@ -8,12 +8,12 @@ use planner::bind::Definition;
 use syntax::ast::SourceExpr;
 
 use super::Alteration;
-use crate::ddl::Editor;
 use crate::ddl::index::define;
 use crate::ddl::partition::scheme;
 use crate::ddl::table::columns::ColumnType;
 use crate::ddl::table::{columns, whole_row};
 use crate::ddl::user_type::composite;
+use crate::ddl::{Editor, options};
 
 impl Alteration {
     pub(super) async fn set_type(
@@ -59,6 +59,7 @@ impl Alteration {
             return Err(SqlError::not_supported("changing a column's type while a check or index uses the whole row"));
         }
         convert_expressions(editor, changed)?;
+        options::column::reset_storage(changed);
         self.retyped.insert(id);
         if using.is_some() || !keeps_values(column, changed) {
             changed.missing = None;
@@ -112,6 +113,7 @@ pub fn check_unused(editor: &Editor<'_>, table: &TableDescriptor, column: &Colum
             ObjectId::Trigger { trigger, .. } if names_column(table, trigger, column.id) => {
                 ("in a trigger definition", depends(""))
             }
+            ObjectId::Policy { .. } => ("in a policy definition", depends("")),
             ObjectId::Routine(_) => ("by a function or procedure", depends("")),
             ObjectId::Column { column: generated, .. } => {
                 let generated = table.column(generated).map_or("", |generated| &generated.name);

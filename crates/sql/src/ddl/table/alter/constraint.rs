@@ -185,11 +185,23 @@ pub(super) fn validate(editor: &mut Editor<'_>, table: &Table, name: &Name) -> S
     Ok(())
 }
 
-pub(super) fn set_deferral(editor: &mut Editor<'_>, table: &Table, name: &Name, deferral: Deferral) -> SqlResult<()> {
+/// `is_named` is false if the change is passed on from a partitioned table.
+pub(super) fn set_deferral(
+    editor: &mut Editor<'_>,
+    table: &Table,
+    name: &Name,
+    deferral: Deferral,
+    is_named: bool,
+) -> SqlResult<()> {
     let mut changed = TableDescriptor::clone(table);
     let Some(key) = changed.foreign_keys.iter_mut().find(|key| key.name == name.text) else {
         return Err(wrong_constraint(table, name, "a foreign key constraint"));
     };
+    if key.parent.is_some() && is_named {
+        let message = format!("cannot alter constraint \"{name}\" on relation \"{}\"", table.name);
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_hint("You may alter the constraint it derives from, instead."));
+    }
     (key.deferrable, key.initially_deferred) = (deferral.deferrable, deferral.initially_deferred);
     editor.save_table(changed);
     Ok(())

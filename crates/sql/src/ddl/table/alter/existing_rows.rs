@@ -8,10 +8,11 @@ use expr::Oid;
 
 use super::Alteration;
 use crate::ddl::Editor;
-use crate::ddl::table::{foreign_keys, rewrite};
+use crate::ddl::table::{derived_keys, foreign_keys, rewrite};
 
 impl Alteration {
     pub(super) async fn finish(mut self, editor: &mut Editor<'_>) -> SqlResult<()> {
+        derived_keys::update(editor, self.original.oid).await?;
         let mut table = self.table(editor);
         if !table.is_table() && !table.stores_rows() {
             return Ok(());
@@ -83,12 +84,15 @@ impl Alteration {
         let was_valid = |key: &ForeignKeyDescriptor| {
             self.original.foreign_keys.iter().any(|old| old.oid == key.oid && old.validated)
         };
-        let new = table.foreign_keys.iter().filter(|key| key.validated && !was_valid(key));
+        let new =
+            table.foreign_keys.iter().filter(|key| key.validated && !was_valid(key) && !table.is_derived_key(key));
         let mut keys: BTreeMap<Oid, _> = new.map(|key| (key.oid, (table.clone(), key.clone()))).collect();
         for column in &self.retyped {
             for (child, key) in foreign_keys::on_column(&editor.catalog, table.oid, *column) {
                 foreign_keys::check_comparable(editor, child, key, &editor.table(key.target))?;
-                if key.validated && child.stores_rows() && self.values.contains_key(column) {
+                // A key to a partitioned table is validated once all partitions have the new type.
+                let is_due = key.validated && child.stores_rows() && !child.is_derived_key(key);
+                if is_due && self.values.contains_key(column) && editor.table(key.target).stores_rows() {
                     keys.insert(key.oid, (child.clone(), key.clone()));
                 }
             }

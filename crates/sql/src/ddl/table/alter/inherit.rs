@@ -160,7 +160,7 @@ async fn inherit_foreign_keys(
     table: &mut TableDescriptor,
 ) -> SqlResult<()> {
     let map = columns::by_name(parent, table);
-    for key in &parent.foreign_keys {
+    for key in parent.foreign_keys.iter().filter(|key| !parent.is_derived_key(key)) {
         if table.foreign_keys.iter().any(|own| own.parent == Some(key.oid)) {
             continue;
         }
@@ -175,7 +175,7 @@ async fn inherit_foreign_keys(
             continue;
         }
         let name = match names::has_constraint(table, &key.name) {
-            true => names::choose(&table.name, None, "fkey", |name| names::has_constraint(table, name)),
+            true => foreign_keys::choose_name(editor, table, &wanted.columns),
             false => key.name.clone(),
         };
         let copy = ForeignKeyDescriptor { oid: editor.oid().await?, name, parent: Some(key.oid), ..wanted };

@@ -18,7 +18,7 @@ use self::order::Step;
 use crate::ddl::editor::lookup;
 use crate::ddl::object::{address, owner};
 use crate::ddl::partition::{attach, scheme};
-use crate::ddl::table::{columns, rewrite, split};
+use crate::ddl::table::{columns, derived_keys, rewrite, split};
 use crate::ddl::{AfterCommit, Editor, index, role, trigger};
 
 pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()> {
@@ -31,7 +31,15 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
             let table = editor.table(found.oid());
             alter.actions.iter().try_for_each(|action| check_applies(&table, action, alter.only))?;
             alter_one(editor, table.oid, &alter.actions, Scope::Named { only: alter.only }).await?;
-            if alter.only { Ok(()) } else { alter_partitions(editor, table.oid, &alter.actions).await }
+            if !alter.only {
+                alter_partitions(editor, table.oid, &alter.actions).await?;
+            }
+            for action in &alter.actions {
+                if let AlterTableAction::AlterColumn { name, change: ColumnChange::SetType { .. } } = action {
+                    derived_keys::follow_retype(editor, &editor.table(table.oid), name.as_str()).await?;
+                }
+            }
+            Ok(())
         }
     }
 }
@@ -140,6 +148,8 @@ fn check_applies(table: &TableDescriptor, action: &AlterTableAction, only: bool)
         Action::SetTablespace(_) | Action::SetAccessMethod(_) | Action::SetWithout => ("SET", &[MaterializedView]),
         Action::ClusterOn(_) => ("CLUSTER ON", &[MaterializedView]),
         Action::ReplicaIdentity(_) => ("REPLICA IDENTITY", &[MaterializedView]),
+        Action::SetRowSecurity(_) => ("ENABLE ROW SECURITY", &[]),
+        Action::ForceRowSecurity(_) => ("FORCE ROW SECURITY", &[]),
         Action::SplitAt(_) => ("SPLIT AT", &[]),
         Action::SetTriggerState { .. } => ("ENABLE TRIGGER", &[]),
         Action::AttachPartition { .. } | Action::AttachIndex(_) => ("ATTACH PARTITION", &[]),
@@ -213,7 +223,7 @@ impl Alteration {
             }
             AlterTableAction::ValidateConstraint { name } => constraint::validate(editor, &table, name),
             AlterTableAction::AlterConstraint { name, deferral } => {
-                constraint::set_deferral(editor, &table, name, *deferral)
+                constraint::set_deferral(editor, &table, name, *deferral, self.scope != Scope::Partition)
             }
             AlterTableAction::OwnerTo(role) => owner::of_relation(editor, &table, role::find(editor, role)?.oid),
             AlterTableAction::SetTriggerState { triggers, state } => {
@@ -222,7 +232,9 @@ impl Alteration {
             AlterTableAction::AttachPartition { partition, bound } => {
                 Box::pin(attach::attach(editor, &table, partition, bound)).await
             }
-            AlterTableAction::DetachPartition { partition, .. } => attach::detach(editor, &table, partition),
+            AlterTableAction::DetachPartition { partition, concurrently } => {
+                attach::detach(editor, &table, partition, *concurrently).await
+            }
             AlterTableAction::SplitAt(rows) => {
                 editor.after_commit(AfterCommit::SplitAt(split::keys(editor, &table, rows)?));
                 Ok(())

@@ -23,6 +23,8 @@ pub fn apply(editor: &mut Editor<'_>, mut table: TableDescriptor, action: &Alter
             }
         }
         AlterTableAction::ResetOptions(settings) => options::reset(&mut table.options, settings)?,
+        AlterTableAction::SetRowSecurity(is_enabled) => table.row_security = *is_enabled,
+        AlterTableAction::ForceRowSecurity(is_forced) => table.force_row_security = *is_forced,
         AlterTableAction::ReplicaIdentity(clause) => replica_identity::set(&mut table, clause)?,
         AlterTableAction::SetTablespace(name) => options::check_tablespace(Some(name))?,
         AlterTableAction::SetAccessMethod(name) => options::check_table_access_method(Some(name))?,

@@ -1,0 +1,106 @@
+//! The referenced side of a foreign key: finding out which parent rows exist.
+
+use catalog::{ColumnId, SqlResult, Table};
+use expr::{Datum, Row, SqlType};
+use keyspace::Key;
+use txn::LockMode;
+
+use crate::Context;
+use crate::row_format::{IndexFormat, TableFormat};
+use crate::write::latest::{self, row_lock};
+use crate::write::plan::{WritePlan, missing, position_of};
+
+/// How parent rows are looked up.
+#[derive(Clone, Copy)]
+pub(super) enum ParentRead {
+    /// The latest committed state and own writes, locked KEY SHARE: for enforcing the constraint.
+    Locked,
+    /// The statement's snapshot, without locks: for validating existing rows.
+    Snapshot,
+}
+
+/// The referenced columns. Their table may be partitioned.
+pub(super) struct Parents {
+    pub table: Table,
+    ids: Vec<ColumnId>,
+    /// Positions in a table row.
+    pub columns: Vec<usize>,
+    pub types: Vec<SqlType>,
+}
+
+impl Parents {
+    pub fn new(table: &Table, ids: &[ColumnId]) -> SqlResult<Parents> {
+        Ok(Parents {
+            table: table.clone(),
+            ids: ids.to_vec(),
+            columns: ids.iter().map(|id| position_of(table, *id)).collect::<SqlResult<_>>()?,
+            types: ids.iter().filter_map(|id| table.column(*id)).map(|column| column.ty).collect(),
+        })
+    }
+
+    /// The key's values in a table row.
+    pub fn values(&self, row: &Row) -> Row {
+        self.columns.iter().map(|column| row[*column].clone()).collect()
+    }
+
+    /// For each key, whether a row has it. No row has the key `None`.
+    pub async fn exist(&self, ctx: &Context, keys: Vec<Option<Row>>, read: ParentRead) -> SqlResult<Vec<bool>> {
+        let entries = match self.table.stores_rows() {
+            true => self.entries(ctx, keys)?,
+            false => Box::pin(self.entries_in_partitions(ctx, keys)).await?,
+        };
+        let wanted: Vec<Key> = entries.iter().flatten().cloned().collect();
+        let found = match read {
+            ParentRead::Locked => latest::get(ctx, &wanted, Some(row_lock(LockMode::KeyShare))).await?,
+            ParentRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, None).await?,
+        };
+        let mut found = found.into_iter();
+        Ok(entries.iter().map(|entry| entry.is_some() && found.next().flatten().is_some()).collect())
+    }
+
+    /// The entries that rows with these keys would have in the unique index.
+    fn entries(&self, ctx: &Context, keys: Vec<Option<Row>>) -> SqlResult<Vec<Option<Key>>> {
+        let format = ctx.shared.formats.get(&self.table, &ctx.shared.catalog)?;
+        let index = unique_index(&format, &self.ids)?;
+        let mut row = vec![Datum::Null; format.columns.len()];
+        let mut entry = |key: Row| {
+            self.place(key, &mut row);
+            index.key_of(&row)
+        };
+        keys.into_iter().map(|key| key.map(&mut entry).transpose()).collect()
+    }
+
+    /// A unique key includes the partition keys of all levels, so it determines the partition.
+    async fn entries_in_partitions(&self, ctx: &Context, keys: Vec<Option<Row>>) -> SqlResult<Vec<Option<Key>>> {
+        let root = WritePlan::of(ctx, &self.table)?;
+        let mut entries = vec![None; keys.len()];
+        for (entry, key) in entries.iter_mut().zip(keys) {
+            let Some(key) = key else { continue };
+            let mut row = vec![Datum::Null; root.width];
+            self.place(key, &mut row);
+            let (partition, row) = match root.route(ctx, row).await {
+                // No partition accepts the key.
+                Err(error) if error.state() == sqlstate::CHECK_VIOLATION => continue,
+                routed => routed?,
+            };
+            *entry = Some(unique_index(partition.format(), &self.ids_in(&partition.table))?.key_of(&row)?);
+        }
+        Ok(entries)
+    }
+
+    fn ids_in(&self, partition: &Table) -> Vec<ColumnId> {
+        let columns = self.ids.iter().filter_map(|id| partition.column_named(&self.table.column(*id)?.name));
+        columns.map(|column| column.id).collect()
+    }
+
+    fn place(&self, key: Row, row: &mut Row) {
+        for (column, value) in self.columns.iter().zip(key) {
+            row[*column] = value;
+        }
+    }
+}
+
+fn unique_index<'f>(format: &'f TableFormat, columns: &[ColumnId]) -> SqlResult<&'f IndexFormat> {
+    let index = format.table.unique_index_on(columns).and_then(|index| format.index(index.id));
+    index.ok_or_else(|| missing("unique index"))
+}
