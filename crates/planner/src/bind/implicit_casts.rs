@@ -1,0 +1,97 @@
+//! Records the implicit casts in a stored query, so that it prints with them, as in PostgreSQL.
+
+use catalog::{Referent, StoredExpr, StoredQuery};
+use expr::{Expr, SqlType, TypeCategory, functions, operators};
+use syntax::ast::{self, ExprKind, LikeKind};
+
+use super::Binder;
+
+/// An operand as it was written and as it was bound.
+type Operand<'e> = (&'e ast::Expr, &'e Expr);
+
+impl Binder<'_> {
+    /// Records how the operands of one expression were converted, if the statement is to be stored.
+    pub(super) fn record_implicit_casts(&mut self, written: &ast::Expr, bound: &Expr) {
+        if self.recorder.is_none() {
+            return;
+        }
+        for (operand, bound) in operands(written, bound) {
+            let ty = bound.ty();
+            if ty == SqlType::UNKNOWN || ty.category() == TypeCategory::Pseudo {
+                continue;
+            }
+            match (&operand.kind, bound) {
+                (ExprKind::Null, Expr::Const { .. }) => {
+                    self.record(operand.at, None, || Referent::Literal(StoredExpr::new(bound.clone())));
+                }
+                _ if is_implicit_cast(bound) => {
+                    self.record(StoredQuery::cast_position(operand.at), None, || Referent::Type(ty.oid));
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+/// True for an implicit conversion between two types. A cast that only changes the collation may surround it.
+fn is_implicit_cast(expr: &Expr) -> bool {
+    match expr {
+        Expr::Cast { arg, ty, explicit: false, .. } if arg.ty().oid == ty.oid => is_implicit_cast(arg),
+        Expr::Cast { arg, explicit: false, .. } => arg.ty() != SqlType::UNKNOWN,
+        _ => false,
+    }
+}
+
+/// Empty unless the bound expression still has the shape of the written one.
+fn operands<'e>(written: &'e ast::Expr, bound: &'e Expr) -> Vec<Operand<'e>> {
+    let is_operator =
+        |function, symbol: &str| operators::by_function(function).is_some_and(|operator| operator.name == symbol);
+    match (&written.kind, bound) {
+        (ExprKind::Binary(binary), Expr::Call { function, args, .. })
+            if is_operator(*function, &binary.operator.symbol) =>
+        {
+            pairs([&binary.left, &binary.right], args)
+        }
+        (ExprKind::Like(like), Expr::Call { args, .. })
+            if like.escape.is_none() && !matches!(like.kind, LikeKind::SimilarTo) =>
+        {
+            pairs([&like.arg, &like.pattern], args)
+        }
+        (ExprKind::Call(call), Expr::Call { function, args, .. }) if call.arg_names.is_empty() => {
+            let name = functions::by_id(*function).map(|entry| entry.name);
+            if name == call.name.last().map(ast::Name::as_str) { pairs(&call.args, args) } else { Vec::new() }
+        }
+        (ExprKind::Call(call), Expr::Routine { routine, args, .. }) if call.arg_names.is_empty() => {
+            let is_same = call.name.last().is_some_and(|name| name.text == routine.name);
+            if is_same { pairs(&call.args, args) } else { Vec::new() }
+        }
+        (ExprKind::Coalesce(list), Expr::Coalesce { args, .. })
+        | (ExprKind::Greatest(list) | ExprKind::Least(list), Expr::Extreme { args, .. })
+        | (ExprKind::Array(list), Expr::Array { elements: args, .. }) => pairs(list, args),
+        (ExprKind::NullIf(pair), Expr::NullIf { left, right, .. }) => vec![(&pair.0, &**left), (&pair.1, &**right)],
+        (ExprKind::IsDistinct { left, right, .. }, Expr::IsDistinct { left: first, right: second, .. })
+        | (ExprKind::AnyArray { left, array: right, .. }, Expr::AnyAll { left: first, array: second, .. }) => {
+            vec![(&**left, &**first), (&**right, &**second)]
+        }
+        (ExprKind::InList { arg, list, .. }, Expr::InList { left, list: items, .. }) => {
+            // PostgreSQL compares numbers of different widths without a cast.
+            let text = (left.ty().oid == SqlType::TEXT.oid).then_some((&**arg, &**left));
+            text.into_iter().chain(pairs(list, items)).collect()
+        }
+        (ExprKind::Case(_), Expr::Let { body, .. }) => operands(written, body),
+        (ExprKind::Case(case), Expr::Case { whens, otherwise, .. }) => {
+            let results = pairs(case.whens.iter().map(|(_, then)| then), whens.iter().map(|(_, then)| then));
+            results.into_iter().chain(case.otherwise.as_ref().zip(otherwise.as_deref())).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Empty if the lists differ in length.
+fn pairs<'e>(
+    written: impl IntoIterator<Item = &'e ast::Expr, IntoIter: ExactSizeIterator>,
+    bound: impl IntoIterator<Item = &'e Expr, IntoIter: ExactSizeIterator>,
+) -> Vec<Operand<'e>> {
+    let (written, bound) = (written.into_iter(), bound.into_iter());
+    if written.len() == bound.len() { written.zip(bound).collect() } else { Vec::new() }
+}
