@@ -12,6 +12,7 @@ async fn the_optimiser_does_not_change_results() {
     let node = process::Node::start(folder.path(), &[]);
     let options = Options {
         cairn: node.url.clone(),
+        settings: String::new(),
         reference: Reference::Unoptimised,
         seed: 1,
         statements: STATEMENTS,

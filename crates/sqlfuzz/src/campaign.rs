@@ -15,6 +15,8 @@ const STATEMENTS_PER_ROUND: usize = 150;
 pub struct Options {
     /// URL of the server under test.
     pub cairn: String,
+    /// Commands that configure its session, such as a small memory budget.
+    pub settings: String,
     pub reference: Reference,
     /// Seed of the first round.
     pub seed: u64,
@@ -43,7 +45,7 @@ pub struct Finding {
 
 /// Runs the fuzzer. After each round, `observe` receives the totals so far and the round's finding.
 pub async fn run(options: &Options, mut observe: impl FnMut(&Report, Option<&Finding>)) -> Result<Report, Error> {
-    let mut pair = Pair::create(&options.cairn, &options.reference).await?;
+    let mut pair = Pair::create(&options.cairn, &options.settings, &options.reference).await?;
     let mut report = Report::default();
     let mut seed = options.seed;
     while report.statements < options.statements && report.findings < options.max_findings {

@@ -94,7 +94,7 @@ pub fn compare(statement: &Statement, subject: &Outcome, reference: &Outcome) ->
     let both_violations = match statement.kind {
         // One action of ALTER TABLE may be invalid while another is violated by the rows.
         Kind::Utility => both_in(&["21", "22", "23", "42"]),
-        _ => both_in(&["21", "22", "23"]) || both_in(&["42"]),
+        _ => both_in(&["21", "22", "23", "44"]) || both_in(&["42"]),
     };
     let equivalent = codes[0] == codes[1] || (statement.latitude.any_violation && both_violations);
     if equivalent {
@@ -105,7 +105,9 @@ pub fn compare(statement: &Statement, subject: &Outcome, reference: &Outcome) ->
 }
 
 fn compare_rows(statement: &Statement, subject: &ResultSet, reference: &ResultSet) -> Option<Symptom> {
-    if subject.columns != reference.columns {
+    // The OID of a user-defined type differs between databases.
+    let signature = |(name, ty): &(String, Type)| (name.clone(), ty.name().to_owned());
+    if !subject.columns.iter().map(signature).eq(reference.columns.iter().map(signature)) {
         return Some(Symptom::Columns);
     }
     let [mut ours, mut theirs] = [subject, reference].map(|result| result.canonical_rows(statement));

@@ -13,6 +13,9 @@ struct Arguments {
     /// URL of the Cairn server under test. The fuzzer creates and drops databases of its own.
     #[arg(long)]
     cairn: String,
+    /// Commands that configure Cairn's session, such as "SET work_mem = '64kB'".
+    #[arg(long, default_value = "")]
+    settings: String,
     /// URL of PostgreSQL 15. Without it, the reference is Cairn with its optimiser off.
     #[arg(long)]
     postgres: Option<String>,
@@ -32,6 +35,7 @@ async fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let options = Options {
         cairn: arguments.cairn,
+        settings: arguments.settings,
         reference: arguments.postgres.map_or(Reference::Unoptimised, Reference::Postgres),
         seed: arguments.seed,
         statements: arguments.statements,

@@ -42,15 +42,15 @@ impl Comparison {
 }
 
 impl Pair {
-    pub async fn create(cairn: &str, reference: &Reference) -> Result<Pair, Error> {
+    pub async fn create(cairn: &str, subject_settings: &str, reference: &Reference) -> Result<Pair, Error> {
         let unique = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
         let (url, settings) = match reference {
             Reference::Postgres(url) => (url.as_str(), "SET jit = off; SET synchronous_commit = off"),
             Reference::Unoptimised => (cairn, "SET cairn.optimizer = off"),
         };
         let mut pair = Pair {
-            subject: Session::create(cairn, format!("sqlfuzz_{unique}_subject"), "").await?,
-            reference: Session::create(url, format!("sqlfuzz_{unique}_reference"), settings).await?,
+            subject: Session::create(cairn, format!("sqlfuzz_{unique}_subject"), subject_settings.into()).await?,
+            reference: Session::create(url, format!("sqlfuzz_{unique}_reference"), settings.into()).await?,
             reference_is_cairn: matches!(reference, Reference::Unoptimised),
         };
         if pair.reference_is_cairn && !pair.plans_differ().await? {

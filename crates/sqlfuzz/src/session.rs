@@ -30,14 +30,14 @@ pub struct Session {
     server: Config,
     database: String,
     /// Commands that configure each new connection.
-    settings: &'static str,
+    settings: String,
     client: Client,
     in_transaction: bool,
 }
 
 impl Session {
     /// Creates `database` and connects to it.
-    pub async fn create(url: &str, database: String, settings: &'static str) -> Result<Session, Error> {
+    pub async fn create(url: &str, database: String, settings: String) -> Result<Session, Error> {
         let server: Config = url.parse().map_err(|cause| Error::Command { action: "parse the URL".into(), cause })?;
         let client = connect(&server).await?;
         command(&client, &format!("CREATE DATABASE {database}")).await?;

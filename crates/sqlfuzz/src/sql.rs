@@ -34,7 +34,7 @@ pub struct Simplification {
     alternative: usize,
 }
 
-/// Builds a [`Sql`] from a template in which each `{}` stands for an argument.
+/// Builds a [`Sql`] from a template in which each `{}` is replaced by an argument.
 macro_rules! sql {
     ($template:expr $(, $argument:expr)* $(,)?) => {
         $crate::sql::Sql::template($template, vec![$($crate::sql::Sql::from($argument)),*])

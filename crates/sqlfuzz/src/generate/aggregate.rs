@@ -80,6 +80,8 @@ impl Generator<'_> {
             (Family::Numeric, 2) => ("avg({}{})", Family::Integer),
             (Family::Boolean, 0..3) => ("bool_and({}{})", family),
             (Family::Boolean, _) => ("bool_or({}{})", family),
+            (Family::Range, _) => ("range_intersect_agg({}{})", family),
+            (Family::Json, _) => return sql!("jsonb_agg({}1)", distinct),
             _ => (self.random.pick(&["min({}{})", "max({}{})"]), family),
         };
         sql!(template, distinct, self.expression(scope, operand, 1))

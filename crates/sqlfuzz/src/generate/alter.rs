@@ -58,7 +58,7 @@ impl Generator<'_> {
             3..6 => {
                 let column = &mut table.columns[position];
                 column.family = column.family.neighbour(self.random);
-                column.type_name = self.random.pick(column.family.types());
+                column.type_name = column.family.column_type(self.random);
                 let using = match column.family {
                     Family::Integer => self.maybe(40, |_| sql!(" USING {} / 2", &column.name)),
                     Family::Text => self.maybe(40, |_| sql!(" USING left({}, 1)", &column.name)),

@@ -12,6 +12,19 @@ use crate::statement::{Kind, Statement};
 
 const ACTIONS: &[&str] = &["CASCADE", "CASCADE", "SET NULL", "SET DEFAULT", "RESTRICT", "NO ACTION"];
 
+const PARTITIONINGS: &[(&str, [&str; 3])] = &[
+    ("RANGE", ["FOR VALUES FROM (MINVALUE) TO (2)", "FOR VALUES FROM (2) TO (5)", "DEFAULT"]),
+    ("LIST", ["FOR VALUES IN (1, 3, NULL)", "FOR VALUES IN (2)", "DEFAULT"]),
+    (
+        "HASH",
+        [
+            "FOR VALUES WITH (MODULUS 2, REMAINDER 0)",
+            "FOR VALUES WITH (MODULUS 4, REMAINDER 1)",
+            "FOR VALUES WITH (MODULUS 4, REMAINDER 3)",
+        ],
+    ),
+];
+
 impl Generator<'_> {
     pub(super) fn create_table(mut self, unique: usize) -> (Statement, Schema) {
         let mut table = Table { name: format!("t{unique}"), ..Table::default() };
@@ -21,6 +34,7 @@ impl Generator<'_> {
                 if position == 0 && self.random.percent(70) { Family::Integer } else { Family::random(self.random) };
             elements.push(self.add_column(&mut table, family, position));
         }
+        table.partitioned = table.columns[0].family == Family::Integer && self.random.percent(30);
         if self.random.percent(75) {
             elements.push(self.add_key(&mut table, "PRIMARY KEY", format!("pk{unique}")));
         }
@@ -34,8 +48,19 @@ impl Generator<'_> {
             elements.extend(self.add_foreign_key(&mut table));
         }
         let elements = Sql::commas(elements.into_iter().map(|element| self.removable(element)));
-        let create = sql!("CREATE TABLE {} ({})", &table.name, elements);
+        let partitions = self.maybe(if table.partitioned { 100 } else { 0 }, |this| this.partitions(&table));
+        let create = sql!("CREATE TABLE {} ({}){}", &table.name, elements, partitions);
         self.finish_ddl(create, table)
+    }
+
+    /// PARTITION BY, and the statements that create the partitions.
+    fn partitions(&mut self, table: &Table) -> Sql {
+        let (strategy, bounds) = self.random.pick(PARTITIONINGS);
+        let create = |(number, bound): (usize, &str)| {
+            sql!("; CREATE TABLE {}_{} PARTITION OF {} {}", &table.name, number, &table.name, bound)
+        };
+        let partitions = Sql::join("", bounds.into_iter().enumerate().map(create));
+        sql!(" PARTITION BY {} ({}){}", strategy, &table.columns[0].name, partitions)
     }
 
     pub(super) fn finish_ddl(self, sql: Sql, table: Table) -> (Statement, Schema) {
@@ -44,7 +69,7 @@ impl Generator<'_> {
     }
 
     pub(super) fn add_column(&mut self, table: &mut Table, family: Family, position: usize) -> Sql {
-        let type_name = self.random.pick(family.types());
+        let type_name = family.column_type(self.random);
         let (name, not_null) = (family.column_name(position), self.random.percent(20));
         let column = Column { name, family, type_name, not_null };
         let not_null = self.maybe(if column.not_null { 100 } else { 0 }, |_| sql!(" NOT NULL"));
@@ -63,15 +88,14 @@ impl Generator<'_> {
         sql!("'{}'", value)
     }
 
-    /// Up to `most` columns, with a bias towards the first. Arrays cannot be indexed.
+    /// Up to `most` columns, with a bias towards the first. A unique key must include the partition key.
     fn key_columns(&mut self, table: &Table, most: usize) -> Vec<String> {
-        let indexable = table.columns.iter().filter(|column| column.family != Family::Array);
-        let names: Vec<String> = indexable.map(|column| column.name.clone()).collect();
-        match names.first() {
-            None => vec![table.columns[0].name.clone()],
-            Some(first) if self.random.percent(30) => vec![first.clone()],
-            Some(_) => self.random.some(&names, most),
+        let names: Vec<String> = table.columns.iter().map(|column| column.name.clone()).collect();
+        let mut chosen = if self.random.percent(30) { vec![names[0].clone()] } else { self.random.some(&names, most) };
+        if table.partitioned && !chosen.contains(&names[0]) {
+            chosen.push(names[0].clone());
         }
+        chosen
     }
 
     pub(super) fn add_key(&mut self, table: &mut Table, kind: &str, name: String) -> Sql {
@@ -137,7 +161,7 @@ impl Generator<'_> {
         let outputs = self.random_outputs();
         let query = self.query(&Scope::default(), &outputs, 1, Ordering::Any);
         let view = Relation { name: format!("view{unique}"), columns: Output::columns(&outputs), scans: SCANS };
-        let create = sql!("CREATE VIEW {} AS {}", &view.name, query);
+        let create = sql!("CREATE {}VIEW {} AS {}", self.maybe(25, |_| sql!("MATERIALIZED ")), &view.name, query);
         let mut schema = self.schema.clone();
         schema.views.push(view);
         (self.finish(Kind::Utility, create), schema)

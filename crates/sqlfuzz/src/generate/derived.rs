@@ -1,9 +1,9 @@
-//! Data that the server derives from rows: partial, expression and inverted indexes, generated columns, and triggers.
+//! What the server derives from rows: partial, expression and inverted indexes, generated columns, triggers, and writable views.
 
 use super::Generator;
 use super::schema::{Column, DerivedIndex, Schema};
 use super::scope::{Field, Scope};
-use super::types::Family::{self, Array, Boolean, Float, Integer, Numeric, Text, Time};
+use super::types::Family::{self, Array, Boolean, Enum, Float, Integer, Json, Numeric, Range, Text, Time};
 use crate::sql::{Sql, sql};
 use crate::statement::{Kind, Statement};
 
@@ -11,7 +11,9 @@ use crate::statement::{Kind, Statement};
 pub const AUDIT: &str = "audit";
 
 /// What each round creates first. The bodies avoid `$`, which marks a statement with parameters.
-pub const PRELUDE: [&str; 4] = [
+pub const PRELUDE: [&str; 6] = [
+    "CREATE TYPE mood AS ENUM ('sad', 'ok', 'happy')",
+    "CREATE DOMAIN not_six AS int4 CHECK (VALUE <> 6)",
     "CREATE TABLE audit (operation text, old text, new text)",
     "CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS \
      'BEGIN INSERT INTO audit VALUES (TG_OP, OLD::text, NEW::text); RETURN NULL; END'",
@@ -26,7 +28,9 @@ fn keys(family: Family) -> &'static [(&'static str, Family)] {
         Numeric => &[("floor({})", Numeric), ("round({}, 1)", Numeric)],
         Text => &[("lower({})", Text), ("length({})", Integer), ("coalesce({}, 'a')", Text)],
         Array => &[("cardinality({})", Integer), ("(({})[1])", Integer)],
-        Boolean | Float | Time => &[("({} IS NULL)", Boolean)],
+        Range => &[("lower({})", Integer), ("isempty({})", Boolean)],
+        Json => &[("({} ->> 'a')", Text), ("({} -> 'b')", Json)],
+        Boolean | Float | Time | Enum => &[("({} IS NULL)", Boolean)],
     }
 }
 
@@ -46,7 +50,8 @@ fn conditions(family: Family) -> &'static [&'static str] {
         ],
         Text => &["{} = 'a'", "{} > 'a'", "{} IN ('a', 'b')", "{} <> ''", "{} LIKE 'a%'", "{} IS NOT NULL"],
         Boolean => &["{}", "NOT {}", "{} = true", "{} IS NOT TRUE", "{} IS NULL"],
-        Time | Array => &["{} IS NULL", "{} IS NOT NULL"],
+        Enum => &["{} = 'ok'", "{} > 'sad'", "{} <> 'happy'"],
+        Time | Array | Range | Json => &["{} IS NULL", "{} IS NOT NULL"],
     }
 }
 
@@ -63,8 +68,11 @@ impl Generator<'_> {
             }
             1 => self.audit_trigger(&table.name, unique),
             2 if column.family == Integer => before_trigger(&table.name, &column, unique),
-            _ if column.family == Array && self.random.percent(60) => {
-                sql!("CREATE INDEX ON {} USING gin ({})", &table.name, &column.name)
+            _ if matches!(column.family, Array | Json | Range) && self.random.percent(60) => {
+                let method = if column.family == Range { "gist" } else { "gin" };
+                let create = sql!("CREATE INDEX ON {} USING {} ({})", &table.name, method, &column.name);
+                table.derived.push(DerivedIndex { family: column.family, column, template: "{}", restricted: other });
+                create
             }
             _ => {
                 let (template, family) =
@@ -79,13 +87,24 @@ impl Generator<'_> {
         self.finish_ddl(create, table)
     }
 
+    /// A view of some rows of one table, through which the table can be written.
+    pub(super) fn create_writable_view(mut self, unique: usize) -> (Statement, Schema) {
+        let mut table = self.random.pick(&self.schema.tables);
+        let (name, column) = (format!("writable{unique}"), self.random.pick(&table.columns));
+        let (condition, check) = (self.condition(&column), self.maybe(50, |_| sql!(" WITH CHECK OPTION")));
+        let create = sql!("CREATE VIEW {} AS SELECT * FROM {} WHERE {}{}", &name, &table.name, condition, check);
+        table.writable_view = Some(name);
+        self.finish_ddl(create, table)
+    }
+
     fn condition(&mut self, column: &Column) -> Sql {
         sql!(self.random.pick(conditions(column.family)), &column.name)
     }
 
     fn audit_trigger(&mut self, table: &str, unique: usize) -> Sql {
         let events = self.random.pick(&["INSERT", "UPDATE", "DELETE", "INSERT OR UPDATE OR DELETE"]);
-        sql!("CREATE TRIGGER audit{} AFTER {} ON {} FOR EACH ROW EXECUTE FUNCTION audit()", unique, events, table)
+        let level = self.random.pick(&["ROW", "ROW", "STATEMENT"]);
+        sql!("CREATE TRIGGER audit{} AFTER {} ON {} FOR EACH {} EXECUTE FUNCTION audit()", unique, events, table, level)
     }
 
     /// A query that a partial or expression index may or may not be able to serve.

@@ -3,8 +3,8 @@
 use super::query::{Ordering, Output};
 use super::schema::{Column, Relation, Table};
 use super::scope::{Field, Scope};
-use super::types::{Family, holds};
-use super::{CARDINALITY_VIOLATION, Generator, OUT_OF_RANGE, STRING_TOO_LONG, UNIQUE_VIOLATION};
+use super::types::{Family, INTEGER_DOMAIN, holds};
+use super::{CARDINALITY_VIOLATION, CHECK_VIOLATION, Generator, OUT_OF_RANGE, STRING_TOO_LONG, UNIQUE_VIOLATION};
 use crate::sql::{Sql, sql};
 use crate::statement::{Kind, Statement};
 
@@ -24,10 +24,14 @@ impl Generator<'_> {
 
     pub(super) fn write_statement(mut self) -> Statement {
         self.scans -= 1;
-        let table = self.random.pick(&self.schema.tables);
+        let (mut table, is_in_cte) = (self.random.pick(&self.schema.tables), self.random.percent(15));
+        if let Some(view) = table.writable_view.take().filter(|_| !is_in_cte && self.random.percent(50)) {
+            table.name = view;
+            self.latitude.any_violation = true;
+        }
         let write = self.write(&table, &Scope::default());
         let outputs = self.random_outputs();
-        let statement = if self.random.percent(15) {
+        let statement = if is_in_cte {
             let definition = sql!("{}{}", &write, self.returning(&table, &outputs));
             let written = Relation { name: "written".into(), columns: Output::columns(&outputs), scans: 1 };
             let main = self.main_statement(&table, written);
@@ -189,6 +193,7 @@ impl Generator<'_> {
         match column.type_name {
             "numeric" => return sql!("round({}::numeric, 2)", value),
             "varchar(3)" | "char(3)" => self.may_raise(STRING_TOO_LONG),
+            INTEGER_DOMAIN => self.latitude.plan_dependent_errors.extend([OUT_OF_RANGE, CHECK_VIOLATION]),
             _ if column.family.is_number() => self.may_raise(OUT_OF_RANGE),
             _ => {}
         }

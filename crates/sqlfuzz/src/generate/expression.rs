@@ -1,7 +1,7 @@
 //! Constants, parameters and scalar expressions.
 
 use super::scope::{Field, Scope};
-use super::types::Family::{self, Array, Boolean, Float, Integer, Numeric, Text, Time};
+use super::types::Family::{self, Array, Boolean, Enum, Float, Integer, Json, Numeric, Range, Text, Time};
 use super::types::holds;
 use super::{ARRAY_SUBSCRIPT_ERROR, DIVISION_BY_ZERO, Generator, OUT_OF_RANGE};
 use crate::sql::{Sql, sql};
@@ -26,6 +26,7 @@ fn operations(result: Family) -> &'static [Operation] {
             ("strpos({}, {})", &[Text, Text], &[]),
             ("cardinality({})", &[Array], &[]),
             ("({})[1]", &[Array], &[]),
+            ("lower({})", &[Range], &[]),
             ("num_nulls({}, {})", &[Integer, Text], &[]),
             ("({} + {})", &[Integer, Integer], &[OUT_OF_RANGE]),
             ("({} - {})", &[Integer, Integer], &[OUT_OF_RANGE]),
@@ -77,6 +78,9 @@ fn operations(result: Family) -> &'static [Operation] {
             ("{}::char(2)", &[Text], &[]),
             ("{}::text", &[Integer], &[]),
             ("{}::text", &[Array], &[]),
+            ("{}::text", &[Enum], &[]),
+            ("({} ->> 'a')", &[Json], &[]),
+            ("({}::text COLLATE \"und-x-icu\")", &[Text], &[]),
             ("round({}, 1)::text", &[Numeric], &[]),
         ],
         Time => &[
@@ -93,6 +97,13 @@ fn operations(result: Family) -> &'static [Operation] {
             ("({})[2:3]", &[Array], &[]),
             ("({} || {})", &[Array, Array], &[ARRAY_SUBSCRIPT_ERROR]),
         ],
+        Enum => &[("same({})", &[Enum], &[]), ("enum_last({})", &[Enum], &[])],
+        Range => &[
+            ("({} * {})", &[Range, Range], &[]),
+            ("range_merge({}, {})", &[Range, Range], &[]),
+            ("int4range(({} % 5)::int4, 5)", &[Integer], &[]),
+        ],
+        Json => &[("({} -> 'b')", &[Json], &[]), ("({} || {})", &[Json, Json], &[]), ("to_jsonb({})", &[Array], &[])],
         Boolean => &[
             ("({} @> {})", &[Array, Array], &[]),
             ("({} && {})", &[Array, Array], &[]),

@@ -32,6 +32,7 @@ const OUT_OF_RANGE: &str = "22003";
 const DIVISION_BY_ZERO: &str = "22012";
 const STRING_TOO_LONG: &str = "22001";
 const ARRAY_SUBSCRIPT_ERROR: &str = "2202E";
+const CHECK_VIOLATION: &str = "23514";
 const UNIQUE_VIOLATION: &str = "23505";
 
 /// The state of one statement under construction.

@@ -10,6 +10,16 @@ const COMPARISONS: &[&str] = &["=", "=", "=", "<", "<=", ">", ">=", "<>"];
 const PATTERNS: &[&str] =
     &["a%", "ab%", "a", "a_", "%b%", "%", "", "a\\%", "a\\%%", "a %", "é%", "a\u{10FFFF}%", "_b%"];
 
+/// The operators that a GIN or GiST index can serve.
+fn containment_operators(family: Family) -> &'static [&'static str] {
+    match family {
+        Family::Array => &["@>", "<@", "&&"],
+        Family::Range => &["@>", "<@", "&&", "-|-", "<<"],
+        Family::Json => &["@>", "@>", "<@"],
+        _ => &[],
+    }
+}
+
 impl Generator<'_> {
     pub(super) fn predicate(&mut self, scope: &Scope, depth: usize) -> Sql {
         let mut simpler = vec![sql!("true"), sql!("false")];
@@ -96,6 +106,10 @@ impl Generator<'_> {
                 let operator = self.random.pick(&["LIKE", "LIKE", "LIKE", "NOT LIKE", "ILIKE"]);
                 sql!("({} {} {})", left, operator, self.or_parameter(Sql::from(&pattern), "text", pattern))
             }
+            10..15 if let Some(operator) = self.random.choose(containment_operators(family)) => {
+                sql!("({} {} {})", left, operator, self.comparand(scope, family, 0))
+            }
+            16 if family == Family::Json => sql!("({} ? '{}')", left, self.random.pick(&["a", "b"])),
             15 => sql!("({} {} {})", self.comparand(scope, family, depth), self.comparison(), left),
             _ => sql!("({} {} {})", left, self.comparison(), self.comparand(scope, family, depth)),
         }

@@ -74,7 +74,9 @@ impl Generator<'_> {
         });
         let from = sql!(" FROM {}{}", &source.sql, condition);
         if self.random.percent(20)
-            && let Some(key) = self.random.choose_where(&keys, |key| key.family != Family::Boolean)
+            && let Some(key) = self
+                .random
+                .choose_where(&keys, |key| !matches!(key.family, Family::Boolean | Family::Range | Family::Json))
         {
             self.latitude.any_representative = true;
             let list = self.list(1, 2, |this| sql!("{}({})", this.random.pick(&["min", "max"]), &key.sql));

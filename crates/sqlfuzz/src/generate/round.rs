@@ -80,6 +80,11 @@ impl Round {
             50..56 => ddl(generator.create_derived(unique)),
             56..63 => (generator.with_features().derived_probe(), Change::None),
             63..66 => (generator.with_features().merge_statement(), Change::Rows),
+            66 => ddl(generator.create_writable_view(unique)),
+            67..70 => (
+                Statement::new(Kind::Utility, sql!("ANALYZE {}", generator.random.pick(&self.schema.tables).name)),
+                Change::None,
+            ),
             _ => (generator.with_features().query_statement(), Change::None),
         };
         Step { statement, change }

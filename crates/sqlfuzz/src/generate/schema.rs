@@ -19,7 +19,7 @@ pub struct Index {
     pub constraint: bool,
 }
 
-/// A partial or expression index.
+/// A partial, expression, GIN or GiST index.
 #[derive(Clone, Debug)]
 pub struct DerivedIndex {
     pub column: Column,
@@ -45,6 +45,9 @@ pub struct Table {
     /// At most one, because the order of the actions of two would matter.
     pub foreign_key: Option<ForeignKey>,
     pub derived: Vec<DerivedIndex>,
+    /// The first column is the partition key.
+    pub partitioned: bool,
+    pub writable_view: Option<String>,
 }
 
 impl Table {

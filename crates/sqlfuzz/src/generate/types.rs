@@ -14,18 +14,28 @@ pub enum Family {
     Text,
     Time,
     Array,
+    Enum,
+    Range,
+    Json,
 }
+
+/// A domain over `int4` that rejects one value.
+pub const INTEGER_DOMAIN: &str = "not_six";
 
 impl Family {
     pub fn random(random: &mut Random) -> Family {
-        match random.below(20) {
+        match random.below(24) {
             0..=8 => Family::Integer,
             9..=11 => Family::Text,
             12..=14 => Family::Numeric,
             15 => Family::Float,
             16 | 17 => Family::Time,
             18 => Family::Boolean,
-            _ => Family::Array,
+            19 => Family::Array,
+            20 => Family::Text,
+            21 => Family::Enum,
+            22 => Family::Range,
+            _ => Family::Json,
         }
     }
 
@@ -52,6 +62,9 @@ impl Family {
             Family::Text => &["text", "varchar"],
             Family::Time => &["date", "timestamp", "timestamptz"],
             Family::Array => &["int4[]"],
+            Family::Enum => &["mood"],
+            Family::Range => &["int4range"],
+            Family::Json => &["jsonb"],
         }
     }
 
@@ -65,6 +78,15 @@ impl Family {
         }
     }
 
+    /// The type of a new column. There is one linguistic collation, so that no two can conflict.
+    pub fn column_type(self, random: &mut Random) -> &'static str {
+        match self {
+            Family::Integer if random.percent(10) => INTEGER_DOMAIN,
+            Family::Text if random.percent(25) => "text COLLATE \"und-x-icu\"",
+            _ => random.pick(self.types()),
+        }
+    }
+
     /// Columns are named by family and position, so that tables share names for USING.
     pub fn column_name(self, position: usize) -> String {
         let prefix = match self {
@@ -75,6 +97,9 @@ impl Family {
             Family::Text => 's',
             Family::Time => 'd',
             Family::Array => 'a',
+            Family::Enum => 'e',
+            Family::Range => 'r',
+            Family::Json => 'j',
         };
         format!("{prefix}{position}")
     }
@@ -104,6 +129,18 @@ impl Family {
                 "2024-02-29",
             ],
             Family::Array => &["{}", "{}", "{1}", "{1,2}", "{2,1}", "{1,1,3}", "{NULL}", "{2,NULL}", "{0,3,4,5}"],
+            Family::Enum => &["sad", "ok", "ok", "happy"],
+            Family::Range => &["empty", "[1,3)", "[1,2]", "[3,5)", "(2,4]", "[2,3)", "(,2)", "[4,)"],
+            Family::Json => &[
+                r#"{"a": 1}"#,
+                r#"{"a": 2}"#,
+                r#"{"a": 1, "b": [1, 2]}"#,
+                r#"{"b": [2]}"#,
+                r#"{"a": {"b": null}}"#,
+                r#"["a", 1]"#,
+                "[1]",
+                "1",
+            ],
         }
     }
 
@@ -122,12 +159,14 @@ impl Family {
             ],
             Family::Numeric => &["NaN", "Infinity", "999.95", "0.001", "-0.5", "2147483647.5", "9223372036854775808.0"],
             Family::Float => &["NaN", "Infinity", "-Infinity", "-0", "1e15", "16777217", "1e-7"],
-            Family::Text => &["é", "aé", "abcd", "abc  ", "a_", " ", "a\u{10FFFF}", "日本"],
+            Family::Text => &["é", "aé", "Ab", "abcd", "abc  ", "a_", " ", "a\u{10FFFF}", "日本"],
             Family::Time => {
                 &["infinity", "-infinity", "1999-12-31 23:59:59.999999", "0001-01-01", "2024-11-03 01:30:00"]
             }
             Family::Array => &["{2147483647}", "{{1,2},{3,4}}", "{-1,NULL,-1}"],
-            Family::Boolean => self.common_values(),
+            Family::Range => &["(,)", "[-2147483648,2147483647)", "[3,3)"],
+            Family::Json => &["[]", "{}", "null", r#""a""#, "[[1], {}]"],
+            Family::Boolean | Family::Enum => self.common_values(),
         }
     }
 }
@@ -136,7 +175,7 @@ impl Family {
 pub fn holds(type_name: &str, value: &str) -> bool {
     match type_name {
         "int2" => value.parse::<i16>().is_ok(),
-        "int4" => value.parse::<i32>().is_ok(),
+        "int4" | INTEGER_DOMAIN => value.parse::<i32>().is_ok(),
         _ => true,
     }
 }
