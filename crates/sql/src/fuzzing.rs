@@ -1,0 +1,30 @@
+//! Entry points for fuzzing the parsers of SQL, PL/pgSQL and values (docs/internals/hostile.md). None may panic.
+
+use expr::{Datum, EvalContext, SqlType};
+use syntax::plpgsql::{self, Header, ResultKind};
+
+pub fn sql(input: &[u8]) {
+    let text = String::from_utf8_lossy(input);
+    let _ = (syntax::parse(&text), syntax::fingerprint(&text), syntax::redact(&text));
+    let _ = (syntax::parse_expression(&text), syntax::parse_type(&text));
+}
+
+pub fn plpgsql(input: &[u8]) {
+    let text = String::from_utf8_lossy(input);
+    let variables = vec![vec!["$1".to_owned(), "id".to_owned()]];
+    let header = Header { name: "f".to_owned(), variables, result: ResultKind::Value, returns_set: false };
+    if let Ok(function) = plpgsql::parse(&text, &header) {
+        let _ = plpgsql::check_fragments(&function, &text);
+    }
+}
+
+/// Reads the input as every built-in type, in text and in binary, and prints the values that it yields.
+pub fn type_input(input: &[u8]) {
+    let (text, ctx) = (String::from_utf8_lossy(input).replace('\0', ""), EvalContext::detached());
+    for ty in expr::types::all().iter().map(|entry| SqlType { oid: entry.oid, ..SqlType::TEXT }) {
+        for value in [Datum::parse(&text, ty, &ctx), Datum::from_binary(input, ty, &ctx)].into_iter().flatten() {
+            value.to_text(ty, &ctx, &mut String::new());
+            let _ = value.to_binary(ty, &ctx, &mut Vec::new());
+        }
+    }
+}
