@@ -17,6 +17,7 @@ pub const BUGGIFIED: &[&str] = &[
     "a_flush_is_due",
     "a_merge_is_ended_early",
     "few_keys_are_many",
+    "writes_are_stalled",
     "campaigns_early",
     "messages_leave_with_the_next_turn",
     "hesitated_before_registering",

@@ -9,6 +9,7 @@ pub const PROBES: &[&str] = &[
     "lease_voided",
     "lease_renewed",
     "vote_refused_during_lease",
+    "apply_postponed_by_write_stall",
     "campaigned",
     "campaign_delayed_by_lease",
     "transfer_to_unready_replica_refused",

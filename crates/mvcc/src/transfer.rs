@@ -97,7 +97,7 @@ fn entry_owner(family: Family, entry: &[u8]) -> Result<&[u8]> {
         Family::Data => Ok(split_data_key(entry)?.0),
         Family::Txns => Ok(split_record_key(entry)?.0),
         Family::Intents => Ok(entry),
-        Family::Local | Family::Log => Err(Error::Corrupt("a family that is not part of a span's state".to_owned())),
+        Family::Local => Err(Error::Corrupt("a family that is not part of a span's state".to_owned())),
     }
 }
 

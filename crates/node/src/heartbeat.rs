@@ -270,6 +270,9 @@ impl Heartbeat {
         }
         let mut batch = Batch::new();
         batch.put(Family::Local, VERSION, version.to_be_bytes().to_vec());
+        if version >= placement::version::SEGMENTED_LOG {
+            storage::allow_migration(&mut batch);
+        }
         let engine = self.engine.clone();
         let kept = self.env.blocking(move || engine.write(&batch, Durability::Logged).and_then(|()| engine.sync()));
         match kept.await {
@@ -359,6 +362,5 @@ struct Reported {
 pub async fn keep_peers(env: &Env, engine: Arc<dyn Engine>, peers: &Peers) -> storage::Result<()> {
     let mut batch = Batch::new();
     batch.put(Family::Local, NEIGHBOURS, codec::encode_record(&peers.list(), load_version(&*engine)?));
-    engine.write(&batch, Durability::Logged)?;
-    env.blocking(move || engine.sync()).await
+    env.blocking(move || engine.write(&batch, Durability::Logged).and_then(|()| engine.sync())).await
 }

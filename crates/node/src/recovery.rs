@@ -80,7 +80,7 @@ pub struct Left {
 pub fn accept_loss(data: &Path) -> Result<Option<Left>, NodeError> {
     let mut left = Left::default();
     let has_lost = RocksEngine::accept_loss(open_directory(data)?, &RocksOptions::default(), |engine| {
-        let (batch, shared, alone) = recovery::distrust(engine)?;
+        let (batch, shared, alone) = recovery::distrust(&(Arc::new(engine.clone()) as Arc<dyn Engine>))?;
         left = Left { alone, shared };
         Ok(batch)
     })?;

@@ -17,10 +17,14 @@ use rpc::cluster::Versions;
 /// | 3 | the notification log, and broadcasts between SQL layers (`proto/sessions.proto`) |
 /// | 4 | catalog descriptors for routines, user types, triggers and the newer kinds of indexes and relations |
 /// | 5 | privileges, statistics and jobs in the catalog; `Export`, protected timestamps and shorter election timeouts |
+/// | 5 | stores of format 2, whose raft logs are in segment files |
 pub const VERSIONS: Versions = Versions { min: 1, max: 5 };
 
 /// The version from which on protected timestamps are honoured by every possible leader of the system range.
 pub(crate) const PROTECTED_TIMESTAMPS: u32 = 5;
+
+/// The version from which on a store may move its raft logs out of RocksDB.
+pub const SEGMENTED_LOG: u32 = 5;
 
 /// The metadata key of the cluster version.
 pub const VERSION: &str = "version";

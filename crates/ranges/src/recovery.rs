@@ -161,15 +161,35 @@ pub fn begin_empty(
 
 /// Quarantines the replicas of a store that has lost acknowledged writes, so that they cannot vote and are replaced.
 /// Sole replicas continue. Returns the counts of quarantined and of continuing replicas.
-pub fn distrust(engine: &dyn Engine) -> storage::Result<(Batch, usize, usize)> {
-    let identities = state::identities(engine)?;
-    let shared = identities.iter().filter(|identity| identity.descriptor.replicas.len() > 1);
+pub fn distrust(engine: &Arc<dyn Engine>) -> storage::Result<(Batch, usize, usize)> {
+    let identities = state::identities(&**engine)?;
     let (mut batch, mut count) = (Batch::new(), 0);
-    for identity in shared {
-        state::put_defect(&mut batch, identity.descriptor.id, "a part of its log was lost");
-        count += 1;
+    for identity in &identities {
+        reconnect_log(engine, identity.descriptor.id, &mut batch)?;
+        if identity.descriptor.replicas.len() > 1 {
+            state::put_defect(&mut batch, identity.descriptor.id, "a part of its log was lost");
+            count += 1;
+        }
     }
     Ok((batch, count, identities.len() - count))
+}
+
+/// Restarts a log after the applied state, if what is left of the log does not reach that state.
+fn reconnect_log(engine: &Arc<dyn Engine>, range: RangeId, batch: &mut Batch) -> storage::Result<()> {
+    let applied = match state::installing(&**engine, range)? {
+        Some(snapshot) => snapshot.applied,
+        None => state::applied(&*engine.snapshot(), range)?,
+    };
+    let mut log = match RaftLog::open(engine.clone(), range.0) {
+        Ok(log) if applied.index == 0 || log.term(applied.index)? == Some(applied.term) => return Ok(()),
+        Ok(log) => log,
+        Err(storage::Error::Corrupt(_)) => {
+            RaftLog::erase(range.0, batch);
+            RaftLog::empty(engine.clone(), range.0)
+        }
+        Err(error) => return Err(error),
+    };
+    begin_alone(&mut log, applied.index, applied.term, batch)
 }
 
 /// Makes the store ignore all messages from these nodes.

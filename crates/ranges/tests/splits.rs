@@ -266,3 +266,20 @@ async fn sizes_are_true_after_splits_and_collections_on_every_replica() {
     let (again, _) = size(&cluster, "k30", 3).await;
     assert!(again > kept.0 && again < kept.0 + 50, "{again}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_right_side_has_its_log_after_a_crash() {
+    let mut cluster = Cluster::new(1, 3, |_| {});
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    client.put("k", "0").await.unwrap();
+    let follower = cluster.leader("k").await % 3 + 1;
+    cluster.slow_down(follower, std::time::Duration::from_millis(300));
+    client.admin("k", split_at("m", 5, 3)).await.unwrap();
+    cluster::until("the follower applies the split", || cluster.replica(follower, 5).is_some()).await;
+    cluster.crash_after_background_flush(follower);
+    settle().await;
+    cluster.start(follower);
+    assert!(cluster.replica(follower, 5).is_some());
+    assert_eq!(cluster.store(follower).defects(), []);
+}

@@ -384,3 +384,24 @@ async fn a_small_write_overtakes_a_bulk_load() {
     let (_, before_it) = tokio::join!(futures::future::join_all((0..28).map(load)), small);
     assert!(before_it <= 12, "it has waited for {before_it} of 28");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_write_stall_delays_writes_but_neither_reads_nor_heartbeats() {
+    let cluster = Cluster::new(1, 3, |_| {});
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    client.put("a", "0").await.unwrap();
+    let leader = cluster.leader("a").await;
+    let term = cluster.elected(leader, 2);
+    cluster.always(leader, &["writes_are_stalled"]);
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    let writer = client.clone();
+    let write = tokio::spawn(async move { writer.put("b", "1").await });
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert!(!write.is_finished());
+    assert_eq!(client.get("a").await.unwrap().as_deref(), Some("0"));
+    cluster.always(leader, &[]);
+    write.await.unwrap().unwrap();
+    assert_eq!(cluster.elected(leader, 2), term);
+    cluster.check_replicas_agree("a").await;
+}

@@ -21,6 +21,7 @@ pub mod range;
 mod batch;
 pub mod codec;
 mod error;
+pub mod fuzzing;
 mod grpc;
 mod in_process;
 mod network;

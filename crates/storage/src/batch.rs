@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::Family;
+use crate::{Family, LogChange};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
@@ -17,7 +17,7 @@ pub enum Operation {
         family: Family,
         key: Bytes,
     },
-    /// Every key in `start..end`. Not for spans that hold live user data (see docs/internals/architecture.md).
+    /// Every key in `start..end`. It slows reads down until it is compacted, so it is only for large spans that are unreachable.
     DeleteRange {
         family: Family,
         start: Bytes,
@@ -55,6 +55,8 @@ impl Operation {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     operations: Vec<Operation>,
+    /// Each with its range.
+    log_changes: Vec<(u64, LogChange)>,
     bytes: usize,
 }
 
@@ -81,15 +83,25 @@ impl Batch {
         self.operations.push(Operation::DeleteRange { family, start, end });
     }
 
+    /// Changes the raft log of `range`. The batch must be written as [`Logged`](crate::Durability::Logged).
+    pub fn change_log(&mut self, range: u64, change: LogChange) {
+        self.log_changes.push((range, change));
+    }
+
+    pub fn log_changes(&self) -> &[(u64, LogChange)] {
+        &self.log_changes
+    }
+
+    /// The writes to the column families.
     pub fn operations(&self) -> &[Operation] {
         &self.operations
     }
 
     pub fn is_empty(&self) -> bool {
-        self.operations.is_empty()
+        self.operations.is_empty() && self.log_changes.is_empty()
     }
 
-    /// Bytes of all keys and values.
+    /// Bytes of the keys and values of all operations.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -97,10 +109,12 @@ impl Batch {
     pub fn append(&mut self, mut other: Batch) {
         self.bytes += other.bytes;
         self.operations.append(&mut other.operations);
+        self.log_changes.append(&mut other.log_changes);
     }
 
     pub fn clear(&mut self) {
         self.operations.clear();
+        self.log_changes.clear();
         self.bytes = 0;
     }
 }

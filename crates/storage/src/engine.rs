@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{Batch, Result};
+use crate::{Batch, LogStore, Result};
 
 /// Bytes at the end of each key in [`Family::Data`] that tell the versions of one key apart.
 pub const SUFFIX_LEN: usize = 8;
@@ -19,12 +19,10 @@ pub enum Family {
     Txns = 3,
     /// State of replicas and of the node.
     Local = 4,
-    /// The raft log and hard states: the write-ahead log of everything else.
-    Log = 5,
 }
 
 impl Family {
-    pub const ALL: [Family; 5] = [Family::Data, Family::Intents, Family::Txns, Family::Local, Family::Log];
+    pub const ALL: [Family; 4] = [Family::Data, Family::Intents, Family::Txns, Family::Local];
 
     pub fn from_u8(number: u8) -> Option<Family> {
         Family::ALL.into_iter().find(|family| *family as u8 == number)
@@ -39,8 +37,7 @@ pub enum Durability {
     Unlogged,
 }
 
-/// All calls may block on the disk; none is async. `write` is cheap (memory, and a buffered append for
-/// logged batches); `sync`, `flush` and `ingest` belong on a thread that may block.
+/// No call is async. Reads may wait for the disk, and `sync`, `flush` and `reclaim` belong on a thread that may block.
 pub trait Engine: Send + Sync + 'static {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>>;
 
@@ -53,6 +50,11 @@ pub trait Engine: Send + Sync + 'static {
     /// The state now; later writes do not show in it.
     fn snapshot(&self) -> Box<dyn Snapshot>;
 
+    /// The raft logs.
+    fn logs(&self) -> &dyn LogStore;
+
+    /// Writes to memory, and never waits for flushes or compactions: see [`Engine::is_stalled`]. Only a logged batch that
+    /// writes to a column family may wait for a sync.
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()>;
 
     /// Makes all logged batches written before this call durable. One fsync.
@@ -60,6 +62,9 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Makes everything written before this call durable, atomically across column families.
     fn flush(&self) -> Result<()>;
+
+    /// Frees the disk space of truncated log entries, and of flushed range deletions in [`Family::Data`].
+    fn reclaim(&self) -> Result<()>;
 
     /// Returns the fatal error of this engine, if any call or background job has hit one. It is cheap.
     fn health(&self) -> Result<()>;
@@ -71,6 +76,11 @@ pub trait Engine: Send + Sync + 'static {
 
     /// True if flushes or compactions lag so far that a write stall is near.
     fn is_behind(&self) -> bool {
+        false
+    }
+
+    /// True if flushes or compactions lag so far that the caller must postpone its writes to the column families.
+    fn is_stalled(&self) -> bool {
         false
     }
 

@@ -27,3 +27,6 @@ impl Error {
         matches!(self, Error::Disk(_) | Error::DiskFull(_))
     }
 }
+
+/// Where an operator learns what to do about a damaged store.
+pub(crate) const WHAT_TO_DO: &str = "See docs/operations/operating.md, under \"Disks\"";

@@ -1,19 +1,20 @@
 //! # What a node keeps on disk
 //!
-//! One [`Engine`] per node: an ordered map from bytes to bytes in five [`Family`]s, of which one (the
-//! raft log) is written ahead and synced, and four (the applied state) are rebuilt from it after a crash.
+//! One [`Engine`] per node. It has the raft logs of all replicas, which are written ahead and synced, and the applied state: an
+//! ordered map from bytes to bytes in four [`Family`]s, which is rebuilt from the logs after a crash.
 //!
 //! ```text
-//!   propose ──► write(Log, Logged) ──► sync ──► committed ──► write(Data…, Unlogged) ──► flush, now and then
-//!               the write-ahead log     fsync                  memory only until a flush
+//!   propose ──► write(log changes, Logged) ──► sync ──► committed ──► write(Data…, Unlogged) ──► flush, now and then
+//!               a buffer                       segment files          RocksDB's memtables        RocksDB's files
 //! ```
 //!
 //! ## Guarantees
-//! * A [`Batch`] is atomic, across families, also over a crash.
+//! * A [`Batch`] is atomic, across families and logs, also over a crash.
 //! * After [`Engine::sync`] every *logged* batch written before the call survives a crash. Without it a
 //!   crash keeps some prefix of the logged batches: a suffix is lost, never a hole.
 //! * *Unlogged* batches survive a crash only up to some flush; all families are cut at the same batch.
 //!   After [`Engine::flush`] everything written before the call survives.
+//! * An unlogged batch may survive although earlier, unsynced batches that change only logs are lost.
 //! * If the disk has damaged or lost synced batches, the store does not open ([`Error::Corrupt`]), because it would
 //!   have lost acknowledged writes.
 //! * The first failed write or fsync is fatal ([`Error::is_fatal`]): every later call fails, and the process must stop.
@@ -25,8 +26,11 @@ mod batch;
 mod engine;
 mod error;
 mod latest;
+mod log;
+mod log_store;
+mod machine;
 pub mod memory;
-pub mod raftlog;
+mod raftlog;
 pub mod rocks;
 mod row_cache;
 
@@ -34,7 +38,9 @@ pub use batch::{Batch, Operation};
 pub use engine::{DiskUsage, Durability, Engine, Family, FreeSpace, Iter, SUFFIX_LEN, Snapshot};
 pub use error::{Error, Result};
 pub use latest::Latest;
+pub use log_store::{LogChange, LogEntry, LogState, LogStore};
+pub use machine::default_cache_bytes;
 pub use memory::{MemoryDisk, MemoryEngine};
-pub use raftlog::{LogEntry, RaftLog};
-pub use rocks::{Identity, Member, RocksEngine, RocksOptions, StoreDirectory};
+pub use raftlog::RaftLog;
+pub use rocks::{Identity, Member, RocksEngine, RocksOptions, StoreDirectory, allow_migration};
 pub use row_cache::RowCache;

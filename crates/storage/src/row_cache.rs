@@ -17,7 +17,9 @@ use parking_lot::{Mutex, MutexGuard};
 use quick_cache::unsync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
-use crate::{Batch, DiskUsage, Durability, Engine, Family, FreeSpace, Operation, Result, SUFFIX_LEN, Snapshot};
+use crate::{
+    Batch, DiskUsage, Durability, Engine, Family, FreeSpace, LogStore, Operation, Result, SUFFIX_LEN, Snapshot,
+};
 
 /// The top six bits of a hash select the shard.
 const SHARDS: usize = 64;
@@ -250,6 +252,10 @@ impl Engine for RowCache {
         self.engine.snapshot()
     }
 
+    fn logs(&self) -> &dyn LogStore {
+        self.engine.logs()
+    }
+
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()> {
         let mut open = self.open(batch);
         self.watch(self.engine.write(batch, durability)).inspect_err(|_| open.rows.clear())
@@ -263,12 +269,20 @@ impl Engine for RowCache {
         self.watch(self.engine.flush())
     }
 
+    fn reclaim(&self) -> Result<()> {
+        self.watch(self.engine.reclaim())
+    }
+
     fn health(&self) -> Result<()> {
         self.watch(self.engine.health())
     }
 
     fn is_behind(&self) -> bool {
         self.engine.is_behind()
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.engine.is_stalled()
     }
 
     fn free_space(&self) -> Option<FreeSpace> {

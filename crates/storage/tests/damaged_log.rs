@@ -1,55 +1,108 @@
-//! The write-ahead log after a power failure or disk damage. The unacknowledged tail may be torn in any way, and the
-//! loss of synced writes must be detected.
+//! The log's files after a power failure or disk damage, in both formats of a store, and the migration between them. The
+//! unacknowledged tail may be torn in any way, and the loss of synced writes must be detected.
 
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use storage::{Batch, Durability, Engine, Error, Family, RocksEngine, RocksOptions, StoreDirectory};
+use storage::{Batch, Durability, Engine, Error, Family, LogEntry, RaftLog, RocksEngine, RocksOptions, StoreDirectory};
+use tempfile::TempDir;
 
 const OPTIONS: RocksOptions = RocksOptions { cache_bytes: 1 << 20, memtable_bytes: 4 << 20, background_jobs: 1 };
+const FORMATS: [u32; 2] = [1, 2];
+const RANGE: u64 = 7;
 
-fn directory(path: &Path) -> StoreDirectory {
-    let mut directory = StoreDirectory::open(path).unwrap();
-    directory.set_identity(storage::Identity { token: 1, member: None }).unwrap();
-    directory
+struct Store(TempDir);
+
+impl Store {
+    fn new(format: u32) -> Store {
+        let store = Store(tempfile::tempdir().unwrap());
+        store.set_format(format);
+        store
+    }
+
+    /// 20 synced entries. Also returns the newest file of the log, and its synced bytes.
+    fn filled(format: u32) -> (Store, PathBuf, Vec<u8>) {
+        let store = Store::new(format);
+        let engine = store.open().unwrap();
+        append(&engine, 1..21);
+        engine.sync().unwrap();
+        let file = store.newest_file();
+        drop(engine);
+        let mut synced = fs::read(&file).unwrap();
+        synced.truncate(synced.iter().rposition(|byte| *byte != 0).unwrap() + 1);
+        (store, file, synced)
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn set_format(&self, format: u32) {
+        let text = format!("cairn store\nformat {format}\ntoken 0000000000000001\n");
+        fs::write(self.path("STORE"), format!("{text}checksum {:08x}\n", crc32fast::hash(text.as_bytes()))).unwrap();
+    }
+
+    fn has_format(&self, format: u32) -> bool {
+        fs::read_to_string(self.path("STORE")).unwrap().contains(&format!("format {format}"))
+    }
+
+    /// The folder of the log's files and of its `SYNCED` file.
+    fn log_folder(&self) -> PathBuf {
+        self.path(if self.has_format(1) { "data" } else { "data/log" })
+    }
+
+    fn newest_file(&self) -> PathBuf {
+        files(&self.log_folder(), "log").max().unwrap()
+    }
+
+    fn open(&self) -> Result<RocksEngine, Error> {
+        RocksEngine::open(StoreDirectory::open(self.0.path())?, &OPTIONS)
+    }
+
+    /// The store opens and has this many entries, and what is synced from then on survives.
+    fn check_continues_after(&self, count: Range<u64>, case: &str) {
+        let engine = self.open().unwrap_or_else(|error| panic!("{case}: {error}"));
+        let left = found(&engine);
+        assert!(count.contains(&left), "{case}: {left}");
+        append(&engine, left + 1..41);
+        engine.sync().unwrap();
+        drop(engine);
+        assert_eq!(found(&self.open().unwrap()), 40, "{case}");
+    }
 }
 
-fn open(path: &Path) -> Result<RocksEngine, Error> {
-    RocksEngine::open(directory(path), &OPTIONS)
+fn files(folder: &Path, extension: &'static str) -> impl Iterator<Item = PathBuf> + use<> {
+    let paths = fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
+    paths.filter(move |path| path.extension().is_some_and(|found| found == extension))
 }
 
-/// One batch for each of these numbers. Some are larger than a block of the log.
-fn write(engine: &RocksEngine, numbers: std::ops::Range<u32>) {
-    for number in numbers {
+fn log(engine: &RocksEngine) -> RaftLog {
+    RaftLog::open(Arc::new(engine.clone()), RANGE).unwrap()
+}
+
+/// Some are larger than a block of RocksDB's log.
+fn entry(index: u64) -> LogEntry {
+    LogEntry { index, term: 1, kind: 0, data: vec![7; if index % 10 == 4 { 40_000 } else { 100 }].into() }
+}
+
+/// One batch for each entry.
+fn append(engine: &RocksEngine, indexes: Range<u64>) {
+    let mut log = log(engine);
+    for index in indexes {
         let mut batch = Batch::new();
-        let length = if number % 10 == 3 { 40_000 } else { 100 };
-        batch.put(Family::Log, number.to_be_bytes().to_vec(), vec![7; length]);
+        log.append(&[entry(index)], &mut batch);
         engine.write(&batch, Durability::Logged).unwrap();
     }
 }
 
-/// How many there are, which are the first ones.
-fn found(engine: &RocksEngine) -> u32 {
-    let is_there = |number: &u32| engine.get(Family::Log, &number.to_be_bytes()).unwrap().is_some();
-    let count = (0..1000).take_while(is_there).count() as u32;
-    assert!(!(count..1000).any(|number| is_there(&number)), "there is a hole at {count}");
-    count
-}
-
-fn newest_log(path: &Path) -> PathBuf {
-    let files = fs::read_dir(path.join("data")).unwrap().map(|file| file.unwrap().path());
-    files.filter(|file| file.extension().is_some_and(|extension| extension == "log")).max().unwrap()
-}
-
-/// A store whose first 20 batches are synced, and further ones are not; its log, and how much of that is synced.
-fn store(path: &Path) -> (PathBuf, usize) {
-    let engine = open(path).unwrap();
-    write(&engine, 0..20);
-    engine.sync().unwrap();
-    let log = newest_log(path);
-    let synced = fs::metadata(&log).unwrap().len() as usize;
-    write(&engine, 20..30);
-    (log, synced)
+/// Checks the entries, and returns the last index.
+fn found(engine: &RocksEngine) -> u64 {
+    let log = log(engine);
+    let indexes = log.first_index()..log.last_index() + 1;
+    assert!(log.entries(indexes.clone(), u64::MAX).unwrap() == indexes.map(entry).collect::<Vec<_>>());
+    log.last_index()
 }
 
 #[test]
@@ -64,178 +117,151 @@ fn the_end_that_was_not_synced_may_be_torn() {
         |log, synced| log[synced + 6] ^= 4,
     ];
     for (number, tear) in tears.into_iter().enumerate() {
-        for is_newest in [true, false] {
-            let case = format!("tear {number}, newest {is_newest}");
-            let folder = tempfile::tempdir().unwrap();
-            let (log, synced) = store(folder.path());
-            let mut bytes = fs::read(&log).unwrap();
-            assert!(bytes.len() > synced + 1000, "it had more");
-            tear(&mut bytes, synced);
-            fs::write(&log, bytes).unwrap();
-            if !is_newest {
-                // The power failed when the next log had just begun.
-                fs::write(log.with_file_name("000999.log"), b"").unwrap();
-            }
-            let engine = open(folder.path()).unwrap_or_else(|error| panic!("{case}: {error}"));
-            let left = found(&engine);
-            assert!((20..30).contains(&left), "{case}: {left}");
-            // It goes on from there, and what is synced from now on counts.
-            write(&engine, left..40);
+        for (format, is_newest) in [(1, true), (1, false), (2, true)] {
+            let store = Store::new(format);
+            let engine = store.open().unwrap();
+            append(&engine, 1..21);
+            engine.sync().unwrap();
+            let (file, mark) = (store.newest_file(), store.log_folder().join("SYNCED"));
+            let synced = fs::read(&file).unwrap().iter().rposition(|byte| *byte != 0).unwrap() + 1;
+            let earlier_mark = fs::read(&mark).unwrap();
+            // The power fails during the next sync.
+            append(&engine, 21..31);
             engine.sync().unwrap();
             drop(engine);
-            assert_eq!(found(&open(folder.path()).unwrap()), 40, "{case}");
+            fs::write(&mark, earlier_mark).unwrap();
+            let mut bytes = fs::read(&file).unwrap();
+            tear(&mut bytes, synced);
+            fs::write(&file, bytes).unwrap();
+            if !is_newest {
+                // RocksDB starts its next log without syncing this one.
+                fs::write(file.with_file_name("000999.log"), b"").unwrap();
+            }
+            store.check_continues_after(20..30, &format!("format {format}, tear {number}, newest {is_newest}"));
         }
     }
 }
 
 #[test]
-fn a_log_that_is_torn_from_its_beginning_lacks_nothing() {
+fn a_wal_that_is_torn_from_its_beginning_lacks_nothing() {
     let tears: [fn(&mut Vec<u8>); 4] =
         [|log| log.truncate(5), |log| log.truncate(50), |log| log.fill(0), |log| log[6] ^= 4];
     for (number, tear) in tears.into_iter().enumerate() {
-        let folder = tempfile::tempdir().unwrap();
-        let engine = open(folder.path()).unwrap();
-        write(&engine, 0..20);
+        let store = Store::new(1);
+        let engine = store.open().unwrap();
+        append(&engine, 1..21);
         // What was synced is in tables now, and another log begins.
         engine.flush().unwrap();
-        write(&engine, 20..30);
+        append(&engine, 21..31);
         drop(engine);
-        let log = newest_log(folder.path());
-        let mut bytes = fs::read(&log).unwrap();
+        let mut bytes = fs::read(store.newest_file()).unwrap();
         tear(&mut bytes);
-        fs::write(&log, bytes).unwrap();
-        let engine = open(folder.path()).unwrap_or_else(|error| panic!("tear {number}: {error}"));
-        assert_eq!(found(&engine), 20, "tear {number}");
+        fs::write(store.newest_file(), bytes).unwrap();
+        store.check_continues_after(20..21, &format!("tear {number}"));
     }
 }
 
 #[test]
 fn damage_to_what_was_synced_is_not_passed_over() {
-    let folder = tempfile::tempdir().unwrap();
-    let (log, synced) = store(folder.path());
-    let whole = fs::read(&log).unwrap();
-    let refused = |bytes: &[u8], what: &str| {
-        fs::write(&log, bytes).unwrap();
-        let Err(error) = open(folder.path()) else { panic!("{what}: it is opened as if nothing were missing") };
-        assert!(matches!(&error, Error::Corrupt(_)), "{what}: {error}");
-        let (text, name) = (error.to_string(), log.file_name().unwrap().to_str().unwrap());
-        assert!(text.contains(name) && text.contains("docs/operations/operating.md"), "{what}: {text}");
-    };
-    // All bytes of the first records, including the type bytes, in which one bit makes RocksDB loop endlessly.
-    for at in (0..300).chain((300..synced).step_by(509)) {
-        let mut flipped = whole.clone();
-        flipped[at] ^= 4;
-        refused(&flipped, &format!("a bit in byte {at}"));
+    for format in FORMATS {
+        let (store, file, whole) = Store::filled(format);
+        let refused = |bytes: &[u8], what: &str| {
+            fs::write(&file, bytes).unwrap();
+            let Err(error) = store.open() else {
+                panic!("format {format}, {what}: it opens as if nothing were missing")
+            };
+            assert!(matches!(&error, Error::Corrupt(_)), "format {format}, {what}: {error}");
+            let (text, name) = (error.to_string(), file.file_name().unwrap().to_str().unwrap());
+            assert!(text.contains(name) && text.contains("docs/operations/operating.md"), "{what}: {text}");
+            assert!(fs::read(&file).unwrap() == bytes, "format {format}, {what}: the file is left as it is");
+        };
+        // The segmented log's own tests flip every byte. In RocksDB's, one bit of a record's type makes it loop endlessly.
+        let (every, stride) = if format == 1 { (300, 509) } else { (2, 20_000) };
+        for at in (0..every).chain((every..whole.len()).step_by(stride)) {
+            let mut flipped = whole.clone();
+            flipped[at] ^= 4;
+            refused(&flipped, &format!("a bit in byte {at}"));
+        }
+        for length in [whole.len() / 2 + 1, whole.len() - 1] {
+            refused(&whole[..length], &format!("{length} bytes"));
+        }
+        // RocksDB takes zeros for the unused end of a block, and goes on in the next one.
+        refused(&[&[0; 32 << 10], &whole[32 << 10..]].concat(), "a block of zeros");
+        fs::write(&file, &whole).unwrap();
+        assert_eq!(found(&store.open().unwrap()), 20);
     }
-    // (Where a record ends there is no damage to name.)
-    for length in [synced / 2 + 1, synced - 1] {
-        refused(&whole[..length], &format!("{length} of {synced} bytes"));
-    }
-    // Nothing was changed meanwhile.
-    fs::write(&log, &whole).unwrap();
-    assert_eq!(found(&open(folder.path()).unwrap()), 30);
-}
-
-/// RocksDB takes them for the unused end of a block, and goes on in the next one as if nothing had been there.
-#[test]
-fn zeros_are_no_records() {
-    const BLOCK: usize = 32 << 10;
-    let folder = tempfile::tempdir().unwrap();
-    let engine = open(folder.path()).unwrap();
-    let mut batch = Batch::new();
-    // With heads and number it fills the first block, but for a few bytes.
-    batch.put(Family::Log, 0_u32.to_be_bytes().to_vec(), vec![7; BLOCK - 44]);
-    engine.write(&batch, Durability::Logged).unwrap();
-    write(&engine, 1..10);
-    engine.sync().unwrap();
-    drop(engine);
-    let log = newest_log(folder.path());
-    let whole = fs::read(&log).unwrap();
-    let mut zeroed = whole.clone();
-    zeroed[..BLOCK].fill(0);
-    fs::write(&log, &zeroed).unwrap();
-    assert!(matches!(open(folder.path()), Err(Error::Corrupt(_))));
-    assert!(fs::read(&log).unwrap() == zeroed, "it is left as it is");
-    fs::write(&log, whole).unwrap();
-    assert_eq!(found(&open(folder.path()).unwrap()), 10);
 }
 
 /// The store is as good as before there was such a file, and gets another one.
 #[test]
 fn the_file_beside_the_log_may_be_damaged() {
-    for damaged in ["", "nonsense, and a lot of it"] {
-        let folder = tempfile::tempdir().unwrap();
-        store(folder.path());
-        fs::write(folder.path().join("data/SYNCED"), damaged).unwrap();
-        let engine = open(folder.path()).unwrap();
-        assert_eq!(found(&engine), 30);
-        write(&engine, 30..40);
-        engine.sync().unwrap();
-        drop(engine);
-        fs::write(newest_log(folder.path()), b"").unwrap();
-        assert!(matches!(open(folder.path()), Err(Error::Corrupt(_))));
+    for format in FORMATS {
+        for damaged in ["", "nonsense, and a lot of it"] {
+            let (store, ..) = Store::filled(format);
+            fs::write(store.log_folder().join("SYNCED"), damaged).unwrap();
+            let engine = store.open().unwrap();
+            assert_eq!(found(&engine), 20);
+            append(&engine, 21..31);
+            engine.sync().unwrap();
+            drop(engine);
+            fs::write(store.newest_file(), b"").unwrap();
+            assert!(matches!(store.open(), Err(Error::Corrupt(_))), "format {format}");
+        }
     }
 }
 
 #[test]
 fn a_log_that_is_gone_is_missed() {
-    let folder = tempfile::tempdir().unwrap();
-    let (log, _) = store(folder.path());
-    fs::write(&log, b"").unwrap();
-    for _again in 0..2 {
-        assert!(matches!(open(folder.path()), Err(Error::Corrupt(_))));
+    let (emptied, removed) = (FORMATS.map(Store::filled), Store::filled(2));
+    emptied.iter().for_each(|(_, file, _)| fs::write(file, b"").unwrap());
+    fs::remove_dir_all(removed.0.log_folder()).unwrap();
+    for (store, ..) in emptied.iter().chain([&removed]) {
+        for _again in 0..2 {
+            assert!(matches!(store.open(), Err(Error::Corrupt(_))));
+        }
     }
 }
 
 #[test]
 fn a_loss_can_be_accepted() {
-    let folder = tempfile::tempdir().unwrap();
-    let (log, synced) = store(folder.path());
-    let mut bytes = fs::read(&log).unwrap();
-    bytes[synced / 2] ^= 1;
-    fs::write(&log, bytes).unwrap();
-    let accept = || {
-        RocksEngine::accept_loss(directory(folder.path()), &OPTIONS, |engine| {
-            let mut note = Batch::new();
-            note.put(Family::Local, &b"left"[..], found(engine).to_be_bytes().to_vec());
-            Ok(note)
-        })
-    };
-    assert_eq!(accept(), Ok(true));
-    assert_eq!(accept(), Ok(false), "nothing is missing any more");
-    let engine = open(folder.path()).unwrap();
-    let left = found(&engine);
-    assert!((5..15).contains(&left), "{left}");
-    assert_eq!(engine.get(Family::Local, b"left").unwrap().unwrap()[..], left.to_be_bytes());
-    write(&engine, left..50);
-    engine.sync().unwrap();
-    drop(engine);
-    assert_eq!(found(&open(folder.path()).unwrap()), 50);
+    for format in FORMATS {
+        let (store, file, mut bytes) = Store::filled(format);
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        fs::write(&file, bytes).unwrap();
+        let accept = |outcome: Result<(), Error>| {
+            RocksEngine::accept_loss(StoreDirectory::open(store.0.path())?, &OPTIONS, |engine| {
+                let mut note = Batch::new();
+                note.put(Family::Local, "left", found(engine).to_be_bytes().to_vec());
+                outcome.map(|()| note)
+            })
+        };
+        assert!(accept(Err(Error::Unusable("interrupted".to_owned()))).is_err());
+        assert!(matches!(store.open(), Err(Error::Corrupt(_))), "format {format}: it is not accepted yet");
+        assert_eq!(accept(Ok(())), Ok(true));
+        assert_eq!(accept(Ok(())), Ok(false), "nothing is missing any more");
+        let engine = store.open().unwrap();
+        assert_eq!(engine.get(Family::Local, b"left").unwrap().unwrap()[..], found(&engine).to_be_bytes());
+        drop(engine);
+        store.check_continues_after(4..15, &format!("format {format}"));
+    }
 }
 
-/// Once they are flushed, large entries of the raft log are in blob files.
+/// Once they are flushed, large entries of a store of format 1 are in blob files.
 #[test]
 fn a_damaged_blob_file_gives_no_wrong_entry() {
-    let folder = tempfile::tempdir().unwrap();
-    let engine = open(folder.path()).unwrap();
-    write(&engine, 3..4);
+    let store = Store::new(1);
+    let engine = store.open().unwrap();
+    append(&engine, 1..5);
     engine.flush().unwrap();
     drop(engine);
-    let mut files = fs::read_dir(folder.path().join("data")).unwrap().map(|file| file.unwrap().path());
-    let blob = files.find(|file| file.extension().is_some_and(|extension| extension == "blob")).unwrap();
-    let (whole, key) = (fs::read(&blob).unwrap(), 3_u32.to_be_bytes());
+    let blob = files(&store.path("data"), "blob").next().unwrap();
+    let whole = fs::read(&blob).unwrap();
     let is_noticed = |bytes: &[u8]| {
         fs::write(&blob, bytes).unwrap();
-        let engine = match open(folder.path()) {
-            Ok(engine) => engine,
-            Err(error) => return matches!(error, Error::Corrupt(_)),
-        };
-        let snapshot = engine.snapshot();
-        let mut iter = snapshot.iter(Family::Log, &key, &[0xff]);
-        let scanned = iter.seek(&key).map(|()| iter.value().to_vec());
-        let reads = [engine.get(Family::Log, &key).map(|entry| entry.unwrap().to_vec()), scanned];
-        assert!(reads.iter().flatten().all(|entry| *entry == [7; 40_000]), "a wrong entry");
-        reads.iter().all(|read| matches!(read, Err(Error::Corrupt(_))))
+        let read = store.open().and_then(|engine| engine.logs().entries(RANGE, 4..5, 0));
+        assert!(read.iter().all(|entries| *entries == [entry(4)]), "a wrong entry");
+        matches!(read, Err(Error::Corrupt(_)))
     };
     for at in [0, 35, 63, 100, whole.len() / 2, whole.len() - 40, whole.len() - 1] {
         let mut flipped = whole.clone();
@@ -244,4 +270,44 @@ fn a_damaged_blob_file_gives_no_wrong_entry() {
         assert!(is_noticed(&whole[..at]), "only {at} bytes");
     }
     assert!(!is_noticed(&whole));
+}
+
+#[test]
+fn a_store_migrates_once_it_may_and_survives_a_crash_on_either_side_of_the_switch() {
+    let (store, ..) = Store::filled(1);
+    let engine = store.open().unwrap();
+    assert!(store.has_format(1), "an older release may still have to open it");
+    let (mut log, mut batch) = (log(&engine), Batch::new());
+    log.append(&[entry(15), entry(16)], &mut batch);
+    log.truncate_prefix(3, &mut batch).unwrap();
+    log.set_hard_state("vote".into(), &mut batch);
+    batch.put(Family::Local, "key", "value");
+    storage::allow_migration(&mut batch);
+    engine.write(&batch, Durability::Logged).unwrap();
+    engine.sync().unwrap();
+    let state = engine.logs().state(RANGE).unwrap();
+    assert_eq!((state.begin, state.last), ((3, 1), 16));
+    drop((log, engine));
+
+    // A directory in the place of the new STORE file fails the switch, after the logs were copied.
+    fs::create_dir(store.path("STORE.new")).unwrap();
+    assert!(store.open().is_err() && store.has_format(1));
+    fs::remove_dir(store.path("STORE.new")).unwrap();
+    let switched = Store::new(2);
+    for folder in ["data", "data/log"] {
+        fs::create_dir(switched.path(folder)).unwrap();
+        for file in fs::read_dir(store.path(folder)).unwrap().map(Result::unwrap).filter(|file| file.path().is_file()) {
+            fs::copy(file.path(), switched.path(folder).join(file.file_name())).unwrap();
+        }
+    }
+    fs::write(store.path("data/log/0000000001.log"), "a copy that a crash has torn").unwrap();
+
+    for store in [store, switched] {
+        let engine = store.open().unwrap();
+        assert!(store.has_format(2) && !store.path("data/SYNCED").exists());
+        assert_eq!(engine.logs().state(RANGE).unwrap(), state);
+        assert_eq!(engine.get(Family::Local, b"key").unwrap().unwrap(), "value");
+        drop(engine);
+        store.check_continues_after(16..17, "migrated");
+    }
 }

@@ -61,7 +61,7 @@ fn key(family: Family) -> BoxedStrategy<Bytes> {
 }
 
 fn family() -> impl Strategy<Value = Family> {
-    prop::sample::select(vec![Family::Data, Family::Data, Family::Intents, Family::Local, Family::Log])
+    prop::sample::select(vec![Family::Data, Family::Data, Family::Intents, Family::Local, Family::Txns])
 }
 
 fn bounds(family: Family) -> impl Strategy<Value = (Bytes, Bytes)> {

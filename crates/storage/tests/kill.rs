@@ -1,5 +1,4 @@
-//! A process that writes to RocksDB is killed (`SIGKILL`), and the unsynced end of the write-ahead log may be
-//! cut off on top, as a power failure would. What a new process finds must be a state that the contract
+//! A process that writes to a store is killed (`SIGKILL`), which loses its memtables and its log buffer. What a new process finds must be a state that the contract
 //! allows: everything up to some flush cut, the logged batches up to some log cut on top, and neither cut
 //! before what was flushed or synced.
 //!
@@ -38,7 +37,7 @@ fn operation(rng: &mut StdRng, len_max: usize) -> Op {
     }
     let mut batch = Batch::new();
     for _ in 0..rng.random_range(1..4) {
-        let family = [Family::Data, Family::Local, Family::Log][rng.random_range(0..3)];
+        let family = [Family::Data, Family::Local, Family::Txns][rng.random_range(0..3)];
         match rng.random_range(0..8) {
             0 => batch.delete(family, key(rng)),
             1 => batch.delete_range(family, key(rng), key(rng)),
@@ -81,21 +80,19 @@ fn the_child() {
             }
         }
         progress.synced = progress.written;
-        progress.log = newest_log(&path.join("store"));
     }
-    let Progress { written, flushed, synced, log: (name, len) } = progress;
-    fs::write(path.join("progress"), format!("{written} {flushed} {synced} {len} {name}")).unwrap();
+    let Progress { written, flushed, synced } = progress;
+    fs::write(path.join("progress"), format!("{written} {flushed} {synced}")).unwrap();
     // SAFETY: kills this very process, which is the point.
     unsafe { libc::kill(libc::getpid(), libc::SIGKILL) };
 }
 
-/// Counts of batches, and how long the write-ahead log was at the last sync.
+/// Counts of batches.
 #[derive(Default)]
 struct Progress {
     written: usize,
     flushed: usize,
     synced: usize,
-    log: (String, u64),
 }
 
 #[test]
@@ -110,17 +107,12 @@ fn what_a_killed_process_leaves_is_an_allowed_state() {
             .unwrap();
         assert!(status.status.code().is_none(), "seed {seed}: the child was not killed: {status:?}");
         let progress = read_progress(dir.path());
-        let mut rng = StdRng::seed_from_u64(!seed);
-        let is_cut = rng.random();
-        if is_cut {
-            cut_log(&dir.path().join("store"), &progress.log, &mut rng);
-        }
         let found = all_entries(&open(&dir.path().join("store")));
-        check(seed, &progress, &found, is_cut);
+        check(seed, &progress, &found);
     }
 }
 
-fn check(seed: u64, progress: &Progress, found: &[(Family, Bytes, Bytes)], is_cut: bool) {
+fn check(seed: u64, progress: &Progress, found: &[(Family, Bytes, Bytes)]) {
     let writes: Vec<_> = operations(seed)
         .into_iter()
         .filter_map(|op| if let Op::Write(batch, durability) = op { Some((batch, durability)) } else { None })
@@ -129,7 +121,7 @@ fn check(seed: u64, progress: &Progress, found: &[(Family, Bytes, Bytes)], is_cu
     let allowed = (progress.flushed..=writes.len()).any(|flush_cut| {
         (progress.synced.max(flush_cut)..=writes.len()).any(|log_cut| found == state_at(&writes, flush_cut, log_cut))
     });
-    let Progress { written, flushed, synced, .. } = progress;
+    let Progress { written, flushed, synced } = progress;
     let outline = |entries: &[(Family, Bytes, Bytes)]| {
         let entry = |(family, key, value): &(Family, Bytes, Bytes)| {
             format!("{family:?} {:?}: {} of {:?}", key.last(), value.len(), value.first())
@@ -138,9 +130,8 @@ fn check(seed: u64, progress: &Progress, found: &[(Family, Bytes, Bytes)], is_cu
     };
     assert!(
         allowed,
-        "seed {seed}: {written} batches, {flushed} flushed, {synced} synced, the log {}, and this is no state between: \
+        "seed {seed}: {written} batches, {flushed} flushed, {synced} synced, and this is no state between: \
          {:#?}\nall of it would be {:#?}",
-        if is_cut { "cut" } else { "whole" },
         outline(found),
         outline(&state_at(&writes, writes.len(), writes.len())),
     );
@@ -173,29 +164,8 @@ fn all_entries(engine: &dyn Engine) -> Vec<(Family, Bytes, Bytes)> {
 fn read_progress(path: &Path) -> Progress {
     let text = fs::read_to_string(path.join("progress")).unwrap();
     let mut words = text.split(' ');
-    let mut number = || words.next().unwrap().parse::<u64>().unwrap();
-    let (written, flushed, synced, len) = (number() as usize, number() as usize, number() as usize, number());
-    Progress { written, flushed, synced, log: (words.next().unwrap().to_owned(), len) }
-}
-
-/// Name and length of RocksDB's newest log file.
-fn newest_log(store: &Path) -> (String, u64) {
-    let logs = fs::read_dir(store.join("data")).unwrap().filter_map(|entry| {
-        let entry = entry.unwrap();
-        let name = entry.file_name().into_string().unwrap();
-        // One that is no longer needed may go at this moment.
-        let len = entry.metadata().ok()?.len();
-        name.ends_with(".log").then_some((name, len))
-    });
-    logs.max().unwrap()
-}
-
-/// Cuts the newest log somewhere between what was synced and its end.
-fn cut_log(store: &Path, synced: &(String, u64), rng: &mut StdRng) {
-    let (name, len) = newest_log(store);
-    let safe = if synced.0 == name { synced.1 } else { 0 };
-    let kept = rng.random_range(safe..=len);
-    fs::File::options().write(true).open(store.join("data").join(name)).unwrap().set_len(kept).unwrap();
+    let mut number = || words.next().unwrap().parse::<usize>().unwrap();
+    Progress { written: number(), flushed: number(), synced: number() }
 }
 
 /// The system refuses to let the child's files grow beyond 1 MiB. The write that meets this fails, and so does
@@ -224,7 +194,7 @@ fn the_child_without_space() {
     engine.sync().unwrap();
     limit_file_size(1 << 20);
     let mut large = Batch::new();
-    large.put(Family::Log, &b"large"[..], vec![7; 4 << 20]);
+    large.put(Family::Local, &b"large"[..], vec![7; 4 << 20]);
     let failed = engine.write(&large, Durability::Logged).and_then(|()| engine.sync()).unwrap_err();
     assert!(failed.is_fatal(), "{failed}");
     assert_eq!(engine.write(&small, Durability::Logged), Err(failed.clone()));

@@ -46,7 +46,11 @@ fn the_way_to_the_data_is_durable() {
     assert!(is_durable(&path.join("STORE")), "its name comes before its data");
     let engine = RocksEngine::open(directory, &RocksOptions::default()).unwrap();
     engine.with_directory(|directory| directory.set_identity(NAMED)).unwrap();
-    for made in [above.join("cluster"), path.clone(), path.join("STORE"), path.join("data"), path.join("data/SYNCED")] {
+    let log = path.join("data/log");
+    assert!(is_durable(&log.join("0000000001.log")));
+    for made in
+        [above.join("cluster"), path.clone(), path.join("STORE"), path.join("data"), log.clone(), log.join("SYNCED")]
+    {
         assert!(is_durable(&made), "{}", made.display());
     }
 }

@@ -1,6 +1,7 @@
 //! Files get smaller when what they hold is deleted, without another write.
 #![expect(clippy::disallowed_methods, reason = "a test is its own host")]
 
+use std::path::Path;
 use std::time::Duration;
 
 use storage::{Batch, Durability, Engine, Family, Identity, RocksEngine, RocksOptions, StoreDirectory};
@@ -20,14 +21,33 @@ fn write_all(engine: &dyn Engine, change: impl Fn(&mut Batch, u64)) {
     engine.flush().unwrap();
 }
 
-#[test]
-fn space_comes_back_by_itself() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut directory = StoreDirectory::open(folder.path()).unwrap();
+fn filled(path: &Path) -> RocksEngine {
+    let mut directory = StoreDirectory::open(path).unwrap();
     directory.set_identity(Identity { token: 1, member: None }).unwrap();
     let engine = RocksEngine::open(directory, &RocksOptions::default()).unwrap();
     let value = |number: u64| (0..25).flat_map(|part| (number * 31 + part).pow(3).to_be_bytes()).collect::<Vec<u8>>();
     write_all(&engine, |batch, number| batch.put(Family::Data, key(number), value(number)));
+    engine
+}
+
+#[test]
+fn a_deleted_span_is_reclaimed_after_a_flush() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = filled(folder.path());
+    let full = engine.disk_usage().unwrap().used_bytes;
+    let mut batch = Batch::new();
+    batch.delete_range(Family::Data, key(1), key(ENTRIES));
+    engine.write(&batch, Durability::Unlogged).unwrap();
+    engine.flush().unwrap();
+    engine.reclaim().unwrap();
+    assert!(engine.approximate_bytes(Family::Data, b"t", b"u").unwrap() < full / 50);
+    assert!(engine.get(Family::Data, &key(0)).unwrap().is_some());
+}
+
+#[test]
+fn space_comes_back_by_itself() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = filled(folder.path());
     let size = || engine.approximate_bytes(Family::Data, b"t", b"u").unwrap();
     let full = size();
     assert!(full > 4 << 20, "{full}");

@@ -231,8 +231,11 @@ impl goldenscript::Runner for Story {
                 let member = self.member(known()?)?;
                 let last = member.consensus.last_index();
                 let mut batch = Batch::new();
-                let key = [&1u64.to_be_bytes()[..], &[0x10], &last.to_be_bytes()].concat();
-                batch.delete(storage::Family::Log, key);
+                let mut log = RaftLog::open(member.engine.clone(), 1)?;
+                let (first, before) = (log.first_index(), log.first_index() - 1);
+                let kept = log.entries(first..last, u64::MAX)?;
+                log.reset(before, log.term(before)?.unwrap_or_default(), &mut batch);
+                log.append(&kept, &mut batch);
                 member.engine.write(&batch, Durability::Logged)?;
                 member.engine.sync()?;
             }

@@ -34,7 +34,7 @@ impl LogLoop {
                         // The sender will start the snapshot over.
                         let mut batch = Batch::new();
                         state::clear_chunks(&mut batch, range);
-                        self.shared.engine.write(&batch, Durability::Logged)?;
+                        self.shared.engine.write(&batch, Durability::Unlogged)?;
                     }
                     identity
                 }
@@ -181,7 +181,7 @@ impl LogLoop {
         }
         state::put_identity(&mut batch, &identity);
         state::put_applied(&mut batch, range, &applied);
-        // Written to the WAL, so that it precedes all later writes of this replica.
+        // Logged, so that it precedes all later writes of this replica.
         let written = engine.write(&batch, Durability::Logged).and_then(|()| engine.sync());
         written.map_err(|error| self.cannot_create(range, error))?;
         self.add_peer(identity, applied, log).map_err(|defect| refused(range, &defect.to_string()))?;

@@ -72,6 +72,10 @@ impl LogLoop {
             probe!("append_dropped_on_full_disk");
             return;
         }
+        if self.is_stalled && matches!(&message, PeerMessage::Raft(message) if !message.entries.is_empty()) {
+            // The leader sends them again. Accepting them would let the backlog grow without a limit.
+            return;
+        }
         match message {
             // A snapshot message is accepted only together with its data.
             PeerMessage::Raft(message) if message.snapshot.is_some() => {}

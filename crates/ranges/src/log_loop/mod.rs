@@ -14,6 +14,8 @@
 //!   meanwhile shares the next sync.
 //! * **A sole voter's commit** costs one hop to this loop and one wake-up, because the loop syncs a few entries on its
 //!   own thread. It applies first, so that no committed entry waits for the sync of later ones.
+//! * **A write stall never stops heartbeats.** While the engine is stalled the loop applies nothing, and followers take no
+//!   entries. Elections, leases and reads go on.
 //! * **Missed ticks are dropped**, never delivered in a burst.
 //! * The first error of the engine ends the loop and, through a callback, the node. Nothing is retried.
 //! * Clocks are read conservatively: a lease starts before its request is sent, and a vote refusal after the leader's
@@ -80,6 +82,10 @@ pub struct LogLoop {
     dirty: BTreeSet<RangeId>,
     /// Replicas that tick.
     awake: BTreeSet<RangeId>,
+    /// Replicas with entries to apply.
+    to_apply: BTreeSet<RangeId>,
+    /// True while the engine takes no writes, as of the last tick.
+    is_stalled: bool,
 
     outbox: Outbox,
     syncs: SyncPipeline,
@@ -123,6 +129,8 @@ impl LogLoop {
             subsumed: BTreeMap::new(),
             dirty: BTreeSet::new(),
             awake: BTreeSet::new(),
+            to_apply: BTreeSet::new(),
+            is_stalled: false,
             outbox: Outbox::new(shared.node),
             syncs: SyncPipeline::default(),
             flushes: Flushes::default(),

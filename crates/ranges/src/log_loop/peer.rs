@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use super::leader_transfer::{LeaderTransfer, LeftLocks};
 use super::lease_renewal::LeaseRenewal;
 use super::sleep::Sleep;
-use crate::consensus::{Consensus, Content, Defect, MemberStep, NotProposed, RandomBelow, Role};
+use crate::consensus::{Committed, Consensus, Content, Defect, MemberStep, NotProposed, RandomBelow, Role};
 use crate::format::command;
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, Identity, Installing};
@@ -27,6 +27,8 @@ pub struct Peer {
     pub applied: Applied,
     /// The tick of this replica at which it last applied an entry.
     pub applied_at_tick: u64,
+    /// Entries that are committed and not applied yet.
+    pub unapplied: VecDeque<Committed>,
     pub consensus: Consensus,
     pub log_size: LogSize,
     /// The applied index that is flushed. This replica does not need the log below it.
@@ -103,6 +105,7 @@ impl Peer {
             durable: 0,
             applied_at_tick: 0,
             applied,
+            unapplied: VecDeque::new(),
             consensus,
             incoming: None,
             snapshots_sent: BTreeMap::new(),

@@ -87,6 +87,10 @@ impl LogLoop {
         let heard_at = self.shared.env.now();
         self.mark_active(range);
         let Some(peer) = self.peers.get_mut(&range) else { return };
+        if self.is_stalled {
+            // The sender repeats the chunk.
+            return;
+        }
         if range != SYSTEM_RANGE && self.shared.disk_space.low().is_some() {
             probe!("snapshot_declined_on_low_disk");
             return self.decline(range, from, id);
@@ -110,8 +114,8 @@ impl LogLoop {
             state::put_chunk(&mut batch, range, number, data);
         }
         let next = incoming.next;
-        // Written to the WAL, so that the chunks are durable no later than the marker that needs them.
-        if let Err(error) = self.shared.engine.write(&batch, Durability::Logged) {
+        // The flush that precedes the marker makes the chunks durable.
+        if let Err(error) = self.shared.engine.write(&batch, Durability::Unlogged) {
             tracing::error!(%range, %error, "a part of a snapshot could not be kept");
             return self.enqueue(range, from, &PeerMessage::Declined { id });
         }
@@ -206,7 +210,7 @@ impl LogLoop {
         }
         let mut batch = Batch::new();
         state::clear_chunks(&mut batch, range);
-        if let Err(error) = self.shared.engine.write(&batch, Durability::Logged) {
+        if let Err(error) = self.shared.engine.write(&batch, Durability::Unlogged) {
             tracing::error!(%range, %error, "parts of a snapshot could not be removed");
         }
     }
@@ -247,6 +251,7 @@ impl LogLoop {
         let installing = installing.expect("raft accepts a snapshot only from the message that came with its state");
         state::put_installing(log, range, &installing);
         peer.halted = Some(Halt::Installing);
+        peer.unapplied.clear();
         peer.replica.leadership.pause();
         Some(Box::new(installing))
     }
@@ -340,6 +345,10 @@ pub fn install_chunks(
         let mut batch = Batch::new();
         mvcc::import_chunk(&chunk, span, &mut batch)?;
         engine.write(&batch, Durability::Unlogged)?;
+        if engine.is_stalled() {
+            // Writes do not wait by themselves, so the memtables would grow without a limit.
+            engine.flush()?;
+        }
     }
     let mut batch = Batch::new();
     state::put_identity(&mut batch, &installing.identity);

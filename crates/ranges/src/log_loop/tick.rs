@@ -26,6 +26,7 @@ impl LogLoop {
             probe!("stepped_down_on_a_stalled_disk");
             tracing::warn!("a sync takes longer than an election: stepping down where others can lead");
         }
+        self.check_write_stall();
         self.early.forget_before(self.ticks.saturating_sub(self.shared.env.knobs().election_ticks));
         let housekeeping = self.ticks.is_multiple_of(HOUSEKEEPING_TICKS);
         if housekeeping {
@@ -44,6 +45,16 @@ impl LogLoop {
         self.catch_up.tick(&self.shared, &self.peers, self.ticks, now);
         self.exchange_heartbeats();
         self.send();
+    }
+
+    fn check_write_stall(&mut self) {
+        let chance = if self.is_stalled { 0.8 } else { 0.005 };
+        let is_stalled = self.shared.engine.is_stalled() || buggify!(&self.shared.env, "writes_are_stalled", chance);
+        match (std::mem::replace(&mut self.is_stalled, is_stalled), is_stalled) {
+            (false, true) => tracing::warn!("flushes or compactions are too far behind: postponing writes"),
+            (true, false) => tracing::info!("flushes and compactions have caught up: writing again"),
+            _ => {}
+        }
     }
 
     fn tick_peer(&mut self, range: RangeId, now: Mono, stalled: bool, housekeeping: bool) {

@@ -40,9 +40,9 @@ impl LogLoop {
         }
     }
 
-    /// Truncates and erases logs after a flush, in the batch of this turn.
-    pub(super) fn truncate_logs(&mut self, batch: &mut Batch) -> storage::Result<()> {
-        let Some(erasable) = self.flushes.take_erasable() else { return Ok(()) };
+    /// Truncates and erases logs after a flush, in the batch of this turn. Returns false if there was no flush.
+    pub(super) fn truncate_logs(&mut self, batch: &mut Batch) -> storage::Result<bool> {
+        let Some(erasable) = self.flushes.take_erasable() else { return Ok(false) };
         for range in erasable {
             RaftLog::erase(range.0, batch);
         }
@@ -55,7 +55,19 @@ impl LogLoop {
                 peer.log_size.cut(through);
             }
         }
-        Ok(())
+        Ok(true)
+    }
+
+    /// Frees the space of truncated entries and flushed deletions in the background.
+    pub(super) fn reclaim_space(&self) {
+        if self.is_replaying() {
+            return;
+        }
+        let engine = self.shared.engine.clone();
+        let reclaimed = self.shared.env.blocking(move || engine.reclaim());
+        self.shared.env.spawn("reclaim space", async move {
+            let _the_next_tick_meets_the_error = reclaimed.await;
+        });
     }
 }
 

@@ -6,34 +6,36 @@ use storage::{Batch, Durability};
 
 use super::LogLoop;
 use super::sync_pipeline::{SyncGroup, Unsynced};
-use crate::consensus::{Committed, Output, RaftMessage, vote_in};
+use crate::consensus::{Output, RaftMessage, vote_in};
 
 impl LogLoop {
     pub(super) fn turn(&mut self) -> storage::Result<()> {
         let mut log = Batch::new();
-        let mut committed = Vec::new();
         // Read before any message of this turn is sent, because leases start here.
         let now = self.shared.env.now();
         for range in std::mem::take(&mut self.dirty) {
-            self.poll(range, now, &mut log, &mut committed);
+            self.poll(range, now, &mut log);
         }
-        self.truncate_logs(&mut log)?;
+        let has_truncated = self.truncate_logs(&mut log)?;
         if !log.is_empty() {
             self.shared.engine.write(&log, Durability::Logged)?;
             moment!(&self.shared.env, "proposed");
+        }
+        if has_truncated {
+            self.reclaim_space();
         }
         self.send();
         // A sync on another thread runs beside the apply; one on this thread follows it.
         if !self.syncs_inline() {
             self.begin_sync()?;
         }
-        self.apply(committed)?;
+        self.apply()?;
         self.begin_sync()?;
         self.flush_if_due();
         Ok(())
     }
 
-    fn poll(&mut self, range: RangeId, now: Mono, log: &mut Batch, committed: &mut Vec<(RangeId, Vec<Committed>)>) {
+    fn poll(&mut self, range: RangeId, now: Mono, log: &mut Batch) {
         let Some(peer) = self.peers.get_mut(&range) else { return };
         peer.propose_queued();
         if peer.halted.is_some() {
@@ -46,20 +48,13 @@ impl LogLoop {
             Ok(Some(output)) => {
                 // Poll it again in the next turn, after the new inputs.
                 self.dirty.insert(range);
-                self.take_output(range, now, output, log, committed);
+                self.take_output(range, now, output, log);
             }
             Err(defect) => self.quarantine(range, &defect),
         }
     }
 
-    fn take_output(
-        &mut self,
-        range: RangeId,
-        now: Mono,
-        output: Output,
-        log: &mut Batch,
-        committed: &mut Vec<(RangeId, Vec<Committed>)>,
-    ) {
+    fn take_output(&mut self, range: RangeId, now: Mono, output: Output, log: &mut Batch) {
         let Output {
             number,
             must_sync,
@@ -86,7 +81,8 @@ impl LogLoop {
             peer.confirmed(context, now);
         }
         if !entries.is_empty() {
-            committed.push((range, entries));
+            peer.unapplied.extend(entries);
+            self.to_apply.insert(range);
         }
         let installing = snapshot.map(|at| self.accept_snapshot(range, at, log));
         let waits = must_sync || self.syncs.holds(range);

@@ -318,11 +318,22 @@ impl Cluster {
 
     /// Power off: what was not synced may be lost.
     pub fn crash(&mut self, node: u64) {
+        let disk = self.kill(node);
+        let mut random = self.world.random.lock();
+        disk.crash(&mut |bound| if bound == 0 { 0 } else { random.random_range(0..bound) });
+    }
+
+    /// Power off just after the engine has flushed by itself. The log loses everything that was not synced.
+    pub fn crash_after_background_flush(&mut self, node: u64) {
+        let mut choices = [1, u64::MAX].into_iter();
+        self.kill(node).crash(&mut |bound| choices.next().unwrap_or(0).min(bound - 1));
+    }
+
+    fn kill(&mut self, node: u64) -> MemoryDisk {
         let entry = self.nodes.get_mut(&NodeId(node)).expect("a known node");
         entry.host.take().expect("it runs").crash();
         self.world.stores.lock().remove(&NodeId(node));
-        let mut random = self.world.random.lock();
-        entry.disk.crash(&mut |bound| if bound == 0 { 0 } else { random.random_range(0..bound) });
+        entry.disk.clone()
     }
 
     /// What a node has that does not run, as a tool opens it.

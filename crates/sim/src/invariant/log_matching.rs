@@ -4,11 +4,9 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
-use storage::memory::Changes;
-use storage::raftlog::{Record, entry_span, read_record};
-use storage::{Family, LogEntry, MemoryDisk, Operation};
+use storage::memory::LogChanges;
+use storage::{LogChange, LogEntry, MemoryDisk};
 
 use super::own_term::check_own_term;
 use crate::World;
@@ -26,12 +24,13 @@ struct Seen {
     same: BTreeMap<(u64, usize, usize), u64>,
 }
 
-/// All logs of one disk, by the keys they have there.
+/// All logs of one disk.
 #[derive(Default)]
 struct Logs {
-    entries: BTreeMap<Bytes, (u64, LogEntry)>,
-    /// Range, and the index after which its log begins.
-    begins: BTreeMap<Bytes, (u64, u64)>,
+    /// By range and index.
+    entries: BTreeMap<(u64, u64), LogEntry>,
+    /// The index after which the log of each range begins.
+    begins: BTreeMap<u64, u64>,
     /// Of each range the lowest index at which something has changed since it was compared.
     changed: BTreeMap<u64, u64>,
 }
@@ -51,7 +50,7 @@ impl Seen {
         self.disks.resize_with(disks.len(), Logs::default);
         let mut wrong = Vec::new();
         for (node, (logs, disk)) in self.disks.iter_mut().zip(disks).enumerate() {
-            if let Err(error) = logs.follow(disk.look(Family::Log)) {
+            if let Err(error) = disk.look().map(|changes| logs.follow(changes)) {
                 wrong.push(format!("node {}: {error}", node + 1));
             }
         }
@@ -83,67 +82,44 @@ impl Seen {
 }
 
 impl Logs {
-    fn follow(&mut self, changes: Changes) -> storage::Result<()> {
-        match changes {
-            Changes::Everything(entries) => {
-                let known = self.entries.values().map(|(range, _)| *range);
+    fn follow(&mut self, changes: LogChanges) {
+        let changes = match changes {
+            LogChanges::Written(changes) => changes,
+            LogChanges::Everything(changes) => {
+                let known = self.entries.keys().map(|(range, _)| *range);
                 let changed = known.chain(self.changed.keys().copied()).map(|range| (range, 0)).collect();
                 *self = Logs { changed, ..Logs::default() };
-                entries.iter().try_for_each(|(key, value)| self.put(key, value))
+                changes
             }
-            Changes::Written(batches) => {
-                let operations = batches.iter().flat_map(|batch| batch.operations());
-                operations
-                    .filter(|operation| operation.family() == Family::Log)
-                    .try_for_each(|operation| self.operate(operation))
-            }
-        }
+        };
+        changes.into_iter().for_each(|(range, change)| self.change(range, change));
     }
 
-    fn operate(&mut self, operation: &Operation) -> storage::Result<()> {
-        match operation {
-            Operation::Put { key, value, .. } => return self.put(key, value),
-            Operation::Delete { key, .. } => self.delete(key, &[key, &[0][..]].concat().into()),
-            Operation::DeleteRange { start, end, .. } => self.delete(start, end),
-        }
-        Ok(())
-    }
-
-    fn put(&mut self, key: &Bytes, value: &Bytes) -> storage::Result<()> {
-        match read_record(key, value)? {
-            (range, Record::Entry(entry)) => {
-                note(&mut self.changed, range, entry.index);
-                self.entries.insert(key.clone(), (range, entry));
+    fn change(&mut self, range: u64, change: LogChange) {
+        let removed = match &change {
+            LogChange::HardState(_) => return,
+            LogChange::Append(entry) => entry.index..=u64::MAX,
+            LogChange::Truncate { index, .. } => 0..=*index,
+            LogChange::Reset { .. } | LogChange::Erase => 0..=u64::MAX,
+        };
+        self.entries.extract_if((range, *removed.start())..=(range, *removed.end()), |_, _| true).for_each(drop);
+        note(&mut self.changed, range, *removed.start());
+        match change {
+            LogChange::Append(entry) => drop(self.entries.insert((range, entry.index), entry)),
+            LogChange::Truncate { index, .. } | LogChange::Reset { index, .. } => {
+                drop(self.begins.insert(range, index))
             }
-            (range, Record::Begin(index)) => {
-                note(&mut self.changed, range, index);
-                self.begins.insert(key.clone(), (range, index));
-            }
-            (_, Record::HardState) => {}
-        }
-        Ok(())
-    }
-
-    fn delete(&mut self, start: &Bytes, end: &Bytes) {
-        if start >= end {
-            return;
-        }
-        let span = start.clone()..end.clone();
-        for (_, (range, entry)) in self.entries.extract_if(span.clone(), |_, _| true) {
-            note(&mut self.changed, range, entry.index);
-        }
-        for (_, (range, _)) in self.begins.extract_if(span, |_, _| true) {
-            note(&mut self.changed, range, 0);
+            LogChange::Erase | LogChange::HardState(_) => drop(self.begins.remove(&range)),
         }
     }
 
     fn entries(&self, range: u64, index: u64) -> impl DoubleEndedIterator<Item = &LogEntry> {
-        self.entries.range(entry_span(range, index)).map(|(_, (_, entry))| entry)
+        self.entries.range((range, index)..=(range, u64::MAX)).map(|(_, entry)| entry)
     }
 
     /// From the last entry that has not changed on, entries follow one another.
     fn check_order(&self, range: u64, changed: u64) -> Result<(), String> {
-        let begin = self.begins.values().find(|(of, _)| *of == range).map_or(0, |(_, index)| *index);
+        let begin = self.begins.get(&range).copied().unwrap_or(0);
         if let Some(first) = self.entries(range, 0).next()
             && first.index != begin + 1
         {
@@ -207,6 +183,7 @@ impl<'l, A: Iterator<Item = &'l LogEntry>, B: Iterator<Item = &'l LogEntry>> Ite
 mod tests {
     use std::sync::Arc;
 
+    use bytes::Bytes;
     use storage::{Batch, Durability, Engine, MemoryEngine, RaftLog};
 
     use super::*;
@@ -292,9 +269,9 @@ mod tests {
         a.append(1, &[(1, "a"), (1, "b"), (1, "c")]);
         assert!(look(&mut seen, [&a, &b]).is_empty());
         let mut batch = Batch::new();
-        batch.delete(Family::Log, entry_span(RANGE, 2).start);
+        batch.change_log(RANGE, LogChange::Append(LogEntry { index: 5, term: 1, kind: 0, data: Bytes::new() }));
         a.write(&batch);
         let wrong = look(&mut seen, [&a, &b]);
-        assert!(wrong.iter().any(|what| what.contains("entry 2 is missing")), "{wrong:?}");
+        assert!(wrong.iter().any(|what| what.contains("entry 4 is missing")), "{wrong:?}");
     }
 }

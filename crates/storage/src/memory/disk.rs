@@ -1,4 +1,5 @@
-//! The state that survives a crash: the base, the tail of batches, and the scheduled faults.
+//! The state that survives a crash: the log's files, the flushed column families with the batches written since, and the
+//! scheduled faults.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,14 +7,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::{Batch, Durability, Error, Family, FreeSpace, Result};
+use super::files::MemoryDirectory;
+use crate::log::{LogOptions, Position, Recovered, SegmentedLog};
+use crate::log_store::copy_log;
+use crate::{Batch, Error, Family, FreeSpace, LogChange, Result};
 
 /// Entries of all families; index is [`family_index`].
-pub(super) type Entries = [BTreeMap<Bytes, Bytes>; 5];
+pub(super) type Entries = [BTreeMap<Bytes, Bytes>; Family::ALL.len()];
 
 pub(super) fn family_index(family: Family) -> usize {
     family as usize - 1
 }
+
+/// Tiny, so that every test and simulation rolls and purges segments.
+const LOG_OPTIONS: LogOptions = LogOptions { segment_bytes: 8 << 10, padding_bytes: 512 };
 
 /// A disk in memory; clones share it. Outlives the engines that are opened on it.
 #[derive(Clone, Default)]
@@ -30,43 +37,37 @@ pub struct Faults {
     pub full_at_write: Option<u64>,
     /// The n-th point read or cursor step from now meets a bad checksum. Not fatal by itself.
     pub corrupt_read: Option<u64>,
-    /// A mutation: `sync` reports success and does nothing.
-    pub lie_about_sync: bool,
 }
 
 #[derive(Default)]
 struct DiskState {
-    base: Entries,
-    tail: Vec<TailBatch>,
-    /// The count of batches at the start of the tail whose logged ones are durable.
-    synced: usize,
+    files: MemoryDirectory,
+    base: Flushed,
+    /// The batches since the last flush. A logged one has its position in the log.
+    tail: Vec<(Batch, Option<Position>)>,
     /// Raised by each crash and each opening: older handles are dead.
     generation: u64,
     faults: Faults,
     syncs: u64,
     reads: u64,
-    watch: Option<Watch>,
+    /// The changes of logs that the observer has not seen. `None` if it needs the complete logs.
+    unseen: Option<Vec<(u64, LogChange)>>,
     free_space: Option<FreeSpace>,
 }
 
-struct TailBatch {
-    batch: Arc<Batch>,
-    durability: Durability,
+#[derive(Clone, Default)]
+struct Flushed {
+    entries: Entries,
+    /// The entries include the log up to here.
+    applied: Position,
 }
 
-/// What an onlooker has not seen yet.
-#[derive(Default)]
-struct Watch {
-    /// True if a crash has invalidated everything that the observer has seen.
-    all: bool,
-    written: Vec<Arc<Batch>>,
-}
-
-/// The changes of a disk since the last call of [`MemoryDisk::look`].
-pub enum Changes {
-    /// The complete contents. Earlier entries may be gone.
-    Everything(BTreeMap<Bytes, Bytes>),
-    Written(Vec<Arc<Batch>>),
+/// The changes of a disk's raft logs since the last call of [`MemoryDisk::look`], each with its range.
+#[derive(Debug, PartialEq, Eq)]
+pub enum LogChanges {
+    /// They recreate the logs from nothing. Earlier entries may be gone.
+    Everything(Vec<(u64, LogChange)>),
+    Written(Vec<(u64, LogChange)>),
 }
 
 impl MemoryDisk {
@@ -76,48 +77,45 @@ impl MemoryDisk {
 
     /// Simulates a power loss. `random_below(n)` returns an integer in `0..n`, and determines the outcome.
     pub fn crash(&self, random_below: &mut dyn FnMut(u64) -> u64) {
-        let mut state = self.state.lock();
-        let len = state.tail.len();
+        let state = &mut *self.state.lock();
         // In half of the crashes no background flush has happened. Otherwise unlogged batches would rarely be lost.
-        let flush_cut = if random_below(2) == 0 { 0 } else { between(0, len, random_below) };
-        let log_cut = between(flush_cut.max(state.synced), len, random_below);
-        assert!(flush_cut <= log_cut && log_cut <= len, "the log reaches at least as far as the flush");
-        let tail = std::mem::take(&mut state.tail);
-        for (number, written) in tail.iter().enumerate() {
-            let survives = number < flush_cut || (number < log_cut && written.durability == Durability::Logged);
-            if survives {
-                apply(&mut state.base, &written.batch);
-            }
-        }
-        state.synced = 0;
+        let flush_cut = if random_below(2) == 0 { 0 } else { random_below(state.tail.len() as u64 + 1) };
+        state.tail.truncate(flush_cut as usize);
+        state.fold_tail();
+        state.files = state.files.after_crash(random_below);
         state.generation += 1;
-        state.faults = Faults::default();
-        state.forget_what_was_seen();
+        (state.faults, state.unseen) = (Faults::default(), None);
     }
 
     /// The whole store is lost; the disk is as new.
     pub fn wipe(&self) {
         let mut state = self.state.lock();
-        let (generation, watch, free_space) = (state.generation + 1, state.watch.take(), state.free_space);
-        *state = DiskState { generation, watch, free_space, ..DiskState::default() };
-        state.forget_what_was_seen();
+        *state = DiskState { generation: state.generation + 1, free_space: state.free_space, ..DiskState::default() };
     }
 
     /// A copy of the disk as a running process sees it now, for inspection.
     pub fn fork(&self) -> MemoryDisk {
         let state = self.state.lock();
-        let base = Family::ALL.map(|family| state.seen_by_a_process(family));
-        MemoryDisk { state: Arc::new(Mutex::new(DiskState { base, ..DiskState::default() })) }
+        let (files, base, tail) = (state.files.fork(), state.base.clone(), state.tail.clone());
+        MemoryDisk { state: Arc::new(Mutex::new(DiskState { files, base, tail, ..DiskState::default() })) }
     }
 
-    /// The entries of `family` that the single observer has not seen yet: everything at first, and later mostly the
-    /// writes since the last call, in any family.
-    pub fn look(&self, family: Family) -> Changes {
+    /// What the single observer has not seen of the raft logs: everything at first and after a crash, and otherwise the
+    /// changes since its last call.
+    pub fn look(&self) -> Result<LogChanges> {
         let mut state = self.state.lock();
-        match state.watch.replace(Watch::default()) {
-            Some(Watch { all: false, written }) => Changes::Written(written),
-            _ => Changes::Everything(state.seen_by_a_process(family)),
+        if let Some(written) = state.unseen.replace(Vec::new()) {
+            return Ok(LogChanges::Written(written));
         }
+        let log = open_log(state.files.fork(), &mut Flushed::default())?;
+        let mut all = Vec::new();
+        for range in log.ranges() {
+            copy_log(&log, range, |changes| {
+                all.extend(changes.into_iter().map(|change| (range, change)));
+                Ok(())
+            })?;
+        }
+        Ok(LogChanges::Everything(all))
     }
 
     /// Sets the free space that the disk reports, which is unlimited by default. Writes succeed regardless.
@@ -133,22 +131,6 @@ impl MemoryDisk {
         self.state.lock().faults = faults;
     }
 
-    /// Flips a bit of a value in the base, like a bad sector. Returns false if the key does not exist. It takes effect
-    /// when the disk is opened again.
-    pub fn damage(&self, family: Family, key: &[u8], bit: usize) -> bool {
-        let mut state = self.state.lock();
-        let Some(value) = state.base[family_index(family)].get_mut(key) else { return false };
-        let mut bytes = value.to_vec();
-        if bytes.is_empty() {
-            return false;
-        }
-        let position = (bit / 8) % bytes.len();
-        bytes[position] ^= 1 << (bit % 8);
-        *value = bytes.into();
-        state.forget_what_was_seen();
-        true
-    }
-
     /// How often a sync or flush succeeded: what tests of group commit count.
     pub fn syncs(&self) -> u64 {
         self.state.lock().syncs
@@ -159,47 +141,61 @@ impl MemoryDisk {
         self.state.lock().reads
     }
 
-    /// Opens the disk, which invalidates older handles. Returns the generation and the state.
-    pub(super) fn open(&self) -> (u64, Entries) {
-        let mut state = self.state.lock();
+    /// Opens the disk, which invalidates older handles. Returns the generation, the log and the column families.
+    pub(super) fn open(&self) -> Result<(u64, SegmentedLog, Entries)> {
+        let state = &mut *self.state.lock();
         state.fold_tail(); // an orderly end: nothing was lost
         state.generation += 1;
-        (state.generation, state.base.clone())
+        state.files = state.files.fork();
+        let log = open_log(state.files.clone(), &mut state.base)?;
+        Ok((state.generation, log, state.base.entries.clone()))
     }
 
-    pub(super) fn write(&self, generation: u64, batch: &Batch, durability: Durability) -> Result<()> {
+    /// Counts a write, which is about to change these logs.
+    pub(super) fn begin_write(&self, generation: u64, changes: &[(u64, LogChange)]) -> Result<()> {
         let mut state = self.state.lock();
         state.check(generation)?;
         if count_down(&mut state.faults.full_at_write) {
             return Err(Error::DiskFull("no space left on the simulated disk".to_owned()));
         }
-        let batch = Arc::new(batch.clone());
-        if let Some(watch) = state.watch.as_mut().filter(|watch| !watch.all) {
-            watch.written.push(batch.clone());
+        if let Some(unseen) = &mut state.unseen {
+            unseen.extend_from_slice(changes);
         }
-        state.tail.push(TailBatch { batch, durability });
         Ok(())
     }
 
-    pub(super) fn sync(&self, generation: u64) -> Result<()> {
+    /// Writes to the column families.
+    pub(super) fn write(&self, generation: u64, batch: &Batch, position: Option<Position>) -> Result<()> {
         let mut state = self.state.lock();
         state.check(generation)?;
-        state.count_sync()?;
-        if !state.faults.lie_about_sync {
-            state.synced = state.tail.len();
+        state.tail.push((batch.clone(), position));
+        Ok(())
+    }
+
+    /// Counts a sync or flush that is about to happen.
+    pub(super) fn begin_sync(&self, generation: u64) -> Result<()> {
+        let mut state = self.state.lock();
+        state.check(generation)?;
+        if count_down(&mut state.faults.fail_sync) {
+            return Err(Error::Disk("a simulated failed fsync".to_owned()));
         }
+        state.syncs += 1;
         Ok(())
     }
 
     pub(super) fn flush(&self, generation: u64) -> Result<()> {
         let mut state = self.state.lock();
         state.check(generation)?;
-        state.count_sync()?;
         state.fold_tail();
         Ok(())
     }
 
-    /// May this be read now?
+    /// Fails if the handle is from before a crash. Its files are no longer the disk's then.
+    pub(super) fn check(&self, generation: u64) -> Result<()> {
+        self.state.lock().check(generation)
+    }
+
+    /// Counts a read that is about to happen.
     pub(super) fn read(&self, generation: u64) -> Result<()> {
         let mut state = self.state.lock();
         state.check(generation)?;
@@ -216,50 +212,33 @@ impl DiskState {
         if generation == self.generation { Ok(()) } else { Err(Error::Disk("the machine crashed".to_owned())) }
     }
 
-    fn count_sync(&mut self) -> Result<()> {
-        if count_down(&mut self.faults.fail_sync) {
-            return Err(Error::Disk("a simulated failed fsync".to_owned()));
-        }
-        self.syncs += 1;
-        Ok(())
-    }
-
-    fn seen_by_a_process(&self, family: Family) -> BTreeMap<Bytes, Bytes> {
-        let mut entries = self.base[family_index(family)].clone();
-        for written in &self.tail {
-            for operation in written.batch.operations().iter().filter(|operation| operation.family() == family) {
-                operation.apply(&mut entries);
-            }
-        }
-        entries
-    }
-
-    fn forget_what_was_seen(&mut self) {
-        if let Some(watch) = &mut self.watch {
-            *watch = Watch { all: true, written: Vec::new() };
-        }
-    }
-
     fn fold_tail(&mut self) {
-        for written in std::mem::take(&mut self.tail) {
-            apply(&mut self.base, &written.batch);
+        for (batch, position) in std::mem::take(&mut self.tail) {
+            self.base.apply(&batch, position);
         }
-        self.synced = 0;
     }
 }
 
-fn apply(entries: &mut Entries, batch: &Batch) {
-    for operation in batch.operations() {
-        operation.apply(&mut entries[family_index(operation.family())]);
+impl Flushed {
+    fn apply(&mut self, batch: &Batch, position: Option<Position>) {
+        for operation in batch.operations() {
+            operation.apply(&mut self.entries[family_index(operation.family())]);
+        }
+        self.applied = position.unwrap_or(self.applied);
     }
 }
 
-/// A number in `low..=high`.
-fn between(low: usize, high: usize, random_below: &mut dyn FnMut(u64) -> u64) -> usize {
-    low + random_below((high - low) as u64 + 1) as usize
+/// Recovers the log, and brings `base` up to date with it.
+fn open_log(files: MemoryDirectory, base: &mut Flushed) -> Result<SegmentedLog> {
+    let recovered = Recovered::read(Box::new(files))?;
+    recovered.loss(base.applied).map_or(Ok(()), |why| Err(Error::Corrupt(why)))?;
+    SegmentedLog::open(recovered, LOG_OPTIONS, base.applied, |batch, position| {
+        base.apply(batch, Some(position));
+        Ok(())
+    })
 }
 
-/// Has the counter come to zero with this call?
+/// True if the counter has come to zero with this call.
 fn count_down(counter: &mut Option<u64>) -> bool {
     match counter {
         Some(0 | 1) => {

@@ -1,7 +1,7 @@
 //! An open handle on a [`MemoryDisk`].
 
 use std::collections::VecDeque;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,7 +9,11 @@ use parking_lot::{Mutex, RwLock};
 
 use super::disk::MemoryDisk;
 use super::versioned::Versioned;
-use crate::{Batch, Durability, Engine, Error, Family, FreeSpace, Iter, Result, SUFFIX_LEN, Snapshot};
+use crate::log::{Position, SegmentedLog};
+use crate::{
+    Batch, Durability, Engine, Error, Family, FreeSpace, Iter, LogEntry, LogState, LogStore, Result, SUFFIX_LEN,
+    Snapshot,
+};
 
 /// Opening a disk again makes older handles useless: one engine at a time.
 pub struct MemoryEngine {
@@ -19,6 +23,7 @@ pub struct MemoryEngine {
 struct Inner {
     disk: MemoryDisk,
     generation: u64,
+    log: SegmentedLog,
     live: RwLock<Versioned>,
     /// The first fatal error, which every later call returns.
     poison: Mutex<Option<Error>>,
@@ -26,10 +31,11 @@ struct Inner {
 
 impl MemoryEngine {
     pub fn open(disk: &MemoryDisk) -> MemoryEngine {
-        let (generation, entries) = disk.open();
+        let (generation, log, entries) = disk.open().expect("a simulated disk loses nothing that was synced");
         let inner = Inner {
             disk: disk.clone(),
             generation,
+            log,
             live: RwLock::new(Versioned::new(entries)),
             poison: Mutex::new(None),
         };
@@ -49,23 +55,27 @@ impl Engine for MemoryEngine {
         Box::new(MemorySnapshot { inner: self.inner.clone(), sequence })
     }
 
+    fn logs(&self) -> &dyn LogStore {
+        &*self.inner
+    }
+
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()> {
-        self.inner.check()?;
-        // Disk and live state must see batches in one order: the lock of the live state is held over both.
-        let mut live = self.inner.live.write();
-        self.inner.disk.write(self.inner.generation, batch, durability).map_err(|error| self.inner.fail(error))?;
-        live.apply(batch);
-        Ok(())
+        self.inner.change(|inner| inner.write(batch, durability))
     }
 
     fn sync(&self) -> Result<()> {
-        self.inner.check()?;
-        self.inner.disk.sync(self.inner.generation).map_err(|error| self.inner.fail(error))
+        self.inner.change(|inner| inner.disk.begin_sync(inner.generation).and_then(|()| inner.log.sync()))
     }
 
     fn flush(&self) -> Result<()> {
-        self.inner.check()?;
-        self.inner.disk.flush(self.inner.generation).map_err(|error| self.inner.fail(error))
+        self.inner.change(|inner| {
+            inner.disk.begin_sync(inner.generation)?;
+            inner.log.flush(|| inner.disk.flush(inner.generation))
+        })
+    }
+
+    fn reclaim(&self) -> Result<()> {
+        self.inner.change(|inner| inner.log.purge())
     }
 
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>> {
@@ -95,7 +105,48 @@ impl Engine for MemoryEngine {
     }
 }
 
+impl LogStore for Inner {
+    fn state(&self, range: u64) -> Result<LogState> {
+        self.check()?;
+        self.disk.check(self.generation)?;
+        self.log.state(range)
+    }
+
+    fn entries(&self, range: u64, indexes: Range<u64>, bytes_max: u64) -> Result<Vec<LogEntry>> {
+        self.check_read()?;
+        self.log.entries(range, indexes, bytes_max)
+    }
+}
+
 impl Inner {
+    fn write(&self, batch: &Batch, durability: Durability) -> Result<()> {
+        if durability == Durability::Logged && !batch.operations().is_empty() {
+            self.disk.begin_sync(self.generation)?;
+        }
+        self.disk.begin_write(self.generation, batch.log_changes())?;
+        if durability == Durability::Unlogged {
+            assert!(batch.log_changes().is_empty(), "changes of a raft log are logged");
+            return self.apply(batch, None);
+        }
+        self.log.write(batch, |position| self.apply(batch, Some(position)))?;
+        // Any part of an unsynced batch may survive a crash, as it may while a real sync is running.
+        self.log.write_out()
+    }
+
+    fn apply(&self, batch: &Batch, position: Option<Position>) -> Result<()> {
+        // Disk and live state must see batches in one order: the lock of the live state is held over both.
+        let mut live = self.live.write();
+        self.disk.write(self.generation, batch, position)?;
+        live.apply(batch);
+        Ok(())
+    }
+
+    /// Runs a change, unless the engine has failed. A crash on another thread meanwhile fails it too.
+    fn change(&self, change: impl FnOnce(&Inner) -> Result<()>) -> Result<()> {
+        self.check()?;
+        change(self).and_then(|()| self.disk.check(self.generation)).map_err(|error| self.fail(error))
+    }
+
     fn check(&self) -> Result<()> {
         match &*self.poison.lock() {
             Some(error) => Err(error.clone()),

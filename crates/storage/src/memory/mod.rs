@@ -4,20 +4,11 @@
 //! process sees.
 //!
 //! ## What a crash leaves
-//! The disk keeps a *base* (the state at the last explicit flush) and the *tail* of batches written since.
-//! [`MemoryDisk::crash`] chooses two cut points in the tail, as adversarially as RocksDB may:
+//! The raft logs are the production [segmented log](crate::log) over files in memory. [`MemoryDisk::crash`] tears their
+//! unsynced writes at any byte.
 //!
-//! ```text
-//!   base │ L1  U2  L3  U4  L5  U6  L7        L = logged, U = unlogged, synced up to L3
-//!        │         ▲ flush cut: L1 U2 L3     RocksDB may have flushed by itself at any batch
-//!        │                     ▲ log cut     at or after both the last sync and the flush cut
-//!   left │ L1  U2  L3      L5                logged batches between the cuts replay on top
-//! ```
-//!
-//! * The flush cut is anywhere in the tail, at the same batch for all families.
-//! * The log cut is at or after both the last synced batch and the flush cut, so only a suffix of the logged batches is
-//!   lost.
-//! * Unlogged batches after the flush cut are gone.
+//! Of the column families, the disk keeps the state at the last explicit flush and the batches written since. A crash keeps
+//! any prefix of those, because RocksDB may have flushed by itself. The logged ones among the rest come back from the log.
 //!
 //! Every call on a handle from before the crash fails.
 //!
@@ -25,15 +16,16 @@
 
 mod disk;
 mod engine;
+pub(crate) mod files;
 mod versioned;
 
-pub use disk::{Changes, Faults, MemoryDisk};
+pub use disk::{Faults, LogChanges, MemoryDisk};
 pub use engine::MemoryEngine;
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Batch, Durability, Engine, Error, Family};
+    use crate::{Batch, Durability, Engine, Error, Family, LogChange};
 
     fn put(engine: &MemoryEngine, key: &'static str, durability: Durability) -> crate::Result<()> {
         let mut batch = Batch::new();
@@ -41,34 +33,36 @@ mod tests {
         engine.write(&batch, durability)
     }
 
-    fn keys_after(disk: &MemoryDisk, choices: &[u64]) -> Vec<&'static str> {
-        let mut choices = choices.iter();
-        disk.crash(&mut |bound| choices.next().copied().unwrap_or_default().min(bound - 1));
-        let engine = MemoryEngine::open(disk);
-        ["synced", "memory", "tail"]
-            .into_iter()
-            .filter(|key| engine.get(Family::Local, key.as_bytes()).unwrap().is_some())
-            .collect()
+    fn vote(engine: &MemoryEngine, range: u64) -> (u64, LogChange) {
+        let (mut batch, change) = (Batch::new(), LogChange::HardState("vote".into()));
+        batch.change_log(range, change.clone());
+        engine.write(&batch, Durability::Logged).unwrap();
+        (range, change)
     }
 
     #[test]
     fn a_crash_takes_what_it_may_and_leaves_what_it_must() {
         const LUCKY: u64 = u64::MAX;
-        // Choices: flushed by itself or not, where (if it did), how much of the log was written.
+        // The choices: whether RocksDB has flushed by itself, where if it has, and how the log is torn.
         for (choices, left) in [
-            (&[0, 0][..], &["synced"][..]),
-            (&[0, LUCKY], &["synced", "tail"]),
-            (&[1, 2, 0], &["synced", "memory"]),
-            (&[1, LUCKY], &["synced", "memory", "tail"]),
+            (&[0][..], [true, false, false]),
+            (&[0, LUCKY], [true, false, true]),
+            (&[1, LUCKY, 0], [true, true, false]),
+            (&[1, LUCKY, LUCKY], [true, true, true]),
         ] {
             let disk = MemoryDisk::new();
             let engine = MemoryEngine::open(&disk);
             put(&engine, "synced", Durability::Logged).unwrap();
             engine.sync().unwrap();
+            vote(&engine, 7);
             put(&engine, "memory", Durability::Unlogged).unwrap();
-            put(&engine, "tail", Durability::Logged).unwrap();
-            assert_eq!(keys_after(&disk, choices), left, "{choices:?}");
+            let mut draws = choices.iter();
+            disk.crash(&mut |bound| draws.next().copied().unwrap_or_default().min(bound - 1));
             assert!(matches!(engine.sync(), Err(Error::Disk(_))), "a handle from before the crash is dead");
+            let engine = MemoryEngine::open(&disk);
+            let has = |key: &str| engine.get(Family::Local, key.as_bytes()).unwrap().is_some();
+            let has_vote = engine.logs().state(7).unwrap().hard_state.is_some();
+            assert_eq!([has("synced"), has("memory"), has_vote], left, "{choices:?}");
         }
     }
 
@@ -101,22 +95,17 @@ mod tests {
     }
 
     #[test]
-    fn an_onlooker_sees_what_was_written_and_everything_after_a_crash() {
+    fn an_observer_sees_what_was_written_and_everything_after_a_crash() {
         let disk = MemoryDisk::new();
         let engine = MemoryEngine::open(&disk);
-        put(&engine, "synced", Durability::Logged).unwrap();
+        let synced = vec![(7, LogChange::Reset { index: 0, term: 0 }), vote(&engine, 7)];
         engine.sync().unwrap();
-        let Changes::Everything(entries) = disk.look(Family::Local) else { panic!("it was never looked at") };
-        assert_eq!(entries.keys().collect::<Vec<_>>(), ["synced"]);
-        put(&engine, "tail", Durability::Logged).unwrap();
-        engine.flush().unwrap();
-        put(&engine, "memory", Durability::Unlogged).unwrap();
-        let Changes::Written(batches) = disk.look(Family::Local) else { panic!("nothing was lost") };
-        assert_eq!(batches.len(), 2);
-        assert!(matches!(disk.look(Family::Local), Changes::Written(batches) if batches.is_empty()));
+        assert_eq!(disk.look(), Ok(LogChanges::Everything(synced.clone())));
+        let unsynced = vec![vote(&engine, 8)];
+        assert_eq!(disk.look(), Ok(LogChanges::Written(unsynced)));
+        assert_eq!(disk.look(), Ok(LogChanges::Written(Vec::new())));
         disk.crash(&mut |_| 0);
-        let Changes::Everything(entries) = disk.look(Family::Local) else { panic!("something may be gone") };
-        assert_eq!(entries.keys().collect::<Vec<_>>(), ["synced", "tail"]);
+        assert_eq!(disk.look(), Ok(LogChanges::Everything(synced)));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::{Batch, Family, Operation};
 
 #[derive(Default)]
 pub(super) struct Versioned {
-    families: [BTreeMap<Bytes, Versions>; 5],
+    families: [BTreeMap<Bytes, Versions>; Family::ALL.len()],
     sequence: u64,
     /// Open snapshots, ascending: how many at each sequence number.
     snapshots: VecDeque<(u64, usize)>,

@@ -3,7 +3,7 @@
 //! ```text
 //!   DIR/LOCK     held while a process uses the store
 //!   DIR/STORE    format, cluster and node, as text, with a checksum
-//!   DIR/data/    RocksDB's files, and how far they were synced
+//!   DIR/data/    RocksDB's files, and in log/ the segments of the raft logs
 //! ```
 //!
 //! A directory belongs to one node id. An empty one becomes a new node. A non-empty one without `STORE` is not ours,
@@ -13,12 +13,18 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use super::poison::disk_error;
+use super::poison::io_failed;
 use crate::{DiskUsage, Error, FreeSpace, Result};
 
-/// The format of everything below the directory. Raised when an older build could not read a newer store.
-const FORMAT: u32 = 1;
 const TITLE: &str = "cairn store";
+
+/// The format of everything below the directory. A new one is added when an older build could not read the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    /// The raft logs are a column family of RocksDB.
+    LogInRocksDb = 1,
+    SegmentedLog = 2,
+}
 
 /// The owner of a directory. The cluster and the node are unknown until it has joined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +46,7 @@ pub struct Member {
 pub struct StoreDirectory {
     path: PathBuf,
     identity: Option<Identity>,
+    format: Format,
     /// The lock goes with the file.
     _lock: File,
 }
@@ -59,15 +66,15 @@ impl StoreDirectory {
             Err(TryLockError::WouldBlock) => return Err(unusable(path, "is in use by another process")),
             Err(TryLockError::Error(error)) => return Err(failed(error)),
         }
-        let identity = match fs::read_to_string(path.join("STORE")) {
-            Ok(text) => Some(decode(path, &text)?),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        let (identity, format) = match fs::read_to_string(path.join("STORE")) {
+            Ok(text) => decode(path, &text).map(|(identity, format)| (Some(identity), format))?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => (None, Format::SegmentedLog),
             Err(error) => return Err(failed(error)),
         };
         if identity.is_none() && path.join("data").exists() {
             return Err(unusable(path, "holds data, but its STORE file is missing"));
         }
-        Ok(StoreDirectory { path: path.to_owned(), identity, _lock: lock })
+        Ok(StoreDirectory { path: path.to_owned(), identity, format, _lock: lock })
     }
 
     pub fn path(&self) -> &Path {
@@ -86,14 +93,27 @@ impl StoreDirectory {
                 return Err(unusable(&self.path, "belongs to another node"));
             }
         }
-        let failed = |error: io::Error| disk_error(&format!("{}: {error}", self.path.display()));
+        self.write_store_file(identity, self.format)
+    }
+
+    pub(super) fn format(&self) -> Format {
+        self.format
+    }
+
+    /// Durably and atomically changes the format of a store that has an identity.
+    pub(super) fn set_format(&mut self, format: Format) -> Result<()> {
+        self.write_store_file(self.identity.expect("a store with data has an identity"), format)
+    }
+
+    fn write_store_file(&mut self, identity: Identity, format: Format) -> Result<()> {
+        let failed = |error: io::Error| io_failed(&self.path, &error);
         let (temporary, target) = (self.path.join("STORE.new"), self.path.join("STORE"));
         let mut file = File::create(&temporary).map_err(failed)?;
-        file.write_all(encode(identity).as_bytes()).map_err(failed)?;
+        file.write_all(encode(identity, format).as_bytes()).map_err(failed)?;
         file.sync_all().map_err(failed)?;
         fs::rename(&temporary, &target).map_err(failed)?;
         sync_directory(&self.path).map_err(failed)?;
-        self.identity = Some(identity);
+        (self.identity, self.format) = (Some(identity), format);
         Ok(())
     }
 
@@ -107,6 +127,10 @@ impl StoreDirectory {
 
     pub(super) fn data(&self) -> PathBuf {
         self.path.join("data")
+    }
+
+    pub(super) fn log(&self) -> PathBuf {
+        self.data().join("log")
     }
 
     pub(super) fn has_data(&self) -> bool {
@@ -127,7 +151,7 @@ impl StoreDirectory {
 }
 
 /// Makes a directory, and those above it that are missing. Their names are durable when it returns.
-fn make_directory(path: &Path) -> io::Result<()> {
+pub(super) fn make_directory(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
@@ -159,8 +183,8 @@ fn is_empty(path: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-fn encode(identity: Identity) -> String {
-    let mut text = format!("{TITLE}\nformat {FORMAT}\ntoken {:016x}\n", identity.token);
+fn encode(identity: Identity, format: Format) -> String {
+    let mut text = format!("{TITLE}\nformat {}\ntoken {:016x}\n", format as u32, identity.token);
     if let Some(Member { cluster, node }) = identity.member {
         text += &format!("cluster {cluster:016x}\nnode {node}\n");
     }
@@ -168,7 +192,7 @@ fn encode(identity: Identity) -> String {
     text + &format!("checksum {sum:08x}\n")
 }
 
-fn decode(path: &Path, text: &str) -> Result<Identity> {
+fn decode(path: &Path, text: &str) -> Result<(Identity, Format)> {
     let damaged = || Error::Corrupt(format!("{}: the STORE file is damaged", path.display()));
     let (body, sum) = text.split_once("checksum ").ok_or_else(damaged)?;
     let mut lines = body.lines();
@@ -178,9 +202,10 @@ fn decode(path: &Path, text: &str) -> Result<Identity> {
     // The format is looked at before the checksum: a newer one may be checked in another way.
     let mut field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
     let format: u32 = field("format").and_then(|format| format.parse().ok()).ok_or_else(damaged)?;
-    if format != FORMAT {
-        return Err(unusable(path, &format!("has format {format}, and this build of Cairn reads format {FORMAT}")));
-    }
+    let Some(format) = [Format::LogInRocksDb, Format::SegmentedLog].into_iter().find(|known| *known as u32 == format)
+    else {
+        return Err(unusable(path, &format!("has format {format}, and this build of Cairn reads formats 1 and 2")));
+    };
     if u32::from_str_radix(sum.trim_end(), 16) != Ok(crc32fast::hash(body.as_bytes())) {
         return Err(damaged());
     }
@@ -188,7 +213,7 @@ fn decode(path: &Path, text: &str) -> Result<Identity> {
     let cluster = field("cluster").and_then(|cluster| u64::from_str_radix(cluster, 16).ok());
     let node = field("node").and_then(|node| node.parse().ok());
     let member = cluster.zip(node).map(|(cluster, node)| Member { cluster, node });
-    Ok(Identity { token, member })
+    Ok((Identity { token, member }, format))
 }
 
 /// The total size of the files below a directory. Files that vanish meanwhile count as zero.

@@ -1,6 +1,5 @@
-//! The open database.
+//! The open store.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,13 +11,15 @@ use rocksdb::{
 
 use super::cursors::Cursors;
 use super::directory::StoreDirectory;
-use super::options::{BEHIND_FILES, BEHIND_MEMTABLES, database_options, family_descriptors, family_name};
+use super::legacy::{LegacyLog, LogFamily};
+use super::options::{BEHIND, Backlog, LOG_FAMILY, STALLED, family_name};
 use super::poison::{Poison, disk_error};
 use super::snapshot::RocksSnapshot;
-use super::synced::{self, Synced, WHAT_TO_DO};
+use crate::error::WHAT_TO_DO;
+use crate::log::{Position, SegmentedLog};
 use crate::{
-    Batch, DiskUsage, Durability, Engine, Error, Family, FreeSpace, Operation, Result, RocksOptions, SUFFIX_LEN,
-    Snapshot,
+    Batch, DiskUsage, Durability, Engine, Error, Family, FreeSpace, LogEntry, LogState, LogStore, Operation, Result,
+    SUFFIX_LEN, Snapshot,
 };
 
 /// A handle; clones share the database, which closes with the last of them and their snapshots.
@@ -31,68 +32,33 @@ pub(super) struct Inner {
     /// First, so that it is dropped first: its cursors borrow from the database.
     cursors: Cursors,
     pub(super) db: DB,
+    pub(super) log: Log,
     pub(super) poison: Poison,
-    logged: WriteOptions,
-    unlogged: WriteOptions,
-    synced: Synced,
+    deleted_spans: Mutex<DeletedSpans>,
     // Last, so that it is dropped last: the directory is ours until the database is closed.
-    directory: Mutex<StoreDirectory>,
+    pub(super) directory: Mutex<StoreDirectory>,
+}
+
+/// Where the raft logs are.
+pub(super) enum Log {
+    Segments(Box<SegmentedLog>),
+    Legacy(LegacyLog),
+}
+
+/// The range deletions in [`Family::Data`] whose space is not reclaimed yet. After a restart that is left to RocksDB.
+#[derive(Default)]
+struct DeletedSpans {
+    unflushed: Vec<(Bytes, Bytes)>,
+    flushed: Vec<(Bytes, Bytes)>,
 }
 
 impl RocksEngine {
-    /// Opens the store in a directory, or makes one in it, and recovers it to the last batch that survived.
-    ///
-    /// # Errors
-    /// Those of the disk. Also if the directory belongs to a cluster member and has no store, or if the store has lost
-    /// synced writes ([`Error::Corrupt`]).
-    pub fn open(directory: StoreDirectory, options: &RocksOptions) -> Result<RocksEngine> {
-        directory.check_data()?;
-        synced::check(&directory, options, false)?;
-        let engine = RocksEngine::open_what_is_there(directory, options)?;
-        if engine.inner.synced.lacks_something() {
-            return Err(engine.with_directory(|directory| synced::incomplete(directory, synced::TOO_SHORT)));
-        }
-        Ok(engine)
+    pub(super) fn new(inner: Inner) -> RocksEngine {
+        RocksEngine { inner: Arc::new(inner) }
     }
 
-    /// Accepts the loss of synced writes, for a store that [`RocksEngine::open`] rejects. `heed` inspects the store
-    /// first and returns a batch to write. Returns false if nothing is missing.
-    pub fn accept_loss(
-        directory: StoreDirectory,
-        options: &RocksOptions,
-        heed: impl FnOnce(&RocksEngine) -> Result<Batch>,
-    ) -> Result<bool> {
-        directory.check_data()?;
-        synced::check(&directory, options, true)?;
-        let engine = RocksEngine::open_what_is_there(directory, options)?;
-        if !engine.inner.synced.lacks_something() {
-            return Ok(false);
-        }
-        let first = heed(&engine)?;
-        // This bypasses the WAL, whose batch numbers must not rise before they are valid again.
-        engine.write(&first, Durability::Unlogged)?;
-        engine.flush()?;
-        engine.inner.synced.accept_loss().map_err(|error| disk_error(&error.to_string()))?;
-        Ok(true)
-    }
-
-    fn open_what_is_there(directory: StoreDirectory, options: &RocksOptions) -> Result<RocksEngine> {
-        let path = directory.data();
-        let db = DB::open_cf_descriptors(&database_options(options), &path, family_descriptors(options))
-            .map_err(|error| open_failed(&path, &error))?;
-        let synced = Synced::begin(&path, &db)?;
-        let mut unlogged = WriteOptions::default();
-        unlogged.disable_wal(true);
-        let inner = Inner {
-            cursors: Cursors::default(),
-            db,
-            poison: Poison::default(),
-            logged: WriteOptions::default(),
-            unlogged,
-            synced,
-            directory: Mutex::new(directory),
-        };
-        Ok(RocksEngine { inner: Arc::new(inner) })
+    pub(super) fn inner(&self) -> &Inner {
+        &self.inner
     }
 
     /// The directory, to ask for and write its identity.
@@ -101,17 +67,9 @@ impl RocksEngine {
     }
 }
 
-pub(super) fn open_failed(path: &Path, error: &rocksdb::Error) -> Error {
-    let message = format!("{}: {error}", path.display());
-    match error.kind() {
-        rocksdb::ErrorKind::Corruption => Error::Corrupt(format!("{}. {WHAT_TO_DO}", message.trim_end_matches('.'))),
-        _ => disk_error(&message),
-    }
-}
-
 impl Engine for RocksEngine {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>> {
-        self.inner.get(family, key, &ReadOptions::default())
+        self.inner.get_now(family, key)
     }
 
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>> {
@@ -124,47 +82,80 @@ impl Engine for RocksEngine {
 
     fn let_go(&self) {
         self.inner.cursors.clear();
-        self.inner.synced.write_the_file_back_soon();
+        match &self.inner.log {
+            Log::Segments(log) => log.write_mark_back_soon(),
+            Log::Legacy(log) => log.synced.write_the_file_back_soon(),
+        }
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
         Box::new(RocksSnapshot::new(self.inner.clone()))
     }
 
+    fn logs(&self) -> &dyn LogStore {
+        &*self.inner
+    }
+
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()> {
-        self.inner.poison.check()?;
-        let (inner, translated) = (&self.inner, self.inner.translate(batch));
-        let written = match durability {
-            Durability::Logged => inner.synced.write(&inner.db, translated, &inner.logged),
-            Durability::Unlogged => inner.db.write_opt(translated, &inner.unlogged),
-        };
-        written.map_err(|error| self.inner.poison.write_failed(&error))
+        let inner = &self.inner;
+        inner.poison.check()?;
+        match (durability, &inner.log) {
+            (Durability::Unlogged, _) => {
+                assert!(batch.log_changes().is_empty(), "changes of a raft log are logged");
+                inner.write_state(batch, None)
+            }
+            (Durability::Logged, Log::Segments(log)) => {
+                inner.poison.watch(log.write(batch, |position| inner.write_state(batch, Some(position))))
+            }
+            (Durability::Logged, Log::Legacy(log)) => {
+                log.write(&inner.log_family(), batch.log_changes(), translate(&inner.db, batch))
+            }
+        }
     }
 
     fn sync(&self) -> Result<()> {
-        self.inner.poison.check()?;
-        let covered = self.inner.synced.written();
-        self.inner.db.flush_wal(true).map_err(|error| self.inner.poison.write_failed(&error))?;
-        let noted = self.inner.synced.reached(covered);
-        noted.map_err(|error| self.inner.poison.end(disk_error(&error.to_string())))?;
-        self.inner.check_background()
+        let Inner { db, log, poison, .. } = &*self.inner;
+        poison.check()?;
+        match log {
+            Log::Segments(log) => poison.watch(log.sync()),
+            Log::Legacy(log) => {
+                let covered = log.synced.written();
+                db.flush_wal(true).map_err(|error| poison.write_failed(&error))?;
+                log.synced.reached(covered).map_err(|error| poison.end(disk_error(&error.to_string())))
+            }
+        }
     }
 
     fn flush(&self) -> Result<()> {
-        self.inner.poison.check()?;
-        let families: Vec<&ColumnFamily> = Family::ALL
-            .into_iter()
-            .map(family_name)
-            .chain([DEFAULT_COLUMN_FAMILY_NAME])
-            .map(|name| self.inner.named(name))
-            .collect();
-        let mut options = FlushOptions::default();
-        options.set_wait(true);
-        self.inner.db.flush_cfs_opt(&families, &options).map_err(|error| self.inner.poison.write_failed(&error))?;
-        for family in families {
-            self.inner.wait_for_flushes(family)?;
+        let inner = &self.inner;
+        inner.poison.check()?;
+        let mut deleted = std::mem::take(&mut inner.deleted_spans.lock().unflushed);
+        match &inner.log {
+            Log::Segments(log) => inner.poison.watch(log.flush(|| inner.flush_families()))?,
+            // A family without unflushed entries is not flushed, so its last batch may be only in the WAL.
+            Log::Legacy(_) => inner.flush_families().and_then(|()| self.sync())?,
         }
-        self.sync() // a family without unflushed entries is not flushed; its last batch may be in the log alone
+        inner.deleted_spans.lock().flushed.append(&mut deleted);
+        Ok(())
+    }
+
+    fn reclaim(&self) -> Result<()> {
+        let inner = &self.inner;
+        inner.poison.check()?;
+        if let Log::Segments(log) = &inner.log {
+            // A damaged entry cannot be moved, so the log would grow without end.
+            log.purge().map_err(|error| match error {
+                Error::Corrupt(what) => inner.poison.end(Error::Disk(format!("{what}. {WHAT_TO_DO}"))),
+                other => inner.poison.end(other),
+            })?;
+        }
+        let deleted = std::mem::take(&mut inner.deleted_spans.lock().flushed);
+        for (start, end) in deleted {
+            if self.approximate_bytes(Family::Data, &start, &end)? >= COMPACTED_BYTES_MIN {
+                inner.db.compact_range_cf(inner.family(Family::Data), Some(start), Some(end));
+            }
+        }
+        Ok(())
     }
 
     fn health(&self) -> Result<()> {
@@ -173,12 +164,11 @@ impl Engine for RocksEngine {
     }
 
     fn is_behind(&self) -> bool {
-        let Inner { db, .. } = &*self.inner;
-        Family::ALL.into_iter().map(|family| self.inner.family(family)).any(|family| {
-            let count = |property| db.property_int_value_cf(family, property).ok().flatten().unwrap_or(0);
-            count("rocksdb.num-immutable-mem-table") >= BEHIND_MEMTABLES
-                || count("rocksdb.num-files-at-level0") >= BEHIND_FILES
-        })
+        self.inner.has_backlog(&BEHIND)
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.inner.has_backlog(&STALLED)
     }
 
     fn free_space(&self) -> Option<FreeSpace> {
@@ -206,13 +196,56 @@ const FLUSH_POLL: Duration = Duration::from_micros(300);
 /// deletes it again after a failure.
 const FULL_BELOW: u64 = 64 << 20;
 
-impl Inner {
-    pub(super) fn family(&self, family: Family) -> &ColumnFamily {
-        self.named(family_name(family))
+/// A deleted span that takes less space is left to ordinary compactions.
+const COMPACTED_BYTES_MIN: u64 = 1 << 20;
+
+/// The key in the default family under which the [`Position`] of the last logged batch is stored.
+const APPLIED: &[u8] = b"applied";
+
+impl LogStore for Inner {
+    fn state(&self, range: u64) -> Result<LogState> {
+        self.poison.check()?;
+        match &self.log {
+            Log::Segments(log) => log.state(range),
+            Log::Legacy(_) => self.log_family().state(range),
+        }
     }
 
-    fn named(&self, family: &str) -> &ColumnFamily {
-        self.db.cf_handle(family).expect("all families exist since the database was opened")
+    fn entries(&self, range: u64, indexes: std::ops::Range<u64>, bytes_max: u64) -> Result<Vec<LogEntry>> {
+        self.poison.check()?;
+        match &self.log {
+            Log::Segments(log) => self.poison.watch(log.entries(range, indexes, bytes_max)),
+            Log::Legacy(_) => self.log_family().entries(range, indexes, bytes_max),
+        }
+    }
+}
+
+impl Inner {
+    pub(super) fn new(db: DB, log: Log, directory: StoreDirectory) -> Inner {
+        let (cursors, poison, deleted_spans) = Default::default();
+        Inner { cursors, db, log, poison, deleted_spans, directory: Mutex::new(directory) }
+    }
+
+    /// Closes the database, and keeps the directory locked.
+    pub(super) fn close(self) -> StoreDirectory {
+        self.directory.into_inner()
+    }
+
+    pub(super) fn family(&self, family: Family) -> &ColumnFamily {
+        family_of(&self.db, family)
+    }
+
+    pub(super) fn log_family(&self) -> LogFamily<'_> {
+        LogFamily { db: &self.db, poison: &self.poison }
+    }
+
+    fn all_families(&self) -> impl Iterator<Item = &ColumnFamily> {
+        let names = Family::ALL.map(family_name).into_iter().chain([DEFAULT_COLUMN_FAMILY_NAME, LOG_FAMILY]);
+        names.filter_map(|name| self.db.cf_handle(name))
+    }
+
+    pub(super) fn get_now(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>> {
+        self.get(family, key, &ReadOptions::default())
     }
 
     pub(super) fn get(&self, family: Family, key: &[u8], options: &ReadOptions) -> Result<Option<Bytes>> {
@@ -223,24 +256,41 @@ impl Inner {
         }
     }
 
-    fn translate(&self, batch: &Batch) -> WriteBatch {
-        const BYTES_PER_OPERATION: usize = 12;
-        // The head, and the number of a logged batch.
-        let bytes = batch.bytes() + batch.operations().len() * BYTES_PER_OPERATION + 24;
-        let mut translated = WriteBatch::with_capacity_bytes(bytes);
+    /// See [`write_state`].
+    pub(super) fn write_state(&self, batch: &Batch, position: Option<Position>) -> Result<()> {
+        write_state(&self.db, batch, position).map_err(|error| self.poison.write_failed(&error))?;
         for operation in batch.operations() {
-            match operation {
-                Operation::Put { family, key, value } => translated.put_cf(self.family(*family), key, value),
-                Operation::Delete { family, key } => translated.delete_cf(self.family(*family), key),
-                Operation::DeleteRange { family, start, end } => {
-                    // RocksDB takes an empty range for a mistake.
-                    if start < end {
-                        translated.delete_range_cf(self.family(*family), start, end);
-                    }
-                }
+            if let Operation::DeleteRange { family: Family::Data, start, end } = operation {
+                let span = (Bytes::copy_from_slice(start), Bytes::copy_from_slice(end));
+                self.deleted_spans.lock().unflushed.push(span);
             }
         }
-        translated
+        Ok(())
+    }
+
+    /// Writes a whole batch of a store of format 1 to the memtables only.
+    pub(super) fn write_past_wal(&self, log: &LegacyLog, batch: &Batch) -> Result<()> {
+        let mut translated = translate(&self.db, batch);
+        log.translate(&self.log_family(), batch.log_changes(), &mut translated)?;
+        write_memtables(&self.db, translated).map_err(|error| self.poison.write_failed(&error))
+    }
+
+    pub(super) fn flush_families(&self) -> Result<()> {
+        let families: Vec<&ColumnFamily> = self.all_families().collect();
+        let mut options = FlushOptions::default();
+        options.set_wait(true);
+        self.db.flush_cfs_opt(&families, &options).map_err(|error| self.poison.write_failed(&error))?;
+        families.into_iter().try_for_each(|family| self.wait_for_flushes(family))?;
+        self.check_background()
+    }
+
+    fn has_backlog(&self, limit: &Backlog) -> bool {
+        self.all_families().any(|family| {
+            let count = |property| self.db.property_int_value_cf(family, property).ok().flatten().unwrap_or(0);
+            count("rocksdb.num-immutable-mem-table") >= limit.memtables
+                || count("rocksdb.num-files-at-level0") >= limit.level0_files
+                || count("rocksdb.estimate-pending-compaction-bytes") >= limit.compaction_bytes
+        })
     }
 
     /// Waits until everything that was in memtables of the family when this was called is in files.
@@ -282,9 +332,54 @@ impl Inner {
     }
 }
 
+type RocksResult<T> = std::result::Result<T, rocksdb::Error>;
+
+fn family_of(db: &DB, family: Family) -> &ColumnFamily {
+    db.cf_handle(family_name(family)).expect("all families exist since the database was opened")
+}
+
+/// The position up to which the column families include the segmented log.
+pub(super) fn applied_position(db: &DB) -> RocksResult<Position> {
+    Ok(db.get(APPLIED)?.and_then(|bytes| Position::from_bytes(&bytes)).unwrap_or_default())
+}
+
+/// Writes the operations of a batch to the memtables, together with its position if it is in the segmented log.
+pub(super) fn write_state(db: &DB, batch: &Batch, position: Option<Position>) -> RocksResult<()> {
+    let mut translated = translate(db, batch);
+    if let Some(position) = position {
+        translated.put(APPLIED, position.to_bytes());
+    }
+    write_memtables(db, translated)
+}
+
+fn write_memtables(db: &DB, batch: WriteBatch) -> RocksResult<()> {
+    let mut options = WriteOptions::default();
+    options.disable_wal(true);
+    db.write_opt(batch, &options)
+}
+
+fn translate(db: &DB, batch: &Batch) -> WriteBatch {
+    const BYTES_PER_OPERATION: usize = 12;
+    const BYTES_PER_BATCH: usize = 40;
+    let bytes = batch.bytes() + batch.operations().len() * BYTES_PER_OPERATION + BYTES_PER_BATCH;
+    let mut translated = WriteBatch::with_capacity_bytes(bytes);
+    for operation in batch.operations() {
+        let family = family_of(db, operation.family());
+        match operation {
+            Operation::Put { key, value, .. } => translated.put_cf(family, key, value),
+            Operation::Delete { key, .. } => translated.delete_cf(family, key),
+            Operation::DeleteRange { start, end, .. } if start < end => translated.delete_range_cf(family, start, end),
+            // RocksDB takes an empty range for a mistake.
+            Operation::DeleteRange { .. } => {}
+        }
+    }
+    translated
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::RocksOptions;
 
     /// Two files in level 0 are no reason for a compaction by themselves.
     #[test]
@@ -315,21 +410,21 @@ mod tests {
     }
 
     #[test]
-    fn it_is_behind_while_files_wait_for_compaction() {
+    fn it_reports_a_backlog_of_files_and_never_blocks_a_write() {
         let folder = tempfile::tempdir().unwrap();
         let mut directory = StoreDirectory::open(folder.path()).unwrap();
         directory.set_identity(crate::Identity { token: 1, member: None }).unwrap();
         let engine = RocksEngine::open(directory, &RocksOptions::default()).unwrap();
         let (db, family) = (&engine.inner.db, engine.inner.family(Family::Intents));
         db.set_options_cf(family, &[("disable_auto_compactions", "true")]).unwrap();
-        for _ in 0..BEHIND_FILES {
-            assert!(!engine.is_behind());
+        for files in 0..STALLED.level0_files + 2 {
+            let expected = [BEHIND, STALLED].map(|limit| files >= limit.level0_files);
+            assert_eq!([engine.is_behind(), engine.is_stalled()], expected, "{files} files");
             let mut batch = Batch::new();
             batch.put(Family::Intents, b"key".to_vec(), b"value".to_vec());
             engine.write(&batch, Durability::Unlogged).unwrap();
             engine.flush().unwrap();
         }
-        assert!(engine.is_behind());
         db.compact_range_cf(family, None::<&[u8]>, None::<&[u8]>);
         assert!(!engine.is_behind());
     }

@@ -1,19 +1,17 @@
-//! # The engine of production: RocksDB
+//! # The engine of production: RocksDB and the segmented log
 //!
-//! One database with five column families, so that one write-ahead log orders them all and one flush cuts
-//! them all at the same batch (`atomic_flush`). Logged batches go through the write-ahead log, unlogged
-//! ones only into the memtables. How the settings serve the contract of [`Engine`](crate::Engine):
+//! One database holds the column families, so that one flush cuts them all at the same batch. It has no write-ahead log of its
+//! own: logged batches go through the [segmented log](crate::log). How this serves the contract of [`Engine`](crate::Engine):
 //!
-//! | guarantee | setting |
+//! | guarantee | how |
 //! | --- | --- |
 //! | a batch is atomic over families and crashes | one database; atomic flush |
-//! | a crash loses a suffix of the log, never a hole | point-in-time recovery; no recycling of log files |
-//! | nothing of that was synced | numbers in the log and beside it ([`synced`]): else the store does not open |
-//! | a sync is one fsync | `flush_wal(true)`; no manual flushing of the log |
+//! | a crash loses only a suffix of the log that was not synced | checksummed records and a mark: else the store does not open |
+//! | a write never waits for compactions | RocksDB's stalls are off, and the caller asks `is_stalled` |
 //! | the first failure is the last | [`Poison`](poison::Poison): whatever fails to write or sync ends the engine |
 //!
 //! RocksDB tries to recover from failed background jobs by itself, and its Rust binding has no switch against that. So the
-//! engine asks for the count of background errors at each sync and flush, and ends when there is one.
+//! engine asks for the count of background errors at each flush and health check, and ends when there is one.
 //!
 //! Reading the newest version of a key is the hot path ([`Snapshot::seek_suffix`](crate::Snapshot::seek_suffix)). The
 //! key without its suffix is RocksDB's prefix, with prefix Bloom filters in files and memtables, and a snapshot keeps
@@ -22,12 +20,14 @@
 mod cursors;
 mod directory;
 mod engine;
-mod log_file;
+mod legacy;
+mod log_directory;
+mod open;
 mod options;
 mod poison;
 mod snapshot;
-mod synced;
 
 pub use directory::{Identity, Member, StoreDirectory};
 pub use engine::RocksEngine;
+pub use open::allow_migration;
 pub use options::RocksOptions;

@@ -5,7 +5,9 @@ use rocksdb::{
     DEFAULT_COLUMN_FAMILY_NAME, InfoLogger, LogLevel, Options, SliceTransform,
 };
 
-use crate::{Family, SUFFIX_LEN};
+use super::directory::Format;
+use crate::log::LogOptions;
+use crate::{Family, SUFFIX_LEN, machine};
 
 /// How much memory and how many threads the engine may take. The defaults fit a laptop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,13 +21,12 @@ pub struct RocksOptions {
 }
 
 impl RocksOptions {
-    /// Scales the memtables with the cache size.
+    /// Scales the memtables with the cache size, and the threads with the machine's cores.
     pub fn with_cache(cache_bytes: usize) -> RocksOptions {
-        let defaults = RocksOptions::default();
         RocksOptions {
             cache_bytes,
-            memtable_bytes: (cache_bytes / 3).clamp(4 << 20, defaults.memtable_bytes),
-            ..defaults
+            memtable_bytes: (cache_bytes / 3).clamp(4 << 20, 128 << 20),
+            background_jobs: (machine::cores() / 2).clamp(3, 16) as i32,
         }
     }
 }
@@ -36,15 +37,26 @@ impl Default for RocksOptions {
     }
 }
 
-/// The counts of full memtables and of level-0 files at which large writes are delayed. RocksDB itself slows all
-/// writers at one less than [`MEMTABLES_MAX`] and at 20 files.
-pub const BEHIND_MEMTABLES: u64 = 2;
-pub const BEHIND_FILES: u64 = 12;
+pub const LOG_OPTIONS: LogOptions = LogOptions { segment_bytes: 16 << 20, padding_bytes: 256 << 10 };
 
-/// The same for all families: they are flushed together, and the first that has too many stops all writes.
-const MEMTABLES_MAX: i32 = 6;
+/// How far the background work of one family lags.
+pub struct Backlog {
+    /// Full memtables that wait for a flush.
+    pub memtables: u64,
+    pub level0_files: u64,
+    pub compaction_bytes: u64,
+}
 
-/// Log entries of at least this size go to blob files, which compaction does not copy.
+/// The backlog at which large writes are delayed.
+pub const BEHIND: Backlog = Backlog { memtables: 2, level0_files: 12, compaction_bytes: 32 << 30 };
+/// The backlog at which all writes are postponed. RocksDB's own write stalls are out of reach, because they would block the
+/// thread that sends heartbeats.
+pub const STALLED: Backlog = Backlog { memtables: 5, level0_files: 36, compaction_bytes: 256 << 30 };
+
+/// The column family of the raft logs in [`Format::LogInRocksDb`].
+pub const LOG_FAMILY: &str = "log";
+
+/// Its entries of at least this size go to blob files, which compaction does not copy.
 const BLOB_BYTES_MIN: u64 = 32 << 10;
 
 pub const fn family_name(family: Family) -> &'static str {
@@ -53,7 +65,6 @@ pub const fn family_name(family: Family) -> &'static str {
         Family::Intents => "intents",
         Family::Txns => "txns",
         Family::Local => "local",
-        Family::Log => "log",
     }
 }
 
@@ -64,7 +75,8 @@ pub fn database_options(options: &RocksOptions) -> Options {
     db.set_atomic_flush(true);
     db.set_manual_wal_flush(false);
     db.set_recycle_log_file_num(0);
-    // Up to the first record that is not whole; `synced.rs` knows whether it had been synced.
+    // Only `Format::LogInRocksDb` uses the WAL. It is replayed up to the first record that is not whole, and
+    // `legacy/synced.rs` knows whether that had been synced.
     db.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     db.set_track_and_verify_wals_in_manifest(true);
     db.set_paranoid_checks(true);
@@ -74,7 +86,8 @@ pub fn database_options(options: &RocksOptions) -> Options {
     db.set_max_total_wal_size((options.memtable_bytes as u64 * 2).max(64 << 20));
     db.set_max_background_jobs(options.background_jobs);
     db.set_bytes_per_sync(1 << 20);
-    db.set_max_open_files(1000);
+    // The other half is for connections.
+    db.set_max_open_files(machine::open_files_limit().map_or(1000, |limit| (limit / 2).clamp(100, 1 << 16) as i32));
     // No timers: an idle node shall be idle.
     db.set_stats_dump_period_sec(0);
     db.set_stats_persist_period_sec(0);
@@ -83,20 +96,34 @@ pub fn database_options(options: &RocksOptions) -> Options {
     db
 }
 
-pub fn family_descriptors(options: &RocksOptions) -> Vec<ColumnFamilyDescriptor> {
+pub fn family_descriptors(options: &RocksOptions, format: Format) -> Vec<ColumnFamilyDescriptor> {
     let cache = Cache::new_hyper_clock_cache(options.cache_bytes, 0);
     let describe = |family| ColumnFamilyDescriptor::new(family_name(family), family_options(family, options, &cache));
-    let numbers = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options_for_numbers(options));
-    Family::ALL.into_iter().map(describe).chain([numbers]).collect()
+    let mut families = Vec::from(Family::ALL.map(describe));
+    // The default family has one small entry, which says how much of the log the other families include.
+    let mut default = common_options(options);
+    default.set_arena_block_size(16 << 10);
+    families.push(ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, default));
+    if format == Format::LogInRocksDb {
+        let mut log = family_options(Family::Local, options, &cache);
+        log.set_compression_type(DBCompressionType::None);
+        log.set_enable_blob_files(true);
+        log.set_min_blob_size(BLOB_BYTES_MIN);
+        families.push(ColumnFamilyDescriptor::new(LOG_FAMILY, log));
+    }
+    families
 }
 
-/// The default family has one small entry, which changes with every logged batch (`synced.rs`).
-fn options_for_numbers(options: &RocksOptions) -> Options {
+/// All families are flushed together, so none may be full earlier than the others.
+fn common_options(options: &RocksOptions) -> Options {
+    const NEVER: i32 = 1 << 20;
     let mut cf = Options::default();
-    // If it were full earlier than the others, all of them would be flushed.
     cf.set_write_buffer_size(options.memtable_bytes);
-    cf.set_max_write_buffer_number(MEMTABLES_MAX);
-    cf.set_arena_block_size(16 << 10);
+    cf.set_max_write_buffer_number(NEVER);
+    cf.set_level_zero_slowdown_writes_trigger(NEVER);
+    cf.set_level_zero_stop_writes_trigger(NEVER);
+    cf.set_soft_pending_compaction_bytes_limit(usize::MAX / 2);
+    cf.set_hard_pending_compaction_bytes_limit(usize::MAX / 2);
     cf
 }
 
@@ -116,12 +143,10 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     table.set_whole_key_filtering(family != Family::Data);
 
-    let mut cf = Options::default();
-    cf.set_write_buffer_size(options.memtable_bytes);
-    cf.set_max_write_buffer_number(MEMTABLES_MAX);
+    let mut cf = common_options(options);
     cf.set_level_compaction_dynamic_level_bytes(true);
     cf.set_compression_type(match family {
-        Family::Log | Family::Intents => DBCompressionType::None, // written once, gone soon
+        Family::Intents => DBCompressionType::None, // written once, gone soon
         _ => DBCompressionType::Lz4,
     });
     match family {
@@ -133,10 +158,6 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
         Family::Intents | Family::Txns => {
             cf.set_memtable_whole_key_filtering(true);
             cf.set_memtable_prefix_bloom_ratio(0.02);
-        }
-        Family::Log => {
-            cf.set_enable_blob_files(true);
-            cf.set_min_blob_size(BLOB_BYTES_MIN);
         }
         Family::Local => {}
     }

@@ -1,7 +1,9 @@
 //! The first failure is the last.
 
+use std::path::Path;
 use std::sync::OnceLock;
 
+use crate::error::WHAT_TO_DO;
 use crate::{Error, Result};
 
 /// Holds the first fatal error, which every later call returns.
@@ -32,11 +34,33 @@ impl Poison {
         }
     }
 
+    /// Ends the engine if `outcome` is a fatal error.
+    pub fn watch<T>(&self, outcome: Result<T>) -> Result<T> {
+        outcome.map_err(|error| if error.is_fatal() { self.end(error) } else { error })
+    }
+
     pub fn end(&self, error: Error) -> Error {
         let first = self.error.get_or_init(|| error);
         tracing::error!(error = %first, "the storage engine stops");
         first.clone()
     }
+}
+
+/// Classifies an error of RocksDB while the store at `path` is being opened.
+pub fn open_failed(path: &Path, error: &rocksdb::Error) -> Error {
+    let message = format!("{}: {error}", path.display());
+    match error.kind() {
+        rocksdb::ErrorKind::Corruption => Error::Corrupt(format!("{}. {WHAT_TO_DO}", message.trim_end_matches('.'))),
+        _ => disk_error(&message),
+    }
+}
+
+pub fn lacks_writes(store: &Path, why: &str) -> Error {
+    Error::Corrupt(format!("{} lacks writes that were acknowledged: {why}. {WHAT_TO_DO}", store.display()))
+}
+
+pub fn io_failed(path: &Path, error: &std::io::Error) -> Error {
+    disk_error(&format!("{}: {error}", path.display()))
 }
 
 pub fn disk_error(message: &str) -> Error {

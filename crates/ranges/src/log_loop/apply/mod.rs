@@ -9,6 +9,8 @@
 mod checksum;
 mod merge;
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use env::{moment, probe};
 use keyspace::{Key, RangeId, ReplicaId, Timestamp};
@@ -97,17 +99,28 @@ pub enum ApplyResult {
 /// which should happen soon even if little else is written.
 const FREED_WEIGHT: u64 = 4;
 
+/// The bytes of one range's entries that are applied in a turn, so that a backlog does not delay ticks.
+const BYTES_PER_TURN: usize = 4 << 20;
+/// The capacity that the queue of unapplied entries keeps.
+const ENTRIES_KEPT: usize = 16;
+
 impl LogLoop {
-    /// Applies the committed entries of many ranges with one write.
-    pub(super) fn apply(&mut self, committed: Vec<(RangeId, Vec<Committed>)>) -> storage::Result<()> {
+    /// Applies the committed entries of many ranges with one write, unless the engine is stalled.
+    pub(super) fn apply(&mut self) -> storage::Result<()> {
+        if self.to_apply.is_empty() {
+            return Ok(());
+        }
+        if self.is_stalled {
+            probe!("apply_postponed_by_write_stall");
+            return Ok(());
+        }
         let mut changes = Changes::default();
-        let mut applied = Vec::with_capacity(committed.len());
-        let (mut defects, mut later) = (Vec::new(), Vec::new());
-        for (range, mut entries) in committed {
+        let (mut applied, mut defects) = (Vec::new(), Vec::new());
+        for range in std::mem::take(&mut self.to_apply) {
             let Some(peer) = self.peers.get_mut(&range).filter(|peer| peer.halted.is_none()) else { continue };
-            // A checksum must be taken at exactly this entry.
-            if let Some(at) = entries.iter().position(asks_for_checksum).filter(|at| at + 1 < entries.len()) {
-                later.push((range, entries.split_off(at + 1)));
+            let entries = take_for_one_turn(&mut peer.unapplied);
+            if !peer.unapplied.is_empty() {
+                self.to_apply.insert(range);
             }
             let Some(last) = entries.last().map(|entry| entry.index) else { continue };
             self.shared.metrics.entries_applied.inc_by(entries.len() as u64);
@@ -123,8 +136,11 @@ impl LogLoop {
         // Last, so that it also removes what those replicas wrote in this turn.
         subsumed.iter().for_each(|(replica, gone)| state::subsume(&mut batch, *replica, gone));
         if !logs.is_empty() {
-            // First, so that a flush that includes the right-hand side of a split also includes the start of its log.
+            // Synced first, because the engine may flush the right-hand side of a split at any time.
             self.shared.engine.write(&logs, Durability::Logged)?;
+            if !env::sabotage("split_before_the_log_is_synced") {
+                self.shared.engine.sync()?;
+            }
         }
         if !batch.is_empty() {
             self.flushes.note_applied(batch.bytes() as u64 + freed_bytes.saturating_mul(FREED_WEIGHT));
@@ -141,7 +157,7 @@ impl LogLoop {
         for effect in effects {
             self.take_effect(effect)?;
         }
-        if later.is_empty() { Ok(()) } else { self.apply(later) }
+        Ok(())
     }
 
     fn take_effect(&mut self, effect: Effect) -> storage::Result<()> {
@@ -195,6 +211,18 @@ impl LogLoop {
             peer.serve_if_possible();
         }
     }
+}
+
+/// The oldest entries, up to [`BYTES_PER_TURN`]. A checksum must be taken at exactly its entry, so that one is the last.
+fn take_for_one_turn(unapplied: &mut VecDeque<Committed>) -> Vec<Committed> {
+    let mut bytes = 0;
+    let last = unapplied.iter().position(|entry| {
+        bytes += content_bytes(&entry.content);
+        bytes >= BYTES_PER_TURN || asks_for_checksum(entry)
+    });
+    let entries = unapplied.drain(..last.map_or(unapplied.len(), |last| last + 1)).collect();
+    unapplied.shrink_to(ENTRIES_KEPT);
+    entries
 }
 
 fn asks_for_checksum(entry: &Committed) -> bool {

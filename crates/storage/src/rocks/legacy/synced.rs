@@ -1,4 +1,4 @@
-//! # Is everything there that was synced?
+//! # Detecting the loss of synced writes in RocksDB's WAL
 //!
 //! After a crash RocksDB replays its WAL up to the first damaged record. That is right if a power failure has torn
 //! unacknowledged writes. But if a record was damaged after its sync, all later acknowledged writes are silently lost.
@@ -17,7 +17,6 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,14 +24,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 use rocksdb::{DB, DEFAULT_COLUMN_FAMILY_NAME, WriteBatch, WriteOptions};
 
-use super::directory::{StoreDirectory, sync_directory};
-use super::engine::open_failed;
-use super::log_file;
-use super::options::database_options;
-use super::poison::disk_error;
-use crate::{Error, Result, RocksOptions};
+use super::wal_file;
+use crate::rocks::directory::{StoreDirectory, sync_directory};
+use crate::rocks::log_directory::start_writeback;
+use crate::rocks::options::database_options;
+use crate::rocks::poison::{io_failed, lacks_writes, open_failed};
+use crate::{Result, RocksOptions};
 
-const FILE: &str = "SYNCED";
+pub const FILE: &str = "SYNCED";
 const NUMBER: &[u8] = b"n";
 /// What stands before the number at the end of a write batch: a value, its key, the length of the number.
 const BEFORE_NUMBER: &[u8] = &[1, 1, b'n', 8];
@@ -41,12 +40,12 @@ const BATCH_HEAD: usize = 12;
 
 /// Fails if the WAL lacks synced batches, unless the loss `is_accepted`. A torn tail is removed before RocksDB reads
 /// it.
-pub(super) fn check(directory: &StoreDirectory, options: &RocksOptions, is_accepted: bool) -> Result<()> {
+pub fn check(directory: &StoreDirectory, options: &RocksOptions, is_accepted: bool) -> Result<()> {
     let data = directory.data();
-    let failed = |error: io::Error| disk_error(&format!("{}: {error}", data.display()));
+    let failed = |error: io::Error| io_failed(&data, &error);
     let Some(synced) = read_mark(&data).filter(|_| directory.has_data()) else { return Ok(()) };
     let mut last = None;
-    let damage = log_file::read(&data, &mut |batch| last = number_of(batch).or(last)).map_err(failed)?;
+    let damage = wal_file::read(&data, &mut |batch| last = number_of(batch).or(last)).map_err(failed)?;
     let is_complete = match (last, &damage) {
         _ if is_accepted => true,
         (Some(last), _) if last >= synced => true,
@@ -56,22 +55,17 @@ pub(super) fn check(directory: &StoreDirectory, options: &RocksOptions, is_accep
         _ => last_number_in_tables(directory, options)? >= synced,
     };
     match damage {
-        Some(damage) if !is_complete => Err(incomplete(directory, &damage.to_string())),
-        None if !is_complete => Err(incomplete(directory, TOO_SHORT)),
+        Some(damage) if !is_complete => Err(lacks_writes(directory.path(), &damage.to_string())),
+        None if !is_complete => Err(lacks_writes(directory.path(), TOO_SHORT)),
         Some(damage) => damage.cut_off().map_err(failed),
         None => Ok(()),
     }
 }
 
-pub(super) const WHAT_TO_DO: &str = "What to do is said in docs/operations/operating.md, under \"Disks\"";
-pub(super) const TOO_SHORT: &str = "its log ends too early";
-
-pub(super) fn incomplete(directory: &StoreDirectory, why: &str) -> Error {
-    Error::Corrupt(format!("{} lacks writes that were acknowledged: {why}. {WHAT_TO_DO}", directory.path().display()))
-}
+pub const TOO_SHORT: &str = "its log ends too early";
 
 /// Numbers logged batches, and keeps the file.
-pub(super) struct Synced {
+pub struct Synced {
     /// Held while a batch is written, so that the WAL has the batches in numerical order.
     writing: Mutex<()>,
     written: AtomicU64,
@@ -90,7 +84,7 @@ impl Synced {
     pub fn begin(data: &Path, db: &DB) -> Result<Synced> {
         let written = last_number(db).map_err(|error| open_failed(data, &error))?;
         let mark = Mark::open(data, written);
-        let mark = mark.map_err(|error| disk_error(&format!("{}: {error}", data.join(FILE).display())))?;
+        let mark = mark.map_err(|error| io_failed(&data.join(FILE), &error))?;
         Ok(Synced {
             writing: Mutex::new(()),
             written: AtomicU64::new(written),
@@ -137,7 +131,7 @@ impl Synced {
             mark.set(number)?;
         }
         if self.is_due.swap(false, Ordering::Relaxed) {
-            write_back(&mark.file);
+            start_writeback(&mark.file);
         }
         Ok(())
     }
@@ -174,13 +168,6 @@ impl Mark {
     }
 }
 
-/// Starts the writeback of the file without waiting, so that the next sync of the WAL makes it durable. A separate sync
-/// would delay commits.
-fn write_back(file: &File) {
-    // SAFETY: a system call about an open file, which is handed no memory.
-    let _comes_later_then = unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
-}
-
 /// Reads the mark. A damaged file is ignored, since the data is probably intact.
 fn read_mark(data: &Path) -> Option<u64> {
     let file = data.join(FILE);
@@ -198,9 +185,7 @@ fn read_mark(data: &Path) -> Option<u64> {
     None
 }
 
-/// Of a batch in the log; RocksDB writes empty ones, too, which have none.
-///
-/// The number of a batch. Earlier releases wrote none, and flushed everything before they wrote, so nothing synced
+/// The number of a batch, unless it is one of the empty ones that RocksDB writes. Earlier releases wrote none, and flushed everything before they wrote, so nothing synced
 /// before such a batch can be missing.
 fn number_of(batch: &[u8]) -> Option<u64> {
     let entries = batch.get(BATCH_HEAD..).filter(|entries| !entries.is_empty())?;

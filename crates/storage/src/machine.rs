@@ -1,0 +1,44 @@
+//! The resources of this machine, by which the engine sizes itself.
+
+use std::fs;
+use std::num::NonZero;
+use std::path::Path;
+
+/// The cache's share of the memory.
+const MEMORY_DIVISOR: u64 = 4;
+/// The memory that is assumed if it cannot be determined.
+const MEMORY_UNKNOWN: u64 = 2 << 30;
+
+/// A quarter of the memory that this process may use. A cache takes memory only as it fills.
+pub fn default_cache_bytes() -> usize {
+    let memory = physical_memory().into_iter().chain(cgroup_memory()).min().unwrap_or(MEMORY_UNKNOWN);
+    usize::try_from(memory / MEMORY_DIVISOR).unwrap_or(usize::MAX)
+}
+
+pub(crate) fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, NonZero::get)
+}
+
+/// The count of files that this process may have open.
+pub(crate) fn open_files_limit() -> Option<u64> {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: `limit` is a valid rlimit that the call fills in.
+    let code = unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) };
+    (code == 0).then_some(limit.rlim_cur)
+}
+
+fn physical_memory() -> Option<u64> {
+    // SAFETY: these calls only return numbers.
+    let (pages, page_bytes) = unsafe { (libc::sysconf(libc::_SC_PHYS_PAGES), libc::sysconf(libc::_SC_PAGESIZE)) };
+    u64::try_from(pages).ok()?.checked_mul(u64::try_from(page_bytes).ok()?)
+}
+
+/// The lowest limit of this process's control group and its ancestors, or that of a container under cgroup v1.
+fn cgroup_memory() -> Option<u64> {
+    let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
+    let own = groups.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
+    let root = Path::new("/sys/fs/cgroup");
+    let files = Path::new(own).ancestors().map(|group| root.join(group).join("memory.max"));
+    let limit = |file| fs::read_to_string(file).ok()?.trim().parse::<u64>().ok();
+    files.chain([root.join("memory/memory.limit_in_bytes")]).filter_map(limit).min()
+}
