@@ -84,3 +84,11 @@ impl Datum {
         (&**value as &dyn Any).downcast_ref()
     }
 }
+
+/// Reads what [`CustomValue::store`] wrote.
+pub(crate) fn load(ty: SqlType, body: &[u8]) -> Option<Datum> {
+    match crate::modules::custom_type(ty)?.load {
+        Some(load) => load(body, ty),
+        None => Datum::from_binary(body, ty, &EvalContext::detached()).ok(),
+    }
+}

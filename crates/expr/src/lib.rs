@@ -38,6 +38,7 @@ mod json;
 pub mod keys;
 mod letter_case;
 mod modules;
+mod moments;
 mod native;
 mod numeric;
 pub mod program;
@@ -50,6 +51,7 @@ pub mod stored;
 mod table;
 mod tree;
 pub mod types;
+mod unaccent;
 
 pub use accumulate::Accumulator;
 pub use builtin::aggregates::AggregateKind;

@@ -8,7 +8,7 @@ mod remap;
 use std::sync::Arc;
 
 pub use self::remap::{OidMap, remap_row};
-use crate::{ArrayValue, Datum, EnumValue, EvalContext, Interval, Jsonb, Numeric, Oid, SqlType, modules};
+use crate::{ArrayValue, Datum, EnumValue, Interval, Jsonb, Numeric, Oid, SqlType, custom};
 
 /// The bytes are not a valid encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,7 +175,7 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
             Datum::Interval(Box::new(Interval { months, days, micros }))
         }
         tag::ENUM => Datum::Enum(EnumValue::new(Oid(narrow(take_int(input)?)?), take_body(input)?)),
-        tag::CUSTOM => load_custom(Oid(narrow(take_int(input)?)?).into(), take_body(input)?).ok_or(Malformed)?,
+        tag::CUSTOM => custom::load(Oid(narrow(take_int(input)?)?).into(), take_body(input)?).ok_or(Malformed)?,
         tag::UUID => Datum::Uuid(take_array(input)?),
         tag::OID => Datum::Oid(u32::try_from(take_int(input)?).map_err(|_| Malformed)?),
         tag::JSONB => Datum::Jsonb(Arc::new(whole(take_body(input)?, |body| take_jsonb(body, depth + 1))?)),
@@ -183,13 +183,6 @@ fn take_nested(input: &mut &[u8], depth: u32) -> Result<Datum, Malformed> {
         tag::RECORD => Datum::Record(whole(take_body(input)?, |body| take_list(body, depth + 1))?.into()),
         _ => return Err(Malformed),
     })
-}
-
-fn load_custom(ty: SqlType, body: &[u8]) -> Option<Datum> {
-    match modules::custom_type(ty)?.load {
-        Some(load) => load(body, ty),
-        None => Datum::from_binary(body, ty, &EvalContext::detached()).ok(),
-    }
 }
 
 pub(crate) fn put_uint(out: &mut Vec<u8>, mut value: u64) {

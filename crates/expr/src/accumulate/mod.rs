@@ -6,17 +6,16 @@
 mod json;
 mod ordered_set;
 mod partial;
-mod statistics;
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
 use json::Document;
 use ordered_set::OrderedSet;
-use statistics::{Moments, PairMoments, Relation, Spread, check_overflow};
 
 use crate::functions::{self, FunctionEntry};
 use crate::modules::MODULES;
+use crate::moments::{Moments, PairMoments, Relation, Spread, check_overflow};
 use crate::native::{AggregateFn, Call};
 use crate::numeric::NumericMoments;
 use crate::{

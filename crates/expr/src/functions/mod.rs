@@ -18,6 +18,7 @@ mod datetime;
 mod float;
 mod hash;
 mod hash_index;
+mod input_output;
 mod integer;
 mod json;
 mod json_build;
@@ -27,9 +28,9 @@ mod numeric;
 mod pattern;
 mod registry;
 mod regular;
-mod send;
 mod session;
 mod text;
+mod transitions;
 mod unicode;
 mod uuid;
 mod variadic;
@@ -66,7 +67,7 @@ static TABLES: &[&[crate::native::Table]] = &[
     json::FUNCTIONS,
     json_build::FUNCTIONS,
     json_change::FUNCTIONS,
-    send::FUNCTIONS,
+    transitions::FUNCTIONS,
     session::FUNCTIONS,
     hash::FUNCTIONS,
     uuid::FUNCTIONS,

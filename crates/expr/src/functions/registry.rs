@@ -25,8 +25,8 @@ static NATIVE: LazyLock<Vec<Option<Native>>> = LazyLock::new(|| {
     let most = entries.iter().map(|entry| entry.id.0).max().unwrap_or(0);
     let mut by_id = vec![None; most as usize + 1];
     for entry in entries {
-        if let Some(run) = by_source.get(entry.source) {
-            by_id[entry.id.0 as usize] = Some(Native { run: *run, strict: entry.strict });
+        if let Some(run) = by_source.get(entry.source).copied().or_else(|| super::input_output::implementation(entry)) {
+            by_id[entry.id.0 as usize] = Some(Native { run, strict: entry.strict });
         }
     }
     by_id

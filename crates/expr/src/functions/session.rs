@@ -16,6 +16,8 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
         oids.elements.iter().map(name).collect::<Vec<_>>().join(", ")
     }),
     scalar!("pg_column_size", |call; value: &Datum| column_size(value, call.arg_type(0))),
+    // Values are never compressed one by one.
+    scalar!("pg_column_compression", |_value: &Datum| Datum::Null),
     ("format_type", |call, args| Ok(format_type(call, args))),
     ("to_regtype", |call, args| to_reg(call, args, SqlType::REGTYPE)),
     ("to_regclass", |call, args| to_reg(call, args, SqlType::REGCLASS)),

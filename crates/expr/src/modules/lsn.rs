@@ -20,6 +20,7 @@ pub(super) const MODULE: Module = Module {
             scalar!("pg_lsn_mi", |a: &Lsn, b: &Lsn| a.numeric().sub(&b.numeric())),
             scalar!("pg_wal_lsn_diff", |a: &Lsn, b: &Lsn| a.numeric().sub(&b.numeric())),
             scalar!("pg_lsn_pli", |a: &Lsn, bytes: &Numeric| from_numeric(&a.numeric().add(bytes)?)),
+            scalar!("sql5023", |bytes: &Numeric, a: &Lsn| from_numeric(&a.numeric().add(bytes)?)),
             scalar!("pg_lsn_mii", |a: &Lsn, bytes: &Numeric| from_numeric(&a.numeric().sub(bytes)?)),
             scalar!("numeric_pg_lsn", |value: &Numeric| from_numeric(value)),
         ],

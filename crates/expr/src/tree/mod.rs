@@ -8,6 +8,7 @@ pub(crate) mod codec;
 mod domain;
 mod equality;
 mod properties;
+mod remap;
 mod walk;
 
 use std::sync::Arc;

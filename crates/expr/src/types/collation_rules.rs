@@ -1,7 +1,7 @@
 //! The rules of a linguistic collation, and their encoding in its OID.
 //!
-//! The rules are few enough to number: a tailoring of the Unicode Collation Algorithm, six options and a provider. The OID
-//! of a user-defined collation is computed from that number, so comparing strings never needs the catalog.
+//! The rules are a tailoring of the Unicode Collation Algorithm, six options and a provider. The OID of a user-defined
+//! collation is computed from them, so comparing strings never needs the catalog.
 
 use icu_collator::CollatorBorrowed;
 use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, MaxVariable, Strength};

@@ -261,6 +261,10 @@ impl Evaluation<'_> {
             ("floor", Json(Jsonb::Number(number))) => sink(Json(&Jsonb::Number(number.floor()?))),
             ("ceiling", Json(Jsonb::Number(number))) => sink(Json(&Jsonb::Number(number.ceil()?))),
             ("double", Json(Jsonb::Number(number))) if number.to_f64().is_ok() => sink(item),
+            ("double", Json(Jsonb::Number(_))) => Err(EvalError::new(
+                sqlstate::NON_NUMERIC_SQL_JSON_ITEM,
+                "numeric argument of jsonpath item method .double() is out of range for type double precision",
+            )),
             ("double", Json(Jsonb::String(text))) => match Datum::parse(text, SqlType::FLOAT8, self.ctx) {
                 Ok(Datum::Float8(value)) if value.is_finite() => sink(Json(&Jsonb::Number(Numeric::from_f64(value)))),
                 _ => Err(EvalError::new(

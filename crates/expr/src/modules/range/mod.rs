@@ -10,6 +10,8 @@ use std::cmp::Ordering;
 
 use super::Module;
 use crate::custom::CustomType;
+use crate::datetime::arithmetic::date_plus_days;
+use crate::datetime::is_finite_date;
 use crate::{CustomValue, Datum, EvalContext, EvalError, EvalResult, SqlType, compare, hash, keys};
 
 pub(super) const MODULE: Module = Module {
@@ -91,7 +93,7 @@ impl Edge {
                 Datum::Int4(value.checked_add(1).ok_or_else(|| out_of_range("integer"))?)
             }
             Edge::After(Datum::Int8(value)) => Datum::Int8(value.checked_add(1).ok_or_else(|| out_of_range("bigint"))?),
-            Edge::After(Datum::Date(day)) if day != i32::MIN && day != i32::MAX => Datum::Date(day + 1),
+            Edge::After(Datum::Date(day)) if is_finite_date(day) => Datum::Date(date_plus_days(day, 1)?),
             other => return Ok(other),
         }))
     }

@@ -101,6 +101,10 @@ pub(super) const CONVERSIONS: Table = &[
     ("ts_headline_jsonb_byid_opt", json_headline),
     scalar!("get_current_ts_config", |call; | OidArg(config::current(call.ctx)?.oid.0)),
     scalar!("ts_lexize", |dictionary: OidArg, word: &str| {
+        if dictionary.0 == text_search::UNACCENT_DICTIONARY.0 {
+            let plain = Some(crate::unaccent::unaccent(word)).filter(|plain| plain != word);
+            return Ok(plain.map_or(Datum::Null, |plain| Datum::array(SqlType::TEXT, vec![Datum::text(plain)])));
+        }
         let config = config_where("dictionary", dictionary, |entry| entry.dictionary_oid.0)?;
         Datum::array(SqlType::TEXT, config.stem(word).into_iter().map(Datum::text).collect())
     }),
@@ -110,17 +114,23 @@ pub(super) const SET_FUNCTIONS: SetTable = &[
     ("tsvector_unnest", |_, args| Ok(rows(<&TsVector>::from_datum(args[0])?.0.iter().map(entry_row).collect()))),
     ("sql6183", debug),
     ("sql6184", debug),
-    ("ts_parse_byname", |_, args| {
-        check_parser(args[0])?;
-        let row = |token: parser::Token<'_>| vec![Datum::Int4(token.kind as i32), Datum::text(token.text)];
-        Ok(rows(parser::tokenize(FromDatum::from_datum(args[1])?).into_iter().map(row).collect()))
-    }),
-    ("ts_token_type_byname", |_, args| {
-        check_parser(args[0])?;
-        let row = |(id, (alias, description))| vec![Datum::Int4(id), Datum::text(alias), Datum::text(description)];
-        Ok(rows((1..).zip(parser::KIND_NAMES).map(row).collect()))
-    }),
+    ("ts_parse_byname", tokens),
+    ("ts_parse_byid", tokens),
+    ("ts_token_type_byname", token_types),
+    ("ts_token_type_byid", token_types),
 ];
+
+fn tokens(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+    check_parser(args[0])?;
+    let row = |token: parser::Token<'_>| vec![Datum::Int4(token.kind as i32), Datum::text(token.text)];
+    Ok(rows(parser::tokenize(FromDatum::from_datum(args[1])?).into_iter().map(row).collect()))
+}
+
+fn token_types(_: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
+    check_parser(args[0])?;
+    let row = |(id, (alias, description))| vec![Datum::Int4(id), Datum::text(alias), Datum::text(description)];
+    Ok(rows((1..).zip(parser::KIND_NAMES).map(row).collect()))
+}
 
 /// `ts_debug`: each token with its kind, its dictionary and its lexemes.
 fn debug(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
@@ -138,13 +148,18 @@ fn debug(call: &Call<'_>, args: &[&Datum]) -> EvalResult<Rows> {
     Ok(rows(parser::tokenize(FromDatum::from_datum(args[0])?).into_iter().map(row).collect()))
 }
 
-fn check_parser(name: &Datum) -> EvalResult<()> {
-    match <&str>::from_datum(name)? {
-        "default" | "pg_catalog.default" => Ok(()),
-        name => {
-            Err(EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("text search parser \"{name}\" does not exist")))
-        }
-    }
+/// Accepts the name or the OID of the only parser.
+fn check_parser(parser: &Datum) -> EvalResult<()> {
+    const DEFAULT_PARSER: u32 = 3722;
+    let shown = match parser {
+        Datum::Oid(DEFAULT_PARSER) => return Ok(()),
+        Datum::Oid(oid) => format!("with OID {oid}"),
+        name => match <&str>::from_datum(name)? {
+            "default" | "pg_catalog.default" => return Ok(()),
+            name => format!("\"{name}\""),
+        },
+    };
+    Err(EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("text search parser {shown} does not exist")))
 }
 
 fn config_where(kind: &str, oid: OidArg, oid_of: fn(&Configuration) -> u32) -> EvalResult<Config> {

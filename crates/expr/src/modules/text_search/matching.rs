@@ -3,6 +3,9 @@
 use super::query::{Node, Operator, Term, TsQuery};
 use super::vector::TsVector;
 
+/// Beyond every position, and low enough that sums of widths do not overflow.
+const WIDTH_MAX: i32 = 1 << 20;
+
 /// Where a term occurs.
 pub(super) enum Occurrences {
     /// In ascending order; empty if the term does not occur.
@@ -69,7 +72,7 @@ fn ends(node: &Node, lookup: Lookup<'_>) -> Option<Ends> {
 fn combine(left: Ends, operator: Operator, right: Ends) -> Ends {
     let width_of = |ends: &Ends| if ends.is_match() { ends.width } else { 0 };
     let width = match operator {
-        Operator::Phrase(distance) => left.width + i32::from(distance) + right.width,
+        Operator::Phrase(distance) => (left.width + i32::from(distance) + right.width).min(WIDTH_MAX),
         _ => width_of(&left).max(width_of(&right)),
     };
     // Both operands of AND and OR begin at the same position. In a phrase, the right operand ends the match.

@@ -3,14 +3,14 @@
 use crate::{Datum, EvalError, EvalResult};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Spread {
+pub(crate) struct Spread {
     pub of_sample: bool,
     /// The standard deviation.
     pub root: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Relation {
+pub(crate) enum Relation {
     Count,
     AverageX,
     AverageY,
@@ -26,7 +26,7 @@ pub(super) enum Relation {
 }
 
 /// 22003 if `result` is infinite although none of its `inputs` is.
-pub(super) fn check_overflow(result: f64, inputs: &[f64]) -> EvalResult<f64> {
+pub(crate) fn check_overflow(result: f64, inputs: &[f64]) -> EvalResult<f64> {
     if result.is_infinite() && !inputs.iter().any(|input| input.is_infinite()) {
         return Err(EvalError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"));
     }
@@ -40,13 +40,21 @@ fn deviations(sum: f64, inputs: &[f64]) -> EvalResult<f64> {
 
 /// The moments of one variable: the count, the sum, and the sum of squared deviations from the mean.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Moments {
+pub(crate) struct Moments {
     rows: f64,
     sum: f64,
     squares: f64,
 }
 
 impl Moments {
+    pub fn from_array([rows, sum, squares]: [f64; 3]) -> Moments {
+        Moments { rows, sum, squares }
+    }
+
+    pub fn to_array(self) -> [f64; 3] {
+        [self.rows, self.sum, self.squares]
+    }
+
     pub fn add(&mut self, value: f64) -> EvalResult<()> {
         self.add_scaled(value, |square, pairs| square / pairs).map(drop)
     }
@@ -88,13 +96,32 @@ impl Moments {
 
 /// The moments of two variables, and the sum of the products of their deviations.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct PairMoments {
+pub(crate) struct PairMoments {
     x: Moments,
     y: Moments,
     products: f64,
 }
 
 impl PairMoments {
+    pub fn from_array([rows, x_sum, x_squares, y_sum, y_squares, products]: [f64; 6]) -> PairMoments {
+        let (x, y) = (Moments::from_array([rows, x_sum, x_squares]), Moments::from_array([rows, y_sum, y_squares]));
+        PairMoments { x, y, products }
+    }
+
+    pub fn to_array(self) -> [f64; 6] {
+        [self.x.rows, self.x.sum, self.x.squares, self.y.sum, self.y.squares, self.products]
+    }
+
+    pub fn merge(&mut self, other: PairMoments) -> EvalResult<()> {
+        let (rows, more) = (self.x.rows, other.x.rows);
+        let difference = |a: Moments, b: Moments| a.sum / rows - b.sum / more;
+        let between = rows * more * difference(self.x, other.x) * difference(self.y, other.y) / (rows + more);
+        let products = self.products + other.products + if rows > 0.0 && more > 0.0 { between } else { 0.0 };
+        self.products = check_overflow(products, &[self.products, other.products])?;
+        self.x.merge(other.x)?;
+        self.y.merge(other.y)
+    }
+
     pub fn add(&mut self, y: f64, x: f64) -> EvalResult<()> {
         let inputs = [self.x.sum, self.y.sum, x, y];
         let scale = |product: f64, pairs: f64| product * (1.0 / pairs);
