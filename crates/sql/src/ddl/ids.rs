@@ -2,8 +2,10 @@
 
 use std::ops::Range;
 
+use catalog::builtin::ROOT;
+use catalog::{Catalog, DescriptorKind};
 use expr::Oid;
-use keyspace::TableId;
+use keyspace::{TableId, Timestamp};
 use parking_lot::Mutex;
 use txn::{IdKind, TxnClient, TxnResult};
 
@@ -15,11 +17,23 @@ pub struct IdPool {
     client: TxnClient,
     oids: Mutex<Range<u64>>,
     storages: Mutex<Range<u64>>,
+    /// When the bootstrap superuser was last written, as of the latest allocation of an OID.
+    root_written: Mutex<Option<Timestamp>>,
 }
 
 impl IdPool {
     pub fn new(client: TxnClient) -> IdPool {
-        IdPool { client, oids: Mutex::new(0..0), storages: Mutex::new(0..0) }
+        IdPool { client, oids: Mutex::new(0..0), storages: Mutex::new(0..0), root_written: Mutex::default() }
+    }
+
+    /// An OID that `catalog` does not use. The restore of a whole cluster brings OIDs that may be in this node's block.
+    /// It also rewrites the bootstrap superuser, so the block is discarded whenever that role has changed.
+    pub async fn oid_for(&self, catalog: &Catalog) -> TxnResult<Oid> {
+        let written = catalog.get(DescriptorKind::Role, ROOT).map(|(committed, _)| committed);
+        if std::mem::replace(&mut *self.root_written.lock(), written) != written {
+            *self.oids.lock() = 0..0;
+        }
+        self.oid().await
     }
 
     pub async fn oid(&self) -> TxnResult<Oid> {

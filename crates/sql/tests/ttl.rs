@@ -1,0 +1,1 @@
+//! Row TTL on a fake cluster.
