@@ -2,8 +2,7 @@
 //!
 //! A script (tests/psql) is what `psql -E` prints for the commands that stand above the queries, over the tables of
 //! [`TABLES`] in PostgreSQL 15. Under each query are its rows, `-- => value|value`; `{part}` is the OID of `part`, `*`
-//! alone is a value that is not compared. Sizes, owners and the template databases are Cairn's, and a view
-//! shows no implicit casts.
+//! alone is a value that is not compared. Sizes, owners and the list of databases are Cairn's.
 
 use crate::support::{block_on, connect, run, server};
 use sql::session::Session;

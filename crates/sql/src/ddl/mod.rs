@@ -46,6 +46,7 @@ pub use self::context::{AfterCommit, DdlContext, DdlHost, DdlOutcome};
 use self::editor::Editor;
 pub use self::ids::IdPool;
 pub use self::locks::locks_needed;
+pub(crate) use self::options::ttl::RowTtl;
 pub(crate) use self::table::rewrite::as_build_error;
 pub use self::table::temporary::has_commit_actions;
 use self::user_type::{composite, domain, enumeration};
@@ -55,6 +56,7 @@ pub async fn execute(context: DdlContext<'_>, statement: &Ddl) -> SqlResult<DdlO
     let mut editor = Editor::new(context);
     run(&mut editor, statement).await?;
     table::alter::restore_primary_indexes(&mut editor).await?;
+    options::ttl::check_tables(&editor).await?;
     let tag = editor.selected.map_or_else(|| command_tag(statement), |rows| format!("SELECT {rows}"));
     editor.finish(tag).await
 }

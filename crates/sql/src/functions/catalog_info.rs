@@ -76,9 +76,7 @@ impl Functions {
             // A session does not see the temporary schemas of others.
             "pg_is_other_temp_schema" => Datum::Bool(false),
             "acldefault_sql" => self.default_privileges(text(args[0]), Oid(oid(args[1])))?,
-            // There are no row security policies.
-            "row_security_active" => Datum::Bool(false),
-            "row_security_active_name" => self.relation(text(args[0])).map(|_| Datum::Bool(false))?,
+            "row_security_active" | "row_security_active_name" => self.is_row_security_active(args[0])?,
             source if source.starts_with("pg_has_role_") => self.has_role(args)?,
             source => return self.has_privilege(source, args),
         }))

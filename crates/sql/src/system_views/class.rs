@@ -4,11 +4,11 @@ use catalog::virtual_relations::{self, VirtualRelation};
 use catalog::{
     IndexDescriptor, Named, Persistence, RelationKind, ReplicaIdentity, SchemaDescriptor, Table, TableDescriptor,
 };
-use expr::{Datum, Oid, Row, SqlType};
+use expr::{Oid, Row, SqlType};
 
+use super::VirtualContext;
 use super::node_tree::NodeTree;
-use super::row::{Equal, array, row};
-use super::{VirtualContext, acl_name};
+use super::row::{Equal, row};
 
 /// The access method of tables.
 const HEAP: Oid = Oid(2);
@@ -160,15 +160,7 @@ fn index(pg_class: &VirtualRelation, table: &TableDescriptor, index: &IndexDescr
 
 pub(super) fn namespaces(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let make = |schema: &SchemaDescriptor| {
-        // `pg_dump` writes a REVOKE unless `public` has the privileges that PostgreSQL gives it.
-        let acl = (schema.name == "public").then(|| {
-            let owner = acl_name(cx.role_name(schema.owner));
-            array(
-                SqlType::ACLITEM,
-                vec![Datum::text(format!("{owner}=UC/{owner}")), Datum::text(format!("=U/{owner}"))],
-            )
-        });
-        row! { equal.relation; oid: schema.oid, nspname: &schema.name, nspowner: schema.owner, nspacl: acl }
+        row! { equal.relation; oid: schema.oid, nspname: &schema.name, nspowner: schema.owner }
     };
     if let Some(oid) = equal.oid("oid") {
         let found = cx.catalog.schema_by_oid(oid);

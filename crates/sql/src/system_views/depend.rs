@@ -45,7 +45,7 @@ pub(crate) struct Address {
 }
 
 impl Address {
-    fn new(class: Oid, object: Oid) -> Address {
+    pub(super) fn new(class: Oid, object: Oid) -> Address {
         Address { class, object, column: 0 }
     }
 

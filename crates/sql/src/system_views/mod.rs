@@ -4,6 +4,7 @@
 //! Introspection queries join many of them, so equality conditions on OIDs and names use the snapshot's indexes, and
 //! constant rows are hashed once. A relation that is not implemented fails with 0A000, unless it could have no rows.
 
+mod access;
 mod attribute;
 mod cairn;
 mod class;
@@ -31,6 +32,7 @@ mod trigger;
 mod types;
 mod updatable;
 mod view;
+mod visibility;
 
 use std::sync::Arc;
 
@@ -45,13 +47,13 @@ use expr::{Datum, Oid, Row};
 use self::row::Equal;
 use crate::services::providers::{SequenceView, Views};
 
+pub(crate) use access::acl_array;
 pub(crate) use database::extension_files;
 pub(crate) use depend::Address;
 pub(crate) use description::{description, shared_description};
 pub(crate) use fixed::{language_oids, tablespace_oids};
 pub(crate) use node_tree::NodeTree;
 pub(crate) use rewrite::view_of_rule;
-pub(crate) use role::acl_name;
 pub(crate) use stat::all_settings;
 pub(crate) use updatable::{UPDATE_AND_DELETE, updatable_events};
 pub(crate) use view::view_definition;
@@ -181,7 +183,12 @@ pub async fn rows(cx: &VirtualContext<'_>, table: Oid, equal: &[(ColumnId, Datum
     let pairs: Vec<(usize, Datum)> =
         equal.iter().filter_map(|(id, datum)| Some((position(id)?, datum.clone()))).collect();
     let equal = Equal { relation, pairs: &pairs };
-    let mut rows = make(cx, &equal).await?;
+    let mut rows = match access::rows(cx, &equal) {
+        Some(rows) => rows,
+        None => make(cx, &equal).await?,
+    };
+    access::fill_acls(cx, relation, &mut rows);
+    visibility::restrict(cx, relation, &mut rows);
     if !pairs.is_empty() {
         rows.retain(|row| equal.holds(row));
     }

@@ -21,6 +21,8 @@ pub(crate) enum NodeTree {
     PartitionBound(Oid),
     DomainDefault(Oid),
     ArgumentDefaults(Oid),
+    PolicyUsing(Oid),
+    PolicyCheck(Oid),
     /// Of a routine. `pg_get_expr` cannot print it.
     Query(Oid),
 }
@@ -37,6 +39,8 @@ impl ToDatum for NodeTree {
             NodeTree::PartitionBound(oid) => ("PARTITIONBOUND", oid),
             NodeTree::DomainDefault(oid) => ("DOMAINDEFAULT", oid),
             NodeTree::ArgumentDefaults(oid) => ("ARGUMENTDEFAULTS", oid),
+            NodeTree::PolicyUsing(oid) => ("POLICYUSING", oid),
+            NodeTree::PolicyCheck(oid) => ("POLICYCHECK", oid),
             NodeTree::Query(oid) => ("QUERY", oid),
         };
         Datum::text(format!("{{{tag} {oid}}}"))
@@ -57,6 +61,8 @@ impl NodeTree {
             "PARTITIONBOUND" => NodeTree::PartitionBound(oid),
             "DOMAINDEFAULT" => NodeTree::DomainDefault(oid),
             "ARGUMENTDEFAULTS" => NodeTree::ArgumentDefaults(oid),
+            "POLICYUSING" => NodeTree::PolicyUsing(oid),
+            "POLICYCHECK" => NodeTree::PolicyCheck(oid),
             "QUERY" => NodeTree::Query(oid),
             _ => return None,
         })
@@ -100,6 +106,12 @@ impl NodeTree {
                     catalog.routine(oid)?.parameters.iter().filter_map(|parameter| parameter.default.as_ref());
                 Some(defaults.map(|default| deparser.default_expression(default)).collect::<Vec<_>>().join(", "))
             }
+            NodeTree::PolicyUsing(oid) => catalog
+                .policy(oid)
+                .and_then(|(table, policy)| Some(deparser.policy_condition(policy.using.as_ref()?, table))),
+            NodeTree::PolicyCheck(oid) => catalog
+                .policy(oid)
+                .and_then(|(table, policy)| Some(deparser.policy_condition(policy.with_check.as_ref()?, table))),
             NodeTree::Query(_) => None,
         }
     }

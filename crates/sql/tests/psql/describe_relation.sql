@@ -391,7 +391,7 @@ SELECT pg_catalog.pg_get_viewdef('{cheap}'::pg_catalog.oid, true);
 -- =>  SELECT item.id,
 -- =>     item.name
 -- =>    FROM item
--- =>   WHERE item.price < 10;
+-- =>   WHERE item.price < 10::numeric;
 
 SELECT r.rulename, trim(trailing ';' from pg_catalog.pg_get_ruledef(r.oid, true))
 FROM pg_catalog.pg_rewrite r

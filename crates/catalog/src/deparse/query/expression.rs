@@ -285,10 +285,11 @@ impl QueryWriter<'_> {
             namesakes.next().is_none_or(|(_, relation)| relation.is_some() && *relation == column.relation);
         let may_be_hidden = !was_qualified && !is_innermost && namesakes.next().is_some();
         self.naming.matches_columns |= may_be_hidden;
+        let is_implied = self.has_implicit_range && self.ranges.len() == 1;
         let qualifier = column
             .qualifier
             .as_ref()
-            .filter(|_| !may_be_hidden)
+            .filter(|_| !may_be_hidden && !is_implied)
             .map(|range| quote_ident(self.naming.range(range)) + ".");
         qualifier.unwrap_or_default() + &quote_ident(&self.naming.column(column.relation, &column.name))
     }

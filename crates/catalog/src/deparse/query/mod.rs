@@ -5,6 +5,7 @@
 mod expression;
 mod from;
 mod naming;
+mod policy;
 mod select;
 mod write;
 
@@ -26,6 +27,8 @@ struct QueryWriter<'a> {
     naming: Naming,
     /// The FROM items of the enclosing SELECTs, the innermost last: their names, and their relations if they have any.
     ranges: Vec<(String, Option<Oid>)>,
+    /// The first of `ranges` is the table of a policy, whose columns are qualified only within subqueries.
+    has_implicit_range: bool,
     /// The position of the expression whose implicit cast is being printed.
     converted: Option<At>,
     indent: isize,
@@ -66,6 +69,7 @@ impl Deparser<'_> {
             stored,
             naming: Naming::default(),
             ranges: Vec::new(),
+            has_implicit_range: false,
             converted: None,
             indent: 0,
             out: String::new(),

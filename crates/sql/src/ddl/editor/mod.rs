@@ -79,7 +79,7 @@ impl<'a> Editor<'a> {
     // ---- identifiers ----
 
     pub async fn oid(&self) -> SqlResult<Oid> {
-        let oid = self.cx.ids.oid().await?;
+        let oid = self.cx.ids.oid_for(self.cx.catalog).await?;
         if oid > types::OBJECT_OID_MAX {
             return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "the cluster has used all object identifiers"));
         }

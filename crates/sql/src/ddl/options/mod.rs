@@ -7,6 +7,7 @@ pub mod column;
 pub mod definition;
 pub mod index;
 mod placement;
+pub mod ttl;
 
 use catalog::{SqlError, SqlResult};
 use syntax::ast::{Name, Setting, SettingValue};
@@ -52,7 +53,7 @@ fn table_parameter(name: &str) -> Option<Values> {
     })
 }
 
-/// The parameters of a table as its descriptor stores them. They include Cairn's placement parameters.
+/// The parameters of a table as its descriptor stores them. They include Cairn's placement and TTL parameters.
 pub fn of_table(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
     check_distinct(settings)?;
     let mut options = Vec::new();
@@ -72,7 +73,7 @@ pub fn of_table(settings: &[Setting]) -> SqlResult<Vec<(String, String)>> {
             }
             continue;
         }
-        if !placement::check(name, &value)? {
+        if !placement::check(name, &value)? && !ttl::check(name, &value)? {
             let checked = check_value(name, &value, table_parameter(name));
             checked.map_err(|error| index::hint_for_table(error, name))?;
         }

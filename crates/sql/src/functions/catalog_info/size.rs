@@ -3,7 +3,8 @@
 //! The rows of a table are stored in its primary index. Its keys count as the size of the primary key, and its values
 //! as the size of the table.
 
-use catalog::{Catalog, Descriptor, RelationKind, SqlError, SqlResult, TableDescriptor};
+use catalog::builtin::roles::READ_ALL_STATS;
+use catalog::{Catalog, Descriptor, Privileges, RelationKind, Securable, SqlError, SqlResult, TableDescriptor};
 use env::BoxFuture;
 use executor::Context;
 use expr::{Datum, Oid};
@@ -62,9 +63,9 @@ pub(crate) fn call<'a>(
         "pg_relation_size" => of_fork(catalog, object, text(&args[1])),
         "pg_indexes_size" => Ok(of_relation(catalog, object, Parts::Indexes)),
         "pg_total_relation_size" => Ok(of_relation(catalog, object, Parts::All)),
-        "pg_database_size_oid" => Ok(of_database(catalog, object)),
+        "pg_database_size_oid" => of_database(functions, object),
         "pg_database_size_name" => {
-            functions.database(text(&args[0])).map(|oid| of_database(catalog, oid)).map_err(SqlError::from)
+            functions.database(text(&args[0])).map_err(SqlError::from).and_then(|oid| of_database(functions, oid))
         }
         _ => return None,
     };
@@ -98,12 +99,18 @@ fn of_fork(catalog: &Catalog, relation: Oid, fork: &str) -> SqlResult<Option<Req
     }
 }
 
-fn of_database(catalog: &Catalog, database: Oid) -> Option<Request> {
-    let descriptor = Descriptor::Database(catalog.database_by_oid(database)?.clone());
+fn of_database(functions: &Functions, database: Oid) -> SqlResult<Option<Request>> {
+    let (catalog, principal) = (&functions.catalog, functions.principal());
+    let Some(descriptor) = catalog.database_by_oid(database).cloned().map(Descriptor::Database) else {
+        return Ok(None);
+    };
+    if !principal.has_privileges_of(READ_ALL_STATS) {
+        principal.require(&Securable::Database(database), Privileges::CONNECT)?;
+    }
     let tables = catalog.relations(database);
     let extents = tables.iter().flat_map(|table| extents(table, Parts::All)).collect();
     let descriptors = tables.into_iter().cloned().map(Descriptor::Relation).chain([descriptor]);
-    Some(Request { extents, catalog_bytes: descriptors.map(|descriptor| descriptor.encode().len()).sum() })
+    Ok(Some(Request { extents, catalog_bytes: descriptors.map(|descriptor| descriptor.encode().len()).sum() }))
 }
 
 fn extents(table: &TableDescriptor, parts: Parts) -> Vec<Extent> {

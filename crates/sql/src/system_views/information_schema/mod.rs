@@ -1,6 +1,6 @@
 //! `information_schema`: the SQL standard's views of the catalog.
 //!
-//! Privileges are not checked, so every role sees every object.
+//! These functions list every object. `visibility` then removes those on which the role has no privilege.
 
 mod columns;
 mod constraints;
@@ -33,15 +33,15 @@ const EMPTY: &[&str] = &[
     "foreign_servers",
     "foreign_table_options",
     "foreign_tables",
-    "role_udt_grants",
-    "role_usage_grants",
     "transforms",
-    "udt_privileges",
     "user_mapping_options",
     "user_mappings",
 ];
 
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    if let Some(rows) = roles::rows(cx, equal) {
+        return Ok(rows);
+    }
     let rows = match equal.relation.table.name.as_str() {
         "information_schema_catalog_name" => tables::catalog_name(cx, equal),
         "schemata" => tables::schemata(cx, equal),
@@ -71,15 +71,6 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<
         "column_domain_usage" => user_types::domain_columns(cx, equal),
         "user_defined_types" => user_types::user_defined_types(cx, equal),
         "attributes" => user_types::attributes(cx, equal),
-        "enabled_roles" => roles::enabled(cx, equal),
-        "applicable_roles" => roles::applicable(cx, equal),
-        "administrable_role_authorizations" => roles::administrable(cx, equal),
-        "table_privileges" => roles::table_privileges(cx, equal),
-        "role_table_grants" => roles::table_privileges(cx, &equal.on("table_privileges")),
-        "role_column_grants" => roles::column_privileges(cx, &equal.on("column_privileges")),
-        "routine_privileges" => roles::routine_privileges(cx, equal),
-        "role_routine_grants" => roles::routine_privileges(cx, &equal.on("routine_privileges")),
-        "column_privileges" => roles::column_privileges(cx, equal),
         name if EMPTY.contains(&name) => Vec::new(),
         name => usage::rows(cx, equal)
             .ok_or_else(|| SqlError::not_supported(format!("relation \"information_schema.{name}\"")))?,
