@@ -41,7 +41,7 @@ impl WritePlan {
         error.on_table(ctx.schema_of(&self.table), &self.table.name)
     }
 
-    pub(super) fn failing_row(&self, ctx: &Context, row: &Row) -> String {
+    fn failing_row(&self, ctx: &Context, row: &Row) -> String {
         let columns = self.table.visible_columns().zip(row);
         let values: Vec<String> = columns.map(|(column, value)| shown(ctx, value, column.ty)).collect();
         format!("Failing row contains ({}).", values.join(", "))

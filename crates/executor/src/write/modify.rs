@@ -92,10 +92,6 @@ pub struct Modification {
 }
 
 impl Modification {
-    pub async fn start(ctx: &Context, node: PlanRef<plan::Modify>, scope: &Scope) -> SqlResult<Modification> {
-        Modification::begin(ctx, node, Subplans::new(scope, crate::open_for)).await
-    }
-
     /// Fires the BEFORE STATEMENT triggers.
     pub async fn begin(ctx: &Context, node: PlanRef<plan::Modify>, subplans: Subplans) -> SqlResult<Modification> {
         let root = WritePlan::of(ctx, &node.table)?;
@@ -304,8 +300,7 @@ impl Modification {
         for row in &rows {
             if let Some(view) = self.violated_view(ctx, std::slice::from_ref(row)).await? {
                 let message = format!("new row violates check option for view \"{view}\"");
-                let error = SqlError::new(sqlstate::WITH_CHECK_OPTION_VIOLATION, message);
-                return Err(error.with_detail(root.failing_row(ctx, row)));
+                return Err(root.row_error(ctx, sqlstate::WITH_CHECK_OPTION_VIOLATION, message, row));
             }
         }
         Ok(())

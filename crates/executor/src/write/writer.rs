@@ -193,6 +193,9 @@ impl Writer {
                 Box::pin(self.check_exclusions(ctx, changes, queue)).await?;
             }
             let table = &plan.table;
+            if plan.stores_rows() {
+                ctx.shared.host.count_changes(ctx, table, changes.len() as u64);
+            }
             let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
             let has_triggers = !plan.triggers.is_empty() || !self.root.triggers.is_empty();
             if !self.is_load && (has_keys || has_triggers) {

@@ -32,6 +32,7 @@ mod expression;
 mod from;
 mod from_function;
 mod grouping;
+mod implicit_casts;
 mod inline;
 mod join;
 mod join_subquery;

@@ -22,7 +22,7 @@ pub use self::plpgsql::run_do_block;
 use self::signature::Signature;
 pub use self::trigger::call_trigger;
 pub use self::validate::{check_body, standard_body};
-use crate::statement::{SettingsGuard, StatementContext};
+use crate::statement::StatementContext;
 
 /// Calls a function that returns one value of type `ty`.
 pub async fn call(
@@ -80,7 +80,7 @@ async fn run(
     signature: Signature,
     args: Vec<Datum>,
 ) -> SqlResult<Vec<Datum>> {
-    let _settings = apply_settings(&cx, routine)?;
+    let _settings = cx.enter_routine(routine)?;
     match routine.language {
         Language::Sql => sql_function::call(&cx, routine, signature, args).await,
         Language::PlPgSql => plpgsql::call(cx, routine, signature, args).await,
@@ -91,18 +91,6 @@ async fn run(
 fn find(cx: &StatementContext, oid: Oid) -> SqlResult<Arc<RoutineDescriptor>> {
     let missing = || SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function with OID {oid} does not exist"));
     cx.catalog().routine(oid).cloned().ok_or_else(missing)
-}
-
-/// Applies a routine's SET clauses and SECURITY DEFINER until the guard is dropped.
-fn apply_settings(cx: &StatementContext, routine: &RoutineDescriptor) -> SqlResult<Option<SettingsGuard>> {
-    if routine.settings.is_empty() && !routine.security_definer {
-        return Ok(None);
-    }
-    let mut settings = routine.settings.clone();
-    if routine.security_definer {
-        settings.extend(cx.catalog().role_by_oid(routine.owner).map(|owner| ("role".to_owned(), owner.name.clone())));
-    }
-    cx.override_settings(&settings).map(Some)
 }
 
 fn signature(

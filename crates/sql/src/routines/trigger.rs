@@ -9,9 +9,9 @@ use expr::types::{UserTypeKind, user_type};
 use expr::{ArrayValue, Datum, Row, SqlType};
 use planner::bind::NamedRelation;
 
+use super::find;
 use super::plpgsql::{TriggerKey, program};
 use super::runtime::StatementRuntime;
-use super::{apply_settings, find};
 use crate::statement::StatementContext;
 
 /// Returns the row that the function returned, or `None` for NULL.
@@ -21,7 +21,7 @@ pub async fn call_trigger(cx: &StatementContext, call: &TriggerCall<'_>) -> SqlR
         return Err(SqlError::not_supported(format!("a trigger function in language {}", routine.language.name())));
     }
     let cx = cx.nested(routine.volatility)?.with_transition_tables(call.transition_tables);
-    let _settings = apply_settings(&cx, &routine)?;
+    let _settings = cx.enter_routine(&routine)?;
     let program = program(&cx, &routine, Some(key(call)))?;
     let relation = |name: &String| NamedRelation { name: name.clone(), table: call.table.clone() };
     let relations = call.transition_tables.iter().map(|table| relation(&table.name)).collect();
