@@ -14,6 +14,8 @@
 //! | 8 table lock | oid | none; the key carries the table's lock queue |
 //! | 9 notification | node, epoch, sequence | the notifications of one transaction; index 2 records how far they are deleted |
 //! | 10 temporary | node, storage id | a marker: a session on the node has a temporary relation there |
+//! | 20 statistics | storage id | the results of ANALYZE (`planner::statistics`) |
+//! | 30 jobs | see `jobs` | background jobs |
 //!
 //! Table ids below 100 belong to the catalog, and those from 100 to `placement`.
 

@@ -82,6 +82,14 @@ impl SystemColumn {
 }
 
 impl TableDescriptor {
+    /// The attribute number of an ordinary or system column; 0 if there is none with this id.
+    pub fn attnum_of(&self, id: ColumnId) -> i16 {
+        self.column(id)
+            .map(|column| column.attnum)
+            .or_else(|| SystemColumn::of(id).map(SystemColumn::attnum))
+            .unwrap_or(0)
+    }
+
     /// The name of an ordinary or system column; empty if there is none with this id.
     pub fn column_name(&self, id: ColumnId) -> &str {
         self.column(id)

@@ -16,6 +16,7 @@ mod background;
 mod commands;
 pub mod ddl;
 mod functions;
+pub mod fuzzing;
 mod prepared;
 mod routines;
 pub mod services;
@@ -25,4 +26,3 @@ mod statement;
 pub mod system_views;
 
 pub use catalog::{NO_QUORUM, Retry, Severity, SqlError, SqlFailure, SqlResult};
-pub use syntax::redact;

@@ -1,6 +1,7 @@
 //! All integration tests of this crate in one binary: each would link everything below it once more.
 //! An architecture test fails if a file is not declared here.
 
+mod backup;
 mod builtins_page;
 mod check_table;
 mod ddl;
@@ -14,6 +15,7 @@ mod newer_relations;
 mod notifications;
 mod pair;
 mod plans;
+mod privileges;
 mod psql;
 mod read_committed;
 mod repeatable_read_ddl;
@@ -25,4 +27,5 @@ mod slt;
 mod support;
 mod system_time;
 mod timestamps;
+mod ttl;
 mod ways;

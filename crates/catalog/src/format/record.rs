@@ -8,6 +8,8 @@
 //! serve one cluster. Tags are never reused. A repeated field is a list. An absent field is an empty list, `None` or
 //! `false`; for most other types it is an error. Two records with distinct tags can be concatenated into one.
 
+pub(super) mod remap;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -129,6 +131,12 @@ macro_rules! fields {
                 Some($name { $($field: $field?),* })
             }
         }
+
+        impl $crate::format::record::remap::Remap for $name {
+            fn remap(&mut self, map: expr::stored::OidMap<'_>) {
+                $($crate::format::record::remap::Remap::remap(&mut self.$field, map);)*
+            }
+        }
     };
 }
 
@@ -169,6 +177,8 @@ macro_rules! codes {
                 Some($name::$default)
             })?
         }
+
+        impl $crate::format::record::remap::Remap for $name {}
     };
 }
 
@@ -192,6 +202,16 @@ macro_rules! variants {
                         Some($name::$variant { $($field: $crate::format::record::read_field(_record, $tag)?),* })
                     })*
                     _ => None,
+                }
+            }
+        }
+
+        impl $crate::format::record::remap::Remap for $name {
+            fn remap(&mut self, map: expr::stored::OidMap<'_>) {
+                match self {
+                    $($name::$variant { $($field: $binding),* } => {
+                        $($crate::format::record::remap::Remap::remap($binding, map);)*
+                    })*
                 }
             }
         }

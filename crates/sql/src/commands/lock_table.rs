@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{Catalog, RelationKind, SqlError, SqlResult, Table};
+use catalog::{Catalog, Privileges, RelationKind, Securable, SqlError, SqlResult, Table};
 use planner::bind;
 use syntax::ast::{ObjectName, Statement, TableLockMode};
 use txn::LockMode;
@@ -28,7 +28,8 @@ pub async fn run(
     for name in names {
         // After a wait the name may denote another table, which is then locked too.
         let mut locked = BTreeSet::new();
-        while let Some(table) = tables_named(cx, name, &snapshot.catalog)?.into_iter().find(|it| locked.insert(it.oid))
+        while let Some(table) =
+            tables_named(cx, name, mode, &snapshot.catalog)?.into_iter().find(|it| locked.insert(it.oid))
         {
             if locks::lock_table(cx, &snapshot.open, &table, mode, nowait).await? {
                 locks::after_wait(cx, &mut snapshot).await?;
@@ -39,18 +40,36 @@ pub async fn run(
 }
 
 /// The named table, or the tables that a view or a partitioned table reads.
-fn tables_named(cx: &StatementContext, name: &ObjectName, catalog: &Catalog) -> SqlResult<Vec<Table>> {
+fn tables_named(cx: &StatementContext, name: &ObjectName, mode: LockMode, catalog: &Catalog) -> SqlResult<Vec<Table>> {
     let relation = cx.find_table(catalog, name)?;
+    if relation.is_table() || matches!(relation.kind, RelationKind::View { .. }) {
+        cx.principal(catalog).require(&Securable::Relation(relation.oid), privileges_for(mode))?;
+    }
     match &relation.kind {
         RelationKind::Table { .. } => Ok(vec![relation]),
         RelationKind::View { .. } | RelationKind::Partitioned(_) => {
             let statement = Statement::Query(Box::new(copy::select(name, &[], false)));
             let path = cx.search_path(catalog);
-            let used = bind::bind(&statement, bind::Environment::new(catalog, &path, ""))?.tables;
-            Ok(used.into_iter().map(|(table, _)| table).filter(|table| table.is_table()).collect())
+            let bound = bind::bind(&statement, bind::Environment::new(catalog, &path, ""))?;
+            // The tables of a view are locked on behalf of the role that reads them.
+            for read in bound.privileges.iter().filter(|read| matches!(read.object, Securable::Relation(_))) {
+                let role = read.role.unwrap_or_else(|| cx.state().role().oid);
+                catalog.principal(path.database, role).require(&read.object, privileges_for(mode))?;
+            }
+            Ok(bound.tables.into_iter().map(|(table, _)| table).filter(|table| table.is_table()).collect())
         }
         RelationKind::Virtual => Ok(Vec::new()),
         _ => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table or view", relation.name))),
+    }
+}
+
+/// Any one of these privileges permits the mode.
+fn privileges_for(mode: LockMode) -> Privileges {
+    let any_mode = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE;
+    match mode {
+        LockMode::AccessShare => Privileges::SELECT,
+        LockMode::RowExclusive => any_mode | Privileges::INSERT,
+        _ => any_mode,
     }
 }
 

@@ -26,12 +26,12 @@ use env::BoxFuture;
 use executor::write::TriggerCall;
 use expr::{Datum, Row, SqlType};
 use planner::plan::Field;
-use syntax::ast::{Ddl, Statement, Utility};
+use syntax::ast::{Ddl, JobStatement, Statement, Utility};
 
 use crate::prepared::{Prepared, planned_part};
 use crate::routines;
 use crate::statement::{Command, Dispatch, Execution, ResultWriter, RoutineCall, StatementContext};
-use crate::statement::{named, newer_relations, transaction};
+use crate::statement::{audit, named, newer_relations, transaction};
 
 /// Leads the statement runner to commands and routines.
 pub struct Dispatcher;
@@ -100,7 +100,7 @@ async fn run_utility(
     if let Some(tag) = transaction_control::run(cx, utility).await? {
         return Ok(Execution::done(tag));
     }
-    Box::pin(async move {
+    let done = Box::pin(async move {
         match utility {
             Utility::SetTransactionSnapshot(id) => snapshot_import::run(cx, id).await,
             Utility::SetConstraints { names, deferred } => constraints::set(cx, names, *deferred).await,
@@ -124,7 +124,21 @@ async fn run_utility(
             _ => maintenance::run(cx, utility).await.map(Execution::done),
         }
     })
-    .await
+    .await?;
+    if operates_cluster(utility) {
+        audit::now(cx, audit::Event::Admin, &done.shape().tag(0), command.prepared.text());
+    }
+    Ok(done)
+}
+
+fn operates_cluster(utility: &Utility) -> bool {
+    match utility {
+        Utility::Call(call) => cluster::is_procedure(call),
+        // A client sends thousands of these for one backup.
+        Utility::Job(JobStatement::BackupProtocol { .. }) => false,
+        Utility::Job(_) | Utility::MoveLeader { .. } | Utility::AlterSystem(_) => true,
+        _ => false,
+    }
 }
 
 /// The result columns of a command, for Describe.

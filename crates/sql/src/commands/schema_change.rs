@@ -11,14 +11,14 @@ use keyspace::{IndexId, Key, NodeId};
 use parking_lot::Mutex;
 use planner::bind::Environment;
 use planner::plan::Plan;
-use syntax::ast::{Ddl, SettingValue};
+use syntax::ast::{Access, Ddl, ObjectKind, SettingValue};
 use txn::Isolation;
 
 use super::{constraints, placement_warning, variable};
 use crate::ddl::{self, DdlContext, DdlHost, DdlOutcome};
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::snapshot::{self, StatementSnapshot};
-use crate::statement::{Command, Prepared, StatementContext, locks, transaction};
+use crate::statement::{Command, Prepared, StatementContext, audit, locks, transaction};
 use crate::{routines, settings};
 
 #[derive(Clone, Copy)]
@@ -83,6 +83,9 @@ pub async fn run(
         false => outcome.catalog,
     };
     cx.session().set_catalog(Some(catalog));
+    if let (Some(statement), Some(command)) = (statement, command) {
+        audit::at_commit(cx, audit_event(statement), &ddl::command_tag(statement), command.prepared.text());
+    }
     cx.session().block(|block| block.after_commit.extend(outcome.after_commit));
     for table in &outcome.truncated {
         // These triggers may write to the table, so they must see its new storage.
@@ -90,6 +93,21 @@ pub async fn run(
         cx.guard(executor::write::fire_truncate_triggers(&ctx, table, TriggerTiming::After)).await?;
     }
     Ok(Changed { tag: outcome.tag, unfinished: outcome.unfinished })
+}
+
+fn audit_event(statement: &Ddl) -> audit::Event {
+    let kind = match statement {
+        Ddl::CreateRole(_) | Ddl::AlterRole(_) | Ddl::Access(Access::Membership(_)) => return audit::Event::Role,
+        Ddl::Access(_) | Ddl::OwnerTo { .. } => return audit::Event::Privilege,
+        Ddl::Drop(drop) => drop.kind,
+        Ddl::Rename(rename) => rename.object.kind,
+        _ => return audit::Event::Ddl,
+    };
+    match kind {
+        ObjectKind::Role => audit::Event::Role,
+        ObjectKind::Policy => audit::Event::Privilege,
+        _ => audit::Event::Ddl,
+    }
 }
 
 /// Waits until no other transaction writes to the statement's tables.

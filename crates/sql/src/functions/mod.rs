@@ -15,6 +15,7 @@ use expr::{Datum, Definitions, Environment, EvalContext, EvalError, EvalResult, 
 use parking_lot::Mutex;
 
 use self::sequence::StatementSequences;
+use crate::prepared::Planned;
 use crate::services::{Server, SessionState};
 use crate::settings::Active;
 
@@ -27,6 +28,8 @@ pub(crate) struct Functions {
     pub active: Arc<Active>,
     block: BlockStatus,
     trigger_depth: u16,
+    /// The running plan.
+    pub planned: Option<Arc<Planned>>,
     path: OnceLock<SearchPath>,
     sequences: Mutex<StatementSequences>,
 }
@@ -42,16 +45,18 @@ pub(crate) struct BlockStatus {
 /// An evaluation context outside a plan, for converting parameters and results.
 pub(crate) struct EvalScope {
     functions: Functions,
-    now: i64,
+    transaction_time: i64,
+    statement_time: i64,
 }
 
 impl EvalScope {
-    pub fn new(functions: Functions, now: i64) -> EvalScope {
-        EvalScope { functions, now }
+    pub fn new(functions: Functions, transaction_time: i64, statement_time: i64) -> EvalScope {
+        EvalScope { functions, transaction_time, statement_time }
     }
 
     pub fn eval(&self) -> EvalContext<'_> {
-        EvalContext::new(&self.functions.active.eval, &self.functions).with_times(self.now, self.now)
+        EvalContext::new(&self.functions.active.eval, &self.functions)
+            .with_times(self.statement_time, self.transaction_time)
     }
 }
 
@@ -65,17 +70,22 @@ impl Functions {
             active,
             block,
             trigger_depth: 0,
+            planned: None,
             path: OnceLock::new(),
             sequences: Mutex::default(),
         }
     }
 
-    pub fn within(self, block: BlockStatus, trigger_depth: u16) -> Functions {
-        Functions { block, trigger_depth, ..self }
+    pub fn within(self, block: BlockStatus, trigger_depth: u16, planned: Option<Arc<Planned>>) -> Functions {
+        Functions { block, trigger_depth, planned, ..self }
     }
 
     pub fn with_catalog(&self, catalog: Arc<Catalog>) -> Functions {
-        Functions::new(self.server.clone(), self.state.clone(), catalog).within(self.block, self.trigger_depth)
+        Functions::new(self.server.clone(), self.state.clone(), catalog).within(
+            self.block,
+            self.trigger_depth,
+            self.planned.clone(),
+        )
     }
 
     /// Where unqualified names are looked for.
@@ -180,7 +190,7 @@ fn name_array(list: Vec<String>) -> Datum {
 }
 
 impl Environment for Functions {
-    fn call(&self, function: FunctionId, args: &[&Datum], _ctx: &EvalContext<'_>) -> EvalResult<Datum> {
+    fn call(&self, function: FunctionId, args: &[&Datum], ctx: &EvalContext<'_>) -> EvalResult<Datum> {
         let entry = builtin(function)?;
         if entry.strict && args.iter().any(|arg| arg.is_null()) {
             return Ok(Datum::Null);
@@ -226,7 +236,13 @@ impl Environment for Functions {
             "pg_notification_queue_usage" => Datum::Float8(self.server.channels.usage()),
             "pg_trigger_depth" => Datum::Int4(self.trigger_depth.into()),
             "pg_is_in_recovery" => Datum::Bool(false),
-            "inet_client_addr" | "inet_server_addr" | "inet_server_port" => Datum::Null,
+            "inet_server_addr" | "inet_server_port" => Datum::Null,
+            "inet_client_addr" => match self.state.client_address {
+                Some(address) => Datum::parse(&address.ip().to_canonical().to_string(), entry.result.into(), ctx)?,
+                None => Datum::Null,
+            },
+            "current_query" => Datum::text(&*self.state.activity().query),
+            "pg_postmaster_start_time" | "pg_conf_load_time" => Datum::TimestampTz(self.server.started_at),
             "inet_client_port" => match self.state.client_address {
                 Some(address) => Datum::Int4(i32::from(address.port())),
                 None => Datum::Null,

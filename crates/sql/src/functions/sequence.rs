@@ -5,7 +5,7 @@ mod expected;
 use std::sync::Arc;
 
 use catalog::sequence::SequenceState;
-use catalog::{Catalog, RelationKind, SequenceDescriptor, SqlError, SqlResult};
+use catalog::{Catalog, Privileges, RelationKind, Securable, SequenceDescriptor, SqlError, SqlResult, TableUse};
 use executor::Context;
 use expr::Oid;
 
@@ -20,11 +20,14 @@ pub(crate) struct StatementSequences {
     /// later values have to be above those that other sessions have got meanwhile.
     blocks: Blocks,
     expected: ExpectedCalls,
+    /// The sequences for which the statement's right to call `nextval` has been checked.
+    authorized: Vec<Oid>,
 }
 
 impl Functions {
     pub(crate) async fn nextval(&self, ctx: &Context, oid: Oid) -> SqlResult<i64> {
         let (_, known) = find(&self.catalog, oid)?;
+        self.authorize_nextval(oid, known)?;
         let wanted = self.sequences.lock().expected.take(oid);
         let value = match self.with_blocks(known, |blocks| blocks.pop(oid, known)) {
             Some(value) => value,
@@ -45,6 +48,7 @@ impl Functions {
     pub(crate) async fn setval(&self, ctx: &Context, oid: Oid, state: SequenceState) -> SqlResult<()> {
         let catalog = self.current_catalog(ctx, oid).await?;
         let (name, sequence) = find(&catalog, oid)?;
+        self.require_on_sequence(oid, Privileges::UPDATE)?;
         let (value, min, max) = (state.last_value, sequence.min, sequence.max);
         if !(min..=max).contains(&value) {
             let message = format!("setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})");
@@ -58,6 +62,7 @@ impl Functions {
 
     pub(super) fn currval(&self, oid: Oid) -> SqlResult<i64> {
         let (name, _) = find(&self.catalog, oid)?;
+        self.require_on_sequence(oid, Privileges::USAGE | Privileges::SELECT)?;
         self.state.sequences(|sequences| sequences.currval(oid)).ok_or_else(|| {
             let message = format!("currval of sequence \"{name}\" is not yet defined in this session");
             SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
@@ -66,12 +71,36 @@ impl Functions {
 
     pub(super) fn lastval(&self) -> SqlResult<i64> {
         match self.state.sequences(|sequences| sequences.lastval()) {
-            Some((sequence, value)) if self.catalog.table(sequence).is_some() => Ok(value),
+            Some((sequence, value)) if self.catalog.table(sequence).is_some() => {
+                self.require_on_sequence(sequence, Privileges::USAGE | Privileges::SELECT).map(|()| value)
+            }
             _ => Err(SqlError::new(
                 sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 "lastval is not yet defined in this session",
             )),
         }
+    }
+
+    fn require_on_sequence(&self, oid: Oid, one_of: Privileges) -> SqlResult<()> {
+        self.principal().require(&Securable::Relation(oid), one_of)
+    }
+
+    /// A statement that writes to a table needs no privilege on the sequences of its identity columns.
+    fn authorize_nextval(&self, oid: Oid, sequence: &SequenceDescriptor) -> SqlResult<()> {
+        if self.sequences.lock().authorized.contains(&oid) {
+            return Ok(());
+        }
+        let is_identity_of_target = sequence.owned_by.is_some_and(|(table, column)| {
+            let mut targets =
+                self.planned.iter().flat_map(|planned| &planned.tables).filter(|(_, how)| *how == TableUse::Write);
+            targets
+                .any(|(target, _)| target.oid == table && target.column(column).is_some_and(|it| it.identity.is_some()))
+        });
+        if !is_identity_of_target {
+            self.require_on_sequence(oid, Privileges::USAGE | Privileges::UPDATE)?;
+        }
+        self.sequences.lock().authorized.push(oid);
+        Ok(())
     }
 
     fn with_blocks<T>(&self, sequence: &SequenceDescriptor, action: impl FnOnce(&mut Blocks) -> T) -> T {

@@ -15,11 +15,12 @@ pub(crate) mod sequence;
 mod server;
 mod session_state;
 pub(crate) mod shared_snapshot;
+mod statistics;
 pub(crate) mod table_locks;
 mod temporary;
 
 pub(crate) use self::modes::Modes;
-pub use self::password::{Credential, Verifier};
+pub use self::password::{Account, Credential, Verifier};
 pub(crate) use self::registry::{SessionCounts, Signal};
 pub(crate) use self::server::EPOCH_MS;
 pub use self::server::{Server, ServerConfig};

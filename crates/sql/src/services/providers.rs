@@ -21,6 +21,8 @@ pub struct Views {
     pub cluster: Option<Arc<dyn ClusterView>>,
     /// `pg_stat_activity`, `pg_settings`, …: from `session`.
     pub sessions: Option<Arc<dyn SessionView>>,
+    /// `pg_stats` and `pg_class.reltuples`.
+    pub statistics: Arc<executor::statistics::StatisticsCache>,
     /// `cairn.jobs`: set when the node starts its job runner.
     pub jobs: std::sync::OnceLock<Arc<super::job::JobService>>,
 }

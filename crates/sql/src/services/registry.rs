@@ -192,7 +192,7 @@ impl SessionView for Registry {
                 query_start: activity.query_start,
                 state_change: Some(activity.state_change),
                 state: activity.state,
-                query: activity.query.to_string(),
+                query: syntax::redact(&activity.query).into_owned(),
             }
         };
         sessions.iter().map(row).collect()
@@ -225,7 +225,7 @@ impl SessionView for Registry {
                 .to_owned(),
                 state: activity.state.to_owned(),
                 started: activity.transaction_start,
-                query: activity.query.to_string(),
+                query: syntax::redact(&activity.query).into_owned(),
                 buffered_bytes: sight.buffered_bytes as u64,
                 locks: sight.locks,
                 uses: uses.into_iter().collect(),

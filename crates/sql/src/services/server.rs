@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use catalog::CatalogCache;
 use env::{Budget, Env, Mono};
+use executor::statistics::StatisticsCache;
 use keyspace::{NodeId, TableId, Timestamp};
 use parking_lot::Mutex;
 use txn::TxnClient;
@@ -15,7 +17,6 @@ use super::registry::Registry;
 use super::table_locks::TableLocks;
 use crate::ddl::IdPool;
 use crate::prepared::StatementCache;
-use catalog::CatalogCache;
 
 /// The parts that `node` provides.
 pub struct ServerConfig {
@@ -38,6 +39,11 @@ pub struct Server {
     pub(crate) ids: IdPool,
     pub(crate) sessions: Arc<Registry>,
     pub(crate) table_locks: TableLocks,
+    pub(crate) statistics: Arc<StatisticsCache>,
+    /// The disk space for the temporary files of all queries.
+    pub(crate) spill_quota: Budget,
+    /// Microseconds since 2000.
+    pub(crate) started_at: i64,
     /// The providers of cluster views, which `node` registers.
     views: OnceLock<Views>,
     /// The node is draining, and refuses new sessions until then.
@@ -53,6 +59,9 @@ impl Server {
         let ids = IdPool::new(config.txn.clone());
         let sessions = Arc::new(Registry::new(config.node));
         Arc::new(Server {
+            statistics: Arc::default(),
+            spill_quota: Budget::new(config.env.knobs().spill_bytes_max),
+            started_at: micros_since_2000(&config.env),
             config,
             catalogs,
             ids,
@@ -83,17 +92,17 @@ impl Server {
 
     /// Registers the provider of `cairn.nodes` and `cairn.ranges`. Call it once, before the first session.
     pub fn register_cluster(&self, cluster: Arc<dyn ClusterView>) {
-        let sessions: Arc<dyn SessionView> = self.sessions.clone();
-        let views = Views { cluster: Some(cluster), sessions: Some(sessions), ..Views::default() };
-        assert!(self.views.set(views).is_ok(), "the cluster is registered once, before it is asked for");
+        let views = Views { cluster: Some(cluster), ..self.local_views() };
+        assert!(self.views.set(views).is_ok(), "the cluster is registered once, before the first session");
     }
 
     pub(crate) fn views(&self) -> &Views {
-        let without_cluster = || {
-            let sessions: Arc<dyn SessionView> = self.sessions.clone();
-            Views { sessions: Some(sessions), ..Views::default() }
-        };
-        self.views.get_or_init(without_cluster)
+        self.views.get_or_init(|| self.local_views())
+    }
+
+    fn local_views(&self) -> Views {
+        let sessions: Arc<dyn SessionView> = self.sessions.clone();
+        Views { sessions: Some(sessions), statistics: self.statistics.clone(), ..Views::default() }
     }
 
     /// The catalog as the sessions of this node see it.
@@ -121,6 +130,10 @@ impl Server {
 
     /// The wall clock, in PostgreSQL's microseconds since 2000.
     pub(crate) fn now_micros(&self) -> i64 {
-        self.config.env.wall_micros() as i64 - EPOCH_MS as i64 * 1000
+        micros_since_2000(&self.config.env)
     }
+}
+
+fn micros_since_2000(env: &Env) -> i64 {
+    env.wall_micros() as i64 - EPOCH_MS as i64 * 1000
 }

@@ -20,6 +20,10 @@ use crate::statement::{Execution, Placement, Planned, Prepared, Request, ResultS
 impl Session {
     /// Parse. `param_types` may be shorter than the statement's parameters, and holds 0 for a type to infer.
     pub async fn parse(&mut self, name: &str, text: &str, param_types: &[Oid]) -> SqlResult<()> {
+        self.prepare(name, text, param_types).await.map_err(|error| self.failed(error, text))
+    }
+
+    async fn prepare(&mut self, name: &str, text: &str, param_types: &[Oid]) -> SqlResult<()> {
         self.context.state.cancel.start_statement();
         let prepared = self.context.server.statements.prepare(text, param_types)?;
         self.check_block(&prepared)?;
@@ -78,7 +82,7 @@ impl Session {
         self.context.state.cancel.start_statement();
         let result = self.execute_portal(portal, if max_rows == 0 { usize::MAX } else { max_rows as usize }, out).await;
         self.forget_lookahead();
-        result
+        result.map_err(|error| self.failed(error, &self.context.state.activity().query))
     }
 
     async fn execute_portal(&mut self, name: &str, rows_max: usize, out: &mut dyn Output) -> SqlResult<()> {
@@ -175,7 +179,10 @@ impl Session {
         match self.context.block(|block| block.explicit) {
             None => self.context.portals.close_in_block(),
             Some(true) => {}
-            Some(false) => Box::pin(transaction::commit(&self.statement_context(Placement::default()))).await?,
+            Some(false) => {
+                let committed = Box::pin(transaction::commit(&self.statement_context(Placement::default()))).await;
+                committed.map_err(|error| self.failed(error, "COMMIT"))?;
+            }
         }
         self.report(out)
     }

@@ -10,6 +10,7 @@ mod extended;
 mod login;
 mod parameters;
 mod point;
+mod redact;
 mod run;
 mod simple;
 
@@ -25,7 +26,7 @@ pub use crate::services::notify::Notification;
 pub use crate::services::{Server, ServerConfig};
 use crate::settings;
 pub use crate::statement::{Mark, Output, TransactionStatus};
-use crate::statement::{Placement, SessionContext, StatementContext, transaction};
+use crate::statement::{Placement, SessionContext, StatementContext, audit, transaction};
 
 /// One connection. One task uses it at a time; others can only cancel its statement or terminate it.
 pub struct Session {
@@ -117,6 +118,12 @@ impl Session {
     pub async fn close(self) {
         self.context.portals.close_all();
         transaction::abort(&self.context).await;
+    }
+
+    /// The last step for an error before the client gets it. `text` is the client's statement.
+    fn failed(&self, error: SqlError, text: &str) -> SqlError {
+        audit::failure(&self.context, &error, text);
+        redact::without_secrets(self.context.hide_values(error), text)
     }
 
     fn statement_context(&self, placement: Placement) -> StatementContext {

@@ -30,6 +30,7 @@ async fn read(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<E
         None => client.stamp().await?,
     };
     let invocation = request.plan(cx, &snapshot::catalog_at(cx, stamp).await?)?;
+    invocation.planned.check_privileges()?;
     request.check_result_type(&invocation.planned)?;
     let Some(point) = invocation.planned.point() else { return Ok(None) };
     let Some(key) = point.key(&invocation.slots)? else { return Ok(None) };

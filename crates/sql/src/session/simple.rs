@@ -24,7 +24,7 @@ impl Session {
         self.context.state.cancel.start_statement();
         self.context.statements.remove("");
         self.context.portals.close("");
-        let result = self.run_text(text, out).await;
+        let result = self.run_text(text, out).await.map_err(|error| self.failed(error, text));
         if result.is_err() {
             transaction::fail(&self.context).await;
             self.report(out)?;

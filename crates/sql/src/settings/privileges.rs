@@ -67,9 +67,4 @@ impl Settings {
         self.generation += 1;
         std::mem::replace(&mut self.definer, definer)
     }
-
-    /// True within a SECURITY DEFINER routine, or maintenance that runs as a table's owner.
-    pub fn has_definer(&self) -> bool {
-        self.definer.is_some()
-    }
 }

@@ -12,6 +12,7 @@ use keyspace::Timestamp;
 use syntax::ast::{IsolationLevel, TransactionMode};
 use txn::{Isolation, Savepoint, Transaction};
 
+use super::audit;
 use crate::ddl::AfterCommit;
 use crate::functions::BlockStatus;
 use crate::services::Modes;
@@ -34,6 +35,7 @@ pub struct Block {
     /// `now()`, in microseconds since 2000.
     pub began_at: i64,
     pub after_commit: Vec<AfterCommit>,
+    pub audit: Vec<audit::Entry>,
     pub notifications: Pending,
     pub deferred: Arc<DeferredChecks>,
     open: Option<Open>,
@@ -58,6 +60,7 @@ pub struct Open {
 #[derive(Clone, Copy)]
 pub struct BlockMark {
     after_commit: usize,
+    audit: usize,
     notifications: PendingMark,
 }
 
@@ -113,6 +116,7 @@ impl Block {
             ends_seen: 0,
             began_at,
             after_commit: Vec::new(),
+            audit: Vec::new(),
             notifications: Pending::default(),
             deferred: Arc::default(),
             open: None,
@@ -156,6 +160,7 @@ impl Block {
     /// Takes the transaction out, so that a retry can begin another one in this block.
     pub(super) fn reopen(&mut self) -> Option<Open> {
         self.has_begun = false;
+        self.audit.clear();
         self.take_open()
     }
 
@@ -227,11 +232,16 @@ impl Block {
     }
 
     pub(super) fn mark(&self) -> BlockMark {
-        BlockMark { after_commit: self.after_commit.len(), notifications: self.notifications.mark() }
+        BlockMark {
+            after_commit: self.after_commit.len(),
+            audit: self.audit.len(),
+            notifications: self.notifications.mark(),
+        }
     }
 
     pub(super) fn rewind(&mut self, mark: BlockMark) {
         self.after_commit.truncate(mark.after_commit);
+        self.audit.truncate(mark.audit);
         self.notifications.rollback_to(mark.notifications);
     }
 

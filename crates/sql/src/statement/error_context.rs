@@ -21,7 +21,6 @@ pub(super) fn commit_error(session: &SessionContext, error: TxnError) -> SqlErro
 
 /// Names the row on which two transactions conflicted, or the table of a range that is unavailable.
 pub fn name_location(session: &SessionContext, mut error: SqlError) -> SqlError {
-    error = session.hide_values(error);
     if let Some(range) = error.0.range.take() {
         return name_range(session, error, range);
     }

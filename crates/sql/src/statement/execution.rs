@@ -88,6 +88,7 @@ pub async fn admit(
             }
             transaction::require_read_write(cx, planned.verb())?;
         }
+        planned.check_privileges()?;
         if locks::lock_for_plan(cx, planned, snapshot).await? {
             request.check_result_type(planned)?;
             if planned.shows_session {

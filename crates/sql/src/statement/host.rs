@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, SqlResult};
+use catalog::{Catalog, ColumnId, SqlResult, TableDescriptor};
 use env::BoxFuture;
 use executor::write::TriggerCall;
-use executor::{Context, Host};
+use executor::{Context, Host, SpillSpace};
 use expr::{Datum, Environment, EvalContext, Expr, FunctionId, Oid, Row, SqlType};
 
 use super::context::Caller;
@@ -16,7 +16,6 @@ use crate::system_views::{self, VirtualContext};
 
 struct SessionHost {
     cx: StatementContext,
-    planned: Option<Arc<Planned>>,
     functions: Functions,
 }
 
@@ -44,8 +43,7 @@ pub fn executor_context(
         cancel: cx.state().cancel.clone(),
         host: Arc::new(SessionHost {
             cx: cx.clone(),
-            planned: planned.cloned(),
-            functions: functions.within(status, cx.trigger_depth),
+            functions: functions.within(status, cx.trigger_depth, planned.cloned()),
         }),
         statement_time: cx.started_at,
         transaction_time,
@@ -65,7 +63,7 @@ impl SessionHost {
     fn caller(&self, ctx: &Context, trigger_table: Option<Oid>) -> StatementContext {
         let mut cx = self.cx.clone();
         cx.may_commit = false;
-        let (memory, planned, outer) = (ctx.shared.memory.clone(), self.planned.clone(), cx.caller.take());
+        let (memory, planned, outer) = (ctx.shared.memory.clone(), self.functions.planned.clone(), cx.caller.take());
         cx.caller = Some(Arc::new(Caller { memory, snapshot: ctx.snapshot(), planned, trigger_table, outer }));
         cx.trigger_depth += u16::from(trigger_table.is_some());
         cx.pace = Some(ctx.shared.pace.clone());
@@ -84,11 +82,7 @@ impl Host for SessionHost {
     }
 
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host> {
-        Arc::new(SessionHost {
-            cx: self.cx.clone(),
-            planned: self.planned.clone(),
-            functions: self.functions.with_catalog(catalog),
-        })
+        Arc::new(SessionHost { cx: self.cx.clone(), functions: self.functions.with_catalog(catalog) })
     }
 
     fn call_blocking<'a>(
@@ -98,6 +92,7 @@ impl Host for SessionHost {
         args: &'a [Datum],
     ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
         functions::blocking::call(&self.functions, ctx, function, args)
+            .or_else(|| super::text_search::call(|| self.caller(ctx, None), ctx, function, args))
     }
 
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
@@ -160,6 +155,15 @@ impl Host for SessionHost {
             };
             system_views::rows(&cx, table, equal).await
         })
+    }
+
+    fn count_changes(&self, ctx: &Context, table: &TableDescriptor, rows: u64) {
+        self.functions.server.count_changes(table, rows, ctx.txn().id());
+    }
+
+    fn spill_space(&self) -> Option<SpillSpace> {
+        let server = &self.functions.server;
+        Some(SpillSpace { scratch: server.config.txn.scratch()?, quota: server.spill_quota.clone() })
     }
 
     fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {

@@ -13,6 +13,7 @@
 //! * Statements without a plan, and routines, are implemented above this module and reached through [`Dispatch`].
 
 mod after_commit;
+pub mod audit;
 pub mod block;
 mod context;
 pub mod cursor;
@@ -34,6 +35,7 @@ pub mod retry;
 mod row_buffer;
 mod session_context;
 pub mod snapshot;
+mod text_search;
 pub mod transaction;
 
 pub use self::context::{Placement, StatementContext};

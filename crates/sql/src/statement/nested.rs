@@ -56,9 +56,10 @@ impl StatementContext {
         started.map_err(|error| self.session.hide_values(error))
     }
 
-    /// The statement's plan under the current catalog, without starting it.
+    /// The statement's plan under the current catalog, without starting it. It fails if the role could not run it.
     pub fn plan(&self, prepared: &Prepared) -> SqlResult<Arc<Planned>> {
-        planning::plan(self, prepared, &self.catalog())
+        let planned = planning::plan(self, prepared, &self.catalog())?;
+        planned.check_privileges().map(|()| planned)
     }
 
     /// A context for expressions that read no table. It must be dropped before the transaction ends.

@@ -37,6 +37,10 @@ pub async fn plan(
         Err(error) if UNDEFINED.contains(&error.state()) && !snapshot.open.txn.is_historic() => {
             Box::pin(plan_with_newer(cx, request, snapshot)).await
         }
+        Ok(invocation) if invocation.planned.statistics.must_load() => {
+            Box::pin(cx.server().load_statistics(&invocation.planned.statistics)).await;
+            request.plan(cx, &snapshot.catalog)
+        }
         planned => planned,
     }
 }

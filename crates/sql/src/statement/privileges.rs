@@ -18,10 +18,11 @@ impl SessionContext {
 
     /// Removes the values from the DETAIL of a constraint violation if the current role could not have read them.
     pub fn hide_values(&self, error: SqlError) -> SqlError {
-        match self.catalog().filter(|_| error.state().starts_with("23")) {
-            Some(catalog) => hide_values(&self.principal(&catalog), error),
-            None => error,
+        if !error.state().starts_with("23") && error.state() != sqlstate::WITH_CHECK_OPTION_VIOLATION {
+            return error;
         }
+        let catalog = self.catalog().or_else(|| self.server.catalogs.newest()).unwrap_or_default();
+        hide_values(&self.principal(&catalog), error)
     }
 }
 

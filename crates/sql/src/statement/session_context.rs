@@ -119,7 +119,11 @@ impl SessionContext {
     }
 
     pub(super) fn eval_scope_at(&self, now: i64) -> EvalScope {
-        EvalScope::new(Functions::new(self.server.clone(), self.state.clone(), self.catalog().unwrap_or_default()), now)
+        let (catalog, began_at) = {
+            let state = self.transaction();
+            (state.catalog.clone().unwrap_or_default(), state.block.as_ref().map(|block| block.began_at))
+        };
+        EvalScope::new(Functions::new(self.server.clone(), self.state.clone(), catalog), began_at.unwrap_or(now), now)
     }
 
     /// The session's one value of type `T`, which a layer above the runner keeps here.

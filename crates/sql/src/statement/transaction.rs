@@ -44,6 +44,10 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
         Ok(txn) => commit_transaction(session, txn, &block).await,
         Err(error) => Err(error),
     };
+    // A change that may have been committed is logged too.
+    if committed.as_ref().err().is_none_or(|error| error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN) {
+        block.audit.iter().for_each(|entry| entry.write(session));
+    }
     release_advisory_locks(session).await;
     if committed.is_ok() {
         if let Some(private) = session.catalog().filter(|catalog| catalog.version().is_none()) {

@@ -144,9 +144,3 @@ pub(super) fn settings(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     }
     rows
 }
-
-/// A role's name within an `aclitem`.
-pub(crate) fn acl_name(name: &str) -> String {
-    let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
-}

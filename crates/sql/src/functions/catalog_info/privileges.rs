@@ -1,9 +1,8 @@
-//! `has_table_privilege` and its relatives, and `pg_has_role`.
+//! `has_table_privilege` and its relatives, `pg_has_role`, `acldefault` and `row_security_active`.
 //!
-//! Privileges on objects are not enforced, so every role has every privilege on every object that exists. As in
-//! PostgreSQL, an unknown name is an error and an unknown OID gives NULL.
+//! As in PostgreSQL, an unknown name is an error and an unknown OID gives NULL.
 
-use catalog::{RelationKind, SystemColumn};
+use catalog::{AclClass, ColumnId, PUBLIC_ROLE, Principal, Privileges, Securable, SystemColumn, Table};
 use expr::{Datum, EvalContext, EvalError, EvalResult, Oid, SqlType};
 
 use super::present;
@@ -12,49 +11,56 @@ use crate::system_views;
 
 const GRANT_OPTION: &str = " WITH GRANT OPTION";
 
-/// The privileges that can be granted on a kind of object.
-fn privileges_on(kind: &str) -> &'static [&'static str] {
-    match kind {
-        "table" => &["SELECT", "INSERT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER", "RULE"],
-        "column" | "any_column" => &["SELECT", "INSERT", "UPDATE", "REFERENCES"],
-        "sequence" => &["USAGE", "SELECT", "UPDATE"],
-        "database" => &["CREATE", "TEMPORARY", "TEMP", "CONNECT"],
-        "schema" => &["CREATE", "USAGE"],
-        "function" => &["EXECUTE"],
-        "tablespace" => &["CREATE"],
-        "parameter" => &["SET", "ALTER SYSTEM"],
-        _ => &["USAGE"],
+/// The privileges in a function's last argument. The result is true if the role has any of them.
+#[derive(Clone, Copy, Default)]
+struct Wanted {
+    held: Privileges,
+    grantable: Privileges,
+}
+
+impl Wanted {
+    fn parse(list: &str, class: AclClass) -> EvalResult<Wanted> {
+        let mut wanted = Wanted::default();
+        for item in list.split(',') {
+            let (name, with_option) = split_option(item, &[GRANT_OPTION]);
+            // RULE is an obsolete privilege that no role has.
+            let obsolete = (name == "RULE" && class == AclClass::Table).then_some(Privileges::NONE);
+            let privilege = Privileges::named(&name).or(obsolete).filter(|privilege| class.all().contains(*privilege));
+            *(if with_option { &mut wanted.grantable } else { &mut wanted.held }) |=
+                privilege.ok_or_else(|| unrecognized(item))?;
+        }
+        Ok(wanted)
+    }
+
+    fn is_among(self, (held, grantable): (Privileges, Privileges)) -> bool {
+        held.intersects(self.held) || grantable.intersects(self.grantable)
     }
 }
 
-/// Splits a list of privileges. Each comes with whether one of the `options` follows it.
-fn parse_privileges(list: &str, known: &[&'static str], options: &[&str]) -> EvalResult<Vec<(&'static str, bool)>> {
-    let parse = |item: &str| {
-        let item = item.trim();
-        let upper = item.to_ascii_uppercase();
-        let bare = options.iter().find_map(|option| upper.strip_suffix(option));
-        match known.iter().find(|name| **name == bare.unwrap_or(&upper)) {
-            Some(name) => Ok((*name, bare.is_some())),
-            None => Err(EvalError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                format!("unrecognized privilege type: \"{item}\""),
-            )),
-        }
-    };
-    list.split(',').map(parse).collect()
+/// A privilege's name in upper case, and whether one of the `options` follows it.
+fn split_option(item: &str, options: &[&str]) -> (String, bool) {
+    let upper = item.trim().to_ascii_uppercase();
+    match options.iter().find_map(|option| upper.strip_suffix(option)) {
+        Some(name) => (name.to_owned(), true),
+        None => (upper, false),
+    }
+}
+
+fn unrecognized(item: &str) -> EvalError {
+    EvalError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized privilege type: \"{}\"", item.trim()))
 }
 
 fn undefined(kind: &str, name: &str) -> EvalError {
     EvalError::new(sqlstate::UNDEFINED_OBJECT, format!("{kind} \"{name}\" does not exist"))
 }
 
-/// True if `object`, a name or an OID, is one of the built-in objects of its kind.
-fn is_built_in(kind: &str, mut all: impl Iterator<Item = (Oid, &'static str)>, object: &Datum) -> EvalResult<bool> {
+/// One of the built-in objects of a kind, by its name or its OID.
+fn built_in(kind: &str, mut all: impl Iterator<Item = (Oid, &'static str)>, object: &Datum) -> EvalResult<Option<Oid>> {
     match object {
         Datum::Text(name) => {
-            all.find(|(_, known)| *known == &**name).map(|_| true).ok_or_else(|| undefined(kind, name))
+            all.find(|(_, known)| *known == &**name).map(|(oid, _)| Some(oid)).ok_or_else(|| undefined(kind, name))
         }
-        _ => Ok(all.any(|(known, _)| known.0 == oid(object))),
+        _ => Ok(all.map(|(known, _)| known).find(|known| known.0 == oid(object))),
     }
 }
 
@@ -73,34 +79,56 @@ impl Functions {
             return Ok(None);
         };
         let (role, args) = args.split_at(args.len() - if kind == "column" { 3 } else { 2 });
-        let role_exists = match role.first() {
-            Some(role) if text(role) != "public" => self.catalog.role_by_oid(self.role_oid(role)?).is_some(),
-            _ => true,
+        let principal =
+            self.principal_named(role.first().copied().filter(|role| text(role) != "public"), !role.is_empty())?;
+        let (class, object) = self.securable(kind, args[0])?;
+        let table = match object {
+            Some(Securable::Relation(oid)) if class == AclClass::Column => self.catalog.table(oid),
+            _ => None,
         };
-        let exists = match kind {
-            "column" => self.column_exists(args[0], args[1])?,
-            _ => self.object_exists(kind, args[0])?,
+        let columns: Option<Vec<ColumnId>> = match table {
+            Some(table) if kind == "column" => column_of(table, args[1])?.map(|column| vec![column]),
+            Some(table) => Some(table.granted_columns().map(|(column, _)| column).collect()),
+            None => (kind != "column").then(Vec::new),
         };
-        let privileges = parse_privileges(text(args[args.len() - 1]), privileges_on(kind), &[GRANT_OPTION])?;
-        // RULE is an obsolete privilege that no role has.
-        let is_held = role_exists && privileges.iter().any(|(name, _)| *name != "RULE");
-        Ok(Some(present(exists.then_some(is_held), Datum::Bool)))
+        let wanted = Wanted::parse(text(args[args.len() - 1]), class)?;
+        let holds = object.zip(columns).map(|(object, columns)| {
+            let on_column = |column: &ColumnId| {
+                table.is_some_and(|it| wanted.is_among(principal.granted_by(it.column_acl(*column))))
+            };
+            let is_everything = principal.is_superuser() && !(wanted.held | wanted.grantable).is_empty();
+            is_everything
+                || wanted.is_among((principal.privileges(&object), principal.grant_options(&object)))
+                || columns.iter().any(on_column)
+        });
+        Ok(Some(present(holds, Datum::Bool)))
+    }
+
+    /// The role in an optional first argument. Without one it is the current role, or PUBLIC if `is_public`.
+    fn principal_named(&self, role: Option<&Datum>, is_public: bool) -> EvalResult<Principal<'_>> {
+        let role = match role {
+            Some(role) => self.role_oid(role)?,
+            None if is_public => PUBLIC_ROLE,
+            None => self.state.role().oid,
+        };
+        Ok(self.catalog.principal(self.state.database.oid, role))
     }
 
     /// `acldefault`: the privileges that PUBLIC and the owner have on a new object of a kind.
     pub(super) fn default_privileges(&self, kind: &str, owner: Oid) -> EvalResult<Datum> {
-        let (public, owners) = match kind {
-            "c" => ("", ""),
-            "r" => ("", "arwdDxt"),
-            "s" => ("", "rwU"),
-            "d" => ("Tc", "CTc"),
-            "f" => ("X", "X"),
-            "l" | "T" => ("U", "U"),
-            "L" => ("", "rw"),
-            "n" => ("", "UC"),
-            "t" => ("", "C"),
-            "F" | "S" => ("", "U"),
-            "p" => ("", "sA"),
+        let of_owner = |privileges| vec![catalog::AclItem::new(owner, owner, privileges)];
+        let items = match kind {
+            "c" => AclClass::Column.default_items(owner),
+            "r" => AclClass::Table.default_items(owner),
+            "s" => AclClass::Sequence.default_items(owner),
+            "d" => AclClass::Database.default_items(owner),
+            "f" => AclClass::Routine.default_items(owner),
+            "l" | "T" => AclClass::Type.default_items(owner),
+            "n" => AclClass::Schema.default_items(owner),
+            "t" => AclClass::Tablespace.default_items(owner),
+            "p" => AclClass::Parameter.default_items(owner),
+            "L" => of_owner(Privileges::SELECT | Privileges::UPDATE),
+            "F" | "S" => of_owner(Privileges::USAGE),
             _ => {
                 return Err(EvalError::new(
                     sqlstate::INTERNAL_ERROR,
@@ -108,103 +136,102 @@ impl Functions {
                 ));
             }
         };
-        let role = self
-            .catalog
-            .role_by_oid(owner)
-            .map_or_else(|| owner.to_string(), |role| system_views::acl_name(&role.name));
-        let granted = [("", public), (role.as_str(), owners)].into_iter().filter(|(_, rights)| !rights.is_empty());
-        Ok(Datum::array(
-            SqlType::ACLITEM,
-            granted.map(|(to, rights)| Datum::text(format!("{to}={rights}/{role}"))).collect(),
-        ))
+        Ok(system_views::acl_array(&self.catalog, &items))
     }
 
     /// `pg_has_role([member,] group, privileges)`.
     pub(crate) fn has_role(&self, args: &[&Datum]) -> EvalResult<Datum> {
         let (member, args) = args.split_at(args.len() - 2);
-        let member = member.first().map_or_else(|| Ok(self.state.role().oid), |member| self.role_oid(member))?;
-        let group = self.role_oid(args[0])?;
-        let wanted = parse_privileges(text(args[1]), &["MEMBER", "USAGE"], &[GRANT_OPTION, " WITH ADMIN OPTION"])?;
-        let holds = |(privilege, admin): &(&str, bool)| {
-            let roles = self.roles_of(member, *privilege == "USAGE" && !admin);
-            if !admin {
-                return roles.contains(&group);
-            }
-            let mut memberships =
-                roles.iter().filter_map(|role| self.catalog.role_by_oid(*role)).flat_map(|role| &role.member_of);
-            memberships.any(|membership| membership.role == group && membership.admin)
-        };
-        let is_superuser = self.catalog.role_by_oid(member).is_some_and(|role| role.superuser);
-        Ok(Datum::Bool(is_superuser || wanted.iter().any(holds)))
+        let (member, group) = (self.principal_named(member.first().copied(), false)?, self.role_oid(args[0])?);
+        let mut holds = false;
+        for item in text(args[1]).split(',') {
+            let (name, with_option) = split_option(item, &[GRANT_OPTION, " WITH ADMIN OPTION"]);
+            holds |= match name.as_str() {
+                "MEMBER" | "USAGE" if with_option => member.is_admin_of(group),
+                "MEMBER" => member.is_member_of(group),
+                "USAGE" => member.has_privileges_of(group),
+                _ => return Err(unrecognized(item)),
+            };
+        }
+        Ok(Datum::Bool(holds))
     }
 
-    /// A role and all roles that it is a member of. With `inherited`, only those whose privileges it inherits.
-    fn roles_of(&self, role: Oid, inherited: bool) -> Vec<Oid> {
-        let mut roles = vec![role];
-        let mut next = 0;
-        while let Some(member) = roles.get(next).copied() {
-            next += 1;
-            let Some(member) = self.catalog.role_by_oid(member).filter(|role| role.inherit || !inherited) else {
-                continue;
-            };
-            for membership in &member.member_of {
-                if !roles.contains(&membership.role) {
-                    roles.push(membership.role);
-                }
-            }
-        }
-        roles
+    /// `row_security_active(table)`.
+    pub(super) fn is_row_security_active(&self, table: &Datum) -> EvalResult<Datum> {
+        let table = self.catalog.table(resolve(table, |name| self.relation(name))?);
+        Ok(Datum::Bool(table.is_some_and(|table| self.principal().is_subject_to_policies(table))))
     }
 
     fn role_oid(&self, role: &Datum) -> EvalResult<Oid> {
         resolve(role, |name| self.catalog.role(name).map(|role| role.oid).ok_or_else(|| undefined("role", name)))
     }
 
-    fn object_exists(&self, kind: &str, object: &Datum) -> EvalResult<bool> {
+    /// The class of the privileges that the function takes, and its object; `None` for an unknown OID.
+    fn securable(&self, kind: &str, object: &Datum) -> EvalResult<(AclClass, Option<Securable>)> {
         let catalog = &self.catalog;
         let parse = |ty: SqlType| {
             resolve(object, |name| Ok(Oid(oid(&Datum::parse(name, ty, &EvalContext::new(&self.active.eval, self))?))))
         };
         Ok(match kind {
-            "table" | "any_column" | "sequence" => {
-                let relation = resolve(object, |name| self.relation(name))?;
-                let table = catalog.table(relation);
-                let name =
-                    table.map(|table| &table.name).or_else(|| catalog.index(relation).map(|(_, index)| &index.name));
-                let is_sequence = table.is_some_and(|table| matches!(table.kind, RelationKind::Sequence(_)));
-                if let Some(name) = name.filter(|_| kind == "sequence" && !is_sequence) {
-                    return Err(EvalError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a sequence")));
-                }
-                name.is_some()
+            "table" => (AclClass::Table, self.relation_securable(object, false)?),
+            "column" | "any_column" => (AclClass::Column, self.relation_securable(object, false)?),
+            "sequence" => (AclClass::Sequence, self.relation_securable(object, true)?),
+            "database" => {
+                let database = catalog.database_by_oid(resolve(object, |name| self.database(name))?);
+                (AclClass::Database, database.map(|database| Securable::Database(database.oid)))
             }
-            "database" => catalog.database_by_oid(resolve(object, |name| self.database(name))?).is_some(),
-            "schema" => catalog.schema_by_oid(resolve(object, |name| self.schema(name))?).is_some(),
-            "function" => self.deparser().function_name(parse(SqlType::REGPROCEDURE)?).is_some(),
-            "type" => catalog.type_identity(self.path().database, parse(SqlType::REGTYPE)?).is_some(),
-            "language" => is_built_in(kind, system_views::language_oids(), object)?,
-            "tablespace" => is_built_in(kind, system_views::tablespace_oids(), object)?,
-            "foreign_data_wrapper" => is_built_in("foreign-data wrapper", std::iter::empty(), object)?,
-            "server" => is_built_in(kind, std::iter::empty(), object)?,
-            // Privileges can be granted on a parameter that does not exist yet.
-            _ => true,
+            "schema" => {
+                let schema = catalog.schema_by_oid(resolve(object, |name| self.schema(name))?);
+                (AclClass::Schema, schema.map(|schema| Securable::Schema(schema.oid)))
+            }
+            "function" => {
+                let function = parse(SqlType::REGPROCEDURE)?;
+                (AclClass::Routine, self.deparser().function_name(function).map(|_| Securable::Routine(function)))
+            }
+            "type" => {
+                let ty = parse(SqlType::REGTYPE)?;
+                (AclClass::Type, catalog.type_identity(self.state.database.oid, ty).map(|_| Securable::Type(ty)))
+            }
+            "language" => {
+                (AclClass::Language, built_in(kind, system_views::language_oids(), object)?.map(Securable::Language))
+            }
+            "tablespace" => (
+                AclClass::Tablespace,
+                built_in(kind, system_views::tablespace_oids(), object)?.map(Securable::Tablespace),
+            ),
+            "parameter" => (AclClass::Parameter, Some(Securable::Parameter(text(object).to_ascii_lowercase()))),
+            // There are no foreign-data wrappers and no servers. Their only privilege is USAGE, like a language's.
+            _ => (
+                AclClass::Language,
+                built_in(&kind.replacen('_', "-", 1).replace('_', " "), std::iter::empty(), object)?.and(None),
+            ),
         })
     }
 
-    /// `column` is a name or an attribute number.
-    fn column_exists(&self, table: &Datum, column: &Datum) -> EvalResult<bool> {
-        let Some(table) = self.catalog.table(resolve(table, |name| self.relation(name))?) else { return Ok(false) };
-        let Datum::Text(name) = column else {
-            let attnum = integer(column);
-            let is_system =
-                table.has_system_columns() && (i64::from(SystemColumn::TableOid.attnum())..0).contains(&attnum);
-            return Ok(is_system || table.visible_columns().any(|column| i64::from(column.attnum) == attnum));
-        };
-        if table.column_named(name).is_some() || table.has_system_columns() && SystemColumn::named(name).is_some() {
-            return Ok(true);
+    /// An index has the privileges of its table here. In PostgreSQL only its owner has any.
+    fn relation_securable(&self, object: &Datum, wants_sequence: bool) -> EvalResult<Option<Securable>> {
+        let relation = resolve(object, |name| self.relation(name))?;
+        let of_index = || self.catalog.index(relation).map(|(table, index)| (table, &index.name));
+        match self.catalog.table(relation).map(|table| (table, &table.name)).or_else(of_index) {
+            Some((table, name)) if wants_sequence && table.acl_class() != AclClass::Sequence => {
+                Err(EvalError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a sequence")))
+            }
+            found => Ok(found.map(|(table, _)| Securable::Relation(table.oid))),
         }
-        Err(EvalError::new(
+    }
+}
+
+/// `column` is a name or an attribute number. `None` if no column has that number.
+fn column_of(table: &Table, column: &Datum) -> EvalResult<Option<ColumnId>> {
+    let system = SystemColumn::ALL.into_iter().filter(|_| table.has_system_columns()).map(SystemColumn::id);
+    let mut columns = table.visible_columns().map(|column| column.id).chain(system);
+    let Datum::Text(name) = column else {
+        return Ok(columns.find(|id| i64::from(table.attnum_of(*id)) == integer(column)));
+    };
+    columns.find(|id| table.column_name(*id) == &**name).map(Some).ok_or_else(|| {
+        EvalError::new(
             sqlstate::UNDEFINED_COLUMN,
             format!("column \"{name}\" of relation \"{}\" does not exist", table.name),
-        ))
-    }
+        )
+    })
 }

@@ -1,0 +1,24 @@
+//! The conditions of policies, as `pg_get_expr` prints them.
+
+use syntax::ast::At;
+
+use crate::deparse::Deparser;
+use crate::descriptor::{Referent, StoredQuery, TableDescriptor};
+
+impl Deparser<'_> {
+    pub fn policy_condition(self, stored: &StoredQuery, table: &TableDescriptor) -> String {
+        // The binder records the table, and its name at that time, at positions that no token has.
+        let (Ok(condition), Some(Referent::Relation(bound)), Some(Referent::Column(named))) =
+            (syntax::parse_expression(&stored.text), stored.referent(At::MAX), stored.referent(At::MAX / 2))
+        else {
+            return stored.text.clone();
+        };
+        let range = named.qualifier.as_ref().unwrap_or(&table.name);
+        self.print_query(stored, |writer| {
+            writer.naming.add_relation(table, bound, Some(range));
+            writer.ranges = vec![(range.clone(), Some(table.oid))];
+            writer.has_implicit_range = true;
+            writer.expr(&condition);
+        })
+    }
+}

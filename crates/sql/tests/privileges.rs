@@ -1,0 +1,150 @@
+//! What `.slt` scripts cannot compare with PostgreSQL: revocations across nodes and snapshots, Cairn's own statements,
+//! objects of earlier releases, and passwords in errors and views.
+
+use catalog::rows::descriptor_key;
+use catalog::{Acl, Descriptor};
+use sql::session::{Session, Startup};
+use txn::TxnOptions;
+
+use crate::pair::pair;
+use crate::support::{block_on, connect, run, server};
+
+/// The values of the result, or the SQLSTATE.
+async fn outcome(session: &mut Session, text: &str) -> String {
+    match run(session, text).await {
+        Ok(result) => result.rows.into_iter().flatten().flatten().collect::<Vec<_>>().join(" "),
+        Err(error) => error.state().to_owned(),
+    }
+}
+
+async fn execute(session: &mut Session, text: &str) {
+    run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
+}
+
+async fn log_in(server: &std::sync::Arc<sql::session::Server>, user: &str) -> Session {
+    let startup = Startup { user: user.to_owned(), database: "cairn".to_owned(), ..Startup::default() };
+    server.connect(startup).await.expect("the role may log in")
+}
+
+const SETUP: &str =
+    "CREATE ROLE ann LOGIN; CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2); GRANT ALL ON t TO ann";
+
+#[test]
+fn a_revocation_binds_the_next_statement_on_another_node() {
+    block_on(async {
+        let [here, there] = pair().await;
+        let mut root = connect(&here).await;
+        execute(&mut root, SETUP).await;
+        let mut ann = log_in(&there, "ann").await;
+        execute(&mut ann, "PREPARE one AS SELECT id FROM t WHERE id = 1").await;
+        for begin in ["", "BEGIN", "BEGIN ISOLATION LEVEL REPEATABLE READ", "BEGIN ISOLATION LEVEL READ COMMITTED"] {
+            for statement in ["EXECUTE one", "SELECT id FROM t WHERE id = 1", "INSERT INTO t SELECT 3 WHERE false"] {
+                execute(&mut root, "GRANT ALL ON t TO ann").await;
+                execute(&mut ann, begin).await;
+                execute(&mut ann, statement).await;
+                execute(&mut root, "REVOKE ALL ON t FROM ann").await;
+                assert_eq!(outcome(&mut ann, statement).await, "42501", "{begin}; {statement}");
+                execute(&mut ann, "ROLLBACK").await;
+            }
+        }
+    });
+}
+
+#[test]
+fn the_past_is_read_under_todays_privileges_and_policies() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let mut root = connect(&server).await;
+        execute(&mut root, SETUP).await;
+        execute(&mut root, "SELECT pg_sleep(10)").await;
+        let (mut ann, past) = (log_in(&server, "ann").await, "SELECT id FROM t AS OF SYSTEM TIME '-5s'");
+        assert_eq!(outcome(&mut ann, past).await, "1 2");
+        execute(&mut root, "ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (id = 2)").await;
+        assert_eq!(outcome(&mut ann, past).await, "2");
+        execute(&mut root, "REVOKE ALL ON t FROM ann").await;
+        assert_eq!(outcome(&mut ann, past).await, "42501");
+    });
+}
+
+#[test]
+fn operating_the_cluster_needs_privileges() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let mut root = connect(&server).await;
+        execute(&mut root, SETUP).await;
+        let mut ann = log_in(&server, "ann").await;
+        let monitoring =
+            ["SELECT * FROM cairn.ranges", "SELECT * FROM cairn.locks", "SELECT * FROM cairn.transactions"];
+        let others = [
+            "ALTER RANGE 1 MOVE LEADER TO 1",
+            "CALL cairn.drain_node(1)",
+            "CHECK TABLE t",
+            "ALTER TABLE t SPLIT AT VALUES (2)",
+            "SET SESSION AUTHORIZATION root",
+            &format!("SELECT pg_terminate_backend({})", root.id()),
+        ];
+        for statement in monitoring.into_iter().chain(others) {
+            assert_eq!(outcome(&mut ann, statement).await, "42501", "{statement}");
+        }
+        execute(&mut root, "GRANT pg_monitor TO ann").await;
+        for statement in monitoring {
+            execute(&mut ann, statement).await;
+        }
+    });
+}
+
+#[test]
+fn a_table_of_an_earlier_release_is_open_until_it_is_revoked() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let mut root = connect(&server).await;
+        execute(&mut root, "CREATE ROLE ann LOGIN; CREATE TABLE t (id int PRIMARY KEY)").await;
+        let mut ann = log_in(&server, "ann").await;
+        assert_eq!(outcome(&mut ann, "SELECT * FROM t").await, "42501");
+
+        let newest = || server.catalogs().newest().expect("a catalog is loaded");
+        let is_table = |descriptor: &&Descriptor| matches!(descriptor, Descriptor::Relation(_));
+        let mut table = newest().descriptors().find(is_table).expect("the table exists").clone();
+        table.set_acl(Acl::LEGACY);
+        let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
+        txn.put(descriptor_key(table.kind(), table.oid()), Some(table.encode().into()), false).unwrap();
+        catalog::record_changes(&txn, [table.id()].into()).await.unwrap();
+        txn.commit().await.unwrap();
+
+        assert_eq!(outcome(&mut ann, "INSERT INTO t VALUES (1) RETURNING id").await, "1");
+        execute(&mut root, "GRANT SELECT ON t TO ann").await;
+        let acl = outcome(&mut root, "SELECT relacl FROM pg_class WHERE relname = 't'").await;
+        assert_eq!(
+            (acl.as_str(), newest().legacy_objects().count()),
+            ("{root=arwdDxt/root,=arwdDxt/root,ann=r/root}", 1)
+        );
+        execute(&mut root, "REVOKE ALL ON t FROM PUBLIC").await;
+        assert_eq!(outcome(&mut ann, "INSERT INTO t VALUES (2)").await, "42501");
+        assert_eq!((outcome(&mut ann, "SELECT * FROM t").await.as_str(), newest().legacy_objects().count()), ("1", 0));
+    });
+}
+
+#[test]
+fn a_password_is_in_no_error_and_no_view() {
+    block_on(async {
+        let server = server(Vec::new()).await;
+        let (mut root, mut observer) = (connect(&server).await, connect(&server).await);
+        for statement in [
+            "CREATE ROLE ann PASSWORD 'hunter2",
+            "CREATE ROLE ann PASSWORD hunter2",
+            "CREATE ROLE ann PASSWORD = 'x' 'hunter2'",
+            "DO $$ BEGIN CREATE ROLE root PASSWORD 'hunter2'; END $$",
+            "DO $$ BEGIN EXECUTE format('ALTER ROLE root PASSWORD %L %L', 'hunter2', 'hunter2'); END $$",
+        ] {
+            let error = run(&mut root, statement).await.err().expect(statement);
+            assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
+        }
+        execute(&mut root, "BEGIN; CREATE ROLE ann PASSWORD 'hunter2'").await;
+        let shown = outcome(
+            &mut observer,
+            "SELECT query FROM pg_stat_activity UNION ALL SELECT statement FROM cairn.transactions",
+        )
+        .await;
+        assert!(shown.contains("CREATE ROLE ann PASSWORD '[redacted]'") && !shown.contains("hunter2"), "{shown}");
+    });
+}
