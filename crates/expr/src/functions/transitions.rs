@@ -35,7 +35,6 @@ pub(super) const FUNCTIONS: &[Table] = &[
 
 const INTEGERS: Table = &[
     scalar!("int4inc", |count: i32| count.checked_add(1).ok_or_else(|| out_of_range("integer"))),
-    scalar!("int8dec", |count: i64| add(count, -1)),
     scalar!("int8inc_any", |count: i64, _value: &Datum| add(count, 1)),
     scalar!("int8dec_any", |count: i64, _value: &Datum| add(count, -1)),
     scalar!("int8inc_float8_float8", |count: i64, _y: f64, _x: f64| add(count, 1)),
