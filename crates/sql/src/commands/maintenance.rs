@@ -1,30 +1,35 @@
 //! VACUUM, ANALYZE, CHECK TABLE, LISTEN, NOTIFY and other small commands.
 
-use catalog::{RelationKind, SqlError, SqlResult, Table, TableUse};
+mod analyze;
+
+use catalog::builtin::roles;
+use catalog::{Catalog, RelationKind, SqlError, SqlResult, Table, TableUse};
 use executor::verify;
-use syntax::ast::{MaintenanceTarget, Name, ObjectName, Utility};
+use syntax::ast::{Name, ObjectName, Utility};
 
 use super::cluster;
 use crate::statement::{StatementContext, snapshot, transaction};
 
 pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<&'static str> {
     match utility {
-        // Garbage collection needs no command.
-        Utility::Vacuum { analyze, targets, .. } => {
+        Utility::Vacuum { analyze, verbose, targets, .. } => {
             if !analyze && targets.iter().any(|target| !target.columns.is_empty()) {
                 let message = "ANALYZE option must be specified when a column list is provided";
                 return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
             transaction::forbid_block(cx, "VACUUM")?;
-            find_targets(cx, targets).await?;
+            analyze::run(cx, targets, analyze::Options { is_vacuum: true, analyzes: *analyze, verbose: *verbose })
+                .await?;
             Ok("VACUUM")
         }
-        Utility::Analyze { targets, .. } => {
-            find_targets(cx, targets).await?;
+        Utility::Analyze { verbose, targets } => {
+            analyze::run(cx, targets, analyze::Options { is_vacuum: false, analyzes: true, verbose: *verbose }).await?;
             Ok("ANALYZE")
         }
         Utility::Cluster { table, .. } => {
-            find_tables(cx, table.iter().cloned().collect()).await?;
+            if let Some(name) = table {
+                check_cluster_target(cx, name).await?;
+            }
             Ok("CLUSTER")
         }
         Utility::CheckTable(names) => {
@@ -32,8 +37,8 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<&'static
             Ok("CHECK TABLE")
         }
         // What is acknowledged is on the disks of a quorum already.
-        Utility::Checkpoint => Ok("CHECKPOINT"),
-        Utility::Load(_) => Ok("LOAD"),
+        Utility::Checkpoint => check_checkpoint_privilege(cx).await.map(|()| "CHECKPOINT"),
+        Utility::Load(_) => cx.require_superuser("LOAD").await.map(|()| "LOAD"),
         Utility::Listen(channel) => {
             listen(cx, Some(channel), true);
             Ok("LISTEN")
@@ -50,6 +55,7 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<&'static
         }
         Utility::AlterSystem(variable) => {
             transaction::forbid_block(cx, "ALTER SYSTEM")?;
+            cx.require_superuser("ALTER SYSTEM").await?;
             Err(SqlError::not_supported(format!("ALTER SYSTEM SET {}", variable.name))
                 .with_hint("Give settings of a node on its command line or in its configuration file."))
         }
@@ -75,48 +81,39 @@ async fn check_tables(cx: &StatementContext, names: &[ObjectName]) -> SqlResult<
     let mut tables = names.iter().map(|name| cx.find_table(catalog, name)).collect::<SqlResult<Vec<_>>>()?;
     if names.is_empty() {
         let relations = catalog.relations(cx.state().database.oid).into_iter();
-        tables.extend(relations.filter(|table| table.stores_rows()).cloned());
+        tables.extend(
+            relations.filter(|table| table.stores_rows() && require_owner(cx, catalog, table).is_ok()).cloned(),
+        );
     }
     cx.session().block(|block| block.has_queried = true);
     let ctx = snapshot.executor(cx);
     for table in &tables {
         require_rows(table, "check")?;
+        require_owner(cx, catalog, table)?;
         open.used.record(table, TableUse::Read);
         cx.guard(verify::check_table(&ctx, table)).await?;
     }
     Ok(())
 }
 
-/// Fails unless all tables and columns exist.
-async fn find_targets(cx: &StatementContext, targets: &[MaintenanceTarget]) -> SqlResult<()> {
-    let names = targets.iter().map(|target| target.table.clone()).collect();
-    let tables = find_tables(cx, names).await?;
-    tables.iter().zip(targets).try_for_each(|(table, target)| check_columns(table, &target.columns))
-}
-
-async fn find_tables(cx: &StatementContext, names: Vec<ObjectName>) -> SqlResult<Vec<Table>> {
-    if names.is_empty() {
-        return Ok(Vec::new());
-    }
+async fn check_cluster_target(cx: &StatementContext, name: &ObjectName) -> SqlResult<()> {
     let catalog = snapshot::begin_statement(cx).await?.catalog;
-    names.iter().map(|name| cx.find_table(&catalog, name)).collect()
+    require_owner(cx, &catalog, &cx.find_table(&catalog, name)?)
 }
 
-/// Checks the column list of ANALYZE, which skips views and sequences.
-fn check_columns(table: &Table, names: &[Name]) -> SqlResult<()> {
-    if matches!(table.kind, RelationKind::View { .. } | RelationKind::Sequence(_)) {
+fn require_owner(cx: &StatementContext, catalog: &Catalog, table: &Table) -> SqlResult<()> {
+    if cx.principal(catalog).has_privileges_of(table.owner) {
         return Ok(());
     }
-    for (at, name) in names.iter().enumerate() {
-        let column = format!("column \"{name}\" of relation \"{}\"", table.name);
-        if table.column_named(name.as_str()).is_none() {
-            return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, format!("{column} does not exist")));
-        }
-        if names[..at].contains(name) {
-            return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, format!("{column} appears more than once")));
-        }
+    Err(SqlError::permission_denied(format!("must be owner of {} {}", table.kind_name(), table.name)))
+}
+
+async fn check_checkpoint_privilege(cx: &StatementContext) -> SqlResult<()> {
+    let catalog = cx.latest_catalog().await?;
+    if cx.principal(&catalog).has_privileges_of(roles::CHECKPOINT) {
+        return Ok(());
     }
-    Ok(())
+    Err(SqlError::permission_denied("must be superuser or have privileges of pg_checkpoint to do CHECKPOINT"))
 }
 
 /// `None` stands for all channels.

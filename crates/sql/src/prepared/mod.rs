@@ -5,7 +5,8 @@ mod literals;
 mod plan_statistics;
 mod planned;
 
-use std::sync::Arc;
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, SearchPath};
 use expr::Oid;
@@ -27,6 +28,8 @@ const PLANS_MAX: usize = 8;
 pub struct Prepared {
     /// The whole text, in which error positions count.
     pub source: Arc<str>,
+    /// The part of `source` that is this statement, if it is known.
+    range: Option<Range<usize>>,
     /// `None` for an empty statement.
     pub statement: Option<Statement>,
     /// The declared parameter types; 0 leaves one to inference.
@@ -39,6 +42,8 @@ pub struct Prepared {
     relations: Vec<NamedRelation>,
     /// Set for a template: a statement that stands for all that differ from it only in their literals.
     literals: Option<Box<[TemplateLiteral]>>,
+    is_cursor: bool,
+    cursor: OnceLock<Arc<Prepared>>,
     /// The newest is last.
     plans: Mutex<Vec<Arc<Planned>>>,
 }
@@ -49,12 +54,19 @@ impl Prepared {
     }
 
     pub fn parsed(source: Arc<str>, parsed: ParsedStatement, declared: Vec<Oid>) -> Prepared {
-        Prepared { parameter: parsed.parameter, ..Prepared::new(source, parsed.statement, declared) }
+        Prepared {
+            parameter: parsed.parameter,
+            range: Some(parsed.range),
+            ..Prepared::new(source, parsed.statement, declared)
+        }
     }
 
     fn empty(source: Arc<str>) -> Prepared {
         Prepared {
             source,
+            range: None,
+            is_cursor: false,
+            cursor: OnceLock::new(),
             statement: None,
             declared: Vec::new(),
             parameter: None,
@@ -93,6 +105,17 @@ impl Prepared {
         Arc::new(self.part(Statement::Query(Box::new(query))))
     }
 
+    /// The same query as a cursor's, whose plan also returns the keys for WHERE CURRENT OF.
+    pub fn for_cursor(&self, query: &Query) -> &Arc<Prepared> {
+        let statement = || Statement::Query(Box::new(query.clone()));
+        self.cursor.get_or_init(|| Arc::new(Prepared { is_cursor: true, ..self.part(statement()) }))
+    }
+
+    /// The statement's own text, which may be a part of `source`.
+    pub fn text(&self) -> &str {
+        self.range.clone().and_then(|range| self.source.get(range)).unwrap_or(&self.source)
+    }
+
     /// What the statement is bound against.
     pub fn environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath) -> Environment<'a> {
         let mut environment = Environment::new(catalog, path, &self.source)
@@ -103,6 +126,9 @@ impl Prepared {
         }
         if let Some(stored) = &self.bindings {
             environment = environment.with_bindings(stored);
+        }
+        if self.is_cursor {
+            environment = environment.for_cursor();
         }
         if self.literals.is_some() { environment.lift_literals() } else { environment }
     }

@@ -2,10 +2,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, CatalogReads, Table, TableUse};
+use catalog::{Catalog, CatalogReads, SqlError, SqlResult, Table, TableUse};
 use executor::{Formats, PointRead};
 use expr::{Expr, Oid, SqlType};
-use planner::bind::Bound;
+use planner::bind::{Bound, CurrentOf, CursorKey};
 use planner::plan::{Field, Node, Plan};
 use syntax::ast::Statement;
 
@@ -31,6 +31,11 @@ pub struct Planned {
     pub shows_session: bool,
     pub lifting: Lifting,
     pub statistics: PlanStatistics,
+    /// For a cursor's query: the trailing columns that identify its rows in their tables.
+    pub cursor_keys: Vec<CursorKey>,
+    pub current_of: Vec<CurrentOf>,
+    /// Why the role of the plan's settings may not run it. PREPARE succeeds all the same.
+    pub denial: Option<SqlError>,
     /// Filled by the first execution.
     pub formats: Arc<Formats>,
     pub write_plans: Arc<executor::write::WritePlans>,
@@ -44,7 +49,8 @@ pub struct Planned {
 #[derive(Debug, PartialEq, Eq)]
 pub struct PlanSettings {
     pub database: Oid,
-    pub user: Arc<str>,
+    pub user: Oid,
+    pub row_security: bool,
     pub search_path: Vec<String>,
     pub eval: expr::Settings,
     /// `cairn.optimizer`: if it is off, plans run as the binder makes them.
@@ -52,8 +58,15 @@ pub struct PlanSettings {
 }
 
 impl Planned {
-    pub fn new(prepared: &Prepared, bound: Bound, reads: CatalogReads, settings: Arc<PlanSettings>) -> Planned {
-        let Bound { plan, params, slots, tables, lifted, calls_volatile_routine, .. } = bound;
+    pub fn new(
+        prepared: &Prepared,
+        bound: Bound,
+        reads: CatalogReads,
+        settings: Arc<PlanSettings>,
+        statistics: PlanStatistics,
+        denial: Option<SqlError>,
+    ) -> Planned {
+        let Bound { plan, params, slots, tables, lifted, calls_volatile_routine, cursor_keys, current_of, .. } = bound;
         let writes = plan.nodes().any(Node::is_write);
         let locks = writes || plan.nodes().any(locks);
         let shows_session = plan.nodes().any(shows_session);
@@ -66,7 +79,10 @@ impl Planned {
             calls_volatile_routine,
             shows_session,
             lifting: Lifting::new(prepared, lifted),
-            statistics: PlanStatistics::default(),
+            statistics,
+            cursor_keys,
+            current_of,
+            denial,
             formats: Arc::default(),
             write_plans: Arc::default(),
             point: if is_historic { OnceLock::from(None) } else { OnceLock::new() },
@@ -79,8 +95,8 @@ impl Planned {
         }
     }
 
-    pub fn with_statistics(self, statistics: PlanStatistics) -> Planned {
-        Planned { statistics, ..self }
+    pub fn check_privileges(&self) -> SqlResult<()> {
+        self.denial.clone().map_or(Ok(()), Err)
     }
 
     pub fn is_valid(&self, catalog: &Catalog, settings: &Arc<PlanSettings>) -> bool {
@@ -103,7 +119,8 @@ impl Planned {
 
     /// The result columns; `None` for a statement that returns no rows.
     pub fn fields(&self) -> Option<&[Field]> {
-        (!self.changes_rows || !self.plan.fields.is_empty()).then_some(&self.plan.fields)
+        let width = self.cursor_keys.first().map_or(self.plan.fields.len(), |key| key.columns.start);
+        (!self.changes_rows || width > 0).then(|| &self.plan.fields[..width])
     }
 
     /// The expression of `SELECT expression`, if it reads no table and calls no user function.

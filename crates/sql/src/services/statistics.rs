@@ -126,7 +126,7 @@ impl Server {
             cancel: &cancel,
             pace: Pace::default(),
         };
-        let mut statistics = analysis.run(table, table.visible_columns().collect()).await?;
+        let mut statistics = analysis.run(table, table.row_columns().collect()).await?;
         statistics.analyzed_at = entry.current().and_then(|earlier| earlier.analyzed_at);
         statistics.auto_analyzed_at = Some(self.now_micros());
         if entry.is_worth_keeping(&statistics) { self.publish_statistics(table, statistics).await } else { Ok(()) }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use catalog::{Catalog, SqlError, SqlResult};
 use expr::Datum;
-use planner::{bind, optimise};
+use planner::bind;
 
 use super::StatementContext;
-use crate::prepared::{Literals, PlanSettings, Planned, Prepared};
+use crate::prepared::{Literals, PlanSettings, PlanStatistics, Planned, Prepared};
 
 /// A statement with the values of its parameters.
 #[derive(Clone, Copy)]
@@ -35,7 +35,7 @@ impl<'a> Request<'a> {
         if let Some(literals) = self.literals {
             return plan_with_literals(cx, self.prepared, literals, catalog);
         }
-        Ok(Invocation::new(plan(cx, self.prepared, catalog)?, self.params))
+        specialise(cx, self.prepared, catalog, Invocation::new(plan(cx, self.prepared, catalog)?, self.params))
     }
 
     /// Fails if the result columns are no longer those that the client was told.
@@ -69,14 +69,15 @@ fn plan_with_literals(
 ) -> SqlResult<Invocation> {
     let cache = &cx.server().statements;
     let lifted = || {
-        let mut planned = plan(cx, template, catalog).ok()?;
+        let (mut prepared, mut planned) = (template.clone(), plan(cx, template, catalog).ok()?);
         if !planned.lifting.has_constants_of(template, literals) {
-            let variant = cache.variant(&planned.lifting, literals)?;
-            planned = plan(cx, &variant, catalog).ok().filter(|it| it.lifting.has_constants_of(&variant, literals))?;
+            prepared = cache.variant(&planned.lifting, literals)?;
+            planned =
+                plan(cx, &prepared, catalog).ok().filter(|it| it.lifting.has_constants_of(&prepared, literals))?;
         }
         let mut invocation = Invocation::new(planned, &[]);
         invocation.planned.lifting.fill(literals, &cx.eval_scope().eval(), &mut invocation.slots)?;
-        Some(invocation)
+        specialise(cx, &prepared, catalog, invocation).ok()
     };
     match lifted() {
         Some(invocation) => Ok(invocation),
@@ -84,29 +85,64 @@ fn plan_with_literals(
     }
 }
 
-/// The plan of a query or of a statement that changes rows.
+/// Replaces a generic plan by its variant for the values of the parameters.
+fn specialise(
+    cx: &StatementContext,
+    prepared: &Prepared,
+    catalog: &Arc<Catalog>,
+    generic: Invocation,
+) -> SqlResult<Invocation> {
+    let statistics = &generic.planned.statistics;
+    // The parameters of WHERE CURRENT OF are filled later.
+    if !statistics.depends_on_parameters() || statistics.must_load() || !generic.planned.current_of.is_empty() {
+        return Ok(generic);
+    }
+    let make = || make_plan(cx, prepared, catalog, plan_settings(cx), &generic.slots);
+    let planned = statistics.variant(&cx.eval_scope().eval().with_params(&generic.slots), make)?;
+    Ok(Invocation::new(planned, &generic.slots))
+}
+
+/// The generic plan of a query or of a statement that changes rows.
 pub fn plan(cx: &StatementContext, prepared: &Prepared, catalog: &Arc<Catalog>) -> SqlResult<Arc<Planned>> {
     let settings = plan_settings(cx);
-    if let Some(planned) = prepared.plan_for(catalog, &settings) {
-        return Ok(planned);
+    let planned = match prepared.plan_for(catalog, &settings) {
+        Some(planned) => planned,
+        None => {
+            make_plan(cx, prepared, catalog, settings, &[]).inspect(|planned| prepared.keep_plan(planned.clone()))?
+        }
+    };
+    if planned.statistics.note_use() {
+        cx.server().schedule_statistics_refresh();
     }
+    Ok(planned)
+}
+
+/// `params` guide the estimates only.
+fn make_plan(
+    cx: &StatementContext,
+    prepared: &Prepared,
+    catalog: &Arc<Catalog>,
+    settings: Arc<PlanSettings>,
+    params: &[Datum],
+) -> SqlResult<Arc<Planned>> {
     let Some(statement) = &prepared.statement else {
         return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "an empty statement has no plan"));
     };
     let catalog = &catalog.recording();
     let path = cx.search_path(catalog);
     let cancellation = &|| cx.state().cancel.check();
-    let environment = prepared.environment(catalog, &path).with_cancellation(cancellation);
+    let environment =
+        prepared.environment(catalog, &path).with_cancellation(cancellation).with_row_security(settings.row_security);
     let environment = if cx.is_nested() { environment } else { environment.allow_system_time() };
     let mut bound = bind::bind(statement, environment)?;
+    let denial = catalog.authorize(&path, &bound.privileges).err();
+    let mut statistics = PlanStatistics::default();
     if settings.optimizer {
-        let mut planning = optimise::Planning { slots: bound.slots, cancellation };
-        bound.plan = optimise::optimise(bound.plan, &mut planning)?;
-        bound.slots = planning.slots;
+        let scope = cx.eval_scope();
+        let eval = scope.eval().with_params(params);
+        statistics = PlanStatistics::optimise(&mut bound, &cx.server().statistics, eval, cancellation)?;
     }
-    let planned = Arc::new(Planned::new(prepared, bound, catalog.reads(), settings));
-    prepared.keep_plan(planned.clone());
-    Ok(planned)
+    Ok(Arc::new(Planned::new(prepared, bound, catalog.reads(), settings, statistics, denial)))
 }
 
 /// The settings that plans depend on. Equal ones are interned, so comparing them is nearly always comparing pointers.
@@ -120,7 +156,8 @@ pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
     let active = state.active();
     let settings = PlanSettings {
         database: state.database.oid,
-        user: state.role().name,
+        user: state.role().oid,
+        row_security: active.row_security,
         search_path: active.search_path.clone(),
         eval: active.eval.clone(),
         optimizer: active.optimizer,

@@ -46,7 +46,11 @@ impl Parser<'_> {
             TokenKind::Keyword(Kw::Execute) => self.execute().map(utility),
             TokenKind::Keyword(Kw::Declare) => self.declare().map(utility),
             TokenKind::Keyword(Kw::Refresh) => self.refresh(),
-            _ => self.preparable(),
+            _ => {
+                let start = self.at();
+                let statement = self.preparable()?;
+                Ok(self.select_into(statement, start))
+            }
         }
     }
 }

@@ -60,9 +60,9 @@ async fn analyze(
     let is_wanted = |column: &&ColumnDescriptor| {
         options.analyzes && (names.is_empty() || names.iter().any(|name| name.as_str() == column.name))
     };
-    let mut statistics = analysis.run(table, table.visible_columns().filter(is_wanted).collect()).await?;
+    let mut statistics = analysis.run(table, table.row_columns().filter(is_wanted).collect()).await?;
     if let Some(earlier) = cx.server().stored_statistics(table).await? {
-        let others = table.visible_columns().filter(|column| !is_wanted(column));
+        let others = table.row_columns().filter(|column| !is_wanted(column));
         statistics.columns.extend(others.filter_map(|column| earlier.column(column).cloned()));
         (statistics.analyzed_at, statistics.auto_analyzed_at) = (earlier.analyzed_at, earlier.auto_analyzed_at);
     }
@@ -79,7 +79,7 @@ async fn analyze(
 /// Warns and returns false for a relation that is to be skipped.
 fn may_process(cx: &StatementContext, catalog: &Catalog, table: &TableDescriptor, options: Options) -> bool {
     let (database, verb) = (cx.state().database.oid, if options.is_vacuum { "vacuum" } else { "analyze" });
-    let principal = catalog.principal(database, cx.state().role().oid);
+    let principal = cx.principal(catalog);
     let mut owners = catalog.database_by_oid(database).map(|database| database.owner).into_iter().chain([table.owner]);
     let reason = match table.kind {
         _ if !owners.any(|owner| principal.has_privileges_of(owner)) => {
