@@ -106,6 +106,20 @@ impl Config {
         self.options.get_dbname().unwrap_or_default()
     }
 
+    /// The same servers with another database or user. A password and a certificate apply only to their own user.
+    pub fn switch_to(&self, database: Option<&str>, user: Option<&str>) -> Config {
+        let mut config = self.clone();
+        if let Some(database) = database {
+            config.options.dbname(database);
+        }
+        if let Some(user) = user.filter(|user| *user != self.user()) {
+            config.options.user(user);
+            config.passwords = self.passwords.for_another_user();
+            config.tls.switch_to(user);
+        }
+        config
+    }
+
     /// As in libpq, a Unix socket never has TLS.
     pub fn ssl_mode_at(&self, endpoint: &Endpoint) -> SslMode {
         if endpoint.is_unix() { SslMode::Disable } else { self.tls.mode }

@@ -1,23 +1,26 @@
-//! `cairn sql`: a small SQL shell for those who have no psql at hand.
+//! `cairn sql`: a SQL shell with the most common commands of psql.
 //!
-//! Statements end with `;` and may take several lines; the history is kept in ~/.cairn_history. A few of psql's
-//! backslash commands are answered; for the rest the shell says how to reach the same server with psql.
+//! Statements end with `;` and may span lines. The history is kept in ~/.cairn_history.
 
-mod answer;
+mod commands;
+mod completion;
 mod copy;
+mod describe;
 mod input;
 mod loss;
+mod output;
+mod pattern;
 mod report;
 mod session;
 mod statements;
 
 use std::io::{self, Write};
+use std::path::PathBuf;
 use std::time::Instant;
 
-use answer::Answer;
-use copy::FileCopy;
 use input::{Input, Line};
 use loss::Loss;
+use output::{Format, Layout, Output, Row};
 use postgres_protocol::message::backend::Message;
 use postgres_protocol::message::frontend;
 use report::Report;
@@ -29,7 +32,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::Failure;
 use crate::connect::{Config, Target};
 
-/// Open a SQL shell (line editing, history); reads statements from standard input if it is not a terminal
+/// Open a SQL shell, or run statements from -c, -f or standard input
+///
+/// Exits with 1 if any statement of a script failed. In the shell, \? lists the commands.
 #[derive(clap::Args)]
 pub struct Arguments {
     #[command(flatten)]
@@ -37,103 +42,119 @@ pub struct Arguments {
     /// Run this and exit; may be given several times
     #[arg(short = 'c', long = "command", value_name = "SQL")]
     commands: Vec<String>,
+    /// Run the statements of this file and exit; may be given several times
+    #[arg(short = 'f', long = "file", value_name = "FILE", conflicts_with = "commands")]
+    files: Vec<PathBuf>,
+    /// Format of results. With csv and json, command tags such as INSERT 0 1 are left out
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    /// Stop a script at its first error
+    #[arg(long)]
+    stop_on_error: bool,
 }
-
-const COMMANDS: &[(&str, &str, &str)] = &[
-    (
-        "\\l",
-        "databases",
-        "SELECT datname AS \"Name\", pg_catalog.pg_get_userbyid(datdba) AS \"Owner\" FROM pg_catalog.pg_database ORDER BY 1",
-    ),
-    (
-        "\\dt",
-        "tables",
-        "SELECT n.nspname AS \"Schema\", c.relname AS \"Name\" FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
-         WHERE c.relkind IN ('r', 'p') AND n.nspname NOT IN ('pg_catalog', 'information_schema') ORDER BY 1, 2",
-    ),
-    (
-        "\\di",
-        "indexes",
-        "SELECT n.nspname AS \"Schema\", c.relname AS \"Name\" FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
-         WHERE c.relkind = 'i' AND n.nspname NOT IN ('pg_catalog', 'information_schema') ORDER BY 1, 2",
-    ),
-    ("\\du", "roles", "SELECT rolname AS \"Role\", rolsuper AS \"Superuser\" FROM pg_catalog.pg_roles ORDER BY 1"),
-    ("\\nodes", "nodes of the cluster", "SELECT * FROM cairn.nodes"),
-    ("\\ranges", "ranges of the cluster", "SELECT * FROM cairn.ranges"),
-];
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
-    let config = arguments.target.config()?;
+    let mut shell = Shell::open(arguments.target.config()?)?;
+    (shell.layout.format, shell.stops_on_error) = (arguments.format, arguments.stop_on_error);
     if !arguments.commands.is_empty() {
-        return run_commands(config, &arguments.commands);
+        return shell.run_commands(&arguments.commands);
     }
-    interactive(config)
+    if arguments.files.is_empty() {
+        return shell.run_standard_input();
+    }
+    for path in &arguments.files {
+        shell.read(&mut Input::file(path)?)?;
+    }
+    shell.conclude()
 }
 
-/// The shell on standard input, until \q or its end.
+/// Runs the shell on standard input, until \q or its end.
 pub fn interactive(config: Config) -> Result<(), Failure> {
-    let mut shell = Shell::open(config)?;
-    let mut input = Input::standard()?;
-    if !input.is_terminal() {
-        return conclude(shell.read(&mut input)?);
-    }
-    println!("Connected to {}, database {}. \\? lists commands, \\q ends.", shell.session.endpoint(), shell.database());
-    println!("psql reaches the same: {}", shell.psql());
-    shell.read(&mut input)?;
-    input.save_history()
+    Shell::open(config)?.run_standard_input()
 }
 
-/// Runs each and prints its answer; all of them, also after a failure.
+/// Runs all commands, also after one has failed.
 pub fn run_commands(config: Config, commands: &[String]) -> Result<(), Failure> {
-    let mut shell = Shell::open(config)?;
-    let mut input = Input::standard()?;
-    let mut is_well = true;
-    for command in commands {
-        is_well &= match command.trim().strip_prefix('\\') {
-            Some(command) => shell.backslash(command, &mut input) != Some(false),
-            None => shell.execute(command, &mut input),
-        };
-        shell.check_script()?;
-    }
-    conclude(is_well)
-}
-
-fn conclude(is_well: bool) -> Result<(), Failure> {
-    if is_well { Ok(()) } else { Err(Failure::new("a statement failed")) }
+    Shell::open(config)?.run_commands(commands)
 }
 
 struct Shell {
     runtime: Runtime,
     session: Session,
     config: Config,
-    timing: bool,
-    /// What a prompt says of the transaction: nothing, `*` inside one, `!` inside a failed one.
+    layout: Layout,
+    shows_timing: bool,
+    stops_on_error: bool,
+    /// The transaction status in the prompt: empty, `*` inside a transaction, `!` inside a failed one.
     mark: &'static str,
-    /// A transaction was rolled back because its connection broke.
-    has_lost_transaction: bool,
+    /// A statement or command has failed.
+    has_failed: bool,
+    /// Why the rest of a script must not run.
+    abort_reason: Option<&'static str>,
+    /// The scripts that are being read, each from within the previous one.
+    nesting: usize,
+    /// `\q` was given.
+    is_quitting: bool,
+    /// The names for completion must be loaded again.
+    has_stale_names: bool,
 }
 
 impl Shell {
     fn open(config: Config) -> Result<Shell, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let session = runtime.block_on(session::connect(&config))?;
-        Ok(Shell { runtime, session, config, timing: false, mark: "", has_lost_transaction: false })
+        Ok(Shell {
+            runtime,
+            session,
+            config,
+            layout: Layout::default(),
+            shows_timing: false,
+            stops_on_error: false,
+            mark: "",
+            has_failed: false,
+            abort_reason: None,
+            nesting: 0,
+            is_quitting: false,
+            has_stale_names: true,
+        })
     }
 
-    fn database(&self) -> &str {
-        self.config.database()
+    fn run_standard_input(&mut self) -> Result<(), Failure> {
+        let mut input = Input::standard()?;
+        if !input.is_terminal() {
+            self.read(&mut input)?;
+            return self.conclude();
+        }
+        let (endpoint, database) = (self.session.endpoint(), self.config.database());
+        println!("Connected to {endpoint}, database {database}. \\? lists commands, \\q ends.");
+        println!("psql reaches the same: {}", self.psql());
+        self.read(&mut input)?;
+        input.save_history()
     }
 
-    /// Runs what `input` has, statement by statement; false if one failed.
-    fn read(&mut self, input: &mut Input) -> Result<bool, Failure> {
-        let mut statements = Statements::default();
-        let mut is_well = true;
-        loop {
-            if !input.is_terminal() {
-                self.check_script()?;
+    fn run_commands(&mut self, commands: &[String]) -> Result<(), Failure> {
+        let mut input = Input::standard()?;
+        for command in commands {
+            match command.trim().strip_prefix('\\') {
+                Some(command) => self.backslash(command, &mut input),
+                None => self.execute(command, &mut input),
             }
+            self.check_script()?;
+        }
+        self.conclude()
+    }
+
+    fn conclude(&self) -> Result<(), Failure> {
+        if self.has_failed { Err(Failure::new("a statement failed")) } else { Ok(()) }
+    }
+
+    /// Runs the statements and commands of `input`.
+    fn read(&mut self, input: &mut Input) -> Result<(), Failure> {
+        let mut statements = Statements::default();
+        while !self.is_quitting {
+            self.prepare_for_line(input)?;
             let sign = if statements.is_empty() { '=' } else { '-' };
-            let line = match input.line(&format!("{}{sign}{}> ", self.database(), self.mark))? {
+            let line = match input.line(&format!("{}{sign}{}> ", self.config.database(), self.mark))? {
                 Line::Text(line) => String::from_utf8(line)?,
                 Line::Cancelled => {
                     statements = Statements::default();
@@ -143,10 +164,7 @@ impl Shell {
             };
             if let Some(command) = line.trim().strip_prefix('\\').filter(|_| statements.is_empty()) {
                 input.remember(&line);
-                match self.backslash(command, input) {
-                    Some(went_well) => is_well &= went_well,
-                    None => return Ok(is_well),
-                }
+                self.backslash(command, input);
                 continue;
             }
             if input.is_terminal() && statements.is_empty() {
@@ -155,104 +173,89 @@ impl Shell {
             statements.push(&line);
             while let Some(statement) = statements.next() {
                 input.remember(&statement);
-                is_well &= self.execute(&statement, input);
+                self.execute(&statement, input);
                 if !input.is_terminal() {
                     self.check_script()?;
                 }
             }
         }
         if let Some(last) = statements.last().filter(|_| !input.is_terminal()) {
-            is_well &= self.execute(&last, input);
+            self.execute(&last, input);
+            self.check_script()?;
         }
-        Ok(is_well)
+        Ok(())
     }
 
-    /// The rest of a lost transaction must not run on the new connection, where each statement would commit.
-    fn check_script(&self) -> Result<(), Failure> {
-        match self.has_lost_transaction {
-            true => {
-                Err(Failure::new("the connection was lost inside a transaction; the remaining statements were not run"))
-            }
-            false => Ok(()),
+    /// A person has seen any failure and decides how to go on. A script may have to stop.
+    fn prepare_for_line(&mut self, input: &mut Input) -> Result<(), Failure> {
+        if !input.is_terminal() {
+            return self.check_script();
         }
+        (self.has_failed, self.abort_reason) = (false, None);
+        // Inside a transaction the query would take its snapshot, or fail.
+        if self.mark.is_empty() && std::mem::take(&mut self.has_stale_names) {
+            input.complete_with(self.names());
+        }
+        Ok(())
+    }
+
+    fn check_script(&self) -> Result<(), Failure> {
+        let reason = self.abort_reason.or((self.stops_on_error && self.has_failed).then_some("a statement failed"));
+        reason.map_or(Ok(()), |reason| Err(Failure::new(format!("{reason}; the remaining statements were not run"))))
     }
 
     fn psql(&self) -> String {
         let (hosts, ports): (Vec<_>, Vec<_>) =
             self.config.endpoints.iter().map(|endpoint| (endpoint.host.as_str(), endpoint.port.to_string())).unzip();
-        let user = self.config.user();
-        format!("psql -h {} -p {} -U {user} {}", hosts.join(","), ports.join(","), self.database())
+        format!(
+            "psql -h {} -p {} -U {} {}",
+            hosts.join(","),
+            ports.join(","),
+            self.config.user(),
+            self.config.database()
+        )
     }
 
-    /// A command without its backslash: did it go well? `None` ends the shell.
-    fn backslash(&mut self, command: &str, input: &mut Input) -> Option<bool> {
-        let command = command.trim_end_matches(';').trim_end();
-        match command.split_once(char::is_whitespace).unwrap_or((command, "")) {
-            ("q", "") => return None,
-            ("?", "") => self.help(),
-            ("timing", "") => {
-                self.timing = !self.timing;
-                println!("Timing is {}.", if self.timing { "on" } else { "off" });
-            }
-            ("copy", arguments) => return Some(self.copy_file(arguments, input)),
-            _ => match COMMANDS.iter().find(|(known, ..)| known[1..] == *command) {
-                Some((_, _, sql)) => return Some(self.execute(sql, input)),
-                None => {
-                    eprintln!("This shell does not know \\{command}; psql does: {}", self.psql());
-                    return Some(false);
-                }
-            },
+    /// Runs statements and prints their results.
+    fn execute(&mut self, sql: &str, input: &mut Input) {
+        self.execute_with(sql, input, None);
+    }
+
+    /// `input` and `copy_to` are for the data of COPY, which goes to standard output by default.
+    fn execute_with(&mut self, sql: &str, input: &mut Input, copy_to: Option<&mut dyn Write>) {
+        let (started, mut output) = (Instant::now(), Output::printing(self.layout));
+        if self.exchange(sql, input, &mut output, copy_to) && self.shows_timing {
+            println!("Time: {:.3} ms", started.elapsed().as_secs_f64() * 1000.0);
         }
-        Some(true)
+        self.has_stale_names |= output.has_changed_names();
     }
 
-    fn help(&self) {
-        for (command, what, _) in COMMANDS {
-            println!("  {command:8} {what}");
-        }
-        println!("  \\copy    TABLE FROM 'file', TABLE TO 'file': COPY with a file on this side");
-        println!("  \\timing  how long statements take, on or off");
-        println!("  \\q       end\nMore (\\d TABLE, \\e …) in psql: {}", self.psql());
+    /// The rows of one of the shell's own queries. `None` if it failed, which has been reported.
+    fn query(&mut self, sql: &str) -> Option<Vec<Row>> {
+        let mut output = Output::collecting();
+        self.exchange(sql, &mut Input::empty(), &mut output, None).then(|| output.into_rows())
     }
 
-    fn copy_file(&mut self, arguments: &str, input: &mut Input) -> bool {
-        let opened = FileCopy::parse(arguments).and_then(|copy| Ok((copy.input()?, copy.output()?, copy.statement)));
-        match opened {
-            Ok((mut file, mut output, statement)) => {
-                self.exchange(&statement, file.as_mut().unwrap_or(input), Some(&mut *output))
-            }
-            Err(why) => {
-                eprintln!("{why}");
-                false
-            }
-        }
-    }
-
-    /// Runs statements and prints what comes back; false if one failed.
-    fn execute(&mut self, sql: &str, input: &mut Input) -> bool {
-        self.exchange(sql, input, None)
-    }
-
-    /// `input` and `output` are for the data of COPY; without an output they are shown.
-    fn exchange(&mut self, sql: &str, input: &mut Input, output: Option<&mut dyn Write>) -> bool {
-        let started = Instant::now();
-        let exchange = converse(&mut self.session, sql, input, output);
-        match self.runtime.block_on(exchange) {
+    /// Returns true on success.
+    fn exchange(&mut self, sql: &str, input: &mut Input, output: &mut Output, copy_to: Option<&mut dyn Write>) -> bool {
+        let succeeded = match self.runtime.block_on(converse(&mut self.session, sql, input, output, copy_to)) {
             Ok(ended) => {
                 self.mark = ended.mark;
-                if ended.is_well && self.timing {
-                    println!("Time: {:.3} ms", started.elapsed().as_secs_f64() * 1000.0);
-                }
-                ended.is_well
+                ended.succeeded
             }
             Err(error) => {
                 let loss = Loss::during(sql, !std::mem::take(&mut self.mark).is_empty());
-                self.has_lost_transaction = loss == Loss::RolledBack;
+                if loss == Loss::RolledBack {
+                    // On the new connection each remaining statement of the transaction would commit by itself.
+                    self.abort_reason = Some("the connection was lost inside a transaction");
+                }
                 eprintln!("{error}\n{}", loss.explanation());
                 self.connect_again();
                 false
             }
-        }
+        };
+        self.has_failed |= !succeeded;
+        succeeded
     }
 
     /// Reconnects if the server went away while the shell was idle, unless a transaction was open.
@@ -273,48 +276,49 @@ impl Shell {
     }
 }
 
-/// How the server left a text of statements.
+/// The state of the session after a text of statements.
 struct Ended {
-    is_well: bool,
+    succeeded: bool,
     mark: &'static str,
 }
 
-/// Sends statements and deals with all that comes back, until the server waits for the next ones. Ctrl-C cancels them.
+/// Sends statements and handles the responses, until the server is ready for more. Ctrl-C cancels them.
 async fn converse(
     session: &mut Session,
     sql: &str,
     input: &mut Input,
-    output: Option<&mut dyn Write>,
+    output: &mut Output,
+    copy_to: Option<&mut dyn Write>,
 ) -> io::Result<Ended> {
-    let (is_shown, mut stdout) = (output.is_none(), io::stdout());
-    let output = output.unwrap_or(&mut stdout);
+    let (is_shown, mut stdout) = (copy_to.is_none(), io::stdout());
+    let copy_to = copy_to.unwrap_or(&mut stdout);
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let (mut answer, mut is_well, mut unwritten) = (Answer::default(), true, None);
+    let (mut succeeded, mut unwritten) = (true, None);
     session.send(|message| frontend::query(sql, message)).await?;
     loop {
         let message = tokio::select! {
             message = session.next() => message?,
             _ = interrupt.recv() => {
-                // The server answers with an error, if it is not done before.
+                // The server responds with an error, unless the statement finishes first.
                 session.canceller().cancel().await?;
                 continue;
             }
         };
         match message {
-            Message::RowDescription(columns) => answer.begin(&columns)?,
-            Message::DataRow(row) => answer.row(&row)?,
-            Message::CommandComplete(body) => answer.complete(body.tag()?),
+            Message::RowDescription(columns) => output.begin(&columns)?,
+            Message::DataRow(row) => output.row(&row)?,
+            Message::CommandComplete(body) => output.complete(body.tag()?),
             Message::NoticeResponse(notice) => Report::read(notice.fields())?.print(sql),
             Message::ErrorResponse(error) => {
-                is_well = false;
-                answer = Answer::default();
+                succeeded = false;
+                output.abandon();
                 Report::read(error.fields())?.print(sql);
             }
             Message::CopyInResponse(body) => copy::send(session, input, body.format() == 1, &mut interrupt).await?,
-            Message::CopyOutResponse(_) if is_shown => answer.data_follows(),
-            // The server sends the rest all the same.
-            Message::CopyData(data) if unwritten.is_none() => unwritten = output.write_all(data.data()).err(),
-            Message::CopyDone if unwritten.is_none() => unwritten = output.flush().err(),
+            Message::CopyOutResponse(_) if is_shown => output.data_follows(),
+            // After a failed write the remaining data is discarded.
+            Message::CopyData(data) if unwritten.is_none() => unwritten = copy_to.write_all(data.data()).err(),
+            Message::CopyDone if unwritten.is_none() => unwritten = copy_to.flush().err(),
             Message::NotificationResponse(body) => println!(
                 "Asynchronous notification \"{}\" with payload \"{}\" received from server process with PID {}.",
                 body.channel()?,
@@ -330,7 +334,7 @@ async fn converse(
                     b'E' => "!",
                     _ => "",
                 };
-                return Ok(Ended { is_well: is_well && unwritten.is_none(), mark });
+                return Ok(Ended { succeeded: succeeded && unwritten.is_none(), mark });
             }
             _ => {}
         }

@@ -33,7 +33,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
-    let Settings { data, listeners, config, knobs, security, join_token, .. } = settings;
+    let Settings { disk, listeners, config, knobs, security, join_token, .. } = settings;
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let hangups = signal(SignalKind::hangup())?;
     let environment = Env::new(std::sync::Arc::new(Os::new()), knobs);
@@ -50,7 +50,7 @@ async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
         }
         let security = Security::start(&environment, security)?;
         tokio::spawn(reload.on_hangup(hangups, environment.clone(), security.clone()));
-        let process = listeners.start_with(security, &data, config, environment).await?;
+        let process = listeners.start_with(security, disk, config, environment).await?;
         tokio::select! {
             () = until_ready(process.node()) => Ok::<_, Failure>(process),
             error = process.node().failed() => end_without_disk(error),

@@ -2,23 +2,21 @@
 
 use unicode_width::UnicodeWidthStr;
 
-/// Prints rows under a header as psql does; numbers to the right.
+/// Rows under a header, followed by their count.
 pub fn render(header: &[String], rows: &[Vec<Option<String>>]) -> String {
-    let cell = |value: &Option<String>| value.clone().unwrap_or_default();
-    let widths: Vec<usize> = header
-        .iter()
-        .enumerate()
-        .map(|(column, name)| {
-            let widest = rows.iter().map(|row| row[column].as_deref().map_or(0, text_width)).max();
-            widest.unwrap_or(0).max(text_width(name))
-        })
-        .collect();
-    let right: Vec<bool> = (0..header.len())
-        .map(|column| {
-            let mut values = rows.iter().filter_map(|row| row[column].as_deref()).peekable();
-            values.peek().is_some() && values.all(looks_like_a_number)
-        })
-        .collect();
+    match rows.len() {
+        1 => format!("{}(1 row)\n", align(header, rows)),
+        count => format!("{}({count} rows)\n", align(header, rows)),
+    }
+}
+
+/// Columns of numbers are aligned to the right. `+` marks a value that continues on the next line.
+pub fn align(header: &[String], rows: &[Vec<Option<String>>]) -> String {
+    let values = |column: usize| rows.iter().filter_map(move |row| row[column].as_deref());
+    let columns = 0..header.len();
+    let widths: Vec<usize> =
+        columns.clone().map(|at| values(at).map(text_width).fold(text_width(&header[at]), usize::max)).collect();
+    let is_numeric: Vec<bool> = columns.clone().map(|at| values(at).all(looks_like_a_number)).collect();
     let mut out = String::new();
     let titles: Vec<String> =
         header.iter().zip(&widths).map(|(name, width)| format!(" {} ", centred(name, *width))).collect();
@@ -26,17 +24,31 @@ pub fn render(header: &[String], rows: &[Vec<Option<String>>]) -> String {
     let rules: Vec<String> = widths.iter().map(|width| "-".repeat(width + 2)).collect();
     push_line(&mut out, &rules.join("+"));
     for row in rows {
-        let cells: Vec<String> = row
-            .iter()
-            .enumerate()
-            .map(|(column, value)| format!(" {} ", padded(&cell(value), widths[column], right[column])))
-            .collect();
-        push_line(&mut out, &cells.join("|"));
+        let cells: Vec<Vec<&str>> =
+            row.iter().map(|cell| cell.as_deref().unwrap_or("").split('\n').collect()).collect();
+        for line in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
+            let cell = |at: usize| {
+                let text = padded(cells[at].get(line).unwrap_or(&""), widths[at], is_numeric[at]);
+                format!(" {text}{}", if line + 1 < cells[at].len() { '+' } else { ' ' })
+            };
+            push_line(&mut out, &columns.clone().map(cell).collect::<Vec<_>>().join("|"));
+        }
     }
-    out.push_str(&match rows.len() {
-        1 => "(1 row)\n".to_owned(),
-        count => format!("({count} rows)\n"),
-    });
+    out
+}
+
+/// One block for each row and one line for each column, like psql's `\x`.
+pub fn expand(header: &[String], rows: &[Vec<Option<String>>]) -> String {
+    let width = header.iter().map(|name| text_width(name)).max().unwrap_or(0);
+    let mut out = String::from(if rows.is_empty() { "(0 rows)\n" } else { "" });
+    for (index, row) in rows.iter().enumerate() {
+        push_line(&mut out, &format!("-[ RECORD {} ]-", index + 1));
+        for (name, value) in header.iter().zip(row) {
+            for (line, text) in value.as_deref().unwrap_or("").split('\n').enumerate() {
+                push_line(&mut out, &format!("{} | {text}", padded(if line == 0 { name } else { "" }, width, false)));
+            }
+        }
+    }
     out
 }
 
@@ -68,10 +80,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_stand_right_and_text_left() {
+    fn numbers_are_aligned_right_and_text_left() {
         let header = ["id".to_owned(), "name".to_owned()];
         let rows = [vec![Some("1".into()), Some("ann".into())], vec![Some("20".into()), None]];
         let expected = " id | name\n----+------\n  1 | ann\n 20 |\n(2 rows)\n";
         assert_eq!(render(&header, &rows), expected);
+    }
+
+    #[test]
+    fn a_value_may_have_several_lines() {
+        let (header, rows) = (["a".to_owned(), "bb".to_owned()], [vec![Some("x\ny".into()), Some("z".into())]]);
+        assert_eq!(align(&header, &rows), " a | bb\n---+----\n x+| z\n y |\n");
+        assert_eq!(expand(&header, &rows), "-[ RECORD 1 ]-\na  | x\n   | y\nbb | z\n");
     }
 }

@@ -1,10 +1,11 @@
 //! `cairn sql`: COPY, notices, several hosts, scripts.
 
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
 use crate::process;
 use crate::process::Node;
+use crate::terminal::Terminal;
 
 fn node() -> (tempfile::TempDir, Node) {
     let folder = tempfile::tempdir().expect("a folder can be made");
@@ -72,7 +73,7 @@ select count(*) from t
 }
 
 #[test]
-fn notices_are_told() {
+fn notices_are_printed() {
     let (_folder, node) = node();
     let (said, told) = shell(&node.url, &["-c", "drop table if exists nowhere", "-c", "commit"], "");
     assert_eq!(said, "DROP TABLE\nCOMMIT\n");
@@ -81,7 +82,7 @@ fn notices_are_told() {
 }
 
 #[test]
-fn the_first_host_that_answers_is_taken() {
+fn the_first_reachable_host_is_used() {
     let (_folder, node) = node();
     let url = format!("postgresql://root@127.0.0.1:1,{}/cairn", node.sql);
     assert_eq!(shell(&url, &["-c", "select 7 as x"], "").0, " x\n---\n 7\n(1 row)\n");
@@ -92,4 +93,74 @@ fn the_first_host_that_answers_is_taken() {
         .output()
         .expect("the shell runs");
     assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn results_come_as_csv_json_or_expanded() {
+    let (_folder, node) = node();
+    let query =
+        r#"select 1.50 as n, 'NaN'::float8 as n, true as b, '' as e, null as z, e'a,"\n' as t, '[1]'::jsonb as j"#;
+    let print = |format: &str, commands: &[&str]| {
+        let commands = commands.iter().flat_map(|command| ["-c", command]);
+        shell(&node.url, &["--format", format].into_iter().chain(commands).collect::<Vec<_>>(), "").0
+    };
+    assert_eq!(print("csv", &["begin", query]), "n,n,b,e,z,t,j\n1.50,NaN,t,\"\",,\"a,\"\"\n\",[1]\n");
+    let object = r#"{"n":1.50,"n":"NaN","b":true,"e":"","z":null,"t":"a,\"\n","j":[1]}"#;
+    assert_eq!(print("json", &[query, "select 1 where false"]), format!("[\n{object}\n]\n[]\n"));
+    assert_eq!(print("table", &["\\x on", "select 1 as a, 2 as bb"]), "-[ RECORD 1 ]-\na  | 1\nbb | 2\n");
+}
+
+#[test]
+fn scripts_include_files_switch_databases_and_stop() {
+    let (folder, node) = node();
+    let write = |name: &str, text: &str| {
+        let path = folder.path().join(name).display().to_string();
+        std::fs::write(&path, text).expect("the file can be written");
+        path
+    };
+    let inner = write("in ner.sql", "\u{feff}select current_database();\r\n\\q\r\nselect 'skipped';");
+    let outer =
+        write("outer.sql", &format!("\\c postgres\n\\i '{inner}'\n\\c missing\nselect 'in the wrong database';"));
+    let (printed, errors) = shell(&node.url, &["--format", "csv", "-f", &outer], "");
+    assert_eq!(printed, "current_database\npostgres\n");
+    assert!(errors.contains("\\c failed; the remaining statements were not run"), "{errors}");
+
+    assert_eq!(shell(&node.url, &["--stop-on-error"], "select 1 / 0; select 2;").0, "");
+    let endless = write("endless.sql", &format!("\\i {}/endless.sql", folder.path().display()));
+    assert!(shell(&node.url, &["-f", &endless], "").1.contains("included too deeply"));
+}
+
+#[test]
+fn objects_are_listed_described_and_completed() {
+    let (_folder, node) = node();
+    let schema = r#"create table "It's" (id int primary key, total numeric(5, 2) not null default 1 check (total > 0));
+        create table invoices (it int references "It's");"#;
+    let listings = ["d", "dt", "di", "dv", "dm", "ds", "dp", "df", "dT", "dn", "du", "dx", "l"];
+    let listings: String = listings.map(|command| format!("\\{command}\n\\{command} in*\n")).concat();
+    assert_eq!(shell(&node.url, &[], &format!("{schema}\n{listings}")).1, "");
+    let listed = shell(&node.url, &["--format", "csv", "-c", "\\dt public.i*"], "").0;
+    assert_eq!(listed, "Schema,Name,Type,Owner\npublic,invoices,table,root\n");
+    let described = shell(&node.url, &["-c", "\\d \"It's\""], "").0;
+    for part in ["Table \"public.It's\"", " total  | numeric(5,2) | not null |", "CHECK (", "invoices FOREIGN KEY (it)"]
+    {
+        assert!(described.contains(part), "{part}: {described}");
+    }
+
+    let mut terminal = Terminal::run(process::command().args(["sql", &node.url]).env_remove("HOME"));
+    terminal.wait_for("cairn=> ");
+    terminal.type_in("SELE\t count(*) + 4200 + 42 FROM invoi\t;\r");
+    terminal.wait_for("4242");
+}
+
+#[test]
+fn a_node_in_memory_needs_no_directory() {
+    let addresses = ["--sql-addr", "127.0.0.1:0", "--rpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"];
+    let start = process::command().args(["start", "--in-memory"]).args(addresses).stdout(Stdio::piped()).spawn();
+    let mut child = start.expect("the binary starts");
+    let ready =
+        BufReader::new(child.stdout.take().expect("it is piped")).lines().next().expect("it gets ready").unwrap();
+    let script = "create table t (a int); insert into t values (7); table t";
+    let (printed, _) = shell(ready.trim_start_matches("ready: "), &["--format", "csv"], script);
+    child.kill().and_then(|()| child.wait()).expect("it still runs");
+    assert_eq!(printed, "a\n7\n");
 }

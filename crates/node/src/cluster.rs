@@ -18,9 +18,9 @@ use crate::{Addresses, Formation, Home, MemoryHome, Node, NodeConfig, NodeError,
 /// Where nodes keep their data.
 #[derive(Clone, Debug)]
 pub enum Disk {
-    /// In memory, gone with the cluster.
+    /// In memory, and lost when the process ends.
     Memory,
-    /// A folder for each node under this one.
+    /// The data directory of a single node. A [`Cluster`] creates one below it for each node.
     Folder(PathBuf),
 }
 

@@ -1,4 +1,4 @@
-//! What a node is told from outside. The binary makes it from flags, environment and file.
+//! The configuration of a node. The binary builds it from flags, environment variables and a file.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ pub struct NodeConfig {
     /// Where this node is: replicas of a range go to different localities.
     pub locality: Locality,
     pub formation: Formation,
-    /// How long a process without a cluster looks for one before it gives up.
+    /// How long a process without a cluster looks for one before it exits.
     pub join_timeout: Duration,
-    /// What of the data is kept in memory, half of it as rows and half as blocks of files.
+    /// The size of the data cache, half of it for rows and half for blocks of files.
     pub cache_bytes: usize,
-    /// What all statements of the node may hold together.
+    /// The memory budget of all statements together.
     pub statement_memory_bytes: usize,
     /// Shown to clients behind `server_version`.
     pub version: String,
-    /// The versions of a cluster that this build can work at. Tests play other builds.
+    /// The cluster versions that this build supports. Tests use it to simulate other builds.
     pub versions: Versions,
     /// Where `file:` URLs of backups and imports point. Without it they are refused.
     pub external_dir: Option<ExternalDir>,
@@ -36,12 +36,12 @@ pub struct Addresses {
     pub http: String,
 }
 
-/// What a process does with an empty directory. One that belongs to a cluster goes on with it.
+/// What a process does with an empty directory. A directory that belongs to a cluster ignores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Formation {
     /// Makes a cluster of one node.
     Alone,
-    /// Asks these addresses to be let in.
+    /// Joins through one of these addresses.
     Join(Vec<String>),
     /// All of these (our own address among them) are started with the same list and make one cluster.
     Together(Vec<String>),
@@ -73,7 +73,7 @@ impl Default for NodeConfig {
             locality: Locality::default(),
             formation: Formation::Alone,
             join_timeout: Duration::from_secs(60),
-            cache_bytes: 384 << 20,
+            cache_bytes: storage::default_cache_bytes(),
             statement_memory_bytes: 1 << 30,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             versions: VERSIONS,

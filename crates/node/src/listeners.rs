@@ -14,14 +14,14 @@ use pgfront::{Front, Gateway, Limits};
 use rpc::{GrpcNetwork, Scheduler, Transport};
 use security::{Security, SecurityConfig};
 use socket2::{SockRef, TcpKeepalive};
-use storage::{Identity, RocksEngine, RocksOptions, StoreDirectory};
+use storage::{Engine, Identity, MemoryDisk, MemoryEngine, RocksEngine, RocksOptions, StoreDirectory};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use self::pages::Pages;
 use crate::form;
 use crate::heartbeat::load_peers;
-use crate::{Addresses, Node, NodeConfig, NodeError, RocksHome};
+use crate::{Addresses, Disk, Home, MemoryHome, Node, NodeConfig, NodeError, RocksHome};
 
 /// Where to listen, `host:port` each, and how others reach that where it differs.
 #[derive(Clone, Debug)]
@@ -118,15 +118,15 @@ impl Listeners {
     /// Starts a node without TLS or host rules.
     pub async fn start(self, data: &Path, config: NodeConfig, env: Env) -> Result<Process, NodeError> {
         let security = Security::start(&env, SecurityConfig::default())?;
-        self.start_with(security, data, config, env).await
+        self.start_with(security, Disk::Folder(data.to_owned()), config, env).await
     }
 
-    /// Opens the store in `data` and starts a node on it. The addresses in `config` are replaced by those
+    /// Opens the store on `disk` and starts a node on it. The addresses in `config` are replaced by those
     /// that are listened on. Health and metrics are served at once; SQL clients get 57P03 until the node is ready.
     pub async fn start_with(
         self,
         security: Arc<Security>,
-        data: &Path,
+        disk: Disk,
         config: NodeConfig,
         env: Env,
     ) -> Result<Process, NodeError> {
@@ -148,17 +148,7 @@ impl Listeners {
         let front = Front::new(env.clone(), gateway, security.clone(), limits);
         env.spawn("sql", accept_clients(sql, env.clone(), front.clone(), listening.subscribe()));
 
-        let (path, token) = (data.to_owned(), env.random_u64().max(1));
-        let options = RocksOptions::with_cache(config.cache_bytes / 2);
-        let opening = env.blocking(move || {
-            let mut directory = StoreDirectory::open(&path)?;
-            if directory.identity().is_none() {
-                // Written before any data, because data without an identity is refused, and a crash may come at any time.
-                directory.set_identity(Identity { token, member: None })?;
-            }
-            RocksEngine::open(directory, &options)
-        });
-        let engine = opening.await?;
+        let (engine, home) = open_store(disk, config.cache_bytes / 2, &env).await?;
 
         let network = GrpcNetwork::new(scheduler(&env), security.clone());
         let answering = network.listen(peers::authenticated(rpc, env.clone(), security));
@@ -169,10 +159,9 @@ impl Listeners {
         });
 
         let config = NodeConfig { addresses, ..config };
-        let home = Arc::new(RocksHome(engine.clone()));
         let transport: Arc<dyn Transport> = Arc::new(network);
-        form::check_directory(&config, &env, &*home, &load_peers(&engine)?, &transport).await?;
-        let node = Node::start(config, env.clone(), Arc::new(engine), home, transport).await?;
+        form::check_directory(&config, &env, &*home, &load_peers(&*engine)?, &transport).await?;
+        let node = Node::start(config, env.clone(), engine, home, transport).await?;
         let first = page.node.set(node.clone()).is_ok();
         assert!(first, "a process starts one node");
         Ok(Process { node, front, listening })
@@ -202,6 +191,23 @@ impl Process {
             self.node.env().sleep(Duration::from_millis(10)).await;
         }
     }
+}
+
+async fn open_store(disk: Disk, cache_bytes: usize, env: &Env) -> Result<(Arc<dyn Engine>, Arc<dyn Home>), NodeError> {
+    let Disk::Folder(path) = disk else {
+        return Ok((Arc::new(MemoryEngine::open(&MemoryDisk::new())), Arc::new(MemoryHome::default())));
+    };
+    let token = env.random_u64().max(1);
+    let opening = env.blocking(move || {
+        let mut directory = StoreDirectory::open(&path)?;
+        if directory.identity().is_none() {
+            // Written before any data, because data without an identity is refused, and a crash may come at any time.
+            directory.set_identity(Identity { token, member: None })?;
+        }
+        RocksEngine::open(directory, &RocksOptions::with_cache(cache_bytes))
+    });
+    let engine = opening.await?;
+    Ok((Arc::new(engine.clone()), Arc::new(RocksHome(engine))))
 }
 
 /// Waits for the next connection. Failures, which mostly come from a lack of file descriptors, are logged and retried.

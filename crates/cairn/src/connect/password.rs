@@ -22,6 +22,10 @@ impl Passwords {
         Passwords { given: parameters.take("password"), file, typed: Arc::default() }
     }
 
+    pub(super) fn for_another_user(&self) -> Passwords {
+        Passwords { given: None, file: self.file.clone(), typed: Arc::default() }
+    }
+
     /// `sql` has the port and the database. Without it, as for HTTP, any entry for the host and the user matches.
     pub fn known(&self, host: &str, sql: Option<(u16, &str)>, user: &str) -> Option<String> {
         let typed = || self.typed.lock().unwrap_or_else(PoisonError::into_inner).clone();

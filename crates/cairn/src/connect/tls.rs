@@ -17,6 +17,7 @@ pub struct TlsSettings {
     pub verification: Verification,
     /// The paths of a client certificate and of its key.
     pub identity: Option<(PathBuf, PathBuf)>,
+    certs: Option<CertsDir>,
 }
 
 impl TlsSettings {
@@ -44,7 +45,12 @@ impl TlsSettings {
             "require" => (SslMode::Require, root.map_or(Verification::None, Verification::Authority)),
             "prefer" | "allow" => (SslMode::Prefer, root.map_or(Verification::None, Verification::Authority)),
             "disable" => {
-                return Ok(TlsSettings { mode: SslMode::Disable, verification: Verification::None, identity: None });
+                return Ok(TlsSettings {
+                    mode: SslMode::Disable,
+                    verification: Verification::None,
+                    identity: None,
+                    certs: None,
+                });
             }
             other => return Err(Failure::new(format!("{other:?} is not a value of sslmode"))),
         };
@@ -54,16 +60,24 @@ impl TlsSettings {
         let identity = match certificate {
             Some(certificate) => Some((PathBuf::from(certificate), key)),
             None => {
-                let in_certs = certs.map(|dir| (dir.client_certificate(user), dir.client_key(user)));
+                let in_certs = certs.as_ref().map(|dir| identity_in(dir, user));
                 let candidates = [in_certs, in_home("postgresql.crt").map(|certificate| (certificate, key))];
                 candidates.into_iter().flatten().find(|(certificate, _)| certificate.exists())
             }
         };
-        Ok(TlsSettings { mode, verification, identity })
+        Ok(TlsSettings { mode, verification, identity, certs })
+    }
+
+    pub(super) fn switch_to(&mut self, user: &str) {
+        self.identity = self.certs.as_ref().map(|dir| identity_in(dir, user)).filter(|(path, _)| path.exists());
     }
 
     /// Reads the files.
     pub fn client(&self, alpn: &[u8]) -> Result<ClientTls, Failure> {
         Ok(ClientTls::new(&self.verification, self.identity.as_ref(), alpn)?)
     }
+}
+
+fn identity_in(dir: &CertsDir, user: &str) -> (PathBuf, PathBuf) {
+    (dir.client_certificate(user), dir.client_key(user))
 }

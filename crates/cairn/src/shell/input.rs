@@ -1,41 +1,69 @@
 //! Where statements, and the data of COPY, come from: a terminal with line editing and history, or anything else.
 
-use std::io::{BufRead, IsTerminal, Read};
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::{BufRead, BufReader, IsTerminal, Read};
+use std::path::{Path, PathBuf};
 
 use rustyline::error::ReadlineError;
-use rustyline::{Config, DefaultEditor};
+use rustyline::history::DefaultHistory;
+use rustyline::{CompletionType, Config, Editor};
 
+use super::completion::Names;
 use crate::Failure;
 
 pub enum Input {
-    Terminal { editor: Box<DefaultEditor>, history: Option<PathBuf> },
+    Terminal { editor: Box<Editor<Names, DefaultHistory>>, history: Option<PathBuf> },
     Reader(Box<dyn BufRead>),
 }
 
 pub enum Line {
-    /// With its end, but perhaps the last.
+    /// With its line ending, which only the last line may lack.
     Text(Vec<u8>),
     /// Ctrl-C.
     Cancelled,
     End,
 }
 
-/// What is read at once where there are no lines.
+/// The size of a block of binary input.
 const BLOCK: u64 = 1 << 16;
 
 impl Input {
     pub fn standard() -> Result<Input, Failure> {
         if !std::io::stdin().is_terminal() {
-            return Ok(Input::Reader(Box::new(std::io::stdin().lock())));
+            return Ok(Input::Reader(Box::new(BufReader::new(std::io::stdin()))));
         }
-        let mut editor = DefaultEditor::with_config(Config::builder().max_history_size(1000)?.build())?;
+        let config = Config::builder().max_history_size(1000)?.completion_type(CompletionType::List).build();
+        let mut editor = Editor::with_config(config)?;
         let history = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cairn_history"));
         if let Some(path) = &history {
             // The first run has no history yet.
             let _none_yet = editor.load_history(path);
         }
         Ok(Input::Terminal { editor: Box::new(editor), history })
+    }
+
+    /// `-` is standard input. A byte order mark at the start is skipped.
+    pub fn file(path: &Path) -> Result<Input, Failure> {
+        const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+        if path == Path::new("-") {
+            return Ok(Input::Reader(Box::new(BufReader::new(std::io::stdin()))));
+        }
+        let unreadable = |error| Failure::new(format!("cannot read {}: {error}", path.display()));
+        let mut reader = BufReader::new(File::open(path).map_err(unreadable)?);
+        if reader.fill_buf().map_err(unreadable)?.starts_with(BYTE_ORDER_MARK) {
+            reader.consume(BYTE_ORDER_MARK.len());
+        }
+        Ok(Input::Reader(Box::new(reader)))
+    }
+
+    pub fn empty() -> Input {
+        Input::Reader(Box::new(std::io::empty()))
+    }
+
+    pub fn complete_with(&mut self, names: Names) {
+        if let Input::Terminal { editor, .. } = self {
+            editor.set_helper(Some(names));
+        }
     }
 
     pub fn is_terminal(&self) -> bool {
@@ -66,10 +94,11 @@ impl Input {
         Ok(if block.is_empty() { Line::End } else { Line::Text(block) })
     }
 
-    /// For the history.
+    /// Adds to the history, unless the text may contain a password.
     pub fn remember(&mut self, what: &str) {
-        if let Input::Terminal { editor, .. } = self {
-            // What cannot be remembered was run all the same.
+        if let Input::Terminal { editor, .. } = self
+            && !what.to_ascii_lowercase().contains("password")
+        {
             let _forgotten = editor.add_history_entry(what.trim());
         }
     }

@@ -1,4 +1,4 @@
-//! What a server says besides its answers: errors, warnings, notices.
+//! The errors, warnings and notices of the server.
 
 use std::io;
 

@@ -173,6 +173,10 @@ impl Session {
         Canceller { route: self.route.clone(), key: self.cancel_key }
     }
 
+    pub fn is_encrypted(&self) -> bool {
+        matches!(self.stream, Stream::Tls(_))
+    }
+
     pub fn endpoint(&self) -> &Endpoint {
         &self.route.endpoint
     }

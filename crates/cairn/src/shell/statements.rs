@@ -1,5 +1,5 @@
-//! Text that comes line by line, cut into statements at its semicolons as psql does: not at those inside quotes, comments or
-//! parentheses.
+//! Splits lines of text into statements as psql does: at semicolons outside quotes, comments, parentheses and the bodies
+//! of routines.
 
 #[derive(Default)]
 pub struct Statements {
@@ -8,8 +8,12 @@ pub struct Statements {
     seen: usize,
     inside: Inside,
     parentheses: u32,
-    /// Was there anything but space and comments?
+    /// There was something other than space and comments.
     has_code: bool,
+    /// The last word was BEGIN.
+    follows_begin: bool,
+    /// Open `BEGIN ATOMIC` bodies of routines, and the CASE expressions within them. END closes both.
+    blocks: u32,
 }
 
 #[derive(Default)]
@@ -36,7 +40,8 @@ impl Statements {
     pub fn next(&mut self) -> Option<String> {
         while self.seen < self.text.len() {
             let is_code = matches!(self.inside, Inside::Code);
-            let is_end = is_code && self.parentheses == 0 && self.text[self.seen..].starts_with(';');
+            let is_end =
+                is_code && self.parentheses == 0 && self.blocks == 0 && self.text[self.seen..].starts_with(';');
             self.seen += self.step();
             if is_end && let Some(statement) = self.cut() {
                 return Some(statement);
@@ -50,7 +55,7 @@ impl Statements {
         self.cut()
     }
 
-    /// Does nothing wait for its semicolon, or the end of its comment?
+    /// True if no statement or comment is open.
     pub fn is_empty(&self) -> bool {
         !self.has_code && matches!(self.inside, Inside::Code)
     }
@@ -61,7 +66,7 @@ impl Statements {
         before.has_code.then_some(before.text)
     }
 
-    /// Looks at what comes next; how many bytes that is.
+    /// Consumes the next token, and returns its length in bytes.
     fn step(&mut self) -> usize {
         let rest = &self.text[self.seen..];
         let first = rest.chars().next().unwrap_or_default();
@@ -135,6 +140,13 @@ impl Statements {
             self.inside = Inside::Quotes { quote: '\'', backslashes: true };
             return end + 1;
         }
+        let is = |keyword: &str| rest[..end].eq_ignore_ascii_case(keyword);
+        if is("atomic") && self.follows_begin || is("case") && self.blocks > 0 {
+            self.blocks += 1;
+        } else if is("end") {
+            self.blocks = self.blocks.saturating_sub(1);
+        }
+        self.follows_begin = is("begin");
         end
     }
 }
@@ -178,6 +190,7 @@ mod tests {
             "select /* ; /* ; */ ; */ 1;",
             "create rule r as on insert to t do (select 1; select 2);",
             "select a$b$ from t;",
+            "create function f() returns int begin atomic select case when true then 1 end; select 2; end;",
             "select 'a\n;\nb';",
         ] {
             assert_eq!(cut(text), [text]);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use backup::ExternalDir;
 use env::Knobs;
-use node::{Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, NodeConfig};
+use node::{Disk, Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, NodeConfig};
 use security::join::Token;
 use security::{CertsDir, SecurityConfig};
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,9 @@ pub struct Arguments {
     /// Directory of this node's data; created if it does not exist
     #[arg(long, env = "CAIRN_DATA", value_name = "DIR")]
     data: Option<PathBuf>,
+    /// Keep all data in memory instead of in --data, and lose it when the process ends. For tests
+    #[arg(long, env = "CAIRN_IN_MEMORY")]
+    in_memory: bool,
     /// RPC addresses of one or more nodes of the cluster to join
     #[arg(long, env = "CAIRN_JOIN", value_name = "HOST:PORT,…", value_delimiter = ',')]
     join: Vec<String>,
@@ -85,8 +88,8 @@ pub struct Arguments {
     /// SQL sessions that this node accepts at once [default: 5000]
     #[arg(long, env = "CAIRN_MAX_CONNECTIONS", value_name = "SESSIONS")]
     max_connections: Option<usize>,
-    /// Size of the data cache, as in 4GiB. A quarter of the memory is a good start on a dedicated
-    /// machine [default: 384MiB]
+    /// Size of the data cache, as in 4GiB. Set it where several nodes share a machine [default: a quarter of the
+    /// memory, or of the container's limit]
     #[arg(long, env = "CAIRN_CACHE", value_name = "SIZE", value_parser = parse_size)]
     cache: Option<u64>,
     /// Below this much free disk space (at most a sixteenth of the disk) the node sheds leadership, and new rows are
@@ -128,6 +131,8 @@ enum Switch {
 pub struct File {
     data: Option<PathBuf>,
     #[serde(default)]
+    in_memory: bool,
+    #[serde(default)]
     join: Vec<String>,
     expect: Option<usize>,
     locality: Option<String>,
@@ -166,7 +171,7 @@ impl File {
 }
 
 pub struct Settings {
-    pub data: PathBuf,
+    pub disk: Disk,
     pub listeners: ListenersConfig,
     pub config: NodeConfig,
     pub knobs: Knobs,
@@ -177,9 +182,15 @@ pub struct Settings {
 
 impl Settings {
     pub fn resolve(arguments: Arguments, file: File) -> Result<Settings, Failure> {
-        let data = arguments.data.or(file.data).ok_or_else(|| {
-            Failure::new("--data is missing: name a folder for this node's data, as in `cairn start --data DIR`")
-        })?;
+        let disk = match (arguments.data.or(file.data), arguments.in_memory || file.in_memory) {
+            (Some(data), false) => Disk::Folder(data),
+            (None, true) => Disk::Memory,
+            (Some(_), true) => return Err(Failure::new("--data and --in-memory exclude each other")),
+            (None, false) => {
+                let advice = "name a folder for this node's data, as in `cairn start --data DIR`";
+                return Err(Failure::new(format!("--data is missing: {advice}")));
+            }
+        };
         let join = if arguments.join.is_empty() { file.join } else { arguments.join };
         for address in &join {
             check_address(address)?;
@@ -245,7 +256,7 @@ impl Settings {
             return Err(Failure::new("--join-token needs --certs-dir, where the node stores its certificate"));
         }
         let audit_log = arguments.audit_log.or(file.audit_log);
-        Ok(Settings { data, listeners, config, knobs, security, join_token, audit_log })
+        Ok(Settings { disk, listeners, config, knobs, security, join_token, audit_log })
     }
 }
 

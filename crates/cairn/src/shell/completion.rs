@@ -1,0 +1,72 @@
+//! Completes keywords, the names of objects, and backslash commands.
+
+use std::collections::BTreeSet;
+
+use rustyline::Context;
+use rustyline::completion::Completer;
+
+use super::Shell;
+use super::commands::COMMANDS;
+use super::describe::LISTINGS;
+
+/// The second column is true for keywords.
+const NAMES: &str = "SELECT word, true FROM pg_catalog.pg_get_keywords()
+    UNION ALL SELECT pg_catalog.quote_ident(name), false FROM (
+        SELECT unnest(ARRAY[n.nspname::text, c.relname::text, a.attname::text]) AS name
+        FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+        JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
+        WHERE c.relkind IN ('r', 'p', 'v', 'm') AND n.nspname NOT IN ('pg_catalog', 'information_schema')
+    ) names GROUP BY name";
+
+#[derive(Default)]
+pub struct Names {
+    keywords: BTreeSet<String>,
+    objects: BTreeSet<String>,
+}
+
+impl Shell {
+    pub(super) fn names(&mut self) -> Names {
+        let mut names = Names::default();
+        for row in self.query(NAMES).unwrap_or_default() {
+            let set = if row[1].as_deref() == Some("t") { &mut names.keywords } else { &mut names.objects };
+            set.extend(row[0].clone());
+        }
+        names
+    }
+}
+
+impl Names {
+    /// The start of the last word of `text`, and its completions. Keywords take the case in which they were begun.
+    fn candidates(&self, text: &str) -> (usize, Vec<String>) {
+        let before = text.trim_end_matches(|character: char| character.is_alphanumeric() || "_\"".contains(character));
+        let word = &text[before.len()..];
+        if before.trim_start() == "\\" {
+            let commands = LISTINGS.iter().map(|listing| listing.command).chain(COMMANDS.map(|(name, ..)| name));
+            return (before.len(), commands.filter(|name| name.starts_with(word)).map(str::to_owned).collect());
+        }
+        let folded = if word.starts_with('"') { word.to_owned() } else { word.to_lowercase() };
+        let mut found: BTreeSet<String> =
+            self.objects.iter().filter(|name| name.starts_with(&folded)).cloned().collect();
+        if !before.starts_with('\\') && !before.ends_with('.') {
+            let keywords = self.keywords.iter().filter(|keyword| keyword.starts_with(&folded));
+            found.extend(keywords.map(|keyword| if word == folded { keyword.clone() } else { keyword.to_uppercase() }));
+        }
+        (before.len(), found.into_iter().filter(|_| !word.is_empty()).collect())
+    }
+}
+
+impl Completer for Names {
+    type Candidate = String;
+
+    fn complete(&self, line: &str, cursor: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<String>)> {
+        Ok(self.candidates(&line[..cursor]))
+    }
+}
+
+impl rustyline::hint::Hinter for Names {
+    type Hint = String;
+}
+
+impl rustyline::highlight::Highlighter for Names {}
+impl rustyline::validate::Validator for Names {}
+impl rustyline::Helper for Names {}
