@@ -17,7 +17,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
 FROM debian:bookworm-slim
 RUN groupadd --gid 10001 cairn \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /var/lib/cairn --shell /usr/sbin/nologin cairn \
-    && install -d -o cairn -g cairn -m 0700 /var/lib/cairn
+    && install -d -o cairn -g cairn -m 0700 /var/lib/cairn /var/lib/cairn-certs
 COPY --from=build /usr/local/bin/cairn /usr/local/bin/cairn
 # A folder below the volume: some volumes come with a lost+found, and a new node's folder has to be empty.
 ENV CAIRN_DATA=/var/lib/cairn/node \
@@ -27,7 +27,7 @@ ENV CAIRN_DATA=/var/lib/cairn/node \
 EXPOSE 15432 15433 15434
 VOLUME /var/lib/cairn
 USER 10001:10001
-# The image has no curl, so bash requests /health/ready. `cairn status` would judge the whole cluster, not this node.
+# The image has no curl, so bash requests /health/ready, which needs no TLS or login. `cairn status` would judge the whole cluster, not this node.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=60s --retries=3 CMD ["bash", "-c", \
     "exec 3<>/dev/tcp/127.0.0.1/15434 && printf 'GET /health/ready HTTP/1.0\\r\\n\\r\\n' >&3 && \
     read -r _ code _ <&3 && [ \"$code\" = 200 ]"]

@@ -26,7 +26,7 @@ spec:
   ports:
     - { name: sql, port: 15432, targetPort: sql }
 ---
-# There are no passwords and no TLS yet: this says who may connect. It holds only where the cluster's network enforces such policies.
+# A second barrier, in front of TLS and passwords. It holds only where the cluster's network enforces such policies.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -104,8 +104,6 @@ spec:
           command: [sh, -c, 'exec cairn "$@" ${ZONE:+--locality=zone=$ZONE}', cairn]
           args:
             - start
-            # Addresses that others reach need this. It means what it says: see the NetworkPolicy above.
-            - --insecure
             - --join=cairn-0.cairn-nodes:15433,cairn-1.cairn-nodes:15433,cairn-2.cairn-nodes:15433
             - --expect=3
             # A quarter of the memory that is requested below.
@@ -114,6 +112,8 @@ spec:
             - --advertise-sql=$(POD).cairn-nodes:15432
             - --advertise-http=$(POD).cairn-nodes:15434
           env:
+            - name: CAIRN_CERTS_DIR
+              value: /var/lib/cairn-certs
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: ZONE
@@ -122,7 +122,7 @@ spec:
             - { name: sql, containerPort: 15432 }
             - { name: rpc, containerPort: 15433 }
             - { name: http, containerPort: 15434 }
-          readinessProbe: # does it take clients, reach a quorum, and have its replicas caught up?
+          readinessProbe: # does it accept clients, reach a quorum, and have its replicas caught up?
             httpGet: { path: /health/ready, port: http }
             periodSeconds: 5
             timeoutSeconds: 3
@@ -133,7 +133,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           lifecycle:
-            preStop: # until the service sends nobody here any more
+            preStop: # until the service stops sending clients here
               exec: { command: [sleep, "5"] }
           resources:
             requests: { cpu: "1", memory: 2Gi }
@@ -143,6 +143,10 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/cairn }
+            - { name: certs, mountPath: /var/lib/cairn-certs, readOnly: true }
+      volumes:
+        - name: certs # README.md says how to create the secret
+          secret: { secretName: cairn-certs, defaultMode: 0440 }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -4,6 +4,7 @@
 
 mod architecture;
 mod backup;
+mod certs;
 mod command_line;
 mod contention;
 mod demo;
@@ -21,8 +22,10 @@ mod process;
 mod protocol;
 mod recorded;
 mod recover;
+mod secure_cluster;
 mod shell;
 mod slt;
 mod slt_runner;
 mod terminal;
+mod tls;
 mod wire;

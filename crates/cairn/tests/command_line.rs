@@ -1,4 +1,4 @@
-//! Wrong usage, wrong places, and stopping: one clear sentence and the right exit code each.
+//! The command line: usage errors, exit codes, signals and the operator verbs.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -55,13 +55,13 @@ fn a_workload_that_can_prove_nothing_is_refused() {
     fails_with(&["workload", "run", "bank", &node.url], 1, "there is no bank here");
     fails_with(&["workload", "run", "shop", &node.url], 1, "there is no shop here");
     fails_with(&["workload", "run", "append", &node.url], 1, "run `cairn workload init append` first");
-    says(&["workload", "init", "bank", "--accounts", "2", &node.url]);
-    says(&["sql", &node.url, "-c", "delete from bank_accounts where id = 1"]);
+    stdout_of(&["workload", "init", "bank", "--accounts", "2", &node.url]);
+    stdout_of(&["sql", &node.url, "-c", "delete from bank_accounts where id = 1"]);
     fails_with(&["workload", "run", "bank", &node.url], 1, "at least two accounts");
 }
 
 #[test]
-fn systemd_is_told_of_beginning_and_end() {
+fn systemd_is_notified_of_readiness_and_shutdown() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let place = folder.path().join("notify");
     let systemd = std::os::unix::net::UnixDatagram::bind(&place).expect("a socket can be made");
@@ -93,7 +93,7 @@ fn systemd_is_told_of_beginning_and_end() {
 }
 
 #[test]
-fn a_node_without_a_quorum_says_so_at_once() {
+fn status_reports_a_lost_quorum_promptly() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let first = process::Node::start(&folder.path().join("1"), &[]);
     let join = ["--join", &first.rpc];
@@ -104,12 +104,12 @@ fn a_node_without_a_quorum_says_so_at_once() {
         assert_eq!(output.status.code(), Some(1));
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    comes_to_say(
+    eventually_prints(
         &["status", "--http-addr", &second.http],
         "Healthy. Can lose 1 more node without losing data or availability.\n\nNodes\n",
     );
     assert_eq!(readiness(&second), "200");
-    says(&["status", "--http-addr", &second.http]);
+    stdout_of(&["status", "--http-addr", &second.http]);
     drop((first, third));
     let begin = std::time::Instant::now();
     let said = status("table");
@@ -173,7 +173,7 @@ fn sighup_reloads_the_configuration_file() {
 }
 
 #[test]
-fn a_node_starts_once_stops_cleanly_and_comes_back() {
+fn a_node_locks_its_directory_stops_cleanly_and_restarts() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let mut node = process::Node::start(folder.path(), &[]);
     let taken = ["start", "--data", folder.path().to_str().expect("a plain path")];
@@ -193,7 +193,7 @@ fn a_node_starts_once_stops_cleanly_and_comes_back() {
 }
 
 #[test]
-fn garbage_on_every_port_harms_nobody() {
+fn garbage_on_every_port_is_harmless() {
     use std::io::{Read, Write};
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = process::Node::start(folder.path(), &[]);
@@ -214,7 +214,7 @@ fn garbage_on_every_port_harms_nobody() {
 }
 
 #[test]
-fn a_leader_goes_where_it_is_told() {
+fn leadership_can_be_moved() {
     let folders: Vec<_> = (0..3).map(|_| tempfile::tempdir().expect("a folder can be made")).collect();
     let first = process::Node::start(folders[0].path(), &[]);
     let others = folders[1..].iter().map(|folder| process::Node::start(folder.path(), &["--join", &first.rpc]));
@@ -257,7 +257,7 @@ fn a_leader_goes_where_it_is_told() {
 }
 
 /// What a command says that goes well.
-fn says(arguments: &[&str]) -> String {
+fn stdout_of(arguments: &[&str]) -> String {
     let output = output(arguments);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{arguments:?}: {stderr}");
@@ -265,7 +265,7 @@ fn says(arguments: &[&str]) -> String {
 }
 
 /// Asks again until the answer has `part`.
-fn comes_to_say(arguments: &[&str], part: &str) {
+fn eventually_prints(arguments: &[&str], part: &str) {
     let begin = std::time::Instant::now();
     loop {
         let said = String::from_utf8_lossy(&output(arguments).stdout).into_owned();
@@ -278,7 +278,7 @@ fn comes_to_say(arguments: &[&str], part: &str) {
 }
 
 #[test]
-fn replicas_are_where_their_tables_want_them() {
+fn replicas_follow_the_placement_rules_of_their_tables() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let first = process::Node::start(&folder.path().join("1"), &["--locality", "region=us,zone=a"]);
     let join = |number: usize, locality: &str| {
@@ -291,31 +291,31 @@ fn replicas_are_where_their_tables_want_them() {
         .map(|(at, locality)| join(at + 2, locality))
         .collect::<Vec<_>>();
     let url = first.url.as_str();
-    comes_to_say(&["node", "ls", url], "region=eu,zone=c");
-    comes_to_say(&["status", "--http-addr", &first.http], "region=us,zone=a");
+    eventually_prints(&["node", "ls", url], "region=eu,zone=c");
+    eventually_prints(&["status", "--http-addr", &first.http], "region=us,zone=a");
 
     let wants_eu = "create table t (a int primary key) with (constraints = 'region=eu', leader_preference = 'zone=b')";
-    says(&["sql", url, "-c", wants_eu, "-c", "insert into t select generate_series(1, 100)"]);
+    stdout_of(&["sql", url, "-c", wants_eu, "-c", "insert into t select generate_series(1, 100)"]);
     let placed = "select 3 = any (voters) and 4 = any (voters) and 5 = any (voters) and cardinality(replicas) = 3
                   and leader = 4 and violation is null as there from cairn.ranges where table_name = 't'";
-    comes_to_say(&["sql", url, "-c", placed], " t\n");
-    says(&["sql", url, "-c", "alter table t set (constraints = 'region=us'), reset (leader_preference)"]);
+    eventually_prints(&["sql", url, "-c", placed], " t\n");
+    stdout_of(&["sql", url, "-c", "alter table t set (constraints = 'region=us'), reset (leader_preference)"]);
     let violation = ["sql", url, "-c", "select violation from cairn.ranges where table_name = 't'"];
-    comes_to_say(&violation, "only 2 live nodes match region=us, and 3 replicas are wanted");
+    eventually_prints(&violation, "only 2 live nodes match region=us, and 3 replicas are wanted");
     let options = ["sql", url, "-c", "select reloptions from pg_class where relname = 't'"];
-    assert!(says(&options).contains("{constraints=region=us}"), "{}", says(&options));
-    assert!(says(&["sql", url, "-c", "select count(*) from t"]).contains(" 100\n"));
+    assert!(stdout_of(&options).contains("{constraints=region=us}"), "{}", stdout_of(&options));
+    assert!(stdout_of(&["sql", url, "-c", "select count(*) from t"]).contains(" 100\n"));
 }
 
 #[test]
-fn an_operator_looks_at_nodes_and_ranges_and_moves_them() {
+fn nodes_and_ranges_can_be_listed_and_moved() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let first = process::Node::start(&folder.path().join("1"), &[]);
     let join = ["--join", &first.rpc];
     let second = process::Node::start(&folder.path().join("2"), &join);
     let _third = process::Node::start(&folder.path().join("3"), &join);
     let url = first.url.as_str();
-    says(&[
+    stdout_of(&[
         "sql",
         url,
         "-c",
@@ -324,32 +324,32 @@ fn an_operator_looks_at_nodes_and_ranges_and_moves_them() {
         "insert into t select generate_series(1, 100)",
     ]);
     let replicated = "select count(*) as whole from cairn.ranges where cardinality(voters) = 3";
-    comes_to_say(&["sql", url, "-c", replicated], "2\n(1 row)");
-    assert!(says(&["node", "ls", url]).contains("| live "), "{}", says(&["node", "ls", url]));
+    eventually_prints(&["sql", url, "-c", replicated], "2\n(1 row)");
+    assert!(stdout_of(&["node", "ls", url]).contains("| live "), "{}", stdout_of(&["node", "ls", url]));
 
-    says(&["range", "split", "2", url]);
-    comes_to_say(&["range", "check", "--range", "2", url], "r2 is the same on n1, n2, n3");
-    comes_to_say(&["sql", url, "-c", replicated], "3\n(1 row)");
-    comes_to_say(&["range", "ls", url], "| t ");
+    stdout_of(&["range", "split", "2", url]);
+    eventually_prints(&["range", "check", "--range", "2", url], "r2 is the same on n1, n2, n3");
+    eventually_prints(&["sql", url, "-c", replicated], "3\n(1 row)");
+    eventually_prints(&["range", "ls", url], "| t ");
     fails_with(&["range", "split", "1", url], 1, "the system range");
     fails_with(&["range", "split", "77", url], 1, "r77 does not exist");
     fails_with(&["range", "move", "2", "1", "3", url], 1, "n3 has a replica of r2 already");
     // One of the two is a move, wherever it was led from.
-    says(&["range", "move-leader", "2", "1", url]);
-    says(&["range", "move-leader", "2", "3", url]);
+    stdout_of(&["range", "move-leader", "2", "1", url]);
+    stdout_of(&["range", "move-leader", "2", "3", url]);
     let leader = ["sql", url, "-c", "select leader from cairn.ranges where range_id = 2"];
-    assert!(says(&leader).contains("3\n(1 row)"), "{}", says(&leader));
+    assert!(stdout_of(&leader).contains("3\n(1 row)"), "{}", stdout_of(&leader));
 
-    let drained = says(&["node", "drain", "2", url]);
+    let drained = stdout_of(&["node", "drain", "2", url]);
     assert!(drained.contains("node 2 is drained"), "{drained}");
     fails_with(&["sql", &second.url, "-c", "select 1"], 1, "the node is being drained (SQLSTATE 57P03)");
-    assert!(says(&["node", "ls", url]).contains("| drained "), "{}", says(&["node", "ls", url]));
-    says(&["node", "undrain", "2", url]);
-    comes_to_say(&["node", "ls", url], " 2 ");
+    assert!(stdout_of(&["node", "ls", url]).contains("| drained "), "{}", stdout_of(&["node", "ls", url]));
+    stdout_of(&["node", "undrain", "2", url]);
+    eventually_prints(&["node", "ls", url], " 2 ");
 
     fails_with(&["node", "decommission", "3", "--timeout", "2", url], 1, "start one more");
-    says(&["node", "recommission", "3", url]);
-    let log = says(&["sql", url, "-c", "select action, reason from cairn.placement_log where range_id = 2"]);
+    stdout_of(&["node", "recommission", "3", url]);
+    let log = stdout_of(&["sql", url, "-c", "select action, reason from cairn.placement_log where range_id = 2"]);
     assert!(log.contains("split at") && log.contains("an operator moves it") && log.contains("votes for"), "{log}");
     fails_with(&["sql", url, "-c", "call cairn.fly(1)"], 1, "a statement failed");
 }
@@ -361,16 +361,16 @@ fn decommission_waits_for_ranges_that_lack_voters() {
     let join = |name: &str| process::Node::start(&folder.path().join(name), &["--join", &first.rpc]);
     let url = first.url.as_str();
     let _second = join("2");
-    says(&["node", "decommission", "2", "--timeout", "30", url]);
+    stdout_of(&["node", "decommission", "2", "--timeout", "30", url]);
 
     // Three nodes are to stay, and as one of them is dead the first goes on voting alone.
     drop(join("3"));
-    comes_to_say(&["node", "ls", url], "| dead ");
+    eventually_prints(&["node", "ls", url], "| dead ");
     let _fourth = join("4");
     fails_with(&["node", "decommission", "2", "--timeout", "1", url], 1, "2 ranges are still short of a voter");
 
     let _fifth = join("5");
-    says(&["node", "decommission", "3", "--timeout", "60", url]);
-    let fewest = says(&["sql", url, "-c", "select min(cardinality(voters)) from cairn.ranges"]);
+    stdout_of(&["node", "decommission", "3", "--timeout", "60", url]);
+    let fewest = stdout_of(&["sql", url, "-c", "select min(cardinality(voters)) from cairn.ranges"]);
     assert!(fewest.contains("3\n(1 row)"), "{fewest}");
 }

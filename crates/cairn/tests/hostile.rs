@@ -1,5 +1,5 @@
-//! What a client may throw at a node, and what may befall its folder: the right SQLSTATE or exit code, a process that goes on, and
-//! nothing lost. (The catalogue is W1 to W17 of reliability.md.)
+//! Hostile clients and damaged data directories: the node responds with the right SQLSTATE or exit code, keeps running,
+//! and loses nothing. docs/internals/hostile.md lists the cases; those that need TLS are in `tls.rs`.
 //!
 //! `scripts/hostile` runs these against a release build too, with the large ones that are ignored here.
 
@@ -15,9 +15,9 @@ fn node(arguments: &[&str]) -> (tempfile::TempDir, Node) {
     (folder, node)
 }
 
-/// The node answers a client that does nothing wrong, at once.
+/// The node serves an ordinary client promptly.
 #[track_caller]
-fn is_well(node: &Node) {
+fn assert_serves(node: &Node) {
     let begun = Instant::now();
     let said = Wire::session(&node.sql).query("select 42");
     assert_eq!(said.first.as_deref(), Some("42"), "{said:?}");
@@ -31,15 +31,15 @@ fn resident(node: &Node) -> u64 {
     (pages * 4096) >> 20
 }
 
-/// The memory comes back: the allocator gives pages up some seconds after they were freed.
+/// The allocator returns pages to the system some seconds after they were freed.
 #[track_caller]
-fn comes_back_to(node: &Node, before: u64, slack: u64) {
+fn assert_memory_returns_to(node: &Node, before: u64, slack: u64) {
     let begun = Instant::now();
     while resident(node) > before + slack {
         let grown = resident(node);
         assert!(begun.elapsed() < Duration::from_secs(40), "{before} MiB before, {grown} MiB after");
-        // The allocator looks at what it could give up when it is asked for something.
-        is_well(node);
+        // The allocator releases pages when it is called.
+        assert_serves(node);
         std::thread::sleep(Duration::from_millis(200));
     }
 }
@@ -47,7 +47,7 @@ fn comes_back_to(node: &Node, before: u64, slack: u64) {
 const LENGTHS: [i32; 8] = [i32::MIN, -1, 0, 1, 2, 3, 0x3fff_ffff + 6, i32::MAX];
 
 #[test]
-fn lengths_that_cannot_be_end_the_connection() {
+fn invalid_lengths_close_the_connection() {
     let (_folder, node) = node(&[]);
     for length in LENGTHS.into_iter().chain([4, 7, 10_001]) {
         let mut wire = Wire::connect(&node.sql);
@@ -69,11 +69,11 @@ fn lengths_that_cannot_be_end_the_connection() {
         let said = wire.until_ready();
         assert!(said.closed && said.state() == "08P01", "type {kind}: {said:?}");
     }
-    is_well(&node);
+    assert_serves(&node);
 }
 
 #[test]
-fn startup_packets_are_taken_as_postgresql_takes_them() {
+fn startup_packets_are_handled_as_in_postgresql() {
     let (_folder, node) = node(&[]);
     let state = |bytes: &[u8]| {
         let mut wire = Wire::connect(&node.sql);
@@ -110,10 +110,10 @@ fn startup_packets_are_taken_as_postgresql_takes_them() {
     for key in 0..2_000_u64 {
         Wire::connect(&node.sql).send(&[&[0, 0, 0, 16, 4, 210, 22, 46][..], &(key << 20).to_be_bytes()].concat());
     }
-    is_well(&node);
+    assert_serves(&node);
 }
 
-/// One way of saying nothing, or next to nothing.
+/// Opens a connection that stalls in one of five ways.
 fn stall(node: &Node, kind: usize) -> Wire {
     let mut wire = Wire::connect(if kind == 4 { &node.http } else { &node.sql });
     match kind {
@@ -127,13 +127,13 @@ fn stall(node: &Node, kind: usize) -> Wire {
 }
 
 #[test]
-fn a_thousand_that_stall_keep_nobody_out_and_are_closed_at_the_deadline() {
+fn stalled_connections_block_no_client_and_are_closed_at_the_deadline() {
     let (_folder, node) = node(&["--authentication-timeout", "4"]);
-    is_well(&node);
+    assert_serves(&node);
     let before = resident(&node);
     let begun = Instant::now();
     let mut stalled: Vec<(usize, Wire)> = (0..1_250).map(|at| (at % 5, stall(&node, at % 5))).collect();
-    is_well(&node);
+    assert_serves(&node);
     assert!(resident(&node) < before + 100, "{before} MiB, then {} MiB", resident(&node));
     // One that sends a byte now and then has the same deadline.
     let (mut slow, connected) = (stall(&node, 1), Instant::now());
@@ -145,19 +145,19 @@ fn a_thousand_that_stall_keep_nobody_out_and_are_closed_at_the_deadline() {
     for (kind, wire) in stalled.iter_mut().filter(|(kind, _)| *kind != 4) {
         assert!(wire.is_closed_within(Duration::from_secs(2)), "kind {kind} is still open after {:?}", begun.elapsed());
     }
-    is_well(&node);
+    assert_serves(&node);
 }
 
 #[test]
 fn a_claimed_gigabyte_takes_no_memory() {
     let (_folder, node) = node(&[]);
-    is_well(&node);
+    assert_serves(&node);
     let before = resident(&node);
     let mut sessions: Vec<Wire> = (0..200).map(|_| Wire::session(&node.sql)).collect();
     for (at, wire) in sessions.iter_mut().enumerate() {
         wire.send(&[&[b"QPBd"[at % 4]][..], &0x3fff_ffff_u32.to_be_bytes(), b"ten bytes."].concat());
     }
-    is_well(&node);
+    assert_serves(&node);
     assert!(resident(&node) < before + 100, "{before} MiB, then {} MiB", resident(&node));
 }
 
@@ -167,7 +167,7 @@ fn is_one_of(what: &str, said: &Said, states: &[&str]) {
 }
 
 #[test]
-fn statements_without_bottom() {
+fn deeply_nested_statements_are_refused() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);
     let around = |open: &str, middle: &str, close: &str, times: usize| {
@@ -225,15 +225,15 @@ fn statements_without_bottom() {
     is_one_of("ten thousand columns", &said, &["54000", "54011"]);
     let columns: Vec<_> = (0..10_000).map(|at| format!("c{at} int")).collect();
     is_one_of("a table of them", &wire.query(&format!("create table wide ({})", columns.join(", "))), &["54011"]);
-    // Numbers beyond what a numeric holds, and an array literal without bottom.
+    // Numbers beyond what a numeric holds, and a deeply nested array literal.
     is_one_of("array literal", &wire.query(&format!("select '{}'::int[]", "{".repeat(10_000))), &["54000", "22P02"]);
-    is_well(&node);
+    assert_serves(&node);
 }
 
 #[test]
-fn what_would_fill_the_memory_or_take_for_ever() {
+fn memory_and_time_bombs_hit_a_limit() {
     let (_folder, node) = node(&[]);
-    is_well(&node);
+    assert_serves(&node);
     let before = resident(&node);
     let mut wire = Wire::session(&node.sql);
     assert!(wire.query("set statement_timeout = '1s'").errors.is_empty());
@@ -303,12 +303,12 @@ fn what_would_fill_the_memory_or_take_for_ever() {
         assert!(grown < before + 1_200, "{what}: {before} MiB before, {grown} MiB after");
     }
     drop(wire);
-    is_well(&node);
-    comes_back_to(&node, before, 150);
+    assert_serves(&node);
+    assert_memory_returns_to(&node, before, 150);
 }
 
 #[test]
-fn texts_that_are_none_and_messages_that_contradict_themselves() {
+fn invalid_text_and_inconsistent_messages_are_errors() {
     let (_folder, node) = node(&[]);
     let mut wire = Wire::session(&node.sql);
     assert!(wire.query("create table t (a text)").errors.is_empty());
@@ -375,7 +375,7 @@ fn texts_that_are_none_and_messages_that_contradict_themselves() {
     ] {
         is_one_of(what, &extended(&mut wire, &[one.clone(), message]), &["08P01"]);
     }
-    is_well(&node);
+    assert_serves(&node);
 }
 
 #[test]
@@ -410,14 +410,14 @@ fn a_hundred_thousand_messages_without_a_sync() {
     let storm = [message(b'H', &[]), message(b'c', &[]), message(b'd', b"x"), message(b'f', b"\0")].concat();
     wire.send(&storm.repeat(25_000));
     assert_eq!(wire.query("select 7").first.as_deref(), Some("7"));
-    is_well(&node);
-    comes_back_to(&node, before, 100);
+    assert_serves(&node);
+    assert_memory_returns_to(&node, before, 100);
 }
 
 #[test]
-fn a_client_that_never_reads_holds_itself_up() {
+fn a_client_that_never_reads_blocks_only_itself() {
     let (_folder, node) = node(&[]);
-    is_well(&node);
+    assert_serves(&node);
     let before = resident(&node);
     let mut mute = Wire::session(&node.sql);
     mute.message(b'Q', b"select repeat('x', 10000) from generate_series(1, 10000000)\0");
@@ -429,12 +429,47 @@ fn a_client_that_never_reads_holds_itself_up() {
         std::thread::sleep(Duration::from_millis(60));
         assert!(resident(&node) < before + 100, "{before} MiB, then {} MiB", resident(&node));
     }
-    is_well(&node);
+    assert_serves(&node);
     // The time limit holds for the one that does not read too: when it reads at last, its statement is over.
     let said = timed.until_ready();
     assert_eq!((said.state(), said.rows < 1_000_000), ("57014", true), "{} rows", said.rows);
     drop(mute);
-    is_well(&node);
+    assert_serves(&node);
+}
+
+#[test]
+fn ten_thousand_statements_and_portals_take_bounded_memory() {
+    let (_folder, node) = node(&[]);
+    assert_serves(&node);
+    let before = resident(&node);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("begin");
+    for batch in 0..20 {
+        let open = |name: usize| {
+            let bound = message(b'B', format!("p{name}\0s{name}\0\0\0\0\0\0\0").as_bytes());
+            [message(b'P', format!("s{name}\0select {name}\0\0\0").as_bytes()), bound].concat()
+        };
+        wire.send(&[(batch * 500..(batch + 1) * 500).flat_map(open).collect(), sync()].concat());
+        let said = wire.until_ready();
+        assert!(said.errors.is_empty() && !said.closed, "{said:?}");
+    }
+    assert!(resident(&node) < before + 300, "{before} MiB, then {} MiB", resident(&node));
+    drop(wire);
+    assert_memory_returns_to(&node, before, 150);
+}
+
+#[test]
+fn copy_ignores_sync_and_is_rolled_back_by_terminate() {
+    let (_folder, node) = node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("create table t (a int)");
+    let (begin, row) = (message(b'Q', b"copy t from stdin\0"), message(b'd', b"1\n"));
+    let complete = [begin.clone(), row.clone(), sync(), message(b'H', &[]), row.clone(), message(b'c', &[])];
+    assert_eq!(wire.exchange(&complete), "G C:COPY 2 Z:I");
+    let mut leaving = Wire::session(&node.sql);
+    leaving.send(&[begin, row, message(b'X', &[])].concat());
+    assert_eq!(leaving.until_ready().state(), "08P01");
+    assert_eq!(wire.query("select count(*) from t").first.as_deref(), Some("2"));
 }
 
 /// A file system of its own; nothing where the test may not mount one.
@@ -541,19 +576,19 @@ fn a_full_disk_stops_the_node_and_loses_nothing() {
     assert!(wire.query("insert into t values (1000000, 'there is room again')").errors.is_empty());
 }
 
-/// The newest file of a node's log, and how long it is.
+/// The newest file of a node's log, and its length without the padding of zeros.
 fn newest_log(data: &std::path::Path) -> (std::path::PathBuf, usize) {
-    let files = std::fs::read_dir(data.join("data")).expect("the node has data");
+    let files = std::fs::read_dir(data.join("data/log")).expect("the node has data");
     let logs = files
         .map(|file| file.expect("it can be listed").path())
         .filter(|file| file.extension().is_some_and(|extension| extension == "log"));
     let newest = logs.max().expect("there is a log");
-    let length = newest.metadata().expect("it is there").len();
-    (newest, usize::try_from(length).expect("it is small"))
+    let length = std::fs::read(&newest).expect("it exists").iter().rposition(|byte| *byte != 0).unwrap_or(0);
+    (newest, length)
 }
 
 #[test]
-fn a_damaged_log_is_not_passed_over() {
+fn a_damaged_log_stops_the_start() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let data = folder.path().join("node");
     let node = Node::start(&data, &[]);
@@ -661,8 +696,8 @@ fn a_folder_of_another_node_is_refused() {
     );
     let one = Node::start(&place("one"), &[]);
     says(refused(&place("copy"), &[&any[..], &["--join", &one.rpc]].concat()), &["is a copy", "n1", &one.rpc]);
-    is_well(&one);
-    is_well(&other);
+    assert_serves(&one);
+    assert_serves(&other);
 
     assert_eq!(other.stop(), Some(0));
     std::fs::remove_file(place("other").join("STORE")).expect("it is there");
@@ -676,7 +711,7 @@ fn a_folder_of_another_node_is_refused() {
 }
 
 #[test]
-fn joining_nobody_or_the_wrong_one_says_so() {
+fn joining_a_wrong_address_fails_with_a_message() {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let node = Node::start(&folder.path().join("node"), &[]);
     let start = |name: &str, arguments: &[&str]| {
@@ -691,7 +726,7 @@ fn joining_nobody_or_the_wrong_one_says_so() {
     // A name may get its address later.
     says(start("f", &["--join", "nobody.invalid:1"]), &["could not join a cluster within 2 s", "nobody.invalid"]);
     says(start("e", &["--join", &node.rpc, "--expect", "3"]), &["--expect 3 needs --join"]);
-    is_well(&node);
+    assert_serves(&node);
 }
 
 #[test]
@@ -733,6 +768,6 @@ fn large_statements() {
         assert!(matches!(state, "" | "53200" | "54000" | "54001" | "57014" | "42601"), "{what}: {:?}", said.errors);
     }
     drop(wire);
-    is_well(&node);
-    comes_back_to(&node, before, 200);
+    assert_serves(&node);
+    assert_memory_returns_to(&node, before, 200);
 }

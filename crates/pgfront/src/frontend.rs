@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_that_cannot_be_are_refused_at_once() {
+    fn invalid_lengths_are_refused_at_once() {
         for length in [i32::MIN, -1, 0, 3, 1005, i32::MAX] {
             let mut input = BytesMut::from(&b"Q"[..]);
             input.extend_from_slice(&length.to_be_bytes());

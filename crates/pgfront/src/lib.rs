@@ -26,6 +26,7 @@ mod authentication;
 mod backend;
 mod connection;
 mod frontend;
+pub mod fuzzing;
 mod negotiation;
 mod output;
 mod scram;

@@ -122,6 +122,7 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
             client_address: address,
             max_connections: Some(front.limits.sessions),
             has_tls: front.security.has_tls(),
+            is_job: false,
         };
         let session = gateway.server.connect(startup).await?;
         client.audit_login(method, session.id());

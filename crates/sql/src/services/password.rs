@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use catalog::builtin::roles;
 use catalog::{Catalog, RoleDescriptor, SqlError, SqlResult};
-use expr::{Datum, EvalContext, SqlType};
+use expr::{Datum, EvalContext, Oid, SqlType};
 
 use super::Server;
 
@@ -84,7 +85,7 @@ impl Server {
             .password
             .as_deref()
             .map(|stored| Credential { verifier: Verifier::parse(stored), is_expired: self.is_expired(role) });
-        let may_monitor = role.login && role.superuser;
+        let may_monitor = role.login && catalog.principal(Oid(0), role.oid).has_privileges_of(roles::MONITOR);
         Account { credential, groups: groups_of(catalog, role), may_monitor }
     }
 

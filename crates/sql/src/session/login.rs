@@ -1,8 +1,11 @@
-//! Admits a new session: its role and database must exist, accept connections and be below their connection limits.
+//! Admits a new session. Its role and database must exist, accept connections and be below their connection limits, and
+//! the role needs the CONNECT privilege.
 
 use std::sync::Arc;
 
-use catalog::{Catalog, DatabaseDescriptor, Notice, RoleDescriptor, Severity, SqlError, SqlResult};
+use catalog::{
+    Catalog, DatabaseDescriptor, Notice, Privileges, RoleDescriptor, Securable, Severity, SqlError, SqlResult,
+};
 
 use super::{Reported, Session};
 use crate::commands::Dispatcher;
@@ -23,6 +26,8 @@ pub struct Startup {
     pub max_connections: Option<usize>,
     /// The value of the setting `ssl`: the listener offers TLS.
     pub has_tls: bool,
+    /// The session of a background job. It needs neither LOGIN nor CONNECT, and connection limits do not apply.
+    pub is_job: bool,
 }
 
 /// The largest value of `max_connections`, as in PostgreSQL.
@@ -54,7 +59,9 @@ impl Server {
         let context = Arc::new(SessionContext::new(self.clone(), state, catalog.clone(), &Dispatcher));
         let reported = Reported { generation, values: reported };
         let session = Session { context, reported, sync_follows: false, execute_follows: false, cancel_key };
-        check_connection_limits(self, role, found).await.map_err(fatal)?;
+        if !startup.is_job {
+            check_connection_limits(self, role, found).await.map_err(fatal)?;
+        }
         Ok(session)
     }
 
@@ -92,12 +99,12 @@ fn identify<'c>(
     catalog: &'c Catalog,
     startup: &Startup,
 ) -> SqlResult<(&'c Arc<RoleDescriptor>, &'c Arc<DatabaseDescriptor>)> {
-    let Startup { user, database, .. } = startup;
+    let Startup { user, database, is_job, .. } = startup;
     let role = catalog.role(user);
     let role = role.ok_or_else(|| {
         SqlError::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, format!("role \"{user}\" does not exist"))
     })?;
-    if !role.login {
+    if !role.login && !is_job {
         return Err(SqlError::new(
             sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
             format!("role \"{user}\" is not permitted to log in"),
@@ -112,6 +119,10 @@ fn identify<'c>(
             sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
             format!("database \"{database}\" is not currently accepting connections"),
         ));
+    }
+    if !is_job && !catalog.principal(found.oid, role.oid).has(&Securable::Database(found.oid), Privileges::CONNECT) {
+        return Err(SqlError::permission_denied(format!("permission denied for database \"{database}\""))
+            .with_detail("User does not have CONNECT privilege."));
     }
     Ok((role, found))
 }
