@@ -1,59 +1,156 @@
 //! The unit in which rows pass between operators.
 
+use std::ops::Range;
+
 use expr::{Datum, Row};
 
 /// The number of rows at which an operator stops filling a batch.
 pub const BATCH_ROWS: usize = 1024;
 
-/// A sequence of rows of equal width. Its layout is private, so that it can become columnar.
+/// A sequence of rows of equal width. All values are in one vector, row after row, so a row needs no allocation.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
-    rows: Vec<Row>,
+    values: Vec<Datum>,
+    /// Set by the first row.
+    width: usize,
+    len: usize,
 }
 
 impl Batch {
-    pub fn with_capacity(rows: usize) -> Batch {
-        Batch { rows: Vec::with_capacity(rows) }
+    pub fn with_capacity(rows: usize, width: usize) -> Batch {
+        Batch { values: Vec::with_capacity(rows * width), width, len: 0 }
     }
 
     pub fn len(&self) -> usize {
-        self.rows.len()
+        self.len
+    }
+
+    pub fn width(&self) -> usize {
+        self.width
     }
 
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty()
+        self.len == 0
     }
 
     pub fn is_full(&self) -> bool {
-        self.rows.len() >= BATCH_ROWS
+        self.len >= BATCH_ROWS
     }
 
+    /// An estimate of the size in memory.
+    pub fn bytes(&self) -> usize {
+        self.values.len() * size_of::<Datum>() + self.values.iter().map(Datum::heap_bytes).sum::<usize>()
+    }
+
+    #[inline]
     pub fn row(&self, index: usize) -> &[Datum] {
-        &self.rows[index]
+        &self.values[index * self.width..][..self.width]
     }
 
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = &[Datum]> {
-        self.rows.iter().map(Vec::as_slice)
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &[Datum]> + Send {
+        (0..self.len).map(|index| self.row(index))
     }
 
-    pub fn push(&mut self, row: Row) {
-        debug_assert!(self.rows.first().is_none_or(|first| first.len() == row.len()), "rows differ in width");
-        self.rows.push(row);
+    /// Moves the values of a row out, and leaves NULLs.
+    pub fn take_row(&mut self, index: usize) -> impl Iterator<Item = Datum> {
+        self.values[index * self.width..][..self.width].iter_mut().map(std::mem::take)
+    }
+
+    #[inline]
+    pub fn push(&mut self, row: impl IntoIterator<Item = Datum>) {
+        self.values.extend(row);
+        self.end_row();
+    }
+
+    /// Appends a copy of the concatenation of `parts`.
+    #[inline]
+    pub fn push_parts(&mut self, parts: &[&[Datum]]) {
+        parts.iter().for_each(|part| self.values.extend_from_slice(part));
+        self.end_row();
+    }
+
+    /// Appends a row, unless one of its values is an error.
+    #[inline]
+    pub fn try_push<E>(&mut self, row: impl IntoIterator<Item = Result<Datum, E>>) -> Result<(), E> {
+        for value in row {
+            match value {
+                Ok(value) => self.values.push(value),
+                Err(error) => {
+                    self.values.truncate(self.len * self.width);
+                    return Err(error);
+                }
+            }
+        }
+        self.end_row();
+        Ok(())
+    }
+
+    #[inline]
+    fn end_row(&mut self) {
+        if self.len == 0 {
+            self.width = self.values.len();
+        }
+        self.len += 1;
+        assert!(self.values.len() == self.len * self.width, "rows differ in width");
+    }
+
+    pub fn append(&mut self, mut other: Batch) {
+        if self.is_empty() {
+            *self = other;
+        } else if !other.is_empty() {
+            assert!(self.width == other.width, "rows differ in width");
+            self.values.append(&mut other.values);
+            self.len += other.len;
+        }
+    }
+
+    /// Each row followed by the row of `other` at the same position.
+    pub fn zip(mut self, mut other: Batch) -> Batch {
+        if other.width == 0 {
+            return self;
+        }
+        let mut zipped = Batch::with_capacity(self.len, self.width + other.width);
+        (0..self.len).for_each(|index| zipped.push(self.take_row(index).chain(other.take_row(index))));
+        zipped
+    }
+
+    /// A copy of some columns.
+    pub fn columns(&self, columns: Range<usize>) -> Batch {
+        let mut part = Batch::with_capacity(self.len, columns.len());
+        self.iter().for_each(|row| part.push_parts(&[&row[columns.clone()]]));
+        part
     }
 
     /// Keeps the first `count` rows.
     pub fn truncate(&mut self, count: usize) {
-        self.rows.truncate(count);
+        self.len = self.len.min(count);
+        self.values.truncate(self.len * self.width);
     }
 
     /// Removes the first `count` rows.
     pub fn skip(&mut self, count: usize) {
-        self.rows.drain(..count);
+        self.values.drain(..count * self.width);
+        self.len -= count;
+    }
+
+    /// Keeps the rows whose flag is true. Rows beyond the flags are removed.
+    pub fn retain(&mut self, flags: &[bool]) {
+        let (width, mut kept) = (self.width, 0);
+        for index in (0..flags.len()).filter(|index| flags[*index]) {
+            if kept < index {
+                let (front, back) = self.values.split_at_mut(index * width);
+                front[kept * width..][..width].swap_with_slice(&mut back[..width]);
+            }
+            kept += 1;
+        }
+        self.truncate(kept);
     }
 
     /// The rows for which `keep` returns true.
-    pub fn try_filter<E>(self, mut keep: impl FnMut(&[Datum]) -> Result<bool, E>) -> Result<Batch, E> {
-        self.rows.into_iter().filter_map(|row| keep(&row).map(|kept| kept.then_some(row)).transpose()).collect()
+    pub fn try_filter<E>(mut self, keep: impl FnMut(&[Datum]) -> Result<bool, E>) -> Result<Batch, E> {
+        let flags = self.iter().map(keep).collect::<Result<Vec<bool>, E>>()?;
+        self.retain(&flags);
+        Ok(self)
     }
 
     /// `None` if there are no rows. Operators never return an empty batch.
@@ -62,25 +159,27 @@ impl Batch {
     }
 
     pub fn into_rows(self) -> Vec<Row> {
-        self.rows
+        if self.len == 1 { vec![self.values] } else { self.into_iter().collect() }
     }
 }
 
 impl From<Vec<Row>> for Batch {
     fn from(rows: Vec<Row>) -> Batch {
-        Batch { rows }
+        rows.into_iter().collect()
     }
 }
 
 impl FromIterator<Row> for Batch {
     fn from_iter<I: IntoIterator<Item = Row>>(rows: I) -> Batch {
-        Batch { rows: rows.into_iter().collect() }
+        let mut batch = Batch::default();
+        batch.extend(rows);
+        batch
     }
 }
 
 impl Extend<Row> for Batch {
     fn extend<I: IntoIterator<Item = Row>>(&mut self, rows: I) {
-        self.rows.extend(rows);
+        rows.into_iter().for_each(|row| self.push(row));
     }
 }
 
@@ -89,18 +188,24 @@ impl IntoIterator for Batch {
     type IntoIter = Rows;
 
     fn into_iter(self) -> Rows {
-        Rows(self.rows.into_iter())
+        Rows { values: self.values.into_iter(), width: self.width, len: self.len }
     }
 }
 
 /// The rows of a [`Batch`] that have not been consumed yet.
 #[derive(Default)]
-pub struct Rows(std::vec::IntoIter<Row>);
+pub struct Rows {
+    values: std::vec::IntoIter<Datum>,
+    width: usize,
+    len: usize,
+}
 
 impl Rows {
     /// Removes up to `rows_max` rows; `None` if none is left.
     pub fn next_batch(&mut self, rows_max: usize) -> Option<Batch> {
-        self.0.by_ref().take(rows_max).collect::<Batch>().non_empty()
+        let len = self.len.min(rows_max);
+        self.len -= len;
+        Batch { values: self.values.by_ref().take(len * self.width).collect(), width: self.width, len }.non_empty()
     }
 }
 
@@ -108,11 +213,12 @@ impl Iterator for Rows {
     type Item = Row;
 
     fn next(&mut self) -> Option<Row> {
-        self.0.next()
+        self.len = self.len.checked_sub(1)?;
+        Some(self.values.by_ref().take(self.width).collect())
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        self.0.size_hint()
+        (self.len, Some(self.len))
     }
 }
 
@@ -120,7 +226,8 @@ impl ExactSizeIterator for Rows {}
 
 /// Copies a batch out of materialised rows, starting at `position`, and advances `position` past it.
 pub fn copy_batch(rows: &[Row], position: &mut usize) -> Option<Batch> {
-    let batch: Batch = rows[*position..].iter().take(BATCH_ROWS).cloned().collect();
+    let mut batch = Batch::default();
+    rows[*position..].iter().take(BATCH_ROWS).for_each(|row| batch.push_parts(&[row]));
     *position += batch.len();
     batch.non_empty()
 }

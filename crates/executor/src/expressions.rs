@@ -5,9 +5,11 @@
 
 mod sorted_lists;
 
+use std::ops::Range;
+
 use catalog::SqlResult;
 use expr::{Datum, Expr, Row, SortKey};
-use planner::plan::Node;
+use planner::plan::{Node, deeper};
 
 use self::sorted_lists::with_sorted_lists;
 use crate::batch::Batch;
@@ -16,7 +18,7 @@ use crate::eval::may_wait;
 use crate::plan_ref::PlanRef;
 
 /// The number of rows that are evaluated synchronously between two checks for cancellation.
-const ROWS_PER_CHECK: usize = 16;
+const ROWS_PER_CHECK: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evaluator {
@@ -63,23 +65,40 @@ impl Evaluator {
 
     /// Evaluates `exprs` over each row of a batch.
     pub async fn batch<E: AsExpr>(self, ctx: &Context, exprs: &[E], input: &Batch) -> SqlResult<Batch> {
-        let mut output = Batch::with_capacity(input.len());
+        let mut output = Batch::default();
         self.extend(ctx, exprs, input, &mut output).await.map(|()| output)
     }
 
-    /// Like [`Evaluator::batch`]. After an error, `output` has the results for the rows before the failing one.
-    async fn extend<E: AsExpr>(self, ctx: &Context, exprs: &[E], input: &Batch, output: &mut Batch) -> SqlResult<()> {
-        for index in 0..input.len() {
-            if (index + 1).is_multiple_of(ROWS_PER_CHECK) {
+    /// Like [`Evaluator::batch`], into an empty `output`. After an error it has the results for the rows before the failing one.
+    pub async fn extend<E: AsExpr>(
+        self,
+        ctx: &Context,
+        exprs: &[E],
+        input: &Batch,
+        output: &mut Batch,
+    ) -> SqlResult<()> {
+        *output = Batch::with_capacity(input.len(), exprs.len());
+        for mut chunk in chunks(input.len()) {
+            if chunk.start > 0 {
                 ctx.yield_if_due().await?;
             }
-            output.push(match self {
-                Evaluator::Synchronous => evaluate_pure(ctx, exprs, input.row(index))?,
-                Evaluator::Asynchronous => self.row(ctx, exprs, input.row(index)).await?,
-            });
+            if self == Evaluator::Synchronous {
+                let eval = ctx.eval();
+                let values = |row| exprs.iter().map(move |expr| expr.as_expr().eval(input.row(row), &eval));
+                chunk.try_for_each(|row| output.try_push(values(row)))?;
+                continue;
+            }
+            for row in chunk {
+                output.push(self.row(ctx, exprs, input.row(row)).await?);
+            }
         }
         Ok(())
     }
+}
+
+/// Divides the rows of a batch into the runs between two checks for cancellation.
+pub fn chunks(rows: usize) -> impl Iterator<Item = Range<usize>> + Send {
+    (0..rows).step_by(ROWS_PER_CHECK).map(move |start| start..rows.min(start + ROWS_PER_CHECK))
 }
 
 fn evaluate_pure<E: AsExpr>(ctx: &Context, exprs: &[E], row: &[Datum]) -> SqlResult<Row> {
@@ -91,12 +110,38 @@ fn evaluate_pure<E: AsExpr>(ctx: &Context, exprs: &[E], row: &[Datum]) -> SqlRes
     Ok(values)
 }
 
+/// Replaces the parts of an expression that read no column by their values in this statement. A part that fails stays, and
+/// raises its error if a row gets that far.
+pub fn fold_constants(expr: &mut Expr, ctx: &Context) {
+    // The body of a `Let` reads a slot that changes with each row.
+    if matches!(expr, Expr::Const { .. } | Expr::Let { .. }) {
+        return;
+    }
+    let mut is_constant = !matches!(expr, Expr::Column { .. });
+    expr.for_each_child_mut(&mut |part| {
+        deeper(|| fold_constants(part, ctx));
+        is_constant &= matches!(part, Expr::Const { .. });
+    });
+    if is_constant
+        && !may_wait(expr)
+        && let Ok(value) = expr.eval(&[], &ctx.eval())
+    {
+        *expr = Expr::Const { value, ty: expr.ty() };
+    }
+}
+
 /// An element of a list of expressions.
 pub trait AsExpr: Sync {
     fn as_expr(&self) -> &Expr;
 }
 
 impl AsExpr for Expr {
+    fn as_expr(&self) -> &Expr {
+        self
+    }
+}
+
+impl AsExpr for &Expr {
     fn as_expr(&self) -> &Expr {
         self
     }
@@ -126,7 +171,7 @@ impl Projection {
         Projection { evaluator: Evaluator::for_exprs(exprs.iter()), exprs, is_specialised: false }
     }
 
-    /// Appends the result for each input row to `output`, up to the first row that fails.
+    /// Fills the empty `output` with the result for each input row, up to the first row that fails.
     pub async fn apply(&mut self, ctx: &Context, input: &Batch, output: &mut Batch) -> SqlResult<()> {
         self.specialise(ctx);
         if self.evaluator == Evaluator::Asynchronous && input.len() > 1 {
@@ -158,16 +203,24 @@ impl Predicate {
         self.0.evaluator.holds(ctx, &self.0.exprs[0], row).await
     }
 
-    /// Moves the rows that satisfy the condition to `selected`. Stops after `rows_max` of them, or at the first error.
+    /// Keeps the rows that satisfy the condition. After an error, those of them before the failing row are left.
+    pub async fn retain(&mut self, ctx: &Context, batch: &mut Batch) -> SqlResult<()> {
+        self.0.specialise(ctx);
+        let mut results = Batch::default();
+        let outcome = self.0.evaluator.extend(ctx, &self.0.exprs, batch, &mut results).await;
+        batch.retain(&results.iter().map(|result| matches!(result, [Datum::Bool(true)])).collect::<Vec<_>>());
+        outcome
+    }
+
+    /// Moves the rows that satisfy the condition to `selected`. Stops at the first error.
     pub async fn select<R: AsRef<[Datum]> + Send>(
         &mut self,
         ctx: &Context,
         rows: &mut (impl Iterator<Item = R> + Send),
-        rows_max: usize,
         selected: &mut (impl Extend<R> + Send),
     ) -> SqlResult<()> {
         self.0.specialise(ctx);
-        let (condition, mut left) = (&self.0.exprs[0], rows_max);
+        let condition = &self.0.exprs[0];
         for (index, row) in rows.enumerate() {
             if (index + 1).is_multiple_of(ROWS_PER_CHECK) {
                 ctx.yield_if_due().await?;
@@ -178,10 +231,6 @@ impl Predicate {
             };
             if holds {
                 selected.extend([row]);
-                left -= 1;
-                if left == 0 {
-                    break;
-                }
             }
         }
         Ok(())

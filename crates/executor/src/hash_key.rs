@@ -3,11 +3,13 @@
 //! Values are encoded to bytes that are equal exactly if the `=` of their type says so. NULLs are equal to each other,
 //! as grouping requires, so a join checks [`has_null`] first.
 
+use std::hash::BuildHasher;
+
 use catalog::SqlResult;
 use env::Reservation;
 use expr::{Datum, SqlType, keys};
 use foldhash::fast::FixedState;
-use hashbrown::HashMap;
+use hashbrown::HashTable;
 
 use crate::Context;
 
@@ -23,27 +25,87 @@ pub fn has_null(values: &[Datum]) -> bool {
     values.iter().any(Datum::is_null)
 }
 
-/// A map whose entries are charged to the statement's memory budget.
-pub struct KeyMap<V> {
-    map: HashMap<Box<[u8]>, V, FixedState>,
+/// Numbers the different keys from 0, in the order of their insertion.
+pub struct KeyIndex {
     types: Vec<SqlType>,
+    /// The hash and the number of each key.
+    table: HashTable<(u64, usize)>,
+    /// The encoded keys, one after the other, and the start of each followed by the end of the last.
+    encoded: Vec<u8>,
+    bounds: Vec<usize>,
+    /// The key that was looked for last.
     buffer: Vec<u8>,
-    held: Reservation,
 }
 
-/// A table's overhead for one entry.
-const ENTRY_BYTES: usize = 32;
+/// The overhead for one key, with the free slots of the table.
+const ENTRY_BYTES: usize = 36;
+
+impl KeyIndex {
+    pub fn new(types: Vec<SqlType>) -> KeyIndex {
+        KeyIndex { types, table: HashTable::new(), encoded: Vec::new(), bounds: vec![0], buffer: Vec::new() }
+    }
+
+    pub fn width(&self) -> usize {
+        self.types.len()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.encoded.len() + self.table.len() * ENTRY_BYTES
+    }
+
+    pub fn find<'a>(&mut self, key: impl IntoIterator<Item = &'a Datum>) -> Option<usize> {
+        self.search(key).ok()
+    }
+
+    /// The number of the key, and whether it is new.
+    pub fn insert<'a>(&mut self, key: impl IntoIterator<Item = &'a Datum>) -> (usize, bool) {
+        let hash = match self.search(key) {
+            Ok(number) => return (number, false),
+            Err(hash) => hash,
+        };
+        let number = self.table.len();
+        self.encoded.extend_from_slice(&self.buffer);
+        self.bounds.push(self.encoded.len());
+        self.table.insert_unique(hash, (hash, number), |(hash, _)| *hash);
+        (number, true)
+    }
+
+    /// The number of the key, or else its hash.
+    #[inline]
+    fn search<'a>(&mut self, key: impl IntoIterator<Item = &'a Datum>) -> Result<usize, u64> {
+        put_key(&mut self.buffer, &self.types, key);
+        let hash = FixedState::default().hash_one(&self.buffer);
+        let encoded = |number: usize| &self.encoded[self.bounds[number]..self.bounds[number + 1]];
+        let found = self.table.find(hash, |(own, number)| *own == hash && encoded(*number) == self.buffer);
+        found.map(|(_, number)| *number).ok_or(hash)
+    }
+
+    /// The key that was looked for last, as a `bytea` that is equal exactly for equal keys.
+    pub fn last_key(&self) -> Datum {
+        Datum::Bytea(self.buffer[..].into())
+    }
+
+    /// Also frees the memory.
+    pub fn clear(&mut self) {
+        *self = KeyIndex::new(std::mem::take(&mut self.types));
+    }
+}
+
+/// A map whose entries are charged to the statement's memory budget.
+pub struct KeyMap<V> {
+    index: KeyIndex,
+    values: Vec<V>,
+    held: Reservation,
+}
 
 impl<V> KeyMap<V> {
     /// For keys of these types.
     pub fn new(ctx: &Context, types: impl IntoIterator<Item = SqlType>) -> KeyMap<V> {
-        let types = types.into_iter().collect();
-        KeyMap { map: HashMap::default(), types, buffer: Vec::new(), held: ctx.reservation() }
+        KeyMap { index: KeyIndex::new(types.into_iter().collect()), values: Vec::new(), held: ctx.reservation() }
     }
 
     pub fn get<'a>(&mut self, key: impl IntoIterator<Item = &'a Datum>) -> Option<&mut V> {
-        put_key(&mut self.buffer, &self.types, key);
-        self.map.get_mut(&self.buffer[..])
+        self.values.get_mut(self.index.find(key)?)
     }
 
     /// The entry of `key`, created by `value` if it is missing, and whether it was created.
@@ -52,14 +114,12 @@ impl<V> KeyMap<V> {
         key: impl IntoIterator<Item = &'a Datum>,
         value: impl FnOnce() -> SqlResult<V>,
     ) -> SqlResult<(&mut V, bool)> {
-        put_key(&mut self.buffer, &self.types, key);
-        let is_new = !self.map.contains_key(&self.buffer[..]);
+        let (number, is_new) = self.index.insert(key);
         if is_new {
-            self.held.grow(self.buffer.len() + size_of::<V>() + ENTRY_BYTES)?;
-            self.map.insert(self.buffer.as_slice().into(), value()?);
+            self.values.push(value()?);
+            self.held.grow(self.index.bytes() + size_of_val(&self.values[..]) - self.held.bytes())?;
         }
-        let entry = self.map.get_mut(&self.buffer[..]).expect("the entry exists");
-        Ok((entry, is_new))
+        Ok((&mut self.values[number], is_new))
     }
 }
 

@@ -6,7 +6,7 @@
 //!
 //! * A [`Batch`] is never empty and has about [`BATCH_ROWS`] rows.
 //! * Operators with side effects produce only as many rows as the consumer requests ([`Demand`]).
-//! * Every operator that holds rows charges them to the statement's memory budget, and fails with 53200 beyond it.
+//! * Every operator that holds rows charges them to the statement's memory budget. Beyond it, it spills or fails with 53200.
 //! * An error in a row is raised only after the rows before it have been consumed.
 //! * Every loop checks for cancellation and yields to other tasks.
 //! * Reads see the statement's snapshot, never the statement's own writes.

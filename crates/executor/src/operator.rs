@@ -81,11 +81,11 @@ impl BufferedInput {
 
     /// A copy of all remaining rows, if there are at most `rows_max`. They stay buffered either way.
     pub async fn peek_all(&mut self, ctx: &Context, rows_max: usize) -> SqlResult<Option<Batch>> {
-        let mut rows: Batch = std::mem::take(&mut self.buffered).collect();
+        let mut rows = self.buffered.next_batch(usize::MAX).unwrap_or_default();
         while rows.len() <= rows_max
             && let Some(batch) = self.operator.next(ctx).await?
         {
-            rows.extend(batch);
+            rows.append(batch);
         }
         let all = (rows.len() <= rows_max).then(|| rows.clone());
         self.buffered = rows.into_iter();
@@ -97,7 +97,7 @@ impl BufferedInput {
     }
 
     /// The buffered rows, at least one; `None` at the end.
-    pub async fn rows(&mut self, ctx: &Context) -> SqlResult<Option<&mut Rows>> {
+    async fn rows(&mut self, ctx: &Context) -> SqlResult<Option<&mut Rows>> {
         if self.is_drained() {
             let Some(batch) = self.operator.next(ctx).await? else { return Ok(None) };
             ctx.yield_if_due().await?;

@@ -1,33 +1,58 @@
 //! Comparing and sorting rows by their sort keys.
 
 mod merge_sort;
+mod sorter;
 
 use std::cmp::Ordering;
 
 use catalog::SqlResult;
 use expr::{Datum, Row, SortKey, SqlType, compare};
 
+pub use self::sorter::{Sorted, Sorter};
 use crate::context::Context;
 
-/// Compares rows that hold the values of a list of sort keys.
+/// Compares rows by some of their columns.
+#[derive(Clone)]
 pub struct RowOrder(Vec<ColumnOrder>);
 
+#[derive(Clone)]
 struct ColumnOrder {
+    position: usize,
     ty: SqlType,
     descending: bool,
     nulls_first: bool,
 }
 
 impl RowOrder {
+    /// For rows that begin with the values of `keys`.
     pub fn new<'k>(keys: impl IntoIterator<Item = &'k SortKey>) -> RowOrder {
-        let column =
-            |key: &SortKey| ColumnOrder { ty: key.expr.ty(), descending: key.descending, nulls_first: key.nulls_first };
+        RowOrder::at(keys.into_iter().zip(0..))
+    }
+
+    /// For rows that have the value of each key at the given position.
+    pub fn at<'k>(keys: impl IntoIterator<Item = (&'k SortKey, usize)>) -> RowOrder {
+        let column = |(key, position): (&SortKey, usize)| ColumnOrder {
+            position,
+            ty: key.expr.ty(),
+            descending: key.descending,
+            nulls_first: key.nulls_first,
+        };
         RowOrder(keys.into_iter().map(column).collect())
     }
 
+    /// The ascending order of one column.
+    pub fn by_column(position: usize, ty: SqlType) -> RowOrder {
+        RowOrder(vec![ColumnOrder { position, ty, descending: false, nulls_first: false }])
+    }
+
     pub fn compare(&self, a: &[Datum], b: &[Datum]) -> Ordering {
-        let mut columns = self.0.iter().zip(a).zip(b).map(|((column, a), b)| column.compare(a, b));
+        let mut columns = self.0.iter().map(|column| column.compare(&a[column.position], &b[column.position]));
         columns.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+    }
+
+    /// A number that orders rows as [`RowOrder::compare`] does wherever it differs. It spares most visits to the rows.
+    fn abbreviation(&self, row: &[Datum]) -> u64 {
+        self.0.first().map_or(0, |column| column.abbreviation(&row[column.position]))
     }
 
     /// Sorts `(key, item)` pairs by key. The sort is stable and can be cancelled.
@@ -38,13 +63,30 @@ impl RowOrder {
 
 impl ColumnOrder {
     fn compare(&self, a: &Datum, b: &Datum) -> Ordering {
-        let null_to_value = if self.nulls_first { Ordering::Less } else { Ordering::Greater };
-        match (a.is_null(), b.is_null()) {
-            (true, true) => Ordering::Equal,
-            (true, false) => null_to_value,
-            (false, true) => null_to_value.reverse(),
-            (false, false) if self.descending => compare(b, a, self.ty),
-            (false, false) => compare(a, b, self.ty),
-        }
+        // `compare` puts NULL last.
+        let is_reversed = if a.is_null() || b.is_null() { self.nulls_first } else { self.descending };
+        if is_reversed { compare(b, a, self.ty) } else { compare(a, b, self.ty) }
     }
+
+    fn abbreviation(&self, value: &Datum) -> u64 {
+        let of_integer = |number: i64| number.cast_unsigned() ^ 1 << 63;
+        let is_bytewise =
+            || matches!(self.ty.base(), SqlType::TEXT | SqlType::VARCHAR) && !self.ty.collation.is_linguistic();
+        let ascending = match value {
+            Datum::Null => return if self.nulls_first { 0 } else { u64::MAX },
+            Datum::Int2(number) => of_integer((*number).into()),
+            Datum::Int4(number) | Datum::Date(number) => of_integer((*number).into()),
+            Datum::Int8(number) | Datum::Timestamp(number) | Datum::TimestampTz(number) => of_integer(*number),
+            Datum::Text(text) if is_bytewise() => of_bytes(text.as_bytes()),
+            Datum::Bytea(bytes) => of_bytes(bytes),
+            _ => 1,
+        };
+        if self.descending { !ascending } else { ascending }
+    }
+}
+
+fn of_bytes(bytes: &[u8]) -> u64 {
+    let (mut first, length) = ([0; 8], bytes.len().min(8));
+    first[..length].copy_from_slice(&bytes[..length]);
+    u64::from_be_bytes(first)
 }

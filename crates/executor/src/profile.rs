@@ -1,4 +1,4 @@
-//! Per-operator row counts and timings, for EXPLAIN ANALYZE.
+//! Per-operator row counts, timings and use of memory, for EXPLAIN ANALYZE.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,26 +6,28 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use planner::plan::Plan;
+use planner::plan::explain::Actual;
 
 use crate::context::Context;
 use crate::operator::{BoxOperator, NextBatch, Operator};
+use crate::spill::Meter;
 
 /// Figures by the address of a plan node, which does not move while the plan runs. Clones share the figures.
 #[derive(Clone, Default)]
-pub struct Profile(Arc<Mutex<BTreeMap<usize, Figures>>>);
+pub struct Profile(Arc<Mutex<BTreeMap<usize, (Actual, Meter)>>>);
 
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Figures {
-    pub rows: u64,
-    /// How often the operator was opened.
-    pub loops: u64,
-    /// Includes the time of its inputs.
-    pub time: Duration,
+/// Adds to the figures of one node.
+pub(crate) struct Recorder {
+    profile: Profile,
+    plan: usize,
 }
 
 impl Profile {
-    pub fn of(&self, plan: &Plan) -> Option<Figures> {
-        self.0.lock().get(&address(plan)).copied()
+    /// `None` for a node that never ran.
+    pub fn of(&self, plan: &Plan) -> Option<Actual> {
+        let (actual, meter) = self.0.lock().get(&address(plan)).cloned()?;
+        let (memory_bytes, disk_bytes) = meter.read();
+        Some(Actual { memory_bytes, disk_bytes, ..actual })
     }
 
     /// Discards the figures of a failed attempt before the statement is retried.
@@ -33,9 +35,34 @@ impl Profile {
         self.0.lock().clear();
     }
 
+    fn update<T>(&self, plan: usize, change: impl FnOnce(&mut Actual, &Meter) -> T) -> T {
+        let mut figures = self.0.lock();
+        let (actual, meter) = figures.entry(plan).or_insert_with(|| (Actual::default(), Meter::recording()));
+        change(actual, meter)
+    }
+
+    pub(crate) fn meter(&self, plan: &Plan) -> Meter {
+        self.update(address(plan), |_, meter| meter.clone())
+    }
+
+    /// For a scan whose rows the ranges reduce.
+    pub(crate) fn reduced_scan(&self, plan: &Plan) -> Recorder {
+        self.update(address(plan), |actual, _| actual.is_reduced = true);
+        Recorder { profile: self.clone(), plan: address(plan) }
+    }
+
     pub(crate) fn instrument(&self, plan: &Plan, operator: BoxOperator) -> BoxOperator {
-        self.0.lock().entry(address(plan)).or_default().loops += 1;
-        Box::new(Instrumented { profile: self.clone(), plan: address(plan), operator })
+        self.update(address(plan), |actual, _| actual.loops += 1);
+        Box::new(Instrumented { recorder: Recorder { profile: self.clone(), plan: address(plan) }, operator })
+    }
+}
+
+impl Recorder {
+    pub fn record(&self, rows: u64, time: Duration) {
+        self.profile.update(self.plan, |actual, _| {
+            actual.rows += rows;
+            actual.time += time;
+        });
     }
 }
 
@@ -44,8 +71,7 @@ fn address(plan: &Plan) -> usize {
 }
 
 struct Instrumented {
-    profile: Profile,
-    plan: usize,
+    recorder: Recorder,
     operator: BoxOperator,
 }
 
@@ -54,12 +80,8 @@ impl Operator for Instrumented {
         NextBatch::new(async move {
             let start = ctx.shared.env.now();
             let result = self.operator.next(ctx).await;
-            let mut figures = self.profile.0.lock();
-            let figures = figures.entry(self.plan).or_default();
-            figures.time += ctx.shared.env.now().since(start);
-            if let Ok(Some(batch)) = &result {
-                figures.rows += batch.len() as u64;
-            }
+            let rows = if let Ok(Some(batch)) = &result { batch.len() } else { 0 };
+            self.recorder.record(rows as u64, ctx.shared.env.now().since(start));
             result
         })
     }

@@ -6,6 +6,7 @@
 //! Ranges evaluate the filter where they can. Only rows that pass it are locked, by their keys in the primary index: in
 //! the same request if the ranges know which rows these are, and otherwise in a second one.
 
+mod fragment;
 mod merge;
 mod push_down;
 mod reader;
@@ -23,8 +24,9 @@ use self::merge::Merge;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
 use crate::spans::{Targets, scan_targets};
-use crate::{BATCH_ROWS, Context, Demand, NextBatch, Operator, PlanRef};
+use crate::{BATCH_ROWS, Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
+pub use self::fragment::FragmentScan;
 pub use self::reader::{KeyedRow, Reader};
 pub use self::skip_locked::SkipLockedScan;
 
@@ -89,13 +91,16 @@ impl Scan {
     }
 
     async fn start(&mut self, ctx: &Context) -> SqlResult<()> {
-        let reader = Reader::new(ctx, &self.node)?;
+        let mut reader = Reader::new(ctx, &self.node)?;
+        let targets = scan_targets(ctx, &self.node, reader.index(), &[]).await?;
         // A range that does not know where the consumer stops would raise the errors of rows beyond that.
         let may_stop_early = self.demand.rows() < usize::MAX && self.node.limit_hint.is_none();
-        if may_stop_early && self.node.filter.as_ref().is_some_and(can_fail) {
-            reader.disable_push_down();
+        if let (Some(filter), Targets::Spans(_)) = (&self.node.filter, &targets)
+            && !(may_stop_early && can_fail(filter))
+        {
+            reader.push_down(ctx, filter, self.lock.is_some()).await;
         }
-        let source = match scan_targets(ctx, &self.node, reader.index(), &[]).await? {
+        let source = match targets {
             Targets::Points(keys) => Source::Points(in_order(keys, self.node.reverse)),
             Targets::Spans(spans) if self.node.shards_read().is_some() => {
                 let request = Request { node: &self.node, reader: &reader, lock: self.lock };
@@ -148,7 +153,7 @@ impl Request<'_> {
     }
 
     fn program(&self, ctx: &Context, span: &Span) -> Option<Bytes> {
-        self.reader.program(ctx, self.node.filter.as_ref()?, span, self.lock.is_some())
+        self.reader.program(ctx, span)
     }
 }
 
@@ -203,6 +208,29 @@ pub async fn lock(ctx: &Context, rows: &mut Vec<KeyedRow>, mode: LockMode, wait:
     Ok(())
 }
 
+/// The rows of a page that pass the filter, locked, and the outcome of filtering.
+async fn locked_rows(
+    ctx: &Context,
+    reader: &Reader,
+    page: Page,
+    filter: Option<&mut Predicate>,
+    (mode, wait): (LockMode, LockWait),
+) -> SqlResult<(Batch, SqlResult<()>)> {
+    let mut rows = match page.is_pushed {
+        true => reader.pushed_rows(ctx, page.entries).await?,
+        false => reader.rows(ctx, page.entries, true).await?,
+    };
+    let mut outcome = Ok(());
+    if let Some(filter) = filter {
+        let read = std::mem::take(&mut rows);
+        outcome = filter.select(ctx, &mut read.into_iter(), &mut rows).await;
+    }
+    if !rows.is_empty() {
+        lock(ctx, &mut rows, mode, wait).await?;
+    }
+    Ok((rows.into_iter().map(|keyed| keyed.row).collect(), outcome))
+}
+
 impl Operator for Scan {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
@@ -219,20 +247,17 @@ impl Operator for Scan {
                     self.state = State::Done;
                     return Ok(None);
                 };
-                let mut rows = if page.is_pushed {
-                    reader.pushed_rows(ctx, page.entries).await?
-                } else {
-                    reader.rows(ctx, page.entries, lock_wanted.is_some()).await?
+                let filter = self.filter.as_mut().filter(|_| !page.is_pushed);
+                let (batch, outcome) = match lock_wanted.filter(|_| !page.is_locked) {
+                    Some(wanted) => locked_rows(ctx, reader, page, filter, wanted).await?,
+                    None => {
+                        let mut batch = reader.batch(ctx, page.entries, page.is_pushed).await?;
+                        let outcome =
+                            if let Some(filter) = filter { filter.retain(ctx, &mut batch).await } else { Ok(()) };
+                        (batch, outcome)
+                    }
                 };
-                let mut outcome = Ok(());
-                if let Some(filter) = self.filter.as_mut().filter(|_| !page.is_pushed) {
-                    let read = std::mem::take(&mut rows);
-                    outcome = filter.select(ctx, &mut read.into_iter(), usize::MAX, &mut rows).await;
-                }
-                if let Some((mode, wait)) = lock_wanted.filter(|_| !page.is_locked && !rows.is_empty()) {
-                    lock(ctx, &mut rows, mode, wait).await?;
-                }
-                if let Some(batch) = self.error.batch(rows.into_iter().map(|keyed| keyed.row).collect(), outcome)? {
+                if let Some(batch) = self.error.batch(batch, outcome)? {
                     return Ok(Some(batch));
                 }
             }

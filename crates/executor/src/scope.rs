@@ -10,8 +10,9 @@ use crate::batch::{Batch, copy_batch};
 use crate::context::{Context, HeldRows};
 use crate::demand::Demand;
 use crate::operator::BoxOperator;
-use crate::profile::Profile;
+use crate::profile::{Profile, Recorder};
 use crate::row_locks::OnNewer;
+use crate::spill::Meter;
 use crate::write::StatementWrites;
 
 /// The CTEs and working tables that a part of a plan may read, and the options of the statement. Cheap to clone.
@@ -51,6 +52,14 @@ impl Scope {
             None => operator,
             Some(profile) => profile.instrument(plan, operator),
         }
+    }
+
+    pub(crate) fn meter(&self, plan: &Plan) -> Meter {
+        self.profile.as_ref().map(|profile| profile.meter(plan)).unwrap_or_default()
+    }
+
+    pub(crate) fn reduced_scan(&self, plan: &Plan) -> Option<Recorder> {
+        self.profile.as_ref().map(|profile| profile.reduced_scan(plan))
     }
 
     /// A scope in which `Node::WorkingTable { id }` reads `rows`.

@@ -1,9 +1,17 @@
 //! Temporary files for the rows that do not fit into an operator's memory.
+//!
+//! [`WorkMemory`] tells an operator when to spill. It then writes its rows as [`Run`]s of a [`SpillFile`].
+
+mod file;
+mod memory;
 
 use std::sync::Arc;
 
 use env::Budget;
 use txn::Scratch;
+
+pub use self::file::{Run, RunWriter, SpillFile};
+pub use self::memory::{Meter, WorkMemory};
 
 /// Where a node's queries put temporary files, and how large these may be together.
 #[derive(Clone)]

@@ -1,1 +1,158 @@
-//! Plan fragments: work that a range does on a whole page of a scan.
+//! Plan fragments: a scan's filter followed by a partial aggregate or a top-n, which a range runs over a whole page.
+//!
+//! ```text
+//! fragment = FORMAT body(program) reduction
+//! result   = uint(rows that passed the filter) uint(tuples) tuple…
+//! ```
+//!
+//! A fragment travels in place of a [`Program`], and the range responds with one entry whose value is the result. The
+//! gateway reduces the results of all pages once more. Fragments need cluster version 5.
+
+mod reducer;
+
+pub use self::reducer::Reducer;
+use crate::program::Program;
+use crate::stored::{self, Malformed, take_count, take_u8};
+use crate::tree::codec;
+use crate::{Aggregate, AggregateKind, Expr, Row, SortKey};
+
+/// The first byte, which no version of a program has.
+const FORMAT: u8 = 0x80;
+
+const AGGREGATE: u8 = 1;
+const TOP_N: u8 = 2;
+
+#[derive(Clone, Debug)]
+pub struct Fragment {
+    /// Decodes and filters the rows. Its output columns are not used.
+    pub program: Program,
+    pub reduction: Reduction,
+}
+
+/// The expressions are over the row of the program's layout.
+#[derive(Clone, Debug)]
+pub enum Reduction {
+    /// A tuple for each group: its keys, then the partial state of each call. The calls have no DISTINCT or ORDER BY.
+    Aggregate { keys: Vec<Expr>, calls: Vec<Aggregate> },
+    /// The first `limit` rows by `keys`. Rows with equal keys keep the order of the scan.
+    TopN { keys: Vec<SortKey>, limit: usize },
+}
+
+impl Reduction {
+    pub fn exprs_mut(&mut self) -> Vec<&mut Expr> {
+        match self {
+            Reduction::Aggregate { keys, calls } => {
+                let of_calls = calls.iter_mut().flat_map(|call| call.args.iter_mut().chain(&mut call.filter));
+                keys.iter_mut().chain(of_calls).collect()
+            }
+            Reduction::TopN { keys, .. } => keys.iter_mut().map(|key| &mut key.expr).collect(),
+        }
+    }
+}
+
+impl Fragment {
+    /// The number of values in a tuple of the result.
+    pub fn width(&self) -> usize {
+        match &self.reduction {
+            Reduction::Aggregate { keys, calls } => keys.len() + calls.len(),
+            Reduction::TopN { .. } => self.program.layout.width,
+        }
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = vec![FORMAT];
+        stored::put_body(&mut out, &self.program.encode());
+        match &self.reduction {
+            Reduction::Aggregate { keys, calls } => {
+                out.push(AGGREGATE);
+                put_list(&mut out, keys, codec::put);
+                put_list(&mut out, calls, put_call);
+            }
+            Reduction::TopN { keys, limit } => {
+                out.push(TOP_N);
+                put_list(&mut out, keys, put_sort_key);
+                stored::put_uint(&mut out, *limit as u64);
+            }
+        }
+        out
+    }
+
+    /// `None` if the bytes are not a fragment, but perhaps a program.
+    pub fn decode(bytes: &[u8]) -> Result<Option<Fragment>, Malformed> {
+        let Some(mut input) = bytes.strip_prefix(&[FORMAT]) else { return Ok(None) };
+        let input = &mut input;
+        let program = Program::decode(stored::take_body(input)?)?.ok_or(Malformed)?;
+        let mut reduction = match take_u8(input)? {
+            AGGREGATE => {
+                Reduction::Aggregate { keys: take_list(input, codec::take)?, calls: take_list(input, take_call)? }
+            }
+            TOP_N => Reduction::TopN { keys: take_list(input, take_sort_key)?, limit: take_number(input)? },
+            _ => return Err(Malformed),
+        };
+        let mut is_out_of_range = |node: &Expr| match node {
+            Expr::Column { index, .. } => *index >= program.layout.width,
+            _ => matches!(node, Expr::Param { .. } | Expr::Let { .. }),
+        };
+        if !input.is_empty() || reduction.exprs_mut().iter().any(|expr| expr.any(&mut is_out_of_range)) {
+            return Err(Malformed);
+        }
+        Ok(Some(Fragment { program, reduction }))
+    }
+}
+
+/// Passes each tuple of a result to `visit`, and returns the number of rows that passed the filter.
+pub fn read_result(mut result: &[u8], width: usize, mut visit: impl FnMut(&mut Row)) -> Result<u64, Malformed> {
+    let input = &mut result;
+    let (passed, tuples) = (stored::take_uint(input)?, stored::take_uint(input)?);
+    let mut tuple = Row::with_capacity(width);
+    for _ in 0..tuples.min(passed) {
+        tuple.clear();
+        for _ in 0..width {
+            tuple.push(stored::take(input)?);
+        }
+        visit(&mut tuple);
+    }
+    if input.is_empty() { Ok(passed) } else { Err(Malformed) }
+}
+
+fn put_list<T>(out: &mut Vec<u8>, items: &[T], put: fn(&mut Vec<u8>, &T)) {
+    stored::put_uint(out, items.len() as u64);
+    items.iter().for_each(|item| put(out, item));
+}
+
+fn take_list<T>(input: &mut &[u8], take: fn(&mut &[u8]) -> Result<T, Malformed>) -> Result<Vec<T>, Malformed> {
+    (0..take_count(input)?).map(|_| take(input)).collect()
+}
+
+fn take_number<T: TryFrom<u64>>(input: &mut &[u8]) -> Result<T, Malformed> {
+    T::try_from(stored::take_uint(input)?).map_err(|_| Malformed)
+}
+
+fn put_call(out: &mut Vec<u8>, call: &Aggregate) {
+    stored::put_uint(out, u64::from(call.function.0));
+    stored::put_type(out, call.ty);
+    put_list(out, &call.args, codec::put);
+    put_list(out, call.filter.as_slice(), codec::put);
+}
+
+fn take_call(input: &mut &[u8]) -> Result<Aggregate, Malformed> {
+    Ok(Aggregate {
+        function: AggregateKind(take_number(input)?),
+        ty: stored::take_type(input)?,
+        args: take_list(input, codec::take)?,
+        filter: take_list(input, codec::take)?.pop(),
+        distinct: false,
+        order_by: Vec::new(),
+        user: None,
+    })
+}
+
+fn put_sort_key(out: &mut Vec<u8>, key: &SortKey) {
+    out.push(u8::from(key.descending) | u8::from(key.nulls_first) << 1);
+    codec::put(out, &key.expr);
+}
+
+fn take_sort_key(input: &mut &[u8]) -> Result<SortKey, Malformed> {
+    let flags = take_u8(input)?;
+    Ok(SortKey { expr: codec::take(input)?, descending: flags & 1 != 0, nulls_first: flags & 2 != 0 })
+}

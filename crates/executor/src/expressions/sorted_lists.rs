@@ -36,6 +36,7 @@ fn sort_lists(expr: &mut Expr, ctx: &Context) {
     if !may_be_long(expr) {
         return;
     }
+    let is_linguistic = expr.any(&mut |part| part.ty().collation.is_linguistic());
     let (left, values, equals, negated) = match expr {
         Expr::InList { left, list, equals, negated } => (left, values_of_list(list, ctx), Some(*equals), *negated),
         Expr::AnyAll { left, array, operator, quantifier: Quantifier::All } => {
@@ -48,6 +49,7 @@ fn sort_lists(expr: &mut Expr, ctx: &Context) {
         return;
     };
     if values.len() > LINEAR_SEARCH_MAX
+        && !is_linguistic
         && let Some(search) = search(left, element, values, equals)
     {
         *expr = if negated { Expr::Not(Box::new(search)) } else { search };

@@ -1,126 +1,165 @@
-//! GROUP BY, with a hash table of groups.
+//! GROUP BY. The output is the keys followed by the aggregates.
 //!
-//! The output is the keys followed by the aggregates. Without keys there is exactly one group, even for an empty input.
-//! Grouping sets are computed in one pass: a row joins one group of each set, with NULL for the keys that the set omits.
+//! Groups are kept in a hash table. If the rows of each group are adjacent, all but the last group are returned after each
+//! batch. Otherwise the table is returned at the end; once it fills the memory, rows of new groups are sorted by key, and
+//! are then aggregated as adjacent rows.
+//!
+//! Without keys there is exactly one group, even for an empty input. Grouping sets are computed in one pass: a row joins one
+//! group of each set, with NULL for the keys that the set omits and the set's number as a further key.
 
+mod groups;
 mod state;
 mod transition;
 
 use catalog::SqlResult;
-use env::Reservation;
-use expr::{Aggregate, Datum, Expr, Row, SqlType};
+use expr::{Datum, Expr, SqlType};
 use planner::plan::Node;
 
-use self::state::AggregateState;
+use self::groups::{Finished, Groups};
 pub use self::transition::Transition;
-use crate::batch::Rows;
+use super::{open, reduction};
 use crate::expressions::Evaluator;
-use crate::hash_key::KeyMap;
+use crate::ordering::{RowOrder, Sorter};
 use crate::plan_ref::node_part;
-use crate::{BATCH_ROWS, Batch, BoxOperator, Context, NextBatch, Operator, PlanRef, row_bytes};
+use crate::spill::{Meter, WorkMemory};
+use crate::{Batch, BoxOperator, Context, NextBatch, Operator, PlanRef, Scope};
 
-pub struct HashAggregate {
-    input: BoxOperator,
+pub struct Aggregation {
+    plan: PlanRef,
+    scope: Scope,
+    /// Taken when the operator starts.
+    input: Option<BoxOperator>,
+    running: Option<Box<Running>>,
+}
+
+struct Running {
     keys: PlanRef<Vec<Expr>>,
     grouping_sets: PlanRef<Option<Vec<Vec<usize>>>>,
-    calls: PlanRef<Vec<Aggregate>>,
     evaluator: Evaluator,
-    output: Option<Rows>,
+    /// `None` after its end.
+    input: Option<BoxOperator>,
+    /// The position of the first key in an input row that has its keys already.
+    keys_at: Option<usize>,
+    is_ordered: bool,
+    groups: Groups,
+    finished: Finished,
+    memory: WorkMemory,
+    meter: Meter,
+    /// Input rows of `input_width` columns, followed by their keys and their encoded key.
+    overflow: Option<Sorter>,
+    input_width: usize,
 }
 
-/// The groups in order of first appearance.
-struct Groups<'c> {
-    calls: &'c [Aggregate],
-    groups: Vec<Group>,
-    /// From the number of the grouping set and the key to an index into `groups`.
-    index: KeyMap<usize>,
-    held: Reservation,
-}
-
-struct Group {
-    key: Row,
-    states: Vec<AggregateState>,
-}
-
-impl HashAggregate {
-    pub fn new(input: BoxOperator, plan: &PlanRef) -> HashAggregate {
-        HashAggregate {
-            input,
-            keys: node_part!(plan, Node::Aggregate { keys, .. } => keys),
-            grouping_sets: node_part!(plan, Node::Aggregate { grouping_sets, .. } => grouping_sets),
-            calls: node_part!(plan, Node::Aggregate { aggregates, .. } => aggregates),
-            evaluator: Evaluator::for_node(&plan.node),
-            output: None,
-        }
+impl Aggregation {
+    pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<Aggregation> {
+        let input = Some(open(&plan.input(0), scope)?);
+        Ok(Aggregation { plan: plan.clone(), scope: scope.clone(), input, running: None })
     }
 
-    async fn aggregate(&mut self, ctx: &Context) -> SqlResult<Batch> {
-        let types = std::iter::once(SqlType::INT8).chain(self.keys.iter().map(Expr::ty));
-        let mut groups =
-            Groups { calls: &self.calls, groups: Vec::new(), index: KeyMap::new(ctx, types), held: ctx.reservation() };
-        let all_keys = [(0..self.keys.len()).collect()];
-        let sets: &[Vec<usize>] = self.grouping_sets.as_deref().unwrap_or(&all_keys);
-        // The only group of each set without keys.
-        let no_key = vec![Datum::Null; self.keys.len()];
-        let mut sole_groups = Vec::with_capacity(sets.len());
-        for (number, set) in sets.iter().enumerate() {
-            sole_groups.push(set.is_empty().then(|| groups.find(ctx, number, set, &no_key)).transpose()?);
-        }
-        while let Some(batch) = self.input.next(ctx).await? {
-            let keys = self.evaluator.batch(ctx, &self.keys, &batch).await?;
-            for index in 0..batch.len() {
-                for (number, set) in sets.iter().enumerate() {
-                    ctx.step().await?;
-                    let group = match sole_groups[number] {
-                        Some(group) => group,
-                        None => groups.find(ctx, number, set, keys.row(index))?,
-                    };
-                    for (call, state) in groups.calls.iter().zip(&mut groups.groups[group].states) {
-                        state.add(ctx, self.evaluator, call, batch.row(index), &mut groups.held).await?;
-                    }
+    async fn start(&mut self, ctx: &Context, whole: BoxOperator) -> SqlResult<Running> {
+        let plan = &self.plan;
+        let partial = reduction::partial_groups(ctx, plan, &self.scope).await?;
+        let keys = node_part!(plan, Node::Aggregate { keys, .. } => keys);
+        let grouping_sets = node_part!(plan, Node::Aggregate { grouping_sets, .. } => grouping_sets);
+        let calls = node_part!(plan, Node::Aggregate { aggregates, .. } => aggregates);
+        let (evaluator, meter) = (Evaluator::for_node(&plan.node), self.scope.meter(plan));
+        let types = keys.iter().map(Expr::ty).chain(grouping_sets.iter().map(|_| SqlType::INT8)).collect();
+        let mut groups = Groups::new(ctx, types, keys.len(), calls, evaluator, partial.is_some());
+        match &*grouping_sets {
+            None if keys.is_empty() => groups.create(ctx, &[])?,
+            None => {}
+            Some(sets) => {
+                for (number, _) in sets.iter().enumerate().filter(|(_, set)| set.is_empty()) {
+                    groups.create(ctx, &key_in_set(&vec![Datum::Null; keys.len()], number, &[]).collect::<Vec<_>>())?;
                 }
             }
         }
-        groups.finish(ctx).await
+        Ok(Running {
+            keys_at: partial.as_ref().map(|_| 0),
+            input_width: if partial.is_some() { plan.width() } else { plan.input(0).width() },
+            input: Some(partial.unwrap_or(whole)),
+            is_ordered: matches!(plan.node, Node::Aggregate { ordered: true, .. }),
+            finished: Finished::default(),
+            memory: WorkMemory::new(ctx, &meter),
+            overflow: None,
+            keys,
+            grouping_sets,
+            evaluator,
+            groups,
+            meter,
+        })
     }
 }
 
-impl Groups<'_> {
-    /// The index of the group that `key` belongs to in grouping set `number`. Creates the group if it is new.
-    fn find(&mut self, ctx: &Context, number: usize, set: &[usize], key: &[Datum]) -> SqlResult<usize> {
-        static NULL: Datum = Datum::Null;
-        let masked = key.iter().enumerate().map(|(column, value)| if set.contains(&column) { value } else { &NULL });
-        let (number, next) = (Datum::Int8(number as i64), self.groups.len());
-        let (group, is_new) = self.index.entry([&number].into_iter().chain(masked.clone()), || Ok(next))?;
-        if is_new {
-            let key: Row = masked.cloned().collect();
-            self.held.grow(row_bytes(&key) + self.calls.len() * size_of::<AggregateState>())?;
-            let states = self.calls.iter().map(|call| AggregateState::new(ctx, call)).collect::<SqlResult<_>>()?;
-            self.groups.push(Group { key, states });
-        }
-        Ok(*group)
-    }
+fn key_in_set(key: &[Datum], number: usize, set: &[usize]) -> impl Iterator<Item = Datum> {
+    let masked = key.iter().enumerate().map(|(at, value)| if set.contains(&at) { value.clone() } else { Datum::Null });
+    masked.chain([Datum::Int8(number as i64)])
+}
 
-    async fn finish(self, ctx: &Context) -> SqlResult<Batch> {
-        let mut output = Batch::with_capacity(self.groups.len());
-        for Group { key: mut row, states } in self.groups {
-            ctx.step().await?;
-            for (call, state) in self.calls.iter().zip(states) {
-                row.push(state.finish(ctx, call).await?);
+impl Running {
+    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
+        loop {
+            if let Some(batch) = self.groups.output(ctx, &mut self.finished).await? {
+                return Ok(Some(batch));
             }
-            output.push(row);
+            let Some(input) = &mut self.input else {
+                self.memory.release();
+                let Some(overflow) = self.overflow.take() else { return Ok(None) };
+                let sorted = Box::pin(overflow.finish(ctx, self.input_width + self.groups.key_width())).await?;
+                self.input = Some(Box::new(sorted));
+                (self.keys_at, self.is_ordered) = (Some(self.input_width), true);
+                continue;
+            };
+            match input.next(ctx).await? {
+                Some(batch) => self.add_batch(ctx, &batch).await?,
+                None => (self.input, self.finished) = (None, self.groups.take_all()),
+            }
         }
-        Ok(output)
+    }
+
+    async fn add_batch(&mut self, ctx: &Context, rows: &Batch) -> SqlResult<()> {
+        let sets = self.grouping_sets.clone();
+        match (self.keys_at, &*sets) {
+            (Some(at), _) => self.add(ctx, rows, &rows.columns(at..at + self.groups.key_width())).await?,
+            (None, None) => self.add(ctx, rows, &self.evaluator.batch(ctx, &self.keys, rows).await?).await?,
+            (None, Some(sets)) => {
+                let keys = self.evaluator.batch(ctx, &self.keys, rows).await?;
+                for (number, set) in sets.iter().enumerate() {
+                    let mut of_set = Batch::default();
+                    keys.iter().for_each(|key| of_set.push(key_in_set(key, number, set)));
+                    self.add(ctx, rows, &of_set).await?;
+                }
+            }
+        }
+        if self.is_ordered {
+            self.finished = self.groups.take_all_but_last();
+        } else if self.overflow.is_none() && !self.keys.is_empty() && !self.memory.fits(self.groups.bytes()) {
+            let order = RowOrder::by_column(self.input_width + self.groups.key_width(), SqlType::BYTEA);
+            self.overflow = Some(Sorter::new(ctx, order, &self.meter));
+        }
+        Ok(())
+    }
+
+    async fn add(&mut self, ctx: &Context, rows: &Batch, keys: &Batch) -> SqlResult<()> {
+        let mut of_new_groups = self.overflow.as_ref().map(|_| Batch::default());
+        self.groups.add(ctx, rows, keys, of_new_groups.as_mut()).await?;
+        match (&mut self.overflow, of_new_groups) {
+            (Some(overflow), Some(rows)) => Box::pin(overflow.push(ctx, rows)).await,
+            _ => Ok(()),
+        }
     }
 }
 
-impl Operator for HashAggregate {
+impl Operator for Aggregation {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
-            if self.output.is_none() {
-                self.output = Some(self.aggregate(ctx).await?.into_iter());
+            if let Some(input) = self.input.take() {
+                self.running = Some(Box::new(self.start(ctx, input).await?));
             }
-            Ok(self.output.as_mut().and_then(|rows| rows.next_batch(BATCH_ROWS)))
+            match &mut self.running {
+                Some(running) => running.next(ctx).await,
+                None => Ok(None),
+            }
         })
     }
 }

@@ -1,35 +1,88 @@
 //! DISTINCT and DISTINCT ON: the first row of each key, in input order.
+//!
+//! Once the keys fill the memory, rows with new keys are numbered and sorted by key. The first of each key are then sorted
+//! back into their order.
 
 use catalog::SqlResult;
-use expr::{Expr, SqlType};
+use expr::{Datum, Expr, SqlType};
 use planner::plan::Plan;
 
 use crate::expressions::Evaluator;
-use crate::hash_key::KeySet;
+use crate::hash_key::KeyIndex;
+use crate::ordering::{RowOrder, Sorted, Sorter};
+use crate::spill::{Meter, WorkMemory};
 use crate::{Batch, BoxOperator, Context, NextBatch, Operator, PlanRef};
 
 pub struct Distinct {
     input: BoxOperator,
     /// The key; `None` for the whole row.
     on: Option<(PlanRef<Vec<Expr>>, Evaluator)>,
-    key_types: Vec<SqlType>,
-    seen: Option<KeySet>,
+    width: usize,
+    seen: KeyIndex,
+    memory: Option<WorkMemory>,
+    meter: Meter,
+    /// Rows followed by their number and their encoded key.
+    overflow: Option<Box<Sorter>>,
+    overflow_rows: i64,
+    rest: Option<Sorted>,
 }
 
 impl Distinct {
-    pub fn new(input: BoxOperator, plan: &Plan, on: Option<PlanRef<Vec<Expr>>>) -> Distinct {
-        let key_types = match &on {
-            None => plan.types(),
-            Some(on) => on.iter().map(Expr::ty).collect(),
-        };
-        Distinct { input, on: on.map(|on| (on, Evaluator::for_node(&plan.node))), key_types, seen: None }
+    pub fn new(input: BoxOperator, plan: &Plan, on: Option<PlanRef<Vec<Expr>>>, meter: Meter) -> Distinct {
+        let seen = KeyIndex::new(on.as_ref().map_or_else(|| plan.types(), |on| on.iter().map(Expr::ty).collect()));
+        let on = on.map(|on| (on, Evaluator::for_node(&plan.node)));
+        Distinct {
+            input,
+            on,
+            width: plan.width(),
+            seen,
+            memory: None,
+            meter,
+            overflow: None,
+            overflow_rows: 0,
+            rest: None,
+        }
     }
 
-    async fn new_rows(&mut self, ctx: &Context, batch: Batch) -> SqlResult<Batch> {
-        let seen = self.seen.get_or_insert_with(|| KeySet::new(ctx, self.key_types.iter().copied()));
-        let Some((on, evaluator)) = &self.on else { return batch.try_filter(|row| seen.insert(row)) };
-        let mut keys = evaluator.batch(ctx, on, &batch).await?.into_iter();
-        batch.try_filter(|_| seen.insert(&keys.next().expect("each row has a key")))
+    async fn new_rows(&mut self, ctx: &Context, mut batch: Batch) -> SqlResult<Batch> {
+        let computed = match &self.on {
+            Some((on, evaluator)) => Some(evaluator.batch(ctx, on, &batch).await?),
+            None => None,
+        };
+        let keys = computed.as_ref().unwrap_or(&batch);
+        if let Some(overflow) = &mut self.overflow {
+            let mut unseen = Batch::default();
+            for (row, key) in batch.iter().zip(keys.iter()) {
+                if self.seen.find(key).is_none() {
+                    self.overflow_rows += 1;
+                    unseen.push_parts(&[row, &[Datum::Int8(self.overflow_rows), self.seen.last_key()]]);
+                }
+            }
+            return overflow.push(ctx, unseen).await.map(|()| Batch::default());
+        }
+        let flags: Vec<bool> = keys.iter().map(|key| self.seen.insert(key).1).collect();
+        batch.retain(&flags);
+        if !self.memory.get_or_insert_with(|| WorkMemory::new(ctx, &self.meter)).fits(self.seen.bytes()) {
+            let order = RowOrder::by_column(self.width + 1, SqlType::BYTEA);
+            self.overflow = Some(Box::new(Sorter::new(ctx, order, &self.meter)));
+        }
+        Ok(batch)
+    }
+
+    async fn first_of_each(&mut self, ctx: &Context, overflow: Sorter) -> SqlResult<Sorted> {
+        self.seen.clear();
+        self.memory = None;
+        let (width, mut by_key) = (self.width, overflow.finish(ctx, self.width + 2).await?);
+        let mut firsts = Sorter::new(ctx, RowOrder::by_column(width, SqlType::INT8), &self.meter);
+        let mut previous = Datum::Null;
+        while let Some(batch) = by_key.next(ctx).await? {
+            let is_first = |row: &[Datum]| {
+                let before = std::mem::replace(&mut previous, row[width + 1].clone());
+                SqlResult::Ok(!expr::same_group(&before, &previous, SqlType::BYTEA))
+            };
+            firsts.push(ctx, batch.try_filter(is_first)?).await?;
+        }
+        firsts.finish(ctx, width).await
     }
 }
 
@@ -42,7 +95,13 @@ impl Operator for Distinct {
                     return Ok(Some(batch));
                 }
             }
-            Ok(None)
+            if let Some(overflow) = self.overflow.take() {
+                self.rest = Some(Box::pin(self.first_of_each(ctx, *overflow)).await?);
+            }
+            match &mut self.rest {
+                Some(rest) => rest.next(ctx).await,
+                None => Ok(None),
+            }
         })
     }
 }

@@ -1,12 +1,11 @@
 //! Keeps the rows for which a condition is true.
 
-use catalog::SqlResult;
 use expr::Expr;
 
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
 use crate::operator::BufferedInput;
-use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
+use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub struct Filter {
     input: BufferedInput,
@@ -24,24 +23,19 @@ impl Filter {
             error: DeferredError::default(),
         }
     }
-
-    async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
-        while output.is_empty()
-            && let Some(rows) = self.input.rows(ctx).await?
-        {
-            self.predicate.select(ctx, rows, self.demand.rows(), output).await?;
-        }
-        Ok(())
-    }
 }
 
 impl Operator for Filter {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;
-            let mut output = Batch::default();
-            let outcome = self.fill(ctx, &mut output).await;
-            self.error.batch(output, outcome)
+            while let Some(mut batch) = self.input.next(ctx, self.demand.rows()).await? {
+                let outcome = self.predicate.retain(ctx, &mut batch).await;
+                if let Some(batch) = self.error.batch(batch, outcome)? {
+                    return Ok(Some(batch));
+                }
+            }
+            Ok(None)
         })
     }
 }

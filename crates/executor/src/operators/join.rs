@@ -3,58 +3,72 @@
 //! Both materialise the right input and stream the left one. A hash join pairs a left row with the right rows that have
 //! the same key, a nested-loop join with all of them.
 
-use catalog::SqlResult;
-use expr::{Datum, Expr, Row};
+mod partitioned;
+mod table;
+
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, Expr, Row, SqlType};
 use planner::plan::{self, JoinKind, Node};
 
+use self::table::JoinTable;
 use super::key_hint::{HINTED_KEYS_MAX, KeyHint};
 use super::{open_for, virtual_scan};
 use crate::deferred_error::DeferredError;
 use crate::expressions::{Evaluator, Predicate};
-use crate::hash_key::{KeyMap, has_null};
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
-use crate::{Batch, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator, PlanRef, Scope};
+use crate::spill::{Meter, WorkMemory};
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct Join {
-    node: PlanRef<plan::Join>,
+    spec: JoinSpec,
+    /// Its rows may have further columns after those of the plan. They come last in the output.
     left: BufferedInput,
     right: BoxOperator,
-    left_keys: Vec<PlanRef<Expr>>,
-    right_keys: Vec<PlanRef<Expr>>,
-    key_evaluator: Evaluator,
     left_hint: Option<KeyHint>,
     right_hint: Option<KeyHint>,
     condition: JoinCondition,
     demand: Demand,
-    build: Option<BuildSide>,
-    probe: Option<Probe>,
+    state: State,
+    probe: Probe,
     error: DeferredError,
 }
 
-/// The materialised right input.
-struct BuildSide {
-    rows: HeldRows,
-    /// `None` in a nested-loop join.
-    index: Option<HashIndex>,
-    /// For RIGHT and FULL joins: whether each row has been returned.
-    returned: Vec<bool>,
-    /// The next row to check for having had no match.
-    unmatched_from: usize,
+/// What the joins of all partitions have in common.
+#[derive(Clone)]
+struct JoinSpec {
+    node: PlanRef<plan::Join>,
+    left_keys: Vec<PlanRef<Expr>>,
+    right_keys: Vec<PlanRef<Expr>>,
+    evaluator: Evaluator,
+    meter: Meter,
+    /// How often the inputs have been partitioned.
+    level: u64,
 }
 
-/// Links the rows of each key in input order.
-struct HashIndex {
-    /// The first and the last row of each key.
-    chains: KeyMap<(usize, usize)>,
-    next: Vec<Option<usize>>,
+enum State {
+    NotStarted,
+    InMemory { table: Box<JoinTable>, _memory: WorkMemory },
+    Partitioned(BoxOperator),
+    Done,
 }
 
-/// A left row that is being paired with right rows.
+/// The left rows that are being joined.
+#[derive(Default)]
 struct Probe {
-    left: Row,
-    candidate: Option<usize>,
-    has_match: bool,
+    rows: Batch,
+    /// The keys of the rows before the first whose key fails, and that error.
+    keys: Batch,
+    failure: Option<SqlError>,
+    position: usize,
+    /// For the row at `position`, once it has been looked up: its next candidate, and whether one has matched.
+    current: Option<(Option<usize>, bool)>,
+}
+
+impl JoinSpec {
+    fn key_types(&self) -> Vec<SqlType> {
+        self.right_keys.iter().map(|key| key.ty()).collect()
+    }
 }
 
 impl Join {
@@ -71,178 +85,183 @@ impl Join {
             Some(_) => Ok(scope.measured(&input, virtual_scan::open(&input, hint.clone(), demand))),
             None => open_for(&input, scope, demand),
         };
-        Ok(Join {
-            left: BufferedInput::new(open_input(plan.input(0), &left_hint, demand)?),
-            right: open_input(plan.input(1), &right_hint, &Demand::default())?,
-            left_hint,
-            right_hint,
+        let left = open_input(plan.input(0), &left_hint, demand)?;
+        let right = open_input(plan.input(1), &right_hint, &Demand::default())?;
+        let spec = JoinSpec {
             left_keys: keys.each().map(|key| key.map(|key| &key.left)).collect(),
             right_keys: keys.each().map(|key| key.map(|key| &key.right)).collect(),
-            key_evaluator: Evaluator::for_exprs(keys.iter().flat_map(|key| [&key.left, &key.right])),
-            condition: JoinCondition::new(node.try_map(|join| join.condition.as_ref())),
-            demand: demand.clone(),
-            build: None,
-            probe: None,
-            error: DeferredError::default(),
+            evaluator: Evaluator::for_exprs(keys.iter().flat_map(|key| [&key.left, &key.right])),
+            meter: scope.meter(plan),
+            level: 0,
             node,
-        })
+        };
+        Ok(Join { left_hint, right_hint, ..Join::new(spec, left, right, demand) })
+    }
+
+    fn new(spec: JoinSpec, left: BoxOperator, right: BoxOperator, demand: &Demand) -> Join {
+        Join {
+            condition: JoinCondition::new(spec.node.try_map(|join| join.condition.as_ref())),
+            spec,
+            left: BufferedInput::new(left),
+            right,
+            left_hint: None,
+            right_hint: None,
+            demand: demand.clone(),
+            state: State::NotStarted,
+            probe: Probe::default(),
+            error: DeferredError::default(),
+        }
     }
 
     /// Reads the right input. If either input is small, the other one gets its keys as a hint.
-    async fn start(&mut self, ctx: &Context) -> SqlResult<BuildSide> {
+    async fn start(&mut self, ctx: &Context) -> SqlResult<State> {
+        let spec = &self.spec;
         if let Some(hint) = &self.right_hint
             && let Some(left) = self.left.peek_all(ctx, HINTED_KEYS_MAX).await?
         {
-            hint.set(self.key_evaluator.batch(ctx, &self.left_keys, &left).await?.iter());
+            hint.set(spec.evaluator.batch(ctx, &spec.left_keys, &left).await?.iter());
         }
-        let build = self.build(ctx).await?;
-        if let Some(hint) = self.left_hint.as_ref().filter(|_| build.rows.len() <= HINTED_KEYS_MAX) {
-            let right = Batch::from(build.rows.rows().to_vec());
-            hint.set(self.key_evaluator.batch(ctx, &self.right_keys, &right).await?.iter());
-        }
-        Ok(build)
-    }
-
-    async fn build(&mut self, ctx: &Context) -> SqlResult<BuildSide> {
-        let mut rows = HeldRows::new(ctx);
-        let mut index = (!self.right_keys.is_empty()).then(|| HashIndex {
-            chains: KeyMap::new(ctx, self.right_keys.iter().map(|key| key.ty())),
-            next: Vec::new(),
-        });
+        let mut table = JoinTable::new(spec.key_types(), matches!(spec.node.kind, JoinKind::Right | JoinKind::Full));
+        let mut memory = WorkMemory::new(ctx, &spec.meter);
         while let Some(batch) = self.right.next(ctx).await? {
-            ctx.yield_if_due().await?;
-            if let Some(index) = &mut index {
-                let keys = self.key_evaluator.batch(ctx, &self.right_keys, &batch).await?;
-                keys.iter().try_for_each(|key| index.push(key))?;
+            let can_partition = !spec.right_keys.is_empty() && spec.level < partitioned::LEVELS_MAX;
+            // One batch is always accepted, so that a partition of that size needs no further division.
+            let is_first = table.rows().is_empty();
+            let keys = spec.evaluator.batch(ctx, &spec.right_keys, &batch).await?;
+            table.append(batch, &keys);
+            if !can_partition {
+                memory.require(table.bytes())?;
+            } else if !memory.fits(table.bytes()) && !is_first {
+                drop(memory);
+                let joined = partitioned::join(ctx, spec, &mut self.left, table.into_rows(), &mut *self.right);
+                return Box::pin(joined).await.map(State::Partitioned);
             }
-            rows.extend(batch.into_rows())?;
         }
-        let preserves_right = matches!(self.node.kind, JoinKind::Right | JoinKind::Full);
-        let returned = vec![false; if preserves_right { rows.len() } else { 0 }];
-        Ok(BuildSide { rows, index, returned, unmatched_from: 0 })
+        if let Some(hint) = self.left_hint.as_ref().filter(|_| table.rows().len() <= HINTED_KEYS_MAX) {
+            hint.set(spec.evaluator.batch(ctx, &spec.right_keys, table.rows()).await?.iter());
+        }
+        Ok(State::InMemory { table: Box::new(table), _memory: memory })
     }
 
     /// Joins left rows until the batch is full or the demand is met.
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
-        let (kind, right_width) = (self.node.kind, self.node.right.fields.len());
-        let build = self.build.as_mut().expect("the right side is read first");
+        let State::InMemory { table, .. } = &mut self.state else { return Ok(()) };
+        let (spec, probe) = (&self.spec, &mut self.probe);
         while !output.is_full() {
+            if probe.position < probe.keys.len() {
+                probe.join(ctx, &spec.node, table, &mut self.condition, output).await?;
+                continue;
+            }
+            probe.failure.take().map_or(Ok(()), Err)?;
+            if output.len() >= self.demand.rows() {
+                break;
+            }
+            let Some(rows) = self.left.next(ctx, usize::MAX).await? else { break };
+            let mut keys = Batch::default();
+            let failure = spec.evaluator.extend(ctx, &spec.left_keys, &rows, &mut keys).await.err();
+            *probe = Probe { rows, keys, failure, position: 0, current: None };
+        }
+        Ok(())
+    }
+}
+
+impl Probe {
+    /// Joins rows until the output is full or none is left.
+    async fn join(
+        &mut self,
+        ctx: &Context,
+        node: &plan::Join,
+        table: &mut JoinTable,
+        condition: &mut JoinCondition,
+        output: &mut Batch,
+    ) -> SqlResult<()> {
+        let (kind, left_width) = (node.kind, node.left.width());
+        while self.position < self.keys.len() && !output.is_full() {
             ctx.step().await?;
-            let Some(probe) = &mut self.probe else {
-                if self.left.is_drained() && output.len() >= self.demand.rows() {
-                    break;
+            let (left, carried) = self.rows.row(self.position).split_at(left_width);
+            let (next, has_match) =
+                self.current.get_or_insert_with(|| (table.first_candidate(self.keys.row(self.position)), false));
+            if let Some(candidate) = *next {
+                *next = table.candidate_after(candidate);
+                if condition.is_absent() || condition.holds(ctx, left, table.rows().row(candidate)).await? {
+                    *has_match = true;
+                    table.mark_returned(candidate);
+                    match kind.returns_right() {
+                        true => output.push_parts(&[left, table.rows().row(candidate), carried]),
+                        false => *next = None,
+                    }
                 }
-                let Some(left) = self.left.next_row(ctx).await? else { break };
-                let key = self.key_evaluator.row(ctx, &self.left_keys, &left).await?;
-                self.probe = Some(Probe { candidate: build.first_candidate(&key), left, has_match: false });
-                continue;
-            };
-            let Some(candidate) = probe.candidate else {
-                output.extend(left_only(kind, std::mem::take(&mut probe.left), probe.has_match, right_width));
-                self.probe = None;
-                continue;
-            };
-            probe.candidate = build.candidate_after(candidate);
-            let Some(joined) = self.condition.join(ctx, &probe.left, &build.rows.rows()[candidate]).await? else {
-                continue;
-            };
-            probe.has_match = true;
-            if let Some(returned) = build.returned.get_mut(candidate) {
-                *returned = true;
             }
-            match kind.returns_right() {
-                true => output.push(joined),
-                false => probe.candidate = None,
+            if next.is_none() {
+                if let Some(nulls) = padding(kind, *has_match, node.right.width()) {
+                    let nulls = std::iter::repeat_n(Datum::Null, nulls);
+                    output.push(left.iter().cloned().chain(nulls).chain(carried.iter().cloned()));
+                }
+                (self.position, self.current) = (self.position + 1, None);
             }
         }
         Ok(())
-    }
-}
-
-impl HashIndex {
-    /// Adds the next row. A key with a NULL equals no other.
-    fn push(&mut self, key: &[Datum]) -> SqlResult<()> {
-        let row = self.next.len();
-        self.next.push(None);
-        if !has_null(key)
-            && let ((_, last), false) = self.chains.entry(key, || Ok((row, row)))?
-        {
-            self.next[std::mem::replace(last, row)] = Some(row);
-        }
-        Ok(())
-    }
-}
-
-impl BuildSide {
-    fn first_candidate(&mut self, key: &[Datum]) -> Option<usize> {
-        match &mut self.index {
-            Some(index) => index.chains.get(key).map(|(first, _)| *first),
-            None => (!self.rows.rows().is_empty()).then_some(0),
-        }
-    }
-
-    fn candidate_after(&self, row: usize) -> Option<usize> {
-        match &self.index {
-            Some(index) => index.next[row],
-            None => Some(row + 1).filter(|next| *next < self.rows.len()),
-        }
-    }
-
-    /// The next rows that matched no left row, null-extended on the left.
-    fn unmatched(&mut self, left_width: usize) -> Option<Batch> {
-        let mut batch = Batch::default();
-        while !batch.is_full() && self.unmatched_from < self.returned.len() {
-            if !self.returned[self.unmatched_from] {
-                let right = self.rows.rows()[self.unmatched_from].iter().cloned();
-                batch.push(std::iter::repeat_n(Datum::Null, left_width).chain(right).collect());
-            }
-            self.unmatched_from += 1;
-        }
-        batch.non_empty()
     }
 }
 
 impl Operator for Join {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
-            if self.build.is_none() {
-                self.build = Some(self.start(ctx).await?);
+            if matches!(self.state, State::NotStarted) {
+                self.state = self.start(ctx).await?;
             }
             self.error.raise()?;
             let mut output = Batch::default();
             let outcome = self.fill(ctx, &mut output).await;
-            let joined = self.error.batch(output, outcome)?;
-            Ok(joined.or_else(|| self.build.as_mut()?.unmatched(self.node.left.fields.len())))
+            let batch = match (self.error.batch(output, outcome)?, &mut self.state) {
+                (None, State::InMemory { table, .. }) => table.unmatched(self.spec.node.left.width()),
+                (None, State::Partitioned(joined)) => joined.next(ctx).await?,
+                (batch, _) => batch,
+            };
+            if batch.is_none() {
+                self.state = State::Done;
+            }
+            Ok(batch)
         })
     }
 }
 
 /// The optional condition of a join, over the left row followed by the right row.
-pub struct JoinCondition(Option<Predicate>);
+pub struct JoinCondition {
+    predicate: Option<Predicate>,
+    joined: Row,
+}
 
 impl JoinCondition {
     pub fn new(condition: Option<PlanRef<Expr>>) -> JoinCondition {
-        JoinCondition(condition.map(Predicate::new))
+        JoinCondition { predicate: condition.map(Predicate::new), joined: Row::new() }
     }
 
-    /// The concatenation of the two rows, if it satisfies the condition.
-    pub async fn join(&mut self, ctx: &Context, left: &[Datum], right: &[Datum]) -> SqlResult<Option<Row>> {
-        let joined = [left, right].concat();
-        Ok(match &mut self.0 {
-            Some(condition) => condition.holds(ctx, &joined).await?.then_some(joined),
-            None => Some(joined),
-        })
+    fn is_absent(&self) -> bool {
+        self.predicate.is_none()
+    }
+
+    pub async fn holds(&mut self, ctx: &Context, left: &[Datum], right: &[Datum]) -> SqlResult<bool> {
+        let Some(predicate) = &mut self.predicate else { return Ok(true) };
+        self.joined.clear();
+        self.joined.extend_from_slice(left);
+        self.joined.extend_from_slice(right);
+        predicate.holds(ctx, &self.joined).await
     }
 }
 
-/// The row that a left row yields by itself, after all its matches have been looked for.
-pub fn left_only(kind: JoinKind, mut left: Row, has_match: bool, right_width: usize) -> Option<Row> {
+/// Whether a left row is returned by itself after all its matches have been looked for, and with how many NULLs.
+fn padding(kind: JoinKind, has_match: bool, right_width: usize) -> Option<usize> {
     match (kind, has_match) {
-        (JoinKind::Semi, true) | (JoinKind::Anti, false) => Some(left),
-        (JoinKind::Left | JoinKind::Full, false) => {
-            left.resize(left.len() + right_width, Datum::Null);
-            Some(left)
-        }
+        (JoinKind::Semi, true) | (JoinKind::Anti, false) => Some(0),
+        (JoinKind::Left | JoinKind::Full, false) => Some(right_width),
         _ => None,
+    }
+}
+
+/// Appends the row that a left row yields by itself, if any.
+pub fn push_left_only(output: &mut Batch, kind: JoinKind, left: &[Datum], has_match: bool, right_width: usize) {
+    if let Some(nulls) = padding(kind, has_match, right_width) {
+        output.push(left.iter().cloned().chain(std::iter::repeat_n(Datum::Null, nulls)));
     }
 }

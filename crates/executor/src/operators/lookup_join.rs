@@ -1,14 +1,15 @@
 //! Looks up the matching rows of a table for each input row.
 //!
 //! If the join key identifies at most one row, the lookups of a whole batch are one request. Otherwise each input row
-//! has its own scan.
+//! has its own scan, and several of these run at once.
 
 use catalog::SqlResult;
-use expr::Row;
+use expr::Datum;
+use futures::future::try_join_all;
 use keyspace::Key;
 use planner::plan::{JoinKind, Node, Scan};
 
-use super::join::{JoinCondition, left_only};
+use super::join::{JoinCondition, push_left_only};
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
 use crate::operator::BufferedInput;
@@ -19,6 +20,9 @@ use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
 /// The most input rows that are looked up together. Each may match many rows.
 const KEYS_MAX: usize = 256;
+
+/// The scans that wait for their ranges at the same time.
+const SCANS_MAX: usize = 16;
 
 pub struct LookupJoin {
     input: BufferedInput,
@@ -59,9 +63,9 @@ impl LookupJoin {
                 none => none.insert(Reader::new(ctx, &self.lookup.scan)?),
             };
             let found = self.lookup.look_up(ctx, reader, &batch).await?;
-            for (left, found) in batch.into_iter().zip(found) {
+            for (index, found) in found.into_iter().enumerate() {
                 let found = self.lookup.filter_and_lock(ctx, found).await?;
-                self.lookup.join(ctx, left, found, output).await?;
+                self.lookup.join(ctx, batch.row(index), found, output).await?;
             }
         }
         Ok(())
@@ -75,22 +79,21 @@ impl Lookup {
         for index in 0..outer.len() {
             wanted.push(scan_targets(ctx, &self.scan, reader.index(), outer.row(index)).await?);
         }
-        let is_locking = self.scan.lock.is_some();
         let mut found: Vec<Vec<KeyedRow>> = Vec::with_capacity(outer.len());
-        let mut points: Vec<(usize, Key)> = Vec::new();
+        let (mut points, mut scans): (Vec<(usize, Key)>, Vec<_>) = Default::default();
         for (at, wanted) in wanted.into_iter().enumerate() {
             found.push(Vec::new());
             match wanted {
                 Targets::Points(keys) => points.extend(keys.into_iter().map(|key| (at, key))),
-                spans => {
-                    let mut entries = Entries::new(spans, self.scan.reverse);
-                    while let Some(page) = entries.next(ctx).await? {
-                        if !page.is_empty() {
-                            found[at].extend(reader.rows(ctx, page, is_locking).await?);
-                        }
-                    }
-                }
+                spans => scans.push((at, spans)),
             }
+        }
+        while !scans.is_empty() {
+            let mut reads = Vec::with_capacity(SCANS_MAX);
+            for (at, spans) in scans.drain(..scans.len().min(SCANS_MAX)) {
+                reads.push(async move { SqlResult::Ok((at, self.read_spans(ctx, reader, spans).await?)) });
+            }
+            try_join_all(reads).await?.into_iter().for_each(|(at, rows)| found[at] = rows);
         }
         if points.is_empty() {
             return Ok(found);
@@ -109,25 +112,37 @@ impl Lookup {
                 owners.push(at);
             }
         }
-        let rows = reader.rows(ctx, entries, is_locking).await?;
+        let rows = reader.rows(ctx, entries, self.scan.lock.is_some()).await?;
         for (at, row) in owners.into_iter().zip(rows) {
             found[at].push(row);
         }
         Ok(found)
     }
 
-    async fn join(&mut self, ctx: &Context, left: Row, found: Vec<KeyedRow>, output: &mut Batch) -> SqlResult<()> {
+    async fn read_spans(&self, ctx: &Context, reader: &Reader, spans: Targets) -> SqlResult<Vec<KeyedRow>> {
+        let (mut entries, mut rows) = (Entries::new(spans, self.scan.reverse), Vec::new());
+        while let Some(page) = entries.next(ctx).await? {
+            if !page.is_empty() {
+                rows.extend(reader.rows(ctx, page, self.scan.lock.is_some()).await?);
+            }
+        }
+        Ok(rows)
+    }
+
+    async fn join(&mut self, ctx: &Context, left: &[Datum], found: Vec<KeyedRow>, output: &mut Batch) -> SqlResult<()> {
         let mut has_match = false;
         for right in found {
             ctx.step().await?;
-            let Some(joined) = self.condition.join(ctx, &left, &right.row).await? else { continue };
+            if !self.condition.holds(ctx, left, &right.row).await? {
+                continue;
+            }
             has_match = true;
             if !self.kind.returns_right() {
                 break;
             }
-            output.push(joined);
+            output.push_parts(&[left, &right.row]);
         }
-        output.extend(left_only(self.kind, left, has_match, self.scan.columns.len()));
+        push_left_only(output, self.kind, left, has_match, self.scan.columns.len());
         Ok(())
     }
 
@@ -136,7 +151,7 @@ impl Lookup {
             None => rows,
             Some(filter) => {
                 let mut kept = Vec::with_capacity(rows.len());
-                filter.select(ctx, &mut rows.into_iter(), usize::MAX, &mut kept).await?;
+                filter.select(ctx, &mut rows.into_iter(), &mut kept).await?;
                 kept
             }
         };

@@ -16,6 +16,7 @@ mod lookup_join;
 mod project;
 mod project_set;
 mod recursive;
+mod reduction;
 mod sample;
 mod set_operation;
 mod set_rows;
@@ -61,13 +62,13 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
         Node::Join(_) => Box::new(join::Join::open(plan, scope, demand)?),
         Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(streamed()?, *kind, plan, demand)),
         Node::Apply(_) => apply::open(streamed()?, plan, scope, demand),
-        Node::Aggregate { .. } => Box::new(aggregate::HashAggregate::new(whole()?, plan)),
-        Node::Window { .. } => Box::new(window::Window::new(whole()?, plan)),
-        Node::Sort { .. } => Box::new(sort::Sort::new(whole()?, plan)),
+        Node::Aggregate { .. } => Box::new(aggregate::Aggregation::open(plan, scope)?),
+        Node::Window { .. } => window::open(whole()?, plan, &scope.meter(plan)),
+        Node::Sort { .. } => Box::new(sort::Sort::open(plan, scope)?),
         Node::Limit { .. } => Box::new(limit::Limit::open(plan, scope, demand)?),
         Node::Distinct { .. } => {
             let on = node_part!(plan, Node::Distinct { on, .. } => on).transpose();
-            Box::new(distinct::Distinct::new(whole()?, plan, on))
+            Box::new(distinct::Distinct::new(whole()?, plan, on, scope.meter(plan)))
         }
         Node::Sample { .. } => Box::new(sample::Sample::new(whole()?, plan)),
         Node::Append(_) => Box::new(append::Append::new(plan, scope, demand)),
@@ -82,7 +83,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOpe
             Box::new(init_plan::InitPlan::new(*slot, whole()?, open_for(&plan.input(1), scope, demand)?))
         }
         Node::LockRows { .. } => Box::new(lock_rows::LockRows::open(plan, scope, demand)?),
-        Node::Modify(_) => write::open(plan, scope)?,
+        Node::Modify(_) => write::open_modify(plan, write::Subplans::new(scope, open_for))?,
     })
 }
 

@@ -33,7 +33,7 @@ impl Operator for Project {
             self.error.raise()?;
             let Some(input) = self.input.next(ctx, self.demand.rows()).await? else { return Ok(None) };
             ctx.step().await?;
-            let mut output = Batch::with_capacity(input.len());
+            let mut output = Batch::default();
             let outcome = self.projection.apply(ctx, &input, &mut output).await;
             self.error.batch(output, outcome)
         })

@@ -54,7 +54,7 @@ impl Operator for Recursive {
                     batch = batch.try_filter(|row| seen.insert(row))?;
                 }
                 if !batch.is_empty() {
-                    self.produced.extend(batch.clone());
+                    self.produced.extend(batch.iter().map(<[_]>::to_vec));
                     return Ok(Some(batch));
                 }
             }

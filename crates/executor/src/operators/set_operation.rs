@@ -12,9 +12,12 @@ use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 pub fn open(plan: &PlanRef, kind: SetKind, all: bool, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
     Ok(match (kind, all) {
         (SetKind::Union, true) => Box::new(Append::new(plan, scope, demand)),
-        (SetKind::Union, false) => {
-            Box::new(Distinct::new(Box::new(Append::new(plan, scope, &Demand::default())), plan, None))
-        }
+        (SetKind::Union, false) => Box::new(Distinct::new(
+            Box::new(Append::new(plan, scope, &Demand::default())),
+            plan,
+            None,
+            scope.meter(plan),
+        )),
         _ => {
             let (left, right) = (super::open(&plan.input(0), scope)?, super::open(&plan.input(1), scope)?);
             Box::new(HashSetOperation { kind, all, types: plan.types(), left, right, counts: None })

@@ -28,7 +28,7 @@ impl Operator for Values {
             if self.evaluator == Evaluator::Asynchronous && rows.len() > 1 {
                 ctx.shared.host.expect_evaluations(&mut rows.iter().flatten(), 1, &ctx.eval());
             }
-            let mut batch = Batch::with_capacity(rows.len());
+            let mut batch = Batch::default();
             for exprs in rows {
                 ctx.step().await?;
                 batch.push(self.evaluator.row(ctx, exprs, &[]).await?);

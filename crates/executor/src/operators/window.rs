@@ -1,92 +1,163 @@
 //! Window functions.
 //!
-//! For each call the rows are sorted by its partition and order keys, and the call is computed for each partition. The
-//! output is the input row followed by the values of the calls, in the order of the last call's window.
+//! Each call is an operator that sorts the rows by its partition and order keys, and appends its value to the rows of one
+//! partition at a time. The sort can spill; a partition must fit into memory.
 
 mod frame;
 mod functions;
 mod range_offset;
+mod sliding;
 
 use catalog::SqlResult;
-use env::Reservation;
 use expr::{Row, SortKey};
-use planner::plan::expression::ascending;
+use planner::plan::expression::{ascending, is_volatile};
 use planner::plan::{Node, WindowCall};
 
 use self::frame::Frames;
 use self::functions::Partition;
 use crate::batch::Rows;
 use crate::expressions::Evaluator;
-use crate::ordering::RowOrder;
+use crate::operator::BufferedInput;
+use crate::ordering::{RowOrder, Sorter};
 use crate::plan_ref::node_part;
-use crate::{BATCH_ROWS, Batch, BoxOperator, Context, NextBatch, Operator, PlanRef, datum_bytes, row_bytes};
+use crate::spill::{Meter, WorkMemory};
+use crate::{BATCH_ROWS, Batch, BoxOperator, Context, NextBatch, Operator, PlanRef, row_bytes};
 
-pub struct Window {
+/// The output is the input row followed by the values of the calls, in the order of the last call's window.
+pub fn open(mut input: BoxOperator, plan: &PlanRef, meter: &Meter) -> BoxOperator {
+    let calls = node_part!(plan, Node::Window { calls, .. } => calls.as_slice());
+    let mut sorted_by: Vec<SortKey> = Vec::new();
+    for (call, width) in calls.each().zip(plan.input(0).width()..) {
+        let partition_keys = call.partition_by.iter().cloned().map(ascending);
+        let keys: Vec<SortKey> = partition_keys.chain(call.order_by.iter().cloned()).collect();
+        let is_sorted = begins_with(&sorted_by, &keys);
+        if !is_sorted {
+            sorted_by.clone_from(&keys);
+        }
+        let (evaluator, meter) = (Evaluator::for_node(&plan.node), meter.clone());
+        let keyed = Keyed {
+            input,
+            keys: keys.clone(),
+            evaluator,
+            width,
+            must_sort: !is_sorted,
+            has_keys: false,
+            meter: meter.clone(),
+        };
+        let by_partition = RowOrder::at(keys[..call.partition_by.len()].iter().zip(width..));
+        let input_rows = BufferedInput::new(Box::new(keyed));
+        let (first, output, memory) = (None, Rows::default(), None);
+        input =
+            Box::new(Window { input: input_rows, call, evaluator, width, by_partition, first, output, memory, meter });
+    }
+    input
+}
+
+fn begins_with(keys: &[SortKey], prefix: &[SortKey]) -> bool {
+    let agree = |(a, b): (&SortKey, &SortKey)| {
+        (a.descending, a.nulls_first) == (b.descending, b.nulls_first)
+            && a.expr.same_as(&b.expr)
+            && !is_volatile(&a.expr)
+    };
+    prefix.len() <= keys.len() && keys.iter().zip(prefix).all(agree)
+}
+
+/// Returns rows of `width` columns followed by the values of `keys`, in the order of these.
+struct Keyed {
     input: BoxOperator,
-    calls: PlanRef<Vec<WindowCall>>,
+    keys: Vec<SortKey>,
     evaluator: Evaluator,
-    output: Option<(Rows, Reservation)>,
+    width: usize,
+    must_sort: bool,
+    /// `input` has been replaced by its sorted rows.
+    has_keys: bool,
+    meter: Meter,
+}
+
+impl Keyed {
+    async fn read(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
+        match self.input.next(ctx).await? {
+            Some(batch) if !self.has_keys => {
+                let keys = self.evaluator.batch(ctx, &self.keys, &batch).await?;
+                Ok(Some(batch.zip(keys)))
+            }
+            batch => Ok(batch),
+        }
+    }
+}
+
+impl Operator for Keyed {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            if std::mem::take(&mut self.must_sort) {
+                let mut sorter = Sorter::new(ctx, RowOrder::at(self.keys.iter().zip(self.width..)), &self.meter);
+                while let Some(batch) = self.read(ctx).await? {
+                    sorter.push(ctx, batch).await?;
+                }
+                (self.input, self.has_keys) = (Box::new(sorter.finish(ctx, self.width + self.keys.len()).await?), true);
+            }
+            self.read(ctx).await
+        })
+    }
+}
+
+struct Window {
+    input: BufferedInput,
+    call: PlanRef<WindowCall>,
+    evaluator: Evaluator,
+    width: usize,
+    by_partition: RowOrder,
+    /// The first row of the next partition.
+    first: Option<Row>,
+    output: Rows,
+    memory: Option<WorkMemory>,
+    meter: Meter,
 }
 
 impl Window {
-    pub fn new(input: BoxOperator, plan: &PlanRef) -> Window {
-        let calls = node_part!(plan, Node::Window { calls, .. } => calls);
-        Window { input, calls, evaluator: Evaluator::for_node(&plan.node), output: None }
-    }
-
-    async fn compute(&mut self, ctx: &Context) -> SqlResult<(Rows, Reservation)> {
-        let (mut rows, mut held) = (Batch::default(), ctx.reservation());
-        while let Some(batch) = self.input.next(ctx).await? {
-            ctx.yield_if_due().await?;
-            for row in batch {
-                held.grow(row_bytes(&row))?;
-                rows.push(row);
+    /// The rows of the next partition, with their keys; none at the end.
+    async fn read_partition(&mut self, ctx: &Context) -> SqlResult<Vec<Row>> {
+        let (mut rows, mut bytes): (Vec<Row>, usize) = (self.first.take().into_iter().collect(), 0);
+        while let Some(row) = self.input.next_row(ctx).await? {
+            if rows.first().is_some_and(|first| self.by_partition.compare(first, &row).is_ne()) {
+                self.first = Some(row);
+                break;
+            }
+            bytes += row_bytes(&row);
+            rows.push(row);
+            if rows.len().is_multiple_of(BATCH_ROWS / 8) {
+                self.memory.get_or_insert_with(|| WorkMemory::new(ctx, &self.meter)).require(bytes)?;
             }
         }
-        for call in self.calls.iter() {
-            rows = append_call(ctx, self.evaluator, call, rows, &mut held).await?;
-        }
-        Ok((rows.into_iter(), held))
+        Ok(rows)
     }
-}
 
-/// Sorts the rows into the order of the call's window, and appends the call's value to each.
-async fn append_call(
-    ctx: &Context,
-    evaluator: Evaluator,
-    call: &WindowCall,
-    rows: Batch,
-    held: &mut Reservation,
-) -> SqlResult<Batch> {
-    let partition_keys = call.partition_by.iter().cloned().map(ascending);
-    let keys: Vec<SortKey> = partition_keys.chain(call.order_by.iter().cloned()).collect();
-    let split = call.partition_by.len();
-    let by_partition = RowOrder::new(&keys[..split]);
-    let entries = evaluator.batch(ctx, &keys, &rows).await?.into_iter().zip(rows).collect();
-    let mut sorted = RowOrder::new(&keys).sort(ctx, entries).await?.into_iter();
-    let mut output = Batch::with_capacity(sorted.len());
-    while let [(first, _), ..] = sorted.as_slice() {
-        let size = sorted.as_slice().iter().take_while(|(key, _)| by_partition.compare(key, first).is_eq()).count();
-        let (order_keys, rows): (Vec<Row>, Vec<Row>) =
-            sorted.by_ref().take(size).map(|(mut key, row)| (key.split_off(split), row)).unzip();
+    async fn compute(&mut self, ctx: &Context, mut rows: Vec<Row>, output: &mut Batch) -> SqlResult<()> {
+        let call = &*self.call;
+        let order_keys: Vec<Row> =
+            rows.iter_mut().map(|row| row.split_off(self.width + call.partition_by.len())).collect();
         let frames = Frames::new(ctx, call, &order_keys).await?;
-        let values = Partition { ctx, evaluator, call, rows: &rows, frames }.values().await?;
-        for (mut row, value) in rows.into_iter().zip(values) {
-            held.grow(datum_bytes(&value))?;
-            row.push(value);
-            output.push(row);
+        let values = Partition { ctx, evaluator: self.evaluator, call, rows: &rows, frames }.values().await?;
+        for (row, value) in rows.into_iter().zip(values) {
+            output.push(row.into_iter().take(self.width).chain([value]));
         }
+        Ok(())
     }
-    Ok(output)
 }
 
 impl Operator for Window {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
-            if self.output.is_none() {
-                self.output = Some(self.compute(ctx).await?);
+            if self.output.len() == 0 {
+                let mut output = Batch::default();
+                while !output.is_full()
+                    && let Some(rows) = Some(self.read_partition(ctx).await?).filter(|rows| !rows.is_empty())
+                {
+                    self.compute(ctx, rows, &mut output).await?;
+                }
+                self.output = output.into_iter();
             }
-            Ok(self.output.as_mut().and_then(|(rows, _)| rows.next_batch(BATCH_ROWS)))
+            Ok(self.output.next_batch(BATCH_ROWS))
         })
     }
 }

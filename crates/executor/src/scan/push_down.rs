@@ -1,47 +1,65 @@
-//! The program with which ranges filter a scan's rows before they send them.
+//! The programs and fragments with which ranges filter and reduce a scan's rows before they send them.
 
 use bytes::Bytes;
+use catalog::cluster_version::V5;
+use expr::fragment::{Fragment, Reduction};
 use expr::program::{Program, can_push_down};
 use expr::rows::Layout;
 use expr::{Datum, Expr};
+use planner::plan::expression::columns;
 
 use crate::Context;
-use planner::plan::expression::columns;
+use crate::expressions::fold_constants;
 
 /// A range scans a list for each row, and gets it again with each request. The gateway searches longer ones.
 const LIST_MAX: usize = 64;
 
+/// The version byte of the programs that the oldest supported release can run.
+const ORIGINAL_PROGRAM: u8 = 1;
+
 /// `None` if ranges cannot, or should not, evaluate the filter over entries of this layout.
-pub(super) fn program(filter: &Expr, layout: &Layout, ctx: &Context) -> Option<Bytes> {
-    let mut is_readable = true;
-    columns(filter, &mut |column| is_readable &= column < layout.width);
-    if !is_readable || !can_push_down(filter) {
-        return None;
+pub(super) async fn program(filter: &Expr, layout: &Layout, ctx: &Context) -> Option<Bytes> {
+    let bytes = unencoded(Some(filter), layout, ctx)?.encode();
+    let is_known = bytes[0] == ORIGINAL_PROGRAM || ctx.shared.host.is_version_active(V5).await;
+    is_known.then(|| bytes.into())
+}
+
+pub(super) fn fragment(
+    filter: Option<&Expr>,
+    mut reduction: Reduction,
+    layout: &Layout,
+    ctx: &Context,
+) -> Option<Fragment> {
+    for expr in reduction.exprs_mut() {
+        *expr = self_contained(expr, layout, ctx)?;
     }
-    // The statement may have thousands of parameters that this filter does not use.
-    let mut filter = filter.clone();
-    inline_params(&mut filter, &ctx.params);
-    if filter.any(&mut is_long_list) {
-        return None;
-    }
+    Some(Fragment { program: unencoded(filter, layout, ctx)?, reduction })
+}
+
+fn unencoded(filter: Option<&Expr>, layout: &Layout, ctx: &Context) -> Option<Program> {
     let shared = &ctx.shared;
-    let program = Program {
+    Some(Program {
+        filter: match filter {
+            Some(filter) => Some(self_contained(filter, layout, ctx)?),
+            None => None,
+        },
         layout: layout.clone(),
-        filter: Some(filter),
         output: (0..layout.width).collect(),
         params: Vec::new(),
         statement_time: shared.statement_time,
         transaction_time: shared.transaction_time,
         settings: shared.host.settings().clone(),
-    };
-    Some(program.encode().into())
+    })
 }
 
-fn inline_params(expr: &mut Expr, params: &[Datum]) {
-    match expr {
-        Expr::Param { index, ty } => *expr = Expr::Const { value: params[*index].clone(), ty: *ty },
-        other => other.for_each_child_mut(&mut |part| inline_params(part, params)),
-    }
+/// A copy of the expression in which the parts that read no column are constants. The range then needs neither the
+/// statement's parameters nor its session, and does not compute them again for each row.
+fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Expr> {
+    let mut is_readable = true;
+    columns(expr, &mut |column| is_readable &= column < layout.width);
+    let mut expr = is_readable.then(|| expr.clone())?;
+    fold_constants(&mut expr, ctx);
+    (can_push_down(&expr) && !expr.any(&mut is_long_list)).then_some(expr)
 }
 
 fn is_long_list(expr: &Expr) -> bool {

@@ -1,17 +1,17 @@
 //! Decodes the entries of an index to the rows of a scan.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::{SqlError, SqlResult, SystemColumn};
 use expr::rows::{Layout, take_tuple};
-use expr::{Datum, Expr, Row};
+use expr::{Datum, Expr, Row, stored};
 use keyspace::{Key, Span};
 use planner::plan::Scan;
 
 use super::push_down;
-use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat, decode_row, malformed};
+use crate::{Batch, Context};
 
 pub struct Reader {
     format: Arc<TableFormat>,
@@ -21,8 +21,8 @@ pub struct Reader {
     is_covering: bool,
     /// They follow the stored columns.
     system_columns: Vec<SystemColumn>,
-    /// The program with which ranges filter the rows, once it has been asked for.
-    program: OnceLock<Option<Bytes>>,
+    /// The program with which ranges filter the rows.
+    program: Option<Bytes>,
 }
 
 /// A row and its key. The key is that of the primary index if the caller has asked for that.
@@ -51,7 +51,7 @@ impl Reader {
         let is_covering = format.indexes[index].covers(&positions);
         let source = if is_covering { &format.indexes[index] } else { format.primary() };
         let layout = source.layout(&scan.table, columns, &positions)?;
-        Ok(Reader { format, index, layout, is_covering, system_columns, program: OnceLock::new() })
+        Ok(Reader { format, index, layout, is_covering, system_columns, program: None })
     }
 
     pub fn index(&self) -> &IndexFormat {
@@ -62,17 +62,41 @@ impl Reader {
         self.system_columns.iter().any(|column| matches!(column, SystemColumn::Xmin | SystemColumn::Ctid))
     }
 
-    pub(super) fn disable_push_down(&self) {
-        self.program.get_or_init(|| None);
+    /// How to read a whole row of the scan from an entry of the index, if that is possible.
+    pub(super) fn entry_layout(&self) -> Option<&Layout> {
+        (self.is_covering && self.system_columns.is_empty()).then_some(&self.layout)
     }
 
-    /// The program with which ranges evaluate `filter` in `span`, if they can. They cannot see buffered writes.
-    pub(super) fn program(&self, ctx: &Context, filter: &Expr, span: &Span, is_locking: bool) -> Option<Bytes> {
+    /// Prepares the program with which ranges evaluate `filter`, if they can.
+    pub(super) async fn push_down(&mut self, ctx: &Context, filter: &Expr, is_locking: bool) {
         let has_needed_keys = self.index().is_primary() || !is_locking && !self.needs_primary_key();
-        if !self.is_covering || !has_needed_keys || ctx.txn().has_own_writes(ctx.snapshot(), span) {
-            return None;
+        if self.is_covering && has_needed_keys {
+            self.program = push_down::program(filter, &self.layout, ctx).await;
         }
-        self.program.get_or_init(|| push_down::program(filter, &self.layout, ctx)).clone()
+    }
+
+    /// The program for `span`. Ranges cannot see buffered writes.
+    pub(super) fn program(&self, ctx: &Context, span: &Span) -> Option<Bytes> {
+        self.program.clone().filter(|_| !ctx.txn().has_own_writes(ctx.snapshot(), span))
+    }
+
+    /// The rows of index entries, or of what the program has made of them, without their keys.
+    pub(super) async fn batch(&self, ctx: &Context, entries: Vec<(Key, Bytes)>, is_pushed: bool) -> SqlResult<Batch> {
+        let Some(layout) = self.entry_layout() else {
+            let rows =
+                if is_pushed { self.pushed_rows(ctx, entries).await? } else { self.rows(ctx, entries, false).await? };
+            return Ok(rows.into_iter().map(|keyed| keyed.row).collect());
+        };
+        let (mut batch, mut row) = (Batch::with_capacity(entries.len(), layout.width), Row::new());
+        for (key, value) in entries {
+            let mut tuple = &value[..];
+            let decoded = match is_pushed {
+                true => batch.try_push((0..layout.width).map(|_| stored::take(&mut tuple))),
+                false => layout.decode(&key, &value, &mut row).map(|()| batch.push(row.drain(..))),
+            };
+            decoded.map_err(|_| malformed(&key))?;
+        }
+        Ok(batch)
     }
 
     /// The rows of index entries, in their order.

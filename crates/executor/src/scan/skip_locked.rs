@@ -6,7 +6,7 @@ use bytes::Bytes;
 use keyspace::Span;
 use txn::{LockMode, ScanOp};
 
-use super::{Reader, Request, in_order};
+use super::{Reader, in_order};
 use crate::spans::{Targets, scan_targets};
 use crate::{BATCH_ROWS, Context, Demand, NextBatch, Operator, PlanRef};
 use catalog::SqlResult;
@@ -30,12 +30,14 @@ impl SkipLockedScan {
         mode: LockMode,
         demand: &Demand,
     ) -> SqlResult<Option<SkipLockedScan>> {
-        let reader = Reader::new(ctx, &node)?;
+        let mut reader = Reader::new(ctx, &node)?;
         if !reader.index().is_primary() || node.shards_read().is_some() {
             return Ok(None);
         }
-        let whole = reader.index().span();
-        let program = Request { node: &node, reader: &reader, lock: None }.program(ctx, &whole);
+        if let Some(filter) = &node.filter {
+            reader.push_down(ctx, filter, false).await;
+        }
+        let program = reader.program(ctx, &reader.index().span());
         if program.is_none() && node.filter.is_some() {
             return Ok(None);
         }
@@ -66,12 +68,7 @@ impl Operator for SkipLockedScan {
                     continue;
                 }
                 let entries = page.rows.into_iter().map(|row| (row.key, row.value)).collect();
-                let rows = if self.program.is_some() {
-                    self.reader.pushed_rows(ctx, entries).await?
-                } else {
-                    self.reader.rows(ctx, entries, false).await?
-                };
-                return Ok(Some(rows.into_iter().map(|keyed| keyed.row).collect()));
+                return self.reader.batch(ctx, entries, self.program.is_some()).await.map(Some);
             }
             Ok(None)
         })

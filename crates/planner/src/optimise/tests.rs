@@ -62,6 +62,7 @@ impl Script {
         let style = ExplainStyle {
             costs: context.tags.contains("costs"),
             verbose: context.tags.contains("verbose"),
+            timing: false,
             actual: None,
         };
         let text = |plan: &Plan| explain(plan, &style).join("\n");

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use env::probe;
+use expr::EvalError;
+use expr::fragment::{Fragment, Reducer};
 use expr::program::{Program, Runner};
 use keyspace::{Key, Span, Timestamp, TxnId};
 use mvcc::{Direction, Limits, Row, Version, Visit};
@@ -83,6 +85,9 @@ impl<'p> Page<'p> {
         }
         let bytes_left = if self.read.bytes_max == 0 { 0 } else { (self.read.bytes_max - self.bytes).max(1) };
         let (narrowed, from_intents) = self.rows_with_intents(scan, narrowed, bytes_left)?;
+        if let Some(Pushed::Fragment(reducer)) = &mut program.pushed {
+            return self.reduce(scan, &narrowed, from_intents, reducer);
+        }
         let limits = Limits { rows: scan.rows_max, bytes: bytes_left };
         let mut rows: Vec<KeyValue> = Vec::new();
         let (request, read, intents) = (self.request, self.read, &self.intents);
@@ -119,6 +124,43 @@ impl<'p> Page<'p> {
         }
         self.bytes += rows.iter().map(row_bytes).sum::<usize>();
         Ok(ReadResult { rows, resume })
+    }
+
+    /// Runs a fragment over the rows of a page, in the order of the scan. Its result is the only row of the response.
+    fn reduce(
+        &mut self,
+        scan: &ScanOp,
+        span: &Span,
+        from_intents: Vec<KeyValue>,
+        reducer: &mut Reducer,
+    ) -> KvResult<ReadResult> {
+        if self.read.lock.is_some() {
+            return Err(KvError::NotSupported { what: "a plan fragment that locks rows".to_owned() });
+        }
+        let (mut from_intents, mut visited) = (from_intents.into_iter().peekable(), 0);
+        let mut add = |key: &[u8], value: &[u8]| reducer.add(key, value).map_err(evaluation_error);
+        let visit = |row: Row<'_>| {
+            if visited >= VISITED_BYTES_MAX {
+                return Ok(Visit::StopBefore);
+            }
+            visited += row.key.len() + row.value.len() + ROW_OVERHEAD;
+            while let Some(earlier) = from_intents.next_if(|next| (&next.key[..] < row.key) != scan.reverse) {
+                add(&earlier.key, &earlier.value).map_err(Failure)?;
+            }
+            if !self.intents.visible.contains_key(row.key) {
+                add(row.key, row.value).map_err(Failure)?;
+            }
+            Ok(Visit::Drop)
+        };
+        let rest =
+            scan_occupied(&self.empty, self.snapshot, span, self.read.at, direction(scan), Limits::default(), visit)?;
+        let resume = rest_of(scan, span, rest);
+        let mut later = from_intents.filter(|row| resume.as_ref().is_none_or(|rest| !rest.contains(&row.key)));
+        later.try_for_each(|row| add(&row.key, &row.value))?;
+        let result = reducer.finish().map_err(evaluation_error)?;
+        let row = result.map(|value| KeyValue { key: span.start.clone(), value: value.into(), at: self.read.at });
+        self.bytes += row.as_ref().map_or(0, row_bytes);
+        Ok(ReadResult { rows: row.into_iter().collect(), resume })
     }
 
     /// The rows at the keys of `span` that have a visible intent, up to about `bytes_max` (0 means no limit), with the part of
@@ -247,9 +289,15 @@ fn skips(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> Result<bool
     Ok(!request.lock_unless_busy(txn, key, mode).map_err(Failure)?.is_ok())
 }
 
-/// The push-down program of one read, if it has one.
+/// The push-down program or the fragment of one read, if it has one.
 pub struct RowFilter {
-    runner: Option<Runner>,
+    pushed: Option<Pushed>,
+    tuple: Vec<u8>,
+}
+
+enum Pushed {
+    Program(Box<Runner>),
+    Fragment(Box<Reducer>),
 }
 
 impl RowFilter {
@@ -261,24 +309,40 @@ impl RowFilter {
     }
 
     pub fn new(program: Option<&Bytes>) -> KvResult<RowFilter> {
-        let Some(bytes) = program else { return Ok(RowFilter { runner: None }) };
-        match Program::decode(bytes) {
-            Ok(Some(program)) => Ok(RowFilter { runner: Some(Runner::new(program)) }),
-            Ok(None) => Err(KvError::NotSupported { what: "push-down programs of this version".to_owned() }),
-            Err(_) => Err(KvError::NotSupported { what: "a push-down program that cannot be read".to_owned() }),
-        }
+        Ok(RowFilter { pushed: program.map(|bytes| Pushed::decode(bytes)).transpose()?, tuple: Vec::new() })
     }
 
     pub fn is_present(&self) -> bool {
-        self.runner.is_some()
+        self.pushed.is_some()
     }
 
-    /// The value to return for a row, or `None` if the program filters it out.
+    /// The value to return for a row, or `None` if the program filters it out. A fragment returns no row by itself.
     pub fn pass(&mut self, key: &[u8], value: &[u8]) -> KvResult<Option<Bytes>> {
-        let Some(runner) = &mut self.runner else { return Ok(Some(Bytes::copy_from_slice(value))) };
-        let mut tuple = Vec::new();
-        let passes =
-            runner.run(key, value, &mut tuple).map_err(|error| KvError::Evaluation { error: error.encode().into() })?;
-        Ok(passes.then(|| tuple.into()))
+        let runner = match &mut self.pushed {
+            None => return Ok(Some(Bytes::copy_from_slice(value))),
+            Some(Pushed::Fragment(_)) => return Ok(None),
+            Some(Pushed::Program(runner)) => runner,
+        };
+        self.tuple.clear();
+        let passes = runner.run(key, value, &mut self.tuple).map_err(evaluation_error)?;
+        Ok(passes.then(|| Bytes::copy_from_slice(&self.tuple)))
     }
+}
+
+impl Pushed {
+    fn decode(bytes: &[u8]) -> KvResult<Pushed> {
+        let refused = |what: &str| KvError::NotSupported { what: what.to_owned() };
+        let malformed = |_| refused("a push-down program that cannot be read");
+        if let Some(fragment) = Fragment::decode(bytes).map_err(malformed)? {
+            return Ok(Pushed::Fragment(Box::new(Reducer::new(fragment))));
+        }
+        let program = Program::decode(bytes).map_err(malformed)?;
+        Ok(Pushed::Program(Box::new(Runner::new(
+            program.ok_or_else(|| refused("push-down programs of this version"))?,
+        ))))
+    }
+}
+
+fn evaluation_error(error: EvalError) -> KvError {
+    KvError::Evaluation { error: error.encode().into() }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use catalog::{SqlError, SqlResult};
 use executor::{PlanRef, Profile};
 use expr::{Datum, SqlType};
+use planner::plan::explain::explain_json;
 use planner::plan::explain::json::{Object, Value, document};
-use planner::plan::explain::{Actual, explain_json};
 use planner::plan::{ExplainStyle, Field, Plan, explain};
 use syntax::ast::{Explain, ExplainFormat, Statement, Utility};
 
@@ -31,6 +31,7 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
     cx.session().transaction().retries.baseline.get_or_insert(waits);
     let (request, began) = (Request::new(&prepared, &params), cx.env().now());
     let planned = newer_relations::plan(cx, request, &mut snapshot).await?.planned;
+    planned.check_privileges()?;
     let elapsed = |since| statement.summary.unwrap_or(statement.analyze).then(|| ms(cx.env().now().since(since)));
     let mut summary = Summary { planning: elapsed(began), ..Summary::default() };
     let (mut plan, mut profile) = (PlanRef::within(planned, |planned| &planned.plan), Profile::default());
@@ -91,14 +92,11 @@ fn ms(time: Duration) -> f64 {
 
 /// The result rows: the plan, with run-time figures if it has run, and the summary.
 fn describe(plan: &Plan, statement: &Explain, profile: &Profile, summary: &Summary) -> Vec<String> {
-    let actual = |plan: &Plan| {
-        let figures = profile.of(plan)?;
-        let time = statement.timing.then_some(figures.time);
-        Some(Actual { rows: figures.rows, loops: figures.loops, time })
-    };
+    let actual = |plan: &Plan| profile.of(plan);
     let style = ExplainStyle {
         costs: statement.costs,
         verbose: statement.verbose,
+        timing: statement.timing,
         actual: if statement.analyze { Some(&actual) } else { None },
     };
     match statement.format {

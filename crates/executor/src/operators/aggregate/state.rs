@@ -2,7 +2,7 @@
 
 use catalog::SqlResult;
 use env::Reservation;
-use expr::{Aggregate, Datum, Expr, Row};
+use expr::{Accumulator, Aggregate, Datum, Expr, Row};
 
 use super::Transition;
 use crate::expressions::Evaluator;
@@ -25,6 +25,14 @@ impl AggregateState {
             seen: call.distinct.then(|| Box::new(KeySet::new(ctx, call.args.iter().map(Expr::ty)))),
             unsorted: Vec::new(),
         })
+    }
+
+    /// The state of a built-in aggregate.
+    pub fn accumulator(&mut self) -> &mut Accumulator {
+        match &mut self.transition {
+            Transition::Builtin(accumulator) => accumulator,
+            Transition::User { .. } => unreachable!("a user-defined aggregate has no accumulator"),
+        }
     }
 
     pub async fn add(

@@ -10,7 +10,7 @@ use super::subquery::Subquery;
 use crate::batch::copy_batch;
 use crate::deferred_error::DeferredError;
 use crate::operator::BufferedInput;
-use crate::operators::join::{JoinCondition, left_only};
+use crate::operators::join::{JoinCondition, push_left_only};
 use crate::{Batch, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator};
 
 pub struct LateralJoin {
@@ -77,15 +77,16 @@ impl LateralJoin {
             };
             let Some(batch) = batch else {
                 let inner_width = self.subquery.node.inner.fields.len();
-                output.extend(left_only(self.kind, std::mem::take(&mut current.outer), current.has_match, inner_width));
+                push_left_only(output, self.kind, &current.outer, current.has_match, inner_width);
                 self.current = None;
                 continue;
             };
-            for inner in batch {
+            for index in 0..batch.len() {
                 ctx.step().await?;
-                let joined = self.condition.join(ctx, &current.outer, &inner).await?;
-                current.has_match |= joined.is_some();
-                output.extend(joined);
+                if self.condition.holds(ctx, &current.outer, batch.row(index)).await? {
+                    current.has_match = true;
+                    output.push_parts(&[&current.outer, batch.row(index)]);
+                }
             }
         }
         Ok(())

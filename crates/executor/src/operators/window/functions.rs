@@ -2,9 +2,10 @@
 
 use catalog::{SqlError, SqlResult};
 use expr::{Aggregate, Datum, Row, functions};
-use planner::plan::{FrameExclude, WindowCall, WindowFunction};
+use planner::plan::{FrameBound, FrameExclude, WindowCall, WindowFunction};
 
 use super::frame::Frames;
+use super::sliding::Sliding;
 use crate::Context;
 use crate::expressions::Evaluator;
 use crate::operators::aggregate::Transition;
@@ -32,12 +33,29 @@ impl Partition<'_> {
         Ok(values)
     }
 
-    /// The state is reused while a frame only grows at its end. Other frames are accumulated from scratch.
+    async fn sliding(&self, mut sliding: Sliding<'_>) -> SqlResult<Vec<Datum>> {
+        let mut values = Vec::with_capacity(self.rows.len());
+        for row in 0..self.rows.len() {
+            self.ctx.step().await?;
+            values.push(sliding.value(self.ctx, self.frames.frame(self.ctx, row)?).await?);
+        }
+        Ok(values)
+    }
+
+    /// The state is reused while a frame only grows at its end. Other frames are accumulated from scratch, unless the
+    /// states of their parts can be merged.
     async fn aggregate(&self, aggregate: &Aggregate) -> SqlResult<Vec<Datum>> {
         let ctx = self.ctx;
         let args = self.aggregate_args(aggregate).await?;
         let is_reusable = self.call.frame.exclude == FrameExclude::NoOthers;
         let (mut state, mut accumulated) = (Transition::new(aggregate)?, 0..0);
+        let slides = is_reusable && !matches!(self.call.frame.start, FrameBound::UnboundedPreceding);
+        if let Transition::Builtin(empty) = &state
+            && slides
+            && empty.merges_exactly()
+        {
+            return self.sliding(Sliding::new(empty.clone(), &args)).await;
+        }
         let mut values: Vec<Datum> = Vec::with_capacity(self.rows.len());
         for row in 0..self.rows.len() {
             ctx.step().await?;

@@ -62,12 +62,14 @@ pub(super) fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, relationship: Op
     }
     if let Some(actual) = style.actual {
         let actual = actual(plan).unwrap_or_default();
-        if let Some(ms) = actual.ms_per_loop() {
+        if style.timing {
             // The startup time is not measured.
-            object.push(("Actual Total Time", Value::Real(ms, 3)));
+            object.push(("Actual Total Time", Value::Real(actual.ms_per_loop(), 3)));
         }
         object.push(("Actual Rows", Value::Real(actual.rows_per_loop(), 0)));
         object.push(("Actual Loops", Value::Count(actual.loops)));
+        object.extend(actual.sizes(style).map(|(name, size)| (name, Value::Count(size))));
+        object.extend((actual.is_reduced && style.timing).then_some(("Reduced at Ranges", Value::Flag(true))));
     }
     for (name, texts) in &shown.details {
         let is_list = LISTS.contains(name);

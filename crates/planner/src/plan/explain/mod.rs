@@ -20,6 +20,7 @@ pub struct ExplainStyle<'a> {
     pub costs: bool,
     /// The output of each node.
     pub verbose: bool,
+    pub timing: bool,
     /// For EXPLAIN ANALYZE: the figures of each node, or `None` if it never ran.
     pub actual: Option<&'a dyn Fn(&Plan) -> Option<Actual>>,
 }
@@ -30,8 +31,13 @@ pub struct Actual {
     pub rows: u64,
     /// How often it was started.
     pub loops: u64,
-    /// The total of all loops; not measured with TIMING OFF.
-    pub time: Option<Duration>,
+    /// The total of all loops, with the time of the inputs.
+    pub time: Duration,
+    /// The most that the node held at one time, and all that it wrote to temporary files.
+    pub memory_bytes: usize,
+    pub disk_bytes: usize,
+    /// The node is a scan whose ranges did the first step of the aggregate or top-n above it.
+    pub is_reduced: bool,
 }
 
 impl Actual {
@@ -39,8 +45,15 @@ impl Actual {
         self.rows as f64 / self.loops.max(1) as f64
     }
 
-    fn ms_per_loop(&self) -> Option<f64> {
-        self.time.map(|time| time.as_secs_f64() * 1000.0 / self.loops.max(1) as f64)
+    fn ms_per_loop(&self) -> f64 {
+        self.time.as_secs_f64() * 1000.0 / self.loops.max(1) as f64
+    }
+
+    /// The sizes in kB that are to be shown. With TIMING OFF, which is for output that repeats, memory is left out.
+    fn sizes(&self, style: &ExplainStyle<'_>) -> impl Iterator<Item = (&'static str, u64)> {
+        let memory = if style.timing { self.memory_bytes } else { 0 };
+        let sizes = [("Peak Memory Usage", memory), ("Disk Usage", self.disk_bytes)].into_iter();
+        sizes.filter(|(_, bytes)| *bytes > 0).map(|(name, bytes)| (name, bytes.div_ceil(1024) as u64))
     }
 }
 
@@ -87,7 +100,7 @@ impl Relations {
             Node::FunctionScan { .. } | Node::CteScan { .. } => self.count += 1,
             _ => {}
         }
-        plan.node.inputs().into_iter().for_each(|input| self.gather(input));
+        plan.node.inputs().into_iter().for_each(|input| deeper(|| self.gather(input)));
         if let Node::LookupJoin { scan, .. } = &plan.node {
             self.add(&scan.table.name, &scan.columns);
         }

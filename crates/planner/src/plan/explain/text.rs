@@ -20,23 +20,24 @@ fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, depth: usize, lines: &mut V
     }
     if let Some(actual) = style.actual {
         line.push(' ');
-        line.push_str(&done(actual(plan)));
+        line.push_str(&done(actual(plan), style.timing));
     }
     lines.push(line);
     let inner = " ".repeat(if depth == 0 { 2 } else { depth * 6 + 2 });
     lines.extend(shown.details.iter().map(|(name, texts)| format!("{inner}{name}: {}", texts.join(", "))));
+    if let Some(actual) = style.actual.and_then(|actual| actual(plan)) {
+        lines.extend(actual.sizes(style).map(|(name, size)| format!("{inner}{name}: {size} kB")));
+        lines.extend((actual.is_reduced && style.timing).then(|| format!("{inner}Reduced at Ranges: true")));
+    }
     for input in &shown.inputs {
         stacker::maybe_grow(64 << 10, 1 << 20, || node(input, style, depth + 1, lines));
     }
 }
 
-fn done(actual: Option<Actual>) -> String {
+fn done(actual: Option<Actual>, timing: bool) -> String {
     let Some(actual) = actual else { return "(never executed)".to_owned() };
-    let (rows, loops) = (actual.rows_per_loop(), actual.loops.max(1));
-    match actual.ms_per_loop() {
-        Some(ms) => format!("(actual time={ms:.3} rows={rows:.0} loops={loops})"),
-        None => format!("(actual rows={rows:.0} loops={loops})"),
-    }
+    let time = if timing { format!("time={:.3} ", actual.ms_per_loop()) } else { String::new() };
+    format!("(actual {time}rows={:.0} loops={})", actual.rows_per_loop(), actual.loops.max(1))
 }
 
 /// As psql shows it: two spaces, then six for each level.

@@ -1,0 +1,59 @@
+//! An aggregate over a frame whose start moves, in constant amortised time for each row.
+//!
+//! The frame is divided at `middle`. For each row before that, the aggregate from there to the middle is computed once,
+//! backwards. The rows after it are accumulated as the end advances. A frame's value merges one state of each part.
+
+use std::ops::Range;
+
+use catalog::SqlResult;
+use expr::{Accumulator, Datum, Row};
+
+use crate::Context;
+
+pub struct Sliding<'a> {
+    empty: Accumulator,
+    /// The arguments for each row; `None` for rows that FILTER removes.
+    args: &'a [Option<Row>],
+    middle: usize,
+    /// The states of the last 0, 1, 2, … rows before the middle.
+    front: Vec<Accumulator>,
+    /// The state of the rows from the middle to `end`.
+    back: Accumulator,
+    end: usize,
+}
+
+impl<'a> Sliding<'a> {
+    pub fn new(empty: Accumulator, args: &'a [Option<Row>]) -> Sliding<'a> {
+        Sliding { front: vec![empty.clone()], back: empty.clone(), empty, args, middle: 0, end: 0 }
+    }
+
+    pub async fn value(&mut self, ctx: &Context, frame: Range<usize>) -> SqlResult<Datum> {
+        if frame.start > self.middle || self.middle - frame.start >= self.front.len() || frame.end < self.end {
+            self.restart(ctx, &frame).await?;
+        }
+        for args in self.args[self.end..frame.end].iter().flatten() {
+            ctx.step().await?;
+            self.back.update(args, &ctx.eval())?;
+        }
+        self.end = frame.end;
+        let mut state = self.front[self.middle - frame.start].clone();
+        state.merge(self.back.clone())?;
+        Ok(state.finish()?)
+    }
+
+    /// Puts the middle at the end of `frame`.
+    async fn restart(&mut self, ctx: &Context, frame: &Range<usize>) -> SqlResult<()> {
+        self.front.truncate(1);
+        for row in frame.clone().rev() {
+            ctx.step().await?;
+            let mut state = self.empty.clone();
+            if let Some(args) = &self.args[row] {
+                state.update(args, &ctx.eval())?;
+            }
+            state.merge(self.front[self.front.len() - 1].clone())?;
+            self.front.push(state);
+        }
+        (self.middle, self.end, self.back) = (frame.end, frame.end, self.empty.clone());
+        Ok(())
+    }
+}

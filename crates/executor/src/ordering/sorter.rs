@@ -1,0 +1,210 @@
+//! A stable sort of any number of rows. Those that do not fit into memory are written as sorted runs, and merged.
+
+use catalog::SqlResult;
+use expr::Row;
+
+use super::{RowOrder, merge_sort};
+use crate::spill::{Meter, Run, SpillFile, WorkMemory};
+use crate::{BATCH_ROWS, Batch, Context, NextBatch, Operator};
+
+/// The most runs that are merged at once. Each has a block in memory.
+const RUNS_MAX: usize = 64;
+
+/// The abbreviated key of a row, and its index.
+type Entry = (u64, usize);
+
+pub struct Sorter {
+    order: RowOrder,
+    /// Only so many rows are wanted. No row that sorts at or after `cutoff` is among them.
+    limit: usize,
+    cutoff: Option<Row>,
+    rows: Batch,
+    bytes: usize,
+    memory: WorkMemory,
+    meter: Meter,
+    file: Option<SpillFile>,
+    runs: Vec<Run>,
+}
+
+/// The output of a sort.
+pub struct Sorted {
+    source: Source,
+    /// The leading columns that are returned.
+    width: usize,
+    remaining: usize,
+}
+
+enum Source {
+    Memory { rows: Batch, entries: std::vec::IntoIter<Entry>, _memory: WorkMemory },
+    Runs(Merge),
+}
+
+impl Sorter {
+    pub fn new(ctx: &Context, order: RowOrder, meter: &Meter) -> Sorter {
+        Sorter {
+            order,
+            limit: usize::MAX,
+            cutoff: None,
+            rows: Batch::default(),
+            bytes: 0,
+            memory: WorkMemory::new(ctx, meter),
+            meter: meter.clone(),
+            file: None,
+            runs: Vec::new(),
+        }
+    }
+
+    pub fn with_limit(self, limit: usize) -> Sorter {
+        Sorter { limit, ..self }
+    }
+
+    pub async fn push(&mut self, ctx: &Context, mut batch: Batch) -> SqlResult<()> {
+        ctx.yield_if_due().await?;
+        if let Some(cutoff) = &self.cutoff {
+            batch = batch.try_filter(|row| SqlResult::Ok(self.order.compare(row, cutoff).is_lt()))?;
+        }
+        self.bytes += batch.bytes() + batch.len() * size_of::<Entry>();
+        self.rows.append(batch);
+        if self.rows.len() >= self.limit.saturating_mul(2).max(BATCH_ROWS) {
+            self.trim(ctx).await?;
+        }
+        if !self.memory.fits(self.bytes) && !self.rows.is_empty() {
+            self.spill(ctx).await?;
+        }
+        Ok(())
+    }
+
+    /// The rows in order, cut to their first `width` columns.
+    pub async fn finish(mut self, ctx: &Context, width: usize) -> SqlResult<Sorted> {
+        let source = match self.file.clone() {
+            None => {
+                Source::Memory { entries: self.sort(ctx).await?.into_iter(), rows: self.rows, _memory: self.memory }
+            }
+            Some(file) => {
+                self.spill(ctx).await?;
+                while self.runs.len() > RUNS_MAX {
+                    self.merge_runs(ctx, &file).await?;
+                }
+                Source::Runs(Merge::new(self.order, self.runs)?)
+            }
+        };
+        Ok(Sorted { source, width, remaining: self.limit })
+    }
+
+    /// The first `limit` of the rows in memory.
+    async fn sort(&self, ctx: &Context) -> SqlResult<Vec<Entry>> {
+        let (order, rows) = (&self.order, &self.rows);
+        let entries = (0..rows.len()).map(|index| (order.abbreviation(rows.row(index)), index)).collect();
+        let compare = |a: &Entry, b: &Entry| a.0.cmp(&b.0).then_with(|| order.compare(rows.row(a.1), rows.row(b.1)));
+        let mut entries = merge_sort::sorted(ctx, entries, compare).await?;
+        entries.truncate(self.limit);
+        Ok(entries)
+    }
+
+    async fn trim(&mut self, ctx: &Context) -> SqlResult<()> {
+        let mut kept = Batch::default();
+        for (_, index) in self.sort(ctx).await? {
+            kept.push(self.rows.take_row(index));
+        }
+        self.cutoff = kept.len().checked_sub(1).map(|last| kept.row(last).to_vec());
+        (self.bytes, self.rows) = (kept.bytes(), kept);
+        Ok(())
+    }
+
+    async fn spill(&mut self, ctx: &Context) -> SqlResult<()> {
+        let mut run = match &self.file {
+            Some(file) => file.begin_run(),
+            None => self.file.insert(SpillFile::create(ctx, &self.meter)?).begin_run(),
+        };
+        for (_, index) in self.sort(ctx).await? {
+            ctx.step().await?;
+            run.push(self.rows.row(index))?;
+        }
+        self.runs.push(run.finish()?);
+        (self.bytes, self.rows) = (0, Batch::default());
+        self.memory.release();
+        Ok(())
+    }
+
+    /// Merges neighbouring runs, which keeps equal rows in their order.
+    async fn merge_runs(&mut self, ctx: &Context, file: &SpillFile) -> SqlResult<()> {
+        let mut runs = std::mem::take(&mut self.runs).into_iter();
+        while runs.len() > 0 {
+            let mut merge = Merge::new(self.order.clone(), runs.by_ref().take(RUNS_MAX).collect())?;
+            let mut merged = file.begin_run();
+            while let Some(batch) = merge.next(BATCH_ROWS, usize::MAX)?.non_empty() {
+                ctx.yield_if_due().await?;
+                batch.iter().try_for_each(|row| merged.push(row))?;
+            }
+            self.runs.push(merged.finish()?);
+        }
+        Ok(())
+    }
+}
+
+impl Operator for Sorted {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move {
+            ctx.yield_if_due().await?;
+            let rows_max = self.remaining.min(BATCH_ROWS);
+            let batch = match &mut self.source {
+                Source::Runs(merge) => merge.next(rows_max, self.width)?,
+                Source::Memory { rows, entries, .. } => {
+                    let mut batch = Batch::with_capacity(rows_max.min(entries.len()), self.width);
+                    entries.take(rows_max).for_each(|(_, index)| batch.push(rows.take_row(index).take(self.width)));
+                    batch
+                }
+            };
+            self.remaining -= batch.len();
+            Ok(batch.non_empty())
+        })
+    }
+}
+
+/// Merges sorted runs. Of equal rows, that of the earlier run comes first.
+struct Merge {
+    order: RowOrder,
+    cursors: Vec<Cursor>,
+    /// The indexes of the cursors that have a row, with that of the smallest row last.
+    queue: Vec<usize>,
+}
+
+struct Cursor {
+    run: Run,
+    block: Batch,
+    position: usize,
+}
+
+impl Merge {
+    fn new(order: RowOrder, runs: Vec<Run>) -> SqlResult<Merge> {
+        let cursors = runs.into_iter().map(|run| Cursor { run, block: Batch::default(), position: 0 }).collect();
+        let mut merge = Merge { order, cursors, queue: Vec::new() };
+        (0..merge.cursors.len()).try_for_each(|index| merge.enqueue(index))?;
+        Ok(merge)
+    }
+
+    fn enqueue(&mut self, index: usize) -> SqlResult<()> {
+        let cursor = &mut self.cursors[index];
+        if cursor.position == cursor.block.len() {
+            let Some(block) = cursor.run.read()? else { return Ok(()) };
+            (cursor.block, cursor.position) = (block, 0);
+        }
+        let row = |index: usize| self.cursors[index].block.row(self.cursors[index].position);
+        let is_later = |other: &usize| self.order.compare(row(*other), row(index)).then(other.cmp(&index)).is_gt();
+        self.queue.insert(self.queue.partition_point(is_later), index);
+        Ok(())
+    }
+
+    fn next(&mut self, rows_max: usize, width: usize) -> SqlResult<Batch> {
+        let mut batch = Batch::default();
+        while batch.len() < rows_max
+            && let Some(index) = self.queue.pop()
+        {
+            let cursor = &mut self.cursors[index];
+            batch.push(cursor.block.take_row(cursor.position).take(width));
+            cursor.position += 1;
+            self.enqueue(index)?;
+        }
+        Ok(batch)
+    }
+}

@@ -1,0 +1,128 @@
+//! A temporary file of blocks of rows. Several runs share one file, which is deleted when the last of them is dropped.
+
+use std::collections::VecDeque;
+use std::hash::BuildHasher;
+use std::io;
+use std::sync::Arc;
+
+use catalog::{SqlError, SqlResult};
+use env::Reservation;
+use expr::{Datum, rows, stored};
+use foldhash::quality::FixedState;
+use parking_lot::Mutex;
+use txn::ScratchFile;
+
+use super::Meter;
+use crate::{Batch, Context, NextBatch, Operator};
+
+/// A block ends with the row that makes it this large.
+const BLOCK_BYTES: usize = 16 << 10;
+
+#[derive(Clone)]
+pub struct SpillFile(Arc<Mutex<Inner>>);
+
+struct Inner {
+    file: Box<dyn ScratchFile>,
+    quota: Reservation,
+    meter: Meter,
+}
+
+struct Block {
+    offset: u64,
+    bytes: usize,
+    rows: usize,
+    checksum: u64,
+}
+
+/// A sequence of rows that has been written. It can be read once.
+pub struct Run {
+    file: SpillFile,
+    blocks: VecDeque<Block>,
+    width: usize,
+}
+
+pub struct RunWriter {
+    run: Run,
+    block: Vec<u8>,
+    rows: usize,
+}
+
+impl SpillFile {
+    pub fn create(ctx: &Context, meter: &Meter) -> SqlResult<SpillFile> {
+        let Some(space) = ctx.shared.host.spill_space() else {
+            return Err(SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory")
+                .with_detail("The rows do not fit into statement_memory, and this node has no temporary files."));
+        };
+        let file = space.scratch.create().map_err(|error| failure("create", &error))?;
+        Ok(SpillFile(Arc::new(Mutex::new(Inner { file, quota: space.quota.reservation(), meter: meter.clone() }))))
+    }
+
+    pub fn begin_run(&self) -> RunWriter {
+        RunWriter { run: Run { file: self.clone(), blocks: VecDeque::new(), width: 0 }, block: Vec::new(), rows: 0 }
+    }
+
+    fn write(&self, bytes: &[u8]) -> SqlResult<u64> {
+        let inner = &mut *self.0.lock();
+        inner.quota.grow(bytes.len()).map_err(|exceeded| {
+            let message = format!("temporary files exceed the node's limit of {} kB", exceeded.limit_bytes >> 10);
+            SqlError::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message)
+        })?;
+        inner.meter.note_written(bytes.len());
+        inner.file.append(bytes).map_err(|error| failure("write to", &error))
+    }
+}
+
+impl RunWriter {
+    pub fn push(&mut self, row: &[Datum]) -> SqlResult<()> {
+        rows::put_tuple(&mut self.block, row);
+        self.run.width = row.len();
+        self.rows += 1;
+        if self.block.len() >= BLOCK_BYTES { self.end_block() } else { Ok(()) }
+    }
+
+    pub fn finish(mut self) -> SqlResult<Run> {
+        if self.rows > 0 {
+            self.end_block()?;
+        }
+        Ok(self.run)
+    }
+
+    fn end_block(&mut self) -> SqlResult<()> {
+        let (offset, rows) = (self.run.file.write(&self.block)?, std::mem::take(&mut self.rows));
+        self.run.blocks.push_back(Block { offset, bytes: self.block.len(), rows, checksum: checksum(&self.block) });
+        self.block.clear();
+        Ok(())
+    }
+}
+
+impl Run {
+    /// The rows of the next block; `None` at the end.
+    pub fn read(&mut self) -> SqlResult<Option<Batch>> {
+        let Some(block) = self.blocks.pop_front() else { return Ok(None) };
+        let bytes = self.file.0.lock().file.read(block.offset, block.bytes).map_err(|error| failure("read", &error))?;
+        let damaged = || SqlError::new(sqlstate::DATA_CORRUPTED, "a temporary file is damaged");
+        if checksum(&bytes) != block.checksum {
+            return Err(damaged());
+        }
+        let (mut batch, mut input) = (Batch::with_capacity(block.rows, self.width), &bytes[..]);
+        for _ in 0..block.rows {
+            batch.try_push((0..self.width).map(|_| stored::take(&mut input))).map_err(|_| damaged())?;
+        }
+        Ok(Some(batch))
+    }
+}
+
+impl Operator for Run {
+    fn next<'a>(&'a mut self, _ctx: &'a Context) -> NextBatch<'a> {
+        NextBatch::new(async move { self.read() })
+    }
+}
+
+fn checksum(bytes: &[u8]) -> u64 {
+    FixedState::default().hash_one(bytes)
+}
+
+fn failure(action: &str, error: &io::Error) -> SqlError {
+    let state = if error.kind() == io::ErrorKind::StorageFull { sqlstate::DISK_FULL } else { sqlstate::IO_ERROR };
+    SqlError::new(state, format!("could not {action} a temporary file: {error}"))
+}

@@ -1,0 +1,68 @@
+//! The share of a statement's memory that one operator may use before it spills.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use catalog::SqlResult;
+use env::{Budget, Reservation};
+
+use crate::Context;
+
+/// Records an operator's use of memory and disk for EXPLAIN ANALYZE. The default records nothing.
+#[derive(Clone, Debug, Default)]
+pub struct Meter(Option<Arc<[AtomicUsize; 2]>>);
+
+const MEMORY: usize = 0;
+const DISK: usize = 1;
+
+impl Meter {
+    pub fn recording() -> Meter {
+        Meter(Some(Arc::default()))
+    }
+
+    /// The most memory at one time, and all bytes written to disk.
+    pub fn read(&self) -> (usize, usize) {
+        self.0.as_ref().map_or((0, 0), |bytes| (bytes[MEMORY].load(Relaxed), bytes[DISK].load(Relaxed)))
+    }
+
+    fn note_memory(&self, held: usize) {
+        self.0.iter().for_each(|bytes| _ = bytes[MEMORY].fetch_max(held, Relaxed));
+    }
+
+    pub(super) fn note_written(&self, written: usize) {
+        self.0.iter().for_each(|bytes| _ = bytes[DISK].fetch_add(written, Relaxed));
+    }
+}
+
+pub struct WorkMemory {
+    budget: Budget,
+    held: Reservation,
+    meter: Meter,
+}
+
+impl WorkMemory {
+    pub fn new(ctx: &Context, meter: &Meter) -> WorkMemory {
+        WorkMemory { budget: ctx.shared.memory.clone(), held: ctx.reservation(), meter: meter.clone() }
+    }
+
+    /// Charges the operator for `bytes` in all, or returns false if it should spill. It may take half of what the other
+    /// operators of the statement have left, so that those which start later still find some.
+    pub fn fits(&mut self, bytes: usize) -> bool {
+        let others = self.budget.used_bytes().saturating_sub(self.held.bytes());
+        self.meter.note_memory(bytes);
+        bytes <= self.budget.limit_bytes().saturating_sub(others) / 2 && self.require(bytes).is_ok()
+    }
+
+    /// Charges the operator for `bytes` in all, for rows that it cannot spill.
+    pub fn require(&mut self, bytes: usize) -> SqlResult<()> {
+        self.meter.note_memory(bytes);
+        if bytes < self.held.bytes() {
+            self.held.clear();
+        }
+        Ok(self.held.grow(bytes - self.held.bytes())?)
+    }
+
+    pub fn release(&mut self) {
+        self.held.clear();
+    }
+}
