@@ -15,8 +15,7 @@ use super::rows::RowReader;
 use crate::commands::maintenance::require_rows;
 use crate::statement::{Output, Prepared, Request, ResultWriter, StatementContext};
 use crate::statement::{execution, snapshot, transaction};
-use catalog::SqlError;
-use catalog::SqlResult;
+use catalog::{Catalog, RelationKind, SqlError, SqlResult, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use executor::write::{Modification, Subplans};
 use executor::{BATCH_ROWS, Context, PlanRef, Scope};
 use planner::plan::Node;
@@ -39,8 +38,7 @@ pub async fn run(
     let mut snapshot = snapshot::begin_statement(cx).await?;
     let (table, columns, invocation) = loop {
         let table = cx.find_table(&snapshot.catalog, name)?;
-        require_rows(&table, "copy to")?;
-        transaction::require_read_write(cx, "COPY FROM")?;
+        check_target(cx, &snapshot.catalog, &table)?;
         let columns = copied_columns(&table, columns)?;
         let declared: Vec<Oid> = columns.iter().map(|column| column.ty.oid).collect();
         let prepared =
@@ -68,12 +66,33 @@ pub async fn run(
         let node = node.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "COPY was not planned as an INSERT"))?;
         let mut modification =
             Modification::begin(&ctx, node, Subplans::new(&Scope::default(), executor::open_for)).await?;
+        let mut first_line = 1;
         while let Some(rows) = input.next().await? {
-            modification.write(&ctx, rows).await?;
+            modification.write(&ctx, rows).await.map_err(|error| input.reader.since_line(first_line, error))?;
+            first_line = input.reader.line() + 1;
         }
         modification.finish(&ctx).await
     };
     cx.guard(work).await
+}
+
+fn check_target(cx: &StatementContext, catalog: &Catalog, table: &Table) -> SqlResult<()> {
+    let takes_inserts = |trigger: &TriggerDescriptor| {
+        trigger.timing == TriggerTiming::InsteadOf && trigger.events.contains(&TriggerEvent::Insert)
+    };
+    if !table.triggers.iter().any(takes_inserts) {
+        require_rows(table, "copy to").map_err(|error| match table.kind {
+            RelationKind::View { .. } => {
+                error.with_hint("To enable copying to a view, provide an INSTEAD OF INSERT trigger.")
+            }
+            _ => error,
+        })?;
+    }
+    if cx.principal(catalog).is_subject_to_policies(table) {
+        let error = SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "COPY FROM not supported with row-level security");
+        return Err(error.with_hint("Use INSERT statements instead."));
+    }
+    transaction::require_read_write(cx, "COPY FROM")
 }
 
 /// `INSERT INTO name (columns) VALUES ($1, …)`; with a filter `… SELECT * FROM (VALUES ($1, …)) AS name (columns) WHERE …`.

@@ -135,6 +135,9 @@ impl Options {
                 "CSV quote character must not appear in the NULL specification",
             ));
         }
+        if given.header == CopyHeader::Match && !copy.from {
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "cannot use \"match\" with HEADER in COPY TO"));
+        }
         if given.freeze && !copy.from {
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "COPY freeze only available using COPY FROM"));
         }

@@ -8,10 +8,8 @@ use super::csv::Forced;
 use super::lines::Lines;
 use super::options::Options;
 use super::{Fields, bad_format, binary, csv, text};
-use catalog::SqlError;
-use catalog::SqlResult;
-use syntax::ast::CopyFormat;
-use syntax::ast::CopyHeader;
+use catalog::{SqlError, SqlResult};
+use syntax::ast::{CopyFormat, CopyHeader};
 
 pub(crate) struct RowReader<'o> {
     source: Source<'o>,
@@ -53,6 +51,18 @@ impl<'o> RowReader<'o> {
             Source::Lines(lines) => lines.finish(),
             Source::Binary(_) => Ok(()),
         }
+    }
+
+    /// The number of the last line that was read.
+    pub fn line(&self) -> u64 {
+        self.parser.line
+    }
+
+    /// Adds the lines from `first` on to the context of an error. Rows are written in batches, so it can be any of them.
+    pub fn since_line(&self, first: u64, error: SqlError) -> SqlError {
+        let RowParser { relation, line, .. } = &self.parser;
+        let lines = if first == *line { format!("line {line}") } else { format!("lines {first} to {line}") };
+        error.in_context(format!("COPY {relation}, {lines}"))
     }
 
     /// The values of the next row; `None` until more is fed, and after the last.

@@ -35,6 +35,11 @@ pub async fn run(
     let prepare = |statement| Arc::new(within.part(statement));
     let (prepared, mut snapshot) = match &copy.source {
         CopySource::Statement(statement) => {
+            if let Statement::Query(query) = &**statement
+                && matches!(&query.body, QueryBody::Select(select) if select.into.is_some())
+            {
+                return Err(SqlError::not_supported("COPY (SELECT INTO)"));
+            }
             let prepared = prepare((**statement).clone());
             let snapshot = history::begin_prepared(cx, &prepared).await?;
             (prepared, snapshot)
