@@ -1,8 +1,9 @@
 //! The only place where a node opens files for its clients.
 
-use std::path::PathBuf;
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
+use catalog::{SqlError, SqlResult};
 use object_store::memory::InMemory;
 
 /// What `file:` URLs refer to.
@@ -17,5 +18,43 @@ pub enum ExternalDir {
 impl ExternalDir {
     pub fn in_memory() -> ExternalDir {
         ExternalDir::Memory(Arc::default())
+    }
+}
+
+/// The folder that `path` names, which is relative to `root` unless it is absolute. It need not exist yet.
+///
+/// # Errors
+/// 42501 if it is outside `root`, by its name or through a symbolic link.
+pub(crate) fn resolve_below(root: &Path, path: &str) -> SqlResult<PathBuf> {
+    let root = root.canonicalize().map_err(|error| {
+        SqlError::new(sqlstate::IO_ERROR, format!("could not open the node's external directory: {error}"))
+    })?;
+    let folder = root.join(path);
+    let existing = folder.ancestors().find(|ancestor| ancestor.symlink_metadata().is_ok());
+    let is_below = existing.and_then(|existing| existing.canonicalize().ok()).is_some_and(|it| it.starts_with(&root));
+    if is_below && !folder.components().any(|part| part == Component::ParentDir) {
+        return Ok(folder);
+    }
+    Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("path \"{path}\" is outside the external directory"))
+        .with_hint("Write a path relative to the node's --external-dir, such as file:nightly."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_stay_below_the_root() {
+        let parent = tempfile::tempdir().unwrap();
+        let root = parent.path().join("external");
+        std::fs::create_dir(&root).unwrap();
+        std::os::unix::fs::symlink(parent.path(), root.join("link")).unwrap();
+        let (inside, outside) = (root.join("new"), parent.path().join("new"));
+        for path in ["a/b", "", inside.to_str().unwrap()] {
+            assert!(resolve_below(&root, path).is_ok(), "{path}");
+        }
+        for path in ["../new", "a/../../new", "link/new", outside.to_str().unwrap()] {
+            assert_eq!(resolve_below(&root, path).unwrap_err().state(), "42501", "{path}");
+        }
     }
 }

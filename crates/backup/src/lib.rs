@@ -1,5 +1,31 @@
-//! The backup format, destinations, backup and restore.
+//! Backup and restore.
+//!
+//! A *driver* moves files between an [`Archive`] and a cluster. It runs as a job on a node if the archive is a URL, and
+//! in the command line if it is a folder on the client's machine. Either way it reaches the cluster only through the
+//! stateless requests of [`protocol`], so it can continue at another node at any time.
+//!
+//! ```text
+//!   archive ◄── files ──► driver ◄── protocol ──► service ──► Export requests, transactions
+//!                                                    └─ selection: the descriptors that a restore creates
+//! ```
+//!
+//! `docs/internals/decisions/0042-backup.md` describes the format and its alternatives.
 
+mod archive;
+mod block;
+pub mod driver;
 mod external_dir;
+mod kinds;
+mod options;
+pub mod protocol;
+mod selection;
+mod service;
+mod time;
 
+pub use archive::{Access, Archive, BackupSummary, RestorePoint, Store, is_url};
 pub use external_dir::ExternalDir;
+pub use kinds::{BackupDetails, RestoreDetails, job_kinds};
+pub use options::{BackupOptions, parse_duration};
+pub use selection::scope::Scope;
+pub use service::{Caller, Peers, RangeInfo, Service};
+pub use time::format_timestamp;

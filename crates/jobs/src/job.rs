@@ -47,6 +47,9 @@ pub struct Job {
     pub result: Option<String>,
     #[prost(message, optional, tag = "16")]
     pub error: Option<JobError>,
+    /// See [`NewJob::subject`].
+    #[prost(uint64, optional, tag = "17")]
+    pub subject: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
@@ -90,6 +93,8 @@ pub struct NewJob {
     /// The job's arguments. They may hold secrets: no view shows them, and they are deleted when the job ends.
     pub details: Bytes,
     pub is_client_driven: bool,
+    /// What the job works on, such as a table. Only one unfinished job of a kind has the same subject.
+    pub subject: Option<u64>,
 }
 
 impl Job {
@@ -134,6 +139,14 @@ impl Job {
 
     pub(crate) fn revoke_lease(&mut self) {
         (self.epoch, self.node, self.lease_expires_ms) = (self.epoch + 1, None, 0);
+    }
+}
+
+impl JobError {
+    /// The message, the detail and the hint on one line.
+    pub fn to_text(&self) -> String {
+        let sentences: Vec<&str> = self.detail.iter().chain(&self.hint).map(String::as_str).collect();
+        if sentences.is_empty() { self.message.clone() } else { format!("{}. {}", self.message, sentences.join(" ")) }
     }
 }
 

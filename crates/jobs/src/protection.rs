@@ -23,7 +23,6 @@ pub trait ProtectedTimestamps: Send + Sync {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Protection {
     pub owner: String,
-    pub at: Timestamp,
     pub expires: Timestamp,
 }
 

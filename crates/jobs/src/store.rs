@@ -39,6 +39,7 @@ pub struct Jobs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Control {
     Pause,
+    /// A recurring job also runs at once.
     Resume,
     Cancel,
 }
@@ -68,6 +69,7 @@ impl Jobs {
         attempt().await
     }
 
+    /// Returns the existing job if there is one for the [subject](NewJob::subject).
     pub async fn create(&self, new: &NewJob) -> SqlResult<Job> {
         self.retry(|| self.try_create(new)).await
     }
@@ -75,6 +77,14 @@ impl Jobs {
     async fn try_create(&self, new: &NewJob) -> SqlResult<Job> {
         let txn = self.client.begin(TxnOptions::default()).await?;
         let last = lock(&txn, Index::LastId.key(0)).await?.map(decode::<u64>).transpose()?;
+        if new.subject.is_some() {
+            for row in scan(&txn, Index::Active.span()).await? {
+                let job: Job = decode(row.value)?;
+                if job.kind == new.kind && job.subject == new.subject {
+                    return Ok(job);
+                }
+            }
+        }
         let id = last.unwrap_or(0) + 1;
         txn.put(Index::LastId.key(0), Some(id.encode_to_vec().into()), false)?;
         txn.put(Index::Details.key(id), Some(new.details.clone()), false)?;
@@ -89,6 +99,7 @@ impl Jobs {
             user: new.user.clone(),
             created_ms: txn.stamp().at.unix_ms(),
             is_client_driven: new.is_client_driven,
+            subject: new.subject,
             ..Job::default()
         };
         let mut update = JobUpdate { txn, job, wake: self.wake.clone() };
@@ -163,7 +174,10 @@ impl Jobs {
                     job.revoke_lease();
                 }
             }
-            (Control::Resume, _) => job.set_state(JobState::Running),
+            (Control::Resume, _) => {
+                job.set_state(JobState::Running);
+                job.next_run_ms = None;
+            }
         }
         update.commit().await
     }

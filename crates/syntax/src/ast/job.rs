@@ -1,6 +1,6 @@
 //! Cairn's own statements for backups, restores and jobs.
 
-use super::{Expr, Name, ObjectName, Setting, SourceExpr};
+use super::{Name, ObjectName, Setting, SourceExpr};
 
 /// Any string literal in these statements may be a secret.
 #[derive(Clone, Debug)]
@@ -11,8 +11,8 @@ pub enum JobStatement {
     Restore { scope: RestoreScope, url: String, system_time: Option<SourceExpr>, options: Vec<Setting> },
     /// `LIST BACKUPS IN 'url' [WITH (…)]`, or the same with VERIFY.
     ListBackups { url: String, verify: bool, options: Vec<Setting> },
-    /// `BACKUP PROTOCOL request [AS OF SYSTEM TIME …]`: one step of a client that keeps the files on its own machine.
-    BackupProtocol { request: Box<Expr>, system_time: Option<SourceExpr> },
+    /// `BACKUP PROTOCOL $1 [AS OF SYSTEM TIME …]`: one step of a client that keeps the files on its own machine.
+    BackupProtocol { system_time: Option<SourceExpr> },
     /// `PAUSE JOB id`, `RESUME JOB id` or `CANCEL JOB id`
     Control { action: JobAction, job: i64 },
 }

@@ -12,8 +12,11 @@ impl Parser<'_> {
     /// A statement whose first word is not one of PostgreSQL's keywords.
     pub(crate) fn job_statement(&mut self) -> SyntaxResult<JobStatement> {
         if self.take_words(&["backup", "protocol"]) {
-            let request = Box::new(self.expression()?);
-            return Ok(JobStatement::BackupProtocol { request, system_time: self.system_time()? });
+            if self.text() != "$1" {
+                return Err(self.unexpected());
+            }
+            self.expression()?;
+            return Ok(JobStatement::BackupProtocol { system_time: self.system_time()? });
         }
         if self.take_words(&["backup", "to"]) {
             let (url, system_time) = (self.string()?, self.system_time()?);

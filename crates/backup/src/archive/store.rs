@@ -1,0 +1,124 @@
+//! The files at a destination, with errors that name the file and hide the credentials.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::os::unix::fs::DirBuilderExt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catalog::{SqlError, SqlResult};
+use futures::TryStreamExt;
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode};
+
+/// A folder or a prefix in a bucket. Cheap to clone.
+#[derive(Clone)]
+pub struct Store {
+    pub(super) objects: Arc<dyn ObjectStore>,
+    pub(super) prefix: Path,
+    /// The path, or the URL without its parameters.
+    pub(super) name: String,
+    pub(super) secrets: Vec<String>,
+}
+
+impl Store {
+    /// A folder on this machine. With `create` it is made if necessary, accessible only to its owner.
+    pub fn of_folder(folder: &std::path::Path, create: bool) -> SqlResult<Store> {
+        Store::of_named_folder(folder, folder.display().to_string(), create)
+    }
+
+    pub(super) fn of_named_folder(folder: &std::path::Path, name: String, create: bool) -> SqlResult<Store> {
+        let failed = |error: &dyn std::error::Error| {
+            SqlError::new(sqlstate::IO_ERROR, format!("could not open the folder \"{name}\": {error}"))
+        };
+        if create {
+            std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(|error| failed(&error))?;
+        }
+        std::fs::read_dir(folder).map_err(|error| failed(&error))?;
+        let files = LocalFileSystem::new_with_prefix(folder).map_err(|error| failed(&error))?;
+        let objects = Arc::new(files.with_fsync(true).with_automatic_cleanup(true));
+        Ok(Store { objects, prefix: Path::default(), name, secrets: Vec::new() })
+    }
+
+    /// The location without secrets, for messages.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn path(&self, file: &str) -> Path {
+        self.prefix.parts().chain(Path::from(file).parts()).collect()
+    }
+
+    /// `None` if the file does not exist.
+    pub(crate) async fn get(&self, file: &str) -> SqlResult<Option<Bytes>> {
+        match async { self.objects.get(&self.path(file)).await?.bytes().await }.await {
+            Ok(bytes) => Ok(Some(bytes)),
+            Err(Error::NotFound { .. }) => Ok(None),
+            Err(error) => Err(self.failed("read", file, &error)),
+        }
+    }
+
+    pub(crate) async fn exists(&self, file: &str) -> bool {
+        self.objects.head(&self.path(file)).await.is_ok()
+    }
+
+    /// The file appears atomically.
+    pub(crate) async fn put(&self, file: &str, bytes: Bytes) -> SqlResult<()> {
+        let written = self.objects.put(&self.path(file), bytes.into()).await;
+        written.map(drop).map_err(|error| self.failed("write", file, &error))
+    }
+
+    /// Writes a file unless it exists.
+    pub(crate) async fn put_once(&self, file: &str, bytes: Bytes) -> SqlResult<()> {
+        match self.objects.put_opts(&self.path(file), bytes.clone().into(), PutMode::Create.into()).await {
+            Ok(_) | Err(Error::AlreadyExists { .. }) => Ok(()),
+            // Some stores have no conditional write, and some file systems no hard links.
+            Err(_) if self.exists(file).await => Ok(()),
+            Err(_) => self.put(file, bytes).await,
+        }
+    }
+
+    pub(crate) async fn delete(&self, file: &str) -> SqlResult<()> {
+        match self.objects.delete(&self.path(file)).await {
+            Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(self.failed("delete", file, &error)),
+        }
+    }
+
+    /// The names of the folders at the top.
+    pub(crate) async fn folders(&self) -> SqlResult<Vec<String>> {
+        let listed = self.objects.list_with_delimiter(Some(&self.prefix)).await;
+        let listed = listed.map_err(|error| self.failed("list", ".", &error))?;
+        Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
+    }
+
+    /// The names and sizes of the files in a folder.
+    pub(crate) async fn files(&self, folder: &str) -> SqlResult<BTreeMap<String, u64>> {
+        let listed = self.objects.list(Some(&self.path(folder)));
+        let named = listed.map_ok(|file| (file.location.filename().unwrap_or_default().to_owned(), file.size));
+        named.try_collect().await.map_err(|error| self.failed("list", folder, &error))
+    }
+
+    /// An error about the content of a file.
+    pub(crate) fn bad_file(&self, state: &'static str, file: &str, problem: &str) -> SqlError {
+        SqlError::new(state, format!("backup file \"{file}\" in \"{}\" {problem}", self.name))
+    }
+
+    fn failed(&self, action: &str, file: &str, error: &Error) -> SqlError {
+        let first: &(dyn std::error::Error + 'static) = error;
+        let causes = std::iter::successors(Some(first), |cause| cause.source());
+        let io_error = causes.filter_map(|cause| cause.downcast_ref::<std::io::Error>()).last();
+        let state = match io_error.map(std::io::Error::kind) {
+            Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => sqlstate::DISK_FULL,
+            _ => sqlstate::IO_ERROR,
+        };
+        let cause = self.without_secrets(io_error.map_or_else(|| error.to_string(), ToString::to_string));
+        SqlError::new(state, format!("could not {action} \"{file}\" in \"{}\": {cause}", self.name))
+    }
+
+    /// A server may quote the request in its error response.
+    fn without_secrets(&self, text: String) -> String {
+        self.secrets.iter().fold(text, |text, secret| text.replace(secret, "***"))
+    }
+}

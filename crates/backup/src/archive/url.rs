@@ -1,0 +1,218 @@
+//! The URLs of destinations.
+//!
+//! Only the listed parameters are accepted, because others of `object_store` would open files on the node. Errors never
+//! quote the URL, which may hold secrets anywhere if it is malformed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use catalog::{SqlError, SqlResult};
+use object_store::aws::AmazonS3Builder;
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::path::Path;
+use object_store::{ObjectStore, RetryConfig};
+use url::Url;
+
+use super::Store;
+use crate::external_dir::{ExternalDir, resolve_below};
+
+/// How long a failing request is retried before the job fails.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy)]
+enum Provider {
+    S3,
+    Gcs,
+    Azure,
+}
+
+impl Provider {
+    /// The parameters besides `auth`: the public ones, and the secret ones.
+    fn parameters(self) -> (&'static [&'static str], &'static [&'static str]) {
+        match self {
+            Provider::S3 => (&["region", "endpoint"], &["access_key_id", "secret_access_key", "session_token"]),
+            Provider::Gcs => (&[], &["service_account_key"]),
+            Provider::Azure => (&["account_name", "endpoint"], &["access_key", "sas_token"]),
+        }
+    }
+
+    /// Without one of these, `object_store` would ask the machine's metadata service for credentials.
+    fn credentials(self) -> &'static [&'static str] {
+        match self {
+            Provider::S3 => &["secret_access_key"],
+            Provider::Gcs | Provider::Azure => self.parameters().1,
+        }
+    }
+}
+
+/// False for a plain path.
+pub fn is_url(location: &str) -> bool {
+    location.starts_with("file:") || location.contains("://")
+}
+
+fn invalid(problem: impl std::fmt::Display) -> SqlError {
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid backup URL: {problem}"))
+}
+
+impl Store {
+    /// The destination as a node sees it. `create` makes the folder of a `file:` URL.
+    pub fn of_url(url: &str, external_dir: Option<&ExternalDir>, create: bool) -> SqlResult<Store> {
+        if let Some(path) = url.strip_prefix("file:") {
+            return Store::of_file_url(path.strip_prefix("//").unwrap_or(path), external_dir, create);
+        }
+        let provider = match url.split_once("://") {
+            Some(("s3", _)) => Provider::S3,
+            Some(("gs", _)) => Provider::Gcs,
+            Some(("az", _)) => Provider::Azure,
+            _ => {
+                return Err(invalid("it must begin with s3://, gs://, az:// or file:")
+                    .with_hint("For a folder on the client's machine, use cairn backup or cairn restore."));
+            }
+        };
+        // Keys contain plus signs, which would be read as spaces.
+        Store::of_bucket(provider, &Url::parse(&url.replace('+', "%2B")).map_err(invalid)?)
+    }
+
+    fn of_file_url(path: &str, external_dir: Option<&ExternalDir>, create: bool) -> SqlResult<Store> {
+        let name = format!("file:{path}");
+        match external_dir {
+            _ if path.contains('?') => Err(invalid("a file: URL takes no parameters")),
+            Some(ExternalDir::Folder(root)) => Store::of_named_folder(&resolve_below(root, path)?, name, create),
+            Some(ExternalDir::Memory(objects)) => {
+                Ok(Store { objects: objects.clone(), prefix: Path::from(path), name, secrets: Vec::new() })
+            }
+            None => Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, "this node does not accept file: URLs")
+                .with_hint("Start every node with --external-dir, on storage that they share.")),
+        }
+    }
+
+    fn of_bucket(provider: Provider, url: &Url) -> SqlResult<Store> {
+        let bucket = url.host_str().ok_or_else(|| invalid("it names no bucket"))?;
+        let has_extras = !url.username().is_empty() || url.password().is_some() || url.port().is_some();
+        if has_extras || url.fragment().is_some() || bucket.contains(['&', '=']) || url.path().contains(['&', '=']) {
+            return Err(invalid("its form must be scheme://bucket/path?name=value&name=value"));
+        }
+        let prefix = Path::from_url_path(url.path()).map_err(|_| invalid("its path is malformed"))?;
+        let mut parameters: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
+        let is_implicit = check_parameters(provider, &mut parameters)?;
+        let secrets = secrets(provider, &parameters);
+        let name = format!("{}://{bucket}/{prefix}", url.scheme());
+        // The library's message may quote a malformed key.
+        let objects = connect(provider, bucket, &parameters, is_implicit)
+            .map_err(|_| invalid(format_args!("the parameters for \"{name}\" are incomplete or malformed")))?;
+        Ok(Store { objects, prefix, name, secrets })
+    }
+}
+
+/// Removes `auth`, and returns true if it asks for the node's own credentials.
+fn check_parameters(provider: Provider, parameters: &mut BTreeMap<String, String>) -> SqlResult<bool> {
+    let is_implicit = match parameters.remove("auth").as_deref() {
+        Some("implicit") => true,
+        Some(_) => return Err(invalid("the only value of auth is implicit")),
+        None => false,
+    };
+    let (public, secret) = provider.parameters();
+    let known = [public, secret].concat();
+    if parameters.iter().any(|(name, value)| !known.contains(&name.as_str()) || value.is_empty()) {
+        return Err(invalid("it has an unknown or empty parameter")
+            .with_hint(format!("The parameters are auth, {}. Percent-encode their values.", known.join(", "))));
+    }
+    // The HTTP client panics on what cannot be a URL or a header.
+    let is_http = |endpoint: &str| {
+        let parsed = Url::parse(endpoint).ok().filter(|url| url.username().is_empty() && url.query().is_none());
+        parsed.is_some_and(|url| matches!(url.scheme(), "http" | "https"))
+    };
+    let is_malformed = |(name, value): (&String, &String)| match name.as_str() {
+        "service_account_key" => false,
+        "region" | "account_name" => !value.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-'),
+        _ => !value.bytes().all(|byte| byte.is_ascii_graphic()) || (name == "endpoint" && !is_http(value)),
+    };
+    if let Some((name, _)) = parameters.iter().find(|parameter| is_malformed(*parameter)) {
+        return Err(invalid(format_args!("the value of {name} is malformed")));
+    }
+    if !is_implicit && !provider.credentials().iter().any(|name| parameters.contains_key(*name)) {
+        return Err(invalid(format_args!("it has no {}", provider.credentials().join(" or ")))
+            .with_hint("Add the credentials as parameters, or auth=implicit to use those of the nodes."));
+    }
+    Ok(is_implicit)
+}
+
+/// The secret values, plain and percent-encoded. A SAS token is a query string whose secret is its signature.
+fn secrets(provider: Provider, parameters: &BTreeMap<String, String>) -> Vec<String> {
+    let values = provider.parameters().1.iter().filter_map(|name| parameters.get(*name));
+    let with_signatures = values.flat_map(|value| {
+        std::iter::once(value.as_str()).chain(value.split(['?', '&']).filter_map(|pair| pair.strip_prefix("sig=")))
+    });
+    let spellings = |value: &str| [value.to_owned(), url::form_urlencoded::byte_serialize(value.as_bytes()).collect()];
+    with_signatures.filter(|value| !value.is_empty()).flat_map(spellings).collect()
+}
+
+fn connect(
+    provider: Provider,
+    bucket: &str,
+    parameters: &BTreeMap<String, String>,
+    is_implicit: bool,
+) -> object_store::Result<Arc<dyn ObjectStore>> {
+    let _already_installed = rustls::crypto::ring::default_provider().install_default();
+    let is_plain_http = parameters.get("endpoint").is_some_and(|endpoint| endpoint.starts_with("http://"));
+    // The three builders have the same methods, but no common trait.
+    macro_rules! build {
+        ($builder:ty, $with_bucket:ident) => {{
+            let mut builder = if is_implicit { <$builder>::from_env() } else { <$builder>::new() };
+            for (name, value) in parameters {
+                builder = builder.with_config(name.parse()?, value);
+            }
+            if is_plain_http {
+                builder = builder.with_config("allow_http".parse()?, "true");
+            }
+            let retry = RetryConfig { retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
+            Ok(Arc::new(builder.$with_bucket(bucket).with_retry(retry).build()?))
+        }};
+    }
+    match provider {
+        Provider::S3 => build!(AmazonS3Builder, with_bucket_name),
+        Provider::Gcs => build!(GoogleCloudStorageBuilder, with_bucket_name),
+        Provider::Azure => build!(MicrosoftAzureBuilder, with_container_name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LOOPBACK: &str = "endpoint=http://127.0.0.1:1";
+
+    #[test]
+    fn the_name_of_a_destination_has_no_parameters() {
+        let s3 = format!("s3://bucket/a/b?{LOOPBACK}&access_key_id=id&secret_access_key=SEC+RET&region=eu-west-1");
+        let store = Store::of_url(&s3, None, false).unwrap();
+        assert_eq!(store.name(), "s3://bucket/a/b");
+        assert!(store.secrets.contains(&"SEC+RET".to_owned()));
+        let azure = format!("az://container/a?{LOOPBACK}&account_name=me&access_key=U0VDUkVU");
+        assert_eq!(Store::of_url(&azure, None, false).unwrap().name(), "az://container/a");
+    }
+
+    #[test]
+    fn bad_urls_are_refused_without_being_quoted() {
+        for url in [
+            "s3://bucket/path",
+            "s3://bucket/path?access_key_id=SECRET",
+            "s3://bucket/path&secret_access_key=SECRET",
+            "s3://id:SECRET@bucket/path",
+            "s3://bucket/path?access_key_id=id&secret_access_key=a&SECRET",
+            "s3://bucket/path?access_key_id=id%0A&secret_access_key=SECRET",
+            "s3://bucket/path?access_key_id=id&secret_access_key=SECRET&endpoint=localhost",
+            "gs://bucket/path?service_account_path=/SECRET",
+            "gs://bucket/path?service_account_key=SECRET",
+            "az://container/path?account_name=me",
+            "ftp://SECRET",
+            "file:SECRET",
+            "/SECRET",
+        ] {
+            let error = Store::of_url(url, None, false).err().unwrap_or_else(|| panic!("{url} was accepted"));
+            assert!(!format!("{error:?}").contains("SECRET"), "{error:?}");
+        }
+    }
+}

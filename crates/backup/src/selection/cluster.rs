@@ -1,0 +1,40 @@
+//! Restoring everything into an empty cluster.
+
+use std::sync::Arc;
+
+use catalog::builtin::ROOT;
+use catalog::{Catalog, Descriptor, FIRST_USER_OID, SqlError, SqlResult};
+
+use super::{Restored, describe};
+
+const INITIAL_DATABASES: [&str; 4] = ["cairn", "postgres", "template0", "template1"];
+
+pub(super) fn select(source: &Catalog, target: &Catalog) -> SqlResult<Restored> {
+    if let Some(object) = target.descriptors().find(|descriptor| !is_initial(descriptor)) {
+        let message = format!("the cluster is not empty: it has {}", describe(object));
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_hint("Restore into a new cluster, or restore one database or table under a new name."));
+    }
+    let mut descriptors: Vec<Descriptor> = source.descriptors().cloned().collect();
+    // The operator has set this password for the new cluster, and would be locked out by the old one.
+    if let Some(current) = target.role_by_oid(ROOT).filter(|root| root.password.is_some()) {
+        for descriptor in &mut descriptors {
+            if let Descriptor::Role(role) = descriptor
+                && role.oid == ROOT
+            {
+                Arc::make_mut(role).password.clone_from(&current.password);
+            }
+        }
+    }
+    Ok(Restored { descriptors, replaced: target.descriptors().cloned().collect(), ..Restored::default() })
+}
+
+fn is_initial(descriptor: &Descriptor) -> bool {
+    match descriptor {
+        Descriptor::Database(database) => INITIAL_DATABASES.contains(&database.name.as_str()),
+        Descriptor::Schema(schema) => schema.name == "public",
+        Descriptor::Role(role) => role.oid.0 < FIRST_USER_OID,
+        Descriptor::Comment(_) => true,
+        _ => false,
+    }
+}

@@ -1,0 +1,41 @@
+//! Restoring one database. Nothing in it refers to an object outside, except to roles.
+
+use std::sync::Arc;
+
+use catalog::{Descriptor, SqlError, SqlResult};
+
+use super::oids::{Renumbering, mentions};
+use super::scope::DatabaseScope;
+use super::{Restored, source_database};
+
+pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlResult<Restored> {
+    let database = source_database(oids.source, &scope.source)?.oid;
+    if oids.target.database(&scope.target).is_some() {
+        return Err(SqlError::new(
+            sqlstate::DUPLICATE_DATABASE,
+            format!("database \"{}\" already exists", scope.target),
+        )
+        .with_hint("Restore it under a new name, or drop it first."));
+    }
+    let mut members = Vec::new();
+    for descriptor in oids.source.descriptors() {
+        let mentioned = mentions(descriptor);
+        if !mentioned.contains(&database) || matches!(descriptor, Descriptor::Role(_) | Descriptor::Comment(_)) {
+            continue;
+        }
+        // An initial database or schema has an OID among the built-in ones.
+        oids.renumber(descriptor.oid());
+        for oid in mentioned {
+            if oids.is_open(oid) && !oids.identify_role(oid)? {
+                oids.renumber(oid);
+            }
+        }
+        members.push(descriptor.clone());
+    }
+    for member in &mut members {
+        if let Descriptor::Database(database) = member {
+            Arc::make_mut(database).name.clone_from(&scope.target);
+        }
+    }
+    Ok(oids.finish(&members))
+}

@@ -1,0 +1,124 @@
+//! Finds the types, functions, sequences and other objects that a restored table uses. They are matched by schema and
+//! name, because the backup may come from another cluster, and must still fit the table's rows and expressions.
+
+use catalog::{
+    Descriptor, DescriptorKind, EnumLabel, ObjectId, RoutineDescriptor, SqlError, SqlResult, TableDescriptor,
+    TypeDefinition,
+};
+use expr::{Oid, SqlType};
+
+use super::describe;
+use super::oids::Renumbering;
+
+const RESTORE_THE_DATABASE: &str = "Create it as it was, or restore the whole database under a new name.";
+
+/// Maps an object of the backup to its counterpart in `database`.
+pub(super) fn identify(oids: &mut Renumbering<'_>, oid: Oid, database: Oid) -> SqlResult<()> {
+    let Some(object) = oids.source.object(oid) else { return Ok(()) };
+    let (kind, holder) = object.descriptor();
+    let Some((_, old)) = oids.source.get(kind, holder) else { return Ok(()) };
+    for ty in signature(&old) {
+        if oids.is_open(ty) {
+            identify(oids, ty, database)?;
+        }
+    }
+    let wanted = oids.apply(&old);
+    let namesakes = namesakes(oids, &old, database);
+    let problem = match namesakes.iter().find(|existing| fits(&wanted, existing)) {
+        Some(existing) => return map(oids, object, &old, existing),
+        None if namesakes.is_empty() => (sqlstate::UNDEFINED_OBJECT, "does not exist"),
+        None => (sqlstate::DATATYPE_MISMATCH, "has another definition than in the backup"),
+    };
+    let message = format!("the table needs {}, which {}", describe(&old), problem.1);
+    Err(SqlError::new(problem.0, message).with_hint(RESTORE_THE_DATABASE))
+}
+
+fn map(oids: &mut Renumbering<'_>, object: ObjectId, old: &Descriptor, existing: &Descriptor) -> SqlResult<()> {
+    if object.oid() != old.oid() {
+        let message = format!("restoring a table that refers to an index or constraint of {}", describe(old));
+        return Err(SqlError::not_supported(message).with_hint("Restore the whole database under a new name."));
+    }
+    oids.identify(old.oid(), existing.id());
+    Ok(())
+}
+
+pub(super) fn require_extensions(oids: &mut Renumbering<'_>, member: &Descriptor, database: Oid) -> SqlResult<()> {
+    for name in member.dependencies().into_iter().filter_map(|edge| edge.referenced.extension()) {
+        let extension = oids.target.extension(database, name).ok_or_else(|| {
+            SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("the table needs extension \"{name}\""))
+                .with_hint("Create the extension first.")
+        })?;
+        oids.depend_on((DescriptorKind::Extension, extension.oid));
+    }
+    Ok(())
+}
+
+/// The types and collations that must be mapped before the object can be compared. They form no cycle.
+fn signature(descriptor: &Descriptor) -> Vec<Oid> {
+    match descriptor {
+        Descriptor::Relation(table) => {
+            table.visible_columns().flat_map(|column| [column.ty.oid, column.ty.collation.oid()]).collect()
+        }
+        Descriptor::Type(ty) => match &ty.kind {
+            TypeDefinition::Enum(_) => Vec::new(),
+            TypeDefinition::Domain(domain) => vec![domain.base.oid],
+            TypeDefinition::Range(range) => vec![range.subtype],
+        },
+        Descriptor::Routine(routine) => routine_types(routine),
+        Descriptor::Operator(operator) => operator.left.into_iter().chain([operator.right, operator.result]).collect(),
+        _ => Vec::new(),
+    }
+}
+
+fn routine_types(routine: &RoutineDescriptor) -> Vec<Oid> {
+    routine.parameters.iter().map(|parameter| parameter.ty).chain([routine.result]).collect()
+}
+
+/// The objects of `database` with the same kind, schema name and name.
+fn namesakes(oids: &Renumbering<'_>, old: &Descriptor, database: Oid) -> Vec<Descriptor> {
+    let parent = match old.schema() {
+        Some(schema) => oids.target.schema(database, oids.source.schema_name(schema)).map(|schema| schema.oid),
+        None => Some(database),
+    };
+    let place = |descriptor: &Descriptor| descriptor.names().into_iter().next().map(|it| (it.parent, it.name));
+    let wanted = parent.zip(place(old).map(|(_, name)| name));
+    let same_kind = oids.target.descriptors().filter(|existing| existing.kind() == old.kind());
+    same_kind.filter(|existing| wanted.is_some() && place(existing) == wanted).cloned().collect()
+}
+
+/// True if values and expressions that were made for `wanted` are valid under `existing`.
+fn fits(wanted: &Descriptor, existing: &Descriptor) -> bool {
+    match (wanted, existing) {
+        (Descriptor::Type(wanted), Descriptor::Type(existing)) => type_fits(&wanted.kind, &existing.kind),
+        (Descriptor::Relation(wanted), Descriptor::Relation(existing)) => {
+            wanted.kind_name() == existing.kind_name() && columns(existing).starts_with(&columns(wanted))
+        }
+        (Descriptor::Collation(wanted), Descriptor::Collation(existing)) => {
+            (wanted.is_icu, &wanted.locale, wanted.deterministic)
+                == (existing.is_icu, &existing.locale, existing.deterministic)
+        }
+        _ => signature(wanted) == signature(existing),
+    }
+}
+
+fn columns(table: &TableDescriptor) -> Vec<(u32, SqlType)> {
+    table.visible_columns().map(|column| (column.id.0, column.ty)).collect()
+}
+
+fn type_fits(wanted: &TypeDefinition, existing: &TypeDefinition) -> bool {
+    match (wanted, existing) {
+        (TypeDefinition::Enum(wanted), TypeDefinition::Enum(existing)) => {
+            let is_kept =
+                |label: &EnumLabel| existing.iter().any(|it| (&it.key, &it.name) == (&label.key, &label.name));
+            wanted.iter().all(is_kept)
+        }
+        (TypeDefinition::Domain(wanted), TypeDefinition::Domain(existing)) => {
+            let held_then = |check: &catalog::CheckDescriptor| wanted.checks.iter().any(|it| it.name == check.name);
+            wanted.base == existing.base
+                && wanted.not_null >= existing.not_null
+                && existing.checks.iter().all(held_then)
+        }
+        (TypeDefinition::Range(wanted), TypeDefinition::Range(existing)) => wanted.subtype == existing.subtype,
+        _ => false,
+    }
+}

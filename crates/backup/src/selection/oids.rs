@@ -1,0 +1,130 @@
+//! The new OIDs of restored objects.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catalog::{
+    Catalog, CollationDescriptor, Descriptor, DescriptorId, DescriptorKind, FIRST_USER_OID, SqlError, SqlResult,
+};
+use expr::Oid;
+use expr::types::{CollationRules, OBJECT_OID_MAX, UserTypeId};
+
+use super::Restored;
+
+/// The OID of a user-defined type is computed from that of its defining object.
+pub(super) fn defining_object(oid: Oid) -> Oid {
+    UserTypeId::of(oid).map_or(oid, |ty| ty.object)
+}
+
+/// `objects` maps the OIDs of defining objects. Other OIDs stay as they are.
+pub(crate) fn translate(objects: &BTreeMap<u32, u32>, oid: Oid) -> Oid {
+    let Some(object) = objects.get(&defining_object(oid).0).copied().map(Oid) else { return oid };
+    UserTypeId::of(oid).map_or(object, |ty| UserTypeId { object, ..ty }.oid())
+}
+
+/// All OIDs in a descriptor.
+pub(super) fn mentions(descriptor: &Descriptor) -> BTreeSet<Oid> {
+    let mut oids = BTreeSet::new();
+    descriptor.remapped(&mut |oid| {
+        oids.insert(oid);
+        oid
+    });
+    oids
+}
+
+/// The highest OID in these descriptors that came from the cluster's counter.
+pub(crate) fn highest_oid(descriptors: &[Descriptor]) -> u32 {
+    let objects = descriptors.iter().flat_map(mentions).map(defining_object);
+    objects.filter(|object| *object <= OBJECT_OID_MAX).max().map_or(0, |object| object.0)
+}
+
+/// Maps the OIDs of a backup to new ones, or to those of objects that the cluster has.
+pub(super) struct Renumbering<'c> {
+    pub source: &'c Catalog,
+    pub target: &'c Catalog,
+    objects: BTreeMap<u32, u32>,
+    /// The keys of `objects` that were used as types.
+    types: BTreeSet<u32>,
+    first_oid: u32,
+    restored: Restored,
+}
+
+impl<'c> Renumbering<'c> {
+    pub fn new(source: &'c Catalog, target: &'c Catalog, first_oid: u32) -> Renumbering<'c> {
+        let (objects, types, restored) = Default::default();
+        Renumbering { source, target, objects, types, first_oid, restored }
+    }
+
+    /// True unless the OID is built in or already mapped.
+    pub fn is_open(&mut self, oid: Oid) -> bool {
+        self.types.extend(UserTypeId::of(oid).map(|ty| ty.object.0));
+        let object = defining_object(oid).0;
+        object >= FIRST_USER_OID && !self.objects.contains_key(&object)
+    }
+
+    pub fn contains(&self, oid: Oid) -> bool {
+        self.objects.contains_key(&defining_object(oid).0)
+    }
+
+    /// Gives an object a new OID, unless it has one.
+    pub fn renumber(&mut self, oid: Oid) {
+        if self.contains(oid) {
+            return;
+        }
+        let new = self.source.collation(oid).and_then(|collation| self.free_collation_oid(collation));
+        let new = new.unwrap_or_else(|| {
+            self.restored.oid_count += 1;
+            Oid(self.first_oid + self.restored.oid_count - 1)
+        });
+        self.objects.insert(defining_object(oid).0, new.0);
+    }
+
+    /// The OID of a linguistic collation encodes its rules.
+    fn free_collation_oid(&self, collation: &CollationDescriptor) -> Option<Oid> {
+        let rules = match collation.is_icu {
+            true => CollationRules::icu(&collation.locale, collation.deterministic).ok(),
+            false => CollationRules::libc(&collation.locale).ok().flatten(),
+        };
+        let is_free =
+            |oid: &Oid| self.target.collation(*oid).is_none() && !self.objects.values().any(|it| *it == oid.0);
+        rules?.oids().find(is_free)
+    }
+
+    /// Maps an object to one that the cluster has.
+    pub fn identify(&mut self, old: Oid, existing: DescriptorId) {
+        self.objects.insert(defining_object(old).0, defining_object(existing.1).0);
+        self.depend_on(existing);
+    }
+
+    pub fn depend_on(&mut self, existing: DescriptorId) {
+        self.restored.referenced.insert(existing);
+    }
+
+    /// Maps a role to the one of the same name. Returns false if `oid` is not a role.
+    pub fn identify_role(&mut self, oid: Oid) -> SqlResult<bool> {
+        let Some(role) = self.source.role_by_oid(oid) else { return Ok(false) };
+        let existing = self.target.role(&role.name).ok_or_else(|| {
+            SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("role \"{}\" does not exist", role.name))
+                .with_detail("It owns restored objects, or has privileges on them.")
+                .with_hint("Create the role first.")
+        })?;
+        self.identify(oid, (DescriptorKind::Role, existing.oid));
+        Ok(true)
+    }
+
+    pub fn apply(&self, descriptor: &Descriptor) -> Descriptor {
+        descriptor.remapped(&mut |oid| translate(&self.objects, oid))
+    }
+
+    /// `members` are the backup's descriptors. Their comments are added.
+    pub fn finish(self, members: &[Descriptor]) -> Restored {
+        let is_new = |oid: Oid| {
+            let new = self.objects.get(&defining_object(oid).0);
+            new.is_some_and(|new| !self.restored.referenced.iter().any(|(_, it)| defining_object(*it).0 == *new))
+        };
+        let comments = self.source.comments().into_iter().filter(|comment| is_new(comment.object));
+        let comments: Vec<Descriptor> = comments.map(|comment| Descriptor::Comment(comment.clone())).collect();
+        let descriptors = members.iter().chain(&comments).map(|descriptor| self.apply(descriptor)).collect();
+        let types = self.objects.iter().filter(|(old, new)| self.types.contains(old) && old != new);
+        Restored { descriptors, types: types.map(|(old, new)| (*old, *new)).collect(), ..self.restored }
+    }
+}

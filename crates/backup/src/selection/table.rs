@@ -1,0 +1,134 @@
+//! Restoring one table, with its partitions and the sequences that it owns.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use catalog::{
+    Catalog, Descriptor, DescriptorKind, ObjectId, SchemaDescriptor, SqlError, SqlResult, Table, TableDescriptor,
+    builtin,
+};
+use expr::Oid;
+
+use super::oids::{Renumbering, mentions};
+use super::scope::{NAME_BYTES_MAX, TableName, TableScope};
+use super::{EARLIER_TIME, Restored, dependencies, source_database};
+
+pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult<Restored> {
+    let schema = target_schema(oids.target, &scope.target)?;
+    let mut tables = members(oids.source, source_table(oids.source, &scope.source)?);
+    let own: BTreeSet<Oid> = tables.iter().map(|table| table.oid).collect();
+    let omissions = tables.iter_mut().flat_map(|table| detach(table, &own)).collect();
+    rename(&mut tables, scope, &|name| is_taken(oids.target, schema.oid, name));
+    let members: Vec<Descriptor> = tables.into_iter().map(Descriptor::from).collect();
+    renumber(&mut oids, &members, &own, schema.database)?;
+    oids.depend_on((DescriptorKind::Schema, schema.oid));
+    let mut restored = oids.finish(&members);
+    for descriptor in &mut restored.descriptors {
+        if let Descriptor::Relation(table) = descriptor {
+            let table = Arc::make_mut(table);
+            (table.database, table.schema) = (schema.database, schema.oid);
+        }
+    }
+    Ok(Restored { omissions, ..restored })
+}
+
+fn source_table<'c>(source: &'c Catalog, name: &TableName) -> SqlResult<&'c Table> {
+    let schema = source.schema(source_database(source, &name.database)?.oid, &name.schema);
+    let relations = schema.map(|schema| source.relations_in(schema.oid)).unwrap_or_default();
+    match relations.into_iter().find(|table| table.name == name.name) {
+        Some(table) if table.is_table() => Ok(table),
+        Some(_) => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table"))),
+        None => Err(SqlError::new(sqlstate::UNDEFINED_TABLE, format!("table \"{name}\" does not exist in the backup"))
+            .with_hint(EARLIER_TIME)),
+    }
+}
+
+fn target_schema<'c>(target: &'c Catalog, name: &TableName) -> SqlResult<&'c Arc<SchemaDescriptor>> {
+    let missing = |state, kind: &str, name: &str| SqlError::new(state, format!("{kind} \"{name}\" does not exist"));
+    let database = target.database(&name.database);
+    let database = database.ok_or_else(|| missing(sqlstate::INVALID_CATALOG_NAME, "database", &name.database))?;
+    let schema = target.schema(database.oid, &name.schema);
+    let schema = schema.ok_or_else(|| missing(sqlstate::INVALID_SCHEMA_NAME, "schema", &name.schema))?;
+    if builtin::is_builtin_schema(schema.oid) {
+        return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied to create \"{name}\"")));
+    }
+    if is_taken(target, schema.oid, &name.name) {
+        return Err(SqlError::new(sqlstate::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"))
+            .with_hint("Restore it under a new name, or drop it first."));
+    }
+    Ok(schema)
+}
+
+fn is_taken(catalog: &Catalog, schema: Oid, name: &str) -> bool {
+    catalog.name_in(schema, name).is_some() || catalog.type_in(schema, name).is_some()
+}
+
+/// The root comes first.
+fn members(source: &Catalog, root: &Table) -> Vec<TableDescriptor> {
+    let tables = source.partition_tree(root);
+    let columns = tables.iter().flat_map(|table| table.columns.iter().map(|column| (table.oid, column.id)));
+    let sequences = columns.flat_map(|(table, column)| source.owned_sequences(table, column));
+    let partitions = tables.iter().copied().filter(|table| table.oid != root.oid);
+    [root].into_iter().chain(partitions).chain(sequences).map(|table| TableDescriptor::clone(table)).collect()
+}
+
+/// Removes the links to tables that are not restored. Returns the foreign keys that are lost, since the rows that they
+/// referenced may be gone.
+fn detach(table: &mut TableDescriptor, own: &BTreeSet<Oid>) -> Vec<String> {
+    (table.database, table.schema) = (Oid(0), Oid(0));
+    if table.partition_of.take_if(|parent| !own.contains(parent)).is_some() {
+        table.indexes.iter_mut().for_each(|index| index.parent = None);
+        table.checks.iter_mut().for_each(|check| check.inherited = false);
+        table.triggers.iter_mut().for_each(|trigger| trigger.parent = None);
+        let keys: BTreeSet<Oid> = table.foreign_keys.iter().map(|key| key.oid).collect();
+        table.foreign_keys.iter_mut().for_each(|key| key.parent = key.parent.filter(|parent| keys.contains(parent)));
+    }
+    table.referenced_by.retain(|child| own.contains(child));
+    let is_lost = |key: &&catalog::ForeignKeyDescriptor| !own.contains(&table.declared_key(key).target);
+    let lost: Vec<_> = table.foreign_keys.iter().filter(is_lost).cloned().collect();
+    table.foreign_keys.retain(|key| !lost.contains(key));
+    lost.iter().filter(|key| key.parent.is_none()).map(|key| format!("foreign key \"{}\"", key.name)).collect()
+}
+
+/// Gives the root its new name, and its indexes, sequences and partitions free names that begin with it.
+fn rename(tables: &mut [TableDescriptor], scope: &TableScope, is_taken: &dyn Fn(&str) -> bool) {
+    let (old, new) = (&scope.source.name, &scope.target.name);
+    let mut chosen = BTreeSet::from([new.clone()]);
+    let mut choose = |name: &mut String| {
+        let wanted = name.strip_prefix(old).map_or_else(|| name.clone(), |suffix| format!("{new}{suffix}"));
+        let mut candidates = (0..).map(|number| numbered(&wanted, number));
+        *name = candidates.find(|it| !is_taken(it) && chosen.insert(it.clone())).expect("the numbers do not end");
+    };
+    for (position, table) in tables.iter_mut().enumerate() {
+        if position == 0 {
+            table.name.clone_from(new);
+        } else {
+            choose(&mut table.name);
+        }
+        table.indexes.iter_mut().filter(|index| index.oid != Oid(0)).for_each(|index| choose(&mut index.name));
+    }
+}
+
+fn numbered(name: &str, number: u32) -> String {
+    let suffix = if number == 0 { String::new() } else { number.to_string() };
+    format!("{}{suffix}", &name[..name.floor_char_boundary(NAME_BYTES_MAX - suffix.len())])
+}
+
+/// The members and their parts get new OIDs. Whatever else they refer to must exist in `database`.
+fn renumber(oids: &mut Renumbering<'_>, members: &[Descriptor], own: &BTreeSet<Oid>, database: Oid) -> SqlResult<()> {
+    own.iter().for_each(|table| oids.renumber(*table));
+    for member in members {
+        for oid in mentions(member) {
+            let is_foreign = |object: ObjectId| !own.contains(&object.descriptor().1);
+            if !oids.is_open(oid) || oids.identify_role(oid)? {
+                continue;
+            }
+            match oids.source.object(oid).is_some_and(is_foreign) {
+                true => dependencies::identify(oids, oid, database)?,
+                false => oids.renumber(oid),
+            }
+        }
+        dependencies::require_extensions(oids, member, database)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,73 @@
+//! The catalog within a backup: the rows of the descriptor table, exported like any others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use catalog::rows::descriptor_span;
+use catalog::{Catalog, Descriptor, RelationKind, SqlError, SqlResult, TableDescriptor};
+use keyspace::{IndexId, TableId, Timestamp};
+use txn::ExportRequest;
+
+use super::Service;
+use crate::block::Block;
+use crate::protocol::Selection;
+
+/// The indexes under which a relation stores keys. A sequence keeps its value under the primary one.
+pub(super) fn stored_indexes(table: &TableDescriptor) -> Vec<IndexId> {
+    match table.kind {
+        RelationKind::Sequence(_) => vec![IndexId::PRIMARY],
+        _ => table.indexes.iter().map(|index| index.id).collect(),
+    }
+}
+
+impl Service {
+    /// The indexes that the catalog has at `at`, or with `after`, that descriptors written in `(after, at]` have.
+    pub(super) async fn indexes_in_catalog(
+        &self,
+        after: Option<Timestamp>,
+        at: Timestamp,
+    ) -> SqlResult<BTreeSet<(TableId, IndexId)>> {
+        let (mut indexes, mut next) = (BTreeSet::new(), Some(ExportRequest::new(descriptor_span(), after, at)));
+        while let Some(request) = next {
+            let page = self.txn.export(request).await?;
+            for value in page.versions.into_iter().filter_map(|version| version.value) {
+                if let Descriptor::Relation(table) = decode(&value)?
+                    && let Some(storage) = table.storage()
+                {
+                    indexes.extend(stored_indexes(&table).into_iter().map(|index| (storage, index)));
+                }
+            }
+            next = page.resume;
+        }
+        Ok(indexes)
+    }
+
+    /// The backup's catalog at the restored time.
+    pub(super) async fn source_catalog(&self, selection: &Selection) -> SqlResult<Catalog> {
+        let (needed, active) = (selection.cluster_version, self.peers.cluster_version());
+        if needed > active {
+            let message = format!("the backup is too new: it needs cluster version {needed}, and this is {active}");
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Upgrade all nodes."));
+        }
+        let (blocks, at, catalogs) = (selection.catalog.clone(), Timestamp(selection.at), self.catalogs.clone());
+        let assemble = move || {
+            let mut rows: BTreeMap<Bytes, Option<Bytes>> = BTreeMap::new();
+            for block in &blocks {
+                rows.extend(Block::decompress(block)?.visible_at(at).map(|row| (row.key.clone(), row.value.clone())));
+            }
+            let descriptors = rows.into_values().flatten().map(|value| Ok((at, decode(&value)?)));
+            Ok(catalogs.assemble(descriptors.collect::<SqlResult<_>>()?))
+        };
+        self.env.blocking(assemble).await
+    }
+}
+
+fn decode(value: &[u8]) -> SqlResult<Descriptor> {
+    let descriptor = Descriptor::decode(value);
+    let descriptor =
+        descriptor.ok_or_else(|| SqlError::new(sqlstate::DATA_CORRUPTED, "a descriptor cannot be decoded"))?;
+    if let Descriptor::Relation(table) = &descriptor {
+        table.check_supported()?;
+    }
+    Ok(descriptor)
+}

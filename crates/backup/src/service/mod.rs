@@ -1,0 +1,146 @@
+//! The cluster's side of the [protocol](crate::protocol). It keeps no state between requests, except in the job's row.
+
+mod catalog_history;
+mod load;
+mod pack;
+mod plan;
+mod publish;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use catalog::{CatalogCache, SqlError, SqlResult};
+use env::Env;
+use jobs::{Job, JobState, Jobs, Lease, NewJob, ProtectedTimestamps, protection_owner};
+use keyspace::{Key, NodeId, Timestamp};
+use prost::Message;
+use txn::TxnClient;
+
+pub(crate) use self::pack::pack;
+use crate::external_dir::ExternalDir;
+use crate::protocol::{self, ActiveJobs, Call, FinishBackup, Request, Start, Started};
+
+/// The kinds of jobs.
+pub const BACKUP: &str = "backup";
+pub const RESTORE: &str = "restore";
+
+/// One per node.
+pub struct Service {
+    pub env: Env,
+    pub node: NodeId,
+    pub cluster: u64,
+    pub txn: TxnClient,
+    pub catalogs: Arc<CatalogCache>,
+    pub jobs: Jobs,
+    pub protections: Arc<dyn ProtectedTimestamps>,
+    pub peers: Arc<dyn Peers>,
+    pub external_dir: Option<ExternalDir>,
+}
+
+/// The rest of the cluster.
+#[async_trait]
+pub trait Peers: Send + Sync {
+    fn cluster_version(&self) -> u32;
+
+    /// It only divides the work, so it may be stale or incomplete.
+    async fn ranges(&self) -> SqlResult<Vec<RangeInfo>>;
+
+    /// Calls [`Service::serve_peer`] on another node.
+    async fn ask(&self, node: NodeId, request: Bytes) -> SqlResult<Bytes>;
+}
+
+pub struct RangeInfo {
+    pub start: Key,
+    pub leader: Option<NodeId>,
+    pub bytes: u64,
+}
+
+/// The session that sends a request. The SQL layer has checked its privileges.
+pub struct Caller {
+    pub user: String,
+    pub database: String,
+    pub as_of: Option<Timestamp>,
+}
+
+impl Service {
+    /// Serves `BACKUP PROTOCOL`.
+    pub async fn serve_client(&self, request: Bytes, caller: Caller) -> SqlResult<Bytes> {
+        match protocol::decode(request)? {
+            Request { call: Some(Call::Start(start)), .. } => encoded(self.start(start, caller).await),
+            request => self.serve(&request).await,
+        }
+    }
+
+    pub(crate) async fn serve(&self, request: &Request) -> SqlResult<Bytes> {
+        let lease = request.lease;
+        match &request.call {
+            Some(Call::Report(progress)) => {
+                let reported = self.jobs.update(lease, |update| update.job.progress = progress.clamp(0.0, 1.0));
+                self.unless_succeeded(lease, reported.await).await
+            }
+            Some(Call::Abort(error)) => {
+                let error = SqlError::from(error.clone());
+                let cause = Some(&error).filter(|error| error.state() != sqlstate::QUERY_CANCELED);
+                encoded(self.jobs.update(lease, |update| update.revert(cause)).await)
+            }
+            Some(Call::ListJobs(())) => encoded(self.active_jobs().await),
+            Some(Call::PlanBackup(request)) => encoded(self.plan_backup(lease, request).await),
+            Some(Call::Pack(request)) => encoded(pack(&self.env, &self.txn, request).await),
+            Some(Call::FinishBackup(finish)) => self.unless_succeeded(lease, self.finish(lease, finish).await).await,
+            Some(Call::PlanRestore(selection)) => encoded(self.plan_restore(lease, selection).await),
+            Some(Call::Load(load)) => encoded(self.load(lease, load).await),
+            Some(Call::Advance(position)) => encoded(self.advance(lease, *position).await),
+            Some(Call::Publish(selection)) => self.unless_succeeded(lease, self.publish(lease, selection).await).await,
+            Some(Call::Start(_)) | None => Err(SqlError::not_supported("this request of the backup protocol")
+                .with_hint("Use a cairn command of the same release as the cluster.")),
+        }
+    }
+
+    /// The lease ends with the job, so a request that is repeated after that fails although all went well.
+    async fn unless_succeeded(&self, lease: Lease, outcome: SqlResult<Job>) -> SqlResult<Bytes> {
+        let Err(error) = outcome else { return encoded(outcome) };
+        let job = self.jobs.get(lease.job).await?;
+        encoded(if job.state() == JobState::Succeeded { Ok(job) } else { Err(error) })
+    }
+
+    async fn start(&self, start: Start, caller: Caller) -> SqlResult<Started> {
+        let (kind, description) = (if start.is_restore { RESTORE } else { BACKUP }, start.description);
+        let new = NewJob { kind, description, user: caller.user, is_client_driven: true, ..NewJob::default() };
+        Ok(Started {
+            job: self.jobs.create(&new).await?,
+            as_of: caller.as_of.map(|at| at.0),
+            database: caller.database,
+        })
+    }
+
+    async fn active_jobs(&self) -> SqlResult<ActiveJobs> {
+        let (jobs, now_ms) = self.jobs.active().await?;
+        Ok(ActiveJobs { cluster: self.cluster, jobs: jobs.iter().map(|job| job.id).collect(), now_ms })
+    }
+
+    async fn finish(&self, lease: Lease, finish: &FinishBackup) -> SqlResult<Job> {
+        self.jobs.update(lease, |_| {}).await?;
+        let (owner, hold) = (protection_owner(lease.job), Duration::from_millis(finish.hold_ms));
+        if hold.is_zero() || !self.try_protect(lease, Timestamp(finish.at), hold).await? {
+            self.protections.release(&owner).await?;
+        }
+        if let Some(previous) = finish.previous_job {
+            self.protections.release(&protection_owner(previous)).await?;
+        }
+        self.jobs.update(lease, |update| update.succeed(&finish.result)).await
+    }
+
+    /// False if the GC threshold has passed `at`.
+    async fn try_protect(&self, lease: Lease, at: Timestamp, ttl: Duration) -> SqlResult<bool> {
+        match self.protections.protect(&protection_owner(lease.job), at, ttl).await {
+            Err(error) if error.state() == sqlstate::SNAPSHOT_TOO_OLD => Ok(false),
+            protected => protected.map(|()| true),
+        }
+    }
+}
+
+fn encoded(response: SqlResult<impl Message>) -> SqlResult<Bytes> {
+    response.map(|response| response.encode_to_vec().into())
+}

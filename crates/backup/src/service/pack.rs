@@ -1,0 +1,126 @@
+//! Exports the next block of a task.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use catalog::SqlResult;
+use env::Env;
+use keyspace::encoding::take_uint;
+use keyspace::{Key, Span, Timestamp};
+use prost::Message;
+use txn::{ExportRequest, ExportedVersion, TxnClient};
+
+use crate::archive::{DataFile, Layer};
+use crate::block::{Block, Version};
+use crate::protocol::{KeySpan, Pack, Packed, Task};
+
+/// The size of a block before compression, in full pages of an export.
+const BLOCK_PAGES: usize = 8;
+
+/// An increment may scan for long without finding a version, and requests between nodes have a time limit.
+const PACK_TIME: Duration = Duration::from_secs(3);
+
+/// A block that is being filled.
+#[derive(Default)]
+struct Filling {
+    encoded: Vec<u8>,
+    first_key: Option<Key>,
+    /// The key and timestamp of the last version.
+    last: Option<(Key, Timestamp)>,
+}
+
+pub(crate) async fn pack(env: &Env, txn: &TxnClient, pack: &Pack) -> SqlResult<Packed> {
+    let Pack { task, since, at } = pack;
+    let is_history = matches!(task.layer(), Layer::CatalogHistory | Layer::History);
+    let (after, at) = if is_history { (Some(Timestamp(*since)), Timestamp(*at)) } else { (None, Timestamp(*since)) };
+    let span = |span: &KeySpan| Span::new(Key(span.start.clone()), Key(span.end.clone()));
+    let mut requests: VecDeque<_> = task.spans.iter().map(|it| ExportRequest::new(span(it), after, at)).collect();
+    // The key whose newer versions are in an earlier block.
+    let continued = requests.front().map(|first| first.span.start.clone()).zip(task.superseded_at.map(Timestamp));
+    if let (Some(first), Some((_, superseded_at))) = (requests.front_mut(), &continued) {
+        first.first_key_at = superseded_at.before();
+    }
+    let (mut block, deadline) = (Filling::default(), env.now() + PACK_TIME);
+    while let Some(request) = requests.pop_front() {
+        let page = txn.export(request).await?;
+        block.append(page.versions, is_history, continued.as_ref());
+        page.resume.into_iter().for_each(|resume| requests.push_front(resume));
+        if block.encoded.len() >= BLOCK_PAGES * env.knobs().scan_page_bytes || env.now() >= deadline {
+            break;
+        }
+    }
+    let last = block.last.clone().or(continued).filter(|_| is_history);
+    let (rest, file) = (rest(task, requests, last, block.encoded.len()), block.entry(task));
+    let block = env.blocking(move || Block::compress(&block.encoded)).await?;
+    Ok(Packed { block, file, rest })
+}
+
+/// `last` is the last version that the blocks so far have, if older ones of its key may follow.
+fn rest(task: &Task, requests: VecDeque<ExportRequest>, last: Option<(Key, Timestamp)>, packed: usize) -> Option<Task> {
+    let next_key = &requests.front()?.span.start;
+    let superseded_at = last.filter(|(key, _)| key == next_key).map(|(_, at)| at.0);
+    let spans = requests.into_iter().map(|it| KeySpan { start: it.span.start.0, end: it.span.end.0 }).collect();
+    let bytes = task.bytes.saturating_sub(packed as u64).max(1);
+    Some(Task { layer: task.layer, spans, superseded_at, node: task.node, bytes })
+}
+
+impl Filling {
+    fn append(&mut self, page: Vec<ExportedVersion>, is_history: bool, continued: Option<&(Key, Timestamp)>) {
+        let (Some(first), Some(last)) = (page.first(), page.last()) else { return };
+        let first_key = self.first_key.get_or_insert_with(|| first.key.clone());
+        let superseded_at = continued.filter(|(key, _)| key == first_key).map(|(_, at)| at.0);
+        self.last = Some((last.key.clone(), last.at));
+        let version =
+            |it: ExportedVersion| Version { key: it.key.0, at: if is_history { it.at.0 } else { 0 }, value: it.value };
+        self.encoded.extend(Block { versions: page.into_iter().map(version).collect(), superseded_at }.encode_to_vec());
+    }
+
+    fn entry(&self, task: &Task) -> Option<DataFile> {
+        let storage = |key: &Key| take_uint(&mut &key[..]).expect("the spans of a task are within indexes");
+        let (first_storage, last_storage) = (storage(self.first_key.as_ref()?), storage(&self.last.as_ref()?.0));
+        Some(DataFile { layer: task.layer, first_storage, last_storage, ..DataFile::default() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use bytes::Bytes;
+    use env::Knobs;
+    use keyspace::{IndexId, TableId, index_span};
+    use txn::{TxnOptions, fake};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn small_blocks_hold_each_moment_once_although_they_end_within_a_key() {
+        let env = fake::env_with(Knobs { scan_page_bytes: 1, ..Knobs::default() });
+        let span = index_span(TableId(1000), IndexId::PRIMARY);
+        let key = |row: u8| Key::from([&span.start[..], &[row]].concat());
+        let client = fake::cluster(env.clone(), [key(2)]);
+        let since = client.stamp().await.unwrap().at;
+        let (mut rows, mut moments) = (BTreeMap::new(), Vec::new());
+        for step in 0..50_u8 {
+            let (key, value) = (key(step % 4), (step % 7 != 0).then(|| Bytes::from(vec![step])));
+            let txn = client.begin(TxnOptions::default()).await.unwrap();
+            txn.put(key.clone(), value.clone(), false).unwrap();
+            rows.insert(key.0, value);
+            moments.push((txn.commit().await.unwrap(), rows.clone()));
+        }
+        let at = client.stamp().await.unwrap().at;
+        let spans = vec![KeySpan { start: span.start.0.clone(), end: span.end.0.clone() }];
+        let (mut next, mut blocks) =
+            (Some(Task { layer: Layer::History.into(), spans, ..Task::default() }), Vec::new());
+        while let Some(task) = next {
+            let packed = pack(&env, &client, &Pack { task, since: since.0, at: at.0 }).await.unwrap();
+            blocks.push(Block::decompress(&packed.block).unwrap());
+            next = packed.rest;
+        }
+        assert!(blocks.iter().any(|block| block.superseded_at.is_some()));
+        for (at, rows) in moments {
+            let visible = blocks.iter().flat_map(|block| block.visible_at(at));
+            assert!(visible.map(|version| (&version.key, &version.value)).eq(&rows), "at {at}");
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Plans a backup: chooses and protects its timestamps, and divides its spans into tasks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use catalog::SqlResult;
+use catalog::rows::descriptor_span;
+use jobs::{Lease, protection_owner};
+use keyspace::{IndexId, Span, TableId, Timestamp, index_span};
+
+use super::{RangeInfo, Service};
+use crate::archive::{Layer, Manifest};
+use crate::protocol::{BackupPlan, KeySpan, PlanBackup, Task};
+
+/// A backup that takes longer than this, including its pauses, may lose its history and fail.
+const PROTECTION_TTL: Duration = Duration::from_secs(48 * 3600);
+
+impl Service {
+    pub(super) async fn plan_backup(&self, lease: Lease, request: &PlanBackup) -> SqlResult<BackupPlan> {
+        self.jobs.update(lease, |_| {}).await?;
+        let at = request.as_of.map_or(self.txn.stamp().await?.at, Timestamp);
+        let since = match request.previous_at.map(Timestamp).filter(|previous| *previous < at) {
+            Some(previous) if self.try_protect(lease, previous, PROTECTION_TTL).await? => previous,
+            _ => self.protections.protect(&protection_owner(lease.job), at, PROTECTION_TTL).await.map(|()| at)?,
+        };
+        let parent = request.parent.clone().filter(|_| since < at);
+        let layers = self.layers(since, at, parent.is_some()).await?;
+        let mut ranges = self.peers.ranges().await?;
+        ranges.sort_by(|a, b| a.start.cmp(&b.start));
+        let tasks: Vec<Task> = layers.into_iter().flat_map(|(layer, spans)| divide(layer, spans, &ranges)).collect();
+        let manifest = Manifest {
+            since: since.0,
+            at: at.0,
+            parent,
+            cluster: self.cluster,
+            cluster_version: self.peers.cluster_version(),
+            job: lease.job,
+            files: Vec::new(),
+        };
+        Ok(BackupPlan { manifest, total_bytes: tasks.iter().map(|task| task.bytes).sum(), tasks })
+    }
+
+    async fn layers(&self, since: Timestamp, at: Timestamp, is_increment: bool) -> SqlResult<Vec<(Layer, Vec<Span>)>> {
+        let spans = |indexes: BTreeSet<(TableId, IndexId)>| -> Vec<Span> {
+            indexes.into_iter().map(|(storage, index)| index_span(storage, index)).collect()
+        };
+        let existing = self.indexes_in_catalog(None, since).await?;
+        if since == at {
+            return Ok(vec![(Layer::CatalogBase, vec![descriptor_span()]), (Layer::Base, spans(existing))]);
+        }
+        let all = &existing | &self.indexes_in_catalog(Some(since), at).await?;
+        Ok(vec![
+            (Layer::CatalogBase, vec![descriptor_span()]),
+            (Layer::CatalogHistory, vec![descriptor_span()]),
+            (Layer::Base, spans(if is_increment { &all - &existing } else { all.clone() })),
+            (Layer::History, spans(all)),
+        ])
+    }
+}
+
+/// One task for each range that the spans overlap. Both lists are sorted.
+fn divide(layer: Layer, spans: Vec<Span>, ranges: &[RangeInfo]) -> Vec<Task> {
+    let mut tasks: BTreeMap<usize, Task> = BTreeMap::new();
+    for mut span in spans {
+        while !span.is_empty() {
+            let next = ranges.partition_point(|range| range.start <= span.start);
+            let range = ranges[..next].last();
+            let end = ranges.get(next).map_or(&span.end, |next| (&next.start).min(&span.end)).clone();
+            let task = tasks.entry(next).or_insert_with(|| Task {
+                layer: layer.into(),
+                node: range.and_then(|range| range.leader).map(|leader| leader.0),
+                bytes: range.map_or(0, |range| range.bytes).max(1),
+                ..Task::default()
+            });
+            task.spans.push(KeySpan { start: span.start.0, end: end.0.clone() });
+            span.start = end;
+        }
+    }
+    tasks.into_values().collect()
+}

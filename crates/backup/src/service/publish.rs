@@ -1,0 +1,201 @@
+//! The two ends of a restore: allocating its ids, and creating its objects in one transaction. Until that commits, the
+//! loaded rows are unreachable, so a failed restore only has to hand their storage to garbage collection.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use catalog::rows::{descriptor_key, dropped_key, dropped_value, name_key, name_value};
+use catalog::{Catalog, Descriptor, FIRST_USER_OID, RelationKind, SCHEMA_CHANGED, SqlError, SqlResult, Table};
+use expr::types::OBJECT_OID_MAX;
+use jobs::{Job, Lease};
+use keyspace::{Key, TableId, Timestamp};
+use prost::Message;
+use txn::{IdKind, LockMode, LockSpec, LockWait, Transaction};
+
+use super::Service;
+use super::catalog_history::stored_indexes;
+use crate::protocol::{self, Position, Relocation, RestorePlan, Selection};
+use crate::selection::{Restored, highest_oid, select};
+use crate::time::format_timestamp;
+
+/// The checkpoint of a restore job.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Checkpoint {
+    /// The relations get consecutive storage ids, in the order of their old ones.
+    #[prost(uint64, tag = "1")]
+    first_storage: u64,
+    #[prost(uint32, tag = "2")]
+    storage_count: u32,
+    #[prost(uint32, tag = "3")]
+    first_oid: u32,
+    /// A checksum of the type OIDs with which rows are loaded.
+    #[prost(fixed32, tag = "4")]
+    types: u32,
+    #[prost(message, required, tag = "5")]
+    pub position: Position,
+}
+
+impl Checkpoint {
+    pub fn of(job: &Job) -> SqlResult<Checkpoint> {
+        protocol::decode(job.checkpoint.clone())
+    }
+
+    /// What the restore creates, under the ids that it has allocated.
+    fn select(&self, source: &Catalog, target: &Catalog, selection: &Selection) -> SqlResult<Restored> {
+        let restored = select(source, target, &selection.scope, self.first_oid)?;
+        if types_checksum(&restored) != self.types || stored_relations(&restored).len() != self.storage_count as usize {
+            let message = "a type that the restored table uses was replaced during the restore";
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        Ok(restored)
+    }
+
+    fn relocations(&self, restored: &Restored) -> Vec<Relocation> {
+        let relocation = |((old, table), new_storage): ((TableId, &Table), u64)| Relocation {
+            old_storage: old.0,
+            new_storage,
+            indexes: stored_indexes(table).into_iter().map(|index| index.0).collect(),
+            has_user_types: table.stores_rows() && has_user_types(table),
+        };
+        stored_relations(restored).into_iter().zip(self.first_storage..).map(relocation).collect()
+    }
+}
+
+fn stored_relations(restored: &Restored) -> BTreeMap<TableId, &Table> {
+    let stored = restored.descriptors.iter().filter_map(|descriptor| match descriptor {
+        Descriptor::Relation(table) => Some((table.storage()?, table)),
+        _ => None,
+    });
+    stored.collect()
+}
+
+/// An index may store the value of a key expression, which can have a type that no column has.
+fn has_user_types(table: &Table) -> bool {
+    let expressions = table.indexes.iter().flat_map(|index| &index.expressions).map(|expression| expression.ty());
+    table.columns.iter().map(|column| column.ty).chain(expressions).any(|ty| ty.user_id().is_some())
+}
+
+fn types_checksum(restored: &Restored) -> u32 {
+    let oids = restored.types.iter().flat_map(|(old, new)| [old, new]);
+    crc32fast::hash(&oids.flat_map(|oid| oid.to_be_bytes()).collect::<Vec<u8>>())
+}
+
+impl Service {
+    pub(super) async fn plan_restore(&self, lease: Lease, selection: &Selection) -> SqlResult<RestorePlan> {
+        let source = &self.source_catalog(selection).await?;
+        let plan = || async move {
+            let mut update = self.jobs.begin_update(lease).await?;
+            let target = self.catalogs.at(update.txn.stamp(), None).await?;
+            if update.job.checkpoint.is_empty() {
+                update.job.checkpoint = self.allocate(source, &target, selection).await?.encode_to_vec().into();
+            }
+            let checkpoint = Checkpoint::of(&update.job)?;
+            let restored = checkpoint.select(source, &target, selection)?;
+            update.commit().await?;
+            let relocations = checkpoint.relocations(&restored);
+            Ok(RestorePlan { relocations, types: restored.types, position: checkpoint.position })
+        };
+        self.jobs.retry(plan).await
+    }
+
+    async fn allocate(&self, source: &Catalog, target: &Catalog, selection: &Selection) -> SqlResult<Checkpoint> {
+        let trial = select(source, target, &selection.scope, FIRST_USER_OID)?;
+        let storage_count = stored_relations(&trial).len() as u32;
+        let first_storage = self.txn.oracle().allocate_ids(IdKind::Storage, storage_count).await?;
+        let first_oid = self.txn.oracle().allocate_ids(IdKind::Oid, trial.oid_count).await?;
+        if first_oid + u64::from(trial.oid_count) > u64::from(OBJECT_OID_MAX.0) {
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "the cluster has used all object identifiers"));
+        }
+        let first_oid = first_oid as u32;
+        let types = types_checksum(&select(source, target, &selection.scope, first_oid)?);
+        Ok(Checkpoint { first_storage, storage_count, first_oid, types, position: Position::default() })
+    }
+
+    pub(super) async fn publish(&self, lease: Lease, selection: &Selection) -> SqlResult<Job> {
+        let source = self.source_catalog(selection).await?;
+        self.jobs.retry(|| self.try_publish(lease, &source, selection)).await
+    }
+
+    async fn try_publish(&self, lease: Lease, source: &Catalog, selection: &Selection) -> SqlResult<Job> {
+        let mut update = self.jobs.begin_update(lease).await?;
+        let target = self.catalogs.at(update.txn.stamp(), None).await?;
+        let checkpoint = Checkpoint::of(&update.job)?;
+        let mut restored = checkpoint.select(source, &target, selection)?;
+        let relocations = checkpoint.relocations(&restored);
+        move_storage(&mut restored.descriptors, &relocations);
+        write_catalog(&update.txn, &restored).await?;
+        if !restored.replaced.is_empty() {
+            self.take_over(&target, &restored).await?;
+        }
+        let mut result = format!("restored {} as of {}", selection.scope, format_timestamp(Timestamp(selection.at)));
+        if !restored.omissions.is_empty() {
+            result += &format!(", without {}", restored.omissions.join(", "));
+        }
+        update.succeed(&result);
+        update.commit().await
+    }
+
+    /// For a whole cluster, once its initial objects are locked: checks that it is still empty, and makes sure that the
+    /// restored OIDs are never allocated.
+    async fn take_over(&self, empty: &Catalog, restored: &Restored) -> SqlResult<()> {
+        if self.catalogs.at(self.txn.stamp().await?, None).await?.base() != empty.base() {
+            return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED));
+        }
+        let last_allocated = self.txn.oracle().allocate_ids(IdKind::Oid, 1).await?;
+        let gap = u64::from(highest_oid(&restored.descriptors)).saturating_sub(last_allocated);
+        self.txn.oracle().allocate_ids(IdKind::Oid, gap as u32).await?;
+        Ok(())
+    }
+
+    /// Hands the storage of a failed restore to garbage collection.
+    pub(crate) async fn drop_restored_storage(&self, job: &Job) -> SqlResult<()> {
+        let Checkpoint { first_storage, storage_count, .. } = Checkpoint::of(job)?;
+        let drop_all = || async move {
+            let update = self.jobs.begin_update(job.lease()).await?;
+            for storage in (first_storage..).take(storage_count as usize).map(TableId) {
+                update.txn.put(dropped_key(storage, None), Some(dropped_value()), false)?;
+            }
+            update.commit().await.map(drop)
+        };
+        self.jobs.retry(drop_all).await
+    }
+}
+
+fn move_storage(descriptors: &mut [Descriptor], relocations: &[Relocation]) {
+    let new: BTreeMap<u64, u64> = relocations.iter().map(|it| (it.old_storage, it.new_storage)).collect();
+    for descriptor in descriptors {
+        let Descriptor::Relation(table) = descriptor else { continue };
+        let storage = match &mut Arc::make_mut(table).kind {
+            RelationKind::Table { storage } | RelationKind::MaterializedView { storage, .. } => storage,
+            RelationKind::Sequence(sequence) => &mut sequence.storage,
+            _ => continue,
+        };
+        *storage = TableId(new[&storage.0]);
+    }
+}
+
+/// Takes the locks that DDL takes, so that it conflicts with a statement that uses a name or drops a referenced object.
+async fn write_catalog(txn: &Transaction, restored: &Restored) -> SqlResult<()> {
+    let mut writes: BTreeMap<Key, Option<Bytes>> = BTreeMap::new();
+    writes.extend(restored.replaced.iter().flat_map(rows_of).map(|(key, _)| (key, None)));
+    writes.extend(restored.descriptors.iter().flat_map(rows_of).map(|(key, value)| (key, Some(value))));
+    let referenced = restored.referenced.iter().map(|(kind, oid)| descriptor_key(*kind, *oid)).collect();
+    let locks: [(LockMode, Vec<Key>); 2] =
+        [(LockMode::Update, writes.keys().cloned().collect()), (LockMode::KeyShare, referenced)];
+    for (mode, keys) in locks.into_iter().filter(|(_, keys)| !keys.is_empty()) {
+        let lock = LockSpec { mode, wait: LockWait::Block { timeout: None }, absent_too: true };
+        txn.get(txn.snapshot(), &keys, Some(lock)).await?;
+    }
+    for (key, value) in writes {
+        let is_deleted = value.is_none();
+        txn.put(key, value, is_deleted)?;
+    }
+    let changed: Vec<_> = restored.replaced.iter().chain(&restored.descriptors).map(Descriptor::id).collect();
+    Ok(catalog::record_changes(txn, changed).await?)
+}
+
+fn rows_of(descriptor: &Descriptor) -> Vec<(Key, Bytes)> {
+    let names = descriptor.names().into_iter().map(|it| (name_key(it.class, it.parent, &it.name), name_value(it.oid)));
+    names.chain([(descriptor_key(descriptor.kind(), descriptor.oid()), descriptor.encode().into())]).collect()
+}
