@@ -1,0 +1,33 @@
+//! Why a file, or one of its rows, cannot be loaded.
+
+use thiserror::Error;
+
+#[derive(Debug, Error)]
+pub enum Error {
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error("line {line} is not valid {encoding}; name the file's encoding, as in --encoding windows-1251")]
+    Encoding { line: u64, encoding: &'static str },
+    /// The message says what to do.
+    #[error("{0}")]
+    Unreadable(String),
+}
+
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[error("line {line}{}: {problem}", .column.as_ref().map(|name| format!(", column {name}")).unwrap_or_default())]
+pub struct BadRow {
+    pub line: u64,
+    pub column: Option<String>,
+    pub problem: String,
+    /// The row as the file has it.
+    pub raw: String,
+}
+
+/// A value for a message: quoted, shortened, and with control characters escaped.
+pub(crate) fn shown(value: &str) -> String {
+    const CHARS_MAX: usize = 60;
+    match value.char_indices().nth(CHARS_MAX) {
+        Some((end, _)) => format!("{:?}…", &value[..end]),
+        None => format!("{value:?}"),
+    }
+}

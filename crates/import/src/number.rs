@@ -1,0 +1,75 @@
+//! Numbers with a decimal point or comma, and with separators between thousands.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DecimalMark {
+    Point,
+    Comma,
+}
+
+/// Besides the point or comma that is not the decimal mark.
+const GROUP_SEPARATORS: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '’'];
+
+/// The number under [`DecimalMark::Point`] and under [`DecimalMark::Comma`].
+pub(crate) fn readings(text: &str) -> [Option<String>; 2] {
+    [DecimalMark::Point, DecimalMark::Comma].map(|mark| parse(text, mark))
+}
+
+/// The number in PostgreSQL's spelling.
+pub(crate) fn parse(text: &str, mark: DecimalMark) -> Option<String> {
+    let (sign, unsigned) = split_sign(text);
+    let (decimal, other) = if mark == DecimalMark::Point { ('.', ',') } else { (',', '.') };
+    let (mantissa, exponent) = unsigned.split_at(unsigned.find(['e', 'E']).unwrap_or(unsigned.len()));
+    let (whole, fraction) = mantissa.split_once(decimal).map_or((mantissa, None), |(whole, it)| (whole, Some(it)));
+    let has_exponent = |exponent: &str| is_digits(exponent[1..].strip_prefix(['+', '-']).unwrap_or(&exponent[1..]));
+    if !fraction.is_none_or(is_digits) || !(exponent.is_empty() || has_exponent(exponent)) {
+        return None;
+    }
+    let whole = if whole.is_empty() && fraction.is_some() { "0".to_owned() } else { ungrouped(whole, other)? };
+    Some(format!(
+        "{sign}{whole}{}{}{exponent}",
+        if fraction.is_some() { "." } else { "" },
+        fraction.unwrap_or_default()
+    ))
+}
+
+/// Accountants write a negative number in brackets, and some programs with the sign after it.
+fn split_sign(text: &str) -> (&str, &str) {
+    let bracketed = || text.strip_prefix('(')?.strip_suffix(')');
+    match text.strip_prefix(['-', '−']).or_else(bracketed).or_else(|| text.strip_suffix('-')) {
+        Some(unsigned) => ("-", unsigned),
+        None => ("", text.strip_prefix('+').unwrap_or(text)),
+    }
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn ungrouped(whole: &str, other_mark: char) -> Option<String> {
+    let Some(separator) = whole.chars().find(|letter| *letter == other_mark || GROUP_SEPARATORS.contains(letter))
+    else {
+        return is_digits(whole).then(|| whole.to_owned());
+    };
+    let (first, rest) = whole.split_once(separator)?;
+    let is_grouped = is_digits(first)
+        && first.len() <= 3
+        && !first.starts_with('0')
+        && rest.split(separator).all(|group| group.len() == 3 && is_digits(group));
+    is_grouped.then(|| whole.replace(separator, ""))
+}
+
+/// True for digits that name something, such as a postal code or a telephone number. A number type would change them.
+pub(crate) fn is_code(text: &str) -> bool {
+    let has_fraction = text.contains(['.', ',']);
+    let has_leading_zero = matches!(text.as_bytes(), [b'0', b'0'..=b'9', ..]);
+    has_leading_zero || !has_fraction && (text.starts_with('+') || text.contains([' ', 'e', 'E', '(']))
+}
+
+pub(crate) fn is_special(text: &str) -> bool {
+    ["nan", "inf", "-inf", "infinity", "-infinity"].iter().any(|special| text.eq_ignore_ascii_case(special))
+}
+
+/// The digits of a whole number that a spreadsheet has written as `12.0`.
+pub(crate) fn without_zero_fraction(number: &str) -> &str {
+    number.split_once('.').filter(|(_, fraction)| fraction.bytes().all(|digit| digit == b'0')).map_or(number, |it| it.0)
+}

@@ -1,0 +1,172 @@
+//! The lines of a file: decompressed, decoded, and split at any kind of line break.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader, Read};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+
+use crate::Error;
+
+/// Bounds the memory that a file without line breaks, or with an unclosed quote, can take.
+pub(crate) const RECORD_BYTES_MAX: usize = 64 << 20;
+
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// The first bytes of other formats, and what to do with them.
+const OTHER_FORMATS: [(&[u8], &str); 6] = [
+    (b"PAR1", "a Parquet file; convert it to CSV"),
+    (b"PK\x03\x04", "a ZIP archive or a spreadsheet; unpack it, or save it as CSV"),
+    (b"\xd0\xcf\x11\xe0", "a spreadsheet; save it as CSV"),
+    (b"SQLite format 3\0", "a SQLite database; export its tables as CSV"),
+    (b"\xfd7zXZ", "compressed with xz; decompress it"),
+    (b"BZh91AY", "compressed with bzip2; decompress it"),
+];
+
+/// A file that can be read repeatedly.
+#[derive(Clone, Debug)]
+pub struct Source {
+    path: PathBuf,
+    /// How far the latest pass has read.
+    position: Arc<AtomicU64>,
+}
+
+impl Source {
+    pub fn new(path: PathBuf) -> Source {
+        Source { path, position: Arc::default() }
+    }
+
+    /// In bytes of the stored file, for a progress bar.
+    pub fn position(&self) -> u64 {
+        self.position.load(Ordering::Relaxed)
+    }
+
+    fn bytes(&self) -> Result<BufReader<Box<dyn Read + Send>>, Error> {
+        if !std::fs::metadata(&self.path)?.is_file() {
+            return Err(Error::Unreadable("it is not a regular file, and an import reads its file twice".to_owned()));
+        }
+        self.position.store(0, Ordering::Relaxed);
+        let mut file = BufReader::new(Counted { file: File::open(&self.path)?, position: self.position.clone() });
+        let plain: Box<dyn Read + Send> = match file.fill_buf()? {
+            [0x1f, 0x8b, ..] => Box::new(flate2::bufread::MultiGzDecoder::new(file)),
+            [0x28, 0xb5, 0x2f, 0xfd, ..] => Box::new(zstd::Decoder::with_buffer(file)?),
+            _ => Box::new(file),
+        };
+        Ok(BufReader::with_capacity(CHUNK_BYTES, plain))
+    }
+
+    /// The encoding that the first bytes indicate, by default UTF-8.
+    pub(crate) fn apparent_encoding(&self) -> Result<&'static Encoding, Error> {
+        let mut start = Vec::new();
+        self.bytes()?.take(16).read_to_end(&mut start)?;
+        if let Some((_, what)) = OTHER_FORMATS.iter().find(|(magic, _)| start.starts_with(magic)) {
+            return Err(Error::Unreadable(format!("it is {what}")));
+        }
+        Ok(match (Encoding::for_bom(&start), &start[..]) {
+            (Some((encoding, _)), _) => encoding,
+            (None, [1..=255, 0, _, 0, ..]) => UTF_16LE,
+            (None, [0, 1..=255, 0, ..]) => UTF_16BE,
+            (None, _) => UTF_8,
+        })
+    }
+
+    /// True if Windows-1252 gives plausible text: only characters of Western languages, and at most two in a row. Other
+    /// alphabets give runs, and UTF-8 gives pairs that begin with Ã or Â.
+    pub(crate) fn looks_western(&self) -> Result<bool, Error> {
+        const SYMBOLS: &str = "€£°§«»‘’‚“”„–—…©®™µºª²´·\u{a0}";
+        let mut lines = self.lines(WINDOWS_1252)?;
+        while let Some(line) = lines.next()? {
+            for run in line.split(|letter: char| letter.is_ascii()).filter(|run| !run.is_empty()) {
+                let is_western = |letter: char| matches!(letter, 'À'..='ÿ' | 'œ' | 'Œ') || SYMBOLS.contains(letter);
+                let is_utf8 = std::str::from_utf8(&WINDOWS_1252.encode(run).0).is_ok();
+                if run.chars().count() > 2 || !run.chars().all(is_western) || is_utf8 {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    pub(crate) fn lines(&self, encoding: &'static Encoding) -> Result<Lines, Error> {
+        let (input, decoder) = (self.bytes()?, encoding.new_decoder());
+        Ok(Lines { input, decoder, text: String::new(), start: 0, searched: 0, number: 0, state: State::Reading })
+    }
+}
+
+struct Counted {
+    file: File,
+    position: Arc<AtomicU64>,
+}
+
+impl Read for Counted {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        let count = self.file.read(buffer)?;
+        self.position.fetch_add(count as u64, Ordering::Relaxed);
+        Ok(count)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Reading,
+    Ended,
+    /// The bytes that follow the decoded text are invalid.
+    Malformed,
+}
+
+pub(crate) struct Lines {
+    input: BufReader<Box<dyn Read + Send>>,
+    decoder: Decoder,
+    /// Decoded text. The next line begins at `start`, and has no line break before `searched`.
+    text: String,
+    start: usize,
+    searched: usize,
+    /// The number of the line that was returned last.
+    pub number: u64,
+    state: State,
+}
+
+impl Lines {
+    /// The next line with its line break.
+    pub fn next(&mut self) -> Result<Option<&str>, Error> {
+        let end = loop {
+            let found = self.text[self.searched..].find(['\n', '\r']).map(|offset| self.searched + offset);
+            self.searched = found.unwrap_or(self.text.len());
+            match (&self.text.as_bytes()[self.searched..], self.state) {
+                ([b'\r', b'\n', ..], _) => break self.searched + 2,
+                // A line feed may follow in the next chunk.
+                ([] | [b'\r'], State::Reading) => self.fill()?,
+                ([_, ..], _) => break self.searched + 1,
+                ([], State::Ended) if self.start == self.text.len() => return Ok(None),
+                ([], State::Ended) => break self.searched,
+                ([], State::Malformed) => {
+                    return Err(Error::Encoding { line: self.number + 1, encoding: self.decoder.encoding().name() });
+                }
+            }
+        };
+        let line = self.start..end;
+        (self.start, self.searched, self.number) = (end, end, self.number + 1);
+        Ok(Some(&self.text[line]))
+    }
+
+    fn fill(&mut self) -> Result<(), Error> {
+        self.text.drain(..self.start);
+        (self.searched, self.start) = (self.searched - self.start, 0);
+        if self.text.len() > RECORD_BYTES_MAX {
+            return Err(Error::Unreadable(format!("line {} is longer than 64 MiB", self.number + 1)));
+        }
+        let bytes = self.input.fill_buf()?;
+        let is_last = bytes.is_empty();
+        self.text.reserve(self.decoder.max_utf8_buffer_length_without_replacement(bytes.len()).unwrap_or(CHUNK_BYTES));
+        let (result, consumed) = self.decoder.decode_to_string_without_replacement(bytes, &mut self.text, is_last);
+        self.input.consume(consumed);
+        self.state = match result {
+            DecoderResult::Malformed(..) => State::Malformed,
+            DecoderResult::InputEmpty if is_last => State::Ended,
+            DecoderResult::InputEmpty | DecoderResult::OutputFull => State::Reading,
+        };
+        Ok(())
+    }
+}
