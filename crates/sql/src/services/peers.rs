@@ -17,8 +17,7 @@ use super::shared_snapshot::{SharedSnapshot, SnapshotId};
 use super::table_locks::Announcement;
 use super::{Server, broadcast};
 use crate::services::providers::{AdvisoryLockRow, OwnerRow, SessionView, TransactionRow, Views};
-use catalog::SqlError;
-use catalog::SqlResult;
+use catalog::{SqlError, SqlResult};
 
 const VERSION: u8 = 1;
 
@@ -70,15 +69,15 @@ pub(crate) enum PeerResponse {
 
 impl Server {
     /// Handles a request that was sent with [`ClusterView::ask_sessions`](super::providers::ClusterView::ask_sessions).
-    pub async fn answer(self: &Arc<Self>, question: Bytes) -> Bytes {
-        if let [super::job::FORMAT, task @ ..] = &question[..] {
+    pub async fn answer(self: &Arc<Self>, request: Bytes) -> Bytes {
+        if let [super::job::FORMAT, task @ ..] = &request[..] {
             return self.run_backup_task(task).await;
         }
-        if let [broadcast::FORMAT, message @ ..] = &question[..] {
+        if let [broadcast::FORMAT, message @ ..] = &request[..] {
             self.receive_broadcast(message);
             return Bytes::new();
         }
-        let answer = match PeerRequest::decode(&question) {
+        let response = match PeerRequest::decode(&request) {
             None => PeerResponse::Failed,
             Some(PeerRequest::Announce(announcement)) => match self.enter_users(announcement).await {
                 Ok(()) => PeerResponse::Done,
@@ -105,20 +104,20 @@ impl Server {
             }
             Some(PeerRequest::Snapshot(id)) => PeerResponse::Snapshot(self.lend_snapshot(id)),
         };
-        answer.encode()
+        response.encode()
     }
 
     /// Sends a request to another node.
-    pub(crate) async fn ask(&self, node: NodeId, question: &PeerRequest) -> SqlResult<PeerResponse> {
+    pub(crate) async fn ask(&self, node: NodeId, request: &PeerRequest) -> SqlResult<PeerResponse> {
         let Some(cluster) = self.views().cluster.clone() else {
             return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "there is no other node"));
         };
-        let answer = cluster.ask_sessions(node, question.encode()).await?;
-        match PeerResponse::decode(&answer) {
+        let response = cluster.ask_sessions(node, request.encode()).await?;
+        match PeerResponse::decode(&response) {
             None | Some(PeerResponse::Failed) => {
                 Err(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, format!("{node} did not respond")))
             }
-            Some(answer) => Ok(answer),
+            Some(response) => Ok(response),
         }
     }
 }
@@ -288,8 +287,8 @@ impl PeerResponse {
 pub(crate) async fn all_transactions(views: &Views) -> Vec<TransactionRow> {
     let own = views.sessions.iter().flat_map(|sessions| sessions.transactions());
     let mut all: Vec<_> = own.collect();
-    for answer in ask_others(views, &PeerRequest::Transactions).await {
-        if let PeerResponse::Transactions(list) = answer {
+    for response in ask_others(views, &PeerRequest::Transactions).await {
+        if let PeerResponse::Transactions(list) = response {
             all.extend(list);
         }
     }
@@ -299,8 +298,8 @@ pub(crate) async fn all_transactions(views: &Views) -> Vec<TransactionRow> {
 /// The advisory locks held on all nodes that respond. A node of an older release rejects the request and is left out.
 pub(crate) async fn all_advisory_locks(views: &Views) -> Vec<AdvisoryLockRow> {
     let mut all: Vec<_> = views.sessions.iter().flat_map(|sessions| sessions.advisory_locks()).collect();
-    for answer in ask_others(views, &PeerRequest::AdvisoryLocks).await {
-        if let PeerResponse::AdvisoryLocks(list) = answer {
+    for response in ask_others(views, &PeerRequest::AdvisoryLocks).await {
+        if let PeerResponse::AdvisoryLocks(list) = response {
             all.extend(list);
         }
     }
@@ -310,8 +309,8 @@ pub(crate) async fn all_advisory_locks(views: &Views) -> Vec<AdvisoryLockRow> {
 /// The sessions of a role and of a database on all nodes that respond.
 pub(crate) async fn count_sessions(server: &Server, role: Oid, database: Oid) -> SessionCounts {
     let mut all = server.sessions.count(role, database);
-    for answer in ask_others(server.views(), &PeerRequest::CountSessions { role, database }).await {
-        if let PeerResponse::SessionCounts(counts) = answer {
+    for response in ask_others(server.views(), &PeerRequest::CountSessions { role, database }).await {
+        if let PeerResponse::SessionCounts(counts) = response {
             all.of_role += counts.of_role;
             all.of_database += counts.of_database;
         }
@@ -322,8 +321,8 @@ pub(crate) async fn count_sessions(server: &Server, role: Oid, database: Oid) ->
 /// The ids under which sessions of all nodes hold locks.
 async fn all_owners(views: &Views) -> Vec<OwnerRow> {
     let mut all: Vec<_> = views.sessions.iter().flat_map(|sessions| sessions.owners()).collect();
-    for answer in ask_others(views, &PeerRequest::Owners).await {
-        if let PeerResponse::Owners(list) = answer {
+    for response in ask_others(views, &PeerRequest::Owners).await {
+        if let PeerResponse::Owners(list) = response {
             all.extend(list);
         }
     }
@@ -359,10 +358,10 @@ pub(crate) async fn blockers(views: &Views, session: u32) -> SqlResult<Vec<u32>>
     Ok(blockers)
 }
 
-async fn ask_others(views: &Views, question: &PeerRequest) -> Vec<PeerResponse> {
+async fn ask_others(views: &Views, request: &PeerRequest) -> Vec<PeerResponse> {
     let Some(cluster) = &views.cluster else { return Vec::new() };
-    let answers = cluster.ask_all_sessions(question.encode()).await;
-    answers.iter().filter_map(|answer| PeerResponse::decode(answer)).collect()
+    let responses = cluster.ask_all_sessions(request.encode()).await;
+    responses.iter().filter_map(|response| PeerResponse::decode(response)).collect()
 }
 
 fn put_transaction(out: &mut Vec<u8>, transaction: &TransactionRow) {
@@ -465,20 +464,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn questions_and_answers_arrive_as_they_were_sent() {
+    fn requests_and_responses_round_trip() {
         let lock =
             Announcement { table: Oid(70_000), owner: TxnId(1 << 60), node: NodeId(3), mode: LockMode::Exclusive };
         let withdraw = PeerRequest::Withdraw { owner: TxnId(9), tables: vec![Oid(1), Oid(u32::MAX)] };
-        let asking = [PeerRequest::Announced, PeerRequest::Transactions, PeerRequest::Owners, PeerRequest::UserOf(7)];
+        let queries = [PeerRequest::Announced, PeerRequest::Transactions, PeerRequest::Owners, PeerRequest::UserOf(7)];
         let signals =
             [Signal::Cancel, Signal::Terminate].map(|signal| PeerRequest::Signal { session: 1 << 23, signal });
         let snapshot = PeerRequest::Snapshot(SnapshotId { session: 1 << 22 | 1, txn: TxnId(1 << 60), number: 2 });
         let count = PeerRequest::CountSessions { role: Oid(10), database: Oid(70_000) };
         let others = [PeerRequest::Announce(lock), withdraw, snapshot, count, PeerRequest::AdvisoryLocks];
-        for question in others.into_iter().chain(asking).chain(signals) {
-            let bytes = question.encode();
-            assert_eq!(PeerRequest::decode(&bytes), Some(question));
-            assert!((0..bytes.len()).all(|end| PeerRequest::decode(&bytes[..end]).is_none()), "cut short");
+        for request in others.into_iter().chain(queries).chain(signals) {
+            let bytes = request.encode();
+            assert_eq!(PeerRequest::decode(&bytes), Some(request));
+            assert!((0..bytes.len()).all(|end| PeerRequest::decode(&bytes[..end]).is_none()), "truncated");
         }
         let transaction = TransactionRow {
             node: NodeId(2),
@@ -508,8 +507,8 @@ mod tests {
         let shared = SharedSnapshot { stamp, database: Oid(5), is_serializable: true, read_only: false };
         let snapshots = [PeerResponse::Snapshot(None), PeerResponse::Snapshot(Some(shared))];
         let short = [PeerResponse::Done, PeerResponse::Failed, PeerResponse::Announced(vec![lock, lock])];
-        for answer in short.into_iter().chain(lists).chain(users).chain(snapshots) {
-            assert_eq!(PeerResponse::decode(&answer.encode()), Some(answer));
+        for response in short.into_iter().chain(lists).chain(users).chain(snapshots) {
+            assert_eq!(PeerResponse::decode(&response.encode()), Some(response));
         }
         assert_eq!(PeerRequest::decode(&[VERSION, 200]), None);
     }

@@ -10,9 +10,8 @@ use keyspace::{Key, NodeId, Timestamp, TxnId};
 use txn::LockMode;
 
 use catalog::SequenceDescriptor;
-use catalog::SqlError;
-use catalog::SqlResult;
 use catalog::sequence::SequenceState;
+use catalog::{SqlError, SqlResult};
 
 /// The node's providers. A view whose provider is not registered has no rows.
 #[derive(Clone, Default)]

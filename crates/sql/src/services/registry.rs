@@ -94,8 +94,7 @@ impl Registry {
 
     /// This node's open transactions whose use of the table conflicts with the announced lock, with their modes.
     pub fn users_of(&self, announcement: Announcement) -> Vec<(LockHandle, LockMode)> {
-        let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
-        let open = sessions.iter().filter_map(|session| session.open());
+        let open = self.all().into_iter().filter_map(|session| session.open());
         let conflicting = |open: OpenTransaction| {
             let used = open.used.upgrade()?;
             let uses = used.uses();
@@ -111,8 +110,7 @@ impl Registry {
     /// The lowest timestamp at which a transaction of this node, or an importer of one of its snapshots, may still
     /// read.
     pub fn oldest_read(&self, now: Mono) -> Option<Timestamp> {
-        let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
-        let open = sessions.iter().filter_map(|session| session.open()?.handle.oldest_read()).min();
+        let open = self.all().iter().filter_map(|session| session.open()?.handle.oldest_read()).min();
         let kept = self.kept.lock().iter().filter(|(_, until)| now < *until).map(|(at, _)| *at).min();
         open.into_iter().chain(kept).min()
     }
@@ -128,15 +126,14 @@ impl Registry {
     pub fn snapshot(&self, id: SnapshotId) -> Option<SharedSnapshot> {
         let open = self.find(id.session)?.open()?;
         let is_open = open.handle.id() == Some(id.txn) && open.handle.oldest_read().is_some();
-        let place = usize::try_from(id.number).ok()?.checked_sub(1)?;
-        open.snapshots.get(place).copied().filter(|_| is_open)
+        let index = usize::try_from(id.number).ok()?.checked_sub(1)?;
+        open.snapshots.get(index).copied().filter(|_| is_open)
     }
 
     /// The sessions of a role and of a database on this node.
     pub fn count(&self, role: Oid, database: Oid) -> SessionCounts {
         let mut counts = SessionCounts::default();
-        let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
-        for session in sessions {
+        for session in self.all() {
             counts.of_role += u64::from(session.user.oid == role);
             counts.of_database += u64::from(session.database.oid == database);
         }
@@ -166,8 +163,11 @@ impl Registry {
     }
 
     pub fn terminate_all(&self) {
-        let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
-        sessions.iter().for_each(|session| session.cancel.terminate());
+        self.all().iter().for_each(|session| session.cancel.terminate());
+    }
+
+    fn all(&self) -> Vec<Arc<SessionState>> {
+        self.sessions.lock().values().filter_map(Weak::upgrade).collect()
     }
 
     fn find(&self, session: u32) -> Option<Arc<SessionState>> {
@@ -177,7 +177,6 @@ impl Registry {
 
 impl SessionView for Registry {
     fn activity(&self) -> Vec<ActivityRow> {
-        let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
         let row = |session: &Arc<SessionState>| {
             let activity = session.activity();
             ActivityRow {
@@ -195,11 +194,10 @@ impl SessionView for Registry {
                 query: syntax::redact(&activity.query).into_owned(),
             }
         };
-        sessions.iter().map(row).collect()
+        self.all().iter().map(row).collect()
     }
 
     fn transactions(&self) -> Vec<TransactionRow> {
-        let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
         let row = |session: &Arc<SessionState>| {
             let open = session.open()?;
             let (sight, used) = (open.handle.look()?, open.used.upgrade()?);
@@ -231,11 +229,10 @@ impl SessionView for Registry {
                 uses: uses.into_iter().collect(),
             })
         };
-        sessions.iter().filter_map(row).collect()
+        self.all().iter().filter_map(row).collect()
     }
 
     fn owners(&self) -> Vec<OwnerRow> {
-        let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
         // A finished transaction blocks no other, although its intents may still be unresolved.
         let open = |session: &SessionState| {
             let handle = session.open()?.handle;
@@ -246,7 +243,7 @@ impl SessionView for Registry {
             txn: open(session).unwrap_or(TxnId(0)),
             advisory: session.advisory.owner(),
         };
-        sessions.iter().map(row).collect()
+        self.all().iter().map(row).collect()
     }
 
     fn settings(&self, session: u32) -> Vec<SettingRow> {
@@ -263,9 +260,8 @@ impl SessionView for Registry {
     }
 
     fn advisory_locks(&self) -> Vec<AdvisoryLockRow> {
-        let sessions: Vec<_> = self.sessions.lock().values().filter_map(Weak::upgrade).collect();
         let mut rows = Vec::new();
-        for session in sessions {
+        for session in self.all() {
             for (name, is_shared) in session.advisory.list() {
                 rows.push(AdvisoryLockRow { session: session.id, key: name.queue_key(), is_shared });
             }

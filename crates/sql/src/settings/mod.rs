@@ -111,6 +111,8 @@ pub(crate) struct Active {
     pub is_replica: bool,
     /// When false, a query that policies would restrict fails instead.
     pub row_security: bool,
+    /// `enable_seqscan = off`.
+    pub avoids_seq_scans: bool,
 }
 
 impl Settings {
@@ -411,6 +413,7 @@ struct Ids {
     optimizer: SettingId,
     replication_role: SettingId,
     row_security: SettingId,
+    enable_seqscan: SettingId,
 }
 
 static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
@@ -437,6 +440,7 @@ static IDS: std::sync::LazyLock<Ids> = std::sync::LazyLock::new(|| Ids {
     client_min_messages: SettingId::of("client_min_messages"),
     replication_role: SettingId::of("session_replication_role"),
     row_security: SettingId::of("row_security"),
+    enable_seqscan: SettingId::of("enable_seqscan"),
     optimizer: SettingId::of("cairn.optimizer"),
 });
 
@@ -460,6 +464,7 @@ impl Active {
             optimizer: true,
             is_replica: false,
             row_security: true,
+            avoids_seq_scans: false,
         }
     }
 
@@ -503,6 +508,7 @@ impl Active {
             optimizer: flag(IDS.optimizer),
             is_replica: &*text(IDS.replication_role) == "replica",
             row_security: flag(IDS.row_security),
+            avoids_seq_scans: !flag(IDS.enable_seqscan),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Who may change a setting, and the role as which a session's statements run.
+//! The privileges required to change a setting, and the role as which a session's statements run.
 
 use catalog::{Catalog, Principal, Privileges, Securable, SqlError, SqlResult};
 

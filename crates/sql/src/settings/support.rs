@@ -6,9 +6,8 @@
 use super::check::invalid;
 use super::definition::Definition;
 use super::value::Value;
-use catalog::SqlError;
-use catalog::SqlResult;
 use catalog::locale::Locale;
+use catalog::{SqlError, SqlResult};
 
 pub(crate) fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
     let text = value.setting();

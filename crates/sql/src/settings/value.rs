@@ -5,8 +5,7 @@ use std::sync::Arc;
 use super::Identity;
 use super::definition::{Definition, Kind, Unit};
 use catalog::RoleDescriptor;
-use catalog::SqlError;
-use catalog::SqlResult;
+use catalog::{SqlError, SqlResult};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {

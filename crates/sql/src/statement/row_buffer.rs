@@ -8,8 +8,7 @@ use expr::Row;
 use expr::rows::{put_tuple, take_tuple};
 use txn::{Scratch, ScratchFile};
 
-use catalog::SqlError;
-use catalog::SqlResult;
+use catalog::{SqlError, SqlResult};
 use executor::row_bytes;
 
 /// The bytes of rows that are kept in memory.

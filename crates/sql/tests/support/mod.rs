@@ -31,6 +31,17 @@ struct Programs;
 
 impl fake::Evaluator for Programs {
     fn evaluate(&self, program: &Bytes, rows: Vec<KeyValue>) -> Result<Vec<KeyValue>, Bytes> {
+        if let Some(fragment) = expr::fragment::Fragment::decode(program).expect("a whole fragment") {
+            let mut reducer = expr::fragment::Reducer::new(fragment);
+            let result =
+                rows.iter().try_for_each(|row| reducer.add(&row.key, &row.value)).and_then(|()| reducer.finish());
+            let value = result.map_err(|error| Bytes::from(error.encode()))?;
+            return Ok(rows
+                .into_iter()
+                .zip(value)
+                .map(|(row, value)| KeyValue { value: value.into(), ..row })
+                .collect());
+        }
         let program = Program::decode(program).expect("a whole program").expect("of this version");
         let mut runner = Runner::new(program);
         let mut out = Vec::new();

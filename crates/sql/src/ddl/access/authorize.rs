@@ -194,7 +194,9 @@ impl Check<'_, '_> {
     fn drop(self, object: &ObjectReference) -> SqlResult<()> {
         let editor = self.0;
         let id = found(address::resolve(editor, object))?.filter(|_| object.kind != ObjectKind::Extension);
-        let schema = id.and_then(|id| editor.catalog.schema_by_oid(editor.descriptor(id.descriptor())?.schema()?));
+        let in_schema = id.filter(|_| object.member.is_none());
+        let schema =
+            in_schema.and_then(|id| editor.catalog.schema_by_oid(editor.descriptor(id.descriptor())?.schema()?));
         let is_missing_member = id.is_none() && object.member.is_some();
         if is_missing_member
             || schema.is_some_and(|it| !it.is_temporary() && editor.principal().has_privileges_of(it.owner))

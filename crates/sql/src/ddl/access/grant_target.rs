@@ -108,6 +108,13 @@ fn all_in(editor: &Editor<'_>, kind: ObjectKind, schema: &str) -> SqlResult<Vec<
     if class_of(kind) != AclClass::Routine {
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "ALL … IN SCHEMA applies to tables, sequences and routines"));
     }
+    if schema == catalog::builtin::PG_CATALOG {
+        return Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "privileges on all built-in functions at once are not supported",
+        )
+        .with_hint("Name the functions."));
+    }
     let is_wanted = |is_procedure: bool| kind == ObjectKind::Routine || is_procedure == (kind == ObjectKind::Procedure);
     let routines = catalog.routines(editor.database()).into_iter();
     let routines = routines.filter(|it| it.schema == schema && is_wanted(it.kind == RoutineKind::Procedure));

@@ -1,4 +1,4 @@
-//! Access control in DDL: who may run a statement, and the statements that change privileges and policies.
+//! Access control in DDL: the privileges that a statement requires, and the statements that change privileges and policies.
 //!
 //! Every DDL statement passes [`authorize`] before it runs, and [`complete`] afterwards.
 

@@ -221,7 +221,7 @@ impl Functions {
     }
 }
 
-/// `column` is a name or an attribute number. `None` if no column has that number.
+/// `column` is a name or an attribute number. Returns `None` for an unknown number.
 fn column_of(table: &Table, column: &Datum) -> EvalResult<Option<ColumnId>> {
     let system = SystemColumn::ALL.into_iter().filter(|_| table.has_system_columns()).map(SystemColumn::id);
     let mut columns = table.visible_columns().map(|column| column.id).chain(system);

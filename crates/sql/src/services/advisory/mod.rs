@@ -33,8 +33,7 @@ use txn::{Isolation, LockMode, LockSpec, LockWait, Savepoint, Transaction, TxnEr
 
 pub(crate) use self::record::LockName;
 use super::Server;
-use catalog::SqlError;
-use catalog::SqlResult;
+use catalog::{SqlError, SqlResult};
 
 /// The polling interval of a session at the head of the queue whose record still names another holder.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

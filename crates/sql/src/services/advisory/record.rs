@@ -13,8 +13,7 @@ use txn::{Isolation, LockMode, LockSpec, LockWait, TxnOptions};
 
 use crate::services::Server;
 use catalog::Retry;
-use catalog::SqlError;
-use catalog::SqlResult;
+use catalog::{SqlError, SqlResult};
 
 /// See the list in `catalog/rows.rs`.
 const ADVISORY: TableId = TableId(6);

@@ -76,7 +76,7 @@ impl Cursor {
         }
     }
 
-    /// All of the log except what lies below the position of a known gateway.
+    /// All of the log except the part below the position of a known gateway.
     fn spans(&self) -> Vec<Span> {
         let Span { mut start, end } = index_span(TABLE, IndexId::PRIMARY);
         let mut spans = Vec::with_capacity(self.0.len() + 1);
