@@ -9,6 +9,7 @@ use expr::{Oid, Row, SqlType};
 use super::VirtualContext;
 use super::node_tree::NodeTree;
 use super::row::{Equal, row};
+use super::statistics;
 
 /// The access method of tables.
 const HEAP: Oid = Oid(2);
@@ -26,8 +27,8 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     }
     let mut rows = Vec::new();
     let mut add = |table: &Table| {
-        rows.push(relation(equal.relation, table));
-        rows.extend(table.named_indexes().map(|i| index(equal.relation, table, i)));
+        rows.push(relation(cx, equal.relation, table));
+        rows.extend(table.named_indexes().map(|i| index(cx, equal.relation, table, i)));
     };
     match schemas {
         Some(schemas) => schemas.iter().flat_map(|schema| cx.catalog.relations_in(*schema)).for_each(&mut add),
@@ -38,10 +39,10 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 
 fn one(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, oid: Oid) -> Option<Row> {
     if let Some(table) = cx.catalog.table(oid) {
-        return (table.database == cx.database() || table.database == Oid(0)).then(|| relation(pg_class, table));
+        return (table.database == cx.database() || table.database == Oid(0)).then(|| relation(cx, pg_class, table));
     }
     let (table, found) = cx.catalog.index(oid)?;
-    (table.database == cx.database()).then(|| index(pg_class, table, found))
+    (table.database == cx.database()).then(|| index(cx, pg_class, table, found))
 }
 
 /// `pg_class.relkind`.
@@ -82,9 +83,10 @@ fn option_list(options: &[(String, String)]) -> Option<Vec<String>> {
     (!options.is_empty()).then(|| options.iter().map(|(name, value)| format!("{name}={value}")).collect())
 }
 
-fn relation(pg_class: &VirtualRelation, table: &TableDescriptor) -> Row {
+fn relation(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDescriptor) -> Row {
     let kind = relkind(table);
     let builtin = virtual_relations::by_oid(table.oid);
+    let (pages, rows) = statistics::size(cx, table).unwrap_or(if kind == 'S' { (1, 1.0) } else { (0, -1.0) });
     let natts = table.columns.iter().filter(|column| !column.hidden).count() as i16;
     row! { pg_class;
         oid: table.oid,
@@ -96,8 +98,8 @@ fn relation(pg_class: &VirtualRelation, table: &TableDescriptor) -> Row {
         relam: if matches!(kind, 'r' | 'm') { HEAP } else { Oid(0) },
         relfilenode: if matches!(kind, 'v' | 'p' | 'c') { Oid(0) } else { table.oid },
         reltablespace: if builtin.is_some_and(|relation| relation.is_shared) { Oid(1664) } else { Oid(0) },
-        relpages: i32::from(kind == 'S'),
-        reltuples: if kind == 'S' { 1.0_f32 } else { -1.0 },
+        relpages: pages,
+        reltuples: rows,
         relallvisible: 0,
         reltoastrelid: Oid(0),
         relhasindex: table.named_indexes().next().is_some(),
@@ -122,7 +124,7 @@ fn relation(pg_class: &VirtualRelation, table: &TableDescriptor) -> Row {
     }
 }
 
-fn index(pg_class: &VirtualRelation, table: &TableDescriptor, index: &IndexDescriptor) -> Row {
+fn index(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDescriptor, index: &IndexDescriptor) -> Row {
     row! { pg_class;
         oid: index.oid,
         relname: &index.name,
@@ -134,7 +136,7 @@ fn index(pg_class: &VirtualRelation, table: &TableDescriptor, index: &IndexDescr
         relfilenode: index.oid,
         reltablespace: Oid(0),
         relpages: 1,
-        reltuples: 0.0_f32,
+        reltuples: statistics::size(cx, table).map_or(0.0, |(_, rows)| rows),
         relallvisible: 0,
         reltoastrelid: Oid(0),
         relhasindex: false,

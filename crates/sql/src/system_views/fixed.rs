@@ -53,7 +53,6 @@ const EMPTY: &[&str] = &[
     "pg_statistic",
     "pg_statistic_ext",
     "pg_statistic_ext_data",
-    "pg_stats",
     "pg_stats_ext",
     "pg_stats_ext_exprs",
     "pg_subscription",

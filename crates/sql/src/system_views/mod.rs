@@ -27,6 +27,7 @@ mod routine;
 mod row;
 mod sequence;
 mod stat;
+mod statistics;
 mod text_search;
 mod trigger;
 mod types;
@@ -252,6 +253,7 @@ async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>>
         "pg_stat_database" | "pg_stat_database_conflicts" => monitoring::databases(cx, equal),
         "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_wal" => monitoring::server(equal),
         "pg_stat_gssapi" => monitoring::gssapi(cx, equal),
+        "pg_stats" => statistics::rows(cx, equal),
         "pg_stat_activity" => return stat::activity(cx, equal).await,
         "pg_settings" => stat::all_settings(cx.views, cx.session),
         "pg_locks" => return locks::pg_locks(cx, equal).await,

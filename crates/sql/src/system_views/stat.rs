@@ -11,8 +11,8 @@ use catalog::{ColumnDescriptor, IndexDescriptor, RelationKind, SqlResult, Table}
 use expr::{Datum, Oid, Row, SqlType};
 use keyspace::Key;
 
-use super::VirtualContext;
 use super::row::{Equal, ToDatum, array, row};
+use super::{VirtualContext, statistics};
 use crate::services::advisory::LockName;
 use crate::services::providers::{ActivityRow, SettingRow, Views, WaitRow};
 
@@ -29,7 +29,8 @@ pub(super) fn relations(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Ve
             "relname" => (&table.name).to_datum(),
             "indexrelid" => index.map(|index| index.oid).to_datum(),
             "indexrelname" => index.map(|index| &index.name).to_datum(),
-            _ => (column.ty == SqlType::INT8).then_some(0_i64).to_datum(),
+            name => statistics::activity(cx, table, name)
+                .unwrap_or_else(|| (column.ty == SqlType::INT8).then_some(0_i64).to_datum()),
         };
         view.columns.iter().map(value).collect()
     };
