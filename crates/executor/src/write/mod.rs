@@ -33,7 +33,7 @@ pub use deferred::{DeferredAtSavepoint, DeferredChecks, Due};
 pub(crate) use exclusion::{ExclusionRead, check_exclusion};
 pub(crate) use foreign_key::{ForeignKey, cast};
 pub(crate) use index::IndexPlan;
-pub use modify::{Modification, open, open_modify};
+pub use modify::{Modification, open_modify};
 pub use named_key::NamedKey;
 pub(crate) use partition::partition_hash;
 pub use partition::supports_hash_partitioning;

@@ -20,11 +20,7 @@ use super::subplans::Subplans;
 use super::target::{Input, InputRow, chosen};
 use super::writer::Writer;
 use crate::plan_ref::node_part;
-use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
-
-pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<BoxOperator> {
-    open_modify(plan, Subplans::new(scope, crate::open_for))
-}
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
 /// Opens the operator of a `Modify` node.
 pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator> {

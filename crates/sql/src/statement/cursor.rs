@@ -1,11 +1,14 @@
 //! Cursors: portals that SQL can fetch from, also backwards.
 
+mod current_of;
+
 use catalog::{SqlError, SqlResult};
 use executor::HeldRows;
 use expr::Row;
 use planner::plan::Field;
 use syntax::ast::FetchDirection;
 
+pub use self::current_of::fill_current_of;
 use super::execution::{self, Consumer};
 use super::portal::Progress;
 use super::{Execution, Request, StatementContext, history, transaction};
@@ -25,8 +28,10 @@ pub struct Cursor {
     pub options: CursorOptions,
     pub declared_at: i64,
     pub fields: Vec<Field>,
-    /// All rows read so far, if the cursor can scroll.
+    /// All rows read so far, if the cursor can scroll. Here they have the keys for WHERE CURRENT OF after `fields`.
     seen: Option<HeldRows>,
+    /// The row that the cursor is on, if it cannot scroll.
+    current: Option<Row>,
     /// 0 is before the first row, n is on the nth.
     position: u64,
 }
@@ -34,6 +39,14 @@ pub struct Cursor {
 impl Cursor {
     pub fn is_scrollable(&self) -> bool {
         self.seen.is_some()
+    }
+
+    /// The row that the cursor is on, with its keys.
+    fn current_row(&self) -> Option<&Row> {
+        match &self.seen {
+            Some(seen) => seen.rows().get(self.position.checked_sub(1)? as usize),
+            None => self.current.as_ref(),
+        }
     }
 
     /// True if `ahead` rows past its position is after the last row.
@@ -46,7 +59,8 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
     let portals = &cx.session.portals;
     portals.check_unused(name)?;
     let execution = match &request.prepared.statement {
-        Some(syntax::ast::Statement::Query(_)) => {
+        Some(syntax::ast::Statement::Query(query)) => {
+            let request = Request { prepared: request.prepared.for_cursor(query), ..request };
             let mut snapshot = history::begin_prepared(cx, request.prepared).await?;
             let invocation = execution::admit(cx, request, &mut snapshot).await?;
             if invocation.planned.writes {
@@ -67,7 +81,7 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
     let scrolls = options.scroll.unwrap_or(!described.as_ref().is_some_and(|planned| planned.locks));
     let memory = cx.server().config.memory.child(cx.state().active().statement_memory);
     let seen = scrolls.then(|| HeldRows::charged_to(memory.reservation()));
-    let cursor = Cursor { options, declared_at: cx.started_at, fields, seen, position: 0 };
+    let cursor = Cursor { options, declared_at: cx.started_at, fields, seen, current: None, position: 0 };
     let depth = cx.session.block(|block| block.depth()).unwrap_or(0);
     portals.create(name, request.prepared.clone(), described, depth, Progress::Running(Box::new(execution)));
     portals.with(name, |portal| portal.cursor = Some(Box::new(cursor)));
@@ -83,7 +97,8 @@ pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection)
         return Err(SqlError::new(sqlstate::INVALID_CURSOR_STATE, message));
     };
     execution.check_not_failed()?;
-    let rows = Position { cursor, execution, cx }.fetch(direction).await?;
+    let mut rows = Position { cursor, execution, cx }.fetch(direction).await?;
+    rows.iter_mut().for_each(|row| row.truncate(cursor.fields.len()));
     Ok((cursor.fields.clone(), rows))
 }
 
@@ -171,9 +186,10 @@ impl Position<'_> {
         }
         while (out.len() as u64) < count {
             let step = (count - out.len() as u64).min(STEP as u64) as usize;
-            let Some(rows) = self.cx.guard(self.execution.resume(step)).await? else {
+            let Some(rows) = self.cx.guard(self.execution.resume_with_keys(step)).await? else {
                 // After the last row, which is one further than on it.
                 self.cursor.position += out.len() as u64 + u64::from(!self.cursor.at_end(out.len() as u64));
+                self.cursor.current = None;
                 return Ok(out);
             };
             if let Some(seen) = &mut self.cursor.seen {
@@ -182,6 +198,9 @@ impl Position<'_> {
             out.extend(rows);
         }
         self.cursor.position += out.len() as u64;
+        if !self.cursor.is_scrollable() {
+            self.cursor.current = out.last().cloned();
+        }
         Ok(out)
     }
 
@@ -192,7 +211,7 @@ impl Position<'_> {
         let first = last.saturating_sub(count);
         let mut rows = seen.rows()[first as usize..last as usize].to_vec();
         rows.reverse();
-        // On the last row given out; before the first one if there were not enough.
+        // On the last row returned; before the first one if there were not enough.
         self.cursor.position = if last - first < count { 0 } else { first + 1 };
         Ok(rows)
     }

@@ -42,6 +42,11 @@ impl Portal {
         self.cursor.as_ref().is_some_and(|cursor| cursor.options.hold)
     }
 
+    /// True for a cursor that has outlived its transaction.
+    pub(super) fn is_held(&self) -> bool {
+        self.depth.is_none()
+    }
+
     fn is_running(&self) -> bool {
         matches!(&self.progress, Progress::Running(execution) if execution.is_running())
     }

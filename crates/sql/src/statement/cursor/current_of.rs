@@ -1,0 +1,57 @@
+//! Fills in the key of the row that WHERE CURRENT OF refers to.
+
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, Expr};
+use planner::bind::CurrentOf;
+
+use super::no_such_cursor;
+use crate::statement::StatementContext;
+use crate::statement::planning::Invocation;
+use crate::statement::portal::Portal;
+
+pub fn fill_current_of(cx: &StatementContext, invocation: &mut Invocation) -> SqlResult<()> {
+    let Invocation { planned, slots, .. } = invocation;
+    for clause in &planned.current_of {
+        let name = match &clause.cursor {
+            Expr::Const { value, .. } => value,
+            Expr::Param { index, .. } => &slots[*index],
+            _ => &Datum::Null,
+        };
+        let Datum::Text(name) = name.clone() else {
+            return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "the cursor of WHERE CURRENT OF is null"));
+        };
+        let key = cx.session.portals.with(&name, |portal| current_key(portal, &name, clause));
+        for (slot, value) in clause.slots.iter().zip(key.ok_or_else(|| no_such_cursor(&name))??) {
+            slots[*slot] = value;
+        }
+    }
+    Ok(())
+}
+
+fn current_key(portal: &Portal, name: &str, clause: &CurrentOf) -> SqlResult<Vec<Datum>> {
+    let invalid = |problem: &str| SqlError::new(sqlstate::INVALID_CURSOR_STATE, format!("cursor \"{name}\" {problem}"));
+    if portal.is_held() {
+        return Err(invalid("is held from a previous transaction"));
+    }
+    let (Some(cursor), Some(query)) = (&portal.cursor, &portal.described) else {
+        return Err(invalid("is not a SELECT query"));
+    };
+    let table = &clause.table.name;
+    let mut keys = query.cursor_keys.iter().filter(|key| key.table == clause.table.oid);
+    let key = match (keys.next(), keys.next()) {
+        (Some(key), None) => key,
+        (Some(_), Some(_)) => {
+            return Err(invalid(&format!("has multiple FOR UPDATE/SHARE references to table \"{table}\"")));
+        }
+        _ if query.locks => {
+            return Err(invalid(&format!("does not have a FOR UPDATE/SHARE reference to table \"{table}\"")));
+        }
+        _ => return Err(invalid(&format!("is not a simply updatable scan of table \"{table}\""))),
+    };
+    let key = &cursor.current_row().ok_or_else(|| invalid("is not positioned on a row"))?[key.columns.clone()];
+    // The partitioned table has no row id for the rows of such a partition.
+    if key.iter().any(Datum::is_null) {
+        return Err(SqlError::not_supported("WHERE CURRENT OF in a partition whose primary key its parent lacks"));
+    }
+    Ok(key.to_vec())
+}
