@@ -1,1 +1,32 @@
 //! The kinds of jobs, and the start of their runner.
+
+mod session;
+mod ttl;
+
+use std::sync::Arc;
+
+use jobs::{JobKind, Runner};
+use tokio::sync::watch;
+
+use self::ttl::TtlJobs;
+use crate::services::Server;
+use crate::services::job::{JobService, JobsConfig};
+
+impl Server {
+    /// Lets this node create and run jobs until `stopping` is set. Call it after [`Server::register_cluster`].
+    pub fn start_jobs(self: &Arc<Self>, config: JobsConfig, mut stopping: watch::Receiver<bool>) {
+        let service = self.views().jobs.get_or_init(|| Arc::new(JobService::new(self, config)));
+        let ttl = Arc::new(TtlJobs { server: self.clone(), jobs: service.jobs.clone() });
+        let kinds =
+            backup::job_kinds(&service.backup).into_iter().chain([(ttl::KIND, ttl.clone() as Arc<dyn JobKind>)]);
+        let runner = Runner::new(service.jobs.clone(), self.config.node, kinds);
+        self.config.env.spawn("jobs", runner.run(stopping.clone()));
+        self.config.env.spawn("row ttl", async move {
+            tokio::select! {
+                biased;
+                _stopped = stopping.wait_for(|stopping| *stopping) => {}
+                () = ttl.maintain() => {}
+            }
+        });
+    }
+}

@@ -1,17 +1,117 @@
-//! What the statements and the runner of jobs share on a node.
+//! What the statements, the view and the runner of jobs share on a node.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use backup::{ExternalDir, Peers, RangeInfo};
 use bytes::Bytes;
+use catalog::{SqlError, SqlResult};
+use jobs::{Control, Job, Jobs, ProtectedTimestamps, protection_owner};
+use keyspace::{NodeId, Timestamp};
 
 use super::Server;
+use super::providers::ClusterView;
 
 /// The first byte of a backup task from another node.
 pub(crate) const FORMAT: u8 = 30;
 
-pub struct JobService;
+/// The parts that `node` provides.
+pub struct JobsConfig {
+    pub cluster: u64,
+    pub protections: Arc<dyn ProtectedTimestamps>,
+    pub external_dir: Option<ExternalDir>,
+}
+
+pub struct JobService {
+    pub(crate) jobs: Jobs,
+    pub(crate) backup: Arc<backup::Service>,
+    protections: Arc<dyn ProtectedTimestamps>,
+}
+
+impl JobService {
+    pub(crate) fn new(server: &Server, config: JobsConfig) -> JobService {
+        let (env, txn) = (server.config.env.clone(), server.config.txn.clone());
+        let jobs = Jobs::new(env.clone(), txn.clone());
+        let backup = backup::Service {
+            env,
+            node: server.config.node,
+            cluster: config.cluster,
+            txn,
+            catalogs: server.catalogs.clone(),
+            jobs: jobs.clone(),
+            protections: config.protections.clone(),
+            peers: Arc::new(OtherNodes(server.views().cluster.clone())),
+            external_dir: config.external_dir,
+        };
+        JobService { jobs, backup: Arc::new(backup), protections: config.protections }
+    }
+
+    /// All jobs, each with the end of its hold on the GC threshold.
+    pub(crate) async fn list(&self) -> SqlResult<Vec<(Job, Option<Timestamp>)>> {
+        let jobs = self.jobs.list().await?;
+        // A cluster with nodes of an older release has no jobs, and may not know of protections.
+        let protections = if jobs.is_empty() { Vec::new() } else { self.protections.list().await? };
+        let ends: BTreeMap<String, Timestamp> = protections.into_iter().map(|it| (it.owner, it.expires)).collect();
+        let with_end = |job: Job| {
+            let end = ends.get(&protection_owner(job.id)).copied();
+            (job, end)
+        };
+        Ok(jobs.into_iter().map(with_end).collect())
+    }
+
+    /// Canceling a finished job releases the history that it still protects.
+    pub(crate) async fn control(&self, id: u64, control: Control) -> SqlResult<()> {
+        if control == Control::Cancel && self.jobs.get(id).await?.is_finished() {
+            let owner = protection_owner(id);
+            if self.protections.list().await?.iter().any(|protection| protection.owner == owner) {
+                return self.protections.release(&owner).await;
+            }
+        }
+        self.jobs.control(id, control).await.map(drop)
+    }
+}
 
 impl Server {
+    /// Fails until every node can run jobs.
+    pub(crate) async fn job_service(&self) -> SqlResult<&JobService> {
+        let service = self.views().jobs.get().ok_or_else(|| SqlError::not_supported("a job without a cluster"))?;
+        if !self.is_version_active(jobs::CLUSTER_VERSION).await {
+            return Err(SqlError::not_supported("a job in a cluster with nodes of an older version")
+                .with_hint("Upgrade all nodes, and decommission those that are gone."));
+        }
+        Ok(service)
+    }
+
     /// `task` is what follows [`FORMAT`].
-    pub(crate) async fn run_backup_task(&self, _task: &[u8]) -> Bytes {
-        Bytes::new()
+    pub(crate) async fn run_backup_task(&self, task: &[u8]) -> Bytes {
+        match self.views().jobs.get() {
+            Some(service) => Box::pin(service.backup.serve_peer(Bytes::copy_from_slice(task))).await,
+            None => Bytes::new(),
+        }
+    }
+}
+
+/// Without a cluster, this node does all the work.
+struct OtherNodes(Option<Arc<dyn ClusterView>>);
+
+#[async_trait]
+impl Peers for OtherNodes {
+    fn cluster_version(&self) -> u32 {
+        self.0.as_ref().and_then(|cluster| cluster.version()).unwrap_or(jobs::CLUSTER_VERSION)
+    }
+
+    async fn ranges(&self) -> SqlResult<Vec<RangeInfo>> {
+        let Some(cluster) = &self.0 else { return Ok(Vec::new()) };
+        let ranges = cluster.ranges().await?.into_iter();
+        Ok(ranges
+            .map(|it| RangeInfo { start: it.start, leader: it.leader.map(NodeId), bytes: it.size_bytes })
+            .collect())
+    }
+
+    async fn ask(&self, node: NodeId, request: Bytes) -> SqlResult<Bytes> {
+        let cluster =
+            self.0.as_ref().ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "there is no other node"))?;
+        cluster.ask_sessions(node, [&[FORMAT], &request[..]].concat().into()).await
     }
 }

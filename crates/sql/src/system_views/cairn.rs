@@ -6,11 +6,13 @@ use keyspace::{Key, TableId, encoding};
 
 use super::row::{Equal, row};
 use super::{VirtualContext, locks, stat};
+use crate::services::EPOCH_MS;
 
 pub(super) async fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     match equal.relation.table.name.as_str() {
         "nodes" => nodes(cx, equal).await,
         "ranges" => ranges(cx, equal).await,
+        "jobs" => jobs(cx, equal).await,
         "placement_log" => placement_log(cx, equal).await,
         "transactions" => locks::transactions(cx, equal).await,
         "locks" => locks::locks(cx, equal).await,
@@ -76,6 +78,31 @@ async fn placement_log(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<
         }
     });
     Ok(lines.collect())
+}
+
+/// Descriptions name tables and destinations, so only superusers see jobs.
+async fn jobs(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let Some(service) = cx.views.jobs.get().filter(|_| cx.catalog.is_superuser(cx.user)) else { return Ok(Vec::new()) };
+    let time = |unix_ms: u64| Datum::TimestampTz((unix_ms as i64 - EPOCH_MS as i64) * 1000);
+    let jobs = service.list().await?.into_iter().map(|(job, protected_until)| {
+        let error = job.error.as_ref().map(jobs::JobError::to_text);
+        row! { equal.relation;
+            job_id: job.id as i64,
+            kind: &job.kind,
+            description: &job.description,
+            state: job.state_name(),
+            progress: job.progress,
+            node_id: job.node.map(|node| node as i64),
+            user_name: &job.user,
+            created: time(job.created_ms),
+            finished: job.finished_ms.map(time),
+            next_run: job.next_run_ms.map(time),
+            protected_until: protected_until.map(|until| time(until.unix_ms())),
+            result: job.result.as_ref(),
+            error: error,
+        }
+    });
+    Ok(jobs.collect())
 }
 
 /// The table, in any database, that contains the start key of a range.

@@ -1,0 +1,76 @@
+//! The WITH clause of BACKUP, RESTORE, LIST BACKUPS and VERIFY BACKUPS.
+
+use std::collections::BTreeSet;
+
+use backup::{BackupOptions, parse_duration};
+use catalog::{SqlError, SqlResult};
+use expr::{Datum, EvalContext, SqlType};
+use syntax::ast::{Setting, SettingValue};
+
+pub const OF_LIST: &[&str] = &["passphrase"];
+pub const OF_RESTORE: &[&str] = &["passphrase", "detached"];
+pub const OF_BACKUP: &[&str] = &["passphrase", "detached", "full", "full_every", "keep", "hold", "every"];
+
+const SHORTEST_INTERVAL_MS: u64 = 1000;
+
+#[derive(Default)]
+pub struct Options {
+    pub passphrase: Option<String>,
+    /// The statement returns once the job exists.
+    pub detached: bool,
+    pub backup: BackupOptions,
+}
+
+impl Options {
+    pub fn check(given: &[Setting], allowed: &[&str]) -> SqlResult<Options> {
+        let (mut options, mut seen) = (Options::default(), BTreeSet::new());
+        for option in given {
+            let name = option.name.as_str();
+            if option.namespace.is_some() || !allowed.contains(&name) {
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("option \"{name}\" not recognized"))
+                    .with_hint(format!("The options are {}.", allowed.join(", "))));
+            }
+            if !seen.insert(name) {
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
+            }
+            let duration = || parse_duration(&text(option)?).map(Some);
+            match name {
+                "passphrase" => options.passphrase = Some(secret(option)?),
+                "detached" => options.detached = flag(option)?,
+                "full" => options.backup.full = flag(option)?,
+                "full_every" => options.backup.full_every_ms = duration()?,
+                "keep" => options.backup.keep_ms = duration()?,
+                "hold" => options.backup.hold_ms = duration()?,
+                _ => options.backup.every_ms = duration()?,
+            }
+        }
+        if options.backup.every_ms.is_some_and(|every| every < SHORTEST_INTERVAL_MS) {
+            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "every must be at least one second"));
+        }
+        Ok(options)
+    }
+}
+
+fn requires(option: &Setting, what: &str) -> SqlError {
+    SqlError::new(sqlstate::SYNTAX_ERROR, format!("{} requires {what}", option.name.as_str()))
+}
+
+fn text(option: &Setting) -> SqlResult<String> {
+    option.value.as_ref().map(|value| value.to_text()).ok_or_else(|| requires(option, "a parameter"))
+}
+
+/// A bare word would be folded to lower case, and only string literals are hidden in `pg_stat_activity`.
+fn secret(option: &Setting) -> SqlResult<String> {
+    match &option.value {
+        Some(SettingValue::Text(text)) => Ok(text.clone()),
+        _ => Err(requires(option, "a string literal")),
+    }
+}
+
+fn flag(option: &Setting) -> SqlResult<bool> {
+    match option.value.as_ref().map(|value| Datum::parse(&value.to_text(), SqlType::BOOL, &EvalContext::detached())) {
+        None => Ok(true),
+        Some(Ok(Datum::Bool(is_on))) => Ok(is_on),
+        Some(_) => Err(requires(option, "a Boolean value")),
+    }
+}
