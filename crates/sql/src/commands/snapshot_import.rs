@@ -18,12 +18,12 @@ pub async fn run(cx: &StatementContext, id: &str) -> SqlResult<Execution> {
         return Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
     };
     if modes.level() == Isolation::ReadCommitted {
-        return Err(refused(
+        return Err(unsupported(
             "a snapshot-importing transaction must have isolation level SERIALIZABLE or REPEATABLE READ",
         ));
     }
     if modes.system_time.is_some() {
-        return Err(refused("a transaction that reads AS OF SYSTEM TIME cannot import a snapshot"));
+        return Err(unsupported("a transaction that reads AS OF SYSTEM TIME cannot import a snapshot"));
     }
     let invalid = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid snapshot identifier: \"{id}\""));
     let found = cx.guard(cx.server().find_snapshot(SnapshotId::parse(id).ok_or_else(invalid)?)).await?;
@@ -35,26 +35,26 @@ pub async fn run(cx: &StatementContext, id: &str) -> SqlResult<Execution> {
     Ok(Execution::done("SET"))
 }
 
-fn refused(why: &str) -> SqlError {
-    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, why)
+fn unsupported(message: &str) -> SqlError {
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
 }
 
 /// PostgreSQL's rules, in its order.
 fn check_import(snapshot: &SharedSnapshot, modes: Modes, database: Oid) -> SqlResult<()> {
     let is_serializable = modes.isolation == IsolationLevel::Serializable;
     if is_serializable && !snapshot.is_serializable {
-        let why = "a serializable transaction cannot import a snapshot from a non-serializable transaction";
-        return Err(refused(why));
+        let message = "a serializable transaction cannot import a snapshot from a non-serializable transaction";
+        return Err(unsupported(message));
     }
     if is_serializable && snapshot.read_only && !modes.read_only {
-        let why = "a non-read-only serializable transaction cannot import a snapshot from a read-only transaction";
-        return Err(refused(why));
+        let message = "a non-read-only serializable transaction cannot import a snapshot from a read-only transaction";
+        return Err(unsupported(message));
     }
     if snapshot.database != database {
-        return Err(refused("cannot import a snapshot from a different database"));
+        return Err(unsupported("cannot import a snapshot from a different database"));
     }
     if is_serializable && modes.read_only && modes.deferrable {
-        return Err(refused("a snapshot-importing transaction must not be READ ONLY DEFERRABLE"));
+        return Err(unsupported("a snapshot-importing transaction must not be READ ONLY DEFERRABLE"));
     }
     Ok(())
 }

@@ -22,7 +22,8 @@ pub fn call<'a>(session: &'a Functions, ctx: &'a Context, function: FunctionId, 
     Some(match source {
         "nextval_oid" => Box::pin(nextval(session, ctx, args)),
         "setval_oid" | "setval3_oid" => Box::pin(setval(session, ctx, args)),
-        "pg_sleep" | SLEEP_FOR => Box::pin(sleep(ctx, &args[0])),
+        "pg_sequence_last_value" => Box::pin(last_value(session, args)),
+        "pg_sleep" | SLEEP_FOR | SLEEP_UNTIL => Box::pin(sleep(session, &args[0])),
         "pg_export_snapshot" => Box::pin(async move { export_snapshot(session, ctx) }),
         "pg_blocking_pids" | "pg_isolation_test_session_is_blocked" => Box::pin(blockers(session, args)),
         "pg_cancel_backend" => Box::pin(send_signal(session, Signal::Cancel, args)),
@@ -34,8 +35,9 @@ pub fn call<'a>(session: &'a Functions, ctx: &'a Context, function: FunctionId, 
     })
 }
 
-/// `pg_sleep_for`, which PostgreSQL implements in SQL.
+/// `pg_sleep_for` and `pg_sleep_until`, which PostgreSQL implements in SQL.
 const SLEEP_FOR: &str = "sql3935";
+const SLEEP_UNTIL: &str = "sql3936";
 
 async fn nextval(session: &Functions, ctx: &Context, args: &[Datum]) -> SqlResult<Datum> {
     session.require_read_write("nextval()")?;
@@ -51,13 +53,21 @@ async fn setval(session: &Functions, ctx: &Context, args: &[Datum]) -> SqlResult
     Ok(Datum::Int8(state.last_value))
 }
 
-async fn sleep(ctx: &Context, time: &Datum) -> SqlResult<Datum> {
+async fn last_value(session: &Functions, args: &[Datum]) -> SqlResult<Datum> {
+    let state = session.sequence_state(Oid(oid(&args[0]))).await?;
+    Ok(if state.is_called { Datum::Int8(state.last_value) } else { Datum::Null })
+}
+
+async fn sleep(session: &Functions, time: &Datum) -> SqlResult<Datum> {
     let duration = match time {
         Datum::Float8(seconds) => Duration::try_from_secs_f64(seconds.clamp(0.0, 1e9)).ok(),
         Datum::Interval(interval) => u64::try_from(interval.comparison_micros()).ok().map(Duration::from_micros),
+        Datum::TimestampTz(end) => {
+            u64::try_from(end.saturating_sub(session.server.now_micros())).ok().map(Duration::from_micros)
+        }
         _ => None,
     };
-    ctx.shared.env.sleep(duration.unwrap_or_default()).await;
+    session.server.config.env.sleep(duration.unwrap_or_default()).await;
     Ok(void())
 }
 

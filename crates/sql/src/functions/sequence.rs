@@ -60,6 +60,12 @@ impl Functions {
         Ok(())
     }
 
+    pub(super) async fn sequence_state(&self, oid: Oid) -> SqlResult<SequenceState> {
+        let (_, sequence) = find(&self.catalog, oid)?;
+        self.require_on_sequence(oid, Privileges::USAGE | Privileges::SELECT)?;
+        self.server.sequence_state(sequence).await
+    }
+
     pub(super) fn currval(&self, oid: Oid) -> SqlResult<i64> {
         let (name, _) = find(&self.catalog, oid)?;
         self.require_on_sequence(oid, Privileges::USAGE | Privileges::SELECT)?;

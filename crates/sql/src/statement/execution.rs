@@ -12,7 +12,7 @@ use txn::Isolation;
 use super::planning::Invocation;
 use super::snapshot::StatementSnapshot;
 use super::{Command, Planned, Request, ResultWriter, StatementContext};
-use super::{history, host, locks, newer_relations, transaction};
+use super::{cursor, history, host, locks, newer_relations, transaction};
 
 /// How the rows of a statement are going to be consumed.
 #[derive(Clone, Copy)]
@@ -80,7 +80,7 @@ pub async fn admit(
     snapshot: &mut StatementSnapshot,
 ) -> SqlResult<Invocation> {
     loop {
-        let invocation = newer_relations::plan(cx, request, snapshot).await?;
+        let mut invocation = newer_relations::plan(cx, request, snapshot).await?;
         let planned = &invocation.planned;
         if planned.locks {
             if cx.is_read_only {
@@ -94,6 +94,7 @@ pub async fn admit(
             if planned.shows_session {
                 publish_session(cx);
             }
+            cursor::fill_current_of(cx, &mut invocation)?;
             return Ok(invocation);
         }
     }
@@ -242,6 +243,14 @@ impl Execution {
 
     /// The next rows, at least one and at most `rows_max`; `None` at the end.
     pub async fn next(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
+        let mut rows = self.next_with_keys(rows_max).await?;
+        if let Some(key) = self.planned().and_then(|planned| planned.cursor_keys.first()) {
+            rows.iter_mut().flatten().for_each(|row| row.truncate(key.columns.start));
+        }
+        Ok(rows)
+    }
+
+    async fn next_with_keys(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
         self.check_not_failed()?;
         if self.ready.is_empty() {
             self.ready = self.pull(rows_max).await?.unwrap_or_default().into();
@@ -259,6 +268,11 @@ impl Execution {
     /// As [`Execution::next`], for a portal that an earlier statement has started: a restart would not help it.
     pub async fn resume(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
         self.next(rows_max).await.map_err(without_restart)
+    }
+
+    /// As [`Execution::resume`], with the keys that follow the columns of a cursor's rows.
+    pub(super) async fn resume_with_keys(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
+        self.next_with_keys(rows_max).await.map_err(without_restart)
     }
 
     /// Runs the statement to its end and keeps its remaining rows in memory. It then no longer needs its transaction.

@@ -118,7 +118,7 @@ struct Queues {
 }
 
 impl Counts {
-    fn is_nothing(&self) -> bool {
+    fn is_zero(&self) -> bool {
         *self == Counts::default()
     }
 
@@ -165,8 +165,8 @@ impl AdvisoryLocks {
     }
 
     fn link(&self, server: &Server, waiter: TxnId, holder: TxnId) {
-        let is_one = waiter == TxnId(0) || holder == TxnId(0);
-        let cluster = server.views().cluster.as_ref().filter(|_| !is_one);
+        let is_absent = waiter == TxnId(0) || holder == TxnId(0);
+        let cluster = server.views().cluster.as_ref().filter(|_| !is_absent);
         // Drop the old link first, because the two together form a cycle.
         *self.link.lock() = None;
         *self.link.lock() = cluster.map(|cluster| cluster.link(waiter, holder));
@@ -200,13 +200,13 @@ impl AdvisoryLocks {
             // The statement may be cancelled at any await from here on. Entries without a count are removed at its end.
             held.begin(server, &self.owner).await?;
             self.link(server, txn, self.owner());
-            let got = held.acquire(server, wanted, timeout).await;
+            let acquired = held.acquire(server, wanted, timeout).await;
             self.link(server, self.owner(), txn);
-            if !matches!(got, Ok(true)) {
-                if counts.is_nothing() {
-                    held.give_up(server, wanted.name).await?;
+            if !matches!(acquired, Ok(true)) {
+                if counts.is_zero() {
+                    held.release(server, wanted.name).await?;
                 }
-                return got;
+                return acquired;
             }
         }
         *held.locks.lock().entry(wanted.name).or_default().of(wanted.scope, wanted.is_shared) += 1;
@@ -292,17 +292,17 @@ impl AdvisoryLocks {
         }
         let held = &mut *self.held.lock().await;
         held.taken.clear();
-        let mut weakened = Vec::new();
+        let mut downgraded = Vec::new();
         for (name, counts) in held.locks.lock().iter_mut() {
             let was_exclusive = counts.covers(false);
             counts.transaction = mark.counts.get(name).copied().unwrap_or_default();
             if was_exclusive && !counts.covers(false) && counts.covers(true) {
-                weakened.push(*name);
+                downgraded.push(*name);
             }
         }
         held.sweep(server).await?;
         match mark.queues {
-            Some(queues) if !weakened.is_empty() => held.weaken(server, &weakened, queues).await,
+            Some(queues) if !downgraded.is_empty() => held.downgrade(server, &downgraded, queues).await,
             _ => Ok(()),
         }
     }
@@ -317,7 +317,7 @@ impl AdvisoryLocks {
             let held = &mut *self.held.lock().await;
             held.locks.lock().values_mut().for_each(|counts| *counts = Counts::default());
             while let Err(error) = held.sweep(&server).await {
-                tracing::warn!(%error, "advisory locks of a session that is over could not be given up yet");
+                tracing::warn!(%error, "advisory locks of a closed session cannot be released yet");
                 env.sleep(Duration::from_secs(1)).await;
             }
         });
@@ -368,16 +368,16 @@ impl Held {
     fn sweep<'a>(&'a mut self, server: &'a Arc<Server>) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             let idle: Vec<LockName> =
-                self.locks.lock().iter().filter(|(_, counts)| counts.is_nothing()).map(|(name, _)| *name).collect();
+                self.locks.lock().iter().filter(|(_, counts)| counts.is_zero()).map(|(name, _)| *name).collect();
             for name in idle {
-                self.give_up(server, name).await?;
+                self.release(server, name).await?;
             }
             Ok(())
         })
     }
 
     /// Downgrades the locks that were shared at a savepoint and have been upgraded since.
-    async fn weaken(&self, server: &Arc<Server>, names: &[LockName], queues: Queues) -> SqlResult<()> {
+    async fn downgrade(&self, server: &Arc<Server>, names: &[LockName], queues: Queues) -> SqlResult<()> {
         let Some(owner) = self.owner.as_ref().filter(|owner| owner.id() == queues.owner) else { return Ok(()) };
         // Rolling the owner back would also release session-scoped locks taken since, so in that case all are kept.
         if self.taken_by_session != queues.taken_by_session {
@@ -393,7 +393,7 @@ impl Held {
         Ok(())
     }
 
-    async fn give_up(&mut self, server: &Arc<Server>, name: LockName) -> SqlResult<()> {
+    async fn release(&mut self, server: &Arc<Server>, name: LockName) -> SqlResult<()> {
         if let Some(owner) = &self.owner {
             record::leave(server, name, owner.id().start()).await?;
             owner.release_lock(&name.queue_key()).await?;

@@ -12,8 +12,7 @@ use keyspace::{IndexId, Key, NodeId, TableId, Timestamp};
 use txn::{Isolation, LockMode, LockSpec, LockWait, TxnOptions};
 
 use crate::services::Server;
-use catalog::Retry;
-use catalog::{SqlError, SqlResult};
+use catalog::{Retry, SqlError, SqlResult};
 
 /// See the list in `catalog/rows.rs`.
 const ADVISORY: TableId = TableId(6);
@@ -85,8 +84,8 @@ pub(crate) struct Holder {
 pub(crate) async fn join(server: &Arc<Server>, name: LockName, me: Holder) -> SqlResult<bool> {
     change(server, name, |holders| {
         let others = holders.iter().filter(|holder| holder.began != me.began);
-        let mut in_the_way = others.filter(|holder| !(holder.is_shared && me.is_shared));
-        if in_the_way.next().is_some() {
+        let mut conflicting = others.filter(|holder| !(holder.is_shared && me.is_shared));
+        if conflicting.next().is_some() {
             return false;
         }
         holders.retain(|holder| holder.began != me.began);

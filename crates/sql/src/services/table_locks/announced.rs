@@ -103,9 +103,9 @@ pub(crate) fn withdraw(server: &Arc<Server>, owner: TxnId, tables: BTreeSet<Oid>
     let server = server.clone();
     let env = server.config.env.clone();
     env.clone().spawn("withdraw table locks", async move {
-        let question = PeerRequest::Withdraw { owner, tables: tables.into_iter().collect() };
+        let request = PeerRequest::Withdraw { owner, tables: tables.into_iter().collect() };
         for _ in 0..WITHDRAWALS_MAX {
-            if tell_all(&server, &question).await.is_ok() {
+            if send_to_all(&server, &request).await.is_ok() {
                 return;
             }
             env.sleep(RETRY_INTERVAL * 10).await;
@@ -113,10 +113,10 @@ pub(crate) fn withdraw(server: &Arc<Server>, owner: TxnId, tables: BTreeSet<Oid>
     });
 }
 
-async fn tell_all(server: &Arc<Server>, question: &PeerRequest) -> SqlResult<()> {
+async fn send_to_all(server: &Arc<Server>, request: &PeerRequest) -> SqlResult<()> {
     let Some(cluster) = server.views().cluster.clone() else { return Ok(()) };
     for node in cluster.nodes().await?.iter().filter(|row| row.live && row.node != server.config.node.0) {
-        server.ask(NodeId(node.node), question).await?;
+        server.ask(NodeId(node.node), request).await?;
     }
     Ok(())
 }
@@ -140,15 +140,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_announced_concerns_those_it_conflicts_with() {
+    fn an_announcement_affects_only_conflicting_modes() {
         let locks = TableLocks::default();
         assert!(!locks.are_announced());
         let share = Announcement { table: Oid(7), owner: TxnId(1), node: NodeId(2), mode: LockMode::TableShare };
         locks.announce(share);
         assert!(locks.are_announced());
         assert!(locks.is_against(Oid(7), LockMode::RowExclusive, TxnId(5)));
-        assert!(!locks.is_against(Oid(7), LockMode::RowExclusive, TxnId(1)), "one's own");
-        assert!(!locks.is_against(Oid(7), LockMode::AccessShare, TxnId(5)), "readers go on");
+        assert!(!locks.is_against(Oid(7), LockMode::RowExclusive, TxnId(1)), "own lock");
+        assert!(!locks.is_against(Oid(7), LockMode::AccessShare, TxnId(5)), "readers proceed");
         assert!(!locks.is_against(Oid(8), LockMode::RowExclusive, TxnId(5)));
         locks.announce(Announcement { mode: LockMode::AccessExclusive, ..share });
         assert!(locks.is_against(Oid(7), LockMode::AccessShare, TxnId(5)));

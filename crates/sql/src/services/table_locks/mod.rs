@@ -67,17 +67,17 @@ impl Announcer {
         let Some(cluster) = self.server.views().cluster.clone() else { return Ok(()) };
         let nodes = cluster.nodes().await?;
         let others = nodes.iter().filter(|row| row.node != self.server.config.node.0);
-        let tell = others.map(|row| self.tell(NodeId(row.node), row.live, announcement));
-        join_all(tell).await.into_iter().collect()
+        let sends = others.map(|row| self.send(NodeId(row.node), row.live, announcement));
+        join_all(sends).await.into_iter().collect()
     }
 
     /// Retries until the node has responded or its sessions are known to have ended.
-    async fn tell(&self, node: NodeId, is_live: bool, announcement: Announcement) -> SqlResult<()> {
+    async fn send(&self, node: NodeId, is_live: bool, announcement: Announcement) -> SqlResult<()> {
         let Some(cluster) = &self.server.views().cluster else { return Ok(()) };
         loop {
-            let answer = self.server.ask(node, &PeerRequest::Announce(announcement)).await;
+            let response = self.server.ask(node, &PeerRequest::Announce(announcement)).await;
             // A node that is not live has no sessions, or is just starting and will query the others.
-            if answer.is_ok() || !is_live || cluster.is_session_over(node, self.owner.start()) {
+            if response.is_ok() || !is_live || cluster.is_session_over(node, self.owner.start()) {
                 return Ok(());
             }
             self.server.config.env.sleep(announced::RETRY_INTERVAL).await;
