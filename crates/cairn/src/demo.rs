@@ -1,5 +1,5 @@
-//! `cairn demo`: three real processes on this machine, sample data, a shell; everything is removed at the end, however it
-//! comes.
+//! `cairn demo`: three real processes on this machine, sample data, a shell; everything is removed when it ends, for
+//! whatever reason.
 
 use std::io::Write;
 use std::net::TcpListener;
@@ -16,7 +16,7 @@ use crate::Failure;
 use crate::connect::{self, Config, Target};
 use crate::shell;
 
-/// Three nodes on this machine with sample data, and a SQL shell; leaves nothing behind
+/// Run three nodes on this machine with sample data and a SQL shell, and remove them afterwards
 #[derive(clap::Args)]
 pub struct Arguments {
     /// Number of nodes
@@ -65,7 +65,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     result
 }
 
-/// Ends well when the user has seen enough.
+/// Returns `Ok` when the user ends the demo.
 async fn show(
     cluster: &mut Cluster,
     folder: &Path,
@@ -78,7 +78,7 @@ async fn show(
     };
     if !arguments.commands.is_empty() {
         return tokio::select! {
-            result = beside(move || shell::run_commands(config, &arguments.commands)) => result,
+            result = on_own_thread(move || shell::run_commands(config, &arguments.commands)) => result,
             name = signals.any() => Err(ended_by(name)),
         };
     }
@@ -88,13 +88,13 @@ async fn show(
         return Ok(());
     }
     tokio::select! {
-        result = beside(move || shell::interactive(config)) => result,
+        result = on_own_thread(move || shell::interactive(config)) => result,
         name = signals.end() => Err(ended_by(name)),
     }
 }
 
 /// The shell waits for keys, which nothing can interrupt: it has a thread of its own, which ends with the process.
-async fn beside(shell: impl FnOnce() -> Result<(), Failure> + Send + 'static) -> Result<(), Failure> {
+async fn on_own_thread(shell: impl FnOnce() -> Result<(), Failure> + Send + 'static) -> Result<(), Failure> {
     let (done, result) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || done.send(shell()));
     result.await.unwrap_or_else(|_| Err(Failure::new("the shell has failed")))
@@ -106,7 +106,7 @@ fn ended_by(signal: &str) -> Failure {
 
 /// The terminal may be gone, which is no reason to leave anything behind.
 fn say(text: &str) {
-    let _nobody_listens = writeln!(std::io::stdout(), "{text}");
+    let _may_be_closed = writeln!(std::io::stdout(), "{text}");
 }
 
 /// What may end a demo from outside.
@@ -189,7 +189,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Answers with where to connect to: all nodes, as any of them may be killed.
+    /// The result names all nodes, because any of them may be killed.
     async fn start(&mut self, folder: &Path, count: u32) -> Result<Config, Failure> {
         let progress = ProgressBar::new(u64::from(count) + 1)
             .with_style(ProgressStyle::with_template("{bar:20} {msg}").expect("the template is well formed"));
@@ -211,7 +211,7 @@ impl Cluster {
         Ok(config)
     }
 
-    /// From then on the death of any one node is borne, which is among the things to try.
+    /// From then on the cluster survives the loss of any one node, which the banner suggests trying.
     async fn until_replicated(&self, client: &tokio_postgres::Client) -> Result<(), Failure> {
         const MISSING: &str = "SELECT count(*) FROM cairn.ranges WHERE cardinality(voters) < 3";
         let deadline = tokio::time::Instant::now() + REPLICATION_TIMEOUT;
@@ -328,7 +328,7 @@ fn free_address(port: u16) -> Result<String, Failure> {
     Ok(listener.local_addr()?.to_string())
 }
 
-/// A folder that goes when this value goes.
+/// A folder that is removed on drop.
 struct Folder(PathBuf);
 
 impl Folder {
@@ -342,7 +342,7 @@ impl Folder {
 impl Drop for Folder {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.0) {
-            let _nobody_listens = writeln!(std::io::stderr(), "cairn: could not remove {}: {error}", self.0.display());
+            let _may_be_closed = writeln!(std::io::stderr(), "cairn: could not remove {}: {error}", self.0.display());
         }
     }
 }

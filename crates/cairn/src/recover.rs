@@ -15,8 +15,8 @@ use crate::Failure;
 
 /// Continue after the permanent loss of a majority, as a last resort: writes are lost
 ///
-/// Stop all nodes that are left. `look` at each, make one `plan` from what they have, read it, and `apply` it to each.
-/// If one of the others can still be started, start it instead.
+/// Stop all surviving nodes. Run `look` on each, make one `plan` from the reports, read it, and `apply` it on each.
+/// If one of the lost nodes can still be started, start it instead.
 #[derive(clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -25,7 +25,7 @@ pub struct Arguments {
 
 #[derive(clap::Subcommand)]
 enum Step {
-    /// Say what a stopped node has, for `plan`; on every node that is left
+    /// Print a report of a stopped node's replicas, for `plan`. Run it on every surviving node
     ///
     /// Reads all of its keys, which takes a while, and changes nothing that a start would not change.
     Look {
@@ -33,35 +33,35 @@ enum Step {
         #[arg(long, env = "CAIRN_DATA", value_name = "DIR")]
         data: PathBuf,
     },
-    /// Decide which replicas go on, for `apply`, and say what is lost; changes nothing
+    /// Choose the replicas that continue, and report what is lost. It changes nothing
     Plan {
-        /// What `look` said, of every node that is left
+        /// The reports of `look`, one for each surviving node
         #[arg(required = true, value_name = "FILE")]
         reports: Vec<PathBuf>,
-        /// Where no replica of a range is left, make a new one without a row in its place
+        /// Replace a range that has no surviving replica with an empty one
         #[arg(long)]
         empty_lost_ranges: bool,
     },
-    /// Change the data of a stopped node as the plan says; on every node that is left
+    /// Apply a plan to a stopped node. Run it on every surviving node
     Apply {
         /// Folder of the node's data
         #[arg(long, env = "CAIRN_DATA", value_name = "DIR")]
         data: PathBuf,
-        /// What `plan` said
+        /// The output of `plan`
         #[arg(value_name = "FILE")]
         plan: PathBuf,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },
-    /// Let a node start again whose log has lost acknowledged writes, without them
+    /// Accept that a damaged log has lost acknowledged writes, so that the node can start
     ///
-    /// Only where no other node has its data. Else remove its folder, and start it with --join as a new one.
+    /// Use it only if no other node has the data. Otherwise remove the folder, and start a new node with --join.
     Log {
         /// Folder of the node's data
         #[arg(long, env = "CAIRN_DATA", value_name = "DIR")]
         data: PathBuf,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },
@@ -117,7 +117,7 @@ fn accept_loss(data: &Path, yes: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The store is let go when this returns.
+/// The store is closed when this returns.
 fn with_store<T>(data: &Path, work: impl FnOnce(&Stopped) -> Result<T, NodeError>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let _inside = runtime.enter();
@@ -128,7 +128,7 @@ fn confirm(data: &Path) -> Result<(), Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::new("cannot ask for confirmation without a terminal: pass --yes to change the data"));
     }
-    eprint!("Change {} so? It cannot be undone. [y/N] ", data.display());
+    eprint!("Change {}? It cannot be undone. [y/N] ", data.display());
     std::io::stderr().flush()?;
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;

@@ -37,14 +37,14 @@ fn wrong_usage_is_2_and_failure_is_1() {
 
 #[test]
 fn a_workload_that_can_prove_nothing_is_refused() {
-    let nobody = "postgresql://root@127.0.0.1:1/cairn";
+    let unreachable = "postgresql://root@127.0.0.1:1/cairn";
     for workload in ["bank", "shop", "append", "register"] {
         fails_with(&["workload", "run", workload, "--clients", "0"], 2, "0 is not in 1..");
         fails_with(&["workload", "run", workload, "--seconds", "0"], 2, "0 is not in 1..");
         fails_with(&["workload", "run", workload, "--seconds", "18446744073709551615"], 2, "is not in 1..");
         fails_with(&["workload", "run", workload, "nonsense"], 1, "\"nonsense\" is not a connection URL");
-        fails_with(&["workload", "run", workload, nobody], 1, "cannot connect to 127.0.0.1:1");
-        fails_with(&["workload", "init", workload, nobody], 1, "cannot connect to 127.0.0.1:1");
+        fails_with(&["workload", "run", workload, unreachable], 1, "cannot connect to 127.0.0.1:1");
+        fails_with(&["workload", "init", workload, unreachable], 1, "cannot connect to 127.0.0.1:1");
     }
     fails_with(&["workload", "init", "bank", "--accounts", "1"], 2, "1 is not in 2..");
     fails_with(&["node", "drain", "1", "--timeout", "18446744073709551615"], 2, "is not in 0..");

@@ -724,7 +724,7 @@ fn joining_a_wrong_address_fails_with_a_message() {
     says(start("c", &["--join", &node.http]), &["could not join a cluster within 2 s", &node.http]);
     says(start("d", &["--join", "127.0.0.1:99999"]), &["is not HOST:PORT"]);
     // A name may get its address later.
-    says(start("f", &["--join", "nobody.invalid:1"]), &["could not join a cluster within 2 s", "nobody.invalid"]);
+    says(start("f", &["--join", "unknown.invalid:1"]), &["could not join a cluster within 2 s", "unknown.invalid"]);
     says(start("e", &["--join", &node.rpc, "--expect", "3"]), &["--expect 3 needs --join"]);
     assert_serves(&node);
 }

@@ -1,4 +1,4 @@
-//! One secure node: who gets in at each port, and who does not.
+//! One secure node: the clients that each port admits and refuses.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;

@@ -3,8 +3,8 @@
 //! A directory that belongs to a cluster decides everything; flags matter only for an empty one:
 //!
 //! * **Alone**: it makes a cluster of one. Nothing else is needed, ever: the cluster can grow later.
-//! * **Join**: it asks the addresses in turn until one lets it in. Its token, drawn once and written down
-//!   first, makes a repeated question harmless.
+//! * **Join**: it asks the addresses in turn until one admits it. Its store token, which is generated once and
+//!   persisted first, makes the request idempotent.
 //! * **Together**: several processes start at once with the same list of addresses. The one with the first address
 //!   creates the cluster, but only after *every* other has responded that it belongs to none. The others wait until a
 //!   listed node belongs to a cluster, and join that. So the command can be repeated: a node whose disk was replaced
@@ -22,41 +22,41 @@ use storage::{Identity, Member};
 
 use crate::{Formation, Home, NodeConfig, NodeError};
 
-const PAUSE: Duration = Duration::from_millis(200);
-/// Time that neighbours have to say who they are before a node goes on without their word.
-const LOOK_AROUND: Duration = Duration::from_secs(1);
-/// Between two lines of the log that say the same.
-const TELL_AGAIN: Duration = Duration::from_secs(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// The time that peers have to identify themselves before the node continues without them.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time between two identical log lines.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Tells the log what is waited for: at once, when it changes, and now and then.
+/// Logs what the process waits for: at once, when it changes, and periodically.
 struct Waiting<'w> {
     env: &'w Env,
-    told: Option<(String, Mono)>,
+    logged: Option<(String, Mono)>,
 }
 
 impl Waiting<'_> {
-    fn tell(&mut self, what: &str, tried: &str) {
+    fn log(&mut self, what: &str, tried: &str) {
         let now = self.env.now();
-        if self.told.as_ref().is_none_or(|(told, at)| told != tried || now.since(*at) >= TELL_AGAIN) {
+        if self.logged.as_ref().is_none_or(|(logged, at)| logged != tried || now.since(*at) >= LOG_INTERVAL) {
             tracing::info!(tried, "{what}");
-            self.told = Some((tried.to_owned(), now));
+            self.logged = Some((tried.to_owned(), now));
         }
     }
 }
 
-/// A process that has found its place.
+/// The cluster and the node id of a process.
 #[derive(Clone, Debug)]
 pub struct Place {
     pub cluster: u64,
     pub node: NodeId,
     /// The peers learned by joining. Empty if the directory already belonged to a cluster.
     pub nodes: Vec<NodeInfo>,
-    /// We are to make the first ranges. Our place is written down after that, so that it is done once: a
-    /// founder that has given its ranges away does not make them again.
+    /// This node must create the first ranges. Its membership is persisted afterwards, so that a founder whose ranges
+    /// have moved away does not create them again.
     pub founder: bool,
 }
 
-/// Finds this process' place; a new one is written down by [`settle`]. The transport must answer `Hello` meanwhile.
+/// Finds or creates this process's cluster. [`settle`] persists a new membership. The transport must serve `Hello` meanwhile.
 pub async fn find_place(
     config: &NodeConfig,
     env: &Env,
@@ -74,11 +74,11 @@ pub async fn find_place(
     if let Some(Member { cluster, node }) = identity.member {
         return Ok(Place { cluster, node: NodeId(node), nodes: Vec::new(), founder: false });
     }
-    let seeker = Seeker { config, env, transport, token: identity.token };
+    let discovery = Discovery { config, env, transport, token: identity.token };
     Ok(match &config.formation {
-        Formation::Alone => seeker.found(),
-        Formation::Join(addresses) => seeker.join(addresses).await?,
-        Formation::Together(addresses) => seeker.form(addresses).await?,
+        Formation::Alone => discovery.found(),
+        Formation::Join(addresses) => discovery.join(addresses).await?,
+        Formation::Together(addresses) => discovery.form(addresses).await?,
     })
 }
 
@@ -86,8 +86,8 @@ pub async fn find_place(
 /// or whose node an offline recovery has excluded. `known` are the nodes that the directory remembers. A node that does
 /// not respond at once is ignored.
 ///
-/// Two processes that are the same node would vote twice, so this is looked at before anything starts; it is a help against
-/// mistakes, not a proof.
+/// Two processes that are the same node would vote twice, so this is checked before anything starts. It catches
+/// mistakes, but is no guarantee.
 pub async fn check_directory(
     config: &NodeConfig,
     env: &Env,
@@ -97,16 +97,17 @@ pub async fn check_directory(
 ) -> Result<(), NodeError> {
     let Some(Member { cluster, node }) = home.identity().and_then(|identity| identity.member) else { return Ok(()) };
     let ours = NodeId(node);
-    let seeker = Seeker { config, env, transport, token: 0 };
+    let discovery = Discovery { config, env, transport, token: 0 };
     let asked = match &config.formation {
         Formation::Alone => &[][..],
         Formation::Join(addresses) | Formation::Together(addresses) => addresses.as_slice(),
     };
     let own_places = known.iter().filter(|info| info.node == ours).map(|info| &info.rpc_address);
-    let mut addresses: Vec<&String> = asked.iter().chain(own_places).filter(|address| !seeker.is_us(address)).collect();
+    let mut addresses: Vec<&String> =
+        asked.iter().chain(own_places).filter(|address| !discovery.is_us(address)).collect();
     addresses.sort();
     addresses.dedup();
-    let answers = addresses.iter().map(|address| env.timeout(LOOK_AROUND, seeker.who_is(address)));
+    let answers = addresses.iter().map(|address| env.timeout(PROBE_TIMEOUT, discovery.identity_at(address)));
     for (address, answer) in addresses.iter().zip(futures::future::join_all(answers).await) {
         let Some(Some((theirs, name))) = answer else { continue };
         if theirs == cluster && name == Some(ours) {
@@ -122,19 +123,19 @@ pub async fn check_directory(
     }
     transport.identify(cluster, ours);
     let others = known.iter().filter(|info| info.node != ours).map(|info| &info.rpc_address);
-    let mut others: Vec<&String> = others.chain(asked).filter(|address| !seeker.is_us(address)).collect();
+    let mut others: Vec<&String> = others.chain(asked).filter(|address| !discovery.is_us(address)).collect();
     others.sort();
     others.dedup();
-    let refusals = others.iter().map(|address| env.timeout(LOOK_AROUND, seeker.refusal(cluster, address)));
+    let refusals = others.iter().map(|address| env.timeout(PROBE_TIMEOUT, discovery.refusal(cluster, address)));
     match futures::future::join_all(refusals).await.into_iter().flatten().flatten().next() {
         Some(why) => Err(NodeError::Config(why)),
         None => Ok(()),
     }
 }
 
-/// Writes down which node of which cluster this is.
+/// Persists which node of which cluster this is.
 pub fn settle(home: &dyn Home, place: &Place) -> Result<(), NodeError> {
-    let identity = home.identity().expect("a token was drawn before a place was looked for");
+    let identity = home.identity().expect("the store token was generated first");
     let member = Member { cluster: place.cluster, node: place.node.0 };
     Ok(home.set_identity(Identity { member: Some(member), ..identity })?)
 }
@@ -142,7 +143,7 @@ pub fn settle(home: &dyn Home, place: &Place) -> Result<(), NodeError> {
 /// The node that makes a cluster is its first.
 const FOUNDER: NodeId = NodeId(1);
 
-struct Seeker<'a> {
+struct Discovery<'a> {
     config: &'a NodeConfig,
     env: &'a Env,
     transport: &'a Arc<dyn Transport>,
@@ -150,18 +151,18 @@ struct Seeker<'a> {
 }
 
 /// A response to `Hello`.
-enum Neighbour {
+enum Peer {
     Member,
     /// Belongs to no cluster yet.
-    Seeking,
+    Unaffiliated,
     Silent(String),
 }
 
-impl Seeker<'_> {
+impl Discovery<'_> {
     /// The cluster is named after the token of its founder, so that a founding that was interrupted goes on
     /// as the same one.
     fn found(&self) -> Place {
-        tracing::info!(cluster = format!("{:x}", self.token), "makes a new cluster");
+        tracing::info!(cluster = format!("{:x}", self.token), "creating a new cluster");
         Place { cluster: self.token, node: FOUNDER, nodes: Vec::new(), founder: true }
     }
 
@@ -171,7 +172,7 @@ impl Seeker<'_> {
         if others.is_empty() {
             return Err(NodeError::Config("--join names no other node than this one".into()));
         }
-        let mut waiting = Waiting { env: self.env, told: None };
+        let mut waiting = Waiting { env: self.env, logged: None };
         loop {
             let mut tried = Vec::new();
             for address in &others {
@@ -181,11 +182,11 @@ impl Seeker<'_> {
                 }
             }
             let tried = tried.join("; ");
-            waiting.tell("no node admits us yet", &tried);
+            waiting.log("no node admits us yet", &tried);
             if self.env.now() >= deadline {
                 return Err(NodeError::NotJoined { seconds: self.config.join_timeout.as_secs(), tried });
             }
-            self.env.sleep(PAUSE).await;
+            self.env.sleep(RETRY_PAUSE).await;
         }
     }
 
@@ -213,11 +214,11 @@ impl Seeker<'_> {
                 tracing::info!(%node, cluster = format!("{cluster:x}"), seed = address, "joined");
                 Ok(Place { cluster, node, nodes, founder: false })
             }
-            Some(Ok(Ok(_))) => Err(format!("{address} gave an answer of another kind")),
+            Some(Ok(Ok(_))) => Err(format!("{address} sent an unexpected response")),
             Some(Ok(Err(KvError::Unavailable { why, .. }))) => Err(format!("{address}: {why}")),
             Some(Ok(Err(error))) => Err(format!("{address}: {error}")),
             Some(Err(error)) => Err(error.to_string()),
-            None => Err(format!("{address} did not answer in time")),
+            None => Err(format!("{address} did not respond in time")),
         })
     }
 
@@ -230,18 +231,18 @@ impl Seeker<'_> {
         };
         let others: Vec<&String> = addresses.iter().filter(|address| !self.is_us(address)).collect();
         let deadline = self.env.now() + self.config.join_timeout;
-        let mut waiting = Waiting { env: self.env, told: None };
+        let mut waiting = Waiting { env: self.env, logged: None };
         loop {
             let answers = futures::future::join_all(others.iter().map(|address| self.hello(address))).await;
             let mut silent = Vec::new();
             for (address, answer) in others.iter().zip(answers) {
                 match answer {
-                    Neighbour::Member => match self.ask_to_join(address).await? {
+                    Peer::Member => match self.ask_to_join(address).await? {
                         Ok(place) => return Ok(place),
                         Err(why) => silent.push(why),
                     },
-                    Neighbour::Seeking => {}
-                    Neighbour::Silent(why) => silent.push(why),
+                    Peer::Unaffiliated => {}
+                    Peer::Silent(why) => silent.push(why),
                 }
             }
             if silent.is_empty() && us == 0 {
@@ -252,32 +253,32 @@ impl Seeker<'_> {
             } else {
                 silent.join("; ")
             };
-            waiting.tell("waits for the others", &tried);
+            waiting.log("waiting for the other nodes", &tried);
             if self.env.now() >= deadline {
                 return Err(NodeError::NotJoined { seconds: self.config.join_timeout.as_secs(), tried });
             }
-            self.env.sleep(PAUSE).await;
+            self.env.sleep(RETRY_PAUSE).await;
         }
     }
 
-    async fn hello(&self, address: &str) -> Neighbour {
+    async fn hello(&self, address: &str) -> Peer {
         let request = ClusterRequest::Hello {
             cluster: None,
             protocol: u32::from(codec::VERSION),
             address: self.config.addresses.rpc.clone(),
         };
         match self.env.timeout(self.env.knobs().rpc_timeout, self.transport.ask(address, request)).await {
-            Some(Ok(Ok(ClusterReply::Hello { cluster: Some(_), .. }))) => Neighbour::Member,
-            Some(Ok(Ok(ClusterReply::Hello { cluster: None, .. }))) => Neighbour::Seeking,
-            Some(Ok(Ok(_))) => Neighbour::Silent(format!("{address} gave an answer of another kind")),
-            Some(Ok(Err(error))) => Neighbour::Silent(format!("{address}: {error}")),
-            Some(Err(error)) => Neighbour::Silent(error.to_string()),
-            None => Neighbour::Silent(format!("{address} did not answer in time")),
+            Some(Ok(Ok(ClusterReply::Hello { cluster: Some(_), .. }))) => Peer::Member,
+            Some(Ok(Ok(ClusterReply::Hello { cluster: None, .. }))) => Peer::Unaffiliated,
+            Some(Ok(Ok(_))) => Peer::Silent(format!("{address} sent an unexpected response")),
+            Some(Ok(Err(error))) => Peer::Silent(format!("{address}: {error}")),
+            Some(Err(error)) => Peer::Silent(error.to_string()),
+            None => Peer::Silent(format!("{address} did not respond in time")),
         }
     }
 
     /// The cluster and the node at an address, if it responds.
-    async fn who_is(&self, address: &str) -> Option<(u64, Option<NodeId>)> {
+    async fn identity_at(&self, address: &str) -> Option<(u64, Option<NodeId>)> {
         let request = ClusterRequest::Hello {
             cluster: None,
             protocol: u32::from(codec::VERSION),
@@ -289,7 +290,7 @@ impl Seeker<'_> {
         }
     }
 
-    /// Why the node at an address does not listen to this one, if it says so.
+    /// The reason why the node at an address rejects this one, if it does.
     async fn refusal(&self, cluster: u64, address: &str) -> Option<String> {
         let request = ClusterRequest::Hello {
             cluster: Some(cluster),

@@ -1,8 +1,8 @@
-//! # A server, put together
+//! # A server, assembled from its parts
 //!
 //! ```text
 //!   listeners ─► pgfront ─► sql ─► txn ─────────┐
-//!                console                        │ rpc (a plain call where the answer is here)
+//!                console                        │ rpc (a function call within one node)
 //!   rpc ─► NodeService ─► ranges::Store ◄───────┤
 //!                      └► Placement  ◄──────────┘
 //! ```
@@ -12,7 +12,7 @@
 //! nodes over its own host, disks and network. [`Listeners`] is the part that a process adds: sockets.
 //! [`Cluster`] is several nodes in one process.
 //!
-//! How a cluster comes to be is told in [`form`](mod@form), and how one goes on that lost its majority in [`recovery`].
+//! [`form`](mod@form) describes how a cluster is formed, and [`recovery`] how it continues after losing its majority.
 
 // The future of a client's session holds those of everything that it may do.
 #![recursion_limit = "256"]

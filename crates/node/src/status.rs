@@ -8,7 +8,7 @@ use rpc::cluster::{NodeInfo, RangeSurvey, Survey};
 use rpc::range::ReplicaRole;
 use serde_json::{Value, json};
 
-/// What is put into words. `silence`: how long ago the system range's leader answered; `None` if never.
+/// The input of the status page. `silence` is the time since the system range's leader last responded; `None` if never.
 pub struct Outlook<'a> {
     pub survey: &'a Survey,
     pub localities: &'a [(NodeId, Locality)],
@@ -19,13 +19,13 @@ pub struct Outlook<'a> {
     /// Why this node does not take clients.
     pub not_ready: Option<String>,
     pub node: NodeId,
-    /// What the cluster works at; 0 when not known.
+    /// The cluster version; 0 if unknown.
     pub version: u32,
     /// Names, by storage ids.
     pub tables: &'a BTreeMap<TableId, String>,
 }
 
-/// What is said of a disk with so few bytes free.
+/// Describes a disk that is low on free space.
 pub fn nearly_full(free_bytes: u64) -> String {
     format!("nearly full: {} MiB free", free_bytes >> 20)
 }
@@ -40,7 +40,7 @@ pub fn missing(range: &RangeSurvey, nodes: &[NodeInfo]) -> Vec<NodeId> {
 
 impl Outlook<'_> {
     pub fn to_json(&self) -> Value {
-        // Those that are in trouble first.
+        // Ranges without a quorum come first.
         let mut ranges: Vec<&RangeSurvey> = self.survey.ranges.iter().collect();
         ranges.sort_by_cached_key(|range| missing(range, &self.survey.nodes).is_empty());
         json!({
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_without_a_quorum_names_who_is_missing() {
+    fn a_range_without_a_quorum_names_the_missing_nodes() {
         let mut survey = survey(&[true, false, false], &[1, 2, 3]);
         let whole = survey.ranges[0].clone();
         survey.ranges[0].descriptor.span = keyspace::table_span(TableId(1_000));
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn disks_without_room_are_named() {
+    fn full_disks_are_named() {
         let summary = |low: &[u64]| summary_with(&[true; 3], &[1, 2, 3], 0, low);
         assert_eq!(
             summary(&[3]),

@@ -91,12 +91,12 @@ where
             match next {
                 Next::Go => {}
                 Next::Write => {
-                    if self.out.write().await.is_err() {
+                    if self.flush().await.is_err() {
                         return;
                     }
                 }
                 Next::End => {
-                    let _client_may_be_gone = self.out.write().await;
+                    let _client_may_be_gone = self.flush().await;
                     return;
                 }
             }
@@ -109,7 +109,7 @@ where
         if let Some(frame) = self.wire.buffered_frame()? {
             return Ok(Some(frame));
         }
-        self.out.write().await?;
+        self.flush().await?;
         let env = &self.front.env;
         let (limit, too_long) = self.session.idle_limit().unzip();
         let over = async {
@@ -135,6 +135,16 @@ where
             self.die(error).await;
         }
         Err(WireError::Gone)
+    }
+
+    /// Writes the buffered responses. A client that does not read cannot keep a terminated session alive.
+    async fn flush(&mut self) -> Result<(), WireError> {
+        let terminated = self.session.terminated();
+        tokio::select! {
+            biased;
+            written = self.out.write() => written,
+            _ = terminated => Err(WireError::Gone),
+        }
     }
 
     /// Fails a message whose body cannot be decoded. Its length was valid, so the next message can be read.
@@ -296,7 +306,7 @@ where
 
     async fn die(&mut self, error: SqlError) {
         self.end(error);
-        let _client_may_be_gone = self.out.write().await;
+        let _client_may_be_gone = self.flush().await;
     }
 
     /// ReadyForQuery, after pending notifications if no transaction block is open.

@@ -57,36 +57,36 @@ impl Peer for Acceptor {
     async fn requests(&self, stream: tonic::Request<Streaming<Frame>>) -> Result<tonic::Response<FrameStream>, Status> {
         let mut incoming = stream.into_inner();
         let peer = self.greeted(&mut incoming).await?;
-        let (outbox, answers) = self.answers(peer);
+        let (outbox, responses) = self.responses(peer);
         let shared = self.shared.clone();
         self.shared.scheduler.spawn("rpc requests", async move {
             while let Some(batch) = next_batch(&shared, &mut incoming).await {
-                if let Err(error) = answer_batch(&shared, peer, &outbox, batch) {
-                    tracing::warn!(peer = %peer.peer, %error, "a batch that cannot be read");
+                if let Err(error) = serve_batch(&shared, peer, &outbox, batch) {
+                    tracing::warn!(peer = %peer.peer, %error, "received a malformed batch");
                     break;
                 }
             }
             // Requests that are still running will find the outbox closed, since their caller is gone.
             outbox.close();
         });
-        Ok(tonic::Response::new(answers))
+        Ok(tonic::Response::new(responses))
     }
 
     async fn raft(&self, stream: tonic::Request<Streaming<Frame>>) -> Result<tonic::Response<FrameStream>, Status> {
         let mut incoming = stream.into_inner();
         let peer = self.greeted(&mut incoming).await?;
-        let (outbox, answers) = self.answers(peer);
+        let (outbox, responses) = self.responses(peer);
         let shared = self.shared.clone();
         self.shared.scheduler.spawn("rpc raft", async move {
             while let Some(batch) = next_batch(&shared, &mut incoming).await {
                 if let Err(error) = deliver_raft(&shared, peer.peer, batch) {
-                    tracing::warn!(peer = %peer.peer, %error, "a batch that cannot be read");
+                    tracing::warn!(peer = %peer.peer, %error, "received a malformed batch");
                     break;
                 }
             }
             outbox.close();
         });
-        Ok(tonic::Response::new(answers))
+        Ok(tonic::Response::new(responses))
     }
 
     async fn ask(&self, question: tonic::Request<Question>) -> Result<tonic::Response<Answer>, Status> {
@@ -95,11 +95,11 @@ impl Peer for Acceptor {
         let greeting = greeting.ok_or_else(|| Status::failed_precondition("it did not greet"))?;
         let known = identity.accept(&greeting).map_err(Status::failed_precondition)?;
         if request.len() > ANONYMOUS_REQUEST_BYTES_MAX {
-            return Err(Status::failed_precondition("the question is too large"));
+            return Err(Status::failed_precondition("the request is too large"));
         }
         let request = codec::decode_request(request).map_err(|error| Status::failed_precondition(error.to_string()))?;
         if !is_open_to_strangers(&request) {
-            return Err(Status::failed_precondition("strangers may not ask this"));
+            return Err(Status::failed_precondition("only a member of the cluster may send this request"));
         }
         let service = self.shared.service().ok_or_else(|| Status::unavailable("the node is not ready"))?;
         let response = service.call(known.peer, request).await;
@@ -128,7 +128,7 @@ impl Acceptor {
         Ok(known)
     }
 
-    fn answers(&self, to: Handshake) -> (Arc<Outbox>, FrameStream) {
+    fn responses(&self, to: Handshake) -> (Arc<Outbox>, FrameStream) {
         let outbox = Arc::new(Outbox::default());
         let greeting = Some(self.shared.identity().greeting(to.peer));
         (outbox.clone(), FrameStream { greeting, batches: Frames(outbox) })
@@ -148,13 +148,13 @@ async fn next_batch(shared: &Shared, incoming: &mut Streaming<Frame>) -> Option<
     }
 }
 
-fn answer_batch(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, mut batch: Bytes) -> Result<(), DecodeError> {
+fn serve_batch(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, mut batch: Bytes) -> Result<(), DecodeError> {
     while let Some(message) = batch::take_message(&mut batch)? {
         if message.kind != Kind::Request {
             return Err(DecodeError::Invalid("a request was expected"));
         }
         match codec::decode_request(message.body) {
-            Ok(request) => answer(shared, peer, outbox, message.id, request),
+            Ok(request) => serve_request(shared, peer, outbox, message.id, request),
             Err(error) => {
                 let _peer_is_gone = outbox.push_refusal(message.id, &error.to_string());
             }
@@ -165,7 +165,7 @@ fn answer_batch(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, mut batc
 
 /// Serves in-memory requests of the oracle and the registry inline. Every other request gets a task, so that a slow one
 /// does not block the connection.
-fn answer(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, id: u64, request: Request) {
+fn serve_request(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, id: u64, request: Request) {
     let Some(service) = shared.service() else {
         let _peer_is_gone = outbox.push_refusal(id, "the node is not ready");
         return;
@@ -187,7 +187,7 @@ fn answer(shared: &Shared, peer: Handshake, outbox: &Arc<Outbox>, id: u64, reque
 async fn send_response(outbox: &Outbox, id: u64, response: &Response, version: u8) {
     if let Err(batch::NotSent::TooLarge { bytes }) = outbox.push_when_room(Kind::Response, id, response, version).await
     {
-        let _peer_is_gone = outbox.push_refusal(id, &format!("the answer of {bytes} bytes is too large"));
+        let _peer_is_gone = outbox.push_refusal(id, &format!("the response of {bytes} bytes is too large"));
     }
 }
 

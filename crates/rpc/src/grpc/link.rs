@@ -1,14 +1,14 @@
 //! The client side of one traffic class to one peer.
 //!
 //! ```text
-//!   Idle ──call──► Connecting ──greeted──► Up ──connection ends──► Resting ──after a while──► Idle
-//!                      └────────failed or refused──────────────────────▲
+//!   Idle ──call──► Connecting ──greeted──► Up ──connection ends──► BackingOff ──after a while──► Idle
+//!                      └────────failed or refused───────────────────────▲
 //! ```
 //!
-//! While it rests every call fails at once with what went wrong last, so no caller waits for a dead peer. The rest
+//! While it backs off every call fails at once with what went wrong last, so no caller waits for a dead peer. The backoff
 //! ends early when the peer connects to this node.
 //!
-//! Raft messages are queued while the link connects. They are dropped while it rests and when the peer does not keep up;
+//! Raft messages are queued while the link connects. They are dropped while it backs off and when the peer does not keep up;
 //! the service is told when that begins and ends ([`LinkHealth`]).
 
 use std::collections::BTreeMap;
@@ -30,8 +30,8 @@ use super::{Class, Shared, endpoint, reason, socket};
 use crate::batch::{self, FRAME_BYTES_MAX, Frames, Kind, NotSent, OUTBOX_BYTES_MAX, Outbox};
 use crate::{Lane, LinkHealth, NetworkError, RaftEnvelope, Request, Response, codec};
 
-const REST_MIN: Duration = Duration::from_millis(20);
-const REST_MAX: Duration = Duration::from_secs(1);
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 const GREETING_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub struct Link {
@@ -39,7 +39,7 @@ pub struct Link {
     peer: NodeId,
     class: Class,
     state: watch::Sender<State>,
-    next_rest: Mutex<Duration>,
+    next_backoff: Mutex<Duration>,
     /// The peer's last reason for rejecting us. It is permanent if the node was replaced.
     refusal: Mutex<Option<String>>,
     /// Locked while the state leaves `Connecting`, so that no message is stranded here or overtaken.
@@ -61,7 +61,7 @@ enum State {
     Idle,
     Connecting,
     Up(Arc<Connection>),
-    Resting(NetworkError),
+    BackingOff(NetworkError),
 }
 
 struct Connection {
@@ -71,10 +71,10 @@ struct Connection {
     /// Raft resends an oversized message with every heartbeat; it is logged once.
     has_logged_too_large: AtomicBool,
     /// The callers that wait for responses, by request id. `None` once the connection has ended.
-    waiting: Mutex<Option<BTreeMap<u64, oneshot::Sender<Answer>>>>,
+    waiting: Mutex<Option<BTreeMap<u64, oneshot::Sender<Reply>>>>,
 }
 
-enum Answer {
+enum Reply {
     Response(Bytes),
     Refusal(Bytes),
 }
@@ -87,7 +87,7 @@ impl Link {
             peer,
             class,
             state,
-            next_rest: Mutex::new(REST_MIN),
+            next_backoff: Mutex::new(BACKOFF_MIN),
             refusal: Mutex::default(),
             queued: Mutex::default(),
             peer_is_up: Notify::new(),
@@ -98,7 +98,7 @@ impl Link {
     pub async fn call(self: &Arc<Self>, request: Request) -> Result<Response, NetworkError> {
         let unreachable = NetworkError::Unreachable(self.peer);
         let connection = self.connection().await?;
-        let (id, answer) = connection.begin().ok_or(unreachable.clone())?;
+        let (id, reply) = connection.begin().ok_or(unreachable.clone())?;
         let _forget = Forget { connection: &connection, id };
         match connection.outbox.push_when_room(Kind::Request, id, &request, connection.version).await {
             Ok(()) => {}
@@ -107,9 +107,9 @@ impl Link {
             }
             Err(NotSent::Closed | NotSent::Full) => return Err(unreachable),
         }
-        match answer.await {
-            Ok(Answer::Response(body)) => codec::decode(body).map_err(|error| self.refused(error.to_string())),
-            Ok(Answer::Refusal(why)) => Err(self.refused(String::from_utf8_lossy(&why).into_owned())),
+        match reply.await {
+            Ok(Reply::Response(body)) => codec::decode(body).map_err(|error| self.refused(error.to_string())),
+            Ok(Reply::Refusal(why)) => Err(self.refused(String::from_utf8_lossy(&why).into_owned())),
             Err(_) => Err(unreachable),
         }
     }
@@ -123,11 +123,11 @@ impl Link {
                 queued.bytes += envelope.message.len();
                 queued.envelopes.push(envelope);
             }
-            State::Idle | State::Connecting | State::Resting(_) => self.report(LinkHealth::Lossy),
+            State::Idle | State::Connecting | State::BackingOff(_) => self.report(LinkHealth::Lossy),
         }
     }
 
-    /// Ends the current rest, or skips the next one if a connection attempt is under way.
+    /// Ends the current backoff, or skips the next one if a connection attempt is under way.
     pub fn end_backoff(&self) {
         if !matches!(*self.state.borrow(), State::Up(_)) {
             self.peer_is_up.notify_one();
@@ -186,7 +186,7 @@ impl Link {
         loop {
             match self.start() {
                 State::Up(connection) => return Ok(connection),
-                State::Resting(error) => return Err(error),
+                State::BackingOff(error) => return Err(error),
                 State::Idle | State::Connecting => {
                     let is_settled = |state: &State| !matches!(state, State::Connecting);
                     states.wait_for(is_settled).await.map_err(|_| NetworkError::Unreachable(self.peer))?;
@@ -199,20 +199,20 @@ impl Link {
     async fn run(self: Arc<Self>) {
         let connected = self.connect().await;
         let was_up = connected.is_ok();
-        let (error, rest) = match connected {
+        let (error, backoff) = match connected {
             Ok((connection, incoming)) => {
                 self.come_up(&connection);
                 self.serve(&connection, incoming).await;
                 connection.end();
-                (NetworkError::Unreachable(self.peer), REST_MIN)
+                (NetworkError::Unreachable(self.peer), BACKOFF_MIN)
             }
-            Err(error) => (error, *self.next_rest.lock()),
+            Err(error) => (error, *self.next_backoff.lock()),
         };
         tracing::debug!(peer = %self.peer, class = ?self.class, %error, "no connection");
-        *self.next_rest.lock() = (rest * 2).min(REST_MAX);
+        *self.next_backoff.lock() = (backoff * 2).min(BACKOFF_MAX);
         self.go_down(error);
         let Some(scheduler) = self.shared.upgrade().map(|shared| shared.scheduler.clone()) else { return };
-        let was_greeted = scheduler.timeout(rest, self.peer_is_up.notified()).await.is_some();
+        let was_greeted = scheduler.timeout(backoff, self.peer_is_up.notified()).await.is_some();
         self.state.send_replace(State::Idle);
         // Lost appends are sent again as soon as the link is back, so it does not wait for the next message.
         let is_open = self.shared.upgrade().is_some_and(|shared| !*shared.closed.borrow());
@@ -234,7 +234,7 @@ impl Link {
     fn go_down(&self, error: NetworkError) {
         let mut queued = self.queued.lock();
         *queued = Queued::default();
-        self.state.send_replace(State::Resting(error));
+        self.state.send_replace(State::BackingOff(error));
         self.report(LinkHealth::Lossy);
     }
 
@@ -257,11 +257,11 @@ impl Link {
         let batches = Frames(outbox.clone()).map(|batch| Frame { content: Some(Content::Batch(batch)) });
         let frames = futures::stream::iter([greeting]).chain(batches);
         let greet = async {
-            let answer = match self.class {
+            let reply = match self.class {
                 Class::Requests => client.requests(frames).await,
                 Class::Raft(_) => client.raft(frames).await,
             };
-            let mut incoming = answer?.into_inner();
+            let mut incoming = reply?.into_inner();
             let first = incoming.message().await?;
             Ok::<_, tonic::Status>((first, incoming))
         };
@@ -299,7 +299,7 @@ impl Link {
         let read = async {
             while let Ok(Some(frame)) = incoming.message().await {
                 let Some(Content::Batch(batch)) = frame.content else { return };
-                if connection.hand_out(batch).is_err() {
+                if connection.dispatch(batch).is_err() {
                     return;
                 }
             }
@@ -313,23 +313,23 @@ impl Link {
 }
 
 impl Connection {
-    fn begin(&self) -> Option<(u64, oneshot::Receiver<Answer>)> {
+    fn begin(&self) -> Option<(u64, oneshot::Receiver<Reply>)> {
         let id = self.ids.fetch_add(1, Ordering::Relaxed);
         let (send, receive) = oneshot::channel();
         self.waiting.lock().as_mut()?.insert(id, send);
         Some((id, receive))
     }
 
-    fn hand_out(&self, mut batch: Bytes) -> Result<(), codec::DecodeError> {
+    fn dispatch(&self, mut batch: Bytes) -> Result<(), codec::DecodeError> {
         while let Some(message) = batch::take_message(&mut batch)? {
-            let answer = match message.kind {
-                Kind::Response => Answer::Response(message.body),
-                Kind::Refusal => Answer::Refusal(message.body),
-                Kind::Request | Kind::Raft => return Err(codec::DecodeError::Invalid("an answer was expected")),
+            let reply = match message.kind {
+                Kind::Response => Reply::Response(message.body),
+                Kind::Refusal => Reply::Refusal(message.body),
+                Kind::Request | Kind::Raft => return Err(codec::DecodeError::Invalid("a response was expected")),
             };
             let caller = self.waiting.lock().as_mut().and_then(|waiting| waiting.remove(&message.id));
             if let Some(caller) = caller {
-                let _gave_up = caller.send(answer);
+                let _caller_was_cancelled = caller.send(reply);
             }
         }
         Ok(())

@@ -225,7 +225,7 @@ impl Transport for GrpcNetwork {
     fn ask(&self, address: &str, request: ClusterRequest) -> BoxFuture<'_, Result<ClusterResponse, AskError>> {
         let address = address.to_owned();
         let request = Request::Cluster(request);
-        assert!(is_open_to_strangers(&request), "an address can only be asked what strangers may ask");
+        assert!(is_open_to_strangers(&request), "only discovery requests are sent to an address");
         Box::pin(async move { ask(&self.0, address, request).await })
     }
 
@@ -260,7 +260,7 @@ async fn ask(shared: &Shared, address: String, request: Request) -> Result<Clust
     })?;
     match codec::decode_response(answer.into_inner().response) {
         Ok(Response::Cluster(response)) => Ok(response),
-        Ok(Response::Range(_)) => Err(refused("the answer is of another kind".into())),
+        Ok(Response::Range(_)) => Err(refused("the response has an unexpected type".into())),
         Err(error) => Err(refused(error.to_string())),
     }
 }

@@ -110,7 +110,7 @@ async fn small_appends_do_not_overtake_large_ones() {
 
 #[tokio::test]
 async fn a_lossy_link_is_reported_and_restored_when_the_peer_greets() {
-    // Rests never end by themselves here.
+    // Backoffs never end by themselves here.
     let never = Scheduler::new(|_, task| drop(tokio::spawn(task)), |_| Box::pin(future::pending()));
     let (one, two) = (start_on(never, 7, 1, "127.0.0.1:0".parse().unwrap()).await, start(7, 2).await);
     // The address of node 2 is unknown, so the first attempt fails.
@@ -161,14 +161,14 @@ async fn another_cluster_and_another_node_are_refused_by_name() {
 
 #[tokio::test]
 async fn a_process_without_a_cluster_may_only_send_discovery_requests() {
-    let (one, stranger) = (start(7, 1).await, start(0, 0).await);
-    let answer = stranger.network.ask(&one.address.to_string(), ClusterRequest::Survey).await;
+    let (one, outsider) = (start(7, 1).await, start(0, 0).await);
+    let answer = outsider.network.ask(&one.address.to_string(), ClusterRequest::Survey).await;
     assert!(answer.unwrap().is_ok());
-    let nobody = stranger.network.ask("127.0.0.1:1", ClusterRequest::Survey).await.unwrap_err();
-    assert!(matches!(nobody, AskError::NoAnswer { .. }), "{nobody}");
+    let unreachable = outsider.network.ask("127.0.0.1:1", ClusterRequest::Survey).await.unwrap_err();
+    assert!(matches!(unreachable, AskError::NoAnswer { .. }), "{unreachable}");
     // It has a node id, but belongs to no cluster.
-    introduce(&[&one, &stranger]);
-    let error = Echo::ask(&stranger.network, NodeId(1), 1).await.unwrap_err();
+    introduce(&[&one, &outsider]);
+    let error = Echo::ask(&outsider.network, NodeId(1), 1).await.unwrap_err();
     assert!(matches!(error, NetworkError::Refused { .. }), "{error}");
 }
 

@@ -1,0 +1,263 @@
+//! Assembles a node from its parts, and starts its background tasks.
+
+use std::sync::Arc;
+
+use env::{Budget, Env};
+use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Span, system_span};
+use parking_lot::Mutex;
+use placement::{Peers, Placement, version};
+use ranges::{Store, StoreConfig};
+use rpc::cluster::NodeInfo;
+use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
+use rpc::{Network, Transport};
+use sql::session::{Server, ServerConfig};
+use storage::{Engine, RowCache};
+use tokio::sync::watch;
+use txn::TxnClient;
+
+use super::{Inner, Node, Stage};
+use crate::clearing::Clearing;
+use crate::consistency::Consistency;
+use crate::detours::Detours;
+use crate::directory::{ClusterDirectory, StoreClusterAccess};
+use crate::form::{self, Place};
+use crate::garbage::GarbageCollection;
+use crate::heartbeat::{Contact, Heartbeat, keep_peers, load_peers, load_version};
+use crate::job_runner::JobRunner;
+use crate::merges::Merges;
+use crate::oracle::ClusterOracle;
+use crate::service::{Membership, NodeService};
+use crate::splits::Splits;
+use crate::system_range::LocalSystemRange;
+use crate::table_rules::TableRules;
+use crate::view::ClusterSight;
+use crate::{Home, NodeConfig, NodeError};
+
+/// The write buffers of all transactions of a node together hold as much as this many full ones before they spill.
+const FULL_WRITE_BUFFERS: usize = 8;
+
+/// What the steps of a start share.
+struct Parts {
+    config: NodeConfig,
+    env: Env,
+    engine: Arc<dyn Engine>,
+    home: Arc<dyn Home>,
+    transport: Arc<dyn Transport>,
+    /// The cluster version that the store has recorded; 0 if none.
+    version: u32,
+}
+
+type Failure = watch::Receiver<Option<storage::Error>>;
+
+impl Node {
+    /// Finds or creates its cluster, and opens its replicas. Returns before the node is ready for clients
+    /// ([`Node::until_ready`]), because that takes a quorum.
+    pub async fn start(
+        config: NodeConfig,
+        env: Env,
+        engine: Arc<dyn Engine>,
+        home: Arc<dyn Home>,
+        transport: Arc<dyn Transport>,
+    ) -> Result<Node, NodeError> {
+        let engine: Arc<dyn Engine> = Arc::new(RowCache::new(engine, config.cache_bytes / 2));
+        let version = load_version(&*engine)?;
+        if version > 0 {
+            version::check(config.versions, version).map_err(NodeError::Config)?;
+        }
+        let detours = Detours::new(env.clone(), transport.clone());
+        let parts = Parts { config, env, engine, home, transport: detours.clone(), version };
+        let service = Arc::new(NodeService::default());
+        parts.transport.serve(service.clone());
+
+        let place = form::find_place(&parts.config, &parts.env, &*parts.home, &parts.transport).await?;
+        parts.transport.identify(place.cluster, place.node);
+        let info = parts.config.addresses.info(place.node);
+        let peers = parts.load_peers(&place, &info).await?;
+        let (store, failure) = parts.open_store(&place).await?;
+        let node = Node(Arc::new(parts.assemble(place, info, peers, store, failure)));
+        node.register(&parts.config, &service, transport);
+        node.0.placement.start();
+        node.spawn_tasks(parts, detours);
+        Ok(node)
+    }
+
+    /// Connects the SQL layer to the cluster, and begins to serve other nodes. `direct` does not relay requests.
+    fn register(&self, config: &NodeConfig, service: &NodeService, direct: Arc<dyn Network>) {
+        let Inner { env, place, transport, store, placement, peers, txn, sql, contact, merges, .. } = &*self.0;
+        contact.set_localities(vec![(place.node, config.locality.clone())]);
+        sql.register_cluster(Arc::new(ClusterSight {
+            env: env.clone(),
+            node: place.node,
+            locality: config.locality.clone(),
+            store: store.clone(),
+            placement: placement.clone(),
+            peers: peers.clone(),
+            network: transport.clone(),
+            txn: txn.clone(),
+            contact: contact.clone(),
+            merges: merges.clone(),
+        }));
+        service.begin(Membership {
+            cluster: place.cluster,
+            node: place.node,
+            store: store.clone(),
+            placement: placement.clone(),
+            peers: peers.clone(),
+            txn: txn.clone(),
+            sql: sql.clone(),
+            network: direct,
+            refusal: env.knobs().node_expiry,
+        });
+    }
+
+    fn spawn_tasks(&self, Parts { config, engine, .. }: Parts, detours: Arc<Detours>) {
+        let Inner { env, place, info, transport, store, placement, peers, txn, sql, contact, merges, stopping, .. } =
+            &*self.0;
+        let heartbeat = Heartbeat {
+            env: env.clone(),
+            node: place.node,
+            info: info.clone(),
+            locality: config.locality,
+            versions: config.versions,
+            store: store.clone(),
+            placement: placement.clone(),
+            peers: peers.clone(),
+            transport: transport.clone(),
+            engine,
+            contact: contact.clone(),
+            sql: sql.clone(),
+        };
+        env.spawn("heartbeat", heartbeat.run(stopping.subscribe()));
+        env.spawn("detours", detours.run(stopping.subscribe()));
+        let garbage = GarbageCollection { env: env.clone(), store: store.clone(), contact: contact.clone() };
+        env.spawn("garbage", garbage.run(stopping.subscribe()));
+        let clearing = Clearing { env: env.clone(), store: store.clone(), txn: txn.clone(), contact: contact.clone() };
+        env.spawn("clearing", clearing.run(stopping.subscribe()));
+        let splits = Splits { env: env.clone(), store: store.clone(), txn: txn.clone(), placement: placement.clone() };
+        env.spawn("splits", splits.run(stopping.subscribe()));
+        env.spawn("merges", merges.clone().run(stopping.subscribe()));
+        let rules = TableRules {
+            env: env.clone(),
+            store: store.clone(),
+            txn: txn.clone(),
+            placement: placement.clone(),
+            sql: sql.clone(),
+        };
+        env.spawn("table rules", rules.run(stopping.subscribe()));
+        let consistency = Consistency { env: env.clone(), store: store.clone(), placement: placement.clone() };
+        env.spawn("consistency", consistency.run(stopping.subscribe()));
+        let external_dir = config.external_dir;
+        JobRunner { sql: sql.clone(), placement: placement.clone(), cluster: place.cluster, external_dir }
+            .start(stopping.subscribe());
+        env.spawn("greeting", self.clone().greet_peers());
+        env.spawn("node start", self.clone().become_ready());
+    }
+}
+
+impl Parts {
+    /// The peers that the store remembers, and those learned by joining.
+    async fn load_peers(&self, place: &Place, own: &NodeInfo) -> Result<Peers, NodeError> {
+        let peers = Peers::default();
+        peers.learn(&load_peers(&*self.engine)?);
+        peers.learn(&place.nodes);
+        peers.learn(std::slice::from_ref(own));
+        self.transport.learn(&peers.list());
+        if !place.nodes.is_empty() {
+            keep_peers(&self.env, self.engine.clone(), &peers).await?;
+            // Only now, because a member does not join again, and after a crash it would know no peer.
+            form::settle(&*self.home, place)?;
+        }
+        Ok(peers)
+    }
+
+    async fn open_store(&self, place: &Place) -> Result<(Store, Failure), NodeError> {
+        let (failed, failure) = watch::channel(None);
+        let store = Store::open(StoreConfig {
+            env: self.env.clone(),
+            node: place.node,
+            engine: self.engine.clone(),
+            network: self.transport.clone(),
+            on_fatal: Box::new(move |error| {
+                failed.send_replace(Some(error));
+            }),
+        })?;
+        store.learn_cluster_version(self.version);
+        if place.founder {
+            create_first_ranges(&store, place.node).await?;
+            form::settle(&*self.home, place)?;
+        }
+        Ok((store, failure))
+    }
+
+    fn assemble(&self, place: Place, info: NodeInfo, peers: Peers, store: Store, failure: Failure) -> Inner {
+        let Parts { config, env, home, transport, version, .. } = self;
+        let network: Arc<dyn Network> = transport.clone();
+        let placement = Placement::new(
+            env.clone(),
+            place.cluster,
+            place.node,
+            config.versions,
+            Arc::new(LocalSystemRange(store.clone())),
+            network.clone(),
+            peers.clone(),
+        );
+        let directory = ClusterDirectory { store: store.clone(), placement: placement.clone() };
+        let oracle = Arc::new(ClusterOracle(placement.clone()));
+        let txn = TxnClient::new(env.clone(), place.node, network.clone(), oracle, Arc::new(directory))
+            .with_scratch(home.scratch())
+            .with_budget(Budget::new(FULL_WRITE_BUFFERS.saturating_mul(env.knobs().write_buffer_bytes)));
+        let outside = Arc::new(StoreClusterAccess::new(env.clone(), network.clone(), placement.clone(), txn.clone()));
+        store.connect(outside.clone());
+        let sql = Server::new(ServerConfig {
+            env: env.clone(),
+            node: place.node,
+            txn: txn.clone(),
+            version: config.version.clone(),
+            memory: Budget::new(config.statement_memory_bytes),
+        });
+        let contact = Arc::new(Contact::new(*version));
+        let merges = Merges {
+            env: env.clone(),
+            store: store.clone(),
+            txn: txn.clone(),
+            placement: placement.clone(),
+            network,
+            contact: contact.clone(),
+        };
+        Inner {
+            env: env.clone(),
+            place,
+            info,
+            transport: transport.clone(),
+            store,
+            outside,
+            placement,
+            peers,
+            txn,
+            sql,
+            contact,
+            merges,
+            stage: Mutex::new(Stage::Starting("the node is starting".into())),
+            ready: watch::Sender::new(false),
+            stopping: watch::Sender::new(false),
+            failure,
+        }
+    }
+}
+
+/// Creates the system range and the first user range, unless an earlier attempt has done so.
+async fn create_first_ranges(store: &Store, node: NodeId) -> Result<(), NodeError> {
+    if !store.is_empty() {
+        return Ok(());
+    }
+    let range = |id: RangeId, span: Span| RangeDescriptor {
+        id,
+        epoch: Epoch { config: 1, span: 1 },
+        span,
+        replicas: vec![ReplicaDescriptor { node, replica: ReplicaId(id.0), role: ReplicaRole::Voter }],
+    };
+    let system = system_span();
+    let user = Span::new(system.end.clone(), Key::MAX);
+    let first = vec![range(SYSTEM_RANGE, system), range(RangeId(2), user)];
+    store.bootstrap(first).await.map_err(|error| NodeError::NotBootstrapped(error.to_string()))
+}
