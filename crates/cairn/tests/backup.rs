@@ -1,1 +1,180 @@
-//! `cairn backup` and `cairn restore` against real processes.
+//! `cairn backup`, `cairn restore` and `cairn job` against real processes, and against a real S3 server where SeaweedFS
+//! (`weed`) is installed.
+#![expect(clippy::disallowed_methods, reason = "a test waits for a server in real time")]
+
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use crate::process::{self, Node};
+
+/// A node, and a shell in a scratch folder whose commands connect to it.
+pub struct Operator {
+    node: Node,
+    folder: TempDir,
+}
+
+impl Operator {
+    pub fn new() -> Operator {
+        let folder = tempfile::tempdir().unwrap();
+        let external = folder.path().join("external");
+        std::fs::create_dir(&external).unwrap();
+        let node = Node::start(&folder.path().join("data"), &["--external-dir", external.to_str().unwrap()]);
+        Operator { node, folder }
+    }
+
+    /// The standard output of a script, or its standard error if it fails.
+    pub fn shell(&self, script: &str) -> Result<String, String> {
+        let binaries = Path::new(env!("CARGO_BIN_EXE_cairn")).parent().unwrap();
+        let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap_or_default());
+        let (host, port) = self.node.sql.rsplit_once(':').unwrap();
+        let variables =
+            [("PATH", &*path), ("PGHOST", host), ("PGPORT", port), ("PGUSER", "root"), ("PGDATABASE", "cairn")];
+        let mut shell = Command::new("bash");
+        let output =
+            shell.args(["-ec", script]).current_dir(&self.folder).env_clear().envs(variables).output().unwrap();
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+    }
+
+    #[track_caller]
+    pub fn prints(&self, script: &str, expected: &str) {
+        let output = self.shell(script).unwrap_or_else(|error| panic!("{script}: {error}"));
+        assert!(output.contains(expected), "{script}: {output}");
+    }
+
+    #[track_caller]
+    pub fn fails_with(&self, script: &str, expected: &str) -> String {
+        let error = self.shell(script).expect_err(script);
+        assert!(error.contains(expected), "{script}: {error}");
+        error
+    }
+}
+
+/// The `sh` and `sql` blocks of a page, as one shell script.
+pub fn commands_of(page: &str) -> String {
+    let command = |block: &str| match block.split_once('\n') {
+        Some(("sh", commands)) => commands.to_owned(),
+        Some(("sql", statements)) => format!("cairn sql <<'END'\n{statements}END\n"),
+        _ => String::new(),
+    };
+    page.split("```").skip(1).step_by(2).map(command).collect()
+}
+
+fn is_installed(program: &str) -> bool {
+    let is_found = Command::new(program).arg("--help").output().is_ok();
+    if !is_found {
+        println!("SKIPPED: {program} is not installed");
+    }
+    is_found
+}
+
+const FILL: &str =
+    "cairn sql -c 'CREATE TABLE t (n int PRIMARY KEY)' -c 'INSERT INTO t SELECT generate_series(1, 100)'";
+
+#[test]
+fn the_commands_of_the_manual_work() {
+    if !is_installed("psql") {
+        return;
+    }
+    let (operator, new_cluster) = (Operator::new(), Operator::new());
+    let commands = commands_of(include_str!("../../../docs/operations/backup.md"));
+    operator.prints(&format!("NEW_CLUSTER_URL={}\n{commands}", new_cluster.node.url), "incremental backup");
+    operator.prints("psql -XAtc 'TABLE orders_copy' -c 'TABLE orders_then'", "1|nail\n2|saw\n1|nail\n2|saw\n");
+    operator.prints(&commands_of(include_str!("../../../docs/guide/row-ttl.md")), "ALTER TABLE");
+}
+
+fn data_files(folder: &Path) -> Vec<PathBuf> {
+    let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path());
+    let files = entries(folder).flat_map(|backup| entries(&backup).collect::<Vec<_>>());
+    files.filter(|file| file.extension().is_some_and(|extension| extension == "data")).collect()
+}
+
+#[test]
+fn a_wrong_key_or_a_damaged_file_is_named_and_restores_nothing() {
+    let operator = Operator::new();
+    operator.prints(&format!("{FILL}; echo right > key; echo wrong > other"), "INSERT");
+    operator.prints("cairn backup create b --passphrase-file key", "full backup");
+    operator.fails_with("cairn restore b --table t --as u", "no passphrase was given");
+    operator.fails_with("cairn restore b --table t --as u --passphrase-file other", "another passphrase");
+    let restore = "cairn restore b --table t --as u --passphrase-file key";
+    let files = data_files(&operator.folder.path().join("b"));
+    assert_eq!(files.len(), 2, "the catalog and the rows");
+    for file in files {
+        let (intact, name) = (std::fs::read(&file).unwrap(), file.file_name().unwrap().to_str().unwrap());
+        std::fs::write(&file, [&[intact[0] ^ 1], &intact[1..]].concat()).unwrap();
+        operator.fails_with(restore, &format!("{name}\" in \"b\" is damaged"));
+        std::fs::write(&file, intact).unwrap();
+    }
+    operator.prints(restore, "restored table cairn.public.t as cairn.public.u");
+    operator.prints("cairn sql -c 'SELECT sum(n) FROM u'", "5050");
+    operator.fails_with("cairn backup create file:../b", "outside the external directory");
+}
+
+/// SeaweedFS on loopback, with one user.
+struct S3Server {
+    process: Child,
+    endpoint: String,
+    _folder: TempDir,
+}
+
+const SECRET: &str = "s3cret+of/the-test";
+
+impl S3Server {
+    fn start() -> S3Server {
+        let folder = tempfile::tempdir().unwrap();
+        let credentials = format!(r#"[{{"accessKey": "tester", "secretKey": "{SECRET}"}}]"#);
+        let identities =
+            format!(r#"{{"identities": [{{"name": "t", "credentials": {credentials}, "actions": ["Admin"]}}]}}"#);
+        std::fs::write(folder.path().join("s3.json"), identities).unwrap();
+        let port = || process::free_address().rsplit_once(':').unwrap().1.to_owned();
+        let (mut weed, s3_port) = (Command::new("weed"), port());
+        weed.args(["server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false"]);
+        weed.args(["-master.volumeSizeLimitMB=16", "-volume.max=32", "-volume.minFreeSpace=0"]);
+        weed.args(["-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", &format!("-s3.port={s3_port}")]);
+        weed.args(["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock"]);
+        let others = ["master", "volume", "filer"]
+            .into_iter()
+            .flat_map(|part| [format!("{part}.port"), format!("{part}.port.grpc")]);
+        weed.args(others.chain(["s3.port.grpc".to_owned()]).map(|flag| format!("-{flag}={}", port())));
+        let process = weed.current_dir(&folder).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let mut server = S3Server { process, endpoint: format!("127.0.0.1:{s3_port}"), _folder: folder };
+        #[expect(clippy::disallowed_types, reason = "a test probes its own server")]
+        while std::net::TcpStream::connect(&server.endpoint).is_err() {
+            assert!(server.process.try_wait().unwrap().is_none(), "SeaweedFS has exited");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        server
+    }
+}
+
+impl Drop for S3Server {
+    fn drop(&mut self) {
+        let _gone = self.process.kill();
+        let _status = self.process.wait();
+    }
+}
+
+#[test]
+fn the_nodes_write_to_s3_and_show_no_secret() {
+    if !is_installed("weed") {
+        return;
+    }
+    let (server, source, target) = (S3Server::start(), Operator::new(), Operator::new());
+    let url = |secret: &str| {
+        format!(
+            "'s3://backups/main?endpoint=http://{}&access_key_id=tester&secret_access_key={secret}'",
+            server.endpoint
+        )
+    };
+    let (right, wrong) = (url(SECRET), url("s3cret-but-wrong"));
+    source.prints(&format!("{FILL}; cairn backup create {right}"), "full backup");
+    source.prints(&format!("cairn sql -c 'DELETE FROM t WHERE n > 10'; cairn backup create {right}"), "incremental");
+    source.prints(&format!("cairn backup verify {right}"), "(2 rows)");
+    assert!(!source.fails_with(&format!("cairn backup list {wrong}"), "403").contains("s3cret"));
+    target.prints(&format!("cairn restore {right}; cairn sql -c 'SELECT sum(n) FROM t'"), " 55\n");
+    let listed = source.shell("cairn job ls").unwrap();
+    assert!(listed.contains("to s3://backups/main") && !listed.contains("s3cret"), "{listed}");
+}

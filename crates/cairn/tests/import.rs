@@ -1,1 +1,42 @@
 //! `cairn import` and `cairn export` against a real process.
+
+use crate::backup::{Operator, commands_of};
+
+#[test]
+fn the_commands_of_the_manual_work() {
+    let operator = Operator::new();
+    operator.prints(&commands_of(include_str!("../../../docs/guide/import.md")), "guest,sum\nÅse,2501.50\n");
+    operator.prints("cat rejected.csv", "3,paid,");
+    operator.prints("cairn export - --query 'SELECT arrived FROM guests WHERE paid > 12'", "2025-02-17");
+}
+
+#[test]
+fn a_row_that_the_table_refuses_is_named_and_nothing_is_loaded() {
+    let operator = Operator::new();
+    let setup = "cairn sql -c 'CREATE TABLE t (id int PRIMARY KEY, code varchar(2))'
+        printf 'Code,ID\\na,1\\nb,2\\nlong,3\\nc,1\\nd,4\\n' > t.csv";
+    operator.prints(setup, "CREATE TABLE");
+    operator.fails_with("cairn import t.csv", "line 4, column code: value too long");
+    operator.prints("cairn export - --query 'SELECT count(*) FROM t'", "count\n0\n");
+    operator.prints("cairn import t.csv --skip-bad-rows bad.csv; cat bad.csv", "imported 3 rows");
+    operator.prints("cat bad.csv", "5,,\"duplicate key value");
+}
+
+#[test]
+fn exported_values_are_imported_unchanged() {
+    let operator = Operator::new();
+    let setup = r#"cairn sql <<'END'
+CREATE TABLE a (id int, t text, n numeric, at timestamptz, j jsonb, l text[], b bytea);
+INSERT INTO a VALUES (1, E' a,"b"\r\n\t\\. ', 0.250, '2025-03-04 05:06:07.8+02', '"s"', '{x,NULL,"y\"z"}', '\x00ff'),
+    (2, '', 'NaN', 'infinity', '{"k": [1]}', '{}', ''), (3, NULL, NULL, NULL, NULL, NULL, NULL);
+CREATE TABLE b (LIKE a);
+END"#;
+    operator.prints(setup, "INSERT 0 3");
+    for file in ["a.csv", "a.tsv", "a.jsonl"] {
+        let copy = format!("cairn sql -c 'TRUNCATE b'; cairn export {file} --table a; cairn import {file} --table b");
+        operator.prints(
+            &format!("{copy}; cairn export - --query 'SELECT count(*) FROM (TABLE a INTERSECT TABLE b) s'"),
+            "count\n3\n",
+        );
+    }
+}

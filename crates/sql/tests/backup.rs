@@ -1,1 +1,309 @@
-//! BACKUP and RESTORE on a fake cluster.
+//! BACKUP and RESTORE on fake clusters that share one archive in memory.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use backup::ExternalDir;
+use env::Env;
+use jobs::{ProtectedTimestamps, Protection};
+use keyspace::{NodeId, Timestamp};
+use parking_lot::Mutex;
+use sql::services::job::JobsConfig;
+use sql::session::{Server, Session, Startup};
+use sql::{SqlError, SqlResult};
+use tokio::sync::watch;
+use txn::TxnClient;
+
+use crate::support;
+
+/// The fake never collects garbage, so this only records the holds, and can pretend that history is gone.
+#[derive(Default)]
+struct Protections {
+    holds: Mutex<BTreeMap<String, Timestamp>>,
+    threshold: Mutex<Timestamp>,
+}
+
+#[async_trait]
+impl ProtectedTimestamps for Protections {
+    async fn protect(&self, owner: &str, at: Timestamp, _ttl: Duration) -> SqlResult<()> {
+        if at <= *self.threshold.lock() {
+            return Err(SqlError::new("72000", "snapshot too old"));
+        }
+        self.holds.lock().insert(owner.to_owned(), at);
+        Ok(())
+    }
+
+    async fn release(&self, owner: &str) -> SqlResult<()> {
+        self.holds.lock().remove(owner);
+        Ok(())
+    }
+
+    async fn list(&self) -> SqlResult<Vec<Protection>> {
+        Ok(self.holds.lock().iter().map(|(owner, at)| Protection { owner: owner.clone(), expires: *at }).collect())
+    }
+}
+
+/// A node that runs jobs, with a session of `root`.
+pub struct Cluster {
+    env: Env,
+    txn: TxnClient,
+    server: Arc<Server>,
+    session: Session,
+    protections: Arc<Protections>,
+    _stopping: watch::Sender<bool>,
+}
+
+impl Cluster {
+    pub async fn start(id: u64, files: &ExternalDir) -> Cluster {
+        let (server, fake) = support::cluster(Vec::new()).await;
+        let (env, txn) = (fake.env(), fake.client(NodeId(1)));
+        let (protections, stopping) = (Arc::new(Protections::default()), watch::Sender::new(false));
+        let (cluster, external_dir) = (id, Some(files.clone()));
+        server.start_jobs(JobsConfig { cluster, protections: protections.clone(), external_dir }, stopping.subscribe());
+        let session = support::connect(&server).await;
+        Cluster { env, txn, server, session, protections, _stopping: stopping }
+    }
+
+    pub async fn connect(&mut self, user: &str, database: &str) {
+        let startup = Startup { user: user.into(), database: database.into(), ..Startup::default() };
+        self.session = self.server.connect(startup).await.unwrap();
+    }
+
+    /// The rows, as `psql -At` prints them.
+    pub async fn run(&mut self, text: &str) -> String {
+        let answer = support::run(&mut self.session, text).await.unwrap_or_else(|error| panic!("{text}: {error:?}"));
+        let line =
+            |row: Vec<Option<String>>| row.into_iter().map(Option::unwrap_or_default).collect::<Vec<_>>().join("|");
+        answer.rows.into_iter().map(line).collect::<Vec<_>>().join("\n")
+    }
+
+    pub async fn fails(&mut self, text: &str) -> String {
+        let Err(error) = support::run(&mut self.session, text).await else { panic!("{text} succeeded") };
+        format!("{}: {}", error.state(), error.0.message)
+    }
+
+    pub async fn sleep(&self, seconds: u64) {
+        self.env.sleep(Duration::from_secs(seconds)).await;
+    }
+
+    async fn now(&self) -> Timestamp {
+        self.txn.stamp().await.unwrap().at
+    }
+
+    async fn backups(&mut self) -> Vec<String> {
+        let listed = self.run("LIST BACKUPS IN 'file:a'").await;
+        listed.lines().map(|line| line.split('|').nth(1).unwrap().to_owned()).collect()
+    }
+}
+
+async fn two_clusters() -> (Cluster, Cluster) {
+    let files = ExternalDir::in_memory();
+    (Cluster::start(1, &files).await, Cluster::start(2, &files).await)
+}
+
+const EVERY_KIND_OF_OBJECT: &str = "
+    CREATE EXTENSION citext;
+    CREATE SCHEMA stock;
+    CREATE COLLATION stock.phonebook (provider = icu, locale = 'de-u-co-phonebk');
+    CREATE TYPE stock.size AS ENUM ('small', 'large');
+    CREATE TYPE stock.box AS (size stock.size, count int);
+    CREATE TYPE stock.sizes AS RANGE (subtype = stock.size);
+    CREATE DOMAIN stock.price AS numeric CHECK (VALUE > 0);
+    CREATE FUNCTION stock.twice(n int) RETURNS int IMMUTABLE RETURN n * 2;
+    CREATE FUNCTION stock.shout() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.note := upper(NEW.note); RETURN NEW; END $$;
+    CREATE AGGREGATE stock.total(int) (sfunc = int4pl, stype = int);
+    CREATE OPERATOR stock.!! (rightarg = int, function = stock.twice);
+    CREATE TABLE makers (id int PRIMARY KEY);
+    CREATE TABLE items (
+        id serial PRIMARY KEY, maker int REFERENCES makers, name citext UNIQUE, note text COLLATE stock.phonebook,
+        size stock.size DEFAULT 'large', boxes stock.box[], fits stock.sizes, price stock.price,
+        doubled int GENERATED ALWAYS AS (stock.twice(id)) STORED
+    );
+    CREATE INDEX items_large ON items (note) INCLUDE (boxes) WHERE size = 'large';
+    CREATE TRIGGER shout BEFORE INSERT ON items FOR EACH ROW EXECUTE FUNCTION stock.shout();
+    CREATE TABLE sales (size stock.size, count int) PARTITION BY LIST (size);
+    CREATE TABLE sales_small PARTITION OF sales FOR VALUES IN ('small');
+    CREATE VIEW large AS SELECT name FROM items WHERE size = 'large';
+    COMMENT ON COLUMN items.note IS 'loud';
+    GRANT SELECT ON items TO clerk;
+    ALTER TABLE items ENABLE ROW LEVEL SECURITY;
+    CREATE POLICY cheap ON items TO clerk USING (price < 5);
+    INSERT INTO makers VALUES (1);
+    INSERT INTO items (maker, name, note, size, boxes, fits, price) VALUES
+        (1, 'Nail', 'af', 'small', ARRAY[('large', 2)::stock.box], '[small,large]', 1), (1, 'Saw', 'äb', 'large', NULL, NULL, 9);
+    INSERT INTO sales VALUES ('small', 4);
+    CREATE MATERIALIZED VIEW sold AS SELECT stock.total(count) FROM sales";
+
+/// Uses each object, and changes nothing that the next call would see.
+async fn probe(cluster: &mut Cluster) -> String {
+    let probes = "
+        BEGIN;
+        INSERT INTO items (name, note) VALUES ('Axe', 'new') RETURNING id > 2, note, size, doubled = OPERATOR(stock.!!) id;
+        SELECT * FROM items WHERE id <= 2 ORDER BY note;
+        SELECT id FROM items WHERE name = 'NAIL' AND fits @> 'large'::stock.size AND (boxes[1]).size = 'large';
+        INSERT INTO sales VALUES ('small', 1) RETURNING tableoid::regclass;
+        SELECT * FROM large ORDER BY 1; TABLE sold; SELECT stock.total(count) FROM sales;
+        SELECT col_description('items'::regclass, 4), pg_get_indexdef('items_large'::regclass);
+        SET LOCAL ROLE clerk; SELECT name FROM items;
+        ROLLBACK";
+    let seen = cluster.run(probes).await;
+    assert!(cluster.fails("UPDATE items SET price = 0").await.starts_with("23514"));
+    assert!(cluster.fails("DELETE FROM makers").await.starts_with("23503"));
+    cluster.run("CHECK TABLE").await;
+    seen
+}
+
+#[test]
+fn every_kind_of_object_comes_back_in_a_new_cluster_and_in_a_renamed_database() {
+    support::block_on(async {
+        let (mut source, mut target) = two_clusters().await;
+        source.run("CREATE ROLE clerk").await;
+        source.run(EVERY_KIND_OF_OBJECT).await;
+        let expected = probe(&mut source).await;
+        source.run("BACKUP TO 'file:a'").await;
+        assert!(source.fails("RESTORE FROM 'file:a'").await.starts_with("55000: the cluster is not empty"));
+        assert!(source.fails("RESTORE DATABASE cairn FROM 'file:a'").await.starts_with("42P04"));
+        assert_eq!(
+            target.fails("RESTORE DATABASE cairn AS copy FROM 'file:a'").await,
+            "42704: role \"clerk\" does not exist"
+        );
+
+        // The node now has a block of OIDs, which the restored objects use too.
+        target.run("CREATE TABLE scratch (); DROP TABLE scratch").await;
+        target.run("RESTORE FROM 'file:a'").await;
+        target.connect("root", "cairn").await;
+        for number in 0..40 {
+            target.run(&format!("CREATE TABLE later{number} ()")).await;
+        }
+        assert_eq!(probe(&mut target).await, expected);
+
+        source.run("RESTORE DATABASE cairn AS copy FROM 'file:a'").await;
+        assert_eq!(probe(&mut source).await, expected, "the original is untouched");
+        source.connect("root", "copy").await;
+        source.run("DROP DATABASE cairn").await;
+        assert_eq!(probe(&mut source).await, expected);
+    });
+}
+
+#[test]
+fn a_table_is_restored_beside_the_original_or_into_another_cluster() {
+    support::block_on(async {
+        let (mut source, mut target) = two_clusters().await;
+        source.run("CREATE ROLE clerk").await;
+        source.run(EVERY_KIND_OF_OBJECT).await;
+        source.run("BACKUP TO 'file:a'").await;
+        let expected = source.run("SELECT * FROM items ORDER BY id").await;
+        assert!(source.fails("RESTORE TABLE items FROM 'file:a'").await.starts_with("42P07"));
+        let result = source.run("RESTORE TABLE items AS stock.old FROM 'file:a'").await;
+        assert!(result.ends_with("without foreign key \"items_maker_fkey\""), "{result}");
+        source.run("RESTORE TABLE sales AS sales2 FROM 'file:a'").await;
+        source.run("DROP TABLE items, sales CASCADE").await;
+        assert_eq!(source.run("SELECT * FROM stock.old ORDER BY id").await, expected);
+        assert_eq!(source.run("INSERT INTO stock.old (note) VALUES ('x') RETURNING id, note").await, "3|X");
+        assert_eq!(source.run("SELECT tableoid::regclass, * FROM sales2").await, "sales2_small|small|4");
+
+        let restore = "RESTORE TABLE sales FROM 'file:a'";
+        assert_eq!(target.fails(restore).await, "42704: the table needs type \"size\", which does not exist");
+        target.run("CREATE SCHEMA stock; CREATE TYPE stock.size AS ENUM ('large', 'small')").await;
+        assert!(target.fails(restore).await.starts_with("42804"));
+        target.run("DROP TYPE stock.size; CREATE TYPE stock.size AS ENUM ('small', 'large')").await;
+        target.run(restore).await;
+        assert_eq!(target.run("SELECT * FROM sales WHERE size = 'small'").await, "small|4");
+    });
+}
+
+#[test]
+fn every_moment_between_backups_can_be_restored() {
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        cluster.run("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 20), 0").await;
+        cluster.run("BACKUP TO 'file:a'").await;
+        let mut moments = Vec::new();
+        for step in [
+            "UPDATE t SET n = n + 1 WHERE id < 9",
+            "DELETE FROM t WHERE id % 3 = 0",
+            "BACKUP TO 'file:a'",
+            "CREATE INDEX ON t (n)",
+            "INSERT INTO t VALUES (3, 7)",
+            "BACKUP TO 'file:a' WITH (full)",
+            "ALTER TABLE t ALTER n TYPE bigint",
+            "UPDATE t SET n = -n",
+            "TRUNCATE t",
+        ] {
+            cluster.run(step).await;
+            moments.push((cluster.now().await, cluster.run("SELECT * FROM t ORDER BY id").await));
+        }
+        cluster.run("DROP TABLE t").await;
+        cluster.run("BACKUP TO 'file:a'").await;
+        assert_eq!(cluster.backups().await, ["full", "incremental", "full", "incremental"]);
+        assert!(cluster.fails("RESTORE TABLE t FROM 'file:a'").await.starts_with("42P01"));
+        for (at, rows) in moments {
+            cluster.run(&format!("RESTORE TABLE t FROM 'file:a' AS OF SYSTEM TIME '{}'", at.0)).await;
+            assert_eq!(cluster.run("SELECT * FROM t ORDER BY id").await, rows);
+            cluster.run("CHECK TABLE t; DROP TABLE t").await;
+        }
+    });
+}
+
+#[test]
+fn only_the_latest_backup_holds_history_and_a_backup_without_history_is_full() {
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        let holders = "SELECT job_id FROM cairn.jobs WHERE protected_until IS NOT NULL";
+        cluster.run("BACKUP TO 'file:a'").await;
+        cluster.run("BACKUP TO 'file:a'").await;
+        assert_eq!(cluster.run(holders).await, "2");
+        cluster.run("CANCEL JOB 2").await;
+        assert_eq!(cluster.run(holders).await, "");
+        let now = cluster.now().await;
+        *cluster.protections.threshold.lock() = now;
+        cluster.run("BACKUP TO 'file:a' WITH (hold = '0')").await;
+        assert_eq!(cluster.backups().await, ["full", "incremental", "full"]);
+        assert_eq!(cluster.run(holders).await, "");
+    });
+}
+
+#[test]
+fn a_schedule_repeats_the_backup_and_deletes_expired_ones() {
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        cluster.run("BACKUP TO 'file:a' WITH (every = '1 min', full_every = '150 s', keep = '2 min')").await;
+        cluster.sleep(6 * 60 + 30).await;
+        assert_eq!(cluster.backups().await, ["full", "incremental", "incremental", "full"]);
+        cluster.run("PAUSE JOB 1").await;
+        cluster.sleep(300).await;
+        assert_eq!(cluster.run("SELECT count(*) FROM cairn.jobs WHERE state = 'succeeded'").await, "7");
+        cluster.run("CANCEL JOB 1").await;
+        cluster.sleep(10).await;
+        assert_eq!(
+            cluster.run("SELECT kind, state FROM cairn.jobs WHERE job_id = 1").await,
+            "backup schedule|canceled"
+        );
+    });
+}
+
+#[test]
+fn the_statements_need_a_superuser_and_valid_options() {
+    support::block_on(async {
+        let (mut cluster, _) = two_clusters().await;
+        for (statement, state) in [
+            ("BACKUP TO 'file:a' WITH (keep = 7)", "22023"),
+            ("BACKUP TO 'file:a' WITH (colour)", "42601"),
+            ("BACKUP TO '/tmp/a'", "22023"),
+            ("RESTORE FROM 'file:a'", "58P01"),
+            ("SELECT 1; BACKUP TO 'file:a'", "25001"),
+            ("PAUSE JOB 99", "42704"),
+        ] {
+            assert!(cluster.fails(statement).await.starts_with(state), "{statement}");
+        }
+        cluster.run("BACKUP TO 'file:a'").await;
+        cluster.run("CREATE ROLE clerk LOGIN CREATEDB").await;
+        cluster.connect("clerk", "cairn").await;
+        for statement in ["BACKUP TO 'file:a'", "RESTORE FROM 'file:a'", "LIST BACKUPS IN 'file:a'", "CANCEL JOB 1"] {
+            assert!(cluster.fails(statement).await.starts_with("42501"), "{statement}");
+        }
+        assert_eq!(cluster.run("SELECT count(*) FROM cairn.jobs").await, "0");
+    });
+}

@@ -1,1 +1,69 @@
 //! Row TTL on a fake cluster.
+
+use backup::ExternalDir;
+
+use crate::backup::Cluster;
+use crate::support;
+
+const JOB: &str = "SELECT state, user_name, result, error FROM cairn.jobs";
+
+#[test]
+fn expired_rows_are_deleted_as_the_owner_until_the_ttl_is_reset() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let schema = "
+            CREATE ROLE app NOLOGIN;
+            CREATE TABLE visits (id int PRIMARY KEY, seen timestamptz) WITH (ttl_column = seen, ttl = '1 hour', ttl_job_interval = '1 min');
+            ALTER TABLE visits OWNER TO app;
+            INSERT INTO visits SELECT n, now() - n * interval '1 day' FROM generate_series(1, 1500) n;
+            INSERT INTO visits VALUES (0, NULL), (-1, now() - interval '59 min'), (-2, now())";
+        cluster.run(schema).await;
+        cluster.sleep(30).await;
+        assert_eq!(cluster.run("SELECT id FROM visits ORDER BY id").await, "-2\n-1\n0");
+        assert_eq!(cluster.run(JOB).await, "scheduled|app|rows deleted by the last run: 1500|");
+        cluster.sleep(120).await;
+        assert_eq!(cluster.run("SELECT id FROM visits ORDER BY id").await, "-2\n0");
+        cluster
+            .run("ALTER TABLE visits RESET (ttl_column, ttl, ttl_job_interval); UPDATE visits SET seen = '2001-01-01'")
+            .await;
+        cluster.sleep(120).await;
+        assert_eq!(cluster.run("SELECT count(*) FROM visits").await, "2");
+        assert_eq!(cluster.run(JOB).await, "succeeded|app|the table has no TTL any more|");
+    });
+}
+
+#[test]
+fn a_referenced_row_stays_and_the_job_reports_it() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        let schema = "
+            CREATE TABLE carts (id int PRIMARY KEY, expires date) WITH (ttl_column = 'expires');
+            CREATE TABLE orders (cart int REFERENCES carts);
+            INSERT INTO carts VALUES (1, '2001-01-01'); INSERT INTO orders VALUES (1)";
+        cluster.run(schema).await;
+        cluster.sleep(30).await;
+        assert!(cluster.run(JOB).await.contains("violates foreign key constraint"));
+        cluster.run("DELETE FROM orders").await;
+        cluster.run("RESUME JOB 1").await;
+        cluster.sleep(30).await;
+        assert_eq!(cluster.run("SELECT count(*) FROM carts").await, "0");
+    });
+}
+
+#[test]
+fn the_column_must_exist_and_hold_times() {
+    support::block_on(async {
+        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+        cluster.run("CREATE TABLE t (n int, at timestamp) WITH (ttl_column = at)").await;
+        for (statement, state) in [
+            ("ALTER TABLE t SET (ttl_column = n)", "22023"),
+            ("ALTER TABLE t SET (ttl = 'soon')", "22023"),
+            ("ALTER TABLE t DROP at", "22023"),
+            ("ALTER TABLE t RENAME at TO seen", "22023"),
+            ("CREATE TABLE u (at date) WITH (ttl = '1 day')", "22023"),
+            ("CREATE TEMP TABLE u (at date) WITH (ttl_column = at)", "0A000"),
+        ] {
+            assert!(cluster.fails(statement).await.starts_with(state), "{statement}");
+        }
+    });
+}

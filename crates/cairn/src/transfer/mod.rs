@@ -1,19 +1,40 @@
-//! `cairn import` and `cairn export`.
+//! `cairn import` and `cairn export`: tables from and to CSV, TSV and JSON Lines files on this machine.
 
-use crate::Failure;
+mod export;
+mod import;
+mod load;
+mod table;
 
-/// Load a CSV, TSV or JSON Lines file into a table
-#[derive(clap::Args)]
-pub struct ImportArguments {}
+use postgres_protocol::escape::escape_identifier;
 
-/// Write a table or a query to a CSV, TSV or JSON Lines file
-#[derive(clap::Args)]
-pub struct ExportArguments {}
+pub use self::export::{Arguments as ExportArguments, run as export};
+pub use self::import::{Arguments as ImportArguments, run as import};
 
-pub fn import(_: ImportArguments) -> Result<(), Failure> {
-    Err(Failure::new("this verb is not supported"))
+/// The parts of a qualified name on the command line. They keep their case; double quotes protect a dot.
+pub fn name_parts(name: &str) -> Vec<String> {
+    let (mut parts, mut part, mut is_quoted) = (Vec::new(), String::new(), false);
+    let mut letters = name.chars().peekable();
+    while let Some(letter) = letters.next() {
+        match letter {
+            '"' if is_quoted && letters.next_if_eq(&'"').is_some() => part.push('"'),
+            '"' => is_quoted = !is_quoted,
+            '.' if !is_quoted => parts.push(std::mem::take(&mut part)),
+            _ => part.push(letter),
+        }
+    }
+    parts.push(part);
+    parts
 }
 
-pub fn export(_: ExportArguments) -> Result<(), Failure> {
-    Err(Failure::new("this verb is not supported"))
+/// A name on the command line, as SQL.
+pub fn quoted_name(name: &str) -> String {
+    name_parts(name).iter().map(|part| escape_identifier(part)).collect::<Vec<_>>().join(".")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn quotes_protect_dots() {
+        assert_eq!(super::name_parts(r#"Shop."a.""b""""#), ["Shop", r#"a."b""#]);
+    }
 }

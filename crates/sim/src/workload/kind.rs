@@ -6,6 +6,7 @@ use std::str::FromStr;
 use checker::load::{Comments, Forks, Numbers, Parts, Registers, Sets, Skews, Upserts};
 
 use super::append::Append;
+use super::backups::Backups;
 use super::causal::Causal;
 use super::families::Families;
 use super::g2::G2;
@@ -40,6 +41,7 @@ pub enum Kind {
     Sequence,
     Listen,
     Triggers,
+    Backups,
 }
 
 impl Kind {
@@ -77,14 +79,16 @@ impl Kind {
             Kind::Sequence => "sequence",
             Kind::Listen => "listen",
             Kind::Triggers => "triggers",
+            Kind::Backups => "backups",
         }
     }
 
     /// Chooses one or two workloads with a history, and one of each pair of the others. Append finds the most anomalies,
-    /// so half of all seeds have it.
+    /// so half of all seeds have it. A quarter also make backups.
     pub(crate) fn draw(random: &mut Random) -> Vec<Kind> {
         let mut drawn = Kind::draw_recorded(random);
         drawn.extend(Kind::WATCHED.chunks(2).filter_map(|pair| random.pick(pair)));
+        drawn.extend(random.chance(0.25).then_some(Kind::Backups));
         drawn
     }
 
@@ -123,6 +127,7 @@ impl Kind {
             Kind::Sequence => Sequence::boxed(world),
             Kind::Listen => Listen::boxed(world),
             Kind::Triggers => Triggers::boxed(world),
+            Kind::Backups => Backups::boxed(world),
         }
     }
 }
@@ -137,7 +142,7 @@ impl FromStr for Kind {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Kind, String> {
-        let all = || Kind::ALL.into_iter().chain(Kind::WATCHED);
+        let all = || Kind::ALL.into_iter().chain(Kind::WATCHED).chain([Kind::Backups]);
         all().find(|kind| kind.name() == name).ok_or_else(|| {
             let names: Vec<&str> = all().map(Kind::name).collect();
             format!("there are {}", names.join(", "))

@@ -16,6 +16,7 @@ mod shift;
 mod sql_client;
 
 mod append;
+mod backups;
 mod causal;
 mod families;
 mod g2;

@@ -15,7 +15,11 @@ pub(super) struct SqlClient {
 
 impl SqlClient {
     pub async fn connect(server: &Arc<Server>) -> SqlResult<SqlClient> {
-        let startup = Startup { user: "root".into(), database: "cairn".into(), ..Startup::default() };
+        SqlClient::connect_to(server, "cairn").await
+    }
+
+    pub async fn connect_to(server: &Arc<Server>, database: &str) -> SqlResult<SqlClient> {
+        let startup = Startup { user: "root".into(), database: database.into(), ..Startup::default() };
         Ok(SqlClient { session: server.connect(startup).await? })
     }
 

@@ -33,7 +33,7 @@ impl JobSession {
     pub async fn open(server: &Arc<Server>, user: &str, database: &str) -> SqlResult<JobSession> {
         let settings = SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let (user, database) = (user.to_owned(), database.to_owned());
-        server.connect(Startup { user, database, settings, ..Startup::default() }).await.map(JobSession)
+        server.connect(Startup { user, database, settings, is_job: true, ..Startup::default() }).await.map(JobSession)
     }
 
     pub async fn run(&mut self, statement: &str) -> SqlResult<Outcome> {

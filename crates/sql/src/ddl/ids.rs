@@ -33,10 +33,6 @@ impl IdPool {
         if std::mem::replace(&mut *self.root_written.lock(), written) != written {
             *self.oids.lock() = 0..0;
         }
-        self.oid().await
-    }
-
-    pub async fn oid(&self) -> TxnResult<Oid> {
         let number = self.next(IdKind::Oid, &self.oids).await?;
         Ok(Oid(u32::try_from(number).expect("the oracle gives OIDs that fit into 32 bits")))
     }

@@ -1,0 +1,48 @@
+//! The table that a file is imported into.
+
+use import::{Column, Kind, TableColumn};
+use postgres_protocol::escape::escape_identifier;
+use tokio_postgres::{Client, Error};
+
+/// A domain is read like its base type.
+const COLUMNS: &str = "
+    SELECT a.attname::text, coalesce(b.typname, t.typname)::text, t.typcategory = 'A',
+           a.atthasdef OR a.attidentity <> '', a.attgenerated <> ''
+    FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid LEFT JOIN pg_type b ON b.oid = t.typbasetype
+    WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped
+    ORDER BY a.attnum";
+
+/// `None` if the table does not exist. `table` is SQL.
+pub async fn columns(client: &Client, table: &str) -> Result<Option<Vec<TableColumn>>, Error> {
+    let column = |row: &tokio_postgres::Row| TableColumn {
+        name: row.get(0),
+        kind: if row.get(2) { Kind::Array } else { kind_of(row.get(1)) },
+        has_default: row.get(3),
+        is_generated: row.get(4),
+    };
+    let columns: Vec<TableColumn> = client.query(COLUMNS, &[&table]).await?.iter().map(column).collect();
+    Ok(Some(columns).filter(|columns| !columns.is_empty()))
+}
+
+fn kind_of(type_name: &str) -> Kind {
+    match type_name {
+        "bool" => Kind::Boolean,
+        "int2" | "int4" | "int8" => Kind::Integer,
+        "numeric" | "float4" | "float8" => Kind::Numeric,
+        "date" => Kind::Date,
+        "timestamp" => Kind::Timestamp,
+        "timestamptz" => Kind::TimestampTz,
+        "json" | "jsonb" => Kind::Json,
+        _ => Kind::Text,
+    }
+}
+
+pub fn create_statement(table: &str, columns: &[Column]) -> String {
+    let definition = |column: &Column| format!("{} {}", escape_identifier(&column.name), column.kind.sql_type());
+    format!("CREATE TABLE {table} ({})", columns.iter().map(definition).collect::<Vec<_>>().join(", "))
+}
+
+pub fn copy_statement(table: &str, columns: &[Column]) -> String {
+    let names: Vec<String> = columns.iter().map(|column| escape_identifier(&column.name)).collect();
+    format!("COPY {table} ({}) FROM STDIN (FORMAT csv)", names.join(", "))
+}
