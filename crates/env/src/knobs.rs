@@ -32,8 +32,8 @@ impl Clone for Reloadable {
 pub struct Knobs {
     /// Length of one raft tick.
     pub raft_tick: Duration,
-    /// The raft ticks without a message from the leader before a follower campaigns. Each replica and term uses a
-    /// random value between this and twice this.
+    /// The election timeout in raft ticks, from which the followers' promise and the lease are derived. A candidate waits
+    /// a random time between this and twice this before it tries again.
     pub election_ticks: u64,
     /// Raft ticks between two heartbeats of a leader.
     pub heartbeat_ticks: u64,
@@ -120,10 +120,20 @@ impl Knobs {
         ticks(self.raft_tick, self.election_ticks)
     }
 
+    /// The ticks after a leader's message in which a follower promises not to vote. Before cluster version 5 it promises a
+    /// whole election timeout, because an older leader's lease is that long.
+    pub fn promise_ticks(&self) -> u64 {
+        (self.election_ticks * 3).div_ceil(5)
+    }
+
+    pub fn promise(&self) -> Duration {
+        ticks(self.raft_tick, self.promise_ticks())
+    }
+
     /// The duration of a leader lease, from the request for it, or `None` if leases are off. It is shorter than the
     /// followers' vote refusal at any permitted clock drift.
     pub fn lease(&self) -> Option<Duration> {
-        let longest = ticks(self.raft_tick, self.election_ticks.saturating_sub(self.lease_spare_ticks));
+        let longest = ticks(self.raft_tick, self.promise_ticks().saturating_sub(self.lease_spare_ticks));
         let lease = longest * 1000u32.saturating_sub(self.clock_drift_permille) / 1000;
         (self.leader_lease && !lease.is_zero()).then_some(lease)
     }
@@ -183,12 +193,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_ends_before_anybody_may_vote() {
+    fn a_lease_ends_before_a_follower_may_vote() {
         let knobs = Knobs::default();
         let lease = knobs.lease().unwrap();
-        assert_eq!(lease, Duration::from_millis(810));
+        assert_eq!(lease, Duration::from_millis(450));
         // Even where one clock is slewed as fast as chrony does and the other as slowly.
-        assert!(lease.div_f64(1.0 - 0.083) < knobs.election_timeout().div_f64(1.0 + 0.083));
+        assert!(lease.div_f64(1.0 - 0.083) < knobs.promise().div_f64(1.0 + 0.083));
         assert_eq!(Knobs { leader_lease: false, ..knobs.clone() }.lease(), None);
         assert_eq!(Knobs { lease_spare_ticks: 99, ..knobs }.lease(), None);
     }

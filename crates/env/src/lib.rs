@@ -90,8 +90,8 @@ pub trait Host: Send + Sync + 'static {
 }
 
 /// See [`Env::timeout_unless`].
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
-const LOOKS: u32 = 3;
+const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const LOOKS: u32 = 2;
 
 /// A handle to the [`Host`]. Cheap to clone.
 #[derive(Clone)]
@@ -164,7 +164,7 @@ impl Env {
         }
     }
 
-    /// Like [`Env::timeout`], but also ends when `look` returns a value three times in a row. It is polled ten times a
+    /// Like [`Env::timeout`], but also ends when `look` returns a value twice in a row. It is polled twenty times a
     /// second, and one result is not enough because it may be ahead of other nodes.
     pub async fn timeout_unless<F: Future, T>(
         &self,

@@ -1,4 +1,4 @@
-//! Garbage collection below a floor (rule 16).
+//! Garbage collection below the GC threshold (rule 16).
 //!
 //! Reads happen only above the GC threshold. So each key keeps all versions above it, and the newest one at or below it
 //! unless that is a deletion. The state that readers see does not change.
@@ -18,16 +18,21 @@ pub struct Collected {
     pub batch: Batch,
     /// Versions that the batch removes.
     pub versions: u64,
-    /// The bytes of their values, which the batch does not contain.
+    /// The bytes of their values, which the batch does not contain. With a range deletion, their keys count too.
     pub value_bytes: u64,
     /// The span to continue with after the batch is applied.
     pub resume: Option<Span>,
     /// The lowest GC threshold at which a visited version that stays becomes garbage.
     pub next_threshold: Option<Timestamp>,
+    /// The count of such versions, and the GC threshold at which the last of them becomes garbage.
+    pub future_versions: u64,
+    pub last_threshold: Timestamp,
 }
 
 impl Collected {
     fn becomes_garbage_at(&mut self, threshold: Timestamp) {
+        self.future_versions += 1;
+        self.last_threshold = self.last_threshold.max(threshold);
         self.next_threshold = Some(self.next_threshold.map_or(threshold, |next| next.min(threshold)));
     }
 }
@@ -86,6 +91,18 @@ pub fn collect_versions(
 /// Finds up to `versions_max` versions of an unreachable span, at any timestamp. The span must have no intents, since
 /// those could still become versions.
 pub fn clear_versions(snapshot: &dyn Snapshot, span: &Span, versions_max: u64) -> Result<Collected> {
+    let mut batch = Batch::new();
+    let cleared = visit_versions(snapshot, span, versions_max, |entry| batch.delete(Family::Data, entry.to_vec()))?;
+    Ok(Collected { batch, ..cleared })
+}
+
+/// Counts up to `versions_max` versions, and passes the key of each one's entry to `visit`.
+fn visit_versions(
+    snapshot: &dyn Snapshot,
+    span: &Span,
+    versions_max: u64,
+    mut visit: impl FnMut(&[u8]),
+) -> Result<Collected> {
     let mut cleared = Collected::default();
     let mut iter = snapshot.iter(Family::Data, &span.start, &entries_end(&span.end));
     iter.seek(&span.start)?;
@@ -100,10 +117,26 @@ pub fn clear_versions(snapshot: &dyn Snapshot, span: &Span, versions_max: u64) -
                 break;
             }
             cleared.value_bytes += iter.value().len() as u64;
-            cleared.batch.delete(Family::Data, iter.key().to_vec());
+            visit(iter.key());
             cleared.versions += 1;
         }
         iter.next()?;
+    }
+    Ok(cleared)
+}
+
+/// Like [`clear_versions`], with one range deletion instead of a deletion for each version.
+pub fn clear_versions_at_once(snapshot: &dyn Snapshot, span: &Span, versions_max: u64) -> Result<Collected> {
+    let (mut first, mut end, mut key_bytes) = (None, Vec::new(), 0);
+    let mut cleared = visit_versions(snapshot, span, versions_max, |entry| {
+        first.get_or_insert_with(|| entry.to_vec());
+        entry.clone_into(&mut end);
+        key_bytes += entry.len() as u64;
+    })?;
+    if let Some(first) = first {
+        end.push(0);
+        cleared.batch.delete_range(Family::Data, first, end);
+        cleared.value_bytes += key_bytes;
     }
     Ok(cleared)
 }

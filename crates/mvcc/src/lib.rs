@@ -50,7 +50,9 @@ mod version;
 pub use checksum::checksum;
 pub use deleted::DeletedRun;
 pub use export::{History, HistoryPage, read_history};
-pub use garbage::{Collected, CollectedRecords, clear_versions, collect_records, collect_versions};
+pub use garbage::{
+    Collected, CollectedRecords, clear_versions, clear_versions_at_once, collect_records, collect_versions,
+};
 pub use intent::{Intent, Intents, get_intent, intents_of, put_intent, remove_intent, resolve_intent};
 pub use read::{changed_in, get, is_vacant, key_changed_since, newest, version_by_writer};
 pub use record::{Record, get_record, put_record, records, remove_record};

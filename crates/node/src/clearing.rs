@@ -2,7 +2,7 @@
 //! whole cluster.
 //!
 //! ```text
-//!   DROP, TRUNCATE, a rewrite         "dropped" row ──► once the garbage floor is above it:
+//!   DROP, TRUNCATE, a rewrite         "dropped" row ──► once the GC threshold is above it:
 //!   rows written ahead of a commit     "ahead" row  ──► what that commit did not claim is dropped
 //!                                                        │
 //!   each range of the span removes its versions, some at a time (`ranges/src/evaluate/clear.rs`)
@@ -28,6 +28,7 @@ use rpc::range::{AdminReply, AdminRequest, KeyValue, RangeBody, RangeReply};
 use tokio::sync::watch;
 use txn::{ScanSpec, TxnClient, TxnError, TxnOptions, TxnResult};
 
+use crate::garbage::round_interval;
 use crate::heartbeat::Contact;
 use crate::oracle::unavailable;
 
@@ -38,7 +39,7 @@ pub struct Clearing {
     pub contact: Arc<Contact>,
 }
 
-/// After each command a rest of so many times what it took: what clients ask for comes first.
+/// Each command is followed by a pause of this many times its duration, so that clients come first.
 const REST: u32 = 3;
 const REST_MAX: Duration = Duration::from_secs(1);
 
@@ -75,22 +76,18 @@ impl Clearing {
         }
     }
 
-    fn pause(&self) -> Duration {
-        (self.env.knobs().gc_ttl / 10).clamp(Duration::from_millis(100), Duration::from_secs(60))
-    }
-
     fn is_active(&self) -> bool {
         self.store.system_term().borrow().is_some()
     }
 
     async fn look(&self) -> TxnResult<()> {
-        self.env.sleep(self.pause()).await;
-        let floor = self.contact.gc_threshold();
-        if floor == Timestamp::ZERO || !self.is_active() {
+        self.env.sleep(round_interval(&self.env)).await;
+        let threshold = self.contact.gc_threshold();
+        if threshold == Timestamp::ZERO || !self.is_active() {
             return Ok(());
         }
-        self.judge_ahead(floor).await?;
-        let notes = self.notes(rows::dropped_span(), floor, rows::parse_dropped_key).await?;
+        self.decide_ahead(threshold).await?;
+        let notes = self.notes(rows::dropped_span(), threshold, rows::parse_dropped_key).await?;
         if notes.is_empty() {
             return Ok(());
         }
@@ -100,7 +97,7 @@ impl Clearing {
                 tracing::error!(storage = %note.storage, "a table that is said to be dropped is in use: it stays");
                 continue;
             }
-            match self.clear(&note.span(), floor).await {
+            match self.clear(&note.span(), threshold).await {
                 Ok(0) => match self.let_merge(&note.span()).await {
                     Ok(()) => self.forget(note.key).await?,
                     // Other tables need not wait for that.
@@ -117,7 +114,7 @@ impl Clearing {
     async fn notes(
         &self,
         span: Span,
-        floor: Timestamp,
+        threshold: Timestamp,
         parse: fn(&[u8]) -> Option<(TableId, Option<IndexId>)>,
     ) -> TxnResult<Vec<Note>> {
         let txn = self.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
@@ -132,7 +129,7 @@ impl Clearing {
             if page.is_empty() {
                 break;
             }
-            for row in page.into_iter().filter(|row| row.at <= floor) {
+            for row in page.into_iter().filter(|row| row.at <= threshold) {
                 notes.push(note(row)?);
             }
         }
@@ -143,12 +140,12 @@ impl Clearing {
 
     /// Determines the outcome of the commits that wrote rows ahead. They are below the system range's GC threshold, so
     /// a claim that does not exist now never will.
-    async fn judge_ahead(&self, floor: Timestamp) -> TxnResult<()> {
-        let notes = self.notes(rows::ahead_span(), floor, rows::parse_ahead_key).await?;
+    async fn decide_ahead(&self, threshold: Timestamp) -> TxnResult<()> {
+        let notes = self.notes(rows::ahead_span(), threshold, rows::parse_ahead_key).await?;
         if notes.is_empty() {
             return Ok(());
         }
-        self.store.raise_gc_threshold(SYSTEM_RANGE, floor).await.map_err(unavailable)?;
+        self.store.raise_gc_threshold(SYSTEM_RANGE, threshold).await.map_err(unavailable)?;
         for note in notes {
             let ahead = rows::ahead_rows(note.storage, note.index);
             let claim_key = rows::ahead_claim(&note.key).expect("it was parsed as a note");
@@ -156,7 +153,7 @@ impl Clearing {
             let keys = [claim_key.clone(), note.key.clone()];
             let found = txn.get(txn.snapshot(), &keys, None).await?;
             if found[1].is_none() {
-                // Another leader has judged it meanwhile, and taken the claim away with the note.
+                // Another leader has decided it meanwhile, and removed the claim with the note.
                 txn.rollback().await;
                 continue;
             }
@@ -178,15 +175,15 @@ impl Clearing {
         txn.commit().await.map(drop)
     }
 
-    /// Ranges that were cut apart for what is gone now need not stay apart. Also the one behind it: what is left of it
-    /// is empty, and where a table with rules begins there it is cut off again.
+    /// Clears the sticky bits of the splits in a dropped span and at its end. If a table with placement rules begins there,
+    /// it is split off again.
     async fn let_merge(&self, span: &Span) -> TxnResult<()> {
         let mut at = span.start.clone();
         while at <= span.end {
             let range = self.txn.describe(&at).await.map_err(unavailable)?.span;
             if range.start >= span.start {
                 match self.txn.ask(&range.start, RangeBody::Admin(AdminRequest::LetMerge)).await {
-                    // Its leader is of a build that knows no such thing: the range stays as it is.
+                    // Its leader is of an older release, which does not merge ranges.
                     Ok(_) | Err(KvError::NotSupported { .. }) => {}
                     Err(error) => return Err(unavailable(error)),
                 }
@@ -199,18 +196,18 @@ impl Clearing {
         Ok(())
     }
 
-    /// How many versions there were in a span; all are gone.
-    async fn clear(&self, span: &Span, floor: Timestamp) -> TxnResult<u64> {
+    /// Removes all versions of a span, and returns their count.
+    async fn clear(&self, span: &Span, threshold: Timestamp) -> TxnResult<u64> {
         let (mut from, mut versions) = (span.start.clone(), 0);
         while from < span.end {
             let began = self.env.now();
             let rest = Span::new(from.clone(), span.end.clone());
-            let body = RangeBody::Admin(AdminRequest::Clear { span: rest, threshold: floor });
+            let body = RangeBody::Admin(AdminRequest::Clear { span: rest, threshold });
             match self.txn.ask(&from, body).await.map_err(unavailable)? {
                 RangeReply::Admin(AdminReply::Cleared { versions: more, until }) if until > from || more > 0 => {
                     (from, versions) = (until, versions + more);
                 }
-                _ => return Err(TxnError::Unavailable { why: "an answer of another kind".into(), range: None }),
+                _ => return Err(TxnError::Unavailable { why: "unexpected kind of response".into(), range: None }),
             }
             self.env.sleep((self.env.now().since(began) * REST).min(REST_MAX)).await;
         }

@@ -4,7 +4,8 @@
 //!   range after each split (`ranges/format/size.rs`) and again before it splits it.
 //! * **By load**: above `Knobs::range_load_max` keys per second for `Knobs::range_load_seconds`, at a key that halves
 //!   the sampled load (`ranges/replica/load.rs`). This needs another voter that could lead one side, since two ranges
-//!   on one node are no faster than one.
+//!   on one node are no faster than one. For the same reason a range is not split while its load comes from its leader's own
+//!   node: both sides would be led there.
 //!
 //! The range's leader decides, and gets the new ids from the system range's leader. A failed split is decided again.
 //! The load is also reported to placement, which balances leaders by it.
@@ -13,12 +14,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use env::{Env, Mono, probe};
-use keyspace::{Key, RangeId, SYSTEM_RANGE};
+use keyspace::{Key, NodeId, RangeId, SYSTEM_RANGE};
 use placement::Placement;
 use ranges::Store;
 use ranges::replica::load::{Window, halves, halving_key};
 use rpc::KvResult;
-use rpc::cluster::{ClusterRequest, ReplicaStatus};
+use rpc::cluster::{ClusterRequest, Demand, ReplicaStatus};
 use rpc::range::ReplicaRole;
 use tokio::sync::watch;
 use txn::TxnClient;
@@ -33,19 +34,21 @@ pub struct Splits {
 /// What is remembered of a range that is led from here.
 #[derive(Default)]
 struct Seen {
-    /// The span version under which it is known to be counted; asked of the range's register once.
+    /// The span version under which its size is known to be exact.
     counted: Option<u64>,
-    /// It was too large, at this many bytes, and cannot be cut: all of it is one row.
+    /// It was too large at this many bytes, and could not be split because it is one row.
     stuck_bytes: Option<u64>,
     /// When its requests were last taken.
     load_since: Option<Mono>,
     /// Requests that placement has not been told of.
     untold: u64,
+    /// The same by gateway, for a range whose leader could move.
+    untold_by_gateway: BTreeMap<NodeId, u64>,
     /// The last seconds, while each of them was too busy.
     busy: VecDeque<Window>,
 }
 
-/// Of the size at which a range could not be cut, so much more before it is counted again, in percent.
+/// The growth, in percent, after which a range that could not be split is measured again.
 const STUCK_GROWTH_PERCENT: u64 = 25;
 /// Time over which requests are counted.
 const LOAD_WINDOW: Duration = Duration::from_secs(1);
@@ -76,12 +79,20 @@ impl Splits {
         }
     }
 
-    /// What gets lost is not told again: it would look like a burst.
+    /// A lost report is not repeated, because it would look like a burst.
     async fn tell_loads(&self, seen: &mut BTreeMap<RangeId, Seen>) {
         let used = seen.iter_mut().filter(|(_, seen)| seen.untold > 0);
         let counted: Vec<_> = used.map(|(range, seen)| (*range, std::mem::take(&mut seen.untold))).collect();
         if !counted.is_empty() {
             self.placement.leader().tell(ClusterRequest::Loads { counted }).await;
+        }
+        let mut counted = Vec::new();
+        for (range, seen) in seen {
+            let gateways = std::mem::take(&mut seen.untold_by_gateway).into_iter();
+            counted.extend(gateways.map(|(gateway, keys)| Demand { range: *range, gateway, keys }));
+        }
+        if !counted.is_empty() {
+            self.placement.leader().tell(ClusterRequest::Demand { counted }).await;
         }
     }
 
@@ -98,7 +109,7 @@ impl Splits {
         if range == SYSTEM_RANGE {
             return Ok(());
         }
-        self.note_load(range, seen);
+        self.note_load(status, seen);
         if bytes > self.env.knobs().range_bytes_max.get() {
             self.split_by_size(range, seen, bytes).await?;
         } else if seen.busy.len() >= self.env.knobs().range_load_seconds && voters(status) > 1 {
@@ -107,13 +118,19 @@ impl Splits {
         Ok(())
     }
 
-    fn note_load(&self, range: RangeId, seen: &mut Seen) {
-        let (window, now) = (self.store.take_load(range), self.env.now());
+    fn note_load(&self, status: &ReplicaStatus, seen: &mut Seen) {
+        let (window, now) = (self.store.take_load(status.descriptor.id), self.env.now());
         // The first window has an unknown length, and may have been counted as a follower.
         let Some(since) = seen.load_since.replace(now) else { return };
         seen.untold += window.requests;
+        if voters(status) > 1 {
+            seen.untold_by_gateway.clone_from(&window.gateways);
+        }
+        let this_node = status.descriptor.replicas.iter().find(|replica| replica.replica == status.replica);
+        let local = this_node.and_then(|replica| window.gateways.get(&replica.node)).copied().unwrap_or(0);
+        let is_local = local * 100 >= window.requests * placement::FOLLOWED_PERCENT;
         let seconds = now.since(since).as_secs_f64().max(LOAD_WINDOW.as_secs_f64());
-        if window.requests as f64 / seconds <= self.env.knobs().range_load_max.get() as f64 {
+        if is_local || window.requests as f64 / seconds <= self.env.knobs().range_load_max.get() as f64 {
             seen.busy.clear();
             return;
         }
@@ -148,7 +165,7 @@ impl Splits {
 
     async fn split_by_load(&self, range: RangeId, seen: &mut Seen) -> KvResult<()> {
         let requests: u64 = seen.busy.iter().map(|window| window.requests).sum();
-        let why = format!("{} keys were asked for a second", requests / seen.busy.len().max(1) as u64);
+        let why = format!("it serves {} keys a second", requests / seen.busy.len().max(1) as u64);
         let last = seen.busy.back().map(|window| window.samples.clone()).unwrap_or_default();
         let samples: Vec<_> = seen.busy.drain(..).flat_map(|window| window.samples).collect();
         let Some(key) = halving_key(&samples) else { return Ok(()) };
@@ -157,7 +174,7 @@ impl Splits {
             probe!("load_split_skipped_for_sequential_keys");
             return Ok(());
         }
-        // What was asked for need not be a row; where the next one begins nothing is cut in two.
+        // A requested key need not be a row boundary, so the range is split at the next row.
         let Some(at) = self.store.row_at(range, &key)? else { return Ok(()) };
         if self.split(range, at, why).await {
             probe!("split_by_load");

@@ -224,18 +224,12 @@ async fn a_deadlock_over_two_nodes_is_broken() {
     let cluster = start_in_virtual_time(options(3)).await;
     limited("splitting", cluster.node(0).txn().split_at(key("m"))).await.unwrap();
     limited("replicating the halves", cluster.until_replicated()).await;
-    let led_apart = || {
-        let survey = cluster.running().find_map(|node| node.placement().survey())?;
-        let leader_of =
-            |name: &str| survey.ranges.iter().find(|range| range.descriptor.span.contains(&key(name)))?.leader;
-        Some(leader_of("a")? != leader_of("z")?)
-    };
-    limited("spreading leaders", async {
-        while led_apart() != Some(true) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    let range_of = |name: &str| user_ranges(&cluster).into_iter().find(|it| it.descriptor.span.contains(&key(name)));
+    for (name, on) in [("a", NodeId(1)), ("z", NodeId(2))] {
+        let range = range_of(name).unwrap().descriptor.id;
+        ask(&cluster, ClusterRequest::Move { range, wish: Wish::Leader { on } }).await.unwrap();
+        until("moving a leader", || range_of(name).unwrap().leader == Some(on)).await;
+    }
     let one = cluster.node(0).txn().begin(SERIALIZABLE).await.unwrap();
     let two = cluster.node(1).txn().begin(SERIALIZABLE).await.unwrap();
     limited("locking", async { lock(&one, "a").await.and(lock(&two, "z").await) }).await.unwrap();
@@ -327,7 +321,7 @@ async fn busy_ranges_are_split_where_that_halves_the_load() {
             if begin.elapsed() > time || user_ranges(&cluster).len() > 1 {
                 return;
             }
-            read(&cluster, 0, &format!("{:02}", number % rows)).await;
+            read(&cluster, number as usize % 3, &format!("{:02}", number % rows)).await;
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
@@ -551,11 +545,28 @@ async fn busy_ranges_come_to_be_led_from_different_nodes() {
         let is_told = || cluster.running().any(|node| node.placement().log().iter().any(is_for_load));
         while leader(busy[0]) == leader(busy[1]) || !is_told() {
             for row in &busy {
-                read(&cluster, 0, row).await;
+                // No gateway sends most of the requests, or both leaders would follow it.
+                for gateway in 0..3 {
+                    read(&cluster, gateway, row).await;
+                }
             }
         }
     };
     limited("spreading the leaders", spread).await;
+    cluster.shut_down().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn leaders_and_the_oracle_follow_their_gateway() {
+    let cluster = start_in_virtual_time(options(3)).await;
+    write(&cluster, 0, "a", "1").await;
+    let follow = async {
+        while holds(&cluster, 3).0 < 2 {
+            read(&cluster, 2, "a").await;
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+    };
+    limited("following the gateway", follow).await;
     cluster.shut_down().await;
 }
 

@@ -7,15 +7,30 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use env::Mono;
-use keyspace::RangeId;
+use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
+use rpc::cluster::Demand;
 
 /// The age at which a count has decayed to 1/e.
 const MEMORY: Duration = Duration::from_secs(15);
 /// The keys per second below which a range is forgotten.
 const RATE_MIN: f64 = 0.01;
 
+/// The keys per second below which a gateway does not attract a leader.
+const GATEWAY_RATE_MIN: f64 = 20.0;
+
 #[derive(Debug, Default)]
-pub struct Loads(BTreeMap<RangeId, Rate>);
+pub struct Loads {
+    ranges: BTreeMap<RangeId, Rate>,
+    /// By range and gateway. Every request needs the oracle, so the system range has the sums over all ranges.
+    demand: BTreeMap<(RangeId, NodeId), Rate>,
+}
+
+/// The gateway that sends more than half of a range's requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MainGateway {
+    pub node: NodeId,
+    pub percent: u64,
+}
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Rate {
@@ -27,22 +42,44 @@ impl Loads {
     /// Adds the keys that were requested from each range since its last report.
     pub fn add(&mut self, counted: &[(RangeId, u64)], now: Mono) {
         for (range, keys) in counted {
-            let rate = self.0.entry(*range).or_default();
-            *rate = Rate { per_second: rate.at(now) + *keys as f64 / MEMORY.as_secs_f64(), as_of: now };
+            self.ranges.entry(*range).or_default().add(*keys, now);
         }
     }
 
+    pub fn add_demand(&mut self, counted: &[Demand], now: Mono) {
+        for Demand { range, gateway, keys } in counted {
+            for range in [*range, SYSTEM_RANGE] {
+                self.demand.entry((range, *gateway)).or_default().add(*keys, now);
+            }
+        }
+    }
+
+    pub fn main_gateways(&self, now: Mono) -> BTreeMap<RangeId, MainGateway> {
+        let mut totals = BTreeMap::<RangeId, f64>::new();
+        self.demand.iter().for_each(|((range, _), rate)| *totals.entry(*range).or_default() += rate.at(now));
+        let main = |((range, node), rate): (&(RangeId, NodeId), &Rate)| {
+            let percent = (100.0 * rate.at(now) / totals[range]).round() as u64;
+            (percent > 50 && rate.at(now) >= GATEWAY_RATE_MIN).then_some((*range, MainGateway { node: *node, percent }))
+        };
+        self.demand.iter().filter_map(main).collect()
+    }
+
     pub fn forget_the_idle(&mut self, now: Mono) {
-        self.0.retain(|_, rate| rate.at(now) >= RATE_MIN);
+        self.ranges.retain(|_, rate| rate.at(now) >= RATE_MIN);
+        self.demand.retain(|_, rate| rate.at(now) >= RATE_MIN);
     }
 
     /// The keys per second of the ranges in use.
     pub fn rates(&self, now: Mono) -> BTreeMap<RangeId, u64> {
-        self.0.iter().map(|(range, rate)| (*range, rate.at(now) as u64)).collect()
+        self.ranges.iter().map(|(range, rate)| (*range, rate.at(now) as u64)).collect()
     }
 }
 
 impl Rate {
+    fn add(&mut self, keys: u64, now: Mono) {
+        *self = Rate { per_second: self.at(now) + keys as f64 / MEMORY.as_secs_f64(), as_of: now };
+    }
+
     fn at(self, now: Mono) -> f64 {
         self.per_second * (-now.since(self.as_of).div_duration_f64(MEMORY)).exp()
     }
@@ -51,6 +88,16 @@ impl Rate {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_oracle_has_the_main_gateway_of_all_ranges_together() {
+        let (mut loads, now) = (Loads::default(), Mono::default());
+        let counted = [(2, 1, 9_000), (2, 2, 1_000), (3, 1, 5_000), (3, 2, 5_000), (4, 3, 10)];
+        let demand = |(range, gateway, keys)| Demand { range: RangeId(range), gateway: NodeId(gateway), keys };
+        loads.add_demand(&counted.map(demand), now);
+        let main = |percent| MainGateway { node: NodeId(1), percent };
+        assert_eq!(loads.main_gateways(now), BTreeMap::from([(SYSTEM_RANGE, main(70)), (RangeId(2), main(90))]));
+    }
 
     #[test]
     fn a_steady_load_is_seen_as_it_is_and_fades_when_it_ends() {

@@ -193,6 +193,10 @@ impl Shared {
                 self.must_lead()?.note_loads(&counted, self.env.now());
                 Ok(ClusterReply::Done)
             }
+            ClusterRequest::Demand { counted } => {
+                self.must_lead()?.note_demand(&counted, self.env.now());
+                Ok(ClusterReply::Done)
+            }
             ClusterRequest::Damaged { replicas } => {
                 if self.must_lead()?.note_damaged(&replicas) {
                     self.news.notify_one();

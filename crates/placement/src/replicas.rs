@@ -12,8 +12,8 @@
 //! * A manual move (`Wish`) takes precedence over balancing.
 //! * Replicas are placed where their table's rules allow, and as far apart as possible (`topology`), for example in
 //!   different zones.
-//! * Replicas are balanced by count and size (`spread`), as long as no range's placement gets worse. Leaders are
-//!   balanced by load and count (`leaders`).
+//! * Replicas are balanced by count and size (`spread`), as long as no range's placement gets worse. Leaders
+//!   follow their gateways, and are otherwise balanced by load and count (`leaders`).
 //!
 //! Every action has a reason, for the placement log. A range gets at most one action at a time, and each is derived
 //! from the current reports, so a lost or repeated action is harmless. The planner keeps no state: a leftover learner
@@ -34,6 +34,8 @@ use rpc::cluster::{NodeInfo, NodeMode};
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
 use crate::directory::{Directory, Entry};
+use crate::loads::MainGateway;
+pub use leaders::FOLLOWED_PERCENT;
 use survey::Survey;
 pub(crate) use topology::rules_for;
 use topology::{Misfit, after_move};
@@ -105,6 +107,8 @@ pub struct Situation<'a> {
     pub directory: &'a Directory,
     /// The recent keys per second of each range.
     pub loads: &'a BTreeMap<RangeId, u64>,
+    /// The ranges that have a main gateway.
+    pub gateways: &'a BTreeMap<RangeId, MainGateway>,
     /// The silence after which a node's replicas are replaced.
     pub repair_after: Duration,
     /// Manual replica moves, from the first node to the second.

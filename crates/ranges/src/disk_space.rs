@@ -66,6 +66,11 @@ impl DiskSpace {
         *self.others.write() = Some(low);
     }
 
+    /// True if the leader of the system range reports the node as unresponsive.
+    pub fn is_silent(&self, node: NodeId) -> bool {
+        self.silent.read().contains(&node)
+    }
+
     /// Sets the nodes that are unresponsive.
     pub fn learn_silent(&self, nodes: BTreeSet<NodeId>) {
         *self.silent.write() = nodes;

@@ -64,7 +64,7 @@ const RECEIVED: u8 = 6;
 const DECLINED: u8 = 7;
 const SLEEP: u8 = 8;
 const SLEPT: u8 = 9;
-const BEAT: u8 = 10;
+const NODE_HEARTBEAT: u8 = 10;
 const UNREADY: u8 = 11;
 
 impl PeerMessage {
@@ -125,7 +125,7 @@ impl PeerMessage {
                 put_varint(&mut out, *round);
             }
             PeerMessage::NodeHeartbeat { incarnation } => {
-                out.push(BEAT);
+                out.push(NODE_HEARTBEAT);
                 put_varint(&mut out, *incarnation);
             }
             PeerMessage::Unready => out.push(UNREADY),
@@ -148,7 +148,7 @@ impl PeerMessage {
             DECLINED => PeerMessage::Declined { id: reader.varint()? },
             SLEEP => PeerMessage::Sleep { round: reader.varint()?, term: reader.varint()?, index: reader.varint()? },
             SLEPT => PeerMessage::Slept { round: reader.varint()? },
-            BEAT => PeerMessage::NodeHeartbeat { incarnation: reader.varint()? },
+            NODE_HEARTBEAT => PeerMessage::NodeHeartbeat { incarnation: reader.varint()? },
             UNREADY => PeerMessage::Unready,
             _ => return Err(reader.malformed("is of an unknown kind")),
         };

@@ -29,6 +29,11 @@ use crate::status_index::StatusIndex;
 /// Ticks between two rounds of the log loop's housekeeping.
 pub const HOUSEKEEPING_TICKS: u64 = 10;
 
+/// The cluster version from which on every leader's lease is short enough for the followers' short promise (rule 24).
+const FAST_FAILOVER: u32 = 5;
+/// The cluster version from which on a command may delete a span.
+pub const SPAN_DELETIONS: u32 = 5;
+
 /// A store's access to the rest of the cluster. The node implements it with its router and its oracle client.
 pub trait ClusterAccess: Send + Sync + 'static {
     /// A timestamp that the oracle issues after this call began.
@@ -178,10 +183,12 @@ impl Shared {
 
     pub fn timing(&self) -> Timing {
         let knobs = self.env.knobs();
+        let is_fast = self.cluster_version() >= FAST_FAILOVER;
         Timing {
             election_ticks: knobs.election_ticks,
             heartbeat_ticks: knobs.heartbeat_ticks,
-            silence: knobs.election_timeout(),
+            silence: if is_fast { knobs.promise() } else { knobs.election_timeout() },
+            promise_ticks: is_fast.then(|| knobs.promise_ticks()),
         }
     }
 

@@ -111,3 +111,21 @@ async fn late_writers_leave_nothing_behind() {
     client.record(open, "a", RecordOp::Abort).await.unwrap();
     assert_eq!(clear_some(&client, &"t".into(), "u", threshold).await, Ok((0, "u".into())));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_large_span_is_cleared_with_one_range_deletion() {
+    let cluster = Cluster::new(1, 3, |_| {});
+    cluster.bootstrap(3).await;
+    (1..=3).for_each(|node| cluster.store(node).learn_cluster_version(5));
+    let client = cluster.client();
+    client.put("s", "before").await.unwrap();
+    client.put("u", "after").await.unwrap();
+    let leader = cluster.store(cluster.leader("t").await);
+    let size = || leader.status(RangeId(2)).map(|status| (status.size_bytes, status.keys));
+    let before = size();
+    fill(&client, 5_000).await;
+    assert_eq!(clear_some(&client, &"t".into(), "u", client.0.now()).await, Ok((5_000, "u".into())));
+    assert_eq!(size(), before);
+    assert_eq!(client.scan("a", "z").await.unwrap().len(), 2);
+    cluster.check_replicas_agree("t").await;
+}

@@ -56,10 +56,46 @@ async fn a_leader_that_was_cut_off_answers_until_its_lease_is_over() {
             sleep(Duration::from_millis(3)).await;
         }
         let last_answer = last_answer.expect("it answered while it was cut off");
-        assert!(last_answer > Duration::from_millis(400), "seed {seed}: {last_answer:?}");
-        assert!(last_answer < Duration::from_millis(810), "seed {seed}: {last_answer:?}");
+        assert!(last_answer > Duration::from_millis(200), "seed {seed}: {last_answer:?}");
+        assert!(last_answer < Duration::from_millis(450), "seed {seed}: {last_answer:?}");
         assert!(begin.elapsed() > last_answer);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn followers_shorten_their_promise_only_with_the_cluster_version() {
+    for (version, failover_ms) in [(4, 800..4_000), (5, 450..900)] {
+        for seed in 0..10 {
+            let (cluster, client, old) = three_nodes(seed).await;
+            (1..=3).for_each(|node| cluster.store(node).learn_cluster_version(version));
+            sleep(Duration::from_millis(1_000 + 37 * seed)).await;
+            client.put("a", "2").await.unwrap();
+            client.get("a").await.unwrap();
+            cluster.isolate(old, true);
+            let begin = Instant::now();
+            while !others(old).iter().any(|node| cluster.elected(*node, RANGE).is_some()) {
+                sleep(Duration::from_millis(1)).await;
+            }
+            check_one_lease(&cluster, 1..=3);
+            let took = begin.elapsed().as_millis();
+            assert!(failover_ms.contains(&took), "version {version}, seed {seed}: {took} ms");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_silence_of_the_leader_causes_no_election() {
+    let (cluster, client, leader) = three_nodes(1).await;
+    (1..=3).for_each(|node| cluster.store(node).learn_cluster_version(5));
+    let term = cluster.elected(leader, RANGE);
+    for round in 0..20 {
+        sleep(Duration::from_millis(1_000 + 7 * round)).await;
+        client.put("a", "2").await.unwrap();
+        cluster.isolate(leader, true);
+        sleep(Duration::from_millis(450)).await;
+        cluster.isolate(leader, false);
+    }
+    assert_eq!(cluster.elected(leader, RANGE), term);
 }
 
 #[tokio::test(start_paused = true)]

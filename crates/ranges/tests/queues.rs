@@ -1,13 +1,13 @@
-//! A job queue does the same work per job however many jobs it has finished (protocol.md, rules 38 and 39).
+//! Sequences and job queues (protocol.md, rules 37 to 39).
 
 use std::cell::Cell;
 use std::time::Duration;
 
 use futures::future::join_all;
-use keyspace::Span;
-use rpc::range::{Candidates, LockMode, RangeBody, RangeReply, ScanOp, SkipLockedRequest};
+use keyspace::{Span, TxnId};
+use rpc::range::*;
 
-use crate::cluster::{Client, Cluster, text};
+use crate::cluster::{Client, Cluster, text, writes};
 
 const WORKERS: u64 = 8;
 const JOBS_PER_ROUND: u64 = 1_000;
@@ -17,20 +17,25 @@ async fn think(job: u64, salt: u64) {
     tokio::time::sleep(Duration::from_millis((job * salt).pow(2) % 13)).await;
 }
 
-/// Inserts a job, and then deletes the first one that is available.
-async fn produce_and_consume(client: &Client, job: u64) {
-    think(job, 3).await;
-    client.put(&format!("j{job:08}"), "work").await.unwrap();
-    let txn = client.0.txn();
+async fn lock_first_job(client: &Client, txn: TxnId) -> Option<String> {
     let scan = ScanOp { span: Span::new("j".into(), "k".into()), reverse: false, rows_max: 1, program: None };
     let request =
         SkipLockedRequest { at: txn.start(), txn, mode: LockMode::Update, candidates: Candidates::Scan(scan) };
     let Ok(RangeReply::Read(reply)) = client.0.ask(&"j".into(), RangeBody::SkipLocked(request)).await else {
         panic!("the scan failed")
     };
+    reply.results[0].rows.first().map(|row| text(&row.key))
+}
+
+/// Inserts a job, and then deletes the first one that is available.
+async fn produce_and_consume(client: &Client, job: u64) {
+    think(job, 3).await;
+    client.put(&format!("j{job:08}"), "work").await.unwrap();
+    let txn = client.0.txn();
+    let locked = lock_first_job(client, txn).await;
     think(job, 5).await;
-    for row in &reply.results[0].rows {
-        client.commit(txn, txn.start(), &[(&text(&row.key), None)]).await.unwrap();
+    if let Some(key) = locked {
+        client.commit(txn, txn.start(), &[(&key, None)]).await.unwrap();
     }
 }
 
@@ -51,4 +56,53 @@ async fn the_work_per_job_does_not_grow() {
         reads.push((cluster.disk_reads(1) - before) / JOBS_PER_ROUND);
     }
     assert!(reads[5] * 4 <= reads[0] * 5, "disk reads per job in each round: {reads:?}");
+}
+
+async fn one_node() -> (Cluster, Client) {
+    let cluster = Cluster::new(1, 1, |_| {});
+    cluster.bootstrap(1).await;
+    let client = cluster.client();
+    client.put("a", "ready").await.unwrap();
+    (cluster, client)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_is_found_before_its_intent_is_resolved() {
+    let (_cluster, client) = one_node().await;
+    let txn = client.0.txn();
+    client.prewrite(writes(txn, txn.start(), &[("j1", Some("work"))]), "j1", None).await.unwrap();
+    client.record(txn, "j1", RecordOp::Commit { at: txn.start(), attempt: 1 }).await.unwrap();
+    assert_eq!(lock_first_job(&client, client.0.txn()).await.as_deref(), Some("j1"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_is_found_among_deleted_ones() {
+    let (_cluster, client) = one_node().await;
+    for job in 0..40 {
+        client.commit(client.0.txn(), client.0.now(), &[(&format!("j{job:02}"), None)]).await.unwrap();
+    }
+    assert_eq!(lock_first_job(&client, client.0.txn()).await, None);
+    client.put("j20", "work").await.unwrap();
+    assert_eq!(lock_first_job(&client, client.0.txn()).await.as_deref(), Some("j20"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sequence_continues_from_a_state_that_another_writer_has_stored() {
+    let (_cluster, client) = one_node().await;
+    let options = SequenceOptions { start: 1, increment: 1, min: 1, max: i64::MAX, cycle: false };
+    let next = async || {
+        let request = SequenceRequest { key: "s".into(), options, count: 1 };
+        match client.0.ask(&"s".into(), RangeBody::Sequence(request)).await {
+            Ok(RangeReply::Allocated(allocation)) => allocation.state.last_value,
+            other => panic!("{other:?}"),
+        }
+    };
+    for expected in 1..=10 {
+        assert_eq!(next().await, expected);
+    }
+    let txn = client.0.txn();
+    let mut set = writes(txn, txn.start(), &[("s", Some(""))]);
+    set.mutations[0].value = Some(SequenceState { last_value: 1_000, is_called: true }.encode());
+    client.0.ask(&"s".into(), RangeBody::CommitOneRange(CommitRequest { writes: set })).await.unwrap();
+    assert_eq!(next().await, 1_001);
 }

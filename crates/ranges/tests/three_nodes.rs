@@ -405,3 +405,26 @@ async fn a_write_stall_delays_writes_but_neither_reads_nor_heartbeats() {
     assert_eq!(cluster.elected(leader, 2), term);
     cluster.check_replicas_agree("a").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_node_does_not_keep_a_range_awake() {
+    let mut cluster = Cluster::new(1, 3, |knobs| knobs.sleep_ticks = 20);
+    cluster.bootstrap(3).await;
+    let client = cluster.client();
+    client.put("k", "1").await.unwrap();
+    let leader = cluster.leader("k").await;
+    let dead = leader % 3 + 1;
+    cluster.crash(dead);
+    client.put("k", "2").await.unwrap();
+    cluster.store(leader).learn_silent([NodeId(dead)].into());
+    tokio::time::sleep(Duration::from_secs(8)).await;
+    let messages = cluster.world.raft_messages();
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert_eq!(cluster.world.raft_messages(), messages);
+
+    cluster.store(leader).learn_silent([].into());
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert!(cluster.world.raft_messages() > messages, "the leader wakes for the node that is back");
+    cluster.start(dead);
+    cluster.check_replicas_agree("k").await;
+}

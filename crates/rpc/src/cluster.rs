@@ -61,6 +61,8 @@ pub enum ClusterRequest {
     Unprotect { owner: String },
     /// Lists the protected timestamps that have not expired.
     Protections,
+    /// Reports which gateways the keys of [`ClusterRequest::Loads`] were requested by.
+    Demand { counted: Vec<Demand> },
     /// Lists the ranges that violate their table's placement rules.
     Violations,
     /// Ranges that have fewer voters than they should.
@@ -167,6 +169,14 @@ pub struct Protection {
     pub at: Timestamp,
     /// The hold ends when the oracle reaches this timestamp.
     pub expires: Timestamp,
+}
+
+/// The keys that one gateway has requested from one range since the last report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Demand {
+    pub range: RangeId,
+    pub gateway: NodeId,
+    pub keys: u64,
 }
 
 /// A batch of timestamps, with the catalog version at them.

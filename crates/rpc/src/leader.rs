@@ -12,7 +12,7 @@ use keyspace::{NodeId, RangeId};
 use crate::{KvError, KvResult, Network, NetworkError, Request, Response};
 
 const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// Redirects that are followed without a pause. Beyond that, two nodes probably each take the other for the leader.
 const IMMEDIATE_REDIRECTS: u32 = 2;

@@ -41,6 +41,8 @@ struct Inner {
     /// Nodes whose disks are gone.
     lost: Mutex<Vec<NodeId>>,
     random: Mutex<Random>,
+    /// Shared by all nodes, like a network file system.
+    external_dir: backup::ExternalDir,
 }
 
 struct Seat {
@@ -80,6 +82,7 @@ impl SimCluster {
             metrics: Mutex::default(),
             lost: Mutex::default(),
             random: Mutex::new(world.split_random()),
+            external_dir: backup::ExternalDir::in_memory(),
         };
         let cluster = SimCluster { inner: Arc::new(inner) };
         for number in 0..clocks.len() {
@@ -162,7 +165,15 @@ impl SimCluster {
         };
         // Of five nodes two and two share a zone, so that some places are better for a replica than others.
         let zone = (self.len() == 5).then(|| format!("zone=z{}", node % 3).parse().expect("it is a locality"));
-        NodeConfig { addresses, formation, locality: zone.unwrap_or_default(), ..NodeConfig::default() }
+        NodeConfig {
+            addresses,
+            formation,
+            locality: zone.unwrap_or_default(),
+            external_dir: Some(self.inner.external_dir.clone()),
+            // Not the default, which depends on the machine.
+            cache_bytes: 64 << 20,
+            ..NodeConfig::default()
+        }
     }
 
     /// `kill -9` and a power failure. The disk keeps what the contract says and no more.

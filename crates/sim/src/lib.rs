@@ -24,6 +24,7 @@
 //! * [`workload`]: what clients do meanwhile, and what must hold for them.
 
 mod cluster;
+mod fault;
 pub mod faults;
 mod gateway;
 mod host;
@@ -39,7 +40,8 @@ pub mod workload;
 mod world;
 
 pub use cluster::SimCluster;
-pub use faults::{Fault, FaultNumber};
+pub use fault::Fault;
+pub use faults::FaultNumber;
 pub use gateway::{Gateway, Gateways, Outcome};
 pub use host::{Ambush, ClockFaults, DiskDelay, SimHost};
 pub use network::{LinkFaults, SimEndpoint, SimNetwork};

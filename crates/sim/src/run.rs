@@ -10,12 +10,12 @@ use keyspace::Timestamp;
 use txn::TxnOptions;
 
 use crate::cluster::SimCluster;
-use crate::faults::{Fault, FaultNumber, Saboteur};
+use crate::faults::{FaultNumber, Saboteur};
 use crate::invariant::{Agreement, LogMatching, OneLeader, OneLease, check_tiling, compare_replicas, gap};
 use crate::report::Counts;
 use crate::rhythm::Rhythm;
 use crate::workload::{Bank, Catalog, Dropped, Kind, OnCall, OracleWatch, Recorded, Shift};
-use crate::{ClockFaults, Gateway, Outcome, Random, SimReport, Violation, World};
+use crate::{ClockFaults, Fault, Gateway, Outcome, Random, SimReport, Violation, World};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimOptions {

@@ -44,7 +44,8 @@ pub trait Engine: Send + Sync + 'static {
     /// Like [`Snapshot::seek_suffix`] on the current state, which for one lookup is cheaper than a snapshot.
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>>;
 
-    /// Drops cached iterators, which pin obsolete files and memtables. Call it about once a second.
+    /// Drops cached iterators, which pin obsolete files and memtables, and cached rows that are deleted. Call it about once
+    /// a second.
     fn let_go(&self) {}
 
     /// The state now; later writes do not show in it.

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use foldhash::fast::FixedState;
@@ -27,12 +27,17 @@ const SHARDS: usize = 64;
 const ROW_BYTES_MAX: usize = 4096;
 /// What a row takes beside its bytes: its place in the table, and the allocator's rounding.
 const OVERHEAD_BYTES: usize = 80;
+/// A shard remembers this many deleted spans, and widens the last one for more.
+const DELETED_SPANS_MAX: usize = 8;
+/// A sweep ends with the shard in which it has visited this many rows.
+const SWEPT_ROWS_MAX: usize = 100_000;
 
 pub struct RowCache {
     engine: Arc<dyn Engine>,
     shards: Box<[Mutex<Shard>]>,
     /// True once the engine has failed, after which the cache must fail too.
     failed: AtomicBool,
+    next_sweep: AtomicUsize,
 }
 
 /// A write can make a lookup's result stale before it is cached. So a result is cached only if no write was in progress
@@ -42,6 +47,30 @@ struct Shard {
     rows: Cache<u64, Row, ByBytes, FixedState>,
     writes_open: u32,
     writes_begun: u64,
+    /// Deleted spans whose rows may still be in `rows`. Their keys bypass the cache until the next sweep, because finding the
+    /// rows takes too long for a write.
+    deleted: Vec<(Bytes, Bytes)>,
+}
+
+impl Shard {
+    fn is_deleted(&self, prefix: &[u8]) -> bool {
+        self.deleted.iter().any(|(start, end)| overlaps(prefix, start, end))
+    }
+
+    /// Returns the count of rows visited.
+    fn sweep(&mut self) -> usize {
+        if self.deleted.is_empty() {
+            return 0;
+        }
+        let (deleted, visited) = (std::mem::take(&mut self.deleted), self.rows.len());
+        self.rows.retain(|_, row| !deleted.iter().any(|(start, end)| overlaps(row.prefix(), start, end)));
+        visited
+    }
+}
+
+/// True if a version of the key `prefix` may be in `start..end`.
+fn overlaps(prefix: &[u8], start: &[u8], end: &[u8]) -> bool {
+    prefix < end && (prefix >= start || start.starts_with(prefix))
 }
 
 type Found = Option<([u8; SUFFIX_LEN], Bytes)>;
@@ -83,12 +112,6 @@ impl Row {
             return Some(self);
         }
         Row::new(prefix, Some((suffix, value?)))
-    }
-
-    /// True if a version of the row may be in `start..end`.
-    fn overlaps(&self, start: &[u8], end: &[u8]) -> bool {
-        let prefix = self.prefix();
-        prefix < end && (prefix >= start || start.starts_with(prefix))
     }
 }
 
@@ -138,9 +161,10 @@ impl RowCache {
                 .build()
                 .expect("the capacity is set");
             let rows = Cache::with_options(options, ByBytes, FixedState::default(), DefaultLifecycle::default());
-            Mutex::new(Shard { rows, writes_open: 0, writes_begun: 0 })
+            Mutex::new(Shard { rows, writes_open: 0, writes_begun: 0, deleted: Vec::new() })
         };
-        RowCache { engine, shards: (0..SHARDS).map(|_| shard()).collect(), failed: AtomicBool::new(false) }
+        let shards = (0..SHARDS).map(|_| shard()).collect();
+        RowCache { engine, shards, failed: AtomicBool::new(false), next_sweep: AtomicUsize::new(0) }
     }
 
     fn hash(prefix: &[u8]) -> u64 {
@@ -199,7 +223,9 @@ impl<'a> Open<'a> {
     fn write(&mut self, key: &[u8], value: Option<&[u8]>) {
         let Some((prefix, suffix)) = key.split_last_chunk::<SUFFIX_LEN>() else { return };
         let hash = RowCache::hash(prefix);
-        let cached = self.shard(RowCache::shard_of(hash)).rows.remove(&hash).map(|(_, row)| row);
+        let mut shard = self.shard(RowCache::shard_of(hash));
+        let cached = shard.rows.remove(&hash).map(|(_, row)| row).filter(|row| !shard.is_deleted(row.prefix()));
+        drop(shard);
         let before = self.rows.remove(&hash).or(cached);
         if let Some(row) = before.and_then(|row| row.after_write(prefix, *suffix, value)) {
             self.rows.insert(hash, row);
@@ -207,9 +233,14 @@ impl<'a> Open<'a> {
     }
 
     fn delete_range(&mut self, start: &[u8], end: &[u8]) {
-        self.rows.retain(|_, row| !row.overlaps(start, end));
+        self.rows.retain(|_, row| !overlaps(row.prefix(), start, end));
+        let span = (Bytes::copy_from_slice(start), Bytes::copy_from_slice(end));
         for at in 0..SHARDS {
-            self.shard(at).rows.retain(|_, row| !row.overlaps(start, end));
+            let deleted = &mut self.shard(at).deleted;
+            match deleted.get_mut(DELETED_SPANS_MAX - 1) {
+                Some(last) => *last = (span.0.clone().min(last.0.clone()), span.1.clone().max(last.1.clone())),
+                None => deleted.push(span.clone()),
+            }
         }
     }
 }
@@ -227,6 +258,7 @@ impl Engine for RowCache {
         let writes_begun = {
             let shard = self.shards[RowCache::shard_of(hash)].lock();
             match shard.rows.get(&hash).filter(|row| row.prefix() == prefix).map(|row| (row.suffix(), row)) {
+                _ if shard.is_deleted(prefix) => None,
                 Some((None, _)) => return Ok(None),
                 Some((Some(newest), row)) if newest >= suffix => {
                     return Ok(Some((newest, Bytes::copy_from_slice(row.value()))));
@@ -245,6 +277,13 @@ impl Engine for RowCache {
     }
 
     fn let_go(&self) {
+        let mut visited = 0;
+        for _ in 0..SHARDS {
+            visited += self.shards[self.next_sweep.fetch_add(1, Ordering::Relaxed) % SHARDS].lock().sweep();
+            if visited >= SWEPT_ROWS_MAX {
+                break;
+            }
+        }
         self.engine.let_go();
     }
 
@@ -353,6 +392,8 @@ mod tests {
         batch.delete_range(Family::Data, "r", "s");
         write(&batch);
         assert_eq!(seek(&cache, "row", 0), None);
+        cache.let_go();
+        assert_eq!(seek(&cache, "row", 0), None, "after the sweep");
     }
 
     #[test]

@@ -8,8 +8,8 @@ use env::{Env, Mono};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp};
 use parking_lot::Mutex;
 use rpc::cluster::{
-    ClusterReply, ClusterResponse, IdKind, JoinRequest, NodeMode, NodeModeStatus, NodeStatus, Protection, Survey,
-    Versions, WaitEdge, Wish,
+    ClusterReply, ClusterResponse, Demand, IdKind, JoinRequest, NodeMode, NodeModeStatus, NodeStatus, Protection,
+    Survey, Versions, WaitEdge, Wish,
 };
 use rpc::codec::{self, Wire};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -94,6 +94,7 @@ impl State {
             rules: &self.rules,
             directory: &self.directory,
             loads: &self.loads.rates(shared.env.now()),
+            gateways: &self.loads.main_gateways(shared.env.now()),
             repair_after: shared.env.knobs().repair_after,
             wishes: &wishes,
             pinned: &pinned,
@@ -583,6 +584,10 @@ impl Leading {
 
     pub fn note_loads(&self, counted: &[(RangeId, u64)], now: Mono) {
         self.state.lock().loads.add(counted, now);
+    }
+
+    pub fn note_demand(&self, counted: &[Demand], now: Mono) {
+        self.state.lock().loads.add_demand(counted, now);
     }
 
     pub fn report_waits(&self, node: NodeId, edges: Vec<WaitEdge>, now: Mono) {

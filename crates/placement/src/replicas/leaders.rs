@@ -1,4 +1,8 @@
-//! Leader placement: by the tables' preferences first, then by load, and last by count.
+//! Leader placement: by the tables' preferences first, then by gateway, then by load, and last by count.
+//!
+//! A request to a remote leader costs its gateway about as much as evaluating it, and a round trip besides. So a leader moves
+//! to the gateway that sends most of its requests, and stays while that sends more than half. The oracle follows all requests
+//! together. In a small cluster no leader is moved for the count, which would only take the data away from the oracle.
 //!
 //! A node is *busy* if the load of its leaders exceeds the mean by a margin. It transfers the leader that best evens
 //! out its load with another node, without making that one the problem. A transfer by count takes the idlest range, and
@@ -19,6 +23,12 @@ use crate::directory::Entry;
 /// The margin as a percentage of the mean load, unless `Limits::load_margin` is higher.
 const LOAD_MARGIN_PERCENT: u64 = 20;
 
+/// The share of a range's requests from which a gateway attracts its leader.
+pub const FOLLOWED_PERCENT: u64 = 75;
+
+/// The most ranges of a small cluster.
+const FEW_RANGES: usize = 4;
+
 /// The ranges whose leaders may be moved, by leader, with the idlest first.
 type Led<'a> = BTreeMap<NodeId, Vec<&'a Entry>>;
 
@@ -37,16 +47,21 @@ impl<'a> Survey<'a> {
             // During a replica move, the leadership may just have been transferred for that.
             let moves = self.situation.wishes.contains_key(&id)
                 || entry.descriptor.replicas.iter().any(|replica| replica.role == ReplicaRole::Learner);
-            let stays = id == SYSTEM_RANGE || busy.contains(&id) || moves || self.situation.pinned.contains(&id);
+            let stays = busy.contains(&id) || moves || self.situation.pinned.contains(&id);
             let Some(leader) = self.live_leader(entry).filter(|_| !stays) else { continue };
-            match self.move_by_preference(entry, leader).filter(|_| self.leader_moves_left > 0) {
+            let is_at_gateway = self.situation.gateways.get(&id).is_some_and(|gateway| gateway.node == leader);
+            let next = self.move_by_preference(entry, leader).or_else(|| self.move_to_gateway(entry, leader));
+            match next.filter(|_| self.leader_moves_left > 0) {
                 Some(next) => decisions.push(self.decide(next)),
+                None if id == SYSTEM_RANGE || is_at_gateway => {}
                 None => led.entry(leader).or_default().push(entry),
             }
         }
         led.values_mut().for_each(|entries| entries.sort_by_cached_key(|entry| self.load(entry)));
+        let is_small = self.situation.directory.entries().nth(FEW_RANGES).is_none();
         while self.leader_moves_left > 0 {
-            let Some(next) = self.move_by_load(&led).or_else(|| self.move_by_number(&led)) else { return };
+            let by_count = || if is_small { None } else { self.move_by_count(&led) };
+            let Some(next) = self.move_by_load(&led).or_else(by_count) else { return };
             led.entry(next.from).or_default().retain(|other| other.descriptor.id != next.entry.descriptor.id);
             decisions.push(self.decide(next));
         }
@@ -68,6 +83,12 @@ impl<'a> Survey<'a> {
         Some(Move { entry, from, to, why })
     }
 
+    fn move_to_gateway(&self, entry: &'a Entry, from: NodeId) -> Option<Move<'a>> {
+        let gateway = self.situation.gateways.get(&entry.descriptor.id).filter(|it| it.percent >= FOLLOWED_PERCENT)?;
+        let to = self.takers(entry, from).find(|to| *to == gateway.node)?;
+        Some(Move { entry, from, to, why: format!("{} % of its requests come from {to}", gateway.percent) })
+    }
+
     fn move_by_load(&self, led: &Led<'a>) -> Option<Move<'a>> {
         let (mean, margin) = self.mean_load_and_margin();
         let load = |node: NodeId| self.seats[&node].load;
@@ -87,7 +108,7 @@ impl<'a> Survey<'a> {
         })
     }
 
-    fn move_by_number(&self, led: &Led<'a>) -> Option<Move<'a>> {
+    fn move_by_count(&self, led: &Led<'a>) -> Option<Move<'a>> {
         let in_use: Vec<(NodeId, usize)> =
             self.seats.iter().filter(|(_, seat)| seat.is_in_use()).map(|(node, seat)| (*node, seat.leaders)).collect();
         let mean = in_use.iter().map(|(_, leaders)| *leaders as f64).sum::<f64>() / in_use.len().max(1) as f64;

@@ -9,7 +9,7 @@ use rpc::cluster::{NodeInfo, NodeMode, ReplicaStatus};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
 use super::{Action, Decision, Limits, Situation, lacking_voters, plan, violations, why_it_stays};
-use crate::Directory;
+use crate::{Directory, MainGateway};
 
 const REPAIR: Duration = Duration::from_secs(300);
 const MIB: u64 = 1 << 20;
@@ -25,6 +25,7 @@ struct Cluster {
     pinned: BTreeSet<RangeId>,
     limits: Limits,
     rates: BTreeMap<RangeId, u64>,
+    gateways: BTreeMap<RangeId, MainGateway>,
     /// In the order of their ids, from 1 on.
     ranges: Vec<Range>,
     directory: Directory,
@@ -60,6 +61,7 @@ impl Cluster {
             pinned: BTreeSet::new(),
             limits: Limits::default(),
             rates: BTreeMap::new(),
+            gateways: BTreeMap::new(),
             ranges: Vec::new(),
             directory: Directory::default(),
             next_replica: 1_000_000,
@@ -185,6 +187,7 @@ impl Cluster {
             rules: &self.rules,
             directory: &self.directory,
             loads: &self.rates,
+            gateways: &self.gateways,
             repair_after: REPAIR,
             wishes: &self.wishes,
             pinned: &self.pinned,
@@ -811,38 +814,52 @@ fn a_large_cluster_settles_in_its_localities() {
 /// 200 nodes and 100,000 ranges of all sizes: nodes join, one is lost, sizes change all the time.
 #[test]
 fn a_large_cluster_converges_and_does_not_thrash() {
+    converge(1);
+}
+
+#[test]
+#[ignore = "it takes minutes without optimisation"]
+fn a_cluster_of_100_000_ranges_converges_and_does_not_thrash() {
+    converge(10);
+}
+
+/// Each unit of `scale` is 18 nodes and 10,000 ranges.
+fn converge(scale: u64) {
+    let (nodes, ranges, times) = (18 * scale, 10_000 * scale, scale as usize);
     let mut dice = 7_u64;
     let mut roll = move |sides: u64| {
         dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (dice >> 33) % sides
     };
-    let mut cluster = Cluster::empty(180);
+    let mut cluster = Cluster::empty(nodes);
     cluster.limits = Limits { arrivals: 50, leader_moves: 2_000, ..Limits::default() };
-    for _ in 0..100_000 {
-        let first = roll(180);
-        let nodes = [first, (first + 1 + roll(60)) % 180, (first + 70 + roll(60)) % 180].map(|node| node + 1);
-        cluster.add_range(&nodes, (2 + roll(126)) * MIB);
+    for _ in 0..ranges {
+        let first = roll(nodes);
+        let holders = [first, first + 1 + roll(6 * scale), first + 7 * scale + roll(6 * scale)];
+        cluster.add_range(&holders.map(|node| node % nodes + 1), (2 + roll(126)) * MIB);
     }
     let (rounds, moved) = settle_quietly(&mut cluster);
     assert!(rounds < 40, "{rounds}");
-    assert!(cluster.unevenness(0..180).iter().all(|percent| *percent <= 10), "{:?}", cluster.unevenness(0..180));
-    assert!(moved < 30_000, "a random spread is nearly even: {moved}");
+    let unevenness = cluster.unevenness(0..18 * times);
+    assert!(unevenness.iter().all(|percent| *percent <= 10), "{unevenness:?}");
+    assert!(moved < 3_000 * times, "a random spread is nearly even: {moved}");
 
     // Sizes change by a few percent: nothing is worth a move.
-    for id in 1..=100_000 {
+    for id in 1..=ranges {
         let range = cluster.range(RangeId(id));
         range.bytes += range.bytes * roll(5) / 100;
         cluster.report(RangeId(id));
     }
     let (_, moved) = settle_quietly(&mut cluster);
-    assert!(moved < 300, "{moved}");
+    assert!(moved < 30 * times, "{moved}");
 
     // A tenth more nodes: a tenth of the replicas move, each once.
-    cluster.grow(20);
+    cluster.grow(2 * scale);
     let (rounds, moved) = settle_quietly(&mut cluster);
     assert!(rounds < 120, "{rounds}");
-    assert!((25_000..36_000).contains(&moved), "{moved}");
-    assert!(cluster.unevenness(0..200).iter().all(|percent| *percent <= 10), "{:?}", cluster.unevenness(0..200));
+    assert!((2_500 * times..3_600 * times).contains(&moved), "{moved}");
+    let unevenness = cluster.unevenness(0..20 * times);
+    assert!(unevenness.iter().all(|percent| *percent <= 10), "{unevenness:?}");
 
     cluster.silence(17, REPAIR);
     let (rounds, moved) = settle_quietly(&mut cluster);
@@ -877,6 +894,27 @@ fn busy_leaders_are_spread_and_idle_ones_make_up_for_their_number() {
     assert!(done[0].contains("because n2 is asked for 15000 keys a second"), "{done:?}");
     assert_eq!(cluster.asked(), [5_000; 3]);
     assert_eq!(cluster.unevenness(0..3)[0], 0);
+}
+
+#[test]
+fn leaders_and_the_oracle_follow_their_main_gateway_and_stay_there() {
+    let mut cluster = Cluster::new(3, 12);
+    cluster.settle();
+    let mut send_from_n3 = |percent| {
+        cluster.rates = (2..=12).map(|range| (RangeId(range), 5_000)).collect();
+        cluster.gateways = (1..=12).map(|range| (RangeId(range), MainGateway { node: NodeId(3), percent })).collect();
+        cluster.settle();
+        cluster.ranges.iter().filter(|range| range.leader == NodeId(3)).count()
+    };
+    assert!(send_from_n3(60) < 6);
+    assert_eq!([send_from_n3(90), send_from_n3(60)], [12, 12]);
+}
+
+#[test]
+fn the_data_of_a_small_cluster_stays_beside_the_oracle() {
+    let mut cluster = Cluster::new(3, 4);
+    cluster.settle();
+    assert!(cluster.ranges.iter().all(|range| range.leader == NodeId(1) && range.voters() == 3));
 }
 
 #[test]

@@ -152,12 +152,14 @@ pub struct Output {
 }
 
 /// Raft's timing parameters.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     pub election_ticks: u64,
     pub heartbeat_ticks: u64,
     /// How long after the leader's last message this replica refuses to vote for another candidate.
     pub silence: Duration,
+    /// `silence` in ticks, if it is shorter than the election timeout. A lost leader is then replaced that much earlier.
+    pub promise_ticks: Option<u64>,
 }
 
 /// Returns a random integer in `0..bound`.
@@ -201,6 +203,8 @@ const ENTRY_BYTES_PER_MESSAGE: u64 = 1 << 20;
 const APPLY_BYTES_PER_POLL: u64 = 4 << 20;
 const MESSAGES_IN_FLIGHT: usize = 64;
 const UNCOMMITTED_BYTES_MAX: u64 = 256 << 20;
+/// The ticks between the first attempts of two followers.
+const FAILOVER_STAGGER_TICKS: u64 = 2;
 /// Raft's own election timeout, which never expires.
 const NEVER: usize = usize::MAX / 4;
 
@@ -311,8 +315,35 @@ impl Consensus {
             self.refusal.heard(now);
         }
         // An error means that the message is irrelevant (an unknown peer, a local message type), so it is ignored.
+        let may_vote_early = vote_is_requested(&message) && self.has_missed_leader();
         let raft = &mut self.raft;
-        guarded(|| drop(raft.step(message)))
+        // With check-quorum, raft ignores candidates for a whole election timeout. Only the promise must be kept.
+        raft.raft.check_quorum = !may_vote_early;
+        let stepped = guarded(|| drop(raft.step(message)));
+        self.raft.raft.check_quorum = true;
+        stepped
+    }
+
+    /// The timing changes with the cluster version.
+    pub fn set_timing(&mut self, timing: Timing) {
+        self.timing = timing;
+        self.refusal.set_silence(timing.silence);
+    }
+
+    /// True if this follower has not heard its leader for the ticks of a short promise. Ticks, unlike the clock, stand
+    /// still while this replica sleeps or its process is stalled.
+    fn has_missed_leader(&self) -> bool {
+        let elapsed = self.raft.raft.election_elapsed as u64;
+        self.raft.raft.state == StateRole::Follower && self.timing.promise_ticks.is_some_and(|ticks| elapsed >= ticks)
+    }
+
+    /// The ticks without a message from the leader after which this follower makes its first attempt. The voters take turns in
+    /// the order of their ids, which avoids split votes. The first waits until the others' promises have ended too.
+    fn failover_timeout(&self) -> Option<u64> {
+        let raft = &self.raft.raft;
+        let promise = self.timing.promise_ticks.filter(|_| raft.leader_id != raft::INVALID_ID)?;
+        let rank = raft.prs().conf().voters().ids().iter().filter(|id| *id < raft.id && *id != raft.leader_id).count();
+        Some(promise + FAILOVER_STAGGER_TICKS * (1 + rank as u64))
     }
 
     /// True if this replica would accept a leader transfer.
@@ -333,7 +364,9 @@ impl Consensus {
             return self.ask_for_state();
         }
         let follows = self.raft.raft.state != StateRole::Leader && self.raft.raft.promotable();
-        if follows && elapsed as u64 >= self.election_timeout && self.may_campaign(now) {
+        let is_due = |timeout: u64| elapsed as u64 >= timeout;
+        let has_timed_out = || is_due(self.election_timeout) || self.failover_timeout().is_some_and(is_due);
+        if follows && has_timed_out() && self.may_campaign(now) {
             self.draw_timeout(draw);
             self.campaign(now)?;
         }
@@ -414,7 +447,7 @@ impl Consensus {
         // If the leader is back, its first heartbeat arrives in time.
         let election = self.timing.election_ticks;
         self.election_timeout = election + 2 * self.timing.heartbeat_ticks + draw(election);
-        self.elapsed = self.timing.election_ticks as usize;
+        self.elapsed = self.timing.promise_ticks.unwrap_or(election) as usize;
         self.raft.raft.election_elapsed = self.elapsed;
     }
 
@@ -481,7 +514,7 @@ impl Consensus {
         self.deferred(|raft| raft.raft.campaign(raft::CAMPAIGN_TRANSFER));
     }
 
-    /// Whether this replica and the others that `would_vote` can elect it.
+    /// True if this replica and the others that `would_vote` can elect it.
     pub fn can_be_elected(&self, would_vote: impl Fn(ReplicaId) -> bool) -> bool {
         let raft = &self.raft.raft;
         let voters = raft.prs().iter().map(|(id, _)| *id).filter(|id| *id == raft.id || would_vote(ReplicaId(*id)));
@@ -813,6 +846,10 @@ impl MemberStep {
 fn is_contiguous(message: &Message) -> bool {
     let follows = |(place, entry): (usize, &raft::prelude::Entry)| entry.index == message.index + 1 + place as u64;
     !is_append(message) || message.entries.iter().enumerate().all(follows)
+}
+
+fn vote_is_requested(message: &Message) -> bool {
+    matches!(message.msg_type(), MessageType::MsgRequestVote | MessageType::MsgRequestPreVote)
 }
 
 pub fn is_append(message: &Message) -> bool {

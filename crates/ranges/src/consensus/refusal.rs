@@ -8,7 +8,7 @@
 //!                 └───── lease ─────┘                    ends earlier, whatever the clocks' rates within the bound
 //! ```
 //!
-//! * **After a message from a leader**, a replica does not vote for one election timeout. Raft has a similar rule, but
+//! * **After a message from a leader**, a replica does not vote for the time that it promises. Raft has a similar rule, but
 //!   counts ticks and forgets the leader when its term changes; this one uses the clock. Forced votes of a leader
 //!   transfer are granted, because the sender of TimeoutNow has given up its lease.
 //! * **After a restart**, it assumes that it has just heard from a leader. It also refuses forced votes and TimeoutNow,
@@ -39,6 +39,11 @@ impl Refusal {
         let has_promised = term > INITIAL_TERM && !env::sabotage("vote_at_once_after_a_restart");
         let until = if has_promised { now + silence } else { Mono::default() };
         Refusal { silence, until, any_until: until }
+    }
+
+    /// Changes the length of future promises.
+    pub fn set_silence(&mut self, silence: Duration) {
+        self.silence = silence;
     }
 
     /// Records a message from the leader of this term or a later one.

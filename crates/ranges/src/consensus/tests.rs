@@ -35,7 +35,8 @@ struct Member {
 }
 
 const TICK: Duration = Duration::from_millis(100);
-const TIMING: Timing = Timing { election_ticks: 5, heartbeat_ticks: 2, silence: Duration::from_millis(500) };
+const TIMING: Timing =
+    Timing { election_ticks: 5, heartbeat_ticks: 2, silence: Duration::from_millis(500), promise_ticks: None };
 
 /// Replica N always gets the random value N, so that elections are distinct and deterministic.
 fn draw(id: u64) -> impl FnMut(u64) -> u64 {

@@ -3,7 +3,7 @@
 //! ```text
 //!   raise the GC threshold   every leader then rejects writes of transactions that began at or below it
 //!   wait for writers         those that are already in flight, and all intents, which could still become versions
-//!   remove versions          through the log, like garbage; after a split or a leader change the caller retries
+//!   remove versions          through the log, many with one range deletion; after a leader change the caller retries
 //! ```
 //!
 //! Each request clears one command's worth, so the caller sets the pace. It keeps no state, and finds the remaining
@@ -16,6 +16,10 @@ use storage::Snapshot;
 
 use super::garbage::{VERSIONS_PER_COMMAND, raise_gc_threshold, remove};
 use super::{Evaluation, Obstacle, WaitPolicy, recovery};
+use crate::shared::SPAN_DELETIONS;
+
+/// The leader counts the versions first, to keep the range's size exact. This many take well under a request's timeout.
+const VERSIONS_PER_SPAN_DELETION: u64 = 200_000;
 
 pub async fn clear(request: &Evaluation<'_>, span: &Span, threshold: Timestamp) -> KvResult<AdminReply> {
     let ticket = request.admit().await?;
@@ -25,8 +29,13 @@ pub async fn clear(request: &Evaluation<'_>, span: &Span, threshold: Timestamp) 
     }
     raise_gc_threshold(request, &ticket, threshold).await?;
     wait_for_writers(request, &span).await?;
-    let within = span.clone();
-    let search = move |engine: &dyn Snapshot| mvcc::clear_versions(engine, &within, VERSIONS_PER_COMMAND);
+    let (within, may_delete_span) = (span.clone(), request.shared.cluster_version() >= SPAN_DELETIONS);
+    let few = if env::buggify!(&request.shared.env, "few_keys_are_many", 0.5) { 1 } else { VERSIONS_PER_COMMAND };
+    let search = move |engine: &dyn Snapshot| match mvcc::clear_versions(engine, &within, few)? {
+        // A range deletion slows down reads until it is compacted, so small spans do without.
+        found if found.resume.is_none() || !may_delete_span => Ok(found),
+        _ => mvcc::clear_versions_at_once(engine, &within, VERSIONS_PER_SPAN_DELETION),
+    };
     let found = remove(request, &ticket, search).await?;
     if found.versions > 0 {
         env::probe!("an_unreachable_span_was_cleared");

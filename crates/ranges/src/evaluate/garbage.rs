@@ -9,7 +9,7 @@
 
 use keyspace::{Span, Timestamp};
 use rpc::KvResult;
-use storage::{Batch, Snapshot};
+use storage::{Batch, Operation, Snapshot};
 
 use super::{Evaluation, engine_error, size};
 use crate::format::command::Body;
@@ -26,21 +26,53 @@ const RECORDS_PER_COMMAND: usize = 10_000;
 pub struct Collected {
     pub versions: u64,
     pub records: u64,
+    pub left: Forecast,
 }
 
-/// The lowest GC threshold at which the range has garbage, or `threshold` if it has some now. It writes nothing, so a
-/// sleeping range stays asleep.
-pub async fn next_garbage(request: &Evaluation<'_>, threshold: Timestamp) -> KvResult<Timestamp> {
+/// The versions and records of a range that become garbage as the GC threshold rises.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Forecast {
+    /// The threshold at which the first becomes garbage.
+    pub first: Option<Timestamp>,
+    /// The threshold at which the last version does.
+    pub last: Timestamp,
+    pub versions: u64,
+}
+
+impl Forecast {
+    /// About how many versions are garbage at `threshold`, if they were written at a steady rate. `None` if nothing is.
+    pub fn garbage_at(&self, threshold: Timestamp) -> Option<u64> {
+        let first = self.first.filter(|first| *first <= threshold)?;
+        if threshold >= self.last {
+            return Some(self.versions);
+        }
+        Some((self.versions as f64 * (threshold.0 - first.0) as f64 / (self.last.0 - first.0) as f64) as u64)
+    }
+
+    fn add(&mut self, found: &mvcc::Collected) {
+        self.begins_at(found.next_threshold);
+        self.last = self.last.max(found.last_threshold);
+        self.versions += found.future_versions;
+    }
+
+    fn begins_at(&mut self, threshold: Option<Timestamp>) {
+        self.first = self.first.into_iter().chain(threshold).min();
+    }
+}
+
+/// The future garbage of the range, or `None` if it has some at `threshold`. It writes nothing, so a sleeping range stays
+/// asleep.
+pub async fn forecast(request: &Evaluation<'_>, threshold: Timestamp) -> KvResult<Option<Forecast>> {
     let span = request.replica.descriptor().span.clone();
-    let (mut next, mut left) = (Timestamp::MAX, Some(span.clone()));
+    let (mut forecast, mut left) = (Forecast::default(), Some(span.clone()));
     while let Some(todo) = left {
         let snapshot = request.shared.engine.snapshot();
         let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, 1, VISITED_PER_COMMAND);
         let found = request.shared.env.blocking(search).await.map_err(engine_error)?;
         if found.versions > 0 {
-            return Ok(threshold);
+            return Ok(None);
         }
-        next = found.next_threshold.map_or(next, |at| next.min(at));
+        forecast.add(&found);
         left = found.resume;
     }
     let mut from = Some(span.start.to_vec());
@@ -49,12 +81,12 @@ pub async fn next_garbage(request: &Evaluation<'_>, threshold: Timestamp) -> KvR
         let found = mvcc::collect_records(&*snapshot, &span, &start, threshold, RECORDS_PER_COMMAND);
         let found = found.map_err(engine_error)?;
         if !found.batch.is_empty() {
-            return Ok(threshold);
+            return Ok(None);
         }
-        next = found.next_threshold.map_or(next, |at| next.min(at));
+        forecast.begins_at(found.next_threshold);
         from = found.resume;
     }
-    Ok(next)
+    Ok(Some(forecast))
 }
 
 /// Raises the GC threshold and removes the garbage below it.
@@ -73,6 +105,7 @@ pub async fn collect_garbage(request: &Evaluation<'_>, threshold: Timestamp) -> 
             let snapshot = request.shared.engine.snapshot();
             let found = mvcc::collect_records(&*snapshot, &span, &start, threshold, RECORDS_PER_COMMAND);
             let found = found.map_err(engine_error)?;
+            collected.left.begins_at(found.next_threshold);
             from = found.resume;
             found.batch
         };
@@ -107,6 +140,7 @@ async fn collect_some(
     };
     let found = remove(request, ticket, search).await?;
     collected.versions += found.versions;
+    collected.left.add(&found);
     if found.versions > 0 {
         env::probe!("versions_collected");
     }
@@ -124,8 +158,11 @@ pub async fn remove(
     let snapshot = request.shared.engine.snapshot();
     let mut found = request.shared.env.blocking(move || search(&*snapshot)).await.map_err(engine_error)?;
     if found.versions > 0 {
-        propose(request, ticket, std::mem::take(&mut found.batch)).await?;
-        size::note_removed(request, ticket, found.value_bytes).await?;
+        let batch = std::mem::take(&mut found.batch);
+        // Replicas count the versions that a command names.
+        let named = batch.operations().iter().filter(|operation| matches!(operation, Operation::Delete { .. })).count();
+        propose(request, ticket, batch).await?;
+        size::note_removed(request, ticket, found.value_bytes, found.versions - named as u64).await?;
     }
     Ok(found)
 }

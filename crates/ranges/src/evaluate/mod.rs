@@ -89,23 +89,23 @@ async fn damage(shared: &Arc<Shared>, range: RangeId, what: String) -> KvError {
 
 /// Counts client requests towards the range's load. Recovery and administration do not count.
 fn note_load(request: &Evaluation<'_>, body: &RangeBody) {
-    let (env, load) = (&request.shared.env, &request.replica.load);
+    let (env, from, load) = (&request.shared.env, request.from, &request.replica.load);
     match body {
         RangeBody::Read(read) => {
             for op in &read.reads {
                 match op {
-                    ReadOp::Get { key, .. } | ReadOp::Writer { key } => load.note_key(env, key),
-                    ReadOp::Scan(scan) => load.note_span(env, &scan.span),
+                    ReadOp::Get { key, .. } | ReadOp::Writer { key } => load.note_key(env, from, key),
+                    ReadOp::Scan(scan) => load.note_span(env, from, &scan.span),
                 }
             }
         }
         RangeBody::SkipLocked(wanted) => match &wanted.candidates {
-            Candidates::Scan(scan) => load.note_span(env, &scan.span),
-            Candidates::Keys { keys, .. } => keys.iter().take(1).for_each(|key| load.note_key(env, key)),
+            Candidates::Scan(scan) => load.note_span(env, from, &scan.span),
+            Candidates::Keys { keys, .. } => keys.iter().take(1).for_each(|key| load.note_key(env, from, key)),
         },
-        RangeBody::Sequence(sequence) => load.note_key(env, &sequence.key),
+        RangeBody::Sequence(sequence) => load.note_key(env, from, &sequence.key),
         RangeBody::CommitOneRange(CommitRequest { writes }) | RangeBody::Prewrite(PrewriteRequest { writes, .. }) => {
-            writes.mutations.iter().for_each(|mutation| load.note_key(env, &mutation.key));
+            writes.mutations.iter().for_each(|mutation| load.note_key(env, from, &mutation.key));
         }
         _ => {}
     }

@@ -43,7 +43,9 @@ pub async fn allocate(request: &Evaluation<'_>, sequence: SequenceRequest) -> Kv
             continue;
         }
         counter.note_request();
-        counter.reservation.take_if(|reservation| reservation.version != version);
+        counter
+            .reservation
+            .take_if(|reservation| reservation.version != version && !env::sabotage("count_below_a_stale_bound"));
         if let Some(allocation) = counter.reservation.as_mut().and_then(|reserved| reserved.allocate(options, *count)) {
             return Ok(allocation);
         }

@@ -40,10 +40,10 @@ pub fn counted_under(engine: &dyn storage::Engine, range: RangeId) -> KvResult<u
     Ok(counted.map_or(0, |counted| counted.span))
 }
 
-/// Subtracts the bytes of removed values from the range's size. The log has only their keys.
-pub async fn note_removed(request: &Evaluation<'_>, ticket: &Ticket, value_bytes: u64) -> KvResult<()> {
+/// Subtracts from the range's size what the command that removed it did not show.
+pub async fn note_removed(request: &Evaluation<'_>, ticket: &Ticket, bytes: u64, versions: u64) -> KvResult<()> {
     let span = counted_under(&*request.shared.engine, request.replica.range)?;
-    put(request, ticket, Counted { span, bytes: -value_bytes.cast_signed(), versions: 0 }).await
+    put(request, ticket, Counted { span, bytes: -bytes.cast_signed(), versions: -versions.cast_signed() }).await
 }
 
 async fn put(request: &Evaluation<'_>, ticket: &Ticket, difference: Counted) -> KvResult<()> {

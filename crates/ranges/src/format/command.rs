@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   version 1 │ term 8 │ epoch 8+8 │ sequence 8 │ kind 1 │ body
-//!   writes:  (family and delete bit 1, key, value)*
+//!   writes:  (family and kind 1, key, value or end of a span)*
 //! ```
 //!
 //! The leader evaluates a request and replicates only its effects. A command also carries the term and epoch of its
@@ -22,6 +22,8 @@ const VERSION: u8 = 1;
 pub const HEADER_LEN: usize = 1 + 8 + 16 + 8 + 1;
 const SEQUENCE_AT: usize = 1 + 8 + 16;
 const DELETES: u8 = 0x80;
+/// Since cluster version 5.
+const DELETES_SPAN: u8 = 0x40;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
@@ -66,10 +68,10 @@ pub enum MetadataChange {
 }
 
 const WRITES: u8 = 1;
-const REGISTER: u8 = 2;
+const METADATA: u8 = 2;
 const SPLIT: u8 = 3;
 const MEMBERS: u8 = 4;
-const GARBAGE_FLOOR: u8 = 5;
+const GC_THRESHOLD: u8 = 5;
 const LOCKS: u8 = 6;
 const MERGE: u8 = 7;
 
@@ -88,7 +90,7 @@ impl Body {
                 put_writes(&mut out, batch);
             }
             Body::Metadata { name, change } => {
-                out.push(REGISTER);
+                out.push(METADATA);
                 put_bytes(&mut out, name);
                 match change {
                     MetadataChange::Put(value) => {
@@ -108,7 +110,7 @@ impl Body {
                 put_list(&mut out, right_replicas, |out, replica| put_varint(out, replica.0));
             }
             Body::GcThreshold(threshold) => {
-                out.push(GARBAGE_FLOOR);
+                out.push(GC_THRESHOLD);
                 put_u64(&mut out, threshold.0);
             }
             Body::Locks(table) => {
@@ -152,7 +154,7 @@ pub fn term_of(encoded: &[u8]) -> Option<u64> {
 /// True if the encoded command sets this metadata key.
 pub fn sets_metadata(encoded: &[u8], name: &[u8]) -> bool {
     let Some((head, body)) = encoded.split_at_checked(HEADER_LEN) else { return false };
-    head[HEADER_LEN - 1] == REGISTER
+    head[HEADER_LEN - 1] == METADATA
         && body.split_first().is_some_and(|(len, rest)| usize::from(*len) == name.len() && rest.starts_with(name))
 }
 
@@ -165,13 +167,13 @@ impl Command {
         let sequence = reader.u64()?;
         let body = match reader.u8()? {
             WRITES => Body::Writes(read_writes(&mut reader)?),
-            REGISTER => Body::Metadata { name: reader.bytes()?, change: read_metadata_change(&mut reader)? },
+            METADATA => Body::Metadata { name: reader.bytes()?, change: read_metadata_change(&mut reader)? },
             SPLIT => Body::Split {
                 at: reader.key()?,
                 right: RangeId(reader.varint()?),
                 right_replicas: reader.list(|reader| Ok(ReplicaId(reader.varint()?)))?,
             },
-            GARBAGE_FLOOR => Body::GcThreshold(Timestamp(reader.u64()?)),
+            GC_THRESHOLD => Body::GcThreshold(Timestamp(reader.u64()?)),
             LOCKS => Body::Locks(reader.bytes()?),
             MEMBERS => Body::Members { descriptor: reader.descriptor()? },
             MERGE => Body::Merge(Step::read(&mut reader)?),
@@ -194,7 +196,11 @@ fn put_writes(out: &mut Vec<u8>, batch: &Batch) {
                 out.push(*family as u8 | DELETES);
                 put_bytes(out, key);
             }
-            Operation::DeleteRange { .. } => panic!("a command names each key it deletes"),
+            Operation::DeleteRange { family, start, end } => {
+                out.push(*family as u8 | DELETES_SPAN);
+                put_bytes(out, start);
+                put_bytes(out, end);
+            }
         }
     }
 }
@@ -203,13 +209,14 @@ fn read_writes(reader: &mut Reader) -> Result<Batch> {
     let mut batch = Batch::new();
     while !reader.is_empty() {
         let tag = reader.u8()?;
-        let family = replicated_family(tag & !DELETES)
+        let family = replicated_family(tag & !(DELETES | DELETES_SPAN))
             .ok_or_else(|| reader.malformed("names a family that is not replicated"))?;
         let key = reader.bytes()?;
-        if tag & DELETES != 0 {
-            batch.delete(family, key);
-        } else {
-            batch.put(family, key, reader.bytes()?);
+        match tag & (DELETES | DELETES_SPAN) {
+            0 => batch.put(family, key, reader.bytes()?),
+            DELETES => batch.delete(family, key),
+            DELETES_SPAN => batch.delete_range(family, key, reader.bytes()?),
+            _ => return Err(reader.malformed("has an unknown kind of write")),
         }
     }
     Ok(batch)

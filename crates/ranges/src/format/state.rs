@@ -30,12 +30,12 @@ const VERSION: u8 = 1;
 const VERSION_MERGING: u8 = 2;
 const IDENTITY: u8 = 1;
 const APPLIED: u8 = 2;
-const REGISTER: u8 = 3;
+const METADATA: u8 = 3;
 const INSTALLING: u8 = 4;
 const CHUNK: u8 = 5;
 const GONE: u8 = 6;
 const DEFECT: u8 = 7;
-const TAKEN_IN: u8 = 8;
+const SUBSUMED: u8 = 8;
 const GIVEN_UP: &[u8] = b"given up";
 
 /// The log index before a range's first entry. It is above zero, so that an empty replica always needs a snapshot.
@@ -228,13 +228,13 @@ pub fn identity(snapshot: &dyn Snapshot, range: RangeId) -> storage::Result<Opti
 }
 
 pub fn put_metadata(batch: &mut Batch, range: RangeId, name: &[u8], value: Bytes) {
-    let mut key = key(range, REGISTER);
+    let mut key = key(range, METADATA);
     key.extend_from_slice(name);
     batch.put(Family::Local, key, value);
 }
 
 pub fn metadata_entries(snapshot: &dyn Snapshot, range: RangeId) -> storage::Result<Vec<(Bytes, Bytes)>> {
-    let (start, end) = (key(range, REGISTER), key(range, REGISTER + 1));
+    let (start, end) = (key(range, METADATA), key(range, METADATA + 1));
     let mut iter = snapshot.iter(Family::Local, &start, &end);
     let mut found = Vec::new();
     iter.seek(&start)?;
@@ -304,7 +304,7 @@ pub fn subsume(batch: &mut Batch, replica: ReplicaId, gone: &RangeDescriptor) {
     destroy(batch, gone.id, replica);
     let mut value = vec![VERSION];
     put_descriptor(&mut value, gone);
-    batch.put(Family::Local, key(gone.id, TAKEN_IN), value);
+    batch.put(Family::Local, key(gone.id, SUBSUMED), value);
 }
 
 /// A descriptor without replicas. It means that the range was subsumed by one whose span has reached `version`.
@@ -321,13 +321,13 @@ pub fn subsumed(engine: &dyn Engine) -> storage::Result<Vec<RangeDescriptor>> {
     let mut iter = snapshot.iter(Family::Local, &start, &end);
     iter.seek(&start)?;
     while iter.valid() {
-        if iter.key().len() == 10 && iter.key()[9] == TAKEN_IN {
+        if iter.key().len() == 10 && iter.key()[9] == SUBSUMED {
             let mut reader = Reader::new("a note of a range that was taken in", Bytes::copy_from_slice(iter.value()));
             reader.version(VERSION)?;
             found.push(reader.descriptor()?);
         }
         let mut next = iter.key()[..9].to_vec();
-        next.push(if iter.key()[9] < TAKEN_IN { TAKEN_IN } else { 0xff });
+        next.push(if iter.key()[9] < SUBSUMED { SUBSUMED } else { 0xff });
         iter.seek(&next)?;
     }
     Ok(found)
@@ -392,14 +392,14 @@ pub fn gone(engine: &dyn Engine, range: RangeId) -> storage::Result<Option<Repli
 }
 
 pub fn metadata(engine: &dyn Engine, range: RangeId, name: &[u8]) -> storage::Result<Option<Bytes>> {
-    let mut key = key(range, REGISTER);
+    let mut key = key(range, METADATA);
     key.extend_from_slice(name);
     engine.get(Family::Local, &key)
 }
 
 /// The value that an unwritten batch gives the metadata key.
 pub fn metadata_in(batch: &Batch, range: RangeId, name: &[u8]) -> Option<Bytes> {
-    let mut wanted = key(range, REGISTER);
+    let mut wanted = key(range, METADATA);
     wanted.extend_from_slice(name);
     batch.operations().iter().rev().find_map(|operation| match operation {
         storage::Operation::Put { family: Family::Local, key, value } if *key == wanted => Some(value.clone()),
@@ -409,7 +409,7 @@ pub fn metadata_in(batch: &Batch, range: RangeId, name: &[u8]) -> Option<Bytes> 
 
 /// Replaces all metadata keys of the range.
 pub fn replace_metadata(batch: &mut Batch, range: RangeId, metadata_entries: &[(Bytes, Bytes)]) {
-    batch.delete_range(Family::Local, key(range, REGISTER), key(range, REGISTER + 1));
+    batch.delete_range(Family::Local, key(range, METADATA), key(range, METADATA + 1));
     for (name, value) in metadata_entries {
         put_metadata(batch, range, name, value.clone());
     }

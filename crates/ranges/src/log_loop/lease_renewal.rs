@@ -8,9 +8,9 @@
 //!     voters ─────────────────────────────heard────────── silence: no vote ─────────┬──
 //! ```
 //!
-//! Each member of the confirming quorum received the request after it was sent, and then refuses to vote for one
-//! election timeout (`consensus/refusal.rs`). Any new leader needs one of those votes. The lease is shorter than that
-//! timeout by more than the maximum clock drift, so no leader is elected during it.
+//! Each member of the confirming quorum received the request after it was sent, and then refuses to vote for the time
+//! that it promises (`consensus/refusal.rs`). Any new leader needs one of those votes. The lease is shorter than that
+//! promise by more than the maximum clock drift, so no leader is elected during it.
 //!
 //! * A lease starts when the request was *sent*, not when it was confirmed.
 //! * A request from before a change of the voters grants no lease: [`LeaseRenewal::invalidate_requests`].
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn it_counts_from_the_question() {
+    fn a_lease_starts_with_its_request() {
         let mut lease_renewal = LeaseRenewal::new(Some(LEASE));
         let (first, mut told_first) = asked_by_somebody(&mut lease_renewal, 10);
         let (second, mut told_second) = asked_by_somebody(&mut lease_renewal, 20);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_question_under_other_voters_makes_no_lease() {
+    fn a_request_under_other_voters_grants_no_lease() {
         let mut lease_renewal = LeaseRenewal::new(Some(LEASE));
         let (before, mut told) = asked_by_somebody(&mut lease_renewal, 10);
         lease_renewal.invalidate_requests();
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn without_leases_an_answer_is_good_for_its_question() {
+    fn without_leases_a_confirmation_serves_only_its_request() {
         let mut lease_renewal = LeaseRenewal::new(None);
         lease_renewal.renew(6);
         assert_eq!(lease_renewal.ask(Mono(10)), None);

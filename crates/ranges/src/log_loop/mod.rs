@@ -49,11 +49,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use env::{BoxFuture, Mono};
-use keyspace::RangeId;
+use keyspace::{NodeId, RangeId};
 use rpc::range::RangeDescriptor;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::consensus::Defect;
+use crate::consensus::{Defect, Timing};
 use crate::format::state::Identity;
 use crate::input::Input;
 use crate::proposal::Proposal;
@@ -91,11 +91,15 @@ pub struct LogLoop {
     syncs: SyncPipeline,
     flushes: Flushes,
     heartbeats: NodeHeartbeats,
+    /// The dead nodes without which some range has fallen asleep.
+    slept_without: BTreeSet<NodeId>,
     catch_up: CatchUp,
     removals: RemovalNotices,
     transfers: Transfers,
     early: EarlyMessages,
 
+    /// The timing that the replicas were last given.
+    timing: Timing,
     ticks: u64,
     ticked_at: Mono,
     /// Set during an offline replay: the ranges whose replica stays even if its log removes it, because it is the last one.
@@ -135,10 +139,12 @@ impl LogLoop {
             syncs: SyncPipeline::default(),
             flushes: Flushes::default(),
             heartbeats: NodeHeartbeats::new(incarnation),
+            slept_without: BTreeSet::new(),
             catch_up: CatchUp::new(now),
             removals: RemovalNotices::default(),
             transfers: Transfers::default(),
             early: EarlyMessages::default(),
+            timing: shared.timing(),
             ticks: 0,
             ticked_at: now,
             kept: None,

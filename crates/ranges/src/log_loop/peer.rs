@@ -171,7 +171,7 @@ impl Peer {
     }
 
     /// True if the replica was heard within that many ticks.
-    fn is_heard(&self, replica: ReplicaId, within: u64) -> bool {
+    pub fn is_heard(&self, replica: ReplicaId, within: u64) -> bool {
         self.heard.get(&replica).is_some_and(|tick| self.ticks <= tick + within)
     }
 

@@ -14,9 +14,10 @@
 //!   the first read asks a quorum.
 //! * All followers must respond before the next heartbeat, which is delayed briefly. Otherwise that heartbeat wakes
 //!   them again.
-//! * If a node is silent for an election timeout or restarts, the followers of its leaders wake and hold an election,
+//! * If a node is silent for the time of a promise or restarts, the followers of its leaders wake and hold an election,
 //!   and leaders with a follower on it wake too. Nothing else may wake a follower alone, because its campaign would
 //!   briefly disrupt the range.
+//! * A range sleeps without followers on dead nodes, if the others are a quorum. Its leader wakes when such a node is back.
 //! * Sleeping never affects safety, because leases and vote refusals use clocks instead of ticks (`lease_renewal.rs`).
 //! * The system range does not sleep: its leader is the oracle.
 
@@ -29,6 +30,7 @@ use super::LogLoop;
 use super::peer::Peer;
 use crate::consensus::RaftMessage;
 use crate::peer_message::PeerMessage;
+use crate::shared::Shared;
 
 /// The sleep state of one replica.
 #[derive(Debug, Default)]
@@ -91,7 +93,7 @@ impl LogLoop {
     pub(super) fn offer_sleep(&mut self, range: RangeId) {
         let knobs = self.shared.env.knobs();
         let Some(peer) = self.peers.get_mut(&range) else { return };
-        if knobs.sleep_ticks == 0 || !peer.may_sleep(knobs.sleep_ticks, knobs.election_ticks) {
+        if knobs.sleep_ticks == 0 || !peer.may_sleep(&self.shared) {
             return;
         }
         // A replica makes at most one offer in a tick.
@@ -99,7 +101,7 @@ impl LogLoop {
         peer.sleep.round =
             Some(Round { number: round, sleeping: BTreeSet::new(), ticks_left: knobs.election_ticks / 4 });
         let (term, index) = (peer.consensus.term(), peer.consensus.last_index());
-        for follower in peer.consensus.peers().into_keys() {
+        for follower in peer.live_followers(&self.shared) {
             self.enqueue(range, follower, &PeerMessage::Sleep { round, term, index });
         }
     }
@@ -123,22 +125,24 @@ impl LogLoop {
     }
 
     pub(super) fn follower_sleeps(&mut self, range: RangeId, follower: ReplicaId, round: u64) {
-        let knobs = self.shared.env.knobs();
         let Some(peer) = self.peers.get_mut(&range) else { return };
-        let followers = peer.consensus.peers().len();
+        let live = peer.live_followers(&self.shared);
         let Some(Round { sleeping, .. }) = peer.sleep.round.as_mut().filter(|current| current.number == round) else {
             return;
         };
         sleeping.insert(follower);
-        if sleeping.len() == followers && peer.may_sleep(knobs.sleep_ticks, knobs.election_ticks) {
+        if live.is_subset(sleeping) && peer.may_sleep(&self.shared) {
             probe!("a_range_fell_asleep");
             peer.sleep.round = None;
             peer.sleep.is_asleep = true;
             peer.replica.cache.collapse();
             peer.replica.recent_writes.collapse();
             self.awake.remove(&range);
-            for node in peer.consensus.peers().into_keys().filter_map(|id| peer.node_of(id)) {
-                self.heartbeats.expect(node, self.ticks);
+            for follower in peer.consensus.peers().into_keys() {
+                match peer.node_of(follower) {
+                    Some(node) if live.contains(&follower) => self.heartbeats.expect(node, self.ticks),
+                    dead => self.slept_without.extend(dead),
+                }
             }
         }
     }
@@ -156,8 +160,23 @@ impl LogLoop {
         if self.ticks.is_multiple_of(knobs.heartbeat_ticks.max(1)) {
             self.heartbeats.send(&mut self.outbox);
         }
-        for node in self.heartbeats.take_silent_before(self.ticks.saturating_sub(knobs.election_ticks)) {
+        let silence = self.timing.promise_ticks.unwrap_or(knobs.election_ticks);
+        for node in self.heartbeats.take_silent_before(self.ticks.saturating_sub(silence)) {
             self.wake_followers_of(node);
+        }
+    }
+
+    /// Wakes the leaders that fell asleep without a node that is back, so that its replicas catch up.
+    pub(super) fn wake_for_returned_nodes(&mut self) {
+        let returned: Vec<NodeId> =
+            self.slept_without.extract_if(.., |node| !self.shared.disk_space.is_silent(*node)).collect();
+        for (range, peer) in self.peers.iter_mut().filter(|_| !returned.is_empty()) {
+            if peer.consensus.is_leader()
+                && peer.descriptor().replicas.iter().any(|other| returned.contains(&other.node))
+            {
+                peer.mark_active();
+                self.awake.insert(*range);
+            }
         }
     }
 
@@ -208,9 +227,17 @@ impl Peer {
         true
     }
 
-    /// True if this leader is idle and all followers have caught up. For `silence` see [`Peer::close`].
-    fn may_sleep(&self, timeout: u64, silence: u64) -> bool {
+    /// The followers, except for those that this leader does not hear and whose nodes are known to be dead.
+    fn live_followers(&self, shared: &Shared) -> BTreeSet<ReplicaId> {
+        let is_on_dead_node = |id| self.node_of(id).is_some_and(|node| shared.disk_space.is_silent(node));
+        let is_live = |id: &ReplicaId| self.is_heard(*id, shared.env.knobs().election_ticks) || !is_on_dead_node(*id);
+        self.consensus.peers().into_keys().filter(is_live).collect()
+    }
+
+    /// True if this leader is idle, and its live followers have caught up and make a quorum with it.
+    fn may_sleep(&self, shared: &Shared) -> bool {
         let (consensus, replica) = (&self.consensus, &self.replica);
+        let (timeout, silence) = (shared.env.knobs().sleep_ticks, shared.env.knobs().election_ticks);
         let last = consensus.last_index();
         let is_level = |id: &ReplicaId, matched: u64| matched == last && self.close(silence).any(|close| close == *id);
         consensus.is_leader()
@@ -226,6 +253,11 @@ impl Peer {
             && replica.intents.is_empty()
             && replica.locks.is_empty()
             && replica.in_flight.is_empty()
-            && consensus.peers().iter().all(|(id, peer)| is_level(id, peer.matched) && !peer.needs_snapshot)
+            && {
+                let live = self.live_followers(shared);
+                let mut followers = consensus.peers().into_iter().filter(|(id, _)| live.contains(id));
+                followers.all(|(id, peer)| is_level(&id, peer.matched) && !peer.needs_snapshot)
+                    && consensus.can_be_elected(|voter| live.contains(&voter))
+            }
     }
 }

@@ -27,6 +27,10 @@ impl LogLoop {
             tracing::warn!("a sync takes longer than an election: stepping down where others can lead");
         }
         self.check_write_stall();
+        let timing = self.shared.timing();
+        if std::mem::replace(&mut self.timing, timing) != timing {
+            self.peers.values_mut().for_each(|peer| peer.consensus.set_timing(timing));
+        }
         self.early.forget_before(self.ticks.saturating_sub(self.shared.env.knobs().election_ticks));
         let housekeeping = self.ticks.is_multiple_of(HOUSEKEEPING_TICKS);
         if housekeeping {
@@ -39,6 +43,7 @@ impl LogLoop {
         }
         if housekeeping {
             self.check_memberships();
+            self.wake_for_returned_nodes();
             self.removals.notify(&mut self.peers, &mut self.outbox, self.ticks);
             self.drop_abandoned_parts(now);
         }

@@ -6,11 +6,12 @@
 //! A split must really halve the load. If the load is on one key, or consists of full scans, both halves would stay as
 //! busy, and transactions would have to commit across both.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use env::{Env, Mono};
-use keyspace::{Key, Span};
+use keyspace::{Key, NodeId, Span};
 use parking_lot::Mutex;
 
 /// The target count of samples per second.
@@ -26,6 +27,8 @@ const SIDE_MAX_PERCENT: usize = 66;
 pub struct Window {
     pub requests: u64,
     pub samples: Vec<Span>,
+    /// The requests of each gateway, estimated from the samples.
+    pub gateways: BTreeMap<NodeId, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -42,19 +45,19 @@ pub struct Load {
 struct Sampling {
     /// The sampling interval, derived from the last window.
     stride: u64,
-    samples: Vec<Span>,
+    samples: Vec<(Span, NodeId)>,
 }
 
 impl Load {
-    pub fn note_key(&self, env: &Env, key: &Key) {
-        self.note(env, || Span::point(key.clone()));
+    pub fn note_key(&self, env: &Env, from: NodeId, key: &Key) {
+        self.note(env, from, || Span::point(key.clone()));
     }
 
-    pub fn note_span(&self, env: &Env, span: &Span) {
-        self.note(env, || span.clone());
+    pub fn note_span(&self, env: &Env, from: NodeId, span: &Span) {
+        self.note(env, from, || span.clone());
     }
 
-    fn note(&self, env: &Env, what: impl FnOnce() -> Span) {
+    fn note(&self, env: &Env, from: NodeId, what: impl FnOnce() -> Span) {
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
         if number < self.next.load(Ordering::Relaxed) {
             return;
@@ -76,7 +79,7 @@ impl Load {
         // Random intervals avoid aliasing with periodic access patterns.
         let skipped = env.random_below(2 * sampling.stride + 1);
         self.next.store(number + 1 + skipped, Ordering::Relaxed);
-        sampling.samples.push(what());
+        sampling.samples.push((what(), from));
     }
 
     /// How long the range has been idle, according to the measurements.
@@ -104,7 +107,11 @@ impl Load {
         let requests = self.requests.swap(0, Ordering::Relaxed);
         self.next.store(0, Ordering::Relaxed);
         sampling.stride = requests / SAMPLES;
-        Window { requests, samples: std::mem::take(&mut sampling.samples) }
+        let (samples, senders): (Vec<Span>, Vec<NodeId>) = std::mem::take(&mut sampling.samples).into_iter().unzip();
+        let mut gateways = BTreeMap::new();
+        senders.into_iter().for_each(|node| *gateways.entry(node).or_default() += 1);
+        gateways.values_mut().for_each(|count| *count = *count * requests / samples.len() as u64);
+        Window { requests, samples, gateways }
     }
 }
 
@@ -181,10 +188,10 @@ mod tests {
         let (env, load) = (Env::os(), Load::default());
         for second in 0..4 {
             for n in 0..100_000_u32 {
-                load.note_key(&env, &Key::from(&n.to_be_bytes()[..]));
+                load.note_key(&env, NodeId(2), &Key::from(&n.to_be_bytes()[..]));
             }
-            let Window { requests, samples } = load.take();
-            assert_eq!(requests, 100_000);
+            let Window { requests, samples, gateways } = load.take();
+            assert_eq!((requests, gateways[&NodeId(2)]), (100_000, 100_000));
             if second > 0 {
                 assert!((20..=200).contains(&samples.len()), "{}", samples.len());
                 let late = samples.iter().filter(|span| span.start > Key::from(&50_000_u32.to_be_bytes()[..])).count();

@@ -8,7 +8,7 @@ use rpc::{KvError, KvResult};
 
 use super::Store;
 use crate::evaluate::consistency::Checker;
-use crate::evaluate::garbage::{self, Collected};
+use crate::evaluate::garbage::{self, Collected, Forecast};
 use crate::evaluate::{Evaluation, engine_error, size};
 use crate::replica::checksums::Comparison;
 use crate::replica::load::Window;
@@ -21,9 +21,9 @@ impl Store {
         garbage::raise_gc_threshold(&request, &ticket, threshold).await
     }
 
-    /// The lowest GC threshold at which the range has garbage, or `threshold` if it has some now. It does not wake the range.
-    pub async fn next_garbage(&self, range: RangeId, threshold: Timestamp) -> KvResult<Timestamp> {
-        garbage::next_garbage(&Evaluation::local(&self.shared, range)?, threshold).await
+    /// The future garbage of the range, or `None` if it has some at `threshold`. It does not wake the range.
+    pub async fn forecast_garbage(&self, range: RangeId, threshold: Timestamp) -> KvResult<Option<Forecast>> {
+        garbage::forecast(&Evaluation::local(&self.shared, range)?, threshold).await
     }
 
     /// Raises the GC threshold and removes the garbage below it. After a failure the next call does the rest.

@@ -34,6 +34,7 @@ wire_enum!(ClusterRequest {
     28 => Protect { owner, at, ttl },
     29 => Unprotect { owner },
     30 => Protections,
+    31 => Demand { counted },
 });
 wire_enum!(ClusterReply {
     1 => Timestamps(reply),
@@ -69,6 +70,7 @@ wire_enum!(IdKind {
 });
 wire_struct!(JoinRequest { token, rpc_address, sql_address, http_address, versions });
 wire_struct!(Protection { owner, at, expires });
+wire_struct!(Demand { range, gateway, keys });
 wire_struct!(Versions { min, max });
 wire_struct!(NodeInfo { node, rpc_address, sql_address, http_address, silent_ms, live });
 wire_struct!(NodeStatus { node, info, replicas, life, oldest_read, versions });

@@ -105,11 +105,9 @@ impl Logs {
         self.entries.extract_if((range, *removed.start())..=(range, *removed.end()), |_, _| true).for_each(drop);
         note(&mut self.changed, range, *removed.start());
         match change {
-            LogChange::Append(entry) => drop(self.entries.insert((range, entry.index), entry)),
-            LogChange::Truncate { index, .. } | LogChange::Reset { index, .. } => {
-                drop(self.begins.insert(range, index))
-            }
-            LogChange::Erase | LogChange::HardState(_) => drop(self.begins.remove(&range)),
+            LogChange::Append(entry) => _ = self.entries.insert((range, entry.index), entry),
+            LogChange::Truncate { index, .. } | LogChange::Reset { index, .. } => _ = self.begins.insert(range, index),
+            LogChange::Erase | LogChange::HardState(_) => _ = self.begins.remove(&range),
         }
     }
 

@@ -367,12 +367,20 @@ fn apply_writes(peer: &mut Peer, writes: Batch, changes: &mut Changes) -> Result
                 peer.applied.bytes = peer.applied.bytes.saturating_sub(key.len() as u64);
                 peer.applied.versions = peer.applied.versions.saturating_sub(1);
             }
+            // The leader corrects the size with its next command.
+            Operation::DeleteRange { family: Family::Data, end, .. } => {
+                // The end is the successor of the last entry.
+                let last_key = end.split_last_chunk::<{ SUFFIX_LEN + 1 }>().map(|(key, _)| key);
+                if !last_key.is_some_and(|key| peer.identity.descriptor.span.contains(key)) {
+                    return Err(Defect::Unreadable("a command deletes outside of its range".to_owned()));
+                }
+            }
             Operation::Put { .. } | Operation::Delete { .. } | Operation::DeleteRange { .. } => {
                 return Err(Defect::Unreadable("a command writes what is not replicated".to_owned()));
             }
         }
     }
-    if peer.consensus.is_leader() {
+    if peer.consensus.is_leader() && !env::sabotage("forget_recent_writes") {
         for version in mvcc::written_versions(&writes) {
             let (key, head) = version.map_err(|error| Defect::Unreadable(error.to_string()))?;
             peer.replica.recent_writes.note(key, head);

@@ -76,7 +76,9 @@ impl EmptySpans {
     pub fn begin_write(self: &Arc<Self>, keys: Vec<Key>) -> PendingWrite {
         let keys: Keys = keys.into();
         let state = &mut *self.state.lock();
-        remove_keys(&mut state.segments, &keys);
+        if !env::sabotage("write_into_empty_spans") {
+            remove_keys(&mut state.segments, &keys);
+        }
         state.scans.values_mut().for_each(|missed| missed.push(keys.clone()));
         let id = state.next_id();
         state.writes.insert(id, keys);
