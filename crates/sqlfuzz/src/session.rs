@@ -91,33 +91,33 @@ impl Session {
         if savepoint {
             self.client.batch_execute("SAVEPOINT statement").await?;
         }
-        let result = self.fetch(statement).await;
+        let (result, is_prepared) = match statement.prepared() {
+            None => (self.fetch(statement.kind, &statement.sql.to_string()).await, false),
+            Some([prepare, execute]) => match self.client.batch_execute(&prepare).await {
+                Ok(()) => (self.fetch(statement.kind, &execute).await, true),
+                Err(error) => (Err(error), false),
+            },
+        };
         if savepoint {
             let end = if result.is_ok() { "RELEASE statement" } else { "ROLLBACK TO statement" };
             self.client.batch_execute(end).await?;
         }
-        if !statement.parameters.is_empty() {
-            self.client.batch_execute("DEALLOCATE ALL").await?;
+        // The client library keeps statements of its own to look up types, so DEALLOCATE ALL would break it.
+        if is_prepared {
+            self.client.batch_execute("DEALLOCATE p").await?;
         }
         result
     }
 
-    async fn fetch(&self, statement: &Statement) -> Result<ResultSet, tokio_postgres::Error> {
-        let text = match statement.prepared() {
-            Some([prepare, execute]) => {
-                self.client.batch_execute(&prepare).await?;
-                execute
-            }
-            None => statement.sql.to_string(),
-        };
+    async fn fetch(&self, kind: Kind, text: &str) -> Result<ResultSet, tokio_postgres::Error> {
         let mut result = ResultSet::default();
         // The client library gives column types only in the extended protocol, and text values only in the simple one.
-        if matches!(statement.kind, Kind::Query | Kind::Write) {
-            let description = self.client.prepare(&text).await?;
+        if matches!(kind, Kind::Query | Kind::Write) {
+            let description = self.client.prepare(text).await?;
             result.columns =
                 description.columns().iter().map(|column| (column.name().to_owned(), column.type_().clone())).collect();
         }
-        for message in self.client.simple_query(&text).await? {
+        for message in self.client.simple_query(text).await? {
             match message {
                 SimpleQueryMessage::Row(row) => {
                     result.rows.push((0..row.len()).map(|column| row.get(column).map(str::to_owned)).collect());

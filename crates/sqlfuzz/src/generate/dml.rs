@@ -27,6 +27,8 @@ impl Generator<'_> {
         let (mut table, is_in_cte) = (self.random.pick(&self.schema.tables), self.random.percent(15));
         if let Some(view) = table.writable_view.take().filter(|_| !is_in_cte && self.random.percent(50)) {
             table.name = view;
+            // A view has no constraints that ON CONFLICT could name.
+            table.indexes.iter_mut().for_each(|index| index.constraint = false);
             self.latitude.any_violation = true;
         }
         let write = self.write(&table, &Scope::default());
