@@ -127,6 +127,22 @@ impl Batch {
         self.values.truncate(self.len * self.width);
     }
 
+    /// Removes and returns the rows from `index` on.
+    pub fn split_off(&mut self, index: usize) -> Batch {
+        let len = std::mem::replace(&mut self.len, index) - index;
+        Batch { values: self.values.split_off(index * self.width), width: self.width, len }
+    }
+
+    /// The number of leading rows for which `is_before` holds. It must hold for no row after those.
+    pub fn partition_point(&self, is_before: impl Fn(&[Datum]) -> bool) -> usize {
+        let (mut low, mut high) = (0, self.len);
+        while low < high {
+            let middle = low.midpoint(high);
+            if is_before(self.row(middle)) { low = middle + 1 } else { high = middle }
+        }
+        low
+    }
+
     /// Removes the first `count` rows.
     pub fn skip(&mut self, count: usize) {
         self.values.drain(..count * self.width);

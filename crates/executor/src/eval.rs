@@ -46,13 +46,6 @@ impl Context {
         }
         Ok(out)
     }
-
-    /// An operator of two arguments.
-    pub async fn call(&self, function: FunctionId, left: Datum, right: Datum) -> SqlResult<Datum> {
-        let (a, b) = (left.natural_type(), right.natural_type());
-        let args = vec![Expr::Const { value: left, ty: a }, Expr::Const { value: right, ty: b }];
-        self.value(&Expr::Call { function, args, ty: expr::SqlType::BOOL }, &[]).await
-    }
 }
 
 /// Builds an array. Elements that are arrays give it one more dimension.

@@ -65,12 +65,10 @@ pub trait Host: Send + Sync {
     fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>>;
 
     /// Counts rows that the statement has inserted, updated or deleted, so that statistics are refreshed in time.
-    fn count_changes(&self, _ctx: &Context, _table: &TableDescriptor, _rows: u64) {}
+    fn count_changes(&self, ctx: &Context, table: &TableDescriptor, rows: u64);
 
     /// `None` if the node cannot write temporary files.
-    fn spill_space(&self) -> Option<SpillSpace> {
-        None
-    }
+    fn spill_space(&self) -> Option<SpillSpace>;
 
     /// True if every node supports this cluster version.
     fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool>;

@@ -1,8 +1,9 @@
-//! Hash joins and nested-loop joins.
+//! Hash joins, merge joins and nested-loop joins.
 //!
-//! Both materialise the right input and stream the left one. A hash join pairs a left row with the right rows that have
-//! the same key, a nested-loop join with all of them.
+//! All hold right rows in memory and stream the left input. A hash join pairs a left row with the right rows that have
+//! the same key, a nested-loop join with all of them. A merge join is a hash join that holds a [section](merge) at a time.
 
+mod merge;
 mod partitioned;
 mod table;
 
@@ -10,6 +11,7 @@ use catalog::{SqlError, SqlResult};
 use expr::{Datum, Expr, Row, SqlType};
 use planner::plan::{self, JoinKind, Node};
 
+use self::merge::Sections;
 use self::table::JoinTable;
 use super::key_hint::{HINTED_KEYS_MAX, KeyHint};
 use super::{open_for, virtual_scan};
@@ -48,7 +50,7 @@ struct JoinSpec {
 
 enum State {
     NotStarted,
-    InMemory { table: Box<JoinTable>, _memory: WorkMemory },
+    InMemory { table: Box<JoinTable>, memory: WorkMemory, sections: Option<Box<Sections>> },
     Partitioned(BoxOperator),
     Done,
 }
@@ -61,6 +63,8 @@ struct Probe {
     keys: Batch,
     failure: Option<SqlError>,
     position: usize,
+    /// The rows before this one have all their matches in memory.
+    end: usize,
     /// For the row at `position`, once it has been looked up: its next candidate, and whether one has matched.
     current: Option<(Option<usize>, bool)>,
 }
@@ -121,8 +125,12 @@ impl Join {
         {
             hint.set(spec.evaluator.batch(ctx, &spec.left_keys, &left).await?.iter());
         }
-        let mut table = JoinTable::new(spec.key_types(), matches!(spec.node.kind, JoinKind::Right | JoinKind::Full));
         let mut memory = WorkMemory::new(ctx, &spec.meter);
+        if let Some(mut sections) = Sections::of(spec) {
+            let table = Box::new(sections.read(ctx, spec, &mut *self.right, &mut memory).await?);
+            return Ok(State::InMemory { table, memory, sections: Some(Box::new(sections)) });
+        }
+        let mut table = JoinTable::new(spec.key_types(), matches!(spec.node.kind, JoinKind::Right | JoinKind::Full));
         while let Some(batch) = self.right.next(ctx).await? {
             let can_partition = !spec.right_keys.is_empty() && spec.level < partitioned::LEVELS_MAX;
             // One batch is always accepted, so that a partition of that size needs no further division.
@@ -140,16 +148,22 @@ impl Join {
         if let Some(hint) = self.left_hint.as_ref().filter(|_| table.rows().len() <= HINTED_KEYS_MAX) {
             hint.set(spec.evaluator.batch(ctx, &spec.right_keys, table.rows()).await?.iter());
         }
-        Ok(State::InMemory { table: Box::new(table), _memory: memory })
+        Ok(State::InMemory { table: Box::new(table), memory, sections: None })
     }
 
     /// Joins left rows until the batch is full or the demand is met.
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
-        let State::InMemory { table, .. } = &mut self.state else { return Ok(()) };
+        let State::InMemory { table, memory, sections } = &mut self.state else { return Ok(()) };
         let (spec, probe) = (&self.spec, &mut self.probe);
         while !output.is_full() {
             if probe.position < probe.keys.len() {
-                probe.join(ctx, &spec.node, table, &mut self.condition, output).await?;
+                probe.end = sections.as_ref().map_or(probe.keys.len(), |sections| sections.served(&probe.keys));
+                match sections {
+                    Some(sections) if probe.position >= probe.end => {
+                        **table = sections.read(ctx, spec, &mut *self.right, memory).await?;
+                    }
+                    _ => probe.join(ctx, &spec.node, table, &mut self.condition, output).await?,
+                }
                 continue;
             }
             probe.failure.take().map_or(Ok(()), Err)?;
@@ -159,7 +173,7 @@ impl Join {
             let Some(rows) = self.left.next(ctx, usize::MAX).await? else { break };
             let mut keys = Batch::default();
             let failure = spec.evaluator.extend(ctx, &spec.left_keys, &rows, &mut keys).await.err();
-            *probe = Probe { rows, keys, failure, position: 0, current: None };
+            *probe = Probe { rows, keys, failure, position: 0, end: 0, current: None };
         }
         Ok(())
     }
@@ -176,7 +190,7 @@ impl Probe {
         output: &mut Batch,
     ) -> SqlResult<()> {
         let (kind, left_width) = (node.kind, node.left.width());
-        while self.position < self.keys.len() && !output.is_full() {
+        while self.position < self.end && !output.is_full() {
             ctx.step().await?;
             let (left, carried) = self.rows.row(self.position).split_at(left_width);
             let (next, has_match) =

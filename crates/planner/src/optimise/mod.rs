@@ -31,25 +31,40 @@ pub struct Planning<'a> {
     pub cancellation: &'a dyn Fn() -> SqlResult<()>,
 }
 
-/// An equivalent plan that costs less.
-pub fn optimise(plan: Plan, planning: &mut Planning<'_>) -> SqlResult<Plan> {
-    optimise_for(plan, planning, EvalContext::detached()).map(|(plan, _)| plan)
+/// What steers the choice among equivalent plans. A plan is correct whatever these are.
+#[derive(Clone, Copy)]
+pub struct Hints<'a> {
+    /// Has the parameters and the time for which estimates are made.
+    pub eval: EvalContext<'a>,
+    /// `enable_seqscan` is off.
+    pub avoids_seq_scans: bool,
 }
 
-/// Like [`optimise`], with estimates for the parameters and the time in `eval`. The plan is correct for any others.
-pub fn optimise_for(plan: Plan, planning: &mut Planning<'_>, eval: EvalContext<'_>) -> SqlResult<(Plan, Sensitivity)> {
-    optimise_traced(plan, planning, eval, |_, _, _| Ok(()))
+impl Default for Hints<'_> {
+    fn default() -> Self {
+        Hints { eval: EvalContext::detached(), avoids_seq_scans: false }
+    }
+}
+
+/// An equivalent plan that costs less.
+pub fn optimise(plan: Plan, planning: &mut Planning<'_>) -> SqlResult<Plan> {
+    optimise_for(plan, planning, Hints::default()).map(|(plan, _)| plan)
+}
+
+/// Like [`optimise`], for a session's settings and parameters.
+pub fn optimise_for(plan: Plan, planning: &mut Planning<'_>, hints: Hints<'_>) -> SqlResult<(Plan, Sensitivity)> {
+    optimise_traced(plan, planning, hints, |_, _, _| Ok(()))
 }
 
 /// Like [`optimise_for`]. `trace` gets the name of each pass and the logical plan after it.
 fn optimise_traced(
     mut plan: Plan,
     planning: &mut Planning<'_>,
-    eval: EvalContext<'_>,
+    hints: Hints<'_>,
     mut trace: impl FnMut(&'static str, &Plan, &mut PassContext<'_>) -> SqlResult<()>,
 ) -> SqlResult<(Plan, Sensitivity)> {
     let fields = plan.fields.clone();
-    let cx = &mut PassContext::new(planning.slots, eval, planning.cancellation);
+    let cx = &mut PassContext::new(planning.slots, hints, planning.cancellation);
     logical::assign_ids(&mut plan, cx)?;
     for (name, pass) in PASSES {
         pass(&mut plan, cx)?;

@@ -10,7 +10,7 @@ use std::fmt::Write;
 use expr::{Oid, SqlType, types};
 use keyspace::{IndexId, TableId};
 
-use super::{Planning, logical, optimise_traced};
+use super::{Hints, Planning, logical, optimise_traced};
 use crate::bind::{self, Definition, Environment};
 use crate::plan::{ExplainStyle, Plan, explain};
 use catalog::SqlResult;
@@ -73,7 +73,7 @@ impl Script {
         }
         let fields = bound.plan.fields.clone();
         let mut planning = Planning { slots: bound.slots, cancellation: &|| Ok(()) };
-        let (plan, _) = optimise_traced(bound.plan, &mut planning, expr::EvalContext::detached(), |pass, plan, cx| {
+        let (plan, _) = optimise_traced(bound.plan, &mut planning, Hints::default(), |pass, plan, cx| {
             let mut plan = plan.clone();
             logical::lower(&mut plan, cx)?;
             let after = text(&plan);

@@ -282,6 +282,8 @@ pub struct JoinKey {
     pub left: Expr,
     pub right: Expr,
     pub equals: FunctionId,
+    /// Both inputs ascend by this key, which makes the join a merge join.
+    pub is_sorted: bool,
 }
 
 impl JoinKey {

@@ -7,7 +7,7 @@ use executor::statistics::{StatisticsCache, StatisticsEntry};
 use expr::EvalContext;
 use parking_lot::Mutex;
 use planner::bind::Bound;
-use planner::optimise::{ParameterClass, Planning, Sensitivity, optimise_for};
+use planner::optimise::{Hints, ParameterClass, Planning, Sensitivity, optimise_for};
 use planner::plan::{Node, Plan};
 
 use super::Planned;
@@ -27,11 +27,11 @@ pub struct PlanStatistics {
 }
 
 impl PlanStatistics {
-    /// Optimises a statement with the node's statistics, for the parameters in `eval`.
+    /// Optimises a statement with the node's statistics.
     pub fn optimise(
         bound: &mut Bound,
         cache: &StatisticsCache,
-        eval: EvalContext<'_>,
+        hints: Hints<'_>,
         cancellation: &dyn Fn() -> SqlResult<()>,
     ) -> SqlResult<PlanStatistics> {
         let mut entries = Vec::new();
@@ -42,7 +42,7 @@ impl PlanStatistics {
         });
         let mut planning = Planning { slots: bound.slots, cancellation };
         let (plan, sensitivity) =
-            optimise_for(std::mem::replace(&mut bound.plan, Plan::one_row()), &mut planning, eval)?;
+            optimise_for(std::mem::replace(&mut bound.plan, Plan::one_row()), &mut planning, hints)?;
         let (has_join, shows_statistics) = (entries.len() > 1, plan.nodes().any(shows_statistics));
         (bound.plan, bound.slots) = (plan, planning.slots);
         Ok(PlanStatistics { entries, has_join, shows_statistics, sensitivity, variants: Mutex::default() })

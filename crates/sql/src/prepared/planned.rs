@@ -55,6 +55,8 @@ pub struct PlanSettings {
     pub eval: expr::Settings,
     /// `cairn.optimizer`: if it is off, plans run as the binder makes them.
     pub optimizer: bool,
+    /// `enable_seqscan` is off.
+    pub avoids_seq_scans: bool,
 }
 
 impl Planned {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use catalog::{Catalog, SqlError, SqlResult};
 use expr::Datum;
 use planner::bind;
+use planner::optimise::Hints;
 
 use super::StatementContext;
 use crate::prepared::{Literals, PlanSettings, PlanStatistics, Planned, Prepared};
@@ -139,8 +140,8 @@ fn make_plan(
     let mut statistics = PlanStatistics::default();
     if settings.optimizer {
         let scope = cx.eval_scope();
-        let eval = scope.eval().with_params(params);
-        statistics = PlanStatistics::optimise(&mut bound, &cx.server().statistics, eval, cancellation)?;
+        let hints = Hints { eval: scope.eval().with_params(params), avoids_seq_scans: settings.avoids_seq_scans };
+        statistics = PlanStatistics::optimise(&mut bound, &cx.server().statistics, hints, cancellation)?;
     }
     Ok(Arc::new(Planned::new(prepared, bound, catalog.reads(), settings, statistics, denial)))
 }
@@ -160,6 +161,7 @@ pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
         row_security: active.row_security,
         search_path: active.search_path.clone(),
         eval: active.eval.clone(),
+        avoids_seq_scans: active.avoids_seq_scans,
         optimizer: active.optimizer,
     };
     let settings = match interned.take() {

@@ -1,8 +1,8 @@
 //! Appends the value of a scalar, EXISTS, ARRAY, ANY or ALL subquery to each outer row.
 
 use catalog::{SqlError, SqlResult};
-use expr::{Datum, FunctionId};
-use planner::plan::ApplyKind;
+use expr::{Datum, Expr, FunctionId, SqlType};
+use planner::plan::{ApplyKind, Field};
 
 use super::membership::Membership;
 use super::subquery::Subquery;
@@ -61,8 +61,11 @@ impl SubqueryValue {
                 array_of(node.inner.fields[0].ty, rows.rows().iter().map(|row| row[0].clone()).collect())?
             }
             ApplyKind::Compare { left, operators, all } => {
-                let left = evaluator.row(ctx, left, outer).await?;
-                return Ok(self.compare(ctx, outer, &left, operators, *all).await?.map_or(Datum::Null, Datum::Bool));
+                let values = evaluator.row(ctx, left, outer).await?;
+                return Ok(self
+                    .compare(ctx, outer, left, &values, operators, *all)
+                    .await?
+                    .map_or(Datum::Null, Datum::Bool));
             }
             ApplyKind::Lateral { .. } => unreachable!("a lateral join has its own operator"),
         };
@@ -87,6 +90,7 @@ impl SubqueryValue {
         &mut self,
         ctx: &Context,
         outer: &[Datum],
+        operands: &[Expr],
         left: &[Datum],
         operators: &[FunctionId],
         all: bool,
@@ -99,8 +103,13 @@ impl SubqueryValue {
             return Ok(members.contains(left).map(|found| found != all));
         }
         let mut is_unknown = false;
+        let (comparison, mut both) =
+            (row_comparison(operands, operators, &self.subquery.node.inner.fields), left.to_vec());
         for right in self.subquery.rows(ctx, outer).await?.rows() {
-            match compare_rows(ctx, operators, left, right).await? {
+            both.truncate(left.len());
+            both.extend_from_slice(right);
+            ctx.step().await?;
+            match comparison.eval_bool(&both, &ctx.eval())? {
                 None => is_unknown = true,
                 // The first TRUE decides ANY, the first FALSE decides ALL.
                 Some(result) if result != all => return Ok(Some(result)),
@@ -111,23 +120,15 @@ impl SubqueryValue {
     }
 }
 
-/// `(a, b) op (c, d)`: rows differ if any column does, and are equal if all columns are.
-async fn compare_rows(
-    ctx: &Context,
-    operators: &[FunctionId],
-    left: &[Datum],
-    right: &[Datum],
-) -> SqlResult<Option<bool>> {
-    let decisive = operators.first().is_some_and(|operator| is_inequality(*operator));
-    let mut is_unknown = false;
-    for ((operator, left), right) in operators.iter().zip(left).zip(right) {
-        match ctx.call(*operator, left.clone(), right.clone()).await? {
-            Datum::Null => is_unknown = true,
-            Datum::Bool(result) if result == decisive => return Ok(Some(result)),
-            _ => {}
-        }
-    }
-    Ok((!is_unknown).then_some(!decisive))
+/// `(a, b) op (c, d)` over the row `(a, b, c, d)`: rows differ if any column does, and are equal if all columns are.
+fn row_comparison(left: &[Expr], operators: &[FunctionId], right: &[Field]) -> Expr {
+    let pair = |(index, function): (usize, &FunctionId)| {
+        let of_right = Expr::Column { index: left.len() + index, ty: right[index].ty };
+        let args = vec![Expr::Column { index, ty: left[index].ty() }, of_right];
+        Expr::Call { function: *function, args, ty: SqlType::BOOL }
+    };
+    let pairs = operators.iter().enumerate().map(pair).collect();
+    if operators.first().is_some_and(|operator| is_inequality(*operator)) { Expr::Or(pairs) } else { Expr::And(pairs) }
 }
 
 impl Operator for SubqueryValue {

@@ -91,9 +91,7 @@ impl Sources {
         match &plan.node {
             Node::Scan(scan) => self.add_scan(scan, &plan.ids),
             Node::Project { exprs, .. } | Node::Aggregate { keys: exprs, .. } => {
-                for (id, expr) in plan.ids.iter().zip(exprs) {
-                    self.set(*id, self.of_expr(expr).cloned());
-                }
+                plan.ids.iter().zip(exprs).for_each(|(id, expr)| self.define(*id, expr));
             }
             _ => {}
         }
@@ -113,7 +111,14 @@ impl Sources {
                 None => table_rows.min(1.0 / EQUALITY),
             };
             let statistics = known.and(scan.statistics.clone()).and_then(position);
-            self.set(*id, Some(Source { scan: ids[0], table_rows, distinct, statistics }));
+            self.set(*id, Source { scan: ids[0], table_rows, distinct, statistics });
+        }
+    }
+
+    /// Records that a column is computed by `expr`.
+    pub fn define(&mut self, id: usize, expr: &Expr) {
+        if let Some(source) = self.of_expr(expr).cloned() {
+            self.set(id, source);
         }
     }
 
@@ -124,9 +129,9 @@ impl Sources {
         }
     }
 
-    fn set(&mut self, id: usize, source: Option<Source>) {
+    fn set(&mut self, id: usize, source: Source) {
         self.0.resize(self.0.len().max(id + 1), None);
-        self.0[id] = source;
+        self.0[id] = Some(source);
     }
 
     /// Casts are looked through: those that change the distribution are rare in comparisons.

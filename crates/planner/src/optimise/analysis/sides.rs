@@ -52,12 +52,12 @@ pub fn key_condition(key: JoinKey) -> Expr {
 fn of_one_type(left: Expr, right: Expr, equals: FunctionId) -> Option<JoinKey> {
     let (a, b) = (left.ty().base(), right.ty().base());
     if is_later_datetime(a, b) {
-        return Some(JoinKey { left: cast(left, b), right, equals: equality_of(b)? });
+        return Some(JoinKey { left: cast(left, b), right, equals: equality_of(b)?, is_sorted: false });
     }
     if is_later_datetime(b, a) {
-        return Some(JoinKey { left, right: cast(right, a), equals: equality_of(a)? });
+        return Some(JoinKey { left, right: cast(right, a), equals: equality_of(a)?, is_sorted: false });
     }
-    JoinKey::hashes(equals).then_some(JoinKey { left, right, equals })
+    JoinKey::hashes(equals).then_some(JoinKey { left, right, equals, is_sorted: false })
 }
 
 fn cast(expr: Expr, ty: SqlType) -> Expr {

@@ -1,9 +1,9 @@
 //! The state that the passes share while they work on one plan.
 
 use catalog::SqlResult;
-use expr::EvalContext;
 
 use super::ColumnSet;
+use crate::optimise::Hints;
 use crate::optimise::analysis::selectivity::{Estimator, Sources};
 use crate::optimise::sensitivity::Sensitivity;
 use crate::plan::{Plan, deeper};
@@ -20,19 +20,19 @@ pub struct PassContext<'a> {
     pub needed: ColumnSet,
     pub sources: Sources,
     pub sensitivity: Sensitivity,
-    eval: EvalContext<'a>,
+    pub hints: Hints<'a>,
     cancellation: &'a dyn Fn() -> SqlResult<()>,
     steps: u32,
 }
 
 impl<'a> PassContext<'a> {
-    pub fn new(slots: usize, eval: EvalContext<'a>, cancellation: &'a dyn Fn() -> SqlResult<()>) -> PassContext<'a> {
+    pub fn new(slots: usize, hints: Hints<'a>, cancellation: &'a dyn Fn() -> SqlResult<()>) -> PassContext<'a> {
         let (needed, sources, sensitivity) = Default::default();
-        PassContext { slots, columns: 0, needed, sources, sensitivity, eval, cancellation, steps: 0 }
+        PassContext { slots, columns: 0, needed, sources, sensitivity, hints, cancellation, steps: 0 }
     }
 
     pub fn estimator(&self) -> Estimator<'_> {
-        Estimator { sources: &self.sources, eval: &self.eval }
+        Estimator { sources: &self.sources, eval: &self.hints.eval }
     }
 
     pub fn new_slot(&mut self) -> usize {

@@ -1,7 +1,8 @@
 //! Chooses an index for each scan, and removes the sorts that an index makes unnecessary.
 //!
 //! The order that a `Sort` requires travels down through the nodes that preserve the order of their input. If the scan at
-//! the bottom can provide it, the `Sort` is removed.
+//! the bottom can provide it, the `Sort` is removed. Where scans have the order of a join key or of group keys anyway, the
+//! join becomes a merge join and the aggregate a streaming one.
 
 mod inverted;
 mod path;
@@ -15,10 +16,14 @@ use crate::optimise::analysis::estimate::expected_count;
 use crate::optimise::analysis::sargs::{Keys, conditions_of};
 use crate::optimise::logical::{Definitions, PassContext, refers_to};
 use crate::plan::expression::{ascending, is_volatile, node_count};
-use crate::plan::{JoinKind, Node, Plan};
+use crate::plan::failure::sort_alike;
+use crate::plan::{Join, JoinKey, JoinKind, Node, Plan};
 
 /// A larger sort key is not compared with the expressions of indexes.
 const KEY_NODES_MAX: usize = 100;
+
+/// A smaller right input is hashed, since that takes little memory.
+const MERGE_ROWS_MIN: f64 = 2000.0;
 
 pub fn choose_indexes(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     choose(plan, &Required::default(), cx).map(drop)
@@ -77,11 +82,14 @@ fn choose_in(plan: &mut Plan, required: &Required, cx: &mut PassContext<'_>) -> 
         Node::LockRows { input, .. } | Node::Barrier { input } => choose(input, required, cx),
         // Right and full joins return the unmatched rows of the right side last.
         Node::Join(join) if !matches!(join.kind, JoinKind::Right | JoinKind::Full) => {
+            if let Some(key) = merge_key(join, required, cx) {
+                return choose_for_merge(join, key, cx);
+            }
             choose_indexes(&mut join.right, cx)?;
             choose_outer(&mut join.left, required, cx)
         }
         Node::Aggregate { input, keys, grouping_sets: None, ordered, .. } if cx.estimator().has_statistics() => {
-            let order = grouping_order(input, keys, cx);
+            let order = free_order(input, keys, cx);
             *ordered = choose(input, &Required::order(&order), cx)? && !order.is_empty();
             let (mut wanted, definitions) = (required.order.clone(), Definitions::new(&plan.ids, keys.iter()));
             wanted.iter_mut().for_each(|key| definitions.substitute(&mut key.expr));
@@ -114,10 +122,33 @@ pub fn is_indexable(order: &[SortKey]) -> bool {
     order.iter().all(|key| node_count(&key.expr) <= KEY_NODES_MAX && !is_volatile(&key.expr))
 }
 
-/// The order of the group keys, if `input` is a scan that has it at about no extra cost. Empty otherwise.
-fn grouping_order(input: &Plan, keys: &[Expr], cx: &PassContext<'_>) -> Vec<SortKey> {
+/// A join key in whose order both inputs can be read, if that is also the required order.
+fn merge_key(join: &Join, required: &Required, cx: &PassContext<'_>) -> Option<usize> {
+    let is_free = |input: &Plan, key: &Expr| !free_order(input, std::slice::from_ref(key), cx).is_empty();
+    let serves = |key: &JoinKey| {
+        begins_with(&[ascending(key.left.clone())], &required.order)
+            && sort_alike(key.left.ty().collation, key.right.ty().collation)
+            && is_free(&join.left, &key.left)
+            && is_free(&join.right, &key.right)
+    };
+    let is_large = cx.estimator().has_statistics() && join.right.rows >= MERGE_ROWS_MIN;
+    if is_large { join.equal.iter().position(serves) } else { None }
+}
+
+fn choose_for_merge(join: &mut Join, key: usize, cx: &mut PassContext<'_>) -> SqlResult<bool> {
+    let key = &mut join.equal[key];
+    let is_left_sorted = choose(&mut join.left, &Required::order(&[ascending(key.left.clone())]), cx)?;
+    let is_right_sorted = choose(&mut join.right, &Required::order(&[ascending(key.right.clone())]), cx)?;
+    key.is_sorted = is_left_sorted && is_right_sorted;
+    Ok(is_left_sorted)
+}
+
+/// The ascending order of `keys`, if `input` is a scan that has it at about no extra cost. Empty otherwise.
+fn free_order(input: &Plan, keys: &[Expr], cx: &PassContext<'_>) -> Vec<SortKey> {
     let order: Vec<SortKey> = keys.iter().cloned().map(ascending).collect();
-    let is_free = cost_in_order(input, &order, u64::MAX, cx).is_some_and(|cost| cost <= best_cost(input, cx) * 1.2);
+    let is_free = cost_in_order(input, &order, u64::MAX, cx).is_some_and(|cost| {
+        best_path(input, &Required::default(), cx).is_some_and(|unordered| cost <= unordered.cost * 1.2)
+    });
     if is_free { order } else { Vec::new() }
 }
 

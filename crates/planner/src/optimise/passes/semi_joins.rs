@@ -22,6 +22,7 @@ pub fn invert_semi_joins(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult
     let mut values = join.right.take().forwarding(|_| false);
     for key in &mut keys {
         let (id, ty) = (cx.new_column(), key.right.ty());
+        cx.sources.define(id, &key.right);
         values = values.with_column(id, std::mem::replace(&mut key.right, column(id, ty)));
     }
     let distinct = Plan::passing(Node::Distinct { input: Box::new(values), on: None });

@@ -10,7 +10,7 @@ mod title;
 
 use std::time::Duration;
 
-use self::title::Title;
+use self::title::{JoinMethod, Title};
 use super::deparse::{aggregate, count, expression, list, sort_keys, symbol};
 use super::*;
 use catalog::SystemColumn;
@@ -344,15 +344,21 @@ impl Viewer {
 
     fn join(&self, join: &Join, details: &mut Vec<Detail>) -> Title {
         let (left, right) = (self.names(&join.left), self.names(&join.right));
+        let method = match join.equal.iter().any(|key| key.is_sorted) {
+            _ if join.equal.is_empty() => JoinMethod::NestedLoop,
+            true => JoinMethod::Merge,
+            false => JoinMethod::Hash,
+        };
         if !join.equal.is_empty() {
+            let label = if method == JoinMethod::Merge { "Merge Cond" } else { "Hash Cond" };
             let key = |key: &JoinKey| {
                 format!("({} {} {})", expression(&key.left, &left), symbol(key.equals), expression(&key.right, &right))
             };
-            details.push(("Hash Cond", one(join.equal.iter().map(key).collect::<Vec<_>>().join(" AND "))));
+            details.push((label, one(join.equal.iter().map(key).collect::<Vec<_>>().join(" AND "))));
         }
         let both: Vec<String> = left.into_iter().chain(right).collect();
         details.extend(join.condition.iter().map(|condition| ("Join Filter", one(expression(condition, &both)))));
-        Title::of_join(join.equal.is_empty(), join.kind)
+        Title::of_join(method, join.kind)
     }
 
     fn apply(&self, apply: &Apply, details: &mut Vec<Detail>) -> Title {

@@ -2,6 +2,13 @@
 
 use crate::plan::JoinKind;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum JoinMethod {
+    NestedLoop,
+    Hash,
+    Merge,
+}
+
 pub(super) struct Title {
     pub text: String,
     /// `Node Type`.
@@ -57,11 +64,14 @@ impl Title {
         title.on_table(table, table)
     }
 
-    pub fn of_join(is_loop: bool, kind: JoinKind) -> Title {
-        let title = match (is_loop, kind) {
-            (true, JoinKind::Inner) => Title::of("Nested Loop"),
-            (true, kind) => Title::of("Nested Loop").written(format!("Nested Loop {}", joining(kind))),
-            (false, kind) => Title::of("Hash Join").written(format!("Hash {}", joining(kind))),
+    pub fn of_join(method: JoinMethod, kind: JoinKind) -> Title {
+        let title = match (method, kind) {
+            (JoinMethod::NestedLoop, JoinKind::Inner) => Title::of("Nested Loop"),
+            (JoinMethod::NestedLoop, kind) => {
+                Title::of("Nested Loop").written(format!("Nested Loop {}", joining(kind)))
+            }
+            (JoinMethod::Merge, kind) => Title::of("Merge Join").written(format!("Merge {}", joining(kind))),
+            (JoinMethod::Hash, kind) => Title::of("Hash Join").written(format!("Hash {}", joining(kind))),
         };
         title.with("Join Type", word(kind))
     }

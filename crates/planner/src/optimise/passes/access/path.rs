@@ -28,6 +28,9 @@ const EARLY_STOP_FRACTION_MIN: f64 = 0.01;
 /// A partial index is assumed to hold at most this fraction of the rows. Otherwise it would hardly have been created.
 const PARTIAL_FRACTION_MAX: f64 = 0.1;
 
+/// Added for reading a whole index in no particular order under `enable_seqscan = off`.
+const AVOIDED_COST: f64 = 1e10;
+
 pub(super) struct Path {
     index: IndexId,
     ranges: KeyRanges,
@@ -122,6 +125,9 @@ impl Search<'_> {
         }
         if reverse.is_none() {
             cost += sort_cost(size.rows * passing);
+        }
+        if !is_merged && self.cx.hints.avoids_seq_scans {
+            cost += AVOIDED_COST;
         }
         let ranges = if fit.is_whole() { KeyRanges::All } else { KeyRanges::Some(fit.ranges) };
         Some(Path { index: index.id, ranges, consumed: fit.consumed, reverse, cost })
