@@ -24,6 +24,8 @@ pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Ve
     tables_of(statement, &mut |name, mode| named.extend(table_behind(catalog, path, name).map(|table| (table, mode))));
     let reached = reached_by_cascade(statement, catalog, path).into_iter().map(|table| (table, ACCESS_EXCLUSIVE));
     let mut locks = Vec::new();
+    let linked =
+        named.first().filter(|_| changes_partitions(statement)).map(|(table, _)| linked_tables(catalog, table));
     for (table, mode) in named.into_iter().chain(reached).filter(|(table, _)| !table.is_temporary()) {
         // A change of the list of partitions affects the default partition, but not the others.
         let members = match table.partition_scheme().filter(|_| changes_partitions(statement)) {
@@ -34,7 +36,17 @@ pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Ve
         };
         locks.extend(members.into_iter().map(|member| (member.clone(), mode)));
     }
+    locks.extend(linked.into_iter().flatten().map(|table| (table, LockMode::ShareRowExclusive)));
     locks
+}
+
+/// The other ends of the foreign keys from and to a partitioned table. A partition that comes or goes is validated
+/// against their rows.
+fn linked_tables(catalog: &Catalog, table: &Table) -> Vec<Table> {
+    let ends = table.foreign_keys.iter().map(|key| key.target).chain(table.referenced_by.iter().copied());
+    let ends: BTreeSet<Oid> = ends.collect();
+    let members = ends.into_iter().filter_map(|oid| catalog.table(oid)).flat_map(|end| catalog.partition_tree(end));
+    members.filter(|member| !member.is_temporary()).cloned().collect()
 }
 
 fn changes_partitions(statement: &Ddl) -> bool {

@@ -1,9 +1,10 @@
 //! The referenced side of a foreign key: finding out which parent rows exist.
 
+use bytes::Bytes;
 use catalog::{ColumnId, SqlResult, Table};
 use expr::{Datum, Row, SqlType};
 use keyspace::Key;
-use txn::LockMode;
+use txn::{Conflict, Isolation, LockMode, TxnError};
 
 use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat};
@@ -51,7 +52,7 @@ impl Parents {
         };
         let wanted: Vec<Key> = entries.iter().flatten().cloned().collect();
         let found = match read {
-            ParentRead::Locked => latest::get(ctx, &wanted, Some(row_lock(LockMode::KeyShare))).await?,
+            ParentRead::Locked => lock_entries(ctx, &wanted).await?,
             ParentRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, None).await?,
         };
         let mut found = found.into_iter();
@@ -97,6 +98,23 @@ impl Parents {
         for (column, value) in self.columns.iter().zip(key) {
             row[*column] = value;
         }
+    }
+}
+
+/// A parent that the transaction's snapshot still shows, but that has been deleted since, is a serialization failure.
+async fn lock_entries(ctx: &Context, entries: &[Key]) -> SqlResult<Vec<Option<Bytes>>> {
+    let found = latest::get(ctx, entries, Some(row_lock(LockMode::KeyShare))).await?;
+    if found.iter().all(Option::is_some) || ctx.txn().isolation() == Isolation::ReadCommitted {
+        return Ok(found);
+    }
+    let gone: Vec<Key> =
+        entries.iter().zip(&found).filter(|(_, it)| it.is_none()).map(|(key, _)| key.clone()).collect();
+    let seen = ctx.txn().get(ctx.snapshot().with_own_writes(), &gone, None).await?;
+    match gone.into_iter().zip(seen).find(|(_, value)| value.is_some()) {
+        Some((key, _)) => {
+            Err(TxnError::Serialization { why: Conflict::Overwritten, key: Some(key), other: None }.into())
+        }
+        None => Ok(found),
     }
 }
 
