@@ -4,6 +4,7 @@
 mod backup;
 mod builtins_page;
 mod check_table;
+mod copy;
 mod ddl;
 mod explain;
 mod large_catalog;

@@ -151,7 +151,7 @@ impl FillStep {
         // After a rewrite of the table the backfill starts again from its first row.
         let from = self.next.clone().filter(|(storage, _)| table.storage() == Some(*storage)).map(|(_, key)| key);
         let batch = BackfillBatch { from, rows: self.rows, locks: self.conflicts > CONFLICTS_MAX };
-        let _as_table_owner = cx.act_as(table.owner);
+        let _as_table_owner = cx.restrict_to(table.owner);
         match cx.guard(backfill(&snapshot.executor(cx), table, index.id, &batch)).await {
             Ok(next) => Ok(table.storage().zip(next)),
             // The other entry may come from a row that has changed since the batch was read.

@@ -175,7 +175,7 @@ impl Attempt for Execute<'_> {
         };
         let (host, path) = (self.host(cx, &snapshot), cx.search_path(&snapshot.catalog));
         let context = host.context(&snapshot, &path);
-        let _as_table_owner = self.authorize(cx, &snapshot)?.map(|owner| cx.act_as(owner));
+        let _as_table_owner = self.authorize(cx, &snapshot)?.and_then(|owner| cx.restrict_to(owner));
         let outcome = match self.change {
             Change::Statement(statement) => cx.guard(ddl::execute(context, statement)).await?,
             Change::EndIndexBuild { index, succeeded } => {
@@ -234,6 +234,10 @@ impl DdlHost for Host<'_> {
             }
             Ok(root.changed().unwrap_or(rows))
         })
+    }
+
+    fn restrict_to(&self, owner: Oid) -> Box<dyn Send> {
+        Box::new(self.cx.restrict_to(owner))
     }
 
     fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<Context> {

@@ -12,7 +12,7 @@ use txn::Isolation;
 use super::planning::Invocation;
 use super::snapshot::StatementSnapshot;
 use super::{Command, Planned, Request, ResultWriter, StatementContext};
-use super::{cursor, history, host, locks, newer_relations, transaction};
+use super::{cursor, history, host, locks, newer_relations, restricted, transaction};
 
 /// How the rows of a statement are going to be consumed.
 #[derive(Clone, Copy)]
@@ -65,6 +65,7 @@ pub async fn start(
         {
             return Err(not_volatile(&name));
         }
+        restricted::check_command(&cx.session, request.prepared.statement.as_ref())?;
         let command = Command { prepared: request.prepared, params: request.params };
         return cx.session.dispatch.run_command(cx, command, client).await;
     }

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use catalog::Catalog;
 use parking_lot::{Mutex, MutexGuard};
@@ -27,6 +28,8 @@ pub struct SessionContext {
     pub(super) dispatch: &'static dyn Dispatch,
     /// With the generation of the settings from which they were taken.
     pub(super) plan_settings: Mutex<Option<(u64, Arc<PlanSettings>)>>,
+    /// See [`restricted`](super::restricted).
+    pub(super) is_restricted: AtomicBool,
     transaction: Mutex<TransactionState>,
     caches: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
 }
@@ -73,6 +76,7 @@ impl SessionContext {
             listener: Listener::new(server.clone(), state.id, state.database.oid),
             server,
             state,
+            is_restricted: AtomicBool::new(false),
             portals: Portals::default(),
             statements: NamedStatements::default(),
             dispatch,

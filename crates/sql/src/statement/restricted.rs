@@ -1,0 +1,74 @@
+//! Runs a table's stored expressions as its owner: PostgreSQL's security-restricted operation.
+//!
+//! The functions in an index or a materialized view belong to another role. They must leave nothing in the session that
+//! would later run as the role that started the operation: no deferred trigger, cursor, prepared statement, temporary object
+//! or changed setting.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use catalog::{SqlError, SqlResult};
+use expr::Oid;
+use syntax::ast::{Statement, Utility};
+
+use super::nested::SettingsGuard;
+use super::{SessionContext, StatementContext};
+use crate::settings::Layers;
+
+/// Ends the operation when dropped.
+#[must_use]
+pub struct Restriction {
+    session: Arc<SessionContext>,
+    settings: Layers,
+    portals: u64,
+    was_restricted: bool,
+    _role: SettingsGuard,
+}
+
+impl StatementContext {
+    /// Makes `owner` the current role and restricts the session. Returns `None` if it is the current role already.
+    pub fn restrict_to(&self, owner: Oid) -> Option<Restriction> {
+        (owner != self.state().role().oid).then(|| Restriction {
+            session: self.session.clone(),
+            settings: self.state().settings(|settings| settings.mark()),
+            portals: self.session.portals.mark(),
+            was_restricted: self.session.is_restricted.swap(true, Ordering::Relaxed),
+            _role: self.act_as(owner),
+        })
+    }
+}
+
+impl Drop for Restriction {
+    fn drop(&mut self) {
+        self.session.portals.close_since(self.portals);
+        self.session.state.settings(|settings| settings.restore(std::mem::take(&mut self.settings)));
+        self.session.is_restricted.store(self.was_restricted, Ordering::Relaxed);
+    }
+}
+
+impl SessionContext {
+    pub(super) fn is_restricted(&self) -> bool {
+        self.is_restricted.load(Ordering::Relaxed)
+    }
+}
+
+/// Fails for a command whose effect on the session would outlast the operation.
+pub(super) fn check_command(session: &SessionContext, statement: Option<&Statement>) -> SqlResult<()> {
+    if !session.is_restricted() {
+        return Ok(());
+    }
+    let action = match statement {
+        Some(Statement::Ddl(_)) => "change the schema",
+        Some(Statement::Explain(explain)) => return check_command(session, Some(&explain.statement)),
+        Some(Statement::Utility(utility)) => match utility {
+            Utility::DeclareCursor(declare) if declare.hold => "create a cursor WITH HOLD",
+            Utility::Prepare { .. } | Utility::Deallocate(_) => "change prepared statements",
+            Utility::Discard(_) | Utility::CloseCursor(_) | Utility::Listen(_) | Utility::Unlisten(_) => {
+                "change the session"
+            }
+            _ => return Ok(()),
+        },
+        _ => return Ok(()),
+    };
+    Err(SqlError::permission_denied(format!("cannot {action} within security-restricted operation")))
+}
