@@ -1,5 +1,5 @@
-//! The objects that every database has without stored descriptors: the schemas `pg_catalog`, `information_schema` and
-//! `cairn`, and their relations.
+//! The objects that every database has without stored descriptors: the schemas `pg_catalog`, `information_schema`,
+//! `pg_toast` and `cairn`, and their relations.
 
 pub mod acls;
 mod information_schema;
@@ -16,12 +16,20 @@ pub const PG_CATALOG: Oid = Oid(11);
 pub const INFORMATION_SCHEMA: Oid = Oid(13_207);
 pub const CAIRN: Oid = CAIRN_SCHEMA;
 
+/// It is always empty, but tools refer to it by name in order to exclude it.
+const PG_TOAST: Oid = Oid(99);
+
 /// The bootstrap superuser, with PostgreSQL's OID.
 pub const ROOT: Oid = Oid(10);
 
 pub fn schemas() -> &'static [Arc<SchemaDescriptor>] {
     static SCHEMAS: LazyLock<Vec<Arc<SchemaDescriptor>>> = LazyLock::new(|| {
-        let names = [(PG_CATALOG, "pg_catalog"), (INFORMATION_SCHEMA, "information_schema"), (CAIRN, "cairn")];
+        let names = [
+            (PG_CATALOG, "pg_catalog"),
+            (INFORMATION_SCHEMA, "information_schema"),
+            (PG_TOAST, "pg_toast"),
+            (CAIRN, "cairn"),
+        ];
         let make = |(oid, name): (Oid, &str)| Arc::new(SchemaDescriptor::new(oid, Oid(0), name, ROOT));
         names.into_iter().map(make).collect()
     });

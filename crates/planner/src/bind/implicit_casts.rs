@@ -24,12 +24,18 @@ impl Binder<'_> {
                 (ExprKind::Null, Expr::Const { .. }) => {
                     self.record(operand.at, None, || Referent::Literal(StoredExpr::new(bound.clone())));
                 }
-                _ if is_implicit_cast(bound) => {
+                (kind, _) if is_implicit_cast(bound) || self.is_domain_operand(written, kind, bound) => {
                     self.record(StoredQuery::cast_position(operand.at), None, || Referent::Type(ty.oid));
                 }
                 _ => {}
             }
         }
+    }
+
+    /// True for a column of a domain that an operator takes as its base type.
+    fn is_domain_operand(&self, parent: &ast::Expr, operand: &ExprKind, bound: &Expr) -> bool {
+        matches!((&parent.kind, operand), (ExprKind::Binary(_) | ExprKind::Like(_), ExprKind::Column(_)))
+            && self.declared_type(bound).oid != bound.ty().oid
     }
 }
 
@@ -57,7 +63,7 @@ fn operands<'e>(written: &'e ast::Expr, bound: &'e Expr) -> Vec<Operand<'e>> {
         {
             pairs([&like.arg, &like.pattern], args)
         }
-        (ExprKind::Call(call), Expr::Call { function, args, .. }) if call.arg_names.is_empty() => {
+        (ExprKind::Call(call), Expr::Call { function, args, .. }) if call.arg_names.is_empty() && !call.sql_syntax => {
             let name = functions::by_id(*function).map(|entry| entry.name);
             if name == call.name.last().map(ast::Name::as_str) { pairs(&call.args, args) } else { Vec::new() }
         }

@@ -50,6 +50,9 @@ pub trait DdlHost: Send + Sync {
     /// Fails once the statement is cancelled.
     fn check_cancellation(&self) -> SqlResult<()>;
 
+    /// Runs functions as `owner` until the result is dropped.
+    fn restrict_to(&self, owner: Oid) -> Box<dyn Send>;
+
     /// A value's text form, independent of the session's settings.
     fn to_text(&self, value: &Datum, ty: SqlType) -> SqlResult<String>;
 

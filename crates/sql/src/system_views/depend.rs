@@ -10,6 +10,7 @@ use expr::{Oid, Row, SqlType};
 
 use super::VirtualContext;
 use super::attribute::default_oid;
+use super::plpgsql;
 use super::rewrite::{rule_oid, view_of_rule};
 use super::row::{Equal, row};
 
@@ -25,6 +26,7 @@ pub(crate) mod class {
     pub const DEFAULT: Oid = Oid(2604);
     pub const CAST: Oid = Oid(2605);
     pub const CONSTRAINT: Oid = Oid(2606);
+    pub const LANGUAGE: Oid = Oid(2612);
     pub const SCHEMA: Oid = Oid(2615);
     pub const OPERATOR_CLASS: Oid = Oid(2616);
     pub const OPERATOR: Oid = Oid(2617);
@@ -82,6 +84,9 @@ impl Address {
     /// `pg_describe_object`; `None` if there is no such object.
     pub fn describe(self, deparser: Deparser<'_>) -> Option<String> {
         let Address { class, object: oid, column } = self;
+        if let Some((_, description)) = plpgsql::members().find(|(member, _)| *member == self) {
+            return Some(description);
+        }
         let catalog = deparser.catalog;
         let object = match class {
             class::RULE => {
@@ -230,6 +235,10 @@ fn array_edge(element: Oid) -> Option<Edge> {
 fn extension_members(cx: &VirtualContext<'_>) -> Vec<Edge> {
     let mut edges = Vec::new();
     for extension in cx.catalog.extensions(cx.database()) {
+        let edge = |member| (member, Address::new(class::EXTENSION, extension.oid), 'e');
+        if extension.name == plpgsql::EXTENSION {
+            edges.extend(plpgsql::members().map(|(member, _)| edge(member)));
+        }
         for member in ObjectId::members_of(&extension.name) {
             let companion = match member {
                 ObjectId::Type(oid) => array_edge(oid).map(|(array, ..)| array),
@@ -237,7 +246,7 @@ fn extension_members(cx: &VirtualContext<'_>) -> Vec<Edge> {
                 _ => None,
             };
             let addresses = [Address::of(cx.catalog, member)].into_iter().chain(companion);
-            edges.extend(addresses.map(|address| (address, Address::new(class::EXTENSION, extension.oid), 'e')));
+            edges.extend(addresses.map(edge));
         }
     }
     edges

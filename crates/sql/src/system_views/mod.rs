@@ -21,6 +21,7 @@ mod monitoring;
 mod node_tree;
 mod operator;
 mod partition;
+mod plpgsql;
 mod rewrite;
 mod role;
 mod routine;

@@ -10,7 +10,7 @@ use expr::{Oid, Row, aggregates};
 
 use super::node_tree::NodeTree;
 use super::row::{Equal, Fixed, OidVector, row};
-use super::{VirtualContext, language_oids};
+use super::{VirtualContext, language_oids, plpgsql};
 
 /// `prosrc` of every aggregate.
 const AGGREGATE_SOURCE: &str = "aggregate_dummy";
@@ -18,7 +18,9 @@ const AGGREGATE_SOURCE: &str = "aggregate_dummy";
 pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     static BUILT_IN: LazyLock<Fixed> = LazyLock::new(|| {
         let relation = by_name(PG_CATALOG, "pg_proc").expect("pg_proc is a relation");
-        let mut entries: Vec<_> = functions::all().iter().filter(|entry| entry.extension.is_none()).collect();
+        let handlers = plpgsql::handlers();
+        let mut entries: Vec<_> =
+            functions::all().iter().filter(|entry| entry.extension.is_none()).chain(&handlers).collect();
         entries.sort_by_key(|entry| entry.id);
         Fixed::new(entries.into_iter().map(|entry| built_in(relation, entry, PG_CATALOG)).collect())
     });

@@ -78,8 +78,7 @@ SELECT n.nspname AS "Name",
 FROM pg_catalog.pg_namespace n
 WHERE n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
 ORDER BY 1;
--- => cairn|root
--- => public|root
+-- => public|pg_database_owner
 
 -- \dn+
 SELECT n.nspname AS "Name",
@@ -89,9 +88,8 @@ SELECT n.nspname AS "Name",
 FROM pg_catalog.pg_namespace n
 WHERE n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
 ORDER BY 1;
--- => cairn|root|NULL|NULL
--- => public|root|root=UC/root
--- => =U/root|standard public schema
+-- => public|pg_database_owner|pg_database_owner=UC/pg_database_owner
+-- => =U/pg_database_owner|standard public schema
 
 -- \du
 SELECT r.rolname, r.rolsuper, r.rolinherit,
@@ -199,6 +197,10 @@ FROM pg_catalog.pg_database d
 ORDER BY 1;
 -- => cairn|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|NULL
 -- => postgres|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|NULL
+-- => template0|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|=c/root
+-- => root=CTc/root
+-- => template1|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|=c/root
+-- => root=CTc/root
 
 -- \l+
 SELECT d.datname as "Name",
@@ -220,6 +222,10 @@ FROM pg_catalog.pg_database d
 ORDER BY 1;
 -- => cairn|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|NULL|*|pg_default|NULL
 -- => postgres|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|NULL|*|pg_default|NULL
+-- => template0|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|=c/root
+-- => root=CTc/root|*|pg_default|NULL
+-- => template1|root|UTF8|C.UTF-8|C.UTF-8|NULL|libc|=c/root
+-- => root=CTc/root|*|pg_default|NULL
 
 -- \dx
 SELECT e.extname AS "Name", e.extversion AS "Version", n.nspname AS "Schema", c.description AS "Description"

@@ -57,6 +57,7 @@ pub struct LikeOption {
 pub struct ColumnDefinition {
     pub name: Name,
     pub ty: TypeName,
+    pub compression: Option<Name>,
     pub collation: Option<Vec<Name>>,
     pub constraints: Vec<ColumnConstraint>,
 }

@@ -16,6 +16,10 @@ use crate::ddl::{Editor, options};
 pub fn of(spec: &IndexSpec<'_>) -> SqlResult<IndexMethod> {
     use IndexMethod::{BTree, Brin, Gin, Gist, Hash, SpGist};
     let name = spec.method.map_or("btree", Name::as_str);
+    if matches!(name, "hnsw" | "ivfflat") {
+        return Err(SqlError::not_supported(format!("access method \"{name}\""))
+            .with_hint("Nearest-neighbour search is exact, and works without an index."));
+    }
     let method = IndexMethod::named(name)
         .ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("access method \"{name}\" does not exist")))?;
     let features: [(bool, &str, &[IndexMethod]); 6] = [

@@ -63,6 +63,7 @@ pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()
 /// Rebuilds the index `only`, or all indexes of the table. An invalid index becomes valid.
 async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>) -> SqlResult<()> {
     let Some(storage) = old.storage().filter(|_| old.stores_rows()) else { return Ok(()) };
+    let _as_owner = editor.cx.host.restrict_to(old.owner);
     let mut table = TableDescriptor::clone(old);
     if old.primary().is_some_and(|primary| old.is_outdated(primary)) {
         rewrite::keep_rows(editor, old);

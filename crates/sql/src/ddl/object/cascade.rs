@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{Catalog, DependencyKind, DescriptorKind, ObjectId, SqlError, SqlResult};
+use catalog::{Catalog, DependencyKind, DescriptorKind, ObjectId, SqlError, SqlResult, Table};
 use syntax::ast::DropBehavior;
 
 use crate::ddl::Editor;
@@ -71,7 +71,7 @@ impl Closure {
         }
         self.causes.insert(object, cause);
         for edge in catalog.dependents(object).into_iter().rev() {
-            if edge.kind != DependencyKind::Normal {
+            if edge.kind != DependencyKind::Normal || is_copied_key(catalog, edge.dependent) {
                 self.implicit.insert(edge.dependent);
             }
             // Chains of views can be arbitrarily long.
@@ -96,6 +96,13 @@ impl Closure {
             self.order.iter().rev().filter(|it| !self.implicit.contains(it) && !self.contains_table_of(**it));
         explicit.filter_map(|object| Some((*object, self.causes[object]?))).collect()
     }
+}
+
+/// True for a partition's copy of a foreign key. It goes with the key of the partitioned table, which is reported instead.
+fn is_copied_key(catalog: &Catalog, object: ObjectId) -> bool {
+    let ObjectId::Constraint { table, constraint } = object else { return false };
+    let is_copy = |table: &Table| Some(table.declared_key(table.foreign_key(constraint)?).parent.is_some());
+    catalog.table(table).and_then(is_copy).unwrap_or(false)
 }
 
 /// The objects of whose implementation `object` is a part.

@@ -10,13 +10,13 @@ use expr::{Collation, Definitions, Oid, SqlType, TypeCategory};
 use planner::bind::Definition;
 use planner::plan::Plan;
 use syntax::ast::{
-    self, ColumnConstraint, ColumnConstraintKind, ColumnDefinition, ExprKind, Name, SequenceOption, SourceExpr,
-    TypeName,
+    self, ColumnConstraint, ColumnConstraintKind, ColumnDefinition, ColumnHint, ExprKind, Name, SequenceOption,
+    SourceExpr, TypeName,
 };
 
 use crate::ddl::editor::lookup::Destination;
 use crate::ddl::sequence::SequenceSpec;
-use crate::ddl::{Editor, names, sequence};
+use crate::ddl::{Editor, names, options, sequence};
 
 /// The limit includes dropped columns.
 const COLUMNS_MAX: usize = 1600;
@@ -93,6 +93,9 @@ pub async fn add(
         None => ColumnType::bind(editor, &definition.ty, collation, name)?,
     };
     let id = define(editor, table, name, ty)?;
+    if let Some(method) = &definition.compression {
+        options::column::apply(editor, column_mut(table, id), &ColumnHint::Compression(method.clone()))?;
+    }
     check_compatible(table, name, serial.is_some(), &definition.constraints)?;
     if serial.is_some() {
         own_sequence(editor, table, id, &[], None).await?;

@@ -29,7 +29,13 @@ impl Parser<'_> {
     }
 
     fn attribute_type(&mut self, name: Name) -> SyntaxResult<ColumnDefinition> {
-        Ok(ColumnDefinition { name, ty: self.type_name()?, collation: self.collate_clause()?, constraints: Vec::new() })
+        Ok(ColumnDefinition {
+            name,
+            ty: self.type_name()?,
+            compression: None,
+            collation: self.collate_clause()?,
+            constraints: Vec::new(),
+        })
     }
 
     pub(crate) fn create_domain(&mut self) -> SyntaxResult<Ddl> {
